@@ -146,11 +146,16 @@ export function debian(packages: string): void {
       await next.kill()
     })
 
-    test('stays as data and configuration when it is removed, and goes when it is purged, but for what others made', () => {
+    test('a removal keeps the configuration; a purge deletes only the packaged one, and no data', () => {
+      const sums = () => sh('cd /opt/consul; find . -type f | sort | xargs sha256sum')
+      sh('mkdir /opt/consul/backups; echo mine > /opt/consul/backups/monday.snap')
+      const before = sums()
       sh('dpkg --remove proconsul')
       assert.equal(sh('ls /etc/consul.d; test -e /opt/consul/proconsul.json'), 'consul.hcl\nserver.hcl')
-      sh('dpkg --purge proconsul')
-      assert.equal(sh('ls /etc/consul.d; ls /opt | grep consul || true'), 'server.hcl')
+      assert.match(sh('dpkg --purge proconsul'), /The data in \/opt\/consul is kept/)
+      assert.equal(sh('ls /etc/consul.d'), 'server.hcl')
+      assert.equal(sums(), before)
+      sh('rm -r /opt/consul')
     })
 
     test("takes over Consul's data when it is told to, and lets it have that again", async () => {
