@@ -1,6 +1,13 @@
 /** What operators ask of a cluster, answered by the leader whichever server is asked. */
 import assert from 'node:assert/strict'
+import { connect as connectHttp2 } from 'node:http2'
+import { connect } from 'node:net'
+import { buffer } from 'node:stream/consumers'
 import { after, before, suite, test } from 'node:test'
+import { alsoByGrpc } from '../src/agent/rpc/grpc-calls.ts'
+import { UnknownMethod } from '../src/agent/rpc/pool.ts'
+import { makeLog } from '../src/base/log.ts'
+import { nodeHost } from '../src/host/node.ts'
 import { type Cluster, startCluster } from './support/servers.ts'
 
 suite('operators of a cluster', { timeout: 200_000 }, () => {
@@ -60,5 +67,45 @@ suite('operators of a cluster', { timeout: 200_000 }, () => {
     )
     assert.deepEqual(await asked.call('Operator.TransferLeader', { ID: next.id }), { Success: true })
     await cluster.until('the named server leads', () => next.leads())
+  })
+
+  test("OperatorService.TransferLeader, as Consul's agents call it, is forwarded to the leader", async () => {
+    const target = await follower()
+    const session = connectHttp2('http://consul', {
+      createConnection() {
+        const socket = connect(Number(target.address.split(':')[1]), '127.0.0.1')
+        socket.write(Uint8Array.of(8))
+        return socket
+      },
+    })
+    try {
+      const stream = session.request({
+        ...{ ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' },
+        ':path': '/hashicorp.consul.internal.operator.OperatorService/TransferLeader',
+      })
+      stream.end(Buffer.concat([Buffer.of(0, 0, 0, 0, 38, 0x0a, 36), Buffer.from(target.id)]))
+      assert.deepEqual([...(await buffer(stream))], [0, 0, 0, 0, 2, 0x08, 1])
+    } finally {
+      session.destroy()
+    }
+    await cluster.until('the named server leads', () => target.leads())
+  })
+
+  test('a server without the RPC method, as Consul is, is called by gRPC', async () => {
+    const target = await follower()
+    const withoutMethod = { call: () => Promise.reject(new UnknownMethod('refused')), drop() {}, stop() {} }
+    const pool = alsoByGrpc(
+      withoutMethod,
+      nodeHost(
+        makeLog(
+          'test',
+          () => {},
+          () => 'error',
+        ),
+      ),
+    )
+    const reply = await pool.call(target.address, 'Operator.TransferLeader', { ID: target.id })
+    assert.equal(reply.Success, true)
+    await cluster.until('the named server leads', () => target.leads())
   })
 })

@@ -99,11 +99,10 @@ suite('streams of changes', { timeout: 120_000 }, () => {
 test('a server with rpc.enable_streaming off serves none', { timeout: 60_000 }, async () => {
   const cluster = await startCluster(1, { disk: false, settings: { rpc: { enable_streaming: false } } })
   const { address } = await cluster.leader()
-  const conn = connect(Number(address.split(':')[1]), '127.0.0.1')
-  conn.write(Uint8Array.of(8))
-  conn.on('error', () => {}).resume()
-  await once(conn, 'close')
+  const { ended } = await followHealth({ host: '127.0.0.1', port: Number(address.split(':')[1]) }, 'web')
+  const trailers = await ended
   await cluster.stop()
+  assert.equal(trailers?.['grpc-status'], '12')
 })
 
 test('services of another datacenter are followed there', { timeout: 60_000 }, async () => {

@@ -7,7 +7,6 @@ import type { Log } from '../base/log.ts'
 import type { SerfMember } from '../core/gossip/serf.ts'
 import type { Server } from '../core/raft/messages.ts'
 import { bound } from '../host/bound.ts'
-import type { Conn } from '../host/host.ts'
 import { firstCaller } from './dispatch/first-acts.ts'
 import { openDispatch } from './dispatch/open.ts'
 import { limitedCaller, reloadedLimit } from './dispatch/rate-limit.ts'
@@ -63,12 +62,11 @@ export async function startServer(parts: ServerParts): Promise<RunningNode> {
   // Others are served last, and turned away before anything that serves them ends.
   ends.defer(watchLaterVersions({ host, pools, replica: raft.replica, log }))
   const subscriptions = serveSubscriptions({ ...common, host: peers, ...raft, ...calls })
-  const grpc = config.streaming ? subscriptions.accept : refuse
   if (config.connect.enabled && (config.automatic.signs || config.automatic.authorization !== undefined)) {
     ends.adopt(trustMesh({ store, replica: raft.replica, tls, log }), stop)
   }
   const first = firstCaller(calls.limited, config)
-  port.open({ caller: calls.limited, first, raft: raft.accept, snapshot, grpc })
+  port.open({ caller: calls.limited, first, raft: raft.accept, snapshot, grpc: subscriptions.accept })
   ends.adopt(port, close)
   ends.adopt(subscriptions, stop)
 
@@ -92,11 +90,6 @@ export async function startServer(parts: ServerParts): Promise<RunningNode> {
       turnAway()
     },
   }
-}
-
-/** Where `rpc.enable_streaming` is off. */
-function refuse(conn: Conn): undefined {
-  conn.destroy()
 }
 
 function bindPort({ config, host, tls, reloads }: ServerParts, log: Log): Promise<ServerPort> {

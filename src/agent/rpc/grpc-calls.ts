@@ -14,7 +14,8 @@ import {
   metaOf,
   optionHeaders,
 } from '../../wire/rpc/grpc-methods.ts'
-import { type CallOptions, ConnectionLost, type Pool, parseHostPort } from './pool.ts'
+import { methodCodec } from '../../wire/rpc/methods.ts'
+import { type CallOptions, ConnectionLost, type Pool, parseHostPort, UnknownMethod } from './pool.ts'
 
 /** First byte of such a connection. */
 const GRPC_BYTE = new Uint8Array([8])
@@ -27,7 +28,15 @@ export function alsoByGrpc(pool: Pool, host: Pick<Host, 'dial' | 'now' | 'wake'>
     ...pool,
     call(address, method, args, options) {
       if (!isByGrpc(method)) return pool.call(address, method, args, options)
-      return call(host, address, method, args, options) as never
+      if (methodCodec(method) === undefined) return call(host, address, method, args, options) as never
+      // Proconsul's servers have the method as an RPC, which every release understands; Consul's have it by gRPC only.
+      return pool.call(address, method, args, options).catch(async (refusal: unknown) => {
+        if (!(refusal instanceof UnknownMethod)) throw refusal
+        return call(host, address, method, args, options).catch((error: unknown) => {
+          // Versions without the gRPC port close the connection.
+          throw error instanceof ConnectionLost ? refusal : error
+        })
+      }) as never
     },
   }
 }

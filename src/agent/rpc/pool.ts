@@ -38,6 +38,9 @@ export class ConnectionLost extends Error {
   }
 }
 
+/** The server's version does not have the RPC method. */
+export class UnknownMethod extends ConsulError {}
+
 export interface CallOptions {
   /** Gives the call up; it then rejects. */
   signal?: Gone
@@ -84,7 +87,7 @@ export function parseHostPort(address: string): Address {
 function failureAt(address: string, method: Method, text: string): ConsulError {
   if (!text.startsWith("rpc: can't find ")) return errorFromText(text)
   const why = `the server at ${address} runs a version without ${method}: this needs newer servers`
-  return new ConsulError('refused', why, { cause: errorFromText(text) })
+  return new UnknownMethod('refused', why, { cause: errorFromText(text) })
 }
 
 export function makePool(

@@ -41,11 +41,12 @@ const RESET = new GrpcError(GRPC.aborted, 'another state took the place of this 
 const OTHER_RIGHTS = new GrpcError(GRPC.aborted, 'what the token may see has changed: forget it and subscribe again')
 const STOPPING = new GrpcError(GRPC.unknown, 'subscription closed: this server is shutting down')
 const BEHIND = new GrpcError(GRPC.unavailable, 'this server has not caught up with what was seen elsewhere')
+const STREAMING_OFF = new GrpcError(GRPC.unimplemented, 'streaming is disabled on this server: rpc.enable_streaming')
 const NO_LEADER = new GrpcError(GRPC.unknown, ERRORS['no-leader'].text)
 
 export interface SubscribeParts {
   host: Pick<Host, 'now' | 'wake' | 'soon' | 'dial' | 'metrics'>
-  config: Pick<RuntimeConfig, 'datacenter' | 'rpcHoldTimeout'>
+  config: Pick<RuntimeConfig, 'datacenter' | 'rpcHoldTimeout' | 'streaming'>
   store: Store
   replica: Pick<Replica, 'role' | 'status' | 'onReplaced' | 'stalled' | 'onStalled'>
   pool: Pick<Pool, 'call'>
@@ -116,6 +117,7 @@ export function serveSubscriptions(parts: SubscribeParts): Subscriptions {
   }
 
   async function subscribe(call: Http2Call, message: Uint8Array): Promise<Answering | undefined> {
+    if (!config.streaming) throw STREAMING_OFF
     const request = decode(subscribeRequest, message)
     const { Datacenter: datacenter, Index: seen, Token: token } = request
     if (datacenter !== '' && datacenter !== config.datacenter) return forwarding.forward(call, datacenter, message)

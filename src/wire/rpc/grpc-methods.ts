@@ -1,16 +1,18 @@
 /**
- * The methods about cluster peerings, which Consul's agents call by gRPC alone. What goes with every read and its answer
- * stands in headers there. Source: Consul's proto/private/pbpeering and agent/grpc-external (options.go, querymeta.go).
+ * The methods that Consul's agents call by gRPC alone: cluster peering and leadership transfer. Query options and metadata travel
+ * in headers. Source: Consul's proto/private/pbpeering, pboperator and agent/grpc-external (options.go, querymeta.go).
  */
 import { formatGoDuration, parseGoDuration } from '../../base/go-duration.ts'
 import type { Empty } from '../../model/catalog.ts'
 import type { Peering, PeeringMethods } from '../../model/peering.ts'
 import type { QueryMeta, QueryOptions } from '../../model/query.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
-import { type Message, message, messages, optional, text } from '../protobuf/protobuf.ts'
+import { bool, type Message, message, messages, optional, text } from '../protobuf/protobuf.ts'
 import { peering } from '../structs/peering.ts'
 
-export type GrpcMethod = keyof PeeringMethods
+/** Methods without a MessagePack codec. */
+export type GrpcOnlyMethod = keyof PeeringMethods
+export type GrpcMethod = GrpcOnlyMethod | 'Operator.TransferLeader'
 export type Headers = Readonly<Record<string, string | string[] | undefined>>
 
 interface Shape<M extends GrpcMethod> {
@@ -37,6 +39,11 @@ export const GRPC_METHODS: { readonly [M in GrpcMethod]: Shape<M> } = {
     args: message<{ Name: string }>({ Name: text(1) }),
     reply: message<Empty>({}),
   },
+  'Operator.TransferLeader': {
+    path: '/hashicorp.consul.internal.operator.OperatorService/TransferLeader',
+    args: message<{ ID: string }>({ ID: text(1) }),
+    reply: message<{ Success: boolean }>({ Success: bool(1) }),
+  },
 }
 
 export function isByGrpc(method: Method): method is GrpcMethod {
@@ -48,24 +55,41 @@ export function grpcMethodAt(path: string): GrpcMethod | undefined {
   return (Object.keys(GRPC_METHODS) as GrpcMethod[]).find((method) => GRPC_METHODS[method].path === path)
 }
 
+/** Each query option's header in Consul, and the name that older Proconsul agents send and read instead. */
+const OPTION_HEADERS = {
+  Token: ['x-consul-token', 'token'],
+  MinQueryIndex: ['min-query-index', 'minqueryindex'],
+  MaxQueryTime: ['max-query-time', 'maxquerytime'],
+  AllowStale: ['allow-stale', 'allowstale'],
+  RequireConsistent: ['require-consistent', 'requireconsistent'],
+} as const
+
+type Option = keyof typeof OPTION_HEADERS
+
 export function optionHeaders(options: QueryOptions): Record<string, string> {
-  return {
-    token: options.Token ?? '',
-    minqueryindex: String(options.MinQueryIndex ?? 0),
-    maxquerytime: formatGoDuration(options.MaxQueryTime ?? 0),
-    allowstale: String(options.AllowStale ?? false),
-    requireconsistent: String(options.RequireConsistent ?? false),
+  const values: Record<Option, string> = {
+    Token: options.Token ?? '',
+    MinQueryIndex: String(options.MinQueryIndex ?? 0),
+    MaxQueryTime: formatGoDuration(options.MaxQueryTime ?? 0),
+    AllowStale: String(options.AllowStale ?? false),
+    RequireConsistent: String(options.RequireConsistent ?? false),
   }
+  return Object.fromEntries(
+    Object.entries(OPTION_HEADERS).flatMap(([option, names]) => names.map((name) => [name, values[option as Option]])),
+  )
 }
 
 export function optionsOf(headers: Headers): QueryOptions {
-  const said = (name: string) => String(headers[name] ?? '')
+  const header = (option: Option) => {
+    const [name, older] = OPTION_HEADERS[option]
+    return String(headers[name] ?? headers[older] ?? '')
+  }
   return {
-    Token: said('token'),
-    MinQueryIndex: Number(said('minqueryindex')) || 0,
-    MaxQueryTime: parseGoDuration(said('maxquerytime')) ?? 0,
-    AllowStale: said('allowstale') === 'true',
-    RequireConsistent: said('requireconsistent') === 'true',
+    Token: header('Token'),
+    MinQueryIndex: Number(header('MinQueryIndex')) || 0,
+    MaxQueryTime: parseGoDuration(header('MaxQueryTime')) ?? 0,
+    AllowStale: header('AllowStale') === 'true',
+    RequireConsistent: header('RequireConsistent') === 'true',
   }
 }
 

@@ -123,7 +123,7 @@ import { type Consistency, QUERY_META, QUERY_OPTIONS, querySource, TO_DATACENTER
 import { session, sessionRequest } from '../structs/session.ts'
 import { txnReadRequest, txnReadResponse, txnRequest, txnResponse } from '../structs/txn.ts'
 import { assignVirtualIpsRequest, assignVirtualIpsResponse, virtualIpRequest } from '../structs/virtual-ip.ts'
-import type { GrpcMethod } from './grpc-methods.ts'
+import type { GrpcOnlyMethod } from './grpc-methods.ts'
 
 const empty: Codec<Empty> = struct<Empty>({} as Record<string, never>)
 const read = struct<QueryOptions>(QUERY_OPTIONS)
@@ -255,7 +255,7 @@ export interface MethodCodec<M extends Method> {
   reply: Codec<Reply<M>>
 }
 
-export const METHOD_CODECS: { [M in Exclude<Method, GrpcMethod>]: MethodCodec<M> } = {
+export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCodec<M> } = {
   ...ACL_METHOD_CODECS,
   'KVS.Apply': { args: kvsRequest, reply: bool },
   'KVS.Get': { args: key, reply: indexedDirEntries },
