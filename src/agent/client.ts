@@ -7,6 +7,8 @@ import { hasForeignServer } from '../core/gossip/older-server.ts'
 import { serverInfo } from '../core/gossip/servers.ts'
 import { endingReads } from './acl/ending-reads.ts'
 import { clientRights } from './acl/open.ts'
+import type { WatchChanges } from './acl/remote-rights.ts'
+import { watchAclChanges } from './dispatch/acl-watcher.ts'
 import { clientDispatch } from './dispatch/client.ts'
 import { reloadedLimit } from './dispatch/rate-limit.ts'
 import { runRouter } from './dispatch/router.ts'
@@ -30,7 +32,10 @@ export async function startClient(parts: NodeParts): Promise<RunningNode> {
   const limit = reloadedLimit(config, host, onReload)
   const dispatch = ends.adopt(clientDispatch({ config, host, pool, router, limit, onReload, log }), stop)
   const { snapshot } = dispatch
-  const rights = clientRights({ config, host, tokens, caller: dispatch.caller, log: log.named('acl') })
+  const acl = { host, log: log.named('acl') }
+  const watchChanges: WatchChanges = (onChanges) =>
+    ends.defer(watchAclChanges({ ...acl, datacenter, area: 'lan', pool, pools, router }, onChanges))
+  const rights = clientRights({ ...acl, config, tokens, caller: dispatch.caller, watchChanges })
   /** Undefined when a server has come or gone since it was looked at. */
   let foreign: boolean | undefined
   const needed = () => {

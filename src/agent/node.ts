@@ -185,6 +185,7 @@ export async function runCommon(parts: CommonParts): Promise<Common> {
     measured: parts.measured,
     ...(host.profiler === undefined ? {} : { profiler: host.profiler }),
     authorize: authorizeBy(rights),
+    resolveToken: rights,
     tokens,
   }
   const turnAway = () => {

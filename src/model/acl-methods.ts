@@ -247,6 +247,18 @@ export interface AclMethods {
   'ACL.OIDCCallback': { args: AclOidcCallbackRequest; reply: AclToken }
   'ACL.Authorize': { args: AclAuthorizeRequest; reply: (AclAuthorization & { Allow: boolean })[] }
   'ACL.ReplicationStatus': { args: DCSpecificRequest; reply: AclReplicationStatus }
+  /** Proconsul's own. Blocks while `After` is the server's latest `Index`. */
+  'ACL.WatchChanges': { args: Reading & { After: number }; reply: AclChanges }
+}
+
+/** Tokens, policies and roles that were updated or deleted. */
+export interface AclChanges {
+  /** Position in one server's feed; not a Raft index. */
+  Index: number
+  /** The changes are not known individually: anything may have changed. */
+  Reset: boolean
+  /** Digests of their IDs. */
+  Changed: string[] | null
 }
 
 /** What tokens and roles have in common. */

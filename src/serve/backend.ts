@@ -161,6 +161,12 @@ export interface CachedReply<M extends Method> {
   ageMs: Millis
 }
 
+export interface ResolvedToken {
+  readonly can: Authorizer
+  /** Calls back once when the token has to be resolved again: it changed, expired or was deleted. @returns unsubscribes */
+  onEnd(run: () => void): () => void
+}
+
 export interface Backend extends Caller {
   self: Self
   snapshot: SnapshotCaller
@@ -182,6 +188,8 @@ export interface Backend extends Caller {
   leaf(wish: LeafWish, context?: CallContext): Promise<{ issued: IssuedCert; hit: boolean }>
   /** What this token may do. Rejects with a `ConsulError` for tokens that are not known. */
   authorize(token: string): Authorizer | Promise<Authorizer>
+  /** The same for long-lived responses. Absent where permissions never change. */
+  resolveToken?(token: string): ResolvedToken | Promise<ResolvedToken>
   /** Absent where the agent has none. */
   tokens?: OwnTokens
 }

@@ -15,9 +15,11 @@ import type { Disk, Host } from '../../host/host.ts'
 import { type AclToken, MANAGEMENT_POLICY_ID } from '../../model/acl.ts'
 import type { AclMethods, AclReplicationStatus } from '../../model/acl-methods.ts'
 import { ConsulError, ERRORS, errorFromText } from '../../model/errors.ts'
+import type { CallContext } from '../../model/rpc.ts'
 import { timeOf } from '../../model/time.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Replica } from '../raft/replica.ts'
+import type { ChangeFeed } from './change-feed.ts'
 import type { FindRights } from './rights.ts'
 
 /** In the data directory; holds the index that allows the first token to be made anew. */
@@ -29,9 +31,10 @@ type ActMethod =
   | 'ACL.RoleResolve'
   | 'ACL.Authorize'
   | 'ACL.ReplicationStatus'
+  | 'ACL.WatchChanges'
 
 export type AclActs = {
-  [M in ActMethod]: (args: AclMethods[M]['args']) => Promise<AclMethods[M]['reply']>
+  [M in ActMethod]: (args: AclMethods[M]['args'], context?: CallContext) => Promise<AclMethods[M]['reply']>
 }
 
 export interface AclActsParts {
@@ -41,6 +44,7 @@ export interface AclActsParts {
   store: Store
   replica: Pick<Replica, 'propose'>
   find: FindRights
+  feed: Pick<ChangeFeed, 'watch'>
   /** How far this server, which leads, has taken over what the primary datacenter has. */
   replication(): AclReplicationStatus
   log: Log
@@ -49,7 +53,7 @@ export interface AclActsParts {
 const refused = (message: string) => new ConsulError('refused', message)
 const NO_META = { Index: 0, LastContact: 0, KnownLeader: true }
 
-export function aclActs({ config, host, disk, store, replica, find, replication, log }: AclActsParts): AclActs {
+export function aclActs({ config, host, disk, store, replica, find, feed, replication, log }: AclActsParts): AclActs {
   /** @returns the index that an operator has put into the file; 0 for none */
   async function resetIndex(): Promise<number> {
     const bytes = await disk.readFile(RESET_FILE)
@@ -113,6 +117,8 @@ export function aclActs({ config, host, disk, store, replica, find, replication,
     },
 
     'ACL.ReplicationStatus': async () => replication(),
+
+    'ACL.WatchChanges': ({ After }, context) => feed.watch(After, context?.signal),
 
     async 'ACL.Authorize'({ Token = '', Requests }) {
       const { can } = await find(Token)

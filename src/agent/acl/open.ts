@@ -12,7 +12,7 @@ import { ConsulError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { SERVER_TOKEN } from '../../model/system-metadata.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { type KnownHere, remoteRights } from './remote-rights.ts'
+import { type KnownHere, remoteRights, type WatchChanges } from './remote-rights.ts'
 import { type FindRights, lasting, UNRESTRICTED } from './rights.ts'
 import { stateRights } from './state-rights.ts'
 import type { AgentTokens } from './tokens.ts'
@@ -26,6 +26,8 @@ export interface RightsParts {
   tokens: AgentTokens
   caller: Pick<Caller, 'call'>
   log: Log
+  /** Called once if this agent caches tokens of other servers. */
+  watchChanges?: WatchChanges | undefined
 }
 
 /** What is known to be secret is not written any more. The anonymous token's is a word that everybody knows. */
@@ -51,12 +53,13 @@ export function serverRights(parts: RightsParts & { store: Store; own: string })
   if (!acl.enabled) return () => UNRESTRICTED
   const compile = makeCompiler(acl.defaultPolicy)
   const hide = hideIn(parts.log)
-  const here = stateRights({ store, datacenter, compile, date: host.date, hide })
+  const here = stateRights({ store, datacenter, compile, host, hide })
   const isPrimary = datacenter === primaryDatacenter
   /** Without that nobody takes away here what the primary has taken away. */
   const keepsTokens = isPrimary || acl.tokenReplication
   const asked = { ...parts, acl, datacenter, askedDatacenter: primaryDatacenter, compile, hide }
-  const elsewhere = isPrimary ? undefined : remoteRights({ ...asked, known: knownHere(store) })
+  const watchChanges = keepsTokens ? undefined : parts.watchChanges
+  const elsewhere = isPrimary ? undefined : remoteRights({ ...asked, watchChanges, known: knownHere(store) })
   /** A datacenter that keeps the primary's tokens, and has some, knows all there are. */
   const knowsAll = () => keepsTokens && store.read((txn) => txn.counter('acl-tokens')) > 0
   return withOwnTokens(parts, (secret) => {

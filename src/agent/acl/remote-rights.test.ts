@@ -5,10 +5,12 @@ import { silentLog } from '../../base/log.ts'
 import { Registry } from '../../base/metrics.ts'
 import { makeCompiler } from '../../core/acl/compile.ts'
 import type { AclPolicy, AclToken } from '../../model/acl.ts'
+import type { AclChanges } from '../../model/acl-methods.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { timeOf } from '../../model/time.ts'
 import type { AclConfig } from '../config/acl.ts'
+import { changeDigest } from './change-feed.ts'
 import { type KnownHere, remoteRights } from './remote-rights.ts'
 import type { Rights } from './rights.ts'
 
@@ -33,12 +35,16 @@ function stage(acl: Partial<AclConfig> = {}, known?: Partial<KnownHere>) {
     failure: undefined as Error | undefined,
     datacenter: 'dc1',
   }
+  /** What a lagging follower still answers, where the test sets it. */
+  const follower = { token: undefined as AclToken | undefined }
+  let report: (changes: AclChanges) => void = () => {}
   const asked: string[] = []
   const hidden: string[] = []
   let now = 1
   const alarms = new Set<{ at: number; run: () => void }>()
   const answers = {
-    'ACL.TokenRead': () => {
+    'ACL.TokenRead': ({ AllowStale }: { AllowStale: boolean }) => {
+      if (AllowStale && follower.token !== undefined) return { Token: follower.token, SourceDatacenter: 'dc1' }
       if (servers.token === undefined) throw new ConsulError('acl-not-found')
       return { Token: servers.token, SourceDatacenter: servers.datacenter }
     },
@@ -59,6 +65,9 @@ function stage(acl: Partial<AclConfig> = {}, known?: Partial<KnownHere>) {
     acl: settings,
     ...{ datacenter: 'dc1', askedDatacenter: 'dc1', log: silentLog, hide: (secret: string) => hidden.push(secret) },
     compile: makeCompiler(settings.defaultPolicy),
+    watchChanges(onChanges) {
+      report = onChanges
+    },
     caller: { call } as unknown as Caller,
     host: {
       metrics: new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0),
@@ -75,6 +84,8 @@ function stage(acl: Partial<AclConfig> = {}, known?: Partial<KnownHere>) {
   const settle = () => new Promise<void>((done) => setImmediate(done))
   return {
     servers,
+    follower,
+    report: (...ids: string[]) => report({ Index: 0, Reset: ids.length === 0, Changed: ids.map(changeDigest) }),
     hidden,
     asked: () => asked.splice(0),
     alarms,
@@ -226,5 +237,73 @@ suite('rights that servers tell', () => {
     change()
     assert.deepEqual(may(await find()), [true, true])
     assert.deepEqual(asked(), [])
+  })
+})
+
+suite('changes that a server reports', () => {
+  for (const downPolicy of ['extend-cache', 'async-cache'] as const) {
+    test(`a changed policy applies to the next request, with ${downPolicy}`, async () => {
+      const { servers, find, report } = stage({ downPolicy })
+      await find()
+      servers.policies[0] = policy('reader', '')
+      report('reader')
+      assert.deepEqual(may(await find()), [false, false])
+    })
+  }
+
+  test('changes of other rows cost no call', async () => {
+    const { asked, find, report } = stage()
+    await find()
+    asked()
+    report('writer', 'another-accessor')
+    await find()
+    assert.deepEqual(asked(), [])
+  })
+
+  test('a lagging follower does not bring a deleted token back', async () => {
+    const { servers, follower, find, report } = stage()
+    await find()
+    follower.token = servers.token
+    servers.token = undefined
+    report('an-accessor')
+    for (let i = 0; i < 2; i++) await assert.rejects(find(), /ACL not found/)
+  })
+
+  test('a resolution that was under way is repeated', async () => {
+    const { servers, find, report } = stage()
+    const pending = find()
+    servers.token = undefined
+    servers.policies = []
+    report('an-accessor')
+    await assert.rejects(pending, /ACL not found/)
+  })
+
+  test('extend-cache does not revive a deleted token in a later outage', async () => {
+    const { servers, find, report, settle } = stage()
+    await find()
+    servers.token = undefined
+    report('an-accessor')
+    await settle()
+    servers.failure = DOWN
+    assert.deepEqual(may(await find()), [false, false])
+  })
+
+  test('a reset expires the cache, and leaves it to the down policy', async () => {
+    const { servers, asked, find, report } = stage()
+    await find()
+    asked()
+    report()
+    servers.failure = DOWN
+    assert.deepEqual(may(await find()), [true, false])
+    assert.deepEqual(asked(), ['ACL.TokenRead'])
+  })
+
+  test('a waiting response is notified at the expiration time, before the TTL is over', async () => {
+    const { servers, find, turn } = stage()
+    servers.token = { ...token(['reader']), ExpirationTime: timeOf(500) }
+    let ended = 0
+    ;(await find()).onEnd(() => ended++)
+    await turn(499)
+    assert.equal(ended, 1)
   })
 })

@@ -1,7 +1,9 @@
 /** What the bearer of a secret may do, for as long as nothing changes that. */
+import type { WallMs } from '../../base/units.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
-import type { Cancel } from '../../host/host.ts'
+import type { Cancel, Host } from '../../host/host.ts'
 import type { AclToken } from '../../model/acl.ts'
+import { msOf } from '../../model/time.ts'
 
 export interface Rights {
   readonly can: Authorizer
@@ -41,6 +43,7 @@ export class PassingRights implements Rights {
   readonly token: AclToken | undefined
   readonly #listeners = new Set<() => void>()
   readonly #watched: (watched: boolean) => void
+  #ended = false
 
   /** @param watched told whenever somebody begins to wait for the end, and when nobody does any more */
   constructor(can: Authorizer, token: AclToken | undefined, watched: (watched: boolean) => void = () => {}) {
@@ -57,19 +60,41 @@ export class PassingRights implements Rights {
 
   onEnd(run: () => void): Cancel {
     this.#listeners.add(run)
-    if (this.#listeners.size === 1) this.#watched(true)
+    // They may have ended while the caller awaited them.
+    if (this.#ended) queueMicrotask(() => this.end())
+    else if (this.#listeners.size === 1) this.#watched(true)
     return () => {
       if (this.#listeners.delete(run) && this.#listeners.size === 0) this.#watched(false)
     }
   }
 
   end(): void {
+    this.#ended = true
     if (this.#listeners.size === 0) return
     const listeners = [...this.#listeners]
     this.#listeners.clear()
     this.#watched(false)
     for (const run of listeners) run()
   }
+}
+
+/**
+ * Calls back when the wall clock reaches `expires`, also if that clock is set back meanwhile or the delay exceeds a timer's.
+ * @param expires infinite for a token that never expires
+ */
+export function onExpiry(host: Pick<Host, 'now' | 'date' | 'wake'>, expires: WallMs, run: () => void): Cancel {
+  if (expires === Number.POSITIVE_INFINITY) return never
+  const arm = (): Cancel =>
+    host.wake(host.now() + expires - host.date(), () => {
+      if (host.date() >= expires) run()
+      else cancel = arm()
+    })
+  let cancel = arm()
+  return () => cancel()
+}
+
+export function expiryOf({ ExpirationTime: expires }: AclToken): WallMs {
+  return expires === null ? Number.POSITIVE_INFINITY : msOf(expires)
 }
 
 /** By what a token is named in the log; "" where that cannot be learnt. */

@@ -16,11 +16,20 @@ const INDEXES = { Hash: null, CreateIndex: 0, ModifyIndex: 0 }
 function stage() {
   const store = makeStore(memoryRows())
   const clock = { now: 0 }
+  const timers = new Set<{ at: number; run(): void }>()
   let index = 0
   const write = (command: Command) => assert.notEqual(store.apply(++index, command).result.kind, 'failed')
   const find = stateRights({
     ...{ store, datacenter: 'dc1', compile: makeCompiler('deny'), hide: () => {} },
-    date: () => clock.now,
+    host: {
+      now: () => clock.now,
+      date: () => clock.now,
+      wake(at, run) {
+        const timer = { at, run }
+        timers.add(timer)
+        return () => timers.delete(timer)
+      },
+    },
   })
   const options = { CAS: false, AllowMissingLinks: true, ProhibitUnprivileged: false, FromReplication: false }
   const setPolicy = (level: string, Datacenters: string[] | null = null) => {
@@ -43,7 +52,7 @@ function stage() {
     write({ type: 'ACLTokenSet', body: { ...options, Tokens: [token] } })
   }
   const mayWrite = () => find('secret')?.can.allowed('key', 'write', 'k')
-  return { clock, write, find, setPolicy, setRole, setToken, mayWrite }
+  return { clock, timers, write, find, setPolicy, setRole, setToken, mayWrite }
 }
 
 suite('rights of the state', () => {
@@ -80,6 +89,32 @@ suite('rights of the state', () => {
     setPolicy('write')
     assert.equal(ended, 1)
     assert.notEqual(find('secret'), rights)
+  })
+
+  test('notify a waiting response at the expiration time, with a timer only while one waits', () => {
+    const { clock, timers, find, setToken } = stage()
+    setToken({ ExpirationTime: timeOf(1_000) })
+    const rights = find('secret')!
+    rights.onEnd(() => assert.fail('unsubscribed'))()
+    assert.equal(timers.size, 0)
+    let ended = 0
+    rights.onEnd(() => ended++)
+    const [timer] = timers
+    assert.equal(timer?.at, 1_000)
+    clock.now = 1_000
+    timer.run()
+    assert.equal(ended, 1)
+  })
+
+  test('notify a response that subscribes after they have ended', async () => {
+    const { write, find, setToken } = stage()
+    setToken({})
+    const rights = find('secret')!
+    write({ type: 'ACLTokenDelete', body: { TokenIDs: ['accessor'] } })
+    let ended = 0
+    rights.onEnd(() => ended++)
+    await Promise.resolve()
+    assert.equal(ended, 1)
   })
 
   test('end when the token expires, though it is still there', () => {

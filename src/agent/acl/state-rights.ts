@@ -8,10 +8,9 @@ import { policiesOf } from '../../core/acl/grants.ts'
 import type { ReadTxn } from '../../core/store/rows.ts'
 import type { Store } from '../../core/store/store.ts'
 import { exactKey, fold } from '../../core/store/tables.ts'
-import type { Cancel } from '../../host/host.ts'
+import type { Cancel, Host } from '../../host/host.ts'
 import type { AclPolicy, AclToken } from '../../model/acl.ts'
-import { msOf } from '../../model/time.ts'
-import { PassingRights } from './rights.ts'
+import { expiryOf, onExpiry, PassingRights } from './rights.ts'
 
 /** Of so many secrets the rights are remembered. */
 const REMEMBERED_MAX = 65_536
@@ -20,8 +19,7 @@ export interface StateRightsParts {
   store: Store
   datacenter: string
   compile: Compile
-  /** The wall clock, by which tokens expire. */
-  date(): WallMs
+  host: Pick<Host, 'now' | 'date' | 'wake'>
   /** Called with each secret that a token is found for. */
   hide(secret: string): void
 }
@@ -33,7 +31,7 @@ interface Remembered {
 }
 
 /** @returns undefined for a secret that no token of the state has, or one that has expired */
-export function stateRights({ store, datacenter, compile, date, hide }: StateRightsParts) {
+export function stateRights({ store, datacenter, compile, host, hide }: StateRightsParts) {
   const remembered = new Map<string, Remembered>()
 
   function forget(secret: string): void {
@@ -47,7 +45,7 @@ export function stateRights({ store, datacenter, compile, date, hide }: StateRig
   return (secret: string): PassingRights | undefined => {
     const known = remembered.get(secret)
     if (known !== undefined) {
-      if (known.expires === Number.POSITIVE_INFINITY || date() < known.expires) return known.rights
+      if (known.expires === Number.POSITIVE_INFINITY || host.date() < known.expires) return known.rights
       forget(secret)
       return undefined
     }
@@ -55,9 +53,13 @@ export function stateRights({ store, datacenter, compile, date, hide }: StateRig
     if (found === undefined) return undefined
     const { token, policies, rows } = found
     hide(secret)
-    const expires = token.ExpirationTime === null ? Number.POSITIVE_INFINITY : msOf(token.ExpirationTime)
-    if (date() >= expires) return undefined
-    const rights = new PassingRights(compile(policies, token.AccessorID), token)
+    const expires = expiryOf(token)
+    if (host.date() >= expires) return undefined
+    let cancelExpiry: Cancel | undefined
+    const rights = new PassingRights(compile(policies, token.AccessorID), token, (watched) => {
+      cancelExpiry?.()
+      cancelExpiry = watched ? onExpiry(host, expires, () => forget(secret)) : undefined
+    })
     const unwatch = store.watch({ keys: rows, prefixes: new Set() }, () => forget(secret))
     remembered.set(secret, { rights, expires, unwatch })
     if (remembered.size > REMEMBERED_MAX) forget(remembered.keys().next().value!)

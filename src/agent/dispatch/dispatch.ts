@@ -350,7 +350,11 @@ export function makeDispatch(parts: DispatchParts): Dispatch {
           atLeader(method, args, context, () => timed(meters.took(method), () => write(meaning, args))),
         )
       case 'act': {
-        const run = () => (acts[method as ActMethod] as (args: unknown) => Reply<M> | Promise<Reply<M>>)(args)
+        const handler = acts[method as ActMethod] as (
+          args: unknown,
+          context: CallContext,
+        ) => Reply<M> | Promise<Reply<M>>
+        const run = () => handler(args, context)
         const meter = meters.took(method)
         const here = meter === undefined ? run : () => timed(meter, async () => run())
         const leaders =

@@ -20,7 +20,9 @@ import type { OperatorHealthReply } from '../../model/operator.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { SnapshotCaller } from '../../model/snapshot.ts'
 import { aclActs } from '../acl/acts.ts'
+import { makeChangeFeed } from '../acl/change-feed.ts'
 import { serverRights } from '../acl/open.ts'
+import type { WatchChanges } from '../acl/remote-rights.ts'
 import { authorizeBy, type FindRights } from '../acl/rights.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { OnReload } from '../config/reload.ts'
@@ -33,6 +35,7 @@ import { alsoByGrpc } from '../rpc/grpc-calls.ts'
 import { makePool, type Pool } from '../rpc/pool.ts'
 import { withFirstCalls } from '../tls/first-call.ts'
 import type { AgentTls } from '../tls/tls.ts'
+import { watchAclChanges } from './acl-watcher.ts'
 import { type ActsParts, serverActs } from './acts.ts'
 import type { LeadersAuthority } from './authority-acts.ts'
 import { type Dispatch, makeDispatch } from './dispatch.ts'
@@ -99,7 +102,18 @@ export function openDispatch(parts: DispatchParts): OpenDispatch {
   const call: Dispatch['call'] = (method, args, context) => dispatch.call(method, args, context)
   const own = uuid(host.random)
   log.secrets.hide(own)
-  const rights = serverRights({ own, config, host, tokens, caller: { call }, store, log: log.named('acl') })
+  const aclLog = log.named('acl')
+  const feed = ends.adopt(makeChangeFeed(host, store), stop)
+  const primary = { datacenter: config.primaryDatacenter, area: 'wan', host, pool, pools, router, log: aclLog } as const
+  const watchChanges: WatchChanges = (onChanges) =>
+    ends.defer(
+      watchAclChanges(primary, (changes) => {
+        onChanges(changes)
+        // This datacenter's client agents cache the primary's tokens too.
+        feed.relay(changes)
+      }),
+    )
+  const rights = serverRights({ own, config, host, tokens, caller: { call }, store, watchChanges, log: aclLog })
   const authorize = authorizeBy(rights)
   const operator = operatorActs({
     datacenter: config.datacenter,
@@ -119,8 +133,9 @@ export function openDispatch(parts: DispatchParts): OpenDispatch {
       store,
       replica,
       find: rights,
+      feed,
       replication: () => leader().aclReplication(),
-      log: log.named('acl'),
+      log: aclLog,
     }),
     login: loginActs({
       primaryDatacenter: config.primaryDatacenter,

@@ -6,10 +6,10 @@ import type { ReadTxn } from '../../core/store/rows.ts'
 import { ANONYMOUS_TOKEN_ID } from '../../model/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { ToDatacenter } from '../../model/query.ts'
-import type { Args, Method, Reply } from '../../model/rpc.ts'
+import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 
 /** The methods that the server answers from itself rather than from the state. */
-export type Acts = { [M in ActMethod]: (args: Args<M>) => Reply<M> | Promise<Reply<M>> }
+export type Acts = { [M in ActMethod]: (args: Args<M>, context?: CallContext) => Reply<M> | Promise<Reply<M>> }
 export type ActMethod =
   | 'ACL.BootstrapTokens'
   | 'ACL.PolicyResolve'
@@ -20,6 +20,7 @@ export type ActMethod =
   | 'ACL.OIDCCallback'
   | 'ACL.Authorize'
   | 'ACL.ReplicationStatus'
+  | 'ACL.WatchChanges'
   | 'ConnectCA.Sign'
   | 'ConnectCA.SignIntermediate'
   | 'ConnectCA.ConfigurationSet'
@@ -171,6 +172,8 @@ export const LEADERS_ACTS: ReadonlySet<Method> = new Set<Method>([
 
 /** These are the leader's too, unless the asker takes what any server knows. */
 export const LEADERS_READS: ReadonlySet<Method> = new Set<Method>([
+  'ACL.PolicyResolve',
+  'ACL.RoleResolve',
   'Operator.RaftGetConfiguration',
   'Operator.AutopilotGetConfiguration',
 ])

@@ -69,6 +69,7 @@ export const METHOD_NEEDS: Record<Method, Needs> = {
   'ACL.OIDCAuthURL': ANYBODY,
   'ACL.OIDCCallback': ANYBODY,
   'ACL.ReplicationStatus': ANYBODY,
+  'ACL.WatchChanges': ANYBODY,
 
   'KVS.Apply': needs('key:write'),
   'KVS.Get': needs('key:read'),

@@ -10,6 +10,7 @@ import { type Random, shuffle } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { Coordinate, DatacenterMap } from '../../model/coordinate.ts'
 import { distanceSeconds } from './coordinate.ts'
+import { LOG_TAG } from './log-level.ts'
 import { isServer } from './pools.ts'
 import type { MemberEventKind, SerfMember } from './roster.ts'
 
@@ -24,6 +25,8 @@ export interface ServerInfo {
   address: string
   /** Gossip counts it as failed: it may be asked when nobody else is left. */
   failed: boolean
+  /** It runs Proconsul, not Consul. */
+  proconsul?: boolean
 }
 
 export type ServersInput =
@@ -168,6 +171,7 @@ export function serverInfo({ name, addr, tags, status }: SerfMember): ServerInfo
     datacenter,
     address: joinHostPort(addr, tags.port ?? ''),
     failed: status === 'failed',
+    ...(tags[LOG_TAG] !== undefined && { proconsul: true }),
   }
 }
 

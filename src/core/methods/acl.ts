@@ -12,6 +12,7 @@ export const aclMethods = {
   ...aclLoginMethods,
   'ACL.Authorize': { kind: 'act' },
   'ACL.ReplicationStatus': { kind: 'act' },
+  'ACL.WatchChanges': { kind: 'act' },
 } satisfies Partial<MethodTable>
 
 /** Those of servers where access control is off. How far its replication is may be asked all the same. */

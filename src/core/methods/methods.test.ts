@@ -517,6 +517,7 @@ test('the server itself answers few methods', () => {
     'ACL.PolicyResolve',
     'ACL.ReplicationStatus',
     'ACL.RoleResolve',
+    'ACL.WatchChanges',
     'AutoConfig.InitialConfiguration',
     'AutoEncrypt.Sign',
     'Catalog.ListDatacenters',

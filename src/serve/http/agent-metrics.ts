@@ -7,7 +7,7 @@ import type { HttpResponse } from '../../host/host.ts'
 import { indentJson, jsonText, jsonTextMap, jsonValue } from '../../wire/json/json.ts'
 import { type Exchange, jsonCompact, plain } from './exchange.ts'
 import { permitAgent } from './permit.ts'
-import { openStream } from './stream.ts'
+import { openAgentStream } from './stream.ts'
 
 export async function metrics(exchange: Exchange): Promise<HttpResponse> {
   await permitAgent(exchange, 'read')
@@ -26,7 +26,7 @@ const WAITING_INTERVALS_MAX = 6
 
 export async function metricsStream(exchange: Exchange): Promise<HttpResponse> {
   await permitAgent(exchange, 'read')
-  const stream = openStream(exchange, WAITING_INTERVALS_MAX)
+  const stream = openAgentStream(exchange, WAITING_INTERVALS_MAX)
   const off = exchange.backend.measured.follow((interval) => {
     stream.push(`${indentJson(intervalJson(interval))}\n`)
   })

@@ -5,7 +5,7 @@ import type { HttpResponse } from '../../host/host.ts'
 import { badRequest } from './errors.ts'
 import type { Exchange } from './exchange.ts'
 import { permitAgent } from './permit.ts'
-import { openStream } from './stream.ts'
+import { openAgentStream } from './stream.ts'
 
 /** Lines that wait for a slow reader; further ones are dropped, and counted. */
 const WAITING_LINES_MAX = 512
@@ -26,7 +26,7 @@ export async function monitor(exchange: Exchange): Promise<HttpResponse> {
   const level = Object.hasOwn(LEVEL_NAMES, name.toUpperCase()) ? LEVEL_NAMES[name.toUpperCase()] : undefined
   if (level === undefined) throw badRequest(`Unknown log level: ${name}`)
   const form = params.has('logjson') ? jsonLine : textLine
-  const stream = openStream(exchange, WAITING_LINES_MAX)
+  const stream = openAgentStream(exchange, WAITING_LINES_MAX)
   let dropped = 0
   const off = backend.log.tap(level, (record) => {
     if (!stream.push(`${form(record, backend.date())}\n`)) dropped += 1

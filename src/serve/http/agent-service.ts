@@ -12,6 +12,7 @@ import { HttpError } from './errors.ts'
 import { type Exchange, jsonCompact, refuseNamespace } from './exchange.ts'
 import { readWait } from './options.ts'
 import { authorizer } from './permit.ts'
+import { type AccessCheck, whileAuthorized } from './revocation.ts'
 import { serviceHash } from './service-hash.ts'
 
 const WAIT_DEFAULT_MS = 300_000
@@ -19,28 +20,40 @@ const WAIT_MS_MAX = 600_000
 /** A wait is stretched by a random part of it up to this, so that crowds spread. */
 const WAIT_JITTER_FRACTION = 1 / 16
 
-export async function localService(exchange: Exchange): Promise<HttpResponse> {
+export function localService(exchange: Exchange): Promise<HttpResponse> {
+  if (exchange.params.get('hash') === '') return readService(exchange, undefined)
+  const check: AccessCheck = (can) => {
+    const found = findService(exchange)
+    if (found !== undefined) demand(can, 'service', 'read', found.Service)
+  }
+  return whileAuthorized(exchange, check, (signal) => readService(exchange, signal))
+}
+
+function findService({ backend, rest }: Exchange): NodeService | undefined {
+  return backend.self.services().find(({ service }) => service.ID === rest)?.service
+}
+
+/** @param gone undefined for a request that does not block */
+async function readService(exchange: Exchange, gone: AbortSignal | undefined): Promise<HttpResponse> {
   const options: QueryOptions = {}
   readWait(exchange, options)
   refuseNamespace(exchange)
-  const { rest, params, backend, request } = exchange
+  const { rest, params, backend } = exchange
   const { self } = backend
   const known = params.get('hash')
   const asked = (options.MaxQueryTime ?? 0) / NANOS_PER_MS || WAIT_DEFAULT_MS
   const wait = Math.min(asked, WAIT_MS_MAX) * (1 + backend.random.float() * WAIT_JITTER_FRACTION)
   const until = backend.now() + wait
-  const gone = new AbortController()
-  if (known !== '') request.onGone(() => gone.abort())
   for (;;) {
     // Who waits may have lost the right meanwhile.
     const can = await authorizer(exchange)
-    const found = self.services().find(({ service }) => service.ID === rest)?.service
+    const found = findService(exchange)
     if (found === undefined) throw new HttpError(404, `unknown service ID: ${rest}`)
     demand(can, 'service', 'read', found.Service)
     const hash = hashOf(found)
     const leftMs = until - backend.now()
-    if (known === hash && leftMs > 0 && !gone.signal.aborted) {
-      if (await self.nextChange(leftMs, gone.signal)) continue
+    if (known === hash && leftMs > 0 && gone?.aborted === false) {
+      if (await self.nextChange(leftMs, gone)) continue
     }
     const response = jsonCompact(exchange, agentServiceJson(found, exchange.backend.self.datacenter, hash))
     response.headers.push('X-Consul-Contenthash', hash)

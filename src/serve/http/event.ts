@@ -11,6 +11,7 @@ import { HttpError } from './errors.ts'
 import { type Exchange, jsonCompact, tellFiltered } from './exchange.ts'
 import { datacenter, readWait, token } from './options.ts'
 import { authorizer } from './permit.ts'
+import { ANY_TOKEN, whileAuthorized } from './revocation.ts'
 
 /** Nobody waits longer for the next event. */
 const WAIT_MS_MAX = 600_000
@@ -30,32 +31,34 @@ export async function fireEvent(exchange: Exchange): Promise<HttpResponse> {
   return jsonCompact(exchange, eventJson(event))
 }
 
-export async function listEvents(exchange: Exchange): Promise<HttpResponse> {
-  const { params, backend, request } = exchange
+export function listEvents(exchange: Exchange): Promise<HttpResponse> {
+  return whileAuthorized(exchange, ANY_TOKEN, (signal) => readEvents(exchange, signal))
+}
+
+async function readEvents(exchange: Exchange, gone: AbortSignal): Promise<HttpResponse> {
+  const { params, backend } = exchange
   const options: QueryOptions = {}
   readWait(exchange, options)
   const known = BigInt(params.get('index') || '0')
   const name = params.get('name')
   const waitMs = (options.MaxQueryTime ?? 0) / NANOS_PER_MS
   const until = backend.now() + Math.min(WAIT_MS_MAX, waitMs > 0 ? waitMs : WAIT_MS_MAX)
-  const gone = new AbortController()
-  request.onGone(() => gone.abort())
-  for (;;) {
+  for (let stopping = false; ; ) {
     // Who waits may have lost a right meanwhile.
     const can = await authorizer(exchange)
     const found = backend.self.events().filter((event) => name === '' || event.Name === name)
     const events = found.filter((event) => can.allowed('event', 'read', event.Name))
     const index = indexOf(events.at(-1))
     const leftMs = until - backend.now()
-    if (known === 0n || index !== known || leftMs <= 0 || gone.signal.aborted) {
+    if (known === 0n || index !== known || leftMs <= 0 || gone.aborted || stopping) {
       const response = jsonCompact(exchange, `[${events.map(eventJson).join(',')}]`)
       response.headers.push('X-Consul-Index', String(index))
       return tellFiltered(response, events.length < found.length, token(exchange))
     }
     const before = backend.self.events().at(-1)
-    await backend.self.nextEvent(leftMs, gone.signal)
+    await backend.self.nextEvent(leftMs, gone)
     // Woken without an event: the agent stops.
-    if (backend.self.events().at(-1) === before && backend.now() < until) gone.abort()
+    stopping = backend.self.events().at(-1) === before && backend.now() < until
   }
 }
 

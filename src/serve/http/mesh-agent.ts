@@ -18,6 +18,7 @@ import { readJson } from './json-body.ts'
 import { readOptions, token } from './options.ts'
 import { authorizer } from './permit.ts'
 import { contextOf } from './read.ts'
+import { type AccessCheck, whileAuthorized } from './revocation.ts'
 
 /** Asked for by the service's name, not by an instance's id. */
 export async function leaf(exchange: Exchange): Promise<HttpResponse> {
@@ -25,9 +26,10 @@ export async function leaf(exchange: Exchange): Promise<HttpResponse> {
   const { backend, rest: service } = exchange
   const { MinQueryIndex: index = 0, MaxQueryTime = 0, Token = '' } = readOptions(exchange)
   // What was signed for this token once is not handed out after it has lost its rights.
-  demand(await authorizer(exchange), 'service', 'write', service)
+  const check: AccessCheck = (can) => demand(can, 'service', 'write', service)
+  check(await authorizer(exchange))
   const wish = { service, names: [], token: Token, index, waitMs: MaxQueryTime / NANOS_PER_MS }
-  const { issued, hit } = await backend.leaf(wish, contextOf(exchange))
+  const { issued, hit } = await whileAuthorized(exchange, check, (signal) => backend.leaf(wish, { signal }))
   const response = jsonCompact(exchange, issuedCertJson(issued))
   response.headers.push('X-Cache', hit ? 'HIT' : 'MISS', 'X-Consul-Index', String(issued.ModifyIndex))
   return response

@@ -4,11 +4,13 @@
  * refused by name.
  */
 import { messageOf } from '../../base/message-of.ts'
+import { demand } from '../../core/acl/denied.ts'
 import type { HttpResponse, Profiler, ProfileWish } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { HttpError } from './errors.ts'
 import { type Exchange, plain } from './exchange.ts'
 import { permit } from './permit.ts'
+import { type AccessCheck, whileAuthorized } from './revocation.ts'
 
 type Kind = ProfileWish['kind']
 
@@ -55,18 +57,17 @@ export async function profiler(exchange: Exchange): Promise<HttpResponse> {
     }
     if (wantsText(params.get('debug'))) return failed(400, 'seconds and debug params are incompatible')
   }
-  return measured(exchange, source, name)
+  const check: AccessCheck = (can) => demand(can, 'operator', 'read', '')
+  return whileAuthorized(exchange, check, (signal) => measured(exchange, source, name, signal))
 }
 
-async function measured({ params, request }: Exchange, source: Profiler, kind: Kind): Promise<HttpResponse> {
-  const gone = new AbortController()
-  request.onGone(() => gone.abort())
+async function measured({ params }: Exchange, source: Profiler, kind: Kind, gone: AbortSignal): Promise<HttpResponse> {
   const asText = kind !== 'profile' && wantsText(params.get('debug'))
   const seconds = Math.min(positive(params.get('seconds')) || SECONDS[kind], SECONDS_MAX)
   let body: Uint8Array
   try {
     const collect = positive(params.get('gc')) > 0
-    body = await source.take({ kind, ms: seconds * 1000, asText, collect, gone: gone.signal })
+    body = await source.take({ kind, ms: seconds * 1000, asText, collect, gone })
   } catch (error) {
     const reason = messageOf(error)
     return failed(500, kind === 'profile' ? `Could not enable CPU profiling: ${reason}` : reason)

@@ -1,19 +1,30 @@
 /** Answers that go on: pieces reach the asker as they come, until one of the two ends it. */
+import { demand } from '../../core/acl/denied.ts'
 import type { Exchange } from './exchange.ts'
+import { onRevoked } from './revocation.ts'
 
 export interface Stream {
   /** For the body of an answer with `live`. */
   body: AsyncIterable<Uint8Array>
   /** False when the piece was dropped, since too many wait for a slow asker. */
   push(piece: string): boolean
+  /** What was pushed before is still sent. */
   end(): void
-  /** Aborted when nobody listens any more. */
+  /** Aborted once the stream has ended or the client has disconnected. */
   gone: AbortSignal
 }
 
 const utf8 = new TextEncoder()
 /** Of text that waits, besides the first piece of it. */
 const WAITING_CHARS_MAX = 1 << 20
+
+/** A stream of the agent's own data, which ends when its token loses `agent:read`. */
+export function openAgentStream(exchange: Exchange, waitingMax: number): Stream {
+  const stream = openStream(exchange, waitingMax)
+  const { nodeName } = exchange.backend.self
+  onRevoked(exchange, (can) => demand(can, 'agent', 'read', nodeName), stream.gone, stream.end)
+  return stream
+}
 
 /** @param waitingMax pieces that wait at a time */
 export function openStream({ request }: Exchange, waitingMax: number): Stream {
@@ -57,9 +68,6 @@ export function openStream({ request }: Exchange, waitingMax: number): Stream {
       wake()
       return true
     },
-    end() {
-      ended = true
-      wake()
-    },
+    end: finish,
   }
 }

@@ -124,6 +124,10 @@ export const ACL_METHOD_CODECS: Codecs = {
   'ACL.RoleList': { args: struct({ ...READING, Policy: text }), reply: roles },
   'ACL.RoleBatchRead': { args: roleBatch, reply: roles },
   'ACL.RoleResolve': { args: roleBatch, reply: roles },
+  'ACL.WatchChanges': {
+    args: struct({ ...READING, After: int }),
+    reply: struct({ Index: int, Reset: bool, Changed: list(text) }),
+  },
   'ACL.BindingRuleRead': {
     args: struct({ ...READING, BindingRuleID: text }),
     reply: struct({ ...QUERY_META, BindingRule: pointer(aclBindingRule) }),
