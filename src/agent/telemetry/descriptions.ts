@@ -174,6 +174,7 @@ export const DESCRIPTIONS = {
     'grpc.server.connection.count': 'Connections that others opened to follow changes over gRPC.',
     'grpc.server.request.count': 'Calls over gRPC.',
     'grpc.server.stream.count': 'Times that others began to follow a service over gRPC.',
+    'limit.reached': 'Times that a limit on connections, streams, requests or resources was reached, by limit.',
     'memberlist.degraded.probe': 'Probes that were given more time, since this agent itself is slow.',
     'memberlist.degraded.timeout': 'Members declared dead though fewer others than expected had confirmed it.',
     'memberlist.msg.alive': 'News that a member lives.',
