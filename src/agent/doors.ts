@@ -4,6 +4,7 @@
  */
 import type { Ends } from '../base/ends.ts'
 import { joinHostPort, socketPath } from '../base/host-port.ts'
+import { limitReporter } from '../base/limits.ts'
 import { messageOf } from '../base/message-of.ts'
 import { makeServiceTtls, type Zone } from '../core/dns/zone.ts'
 import { bound } from '../host/bound.ts'
@@ -62,6 +63,7 @@ export async function openHttp(
     connsPerClientMax: config.httpMaxConnsPerClient,
     headBytesMax: config.http.maxHeaderBytes,
     socket: config.http.socket,
+    reportLimit: limitReporter(host),
   }
   const secured = { ...limits, secure: { server: tls.https, handshakeMs: config.tls.httpsHandshakeMs } }
   onReload((fresh) => {

@@ -18,17 +18,22 @@ export class HeldBodies {
   readonly #bytesMax: number
   /** In the order in which they became large. */
   readonly #held = new Map<Holder, number>()
+  readonly #onFull: () => void
   #total = 0
 
-  constructor(bytesMax: number = HELD_BYTES_MAX) {
+  /** @param onFull called whenever the total reaches `bytesMax` */
+  constructor(bytesMax: number = HELD_BYTES_MAX, onFull: () => void = () => {}) {
+    this.#onFull = onFull
     this.#bytesMax = bytesMax
   }
 
   /** @param bytes of its body so far */
   hold(holder: Holder, bytes: number): void {
     if (bytes <= SMALL_BYTES_MAX) return
+    const wasFull = this.#total >= this.#bytesMax
     this.#total += bytes - (this.#held.get(holder) ?? 0)
     this.#held.set(holder, bytes)
+    if (!wasFull && this.#total >= this.#bytesMax) this.#onFull()
   }
 
   /** Whether more of its body may be read. */

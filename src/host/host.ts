@@ -2,6 +2,7 @@
  * The only way to the world: clock, chance, network, disk, processes. Give an agent the real host (node.ts) and it
  * serves; give it a simulated one and a cluster lives in virtual time. Types alone: no code here.
  */
+import type { Limit, ReportLimit } from '../base/limits.ts'
 import type { Log } from '../base/log.ts'
 import type { Metrics } from '../base/metrics.ts'
 import type { Random } from '../base/random.ts'
@@ -137,6 +138,7 @@ export interface HttpLimits {
   heldBytesMax?: number
   closeGraceMs?: number
   requestTimeoutMs?: number
+  reportLimit?: ReportLimit
 }
 
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>
@@ -193,6 +195,9 @@ export interface Conn {
 export interface StreamLimits {
   /** Open connections of the listener; more are closed at once. */
   connectionsMax?: number
+  /** How reaching `connectionsMax` is reported. */
+  connectionsLimit?: Limit
+  reportLimit?: ReportLimit
 }
 
 export interface LoadedLog {
@@ -354,7 +359,7 @@ export interface Host {
     limits?: HttpLimits,
   ): Promise<Listener>
   udp(bind: Address, receive: (bytes: Uint8Array, from: Address, port: UdpPort) => void): Promise<UdpPort>
-  messages(bind: Address, handle: MessageHandler): Promise<Listener>
+  messages(bind: Address, handle: MessageHandler, reportLimit?: ReportLimit): Promise<Listener>
   /** Byte streams over TCP. `on` is called for each that a peer opens, and must `open` or `destroy` it. */
   listen(bind: Address, on: (conn: Conn) => void, limits?: StreamLimits): Promise<Listener>
   /** Opens one. Rejects with the system's error, or ETIMEDOUT after `timeoutMs` (10 s unless given). */

@@ -7,6 +7,7 @@
  * is one write.
  */
 import type { Socket } from 'node:net'
+import type { ReportLimit } from '../base/limits.ts'
 import {
   ChunkedReader,
   HeadFault,
@@ -21,6 +22,7 @@ import { BodyStream } from './body-stream.ts'
 import type { HeldBodies } from './held-bodies.ts'
 import type { BodyChunks, HttpHandler, HttpResponse } from './host.ts'
 import { knowsChunks, type Manner, sendChunks, sendHeadOfChunks, sendWhole } from './http-answer.ts'
+import { HTTP_LIMITS } from './http-limits.ts'
 import { Request } from './http-request.ts'
 import { Unread } from './unread.ts'
 
@@ -43,6 +45,7 @@ export interface Site {
   readonly bodyBytesMax: (method: string, url: string) => number
   readonly connections: Set<Client>
   readonly held: HeldBodies
+  readonly reportLimit: ReportLimit
   /** Of a request's first line and headers. */
   readonly headBytesMax: number
   /** How often late requests have been looked for, from 1 on: the time as connections know it, asked for nothing. */
@@ -133,6 +136,7 @@ export class HttpConnection implements Client {
     if (this.#paused && this.#incoming?.purpose === 'stream') this.#since = this.#site.sweeps
     if (this.#request !== undefined && this.#incoming === undefined) return
     if (this.#site.sweeps - this.#since <= (this.#request === undefined ? head : whole)) return
+    this.#report('requestTimeout')
     if (this.#answering) this.destroy()
     else this.#refuse(TOO_LATE)
   }
@@ -248,6 +252,7 @@ export class HttpConnection implements Client {
       this.#persistent = false
       this.#lingers = true
       request.tooLarge = head.length > bytesMax
+      if (request.tooLarge) this.#report('bodySize')
       if (head.expect === 'continue') return this.#answer(request)
       this.#answering = true
       return this.#reply({ status: 417, headers: [] })
@@ -269,6 +274,7 @@ export class HttpConnection implements Client {
     incoming.parts = []
     this.#site.held.release(this)
     request.tooLarge = true
+    this.#report('bodySize')
     this.#answer(request)
   }
 
@@ -418,7 +424,12 @@ export class HttpConnection implements Client {
     else this.#since = 0
   }
 
+  #report(limit: keyof typeof HTTP_LIMITS): void {
+    this.#site.reportLimit(HTTP_LIMITS[limit], { client: this.#socket.remoteAddress })
+  }
+
   #refuse({ status, text }: HeadFault): void {
+    if (status === TOO_LARGE.status) this.#report('headerSize')
     const headers = 'Content-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n'
     this.#socket.write(`HTTP/1.1 ${status}\r\n${headers}${text}`, 'latin1')
     this.#end()

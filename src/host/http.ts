@@ -10,11 +10,13 @@ import { chmod, chown, readFile, rm, stat } from 'node:fs/promises'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { dirname } from 'node:path'
 import { socketPath } from '../base/host-port.ts'
+import { IGNORE_LIMITS, type ReportLimit } from '../base/limits.ts'
 import { messageOf } from '../base/message-of.ts'
 import type { Millis } from '../base/units.ts'
 import { HeldBodies } from './held-bodies.ts'
 import type { Address, HttpHandler, HttpLimits, Listener } from './host.ts'
 import { HttpConnection, type Site } from './http-connection.ts'
+import { HTTP_LIMITS } from './http-limits.ts'
 
 /** A client must have sent its headers, and its whole request, within these. */
 const HEADERS_TIMEOUT_MS: Millis = 60_000
@@ -40,16 +42,18 @@ export async function listenHttp(
   handle: HttpHandler,
   limits: HttpLimits = {},
 ): Promise<Listener> {
+  const { reportLimit = IGNORE_LIMITS } = limits
   const site: Site = {
     handle,
+    reportLimit,
     bodyBytesMax,
     connections: new Set(),
-    held: new HeldBodies(limits.heldBytesMax),
+    held: new HeldBodies(limits.heldBytesMax, () => reportLimit(HTTP_LIMITS.bodyMemory)),
     headBytesMax: (limits.headBytesMax ?? HEAD_BYTES_MAX) + HEAD_BYTES_SPARE,
     sweeps: 1,
     closing: false,
   }
-  const welcome = limitClients(limits)
+  const welcome = limitClients(limits, reportLimit)
   const { serveSecurely } = limits.secure === undefined ? {} : await import('./https.ts')
   const tuning = { noDelay: true, keepAlive: true, keepAliveInitialDelay: TCP_KEEPALIVE_DELAY_MS }
   const server = createServer({ allowHalfOpen: true, ...tuning }, (socket) => {
@@ -104,13 +108,19 @@ const TOO_MANY = 'Your IP is issuing too many concurrent connections, please rat
 const TURNED_AWAY = `HTTP/1.1 429 Too Many Requests\r\nContent-Type: text/plain\r\nContent-Length: ${TOO_MANY.length}\r\nConnection: close\r\n\r\n${TOO_MANY}`
 
 /** @returns whether that client may have one more connection, which is counted until it closes. The limit may change at any time. */
-function limitClients(limits: Pick<HttpLimits, 'connsPerClientMax'>): (socket: Socket) => boolean {
+function limitClients(
+  limits: Pick<HttpLimits, 'connsPerClientMax'>,
+  reportLimit: ReportLimit,
+): (socket: Socket) => boolean {
   const open = new Map<string, number>()
   return (socket) => {
     const client = socket.remoteAddress ?? ''
     const count = open.get(client) ?? 0
     const max = limits.connsPerClientMax ?? 0
-    if (max > 0 && count >= max) return false
+    if (max > 0 && count >= max) {
+      reportLimit(HTTP_LIMITS.connections, { client, max })
+      return false
+    }
     open.set(client, count + 1)
     socket.once('close', () => {
       const left = open.get(client)! - 1

@@ -8,9 +8,13 @@ import type { TLSSocket } from 'node:tls'
 import { BodyStream } from './body-stream.ts'
 import type { Address, BodyChunks, HttpRequest, HttpResponse } from './host.ts'
 import type { Client, Site } from './http-connection.ts'
+import { HTTP_LIMITS } from './http-limits.ts'
+import { closeWithPeer, NO_RESET_LIMIT } from './http2-session.ts'
 
 /** Requests of one client at a time, as Go's server has it. */
 const STREAMS_MAX = 250
+/** Handlers still running for one connection. Only a client that resets streams faster than they finish gets here. */
+const HANDLERS_MAX = 4 * STREAMS_MAX
 /** What a stream may send before it is read: enough for any value of the key/value store in one go. */
 const WINDOW_BYTES = 1 << 20
 
@@ -24,23 +28,33 @@ export class Http2Connection implements Client {
   readonly #site: Site
   readonly #session: ServerHttp2Session
   readonly #streams = new Set<Exchange>()
+  readonly #handlers = { running: 0 }
 
   /** @param begun called once the client has spoken */
   constructor(site: Site, socket: TLSSocket, begun: () => void) {
     this.#site = site
     const remote: Address = { host: socket.remoteAddress ?? '', port: socket.remotePort ?? 0 }
-    this.#session = process.getBuiltinModule('node:http2').performServerHandshake(socket, {
+    const http2 = process.getBuiltinModule('node:http2')
+    this.#session = http2.performServerHandshake(socket, {
+      ...NO_RESET_LIMIT,
       settings: { maxConcurrentStreams: STREAMS_MAX, initialWindowSize: WINDOW_BYTES },
       maxHeaderListPairs: 1000,
       maxSessionMemory: SESSION_MEGABYTES_MAX,
     })
+    closeWithPeer(socket)
     site.connections.add(this)
     // A client that breaks off, or speaks something else, is nobody else's concern.
     this.#session.on('error', () => {})
     this.#session.once('remoteSettings', begun)
-    this.#session.once('close', () => site.connections.delete(this))
+    socket.once('close', () => site.connections.delete(this))
     this.#session.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
-      const exchange = new Exchange(site, stream, headers, remote)
+      stream.on('error', () => {})
+      const overloaded = this.#handlers.running >= HANDLERS_MAX
+      if (overloaded || this.#streams.size + 1 >= STREAMS_MAX) {
+        site.reportLimit(HTTP_LIMITS.streams, { client: remote.host, max: STREAMS_MAX })
+      }
+      if (overloaded) return stream.close(http2.constants.NGHTTP2_REFUSED_STREAM)
+      const exchange = new Exchange(site, stream, headers, remote, this.#handlers)
       this.#streams.add(exchange)
       stream.once('close', () => this.#streams.delete(exchange))
       exchange.begin()
@@ -57,7 +71,9 @@ export class Http2Connection implements Client {
 
   expire(_head: number, whole: number): void {
     for (const exchange of this.#streams) {
-      if (exchange.comingSince > 0 && this.#site.sweeps - exchange.comingSince > whole) exchange.cancel()
+      if (exchange.comingSince === 0 || this.#site.sweeps - exchange.comingSince <= whole) continue
+      this.#site.reportLimit(HTTP_LIMITS.requestTimeout, { client: exchange.remote.host })
+      exchange.cancel()
     }
   }
 }
@@ -75,18 +91,25 @@ class Exchange implements HttpRequest {
   readonly #site: Site
   readonly #stream: ServerHttp2Stream
   readonly #headers: IncomingHttpHeaders
+  readonly #handlers: { running: number }
   #gone: (() => void)[] = []
   #answered = false
 
-  constructor(site: Site, stream: ServerHttp2Stream, headers: IncomingHttpHeaders, remote: Address) {
+  constructor(
+    site: Site,
+    stream: ServerHttp2Stream,
+    headers: IncomingHttpHeaders,
+    remote: Address,
+    handlers: { running: number },
+  ) {
     this.#site = site
+    this.#handlers = handlers
     this.#stream = stream
     this.#headers = headers
     this.remote = remote
     this.method = String(headers[':method'])
     this.url = String(headers[':path'] ?? '')
     this.comingSince = site.sweeps
-    stream.on('error', () => {})
     stream.once('close', () => this.#close())
   }
 
@@ -158,6 +181,7 @@ class Exchange implements HttpRequest {
 
   #refuseBody(): void {
     this.tooLarge = true
+    this.#site.reportLimit(HTTP_LIMITS.bodySize, { client: this.remote.host })
     this.#site.held.release(this)
     this.#answer()
   }
@@ -167,8 +191,14 @@ class Exchange implements HttpRequest {
     const failed = (): void => this.#reply({ status: 500, headers: [] })
     try {
       const result = this.#site.handle(this)
-      if (result instanceof Promise) result.then((response) => this.#reply(response), failed)
-      else this.#reply(result)
+      if (!(result instanceof Promise)) return this.#reply(result)
+      this.#handlers.running += 1
+      result
+        .then((response) => this.#reply(response))
+        .catch(failed)
+        .finally(() => {
+          this.#handlers.running -= 1
+        })
     } catch {
       failed()
     }
@@ -176,7 +206,7 @@ class Exchange implements HttpRequest {
 
   #reply({ status, headers, body, close }: HttpResponse): void {
     const stream = this.#stream
-    if (stream.destroyed) return
+    if (stream.destroyed || stream.closed || stream.headersSent) return
     const head: OutgoingHttpHeaders = { ':status': status }
     for (let i = 0; i < headers.length; i += 2) add(head, headers[i]!.toLowerCase(), headers[i + 1]!)
     const bodiless = status === 204 || status === 304
@@ -215,8 +245,11 @@ async function sendChunks(stream: ServerHttp2Stream, chunks: BodyChunks): Promis
     const room = stream.write(chunk)
     if (!room) {
       await new Promise<void>((done) => {
-        stream.once('drain', done)
-        stream.once('close', done)
+        const resume = () => {
+          stream.off('drain', resume).off('close', resume)
+          done()
+        }
+        stream.on('drain', resume).on('close', resume)
       })
     }
     await new Promise<void>((turned) => setImmediate(turned))

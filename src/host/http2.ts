@@ -5,6 +5,7 @@
 import type { Http2Server, Http2Stream, IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
 import { duplexOf } from './conn-duplex.ts'
 import type { Conn, ConnHandler } from './host.ts'
+import { closeWithPeer, NO_RESET_LIMIT } from './http2-session.ts'
 
 /** Calls of one peer at a time: a client agent has one for each service that it follows. */
 const CALLS_MAX = 10_000
@@ -59,6 +60,7 @@ export function serveHttp2(headers: Record<string, string>, onCall: (call: Http2
     accept(conn) {
       server ??= makeServer(headers, onCall, sessions)
       const { duplex, handler } = duplexOf(conn)
+      closeWithPeer(duplex)
       server.emit('connection', duplex)
       return handler
     },
@@ -80,6 +82,7 @@ function makeServer(
   sessions: Set<ServerHttp2Session>,
 ): Http2Server {
   const server = process.getBuiltinModule('node:http2').createServer({
+    ...NO_RESET_LIMIT,
     maxSessionMemory: SESSION_MEGABYTES_MAX,
     settings: { maxConcurrentStreams: CALLS_MAX },
   })

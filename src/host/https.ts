@@ -7,6 +7,7 @@ import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { SecureHttp } from './host.ts'
 import { type Client, HttpConnection, type Site } from './http-connection.ts'
+import { HTTP_LIMITS } from './http-limits.ts'
 import { Http2Connection } from './http2-requests.ts'
 
 /** The first byte of a handshake. */
@@ -27,7 +28,11 @@ export function serveSecurely(site: Site, socket: Socket, secure: SecureHttp, re
     expire() {},
   }
   site.connections.add(pending)
-  const timer = setTimeout(() => socket.destroy(), refusal === undefined ? secure.handshakeMs : TURN_AWAY_MS)
+  const expire = () => {
+    if (refusal === undefined) site.reportLimit(HTTP_LIMITS.handshakeTimeout, { client: socket.remoteAddress })
+    socket.destroy()
+  }
+  const timer = setTimeout(expire, refusal === undefined ? secure.handshakeMs : TURN_AWAY_MS)
   const begun = () => clearTimeout(timer)
   socket.once('close', () => {
     clearTimeout(timer)
