@@ -24,8 +24,8 @@ export interface Identity {
   credentials(): Credentials
   /** The same, ready for connections: to make it costs more than a connection. */
   context(): SecureContext
-  /** Called at each change. */
-  onChange(run: (credentials: Credentials) => void): void
+  /** Called at each change. @returns a function that unsubscribes */
+  onChange(run: (credentials: Credentials) => void): () => void
 }
 
 /**
@@ -68,7 +68,10 @@ export async function takeIdentity(
   return {
     credentials: () => ({ ...known }),
     context: () => (context ??= createSecureContext({ ...known, ...MESH_TLS })),
-    onChange: (run) => void listeners.add(run),
+    onChange(run) {
+      listeners.add(run)
+      return () => void listeners.delete(run)
+    },
   }
 }
 

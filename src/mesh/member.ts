@@ -9,12 +9,13 @@ import { messageOf } from '../base/message-of.ts'
 import type { Millis } from '../base/units.ts'
 import { type ConnectOptions, connect as connectAgent } from '../client/index.ts'
 import { parseMeshId } from '../core/mesh/ids.ts'
-import { type Identity, MESH_TLS, takeIdentity } from './identity.ts'
+import { type Credentials, type Identity, MESH_TLS, takeIdentity } from './identity.ts'
 import { type Destination, findInstances, type Instance } from './instances.ts'
-import { ROOMY } from './relay.ts'
+import { ROOMY, TCP_OPTIONS } from './relay.ts'
 
 const CONNECT_MS: Millis = 10_000
 const HANDSHAKE_MS: Millis = 10_000
+const AUTHORIZE_MS: Millis = 10_000
 
 export interface MeshOptions {
   /** The agent, by a client of it or by where it is; else as the environment says. */
@@ -69,16 +70,30 @@ function serve(
   options: TlsOptions = {},
 ): Server {
   const server = createServer({
-    ...{ handshakeTimeout: HANDSHAKE_MS, honorCipherOrder: true, ...MESH_TLS },
+    ...{ handshakeTimeout: HANDSHAKE_MS, honorCipherOrder: true, ...TCP_OPTIONS, ...MESH_TLS },
     ...options,
     ...identity.credentials(),
     ...{ requestCert: true, rejectUnauthorized: true },
+    // A FIN during the handshake must close the socket; the caller's choice applies after it.
+    allowHalfOpen: false,
   })
-  identity.onChange((credentials) => server.setSecureContext({ ...MESH_TLS, ...options, ...credentials }))
-  server.on('tlsClientError', (error) =>
-    told(new Error(`a connection was refused: ${error.message}`, { cause: error })),
-  )
+  const renew = (credentials: Credentials) => server.setSecureContext({ ...MESH_TLS, ...options, ...credentials })
+  let unsubscribe = identity.onChange(renew)
+  server.on('close', () => {
+    unsubscribe()
+    server.once('listening', () => {
+      renew(identity.credentials())
+      unsubscribe = identity.onChange(renew)
+    })
+  })
+  server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
+    // Node leaves the socket open after a handshake timeout.
+    socket.destroy()
+    // A client that hangs up was not refused: every TCP health check does so.
+    if (error.code !== 'ECONNRESET') told(new Error(`a connection was refused: ${error.message}`, { cause: error }))
+  })
   server.on('secureConnection', (socket) => {
+    socket.allowHalfOpen = options.allowHalfOpen ?? false
     // Whatever comes before it is known who may send it waits in the socket.
     const lost = (error: Error) => told(error)
     socket.on('error', lost)
@@ -86,7 +101,10 @@ function serve(
       (peer) => {
         if (socket.destroyed) return
         socket.off('error', lost)
+        const ended = socket.readableEnded
         onConnection(Object.assign(socket, { peerService: peer }))
+        // The FIN arrived during authorization, before the handler could listen for it.
+        if (ended) socket.emit('end')
       },
       (error: unknown) => {
         told(new Error(`a connection was refused: ${messageOf(error)}`, { cause: error }))
@@ -103,7 +121,7 @@ async function admit(consul: Consul, service: string, socket: TLSSocket): Promis
   const id = parseMeshId(uri)
   if (id.kind !== 'service') throw new Error(`${uri} is no service`)
   const asked = { Target: service, ClientCertURI: uri, ClientCertSerial: serial }
-  const { Authorized, Reason } = await consul.connect.authorize(asked)
+  const { Authorized, Reason } = await consul.connect.authorize(asked, { signal: AbortSignal.timeout(AUTHORIZE_MS) })
   if (!Authorized) throw new Error(`${id.service} may not connect to ${service}: ${Reason}`)
   return id.service
 }
@@ -130,7 +148,7 @@ async function reach(
 
 function dial({ host, port, id }: Instance, identity: Identity, over: AbortSignal): Promise<MeshSocket> {
   return new Promise((resolve, reject) => {
-    const plain: Socket = connectTcp({ host, port, noDelay: true, allowHalfOpen: true })
+    const plain: Socket = connectTcp({ host, port, allowHalfOpen: true, ...TCP_OPTIONS })
     const socket = connectTls({
       ...ROOMY,
       secureContext: identity.context(),

@@ -11,7 +11,7 @@ import { messageOf } from '../base/message-of.ts'
 import type { Millis } from '../base/units.ts'
 import { joinMesh, type MeshMember } from './member.ts'
 import { type ProxySettings, type PublicListener, type Upstream, upstreamText } from './proxy-settings.ts'
-import { ROOMY, relay } from './relay.ts'
+import { ROOMY, relay, TCP_OPTIONS } from './relay.ts'
 
 export interface MeshProxy {
   /** Resolves once it listens as the settings say; what cannot be is in the log. */
@@ -42,16 +42,20 @@ export function makeProxy(consul: Consul, log: Log): MeshProxy {
     return member.joined
   }
 
-  async function join(from: Socket, to: Promise<Socket>): Promise<void> {
+  async function join(from: Socket, dial: (signal: AbortSignal) => Promise<Socket>): Promise<void> {
     connections.set(from, undefined)
     from.on('error', () => {})
+    const gone = new AbortController()
+    const abort = () => gone.abort()
+    from.once('close', abort)
     try {
-      const other = await to
+      const other = await dial(gone.signal)
+      from.off('close', abort)
       if (connections.has(from)) connections.set(from, other)
       else other.destroy()
       await relay(from, other)
     } catch (error) {
-      log.error('failed to dial', { error: messageOf(error) })
+      if (!gone.signal.aborted) log.error('failed to dial', { error: messageOf(error) })
       from.destroy()
     }
     connections.delete(from)
@@ -77,14 +81,14 @@ export function makeProxy(consul: Consul, log: Log): MeshProxy {
 
   function openUpstream(self: MeshMember, upstream: Upstream): Server {
     const { name, query, datacenter, connectMs } = upstream
-    return createServer({ allowHalfOpen: true, noDelay: true, ...ROOMY }, (socket) => {
-      void join(socket, self.connect({ name, query, datacenter }, { timeoutMs: connectMs }))
+    return createServer({ allowHalfOpen: true, ...TCP_OPTIONS, ...ROOMY }, (socket) => {
+      void join(socket, (signal) => self.connect({ name, query, datacenter }, { timeoutMs: connectMs, signal }))
     })
   }
 
   function openPublic(self: MeshMember, { target, connectMs, handshakeMs }: PublicListener): Server {
-    const options = { handshakeTimeout: handshakeMs, allowHalfOpen: true, noDelay: true, ...ROOMY }
-    return self.createServer((socket) => void join(socket, dialLocal(target, connectMs)), options)
+    const options = { handshakeTimeout: handshakeMs, allowHalfOpen: true, ...TCP_OPTIONS, ...ROOMY }
+    return self.createServer((socket) => void join(socket, (signal) => dialLocal(target, connectMs, signal)), options)
   }
 
   async function listen(key: string, name: string, { host, port }: { host: string; port: number }, server: Server) {
@@ -150,9 +154,9 @@ function closed(server: Server): Promise<void> {
   })
 }
 
-function dialLocal({ host, port }: PublicListener['target'], timeoutMs: Millis): Promise<Socket> {
+function dialLocal({ host, port }: PublicListener['target'], timeoutMs: Millis, signal: AbortSignal): Promise<Socket> {
   return new Promise((resolve, reject) => {
-    const socket = connectTcp({ host, port, allowHalfOpen: true, noDelay: true, ...ROOMY })
+    const socket = connectTcp({ host, port, allowHalfOpen: true, signal, ...TCP_OPTIONS, ...ROOMY })
     const late = setTimeout(
       () => socket.destroy(new Error(`${joinHostPort(host, port)} did not answer in time`)),
       timeoutMs,
