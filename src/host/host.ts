@@ -359,7 +359,7 @@ export interface Host {
     limits?: HttpLimits,
   ): Promise<Listener>
   udp(bind: Address, receive: (bytes: Uint8Array, from: Address, port: UdpPort) => void): Promise<UdpPort>
-  messages(bind: Address, handle: MessageHandler, reportLimit?: ReportLimit): Promise<Listener>
+  messages(bind: Address, handle: MessageHandler, limits?: StreamLimits): Promise<Listener>
   /** Byte streams over TCP. `on` is called for each that a peer opens, and must `open` or `destroy` it. */
   listen(bind: Address, on: (conn: Conn) => void, limits?: StreamLimits): Promise<Listener>
   /** Opens one. Rejects with the system's error, or ETIMEDOUT after `timeoutMs` (10 s unless given). */

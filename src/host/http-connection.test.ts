@@ -17,6 +17,7 @@ function connection(bytesMax: number, handle: HttpHandler) {
     connections: new Set(),
     held: new HeldBodies(),
     headBytesMax: 1000,
+    reportLimit() {},
     sweeps: 1,
     closing: false,
   }

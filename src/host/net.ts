@@ -5,7 +5,7 @@
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer, isIPv6, type Socket } from 'node:net'
-import type { Address, Listener, MessageHandler, UdpPort } from './host.ts'
+import type { Address, Listener, MessageHandler, StreamLimits, UdpPort } from './host.ts'
 
 /** Bursts wait in the kernel while we think: about a thousand small packets. The system may allow less. */
 const UDP_BUFFER_BYTES = 2 * 1024 * 1024
@@ -69,14 +69,19 @@ function enlargeBuffers(socket: UdpSocket): void {
 }
 
 /** Messages behind a 16-bit length, many on one connection, answered in the order in which their answers are ready. */
-export async function listenMessages(bind: Address, handle: MessageHandler, idleMs = IDLE_MS): Promise<Listener> {
+export async function listenMessages(
+  bind: Address,
+  handle: MessageHandler,
+  idleMs = IDLE_MS,
+  limits: StreamLimits = {},
+): Promise<Listener> {
   const sockets = new Set<Socket>()
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
     sockets.add(socket)
     socket.on('close', () => sockets.delete(socket))
     serve(socket, handle, idleMs)
   })
-  server.maxConnections = CONNECTIONS_MAX
+  server.maxConnections = limits.connectionsMax ?? CONNECTIONS_MAX
   server.listen({ host: bind.host, port: bind.port })
   await once(server, 'listening')
   // A connection that could not be accepted (no file descriptors left) is its peer's loss alone.

@@ -36,7 +36,7 @@ export function nodeHost(log: Log): Host {
     soon: (run) => void setImmediate(run),
     http: listenHttp,
     udp: listenUdp,
-    messages: listenMessages,
+    messages: (bind, handle, limits) => listenMessages(bind, handle, undefined, limits),
     listen: listenStream,
     dial: dialStream,
     // Only agents with recursors ask for it.
