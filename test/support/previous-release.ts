@@ -1,0 +1,24 @@
+/** The previous release of Proconsul, unpacked from this repository's history. */
+import { execFileSync, spawnSync } from 'node:child_process'
+import { mkdirSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { ROOT } from './process.ts'
+
+/** Moves on with each release, together with "Going back" in docs/operations.md. */
+export const PREVIOUS_RELEASE = '575b3e4a6c285e3b6b3233dd1632a7b73e4e2291'
+
+/** @returns why a test of it cannot run, or false */
+export function previousReleaseMissing(): string | false {
+  const { status } = spawnSync('git', ['cat-file', '-e', `${PREVIOUS_RELEASE}^{commit}`], { cwd: ROOT })
+  return status !== 0 && 'the previous release is not in the git history of this checkout'
+}
+
+/** @returns the path of its `consul` command */
+export function unpackPreviousRelease(folder: string): string {
+  mkdirSync(folder, { recursive: true })
+  const archive = join(folder, 'release.tar')
+  execFileSync('git', ['archive', `--output=${archive}`, PREVIOUS_RELEASE, 'bin', 'src', 'package.json'], { cwd: ROOT })
+  execFileSync('tar', ['-xf', archive, '-C', folder])
+  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
+  return join(folder, 'bin/consul')
+}
