@@ -78,7 +78,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   sim: ['base', 'model', 'core/*', 'wire/*', 'host', 'agent/*'],
   api: ['model', 'base'],
   client: ['api', 'host', 'base'],
-  mesh: ['client', 'api', 'core/mesh', 'base'],
+  mesh: ['client', 'api', 'core/mesh', 'host', 'base'],
   /** What commands share. */
   cli: ['api', 'client', 'agent/*', 'host', 'base', 'model', 'cli/table.ts'],
   'cli/agent': ['cli', 'client', 'api', 'host', 'base'],

@@ -22,6 +22,7 @@ import type { NodeParts, RunningNode } from './node.ts'
 import { findNodeId } from './node-id.ts'
 import { startTelemetry } from './telemetry/telemetry.ts'
 import { watchExpiry } from './tls/expiry.ts'
+import { makeHandshakeLog } from './tls/handshake-log.ts'
 import { openTls } from './tls/tls.ts'
 
 export interface Agent extends Caller {
@@ -86,7 +87,7 @@ export async function startAgentOn(given: RuntimeConfig, bare: Host, options: St
     const host = { ...bare, metrics: measured }
     options.identified?.(nodeId)
     const stopAgent = (failure?: Error) => void stop(failure).catch(() => {})
-    const tls = await openTls(config)
+    const tls = await openTls(config, makeHandshakeLog(host))
     const tokens = await openTokens(config.acl, disk, host.log)
     const certifier = ends.adopt(makeCertifier(), stopPart)
     const expiry = watchExpiry(host, host.log)

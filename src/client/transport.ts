@@ -3,20 +3,15 @@
  * that Go's HTTP client has for them, because scripts look for those.
  */
 import type { Agent, ClientRequest, RequestOptions } from 'node:http'
-import { isIP, type Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import type { ApiRequest, ApiResponse, Transport } from '../api/client.ts'
 import { quoteGo } from '../base/go-flags.ts'
 import { joinHostPort } from '../base/host-port.ts'
-import { certificateWords, systemWords } from '../base/system-words.ts'
+import { systemWords } from '../base/system-words.ts'
+import { alertOf } from '../host/tls-alerts.ts'
+import type { TlsOptions } from './https.ts'
 
-export interface TlsOptions {
-  /** PEM. Undefined: those that the machine trusts. */
-  ca?: string[]
-  cert?: string
-  key?: string
-  serverName?: string
-  verify: boolean
-}
+export type { TlsOptions }
 
 /** The request got no answer. */
 export class TransportError extends Error {
@@ -72,14 +67,13 @@ async function askOnce(asked: ApiRequest, options: TransportOptions): Promise<Ap
       path: way?.path ?? target.path,
       headers: { 'Accept-Encoding': 'identity', ...way?.headers, ...asked.headers },
       signal: asked.signal,
-      // One command, one request: most have no use for a connection that is kept.
-      agent: options.keepAlive ? keeper(asked.url) : false,
       ...(options.socket === undefined
         ? { host: target.host, port: target.port === '' ? undefined : Number(target.port) }
         : { socketPath: options.socket, headers: { Host: '127.0.0.1', ...asked.headers } }),
     }
-    const tls = asked.url.startsWith('https:') ? (options.tls ?? { verify: true }) : undefined
-    const sent = await open(settings, tls, way?.socket)
+    const sent = asked.url.startsWith('https:')
+      ? (await import('./https.ts')).openHttps(settings, options, way?.socket)
+      : openPlain(settings, options, way?.socket)
     try {
       return await exchange(sent, asked)
     } catch (error) {
@@ -90,15 +84,6 @@ async function askOnce(asked: ApiRequest, options: TransportOptions): Promise<Ap
   } catch (error) {
     throw failure(asked, goReason(error, target.host, options.socket), error)
   }
-}
-
-const keepers: { http?: Agent; https?: Agent } = {}
-
-/** Whose idle connections keep no process alive. */
-function keeper(url: string): Agent {
-  const scheme = url.startsWith('https:') ? 'https' : 'http'
-  keepers[scheme] ??= new (process.getBuiltinModule(`node:${scheme}`).Agent)({ keepAlive: true })
-  return keepers[scheme]
 }
 
 /** Addresses to which Node's own connections do as well. */
@@ -183,26 +168,17 @@ function elsewhere(url: string, location: string): string {
  * An `import` of node:http makes all that it exports, `fetch`'s whole machinery among it: 60 ms and 16 MB on Node 26. Taken
  * as a builtin module it costs 5 ms.
  */
-async function open(settings: RequestOptions, tls: TlsOptions | undefined, socket?: Socket): Promise<ClientRequest> {
-  const ready = socket && { agent: undefined, createConnection: () => socket }
-  if (tls === undefined) return process.getBuiltinModule('node:http').request({ ...settings, ...ready })
-  const ca = tls.ca ?? (tls.verify ? await trustedHere() : undefined)
-  const { cert, key, serverName, verify: rejectUnauthorized } = tls
-  const secure = { ca, cert, key, servername: serverName, rejectUnauthorized }
-  const { request } = process.getBuiltinModule('node:https')
-  if (socket === undefined) return request({ ...settings, ...secure })
-  const host = settings.host ?? ''
-  const servername = serverName ?? (isIP(host) === 0 ? host : '')
-  const { connect } = process.getBuiltinModule('node:tls')
-  return request({ ...settings, ...ready, createConnection: () => connect({ ...secure, servername, host, socket }) })
+function openPlain(settings: RequestOptions, { keepAlive }: TransportOptions, socket?: Socket): ClientRequest {
+  const http = process.getBuiltinModule('node:http')
+  if (socket !== undefined) return http.request({ ...settings, createConnection: () => socket })
+  // One command, one request: most have no use for a connection that is kept.
+  if (!keepAlive) return http.request({ ...settings, agent: false })
+  plainPool ??= new http.Agent({ keepAlive })
+  return http.request({ ...settings, agent: plainPool })
 }
 
-/** Undefined, which stands for Node's own list, when this machine has none. */
-async function trustedHere(): Promise<string[] | undefined> {
-  const { systemCertificates } = await import('../host/system-certificates.ts')
-  const found = await systemCertificates()
-  return found.length === 0 ? undefined : found
-}
+/** Its idle connections keep no process alive. */
+let plainPool: Agent | undefined
 
 function exchange(sent: ClientRequest, asked: ApiRequest): Promise<ApiResponse> {
   return new Promise((resolve, reject) => {
@@ -287,9 +263,8 @@ function goReason(error: unknown, host: string, socket: string | undefined): str
     return `dial ${peer}: connect: ${systemWords(error)}`
   }
   if (code === 'ECONNRESET') return syscall === 'read' ? `read: ${systemWords(error)}` : 'EOF'
-  if (code === 'EPROTO' && error.message.includes('wrong version number')) {
+  if (error.message.includes('wrong version number')) {
     return 'http: server gave HTTP response to HTTPS client'
   }
-  const fault = certificateWords(code)
-  return fault === undefined ? error.message : `tls: failed to verify certificate: ${fault}`
+  return (alertOf(error) ?? error).message
 }

@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import { makeAuthority, serverNames } from '../../test/support/certificates.ts'
 import { listenHttp } from './http.ts'
-import { makeTlsServer } from './tls-contexts.ts'
+import { makeTlsServer } from './tls-server.ts'
 
 test('a client with too many connections is told so, and a listener closes whatever hangs', async () => {
   const authority = await makeAuthority()

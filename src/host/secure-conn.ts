@@ -1,67 +1,84 @@
-/** Connections that go on in TLS, at either end, and are connections again. */
-import { X509Certificate } from 'node:crypto'
+/** Upgrades a `Conn` to TLS, as server or as client. */
 import type { TLSSocket } from 'node:tls'
 import type { Conn } from './host.ts'
 import { makeConn, takeSocket } from './stream.ts'
-import { makeTlsClient, makeTlsServer, type ServerWish } from './tls-contexts.ts'
-import type { TlsTerms } from './tls-terms.ts'
+import { alertOf } from './tls-alerts.ts'
+import { agentContext } from './tls-contexts.ts'
+import { connectTls } from './tls-handshake.ts'
+import { clientChainOf, makeTlsServer, type ServerOptions } from './tls-server.ts'
+import type { FailureHandler, TlsTerms } from './tls-terms.ts'
+import { CertificateError, trustStoreOf } from './x509/trust-store.ts'
 
 export interface SecureConn extends Conn {
-  /** As agreed by ALPN; "" where nothing was. */
+  /** As negotiated by ALPN; "" for none. */
   readonly protocol: string
-  /** Whether the certificate that the other side has shown carries the name. */
-  isNamed(name: string): boolean
-  /** Whether one of these authorities (PEM) stands behind that certificate, of all that the connection's terms let in. */
-  isOf(authorities: readonly string[]): boolean
+  /** Whether the client's certificate chains to one of these CAs (PEM), which may be fewer than the listener trusts, and has the name. */
+  isCertified(authorities: readonly string[], name: string): boolean
 }
 
 export interface SecureDoor {
   /**
-   * @param first what has come already, and belongs to the handshake
-   * @returns once the handshake is over. Rejects when nothing comes of it, and the connection is closed.
+   * @param first bytes of the handshake that were already read
+   * @returns after the handshake. Rejects if it fails, and closes the connection.
    */
   accept(conn: Conn, first: Uint8Array): Promise<SecureConn>
 }
 
 export interface SecureDialer {
-  /** The same from the other end; `name` is what the server must be certified as, or undefined for anything. */
-  connect(conn: Conn, name: string | undefined): Promise<SecureConn>
+  /** The same as a client; the server's certificate must be valid for `name`, unless that is undefined. */
+  connect(conn: Conn, name: string | undefined): Promise<Conn>
 }
 
-export function secureDoor(terms: TlsTerms, wish: ServerWish): SecureDoor {
-  const server = makeTlsServer(terms, wish)
+export function secureDoor(terms: TlsTerms, options: ServerOptions): SecureDoor {
+  const server = makeTlsServer(terms, options)
   return { accept: (conn, first) => server.accept(takeSocket(conn, first)).then(secureConn) }
 }
 
-/** @param verify false: whoever answers is taken */
-export function secureDialer(terms: TlsTerms, verify = true): SecureDialer {
-  const client = makeTlsClient(terms, verify)
-  return { connect: (conn, name) => client.connect(takeSocket(conn), name).then(secureConn) }
+/** @param verify false accepts any server */
+export function secureDialer(terms: TlsTerms, verify = true, failed?: FailureHandler): SecureDialer {
+  const context = agentContext(terms)
+  return {
+    async connect(conn, name) {
+      const report = (error: Error) => failed?.(error, conn.remote)
+      try {
+        const trust = verify ? trustStoreOf(terms.ca) : undefined
+        const { socket } = await connectTls(takeSocket(conn), { context, trust, name })
+        watchForRejection(socket, report)
+        return makeConn(socket)
+      } catch (error) {
+        report(error as Error)
+        throw error
+      }
+    },
+  }
+}
+
+const SERVER_CLOSED =
+  "EOF: the server closed the connection without a response; it may have rejected this agent's certificate: see its log"
+
+/** A client's handshake completes before the server has verified it: a rejection arrives in place of the first response. */
+function watchForRejection(socket: TLSSocket, report: (error: Error) => void): void {
+  const closed = (error?: NodeJS.ErrnoException) => {
+    socket.off('end', closed).off('error', closed)
+    if (socket.bytesRead > 0 || socket.writableEnded) return
+    const isHangUp = error === undefined || error.code === 'ECONNRESET' || error.code === 'EPIPE'
+    const reason = isHangUp ? new Error(SERVER_CLOSED) : alertOf(error)
+    if (reason !== undefined) report(reason)
+  }
+  socket.on('end', closed).on('error', closed)
 }
 
 function secureConn(socket: TLSSocket): SecureConn {
   return Object.assign(makeConn(socket), {
     protocol: socket.alpnProtocol || '',
-    isNamed: (name: string) => socket.getPeerX509Certificate()?.checkHost(name, { subject: 'never' }) !== undefined,
-    isOf: (authorities: readonly string[]) => isSignedBelow(socket.getPeerX509Certificate(), authorities),
+    isCertified(authorities: readonly string[], name: string) {
+      try {
+        trustStoreOf(authorities).verify(clientChainOf(socket), { usage: 'client', name })
+        return true
+      } catch (error) {
+        if (error instanceof CertificateError) return false
+        throw error
+      }
+    },
   })
-}
-
-/** Chains are shorter; who sends a longer one is not believed. */
-const CHAIN_MAX = 10
-
-/** Each signature is checked on the way up: whoever connects chooses himself what he sends behind his certificate. */
-function isSignedBelow(shown: X509Certificate | undefined, authorities: readonly string[]): boolean {
-  const known = authorities.map((pem) => new X509Certificate(pem))
-  const isBy = (certificate: X509Certificate, issuer: X509Certificate) =>
-    certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey)
-  let certificate = shown
-  for (let i = 0; certificate !== undefined && i < CHAIN_MAX; i++) {
-    const below: X509Certificate = certificate
-    if (known.some((authority) => isBy(below, authority))) return true
-    const { issuerCertificate: next } = below
-    if (next === undefined || !isBy(below, next)) return false
-    certificate = next
-  }
-  return false
 }

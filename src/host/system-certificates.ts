@@ -4,7 +4,7 @@
  */
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { getCACertificates } from 'node:tls'
+import tls from 'node:tls'
 
 /** The first that is there counts: Debian's, Red Hat's (6 and 7), SUSE's, OpenELEC's and Alpine's. */
 const FILES = [
@@ -26,7 +26,10 @@ const LINK = /^[0-9a-f]{8}\.\d+$/
  * @returns PEM, each certificate once, though files and folders repeat each other three times over; none when none is found
  */
 export async function systemCertificates(env: NodeJS.ProcessEnv = process.env): Promise<string[]> {
-  if (process.platform === 'darwin' || process.platform === 'win32') return [...new Set(getCACertificates('system'))]
+  if (process.platform === 'darwin' || process.platform === 'win32') {
+    // Node before 22.15 lacks the function.
+    return [...new Set(tls.getCACertificates?.('system'))]
+  }
   const files = env.SSL_CERT_FILE ? [env.SSL_CERT_FILE] : FILES
   const folders = env.SSL_CERT_DIR ? env.SSL_CERT_DIR.split(':') : FOLDERS
   const found = new Set<string>()

@@ -1,123 +1,72 @@
 /**
- * TLS on an agent's own terms (tls-terms.ts), over sockets that are open already: as a server, for whoever comes, and as a
- * client. Decides how long its names for versions and ciphers are OpenSSL's, and whom the terms let in; who is who beyond
- * that is the owner's affair.
+ * Creates all TLS contexts: own certificate, protocol versions and cipher suites. A context grants no trust; chains are verified
+ * after the handshake (tls-handshake.ts). Its `ca` only completes the own chain and is advertised to clients as acceptable.
  */
-import type { Socket } from 'node:net'
-import {
-  connect,
-  createSecureContext,
-  createServer,
-  DEFAULT_CIPHERS,
-  type SecureContextOptions,
-  type TLSSocket,
-} from 'node:tls'
-import { alertOf, CertificateFault, faultOf } from './tls.ts'
-import type { TlsServer, TlsTerms } from './tls-terms.ts'
+import { constants } from 'node:crypto'
+import { createSecureContext, DEFAULT_CIPHERS, type SecureContext, type SecureContextOptions } from 'node:tls'
+import type { TlsTerms } from './tls-terms.ts'
 
-export interface ServerWish {
-  /** Whether clients must show a certificate of one of the terms' authorities. */
-  verify: boolean
-  /** As in ALPN, the most wanted first; empty: none is agreed. */
-  protocols: readonly string[]
-}
+/** PEM; `cert` and `key` are "" for none. */
+export type Credentials = Pick<TlsTerms, 'ca' | 'cert' | 'key'>
 
-interface Settle {
-  resolve(socket: TLSSocket): void
-  reject(error: Error): void
-}
+/** Not configurable, as in Go. AES-128 comes first: it is the fastest on common processors. */
+const TLS13_CIPHERS = 'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256'
 
-/** A client that hangs is cut off by the owner of its socket, long before this. */
-const HANDSHAKE_MS_MAX = 600_000
+/** Those of Go 1.20, with which Consul 1.16.4 is built. */
+const GO_SIGNATURES =
+  'RSA-PSS+SHA256:ECDSA+SHA256:ed25519:RSA-PSS+SHA384:RSA-PSS+SHA512:RSA+SHA256:RSA+SHA384:RSA+SHA512:ECDSA+SHA384:ECDSA+SHA512:RSA+SHA1:ECDSA+SHA1'
 
-export function makeTlsServer(terms: TlsTerms, { verify, protocols }: ServerWish): TlsServer {
-  const waiting = new WeakMap<Socket, Settle>()
-  const server = createServer({
-    ...contextOptions(terms),
-    requestCert: verify,
-    rejectUnauthorized: verify,
-    allowHalfOpen: true,
-    handshakeTimeout: HANDSHAKE_MS_MAX,
-    ...(protocols.length === 0 ? {} : { ALPNProtocols: [...protocols] }),
-  })
-  const settled = (socket: TLSSocket): Settle | undefined => {
-    const settle = waiting.get(under(socket))
-    waiting.delete(under(socket))
-    return settle
-  }
-  server.on('secureConnection', (socket) => {
-    // From now on they are the owner's to hear of; one that comes before he listens must not end the process.
-    socket.on('error', () => {})
-    settled(socket)?.resolve(socket)
-  })
-  server.on('tlsClientError', (error, socket) => settled(socket)?.reject(alertOf(error) ?? error))
-  return {
-    accept: (socket) =>
-      new Promise((resolve, reject) => {
-        waiting.set(socket, { resolve, reject })
-        socket.once('close', () => waiting.delete(socket) && reject(new Error('EOF')))
-        server.emit('connection', socket)
-      }),
-  }
-}
-
-/** The socket that TLS is spoken over: Node knows it by this name, and tells it by no other. */
-function under(socket: TLSSocket): Socket {
-  return (socket as unknown as { _parent: Socket })._parent
-}
-
-export interface TlsClient {
-  /**
-   * Rejects with `CertificateFault` when the other side is not one to trust, and with what it said when it hung up.
-   * @param name that its certificate must carry; undefined: any
-   */
-  connect(socket: Socket, name: string | undefined): Promise<TLSSocket>
-}
-
-/** @param verify false: whoever answers is taken */
-export function makeTlsClient(terms: TlsTerms, verify = true): TlsClient {
-  const secureContext = createSecureContext(contextOptions(terms))
-  return {
-    connect: (plain, name) =>
-      new Promise((resolve, reject) => {
-        const socket = connect({
-          ...{ socket: plain, secureContext, ...(name === undefined ? {} : { servername: name }) },
-          // Judged below, in words that say why.
-          rejectUnauthorized: false,
-          checkServerIdentity: () => undefined,
-        })
-        plain.once('close', () => reject(new Error('EOF')))
-        socket.on('error', (error) => reject(alertOf(error) ?? error))
-        socket.once('secureConnect', () => {
-          const fault = verify ? faultOf(socket, name) : undefined
-          if (fault === undefined) return resolve(socket)
-          reject(new CertificateFault(`tls: failed to verify certificate: ${fault}`))
-          socket.destroy()
-        })
-      }),
-  }
-}
-
-/** Those of TLS 1.3, which nobody chooses. */
-const NEWEST = 'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256'
-
-export function contextOptions({ ca, cert, key, minVersion, ciphers }: TlsTerms): SecureContextOptions {
+/** For the agent's listeners and its connections to servers. */
+export function agentContext(terms: TlsTerms): SecureContext {
+  const { minVersion, ciphers } = terms
   const older = ciphers.length === 0 ? DEFAULT_CIPHERS : ciphers.map(opensslName).join(':')
-  // Whoever wants the old versions gets their old signatures with them.
+  // TLS 1.0 and 1.1 need SHA-1 in the handshake.
   const outdated = minVersion === 'TLSv1' || minVersion === 'TLSv1.1' ? ':@SECLEVEL=0' : ''
-  return {
-    // An empty list, too, keeps those of the machine from counting.
-    ca: [...ca],
-    ...(cert === '' ? {} : { cert, key }),
+  return createSecureContext({
+    ...credentialOptions(terms),
     minVersion,
-    ciphers: `${NEWEST}:${older}${outdated}`,
+    ciphers: `${TLS13_CIPHERS}:${older}${outdated}`,
     honorCipherOrder: true,
-    // An authority counts, whoever has signed it.
-    allowPartialTrustChain: true,
+    // Renegotiation could replace the certificate that was verified.
+    secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
+    // Without it, OpenSSL fails every attempt to resume a session with a client certificate.
+    sessionIdContext: 'proconsul',
+  })
+}
+
+/** For checks, outbound HTTP and the API client. Like Go, it accepts servers that lack RFC 5746. */
+export function outboundContext(credentials: Credentials, skipVerify = false): SecureContext {
+  return createSecureContext({
+    ...credentialOptions(credentials),
+    secureOptions: constants.SSL_OP_LEGACY_SERVER_CONNECT,
+    // Without verification, refusing short keys and old signatures protects nothing.
+    ...(skipVerify && { ciphers: `${DEFAULT_CIPHERS}:@SECLEVEL=0`, sigalgs: GO_SIGNATURES }),
+  })
+}
+
+/** For both ends of a mesh connection. @param own the program's options, which cannot replace the credentials */
+export function meshContextOptions(credentials: Credentials, own: SecureContextOptions = {}): SecureContextOptions {
+  return {
+    minVersion: 'TLSv1.2',
+    ciphers: `TLS_AES_128_GCM_SHA256:${DEFAULT_CIPHERS}`,
+    honorCipherOrder: true,
+    ...own,
+    ...credentialOptions(credentials),
+    // A resumed session lacks the client's intermediates, and the server may be one of several that share ticket keys.
+    secureOptions: (own.secureOptions ?? 0) | constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
   }
 }
 
-/** Of `TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256` for one. */
+export function meshContext(credentials: Credentials): SecureContext {
+  return createSecureContext(meshContextOptions(credentials))
+}
+
+function credentialOptions({ ca, cert, key }: Credentials): SecureContextOptions {
+  // Even an empty list keeps Node from loading its bundled roots.
+  return cert === '' ? { ca: [] } : { ca: [...ca], cert, key }
+}
+
+/** @param name from IANA, such as `TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256` */
 function opensslName(name: string): string {
   return name
     .replace('TLS_', '')

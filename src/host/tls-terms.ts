@@ -19,3 +19,6 @@ export interface TlsServer {
   /** Rejects when the handshake fails, or the socket closes before its end; the socket is closed then. */
   accept(socket: Socket): Promise<TLSSocket>
 }
+
+/** @param peer its address; the host is "" on a Unix socket */
+export type FailureHandler = (error: Error, peer: { host: string; port: number }) => void

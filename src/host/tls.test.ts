@@ -110,7 +110,7 @@ suite('probes over TLS', () => {
   const UNKNOWN = 'certificate signed by unknown authority'
 
   test('of whom the machine trusts nobody is taken for good, unless nobody asks', async () => {
-    const env = { SSL_CERT_FILE: join(FOLDER, 'self-other-name.pem'), SSL_CERT_DIR: empty }
+    const env = { SSL_CERT_FILE: join(FOLDER, 'other-names.pem'), SSL_CERT_DIR: empty }
     const asked = [
       ...probes('127.0.0.1', 'good'),
       ...probes('localhost', 'self'),

@@ -106,9 +106,9 @@ suite('config: certificates', () => {
     const cases: [Record<string, string>, RegExp][] = [
       [pair(expired), /^cert\.pem: the certificate has expired on \d{4}-\d\d-\d\d: others refuse it$/],
       [pair(early), /^cert\.pem: the certificate holds only from \d{4}-\d\d-\d\d on/],
-      [pair(alone), /^cert\.pem: the certificate is of none of the authorities in ca\.pem/],
+      [pair(alone), /^cert\.pem: the certificate does not verify against ca\.pem: .*unknown authority/],
       [{ 'ca.pem': authority.cert + old.cert }, /^ca\.pem: an authority in it has expired/],
-      [pair({ cert: deep.cert + first.cert + second.cert, key: deep.key }), /^cert\.pem: certificate 2 did not sign/],
+      [pair({ cert: deep.cert + first.cert, key: deep.key }), /^cert\.pem: the certificate does not verify/],
     ]
     for (const [files, expected] of cases) {
       const { config, text } = outcome({ ...good(), ...files })

@@ -1,10 +1,14 @@
 /**
  * Reads the certificates and keys that a configuration names, and finds what is wrong with them before anybody connects:
  * what no agent can work with is a problem, what other agents will take offence at is a warning. Each says which file it
- * is about. The chain itself is judged by whoever is shown it.
+ * is about.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
+import { messageOf } from '../../base/message-of.ts'
 import { pairFault } from '../../host/tls-fault.ts'
+import { hostnameError } from '../../host/x509/names.ts'
+import { parseCertificate } from '../../host/x509/parse.ts'
+import { makeTrustStore } from '../../host/x509/trust-store.ts'
 import { type ConfigDisk, reasonOf } from './files.ts'
 
 export interface CertificateFiles {
@@ -125,10 +129,6 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
     const fault = pairFault(String(chain[0]), pem)
     if (fault !== undefined) return fail(certFile, `no connection can be secured with it: ${fault}`)
     warnOfTime(certFile, chain[0]!, 'the certificate')
-    const stray = chain.findIndex((one, at) => at > 0 && !chain[at - 1]!.checkIssued(one))
-    if (stray > 0) {
-      warn(certFile, `certificate ${stray + 1} did not sign the one before it: bring the chain into order`)
-    }
     return { chain, key: pem }
   }
 
@@ -171,9 +171,8 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
         const [given, missing] = certFile === '' ? [keyFile, 'cert_file'] : [certFile, 'key_file']
         warn(given, `of no use without ${missing}`)
       }
-      if (ca !== undefined && ca.length > 0 && pair !== undefined && isStranger(pair.chain, ca)) {
-        warn(certFile, `the certificate is of none of the authorities in ${caFile || caPath}: others refuse it`)
-      }
+      const error = ca !== undefined && ca.length > 0 && pair !== undefined ? chainError(pair.chain, ca) : undefined
+      if (error !== undefined) warn(certFile, `the certificate does not verify against ${caFile || caPath}: ${error}`)
       return {
         ca: [...new Set(ca?.map(String))],
         cert: pair?.chain.map(String).join('') ?? '',
@@ -185,16 +184,28 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
   }
 }
 
-/** Whether no authority has signed it, nor any certificate that comes with it. */
-function isStranger(chain: X509Certificate[], ca: X509Certificate[]): boolean {
-  return !chain.some((one) =>
-    ca.some((by) => one.fingerprint256 === by.fingerprint256 || (one.checkIssued(by) && one.verify(by.publicKey))),
-  )
+/** Why agents with the same CAs will refuse the chain. Its own expiry has a warning of its own. */
+function chainError(chain: X509Certificate[], ca: X509Certificate[]): string | undefined {
+  const { validFromDate, validToDate } = chain[0]!
+  if (Date.now() < validFromDate.getTime() || Date.now() > validToDate.getTime()) return undefined
+  try {
+    makeTrustStore(ca.map(String)).verify(
+      chain.map(({ raw }) => raw),
+      { usage: 'any' },
+    )
+    return undefined
+  } catch (error) {
+    return messageOf(error)
+  }
 }
 
 /** @param cert in PEM, of which the first counts */
 export function isFor(cert: string, name: string): boolean {
-  return new X509Certificate(cert).checkHost(name, { subject: 'never' }) !== undefined
+  try {
+    return hostnameError(parseCertificate(new X509Certificate(cert).raw), name) === undefined
+  } catch {
+    return false
+  }
 }
 
 function noPem(text: string, what: string): string {

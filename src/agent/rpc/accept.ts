@@ -4,7 +4,6 @@
  */
 import { joinHostPort } from '../../base/host-port.ts'
 import type { Log } from '../../base/log.ts'
-import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Address, Conn, ConnHandler, Host, Listener } from '../../host/host.ts'
 import type { SecureConn } from '../../host/secure-conn.ts'
@@ -173,10 +172,8 @@ export async function bindServerPort(parts: Omit<AcceptParts, keyof Serving>): P
         : tls.accept(conn, chunk.subarray(1)).then((secured) => take(secured, secured))
     handshake.then(
       () => conn.deadline(isFirst ? host.now() + FIRST_MS_MAX : null),
-      (error: unknown) => {
-        log.error('TLS handshake failed', { conn: `from=${from}`, error: messageOf(error) })
-        conn.destroy()
-      },
+      // `tls` has logged the reason.
+      () => conn.destroy(),
     )
     return true
   }

@@ -6,12 +6,13 @@
 import { messageOf } from '../../base/message-of.ts'
 import type { Conn } from '../../host/host.ts'
 import type { SecureConn } from '../../host/secure-conn.ts'
-import type { TlsServer } from '../../host/tls-terms.ts'
+import type { FailureHandler, TlsServer } from '../../host/tls-terms.ts'
 import type { ProbePapers } from '../../model/check-run.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { TlsConfig } from '../config/tls.ts'
 import type { PortTls } from '../rpc/accept.ts'
+import type { HandshakeLog } from './handshake-log.ts'
 
 /** First byte of a connection that goes on in TLS. */
 const TLS = new Uint8Array([3])
@@ -66,14 +67,21 @@ export interface AgentTls {
   adopt(given: Partial<GivenPapers>): Promise<void>
 }
 
-export async function openTls(initial: Configured): Promise<AgentTls> {
+/** @param failed called for every failed handshake, inbound or outbound */
+export async function openTls(initial: Configured, failed: HandshakeLog = () => {}): Promise<AgentTls> {
   let config = initial
   let given = NOTHING
-  let now = await build(initial, given)
+  let now = await build(initial, given, failed)
   /** One after the other, so that none is built without what the one before it has brought. */
   let turn: Promise<unknown> = Promise.resolve()
   const { domain } = initial.dns
   const serverName = (datacenter: string) => `server.${datacenter}.${domain.replace(/\.$/, '')}`
+
+  function unconfigured(direction: 'from' | 'to', conn: Conn): Promise<never> {
+    const error = new Error('TLS is not configured on this agent: set ca_file, cert_file and key_file')
+    failed('RPC', direction, conn.remote, error)
+    return Promise.reject(error)
+  }
 
   const port: PortTls = {
     get refusesPlain() {
@@ -82,25 +90,24 @@ export async function openTls(initial: Configured): Promise<AgentTls> {
     get speaksAtOnce() {
       return now.made?.native !== undefined
     },
-    accept: (conn, first) => now.made?.rpc.accept(conn, first) ?? unconfigured(),
-    acceptFirst: (conn, first) => now.made?.first.accept(conn, first) ?? unconfigured(),
+    accept: (conn, first) => now.made?.rpc.accept(conn, first) ?? unconfigured('from', conn),
+    acceptFirst: (conn, first) => now.made?.first.accept(conn, first) ?? unconfigured('from', conn),
     async acceptAtOnce(conn, first) {
-      const secured = await (now.made?.native?.accept(conn, first) ?? unconfigured())
+      const secured = await (now.made?.native?.accept(conn, first) ?? unconfigured('from', conn))
       return { conn: secured, purpose: PURPOSES[secured.protocol] }
     },
     mayBeServer(conn: SecureConn) {
       const { verifyIncoming, verifyServerHostname } = now.rpc
       if (!(verifyIncoming && verifyServerHostname)) return true
-      // The mesh signs whatever names a client agent asks for.
-      const isOwn = given.roots.length === 0 || conn.isOf(config.tls.internalRpc.terms.ca)
-      return isOwn && conn.isNamed(serverName(initial.datacenter))
+      // Only the configured CAs count: the mesh CA signs whatever names a client agent asks for.
+      return conn.isCertified(config.tls.internalRpc.terms.ca, serverName(initial.datacenter))
     },
   }
 
   function change(to: () => { config: Configured; given: GivenPapers }): Promise<void> {
     const changed = turn.then(async () => {
       const next = to()
-      now = await build(next.config, next.given)
+      now = await build(next.config, next.given, failed)
       config = next.config
       given = next.given
     })
@@ -121,7 +128,9 @@ export async function openTls(initial: Configured): Promise<AgentTls> {
       conn.write(FIRST_TLS)
       const { verifyServerHostname } = now.rpc
       const dialer = now.made?.dialer
-      return dialer?.connect(conn, verifyServerHostname ? serverName(datacenter) : undefined) ?? unconfigured()
+      return (
+        dialer?.connect(conn, verifyServerHostname ? serverName(datacenter) : undefined) ?? unconfigured('to', conn)
+      )
     },
     papers: () => now.papers,
     told() {
@@ -133,12 +142,8 @@ export async function openTls(initial: Configured): Promise<AgentTls> {
   }
 }
 
-function unconfigured(): Promise<never> {
-  return Promise.reject(new Error('this agent has no certificate to speak TLS with'))
-}
-
 /** Without papers there is nothing to be made, and nothing to be loaded for it. */
-async function build({ tls, ports, automatic }: Configured, given: GivenPapers) {
+async function build({ tls, ports, automatic }: Configured, given: GivenPapers, failed: HandshakeLog) {
   const { https } = tls
   const isClient = automatic.client !== undefined
   const rpc = withGiven(tls.internalRpc, given, isClient)
@@ -148,7 +153,7 @@ async function build({ tls, ports, automatic }: Configured, given: GivenPapers) 
   }
   const [{ secureDoor, secureDialer }, { makeTlsServer }] = await Promise.all([
     import('../../host/secure-conn.ts'),
-    import('../../host/tls-contexts.ts'),
+    import('../../host/tls-server.ts'),
   ])
   try {
     const { terms, verifyIncoming } = rpc
@@ -160,13 +165,20 @@ async function build({ tls, ports, automatic }: Configured, given: GivenPapers) 
       ca: [...https.terms.ca, ...authorities, ...roots],
       ...(https.terms.cert === '' && { cert, key }),
     }
+    const inbound: FailureHandler = (error, peer) => failed('RPC', 'from', peer, error)
     const made = {
-      rpc: secureDoor(fromAgents, { verify: verifyIncoming, protocols: [] }),
-      first: secureDoor(terms, { verify: false, protocols: [] }),
+      rpc: secureDoor(fromAgents, { verify: verifyIncoming, protocols: [], failed: inbound }),
+      first: secureDoor(terms, { verify: false, protocols: [], failed: inbound }),
       // It may be reached from anywhere, through gateways: so everybody has to show a certificate.
-      native: mutual ? secureDoor(fromAgents, { verify: true, protocols: Object.keys(PURPOSES) }) : undefined,
-      dialer: secureDialer(terms, terms.ca.length > 0),
-      https: makeTlsServer(forHttps, { verify: https.verifyIncoming, protocols: ['h2', 'http/1.1'] }),
+      native: mutual
+        ? secureDoor(fromAgents, { verify: true, protocols: Object.keys(PURPOSES), failed: inbound })
+        : undefined,
+      dialer: secureDialer(terms, terms.ca.length > 0, (error, peer) => failed('RPC', 'to', peer, error)),
+      https: makeTlsServer(forHttps, {
+        verify: https.verifyIncoming,
+        protocols: ['h2', 'http/1.1'],
+        failed: (error, peer) => failed('HTTPS', 'from', peer, error),
+      }),
     }
     return { rpc, papers, made }
   } catch (error) {

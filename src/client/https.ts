@@ -1,0 +1,58 @@
+/** HTTPS requests of the API client: node:http over connections that host/tls.ts has verified before a request is written. */
+import type { Agent, ClientRequest, RequestOptions } from 'node:http'
+import { connect, type Socket } from 'node:net'
+import { secured, type TlsWish } from '../host/tls.ts'
+
+export interface TlsOptions {
+  /** PEM. Undefined: the system's. */
+  ca?: string[]
+  cert?: string
+  key?: string
+  serverName?: string
+  verify: boolean
+}
+
+interface ClientOptions {
+  tls?: TlsOptions
+  keepAlive?: boolean
+}
+
+const HTTPS_PORT = 443
+const http = process.getBuiltinModule('node:http')
+
+/** Per client, so that a connection is never reused under other credentials or trust anchors. */
+const clients = new WeakMap<ClientOptions, { tls: Omit<TlsWish, 'host'>; pool: Agent | undefined }>()
+
+/** @param socket an open connection to use, such as a tunnel through a proxy */
+export function openHttps(settings: RequestOptions, options: ClientOptions, socket?: Socket): ClientRequest {
+  const client = clients.get(options) ?? { tls: tlsOf(options.tls), pool: options.keepAlive ? makePool() : undefined }
+  clients.set(options, client)
+  const { socketPath: path, signal = new AbortController().signal } = settings
+  const [host, port] = [settings.host ?? 'localhost', Number(settings.port ?? HTTPS_PORT)]
+  const dial = () => (path === undefined ? connect({ host, port, noDelay: true }) : connect({ path }))
+  return http.request({
+    ...settings,
+    defaultPort: HTTPS_PORT,
+    agent: socket === undefined ? client.pool : undefined,
+    createConnection(_, done) {
+      secured(socket ?? dial().on('error', () => {}), { ...client.tls, host }, signal).then(
+        (verified) => done(null, verified),
+        (error: Error) => done(error, undefined as never),
+      )
+      return undefined
+    },
+  })
+}
+
+function tlsOf({ ca, cert = '', key = '', serverName = '', verify }: TlsOptions = { verify: true }) {
+  // An empty list would stand for the system's certificates, whereas an empty CA directory trusts nobody.
+  const papers = { ca: ca?.length === 0 ? [''] : (ca ?? []), cert, key }
+  return { papers, serverName, skipVerify: !verify, protocol: '' }
+}
+
+/** Opens connections as the request says; Node ignores a request's `createConnection` when it has an agent. */
+function makePool(): Agent {
+  const pool = new http.Agent({ keepAlive: true })
+  pool.createConnection = (request, done) => request.createConnection?.(request, done!)
+  return pool
+}

@@ -1,0 +1,15 @@
+/** TLS alerts received from the peer, in the wording of Go's crypto/tls, which operators and scripts know. */
+
+/** Where Go's name differs from OpenSSL's. */
+const ALERTS: Record<string, string> = {
+  'unknown ca': 'unknown certificate authority',
+  'protocol version': 'protocol version not supported',
+  'certificate expired': 'expired certificate',
+  'certificate unknown': 'unknown certificate',
+}
+
+/** @returns undefined if OpenSSL's error is not about an alert */
+export function alertOf(error: Error & { reason?: string }): Error | undefined {
+  const alert = /(?:^|:)(?:sslv3|tlsv1|tlsv13|ssl\/tls) alert ([a-z ]+)/.exec(error.reason ?? error.message)?.[1]
+  return alert === undefined ? undefined : new Error(`remote error: tls: ${ALERTS[alert] ?? alert}`, { cause: error })
+}
