@@ -44,3 +44,42 @@ test('those who show no certificate may ask for one, and for nothing else', asyn
   assert.equal(await answered('all', 'AutoEncrypt.Sign'), "rpc: can't find service AutoEncrypt.Sign")
   assert.equal(await answered('first', 'AutoEncrypt.Sign', 300_000), undefined)
 })
+
+test('oversized arguments of an unauthenticated method are refused undecoded, and the stream goes on', async () => {
+  const called: string[] = []
+  const caller = {
+    peek(method: 'ACL.Login' | 'KVS.Get') {
+      called.push(method)
+      return METHOD_CODECS[method].reply.zero()
+    },
+  } as unknown as Caller
+  const errors: string[] = []
+  const reader = new AnswerReader()
+  const duplex = {
+    ...{ from: 'x', unsent: 0, whenSent() {}, consumed() {}, destroy() {} },
+    write: (answer: Uint8Array) => void errors.push(reader.push(answer)[0]!.header.Error),
+    end: () => assert.fail('the stream was ended'),
+  }
+  const handler = serveCalls(caller, silentLog, duplex, portMeters(NO_METRICS))
+  const login = (bytes: number) => {
+    const Auth = { AuthMethod: 'jwt', BearerToken: 'x'.repeat(bytes), Meta: null }
+    return encodeCall(1, 'ACL.Login', (w) =>
+      METHOD_CODECS['ACL.Login'].args.write(w, { Datacenter: 'dc1', Auth }),
+    ).slice()
+  }
+  const sign = encodeCall(2, 'ConnectCA.Sign', (w) =>
+    METHOD_CODECS['ConnectCA.Sign'].args.write(w, { CSR: 'A'.repeat(5_000_000) }),
+  ).slice()
+  const get = encodeCall(3, 'KVS.Get', (w) =>
+    METHOD_CODECS['KVS.Get'].args.write(w, { Key: 'k'.repeat(900_000) }),
+  ).slice()
+  const stream = Buffer.concat([login(8_000_000), login(128 << 10), sign, get])
+  for (let at = 0; at < stream.length; at += 65_536) handler.data(stream.subarray(at, at + 65_536))
+  assert.deepEqual(errors, [
+    'RPC request too large: the arguments of ACL.Login are limited to 262144 bytes',
+    '',
+    'RPC request too large: the arguments of ConnectCA.Sign are limited to 262144 bytes',
+    '',
+  ])
+  assert.deepEqual(called, ['ACL.Login', 'KVS.Get'])
+})

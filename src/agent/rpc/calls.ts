@@ -18,6 +18,7 @@ import {
   unknownMethod,
 } from '../../wire/rpc/rpc.ts'
 import type { PortMeters } from '../telemetry/meters.ts'
+import { argumentBytesMax } from './argument-limits.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
 
 /** Calls that wait for the one before; past this the peer is held back. Real peers wait for each answer. */
@@ -37,7 +38,7 @@ export function serveCalls(
   meters: PortMeters,
   methods: 'first' | 'all' = 'all',
 ): DuplexHandler {
-  const reader = new CallReader(methods === 'first' ? FIRST_BYTES_MAX : undefined)
+  const reader = new CallReader(methods === 'first' ? FIRST_BYTES_MAX : undefined, argumentBytesMax)
   const waiting: Received<CallHeader>[] = []
   let busy = false
   let held = false
@@ -76,7 +77,7 @@ export function serveCalls(
     }
   }
 
-  function serve({ header, body }: Received<CallHeader>): void {
+  function serve({ header, body, exceededBytesMax }: Received<CallHeader>): void {
     const { Seq: seq, ServiceMethod: name } = header
     meters.requests.add(1)
     const isServed = (method: string) => isFirstMethod(method) === (methods === 'first')
@@ -87,6 +88,10 @@ export function serveCalls(
         name,
         unknownMethod(name, (service) => isServed(`${service}.`) && isService(service)),
       )
+      return
+    }
+    if (exceededBytesMax !== undefined) {
+      fail(seq, name, `RPC request too large: the arguments of ${name} are limited to ${exceededBytesMax} bytes`)
       return
     }
     try {
@@ -144,7 +149,7 @@ export function serveCalls(
       if (over) return
       owed += bytes.length
       try {
-        waiting.push(...reader.push(bytes))
+        for (const call of reader.push(bytes)) waiting.push(call)
       } catch (error) {
         if (!(error instanceof MsgpackError)) throw error
         log.error('RPC error', { conn: `from=${duplex.from}`, error: error.message })

@@ -244,7 +244,7 @@ const session = struct<Session>(
 /** The session to create: on this node, tied to its serfHealth, unless the body says otherwise. */
 export async function decodeSession(exchange: Exchange): Promise<Session> {
   const { request, backend } = exchange
-  const empty = request.body.byteLength === 0 && !request.tooLarge
+  const empty = request.body.byteLength === 0
   const given = empty ? {} : ((await decodeNamespaced(exchange, session)) ?? {})
   const made: Session = {
     ID: '',

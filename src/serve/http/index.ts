@@ -11,12 +11,13 @@ import { NANOS_PER_MS, type Nanos } from '../../base/units.ts'
 import type { Host, HttpHandler, HttpRequest, HttpResponse } from '../../host/host.ts'
 import { acceptsGzip, gzipChunks } from '../../wire/archive/gzip.ts'
 import type { Backend } from '../backend.ts'
+import { bodyLimit, bodyTooLarge, type ConfiguredLimits, KV_ROUTE, TXN_ROUTE } from './body-limits.ts'
 import { failureOf, HttpError } from './errors.ts'
 import { type Door, Exchange, NO_META, plain, pushMeta } from './exchange.ts'
 import { compressedBody } from './kept-body.ts'
 import type { MetricsDoor } from './metrics-target.ts'
 import { cleanPath, decodePath, escapePath, NO_PARAMS, type Params, parseQuery } from './params.ts'
-import { makeRouter, type Route } from './router.ts'
+import { makeRouter, type Route, type Router } from './router.ts'
 import { ROUTES } from './routes.ts'
 import { Slicer } from './slicer.ts'
 import { eventStream, wantsEvents } from './sse.ts'
@@ -68,32 +69,37 @@ export interface HttpOptions {
 }
 
 const KV_VALUE_BYTES_MAX = 512 << 10
-/**
- * Definitions, registrations and all else that is JSON. Consul itself has no bound here. Encoded for other servers, with
- * the names of fields that were not given, it may be twice as long, and they take calls of up to 64 MiB (wire/rpc/rpc.ts).
- */
-const JSON_BYTES_MAX = 32 << 20
-/** Archives have no bound, and are never held whole. */
-const SNAPSHOT = '/v1/snapshot'
 
-/** Who may write a large value may do so within a transaction, too. */
-function txnLimit({ kvMaxValueSize = KV_VALUE_BYTES_MAX, txnMaxReqLen = KV_VALUE_BYTES_MAX }: HttpOptions): number {
-  return Math.max(kvMaxValueSize, txnMaxReqLen)
+function configuredLimits(options: HttpOptions): ConfiguredLimits {
+  const { kvMaxValueSize = KV_VALUE_BYTES_MAX, txnMaxReqLen = KV_VALUE_BYTES_MAX } = options
+  // The largest value must also fit into a transaction.
+  return { kvValueBytesMax: kvMaxValueSize, txnBytesMax: Math.max(kvMaxValueSize, txnMaxReqLen) }
 }
 
-/** How long the body of a request may be. Bodies that no endpoint reads are thrown away by the host. */
+/** The body limit of the route that will handle a request; 0 where none will. */
 export function bodyBytesMax(options: HttpOptions = {}): (method: string, url: string) => number {
-  const kvBytesMax = options.kvMaxValueSize ?? KV_VALUE_BYTES_MAX
-  const txnBytesMax = txnLimit(options)
+  const router = makeRouter(ROUTES)
+  const configured = configuredLimits(options)
   return (method, target) => {
-    const url = pathAsked(target)
-    // Of what is removed by DELETE only gossip's keys are named in a body.
-    if (method === 'DELETE' && url.startsWith('/v1/operator/keyring')) return JSON_BYTES_MAX
-    if (method !== 'PUT' && method !== 'POST') return 0
-    if (url === SNAPSHOT) return Number.POSITIVE_INFINITY
-    if (url.startsWith('/v1/txn')) return txnBytesMax
-    return url.startsWith('/v1/kv/') ? kvBytesMax : JSON_BYTES_MAX
+    const mark = target.indexOf('?')
+    const decoded = decodePath(pathOf(mark < 0 ? target : target.slice(0, mark)), false)
+    if (!('path' in decoded)) return 0
+    const route = routeOfWrite(router, method, decoded.path)?.route ?? router.find(decoded.path)
+    return route === undefined ? 0 : bodyLimit(method, route.pattern, configured)
   }
+}
+
+/**
+ * Routes a write by its literal path, or else by the cleaned one. Body limits and the handler must agree on this, or a
+ * body is read under the limit of another endpoint.
+ */
+function routeOfWrite(router: Router, method: string, path: string): { route: Route; path: string } | undefined {
+  const match = (candidate: string) => {
+    const route = router.find(candidate)
+    const allowed = route !== undefined && (route.methods.length === 0 || route.methods.includes(method))
+    return allowed ? { route, path: candidate } : undefined
+  }
+  return match(path) ?? match(cleanPath(path))
 }
 
 export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): HttpHandler {
@@ -105,8 +111,7 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     ask: (request) => handle(request),
     slicer: new Slicer(backend.soon),
     pretty: backend.self.dev,
-    kvValueBytesMax: options.kvMaxValueSize ?? KV_VALUE_BYTES_MAX,
-    txnBytesMax: txnLimit(options),
+    ...configuredLimits(options),
     scriptsAllowed: options.enableScriptChecks ?? false,
     useCache: options.useCache ?? true,
     streams: options.streams ?? true,
@@ -172,17 +177,15 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     query: string,
   ): HttpResponse | Promise<HttpResponse> {
     const away = () => redirect(request, router.wantsSlash(clean) ? `${clean}/` : clean, query)
-    const own = router.find(path)
     if (READS.has(request.method)) {
+      const own = router.find(path)
       if (request.method !== 'GET' || own === undefined || !EXACT.has(own.pattern)) return away()
       const orAway = (response: HttpResponse) => (response.status === 404 ? away() : response)
       const found = measured(request, own, path, query)
       return found instanceof Promise ? found.then(orAway) : orAway(found)
     }
-    const takes = (route: Route) => route.methods.length === 0 || route.methods.includes(request.method)
-    if (own !== undefined && takes(own)) return measured(request, own, path, query)
-    const meant = router.find(clean)
-    return meant !== undefined && takes(meant) ? measured(request, meant, clean, query) : away()
+    const write = routeOfWrite(router, request.method, path)
+    return write === undefined ? away() : measured(request, write.route, write.path, query)
   }
 
   function answer(
@@ -231,7 +234,16 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     if (mayWrite !== undefined && !READS.has(method) && !mayWrite(exchange.request.remote.host)) {
       throw new HttpError(403, 'Access is restricted')
     }
+    if (exchange.request.tooLarge) refuseOversizedBody(exchange.request, route)
     return wantsEvents(exchange, route) ? eventStream(exchange, endpoint) : endpoint(exchange)
+  }
+
+  /** The listener has dropped the body: no endpoint may take it for an empty one. */
+  function refuseOversizedBody(request: HttpRequest, { pattern }: Route): void {
+    const bytesMax = bodyLimit(request.method, pattern, door)
+    if (bytesMax === 0) return
+    // These two refuse it themselves, with Consul's messages and after Consul's other checks.
+    if (pattern !== KV_ROUTE && pattern !== TXN_ROUTE) throw bodyTooLarge(request, bytesMax)
   }
 
   function fail(exchange: Exchange, error: unknown): HttpResponse {
@@ -343,13 +355,6 @@ function pathOf(target: string): string {
   if (target.startsWith('/')) return target
   const path = /^https?:\/\/[^/]*(\/.*)?$/i.exec(target)
   return path === null ? '%' : (path[1] ?? '/')
-}
-
-/** The path that a request line means, escaped or sent through a proxy as it may be. */
-function pathAsked(target: string): string {
-  const mark = target.indexOf('?')
-  const decoded = decodePath(pathOf(mark < 0 ? target : target.slice(0, mark)), false)
-  return 'path' in decoded ? cleanPath(decoded.path) : ''
 }
 
 function addressOf({ remote }: HttpRequest): string {

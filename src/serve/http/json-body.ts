@@ -17,7 +17,7 @@ const SLICE_ROUNDS = 2000
 /**
  * Reads the body.
  * @param complaint of a body that is none, in the words of `JsonError`: Consul's endpoints have theirs around them
- * @throws HttpError 413 when it was too long, or has more values than there may be in memory; and what `complaint` makes
+ * @throws HttpError 413 when it has more values than there may be in memory; and what `complaint` makes
  */
 export async function readJson<T>(
   exchange: Exchange,
@@ -25,7 +25,6 @@ export async function readJson<T>(
   complaint: (why: string) => Error,
 ): Promise<T | undefined> {
   const { request } = exchange
-  if (request.tooLarge) throw tooLarge()
   try {
     if (isSmall(exchange)) return decodeJson(request.body, decode)
     return await exchange.door.slicer.run(exchange, decodeJsonSlowly(request.body, decode))

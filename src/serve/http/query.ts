@@ -76,7 +76,7 @@ async function create(exchange: Exchange): Promise<HttpResponse> {
 
 async function update(exchange: Exchange): Promise<HttpResponse> {
   const { request } = exchange
-  const given = request.body.byteLength > 0 || request.tooLarge ? await decode(exchange) : NO_QUERY
+  const given = request.body.byteLength > 0 ? await decode(exchange) : NO_QUERY
   await exchange.backend.call('PreparedQuery.Apply', {
     Datacenter: datacenter(exchange),
     Token: token(exchange),

@@ -60,6 +60,8 @@ export function encodeErrorAnswer(seq: number, method: string, error: string): U
 export interface Received<Header> {
   header: Header
   body: Reader
+  /** The limit that the body exceeded. It was then skipped, and `body` has nothing to read. */
+  exceededBytesMax?: number
 }
 
 /** Cuts a stream into headers and bodies, whatever the pieces it comes in. */
@@ -67,11 +69,24 @@ class PairReader<Header> {
   readonly #readHeader: (r: Reader) => Header
   readonly #headerScanner = new ValueScanner(HEADER_BYTES_MAX)
   readonly #bodyScanner: ValueScanner
+  readonly #limitOf: (header: Header) => number
   #header: Header | undefined
   #parts: Uint8Array[] = []
+  /** Bytes of the current value so far, and how many are kept at most. */
+  #bytes = 0
+  #limit = Number.POSITIVE_INFINITY
 
-  constructor(readHeader: (r: Reader) => Header, bodyBytesMax: number) {
+  /**
+   * @param bodyBytesMax a longer body ends the stream
+   * @param limitOf a longer body is skipped, and the stream goes on
+   */
+  constructor(
+    readHeader: (r: Reader) => Header,
+    bodyBytesMax: number,
+    limitOf: (header: Header) => number = () => bodyBytesMax,
+  ) {
     this.#readHeader = readHeader
+    this.#limitOf = limitOf
     this.#bodyScanner = new ValueScanner(bodyBytesMax)
   }
 
@@ -91,17 +106,23 @@ class PairReader<Header> {
       const scanner = this.#header === undefined ? this.#headerScanner : this.#bodyScanner
       const end = scanner.push(chunk, at)
       const part = chunk.subarray(at, end < 0 ? chunk.length : end)
-      if (end < 0) {
-        this.#parts.push(part)
-        return pairs
-      }
-      const whole = this.#parts.length === 0 ? part : Buffer.concat([...this.#parts, part])
+      this.#bytes += part.length
+      const skipped = this.#bytes > this.#limit
+      if (skipped) this.#parts = []
+      else this.#parts.push(part)
+      if (end < 0) return pairs
+      const whole = new Reader(this.#parts.length === 1 ? part : Buffer.concat(this.#parts))
       this.#parts = []
+      this.#bytes = 0
       at = end
-      if (this.#header === undefined) this.#header = this.#readHeader(new Reader(whole))
-      else {
-        pairs.push({ header: this.#header, body: new Reader(whole) })
+      if (this.#header === undefined) {
+        this.#header = this.#readHeader(whole)
+        this.#limit = this.#limitOf(this.#header)
+      } else {
+        const pair = { header: this.#header, body: whole }
+        pairs.push(skipped ? { ...pair, exceededBytesMax: this.#limit } : pair)
         this.#header = undefined
+        this.#limit = Number.POSITIVE_INFINITY
       }
     }
     return pairs
@@ -109,8 +130,9 @@ class PairReader<Header> {
 }
 
 export class CallReader extends PairReader<CallHeader> {
-  constructor(bytesMax = CALL_BYTES_MAX) {
-    super((r) => callHeader.read(r), bytesMax)
+  /** @param limitOf a lower limit for the arguments of some methods */
+  constructor(bytesMax = CALL_BYTES_MAX, limitOf?: (header: CallHeader) => number) {
+    super((r) => callHeader.read(r), bytesMax, limitOf)
   }
 }
 

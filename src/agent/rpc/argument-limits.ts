@@ -1,0 +1,18 @@
+/** Size limits of RPC arguments, checked before they are decoded. The HTTP API has its own (serve/http/body-limits.ts). */
+import { ANYBODY, METHOD_NEEDS } from '../../core/acl/needs.ts'
+import type { Method } from '../../model/rpc.ts'
+import type { CallHeader } from '../../wire/rpc/rpc.ts'
+
+/** Twice the HTTP limit of a login, so that any login that a client agent accepts can be forwarded. */
+export const SMALL_ARGUMENT_BYTES_MAX = 256 << 10
+
+/** These parse a CSR before they can tell which permission the caller needs. */
+const SIGNING: readonly Method[] = ['ConnectCA.Sign', 'ConnectCA.SignIntermediate', 'AutoEncrypt.Sign']
+
+const UNAUTHENTICATED = Object.entries(METHOD_NEEDS).flatMap(([method, needs]) => (needs === ANYBODY ? [method] : []))
+const SMALL: ReadonlySet<string> = new Set([...UNAUTHENTICATED, ...SIGNING])
+
+/** Other methods have only the limit of the protocol (wire/rpc/rpc.ts). */
+export function argumentBytesMax({ ServiceMethod }: CallHeader): number {
+  return SMALL.has(ServiceMethod) ? SMALL_ARGUMENT_BYTES_MAX : Number.POSITIVE_INFINITY
+}
