@@ -2,7 +2,9 @@
 import type { Nanos } from './units.ts'
 
 const UNIT_NS: Record<string, number> = { ns: 1, us: 1e3, µs: 1e3, μs: 1e3, ms: 1e6, s: 1e9, m: 60e9, h: 3600e9 }
-const PART = /(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h)/y
+const PART = /(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|μs|ms|s|m|h)/y
+/** A number and whatever stands for its unit. */
+const ANY_PART = /(?:\d+(?:\.\d*)?|\.\d+)([^\d.]*)/y
 /** Go holds nanoseconds in 63 bits. */
 const NANOS_MAX = 2 ** 63
 
@@ -28,15 +30,15 @@ export function parseGoDuration(text: string): Nanos | undefined {
 export function goDurationFault(given: string): string {
   // This package of Go's puts quotes around the text, and escapes nothing in it.
   const quoted = `"${given}"`
-  const tail = /^[+-]?(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|µs|μs|ms|s|m|h))*(?:\d+\.?\d*|\.\d+)([^\d.]*)/.exec(given)
-  if (tail === null || parsesTooLarge(given)) return `time: invalid duration ${quoted}`
-  if (tail[1] === '') return `time: missing unit in duration ${quoted}`
-  return `time: unknown unit "${tail[1]}" in duration ${quoted}`
-}
-
-/** A duration in every part, and larger than Go can hold. */
-function parsesTooLarge(given: string): boolean {
-  return /^[+-]?(?:(?:\d+\.?\d*|\.\d+)(?:ns|us|µs|μs|ms|s|m|h))+$/.test(given)
+  const body = given.replace(/^[+-]/, '')
+  // Part by part: a single expression for all parts backtracks exponentially.
+  ANY_PART.lastIndex = 0
+  for (let part = ANY_PART.exec(body); part !== null; part = ANY_PART.exec(body)) {
+    const unit = part[1]!
+    if (unit === '') return `time: missing unit in duration ${quoted}`
+    if (!Object.hasOwn(UNIT_NS, unit)) return `time: unknown unit "${unit}" in duration ${quoted}`
+  }
+  return `time: invalid duration ${quoted}`
 }
 
 /** Prints like Go's `Duration.String`: "0s", "1.5ms", "15s", "1m0s", "24h0m0s". */

@@ -139,7 +139,7 @@ export function normalizedApiGateway(entry: ApiGateway): ApiGateway {
   }
 }
 
-const LISTENER_NAME = /^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/
+const LISTENER_LABEL = /^[a-z0-9]([-a-z0-9]*[a-z0-9])?$/
 
 export function apiGatewayFault({ Listeners }: ApiGateway): string | undefined {
   const listeners = Listeners ?? []
@@ -153,7 +153,8 @@ export function apiGatewayFault({ Listeners }: ApiGateway): string | undefined {
     }
   }
   return firstFault(listeners, 'Listeners', ({ Name, Hostname, Port, Protocol, TLS }) => {
-    if (!LISTENER_NAME.test(Name)) return `: the name "${Name}" is invalid: lower case letters, digits, dashes and dots`
+    if (!Name.split('.').every((label) => LISTENER_LABEL.test(label)))
+      return `: the name "${Name}" is invalid: lower case letters, digits, dashes and dots`
     if (Protocol !== 'http' && Protocol !== 'tcp')
       return `: unsupported listener protocol "${Protocol}", only tcp and http`
     if (Protocol === 'tcp' && Hostname !== '') return ': Hostname is not supported for the protocol tcp'

@@ -47,7 +47,7 @@ export function serviceDefaultsFault(entry: ServiceDefaults): string | undefined
       faults.push(prefixed('UpstreamConfig.Defaults: ', fault))
     }
   }
-  if (Destination !== null) faults.push(...destinationFaults(Destination))
+  if (Destination !== null) for (const fault of destinationFaults(Destination)) faults.push(fault)
   faults.push(extensionsFault(entry.EnvoyExtensions), mutualTlsFault(entry.MutualTLSMode))
   return allOf(faults.filter((fault) => fault !== undefined))
 }

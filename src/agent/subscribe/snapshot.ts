@@ -110,7 +110,7 @@ export class Snapshot {
       bytes = 0
     }
     if (bytes > 0) yield* this.#add(frames, bytes)
-    this.#pieces.push(...(this.#changes ?? []))
+    for (const change of this.#changes ?? []) this.#pieces.push(change)
     this.#changes = undefined
   }
 

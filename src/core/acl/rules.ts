@@ -38,7 +38,8 @@ export function parseRules(text: string): Rule[] {
   for (const resource of NAMED) {
     for (const prefix of [false, true]) {
       const block = prefix ? `${resource}_prefix` : resource
-      for (const value of found.get(block) ?? []) rules.push(...named(resource, prefix, block, value))
+      for (const value of found.get(block) ?? [])
+        for (const rule of named(resource, prefix, block, value)) rules.push(rule)
     }
   }
   return rules

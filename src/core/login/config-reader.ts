@@ -72,7 +72,9 @@ const READERS: { [K in Kind]: Reader<Values[K]> } = {
 
   map(value, name, faults) {
     if (Array.isArray(value)) {
-      return Object.assign({}, ...value.map((item, i) => READERS.map(plain(item), `${name}[${i}]`, faults)))
+      const merged = {}
+      for (const [i, item] of value.entries()) Object.assign(merged, READERS.map(plain(item), `${name}[${i}]`, faults))
+      return merged
     }
     if (isMap(value)) {
       return Object.fromEntries(

@@ -56,6 +56,8 @@ class Reader {
   #at = 0
   #depth = 0
   #peeked: Token | undefined
+  /** The last offset whose place was computed: the next one is counted on from there. */
+  #counted = { at: 0, line: 1, column: 1 }
   /** What cannot be worked out counts once all has been read. */
   #fault: string | undefined
 
@@ -244,7 +246,7 @@ class Reader {
       if (flag === undefined) invalid('Bool', 'ParseBool')
       return made(flag ?? false)
     }
-    const pattern = type === 'int' ? /^[+-]?\d+$/ : /^[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?$/i
+    const pattern = type === 'int' ? /^[+-]?\d+$/ : /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i
     if (pattern.test(text)) return made(Number(text))
     if (type === 'int') invalid('Int', 'ParseInt')
     else invalid('Float', 'ParseFloat')
@@ -301,9 +303,14 @@ class Reader {
   }
 
   #place(at: number): Place {
-    const before = this.#text.slice(0, at)
-    const line = before.slice(before.lastIndexOf('\n') + 1)
-    return { line: before.split('\n').length, column: [...line].length + 1 }
+    const from = at < this.#counted.at ? { at: 0, line: 1, column: 1 } : this.#counted
+    let { line, column } = from
+    for (const char of this.#text.slice(from.at, at)) {
+      if (char === '\n') [line, column] = [line + 1, 1]
+      else column += 1
+    }
+    this.#counted = { at, line, column }
+    return { line, column }
   }
 
   #fail(at: number, why: string): never {

@@ -37,7 +37,7 @@ export const internalMethods = {
     for (const peer of peeringNames(txn)) {
       const found = yield* dumpOf(peer, rightsToImported(can))
       Index = Math.max(Index, found.Index)
-      ImportedDump.push(...(found.Dump ?? []))
+      for (const node of found.Dump ?? []) ImportedDump.push(node)
     }
     return { Index, Dump: own.Dump, ...(ImportedDump.length > 0 && { ImportedDump }) }
   }),
@@ -57,7 +57,7 @@ export const internalMethods = {
     for (const peer of args.PeerName ? [args.PeerName] : peeringNames(txn)) {
       const found = yield* dumpOf(peer, rightsToImported(can))
       Index = Math.max(Index, found.Index)
-      ImportedNodes.push(...(found.Nodes ?? []))
+      for (const node of found.Nodes ?? []) ImportedNodes.push(node)
     }
     const shown = can.all
       ? own.Gateways

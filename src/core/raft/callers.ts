@@ -61,7 +61,7 @@ export function beginVerifyRound(raft: RaftState, leading: Leading): void {
 
 export function settleVerifyRound(raft: RaftState, leading: Leading): void {
   if (leading.verifyNow.length === 0 || !leading.roundConfirmed(raft.configurations.voters)) return
-  leading.applying.push(...leading.verifyNow)
+  for (const read of leading.verifyNow) leading.applying.push(read)
   leading.verifyNow = []
   settleApplied(raft, leading)
 }

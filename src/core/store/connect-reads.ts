@@ -57,7 +57,7 @@ export function ingressInstances(txn: ReadTxn, name: string, meta?: MetaFilters)
   const found: CheckServiceNode[] = []
   for (const gateway of new Set(gateways.rows.map(({ Service }) => Service.Service))) {
     Index = Math.max(Index, serviceIndex(txn, gateway, true, true))
-    found.push(...instancesOf(txn, gateway))
+    for (const instance of instancesOf(txn, gateway)) found.push(instance)
   }
   return { Index, Nodes: filtered(found, meta) }
 }
@@ -105,14 +105,14 @@ function gatewayRows(txn: ReadTxn, name: string, kind: string): { index: Index; 
     if (mapping.GatewayKind !== kind) continue
     const found = [...txn.by('services-by-name', serviceNamePrefix(mapping.Gateway.Name))]
     index = Math.max(index, mapping.ModifyIndex, serviceIndex(txn, mapping.Gateway.Name, found.length > 0, false))
-    rows.push(...found)
+    for (const row of found) rows.push(row)
   }
   return { index, rows }
 }
 
 function namesIndex(txn: ReadTxn, rows: ServiceRow[], withChecks: boolean): Index {
   const names = new Set(rows.map(({ Service }) => Service.Service))
-  return Math.max(0, ...[...names].map((name) => serviceIndex(txn, name, true, withChecks)))
+  return [...names].reduce((index, name) => Math.max(index, serviceIndex(txn, name, true, withChecks)), 0)
 }
 
 function filtered(found: CheckServiceNode[], meta: MetaFilters): CheckServiceNode[] | null {

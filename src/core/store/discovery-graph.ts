@@ -95,7 +95,7 @@ export function dropUnused(graph: Graph, start: string): void {
   for (let key = left.pop(); key !== undefined; key = left.pop()) {
     if (used.has(key)) continue
     used.add(key)
-    left.push(...nextNodes(nodeIn(graph, key)))
+    for (const next of nextNodes(nodeIn(graph, key))) left.push(next)
   }
   for (const key of [...graph.keys()]) if (!used.has(key)) graph.delete(key)
 }

@@ -47,6 +47,10 @@ class Parser {
   readonly #chars: string[]
   #at = 0
   #depth = 0
+  /** How far lines have been counted, the line reached there, and where it starts. */
+  #counted = 0
+  #line = 1
+  #lineStart = 0
 
   constructor(text: string) {
     this.#chars = [...text]
@@ -160,7 +164,7 @@ class Parser {
     let name = ''
     for (let char = this.#chars[this.#at]; char !== undefined && LETTER.test(char); char = this.#chars[this.#at]) {
       // A star is part of a name behind a dot only.
-      if (char === '*' && !name.endsWith('.')) break
+      if (char === '*' && this.#chars[this.#at - 1] !== '.') break
       name += char
       this.#at += 1
     }
@@ -240,9 +244,12 @@ class Parser {
   /** `line:column`, both from 1. */
   #place(): string {
     this.#peek()
-    const before = this.#chars.slice(0, this.#at)
-    const line = before.filter((char) => char === '\n').length + 1
-    return `${line}:${before.length - before.lastIndexOf('\n')}`
+    for (; this.#counted < this.#at; this.#counted++) {
+      if (this.#chars[this.#counted] !== '\n') continue
+      this.#line += 1
+      this.#lineStart = this.#counted + 1
+    }
+    return `${this.#line}:${this.#at - this.#lineStart + 1}`
   }
 }
 
@@ -264,16 +271,31 @@ function evaluate(expression: Expression, scope: Scope): Value {
     }
     case 'call':
       return call(expression, scope)
-    case 'index': {
-      evaluate(expression.target, scope)
-      const [line, column] = expression.at.split(':')
+    case 'index':
+    case 'arithmetic':
+      return evaluateChain(expression, scope)
+  }
+}
+
+/** `a + b + c…` and `a[0][1]…` nest to the left without limit, so they are walked in a loop. */
+function evaluateChain(expression: Expression, scope: Scope): Value {
+  const steps: Extract<Expression, { kind: 'index' | 'arithmetic' }>[] = []
+  let first = expression
+  while (first.kind === 'index' || first.kind === 'arithmetic') {
+    steps.push(first)
+    first = first.kind === 'index' ? first.target : first.left
+  }
+  let value = evaluate(first, scope)
+  for (const step of steps.reverse()) {
+    if (step.kind === 'index') {
+      const [line, column] = step.at.split(':')
       throw new HilError(
         `At column ${column}, line ${line}: invalid index operation into non-indexable type: TypeString`,
       )
     }
-    case 'arithmetic':
-      return compute(expression, scope)
+    value = compute(step, value, evaluate(step.right, scope))
   }
+  return value
 }
 
 function call({ name, args, at }: Extract<Expression, { kind: 'call' }>, scope: Scope): Value {
@@ -284,10 +306,7 @@ function call({ name, args, at }: Extract<Expression, { kind: 'call' }>, scope: 
 }
 
 /** In the kind of number that stands first; text becomes one. */
-function compute(expression: Extract<Expression, { kind: 'arithmetic' }>, scope: Scope): Value {
-  const { operator, at } = expression
-  const left = evaluate(expression.left, scope)
-  const right = evaluate(expression.right, scope)
+function compute({ operator, at }: Extract<Expression, { kind: 'arithmetic' }>, left: Value, right: Value): Value {
   const type = left.type !== 'text' ? left.type : right.type !== 'text' ? right.type : 'int'
   const [line, column] = at.split(':')
   if (type === 'float') {
@@ -325,7 +344,7 @@ function asInt(value: Value): number {
 
 function asFloat(value: Value): number {
   if (value.type !== 'text') return value.number
-  if (!/^[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?$/i.test(value.text)) {
+  if (!/^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(value.text)) {
     throw new HilError(
       `__builtin_StringToFloat: strconv.ParseFloat: parsing ${JSON.stringify(value.text)}: invalid syntax`,
     )

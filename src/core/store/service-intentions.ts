@@ -56,8 +56,8 @@ export function serviceIntentions(txn: ReadTxn, destination: string): ServiceInt
   const entry = completeEntry({
     Kind: KIND,
     Name: rows[0]!.DestinationName,
-    CreateIndex: Math.min(...rows.map(({ CreateIndex }) => CreateIndex)),
-    ModifyIndex: Math.max(...rows.map(({ ModifyIndex }) => ModifyIndex)),
+    CreateIndex: rows.reduce((index, row) => Math.min(index, row.CreateIndex), Number.POSITIVE_INFINITY),
+    ModifyIndex: rows.reduce((index, row) => Math.max(index, row.ModifyIndex), 0),
   })
   const sources = new Map(rows.map((row) => [fold(row.SourceName), sourceOf(row)]))
   return { ...entry, Sources: normalizedSources({ ...entry, Sources: [...sources.values()] }) }

@@ -12,6 +12,8 @@ import {
 
 const SUBJECT_ALTERNATIVE_NAME = '2.5.29.17'
 const KINDS = new Set(['dns', 'ip', 'url', 'email'])
+/** Fits a thousand names. The library's PEM parser overflows the stack on a few megabytes. */
+const CSR_CHARS_MAX = 128 << 10
 
 export interface RequestWish {
   key: KeyObject
@@ -42,6 +44,7 @@ export async function makeRequest({ key, names, authority }: RequestWish): Promi
 
 /** @throws Error for what is no request, or is not signed by the key that it names */
 export async function readRequest(pem: string): Promise<CertificateRequest> {
+  if (pem.length > CSR_CHARS_MAX) throw new Error(`the CSR is longer than ${CSR_CHARS_MAX} characters`)
   const type = /-----BEGIN ([^-\r\n]+)-----/.exec(pem)?.[1]
   if (type === undefined) throw new Error('no PEM-encoded data found')
   if (type !== 'CERTIFICATE REQUEST') throw new Error('first PEM-block should be CERTIFICATE REQUEST type')

@@ -141,7 +141,11 @@ export function weakMap<T>(item: Weak<T>): Weak<Record<string, T> | null> {
     const value = single(given)
     if (value === null || value === undefined) return null
     // A list of maps is all of them in one; a later one wins.
-    if (Array.isArray(value)) return Object.assign({}, ...mapped(value, (each, i) => map(each, `${at}[${i}]`, found)))
+    if (Array.isArray(value)) {
+      const merged: Record<string, T> = {}
+      for (const part of mapped(value, (each, i) => map(each, `${at}[${i}]`, found))) Object.assign(merged, part)
+      return merged
+    }
     if (!isMap(value)) {
       found.faults.push(`'${at}' expected a map, got '${kindName(value)}'`)
       return null

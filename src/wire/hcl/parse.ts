@@ -78,7 +78,7 @@ class Parser {
 
   /** @returns undefined where the text ends */
   #item(depth: number): Item | undefined {
-    const keys = this.#keys()
+    const keys = this.#keys(depth)
     if (keys === undefined) return undefined
     switch (this.#token.type) {
       case 'ASSIGN': {
@@ -86,7 +86,7 @@ class Parser {
         return value === undefined ? undefined : { keys, value }
       }
       case 'LBRACE':
-        return { keys, value: this.#object(depth) }
+        return { keys, value: this.#object(depth + keys.length - 1) }
       default: {
         const names = keys.map(({ text }) => text).join(' ')
         throw this.#fault(`key '${names}' expected start of object ('{') or assignment ('=')`)
@@ -94,8 +94,8 @@ class Parser {
     }
   }
 
-  /** Up to the token behind them, which `#token` then is. */
-  #keys(): Token[] | undefined {
+  /** Up to the token behind them, which `#token` then is. Each label is one more level of nesting in the value. */
+  #keys(depth: number): Token[] | undefined {
     const keys: Token[] = []
     for (;;) {
       const token = this.#scan()
@@ -111,6 +111,7 @@ class Parser {
           return keys
         case 'IDENT':
         case 'STRING':
+          if (keys.length > 0) this.#refuseDepth(depth + keys.length)
           keys.push(token)
           break
         case 'ILLEGAL':

@@ -46,7 +46,8 @@ export class HclError extends Error {
   }
 }
 
-const BLANK = /(?:[ \t\n\r]+|#[^\n]*|\/\/[^\n]*|\/\*[\s\S]*?\*\/)*/y
+/** One at a time: a repeated group takes a stack frame of the regular expression engine for each repetition. */
+const BLANK = /[ \t\n\r]+|#[^\n]*|\/\/[^\n]*|\/\*[\s\S]*?\*\//y
 const NAME = /[\p{L}_][\p{L}\p{Nd}_.-]*/uy
 const NUMBER = /-?(?:0[xX][0-9a-fA-F]*|\d+(?:\.\d*)?(?:[eE][+-]?\d*)?)/y
 const FRACTION = /\.\d+/y
@@ -101,17 +102,18 @@ export class Tokens {
   }
 
   #skipBlank(): void {
-    this.#match(BLANK)
     const text = this.#text
-    if (text[this.#at] !== '/') return
-    if (text[this.#at + 1] === '*') {
-      this.#at = text.length
-      this.#complain(text.length, 'comment not terminated')
-      return
+    for (;;) {
+      if (this.#match(BLANK)) continue
+      if (text[this.#at] !== '/') return
+      if (text[this.#at + 1] === '*') {
+        this.#at = text.length
+        this.#complain(text.length, 'comment not terminated')
+        return
+      }
+      this.#complain(this.#at, "expected '/' for comment")
+      this.#at += 1
     }
-    this.#complain(this.#at, "expected '/' for comment")
-    this.#at += 1
-    this.#skipBlank()
   }
 
   #scan(start: number): TokenType {
