@@ -17,7 +17,7 @@ export async function childInput(text: string): Promise<FileHandle | undefined> 
   } catch {
     return undefined
   } finally {
-    await rm(path, { force: true })
+    await rm(path, { force: true }).catch(() => {})
   }
 }
 

@@ -5,7 +5,7 @@
  */
 import { execFile } from 'node:child_process'
 import { closeSync, constants, openSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdtemp, rmdir, unlink } from 'node:fs/promises'
 import { Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -32,10 +32,12 @@ export interface ChildPipe {
 export async function outputPipe(): Promise<ChildPipe | undefined> {
   const anchor = await take()
   if (anchor === undefined) return undefined
-  const path = pathOf(anchor)
-  const ours = openSync(path, O_RDONLY | O_NONBLOCK)
-  // Only our end may be one that does not wait: a program that prints much expects to be held up.
-  const fd = openSync(path, O_WRONLY)
+  const ends = openEnds(anchor)
+  if (ends === undefined) {
+    free.push(anchor)
+    return undefined
+  }
+  const { ours, fd } = ends
   return {
     fd,
     open() {
@@ -52,8 +54,18 @@ export async function outputPipe(): Promise<ChildPipe | undefined> {
   }
 }
 
-function pathOf(anchor: number): string {
-  return `/proc/self/fd/${anchor}`
+/** @returns undefined when the process is out of descriptors */
+function openEnds(anchor: number): { ours: number; fd: number } | undefined {
+  const path = `/proc/self/fd/${anchor}`
+  let ours: number | undefined
+  try {
+    ours = openSync(path, O_RDONLY | O_NONBLOCK)
+    // Only our end is non-blocking: a program that prints much expects backpressure.
+    return { ours, fd: openSync(path, O_WRONLY) }
+  } catch {
+    if (ours !== undefined) closeSync(ours)
+    return undefined
+  }
 }
 
 async function take(): Promise<number | undefined> {
@@ -69,16 +81,19 @@ async function take(): Promise<number | undefined> {
 async function make(): Promise<boolean> {
   if (process.platform !== 'linux') return false
   let folder: string | undefined
+  let names: string[] = []
   try {
     folder = await mkdtemp(join(tmpdir(), 'consul-pipes-'))
-    const names = Array.from({ length: BATCH }, (_, n) => join(folder!, String(n)))
+    names = Array.from({ length: BATCH }, (_, n) => join(folder!, String(n)))
     await promisify(execFile)('mkfifo', ['-m', '600', ...names])
     for (const name of names) free.push(openSync(name, O_PATH))
     return true
   } catch {
-    // No folder that can be written, or no such program.
-    return false
+    // No writable folder, no such program, or no descriptors for the whole batch.
+    return free.length > 0
   } finally {
-    if (folder !== undefined) await rm(folder, { recursive: true, force: true })
+    // By name: listing the folder would need a descriptor.
+    await Promise.allSettled(names.map((name) => unlink(name)))
+    if (folder !== undefined) await rmdir(folder).catch(() => {})
   }
 }

@@ -6,6 +6,7 @@
  * Consul's users have in their keys, and it costs more time and memory (docs/architecture.md has figures). Behaviour
  * towards clients follows Go's net/http, which Consul's clients know (https://pkg.go.dev/net/http#Server).
  */
+
 import { chmod, chown, readFile, rm, stat } from 'node:fs/promises'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { dirname } from 'node:path'
@@ -13,6 +14,7 @@ import { socketPath } from '../base/host-port.ts'
 import { IGNORE_LIMITS, type ReportLimit } from '../base/limits.ts'
 import { messageOf } from '../base/message-of.ts'
 import type { Millis } from '../base/units.ts'
+import { shedConnection } from './descriptors.ts'
 import { HeldBodies } from './held-bodies.ts'
 import type { Address, HttpHandler, HttpLimits, Listener } from './host.ts'
 import { HttpConnection, type Site } from './http-connection.ts'
@@ -57,6 +59,7 @@ export async function listenHttp(
   const { serveSecurely } = limits.secure === undefined ? {} : await import('./https.ts')
   const tuning = { noDelay: true, keepAlive: true, keepAliveInitialDelay: TCP_KEEPALIVE_DELAY_MS }
   const server = createServer({ allowHalfOpen: true, ...tuning }, (socket) => {
+    if (shedConnection(socket, 'client', reportLimit)) return
     const refusal = welcome(socket) ? undefined : TURNED_AWAY
     if (serveSecurely !== undefined) return serveSecurely(site, socket, limits.secure!, refusal)
     const connection = new HttpConnection(site, socket)

@@ -1,11 +1,14 @@
 /**
  * The real world as a `Host`: Node's clock, timers, sockets and files. It decides nothing about Consul.
  */
+
 import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
 import type { Log } from '../base/log.ts'
+import { messageOf } from '../base/message-of.ts'
 import { NO_METRICS } from '../base/metrics.ts'
 import type { Random } from '../base/random.ts'
+import { lazyModule } from './descriptors.ts'
 import type { Host } from './host.ts'
 import { listenHttp } from './http.ts'
 import { interfaces } from './interfaces.ts'
@@ -22,6 +25,16 @@ const systemRandom: Random = {
 
 /** Node's timers hold 31 bits of milliseconds; a longer wait wakes early and is armed again by its owner. */
 const TIMER_MS_MAX = 2 ** 31 - 1
+
+/** The exit code of a program that cannot be started. */
+const NOT_STARTED = 255
+
+const loadExchange = lazyModule(() => import('./exchange.ts'))
+const loadLookup = lazyModule(() => import('./lookup.ts'))
+const loadErrand = lazyModule(() => import('./http-client/errand.ts'))
+const loadRelay = lazyModule(() => import('./http-client/relay.ts'))
+const loadProbes = lazyModule(() => import('./probes.ts'))
+const loadPrograms = lazyModule(() => import('./programs.ts'))
 
 /** @param log where everything that runs on this host logs to */
 export function nodeHost(log: Log): Host {
@@ -40,18 +53,18 @@ export function nodeHost(log: Log): Host {
     listen: listenStream,
     dial: dialStream,
     // Only agents with recursors ask for it.
-    exchange: async (...asked) => (await import('./exchange.ts')).exchangeMessage(...asked),
+    exchange: async (...asked) => (await loadExchange()).exchangeMessage(...asked),
     // Only joining by name asks for it.
     lookup: async (name) => {
-      const [{ lookUp }, { lookup }] = await Promise.all([import('./lookup.ts'), import('node:dns/promises')])
+      const [{ lookUp }, { lookup }] = await Promise.all([loadLookup(), import('node:dns/promises')])
       return lookUp(name, async (asked) =>
         (await lookup(asked, { all: true, order: 'verbatim' })).map(({ address }) => address),
       )
     },
     // Only auth methods ask for it.
-    ask: async (errand) => (await import('./http-client/errand.ts')).runErrand(errand),
+    ask: async (errand) => (await loadErrand()).runErrand(errand),
     // Only agents that show metrics in the web UI ask for it.
-    relay: async (wish) => (await import('./http-client/relay.ts')).passOn(wish),
+    relay: async (wish) => (await loadRelay()).passOn(wish),
     // The disk brings the embedded engine with it: dev mode never pays for loading that.
     disk: async (path, encryption) => {
       if (path === '') return (await import('./disk-memory.ts')).memoryDisk()
@@ -60,8 +73,16 @@ export function nodeHost(log: Log): Host {
     // Only agents with an audit log ask for it.
     eventFile: async (options) => (await import('./event-file.ts')).openEventFile(options),
     // Only agents that have checks to try pay for loading the clients.
-    probe: async (probe, gone) => (await import('./probes.ts')).tryProbe(probe, gone),
-    run: async (program, print, gone) => (await import('./programs.ts')).runProgram(program, print, gone),
+    probe: (probe, gone) =>
+      loadProbes().then(
+        ({ tryProbe }) => tryProbe(probe, gone),
+        (error: unknown) => ({ status: 'critical', output: messageOf(error) }),
+      ),
+    run: (program, print, gone) =>
+      loadPrograms().then(
+        ({ runProgram }) => runProgram(program, print, gone),
+        () => NOT_STARTED,
+      ),
     profiler: openProfiler(),
     hostname,
     machineId,

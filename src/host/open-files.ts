@@ -4,8 +4,10 @@
  * the limit that this process was started with, as far as that can still be known; the highest stays, and they may raise
  * theirs to it. Where there is no `prlimit` (Alpine without util-linux), they inherit ours.
  */
+
 import { access, constants, readFile } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
+import { isOutOfDescriptors, parseDescriptorLimit } from './descriptors.ts'
 
 /** What systems give when nobody asks for more. */
 const USUAL = 1024
@@ -15,8 +17,12 @@ let prefix: Promise<readonly string[]> | undefined
 /** @returns the same program, started so that it gets that limit */
 export async function withUsualOpenFiles(args: readonly string[]): Promise<readonly string[]> {
   prefix ??= makePrefix()
+  const words = await prefix.catch(() => {
+    prefix = undefined
+    return []
+  })
   // What is not there fails better by itself.
-  return (await prefix).length > 0 && (await isProgram(args[0] ?? '')) ? [...(await prefix), ...args] : args
+  return words.length > 0 && (await isProgram(args[0] ?? '')) ? [...words, ...args] : args
 }
 
 async function makePrefix(): Promise<readonly string[]> {
@@ -28,9 +34,12 @@ async function makePrefix(): Promise<readonly string[]> {
 }
 
 async function limitOf(process: number | 'self'): Promise<number | undefined> {
-  const text = await readFile(`/proc/${process}/limits`, 'latin1').catch(() => '')
-  const soft = /^Max open files +(\d+|unlimited)/m.exec(text)?.[1]
-  return soft === undefined ? undefined : soft === 'unlimited' ? Number.POSITIVE_INFINITY : Number(soft)
+  try {
+    return parseDescriptorLimit(await readFile(`/proc/${process}/limits`, 'latin1'))
+  } catch (error) {
+    if (isOutOfDescriptors(error)) throw error
+    return undefined
+  }
 }
 
 /** Whether it can be started, by a path or by its name alone. */

@@ -17,11 +17,15 @@ export async function runProgram(
   print: (bytes: Uint8Array) => void,
   gone: AbortSignal,
 ): Promise<number> {
-  const folder = program.kind === 'script' ? await mkdtemp(join(tmpdir(), 'rexec-')) : undefined
+  let folder: string | undefined
   try {
-    return await run(await argsOf(program, folder), print, gone)
+    if (program.kind === 'script') folder = await mkdtemp(join(tmpdir(), 'rexec-'))
+    const { ended } = await runChild(await argsOf(program, folder), { signal: gone }, print)
+    return (await ended).code ?? 1
+  } catch {
+    return NOT_STARTED
   } finally {
-    if (folder !== undefined) await rm(folder, { recursive: true, force: true })
+    if (folder !== undefined) await rm(folder, { recursive: true, force: true }).catch(() => {})
   }
 }
 
@@ -32,13 +36,4 @@ async function argsOf(program: Program, folder: string | undefined): Promise<rea
   const file = join(folder!, 'job')
   await writeFile(file, program.bytes, { mode: 0o750 })
   return [shell, '-c', file]
-}
-
-async function run(args: readonly string[], print: (bytes: Uint8Array) => void, signal: AbortSignal): Promise<number> {
-  try {
-    const { ended } = await runChild(args, { signal }, print)
-    return (await ended).code ?? 1
-  } catch {
-    return NOT_STARTED
-  }
 }

@@ -29,8 +29,8 @@ export async function runChild(
   hear: (bytes: Uint8Array) => void,
 ): Promise<RunningChild> {
   const [program = '', ...rest] = await withUsualOpenFiles(await inBytes(args, options.env))
-  const output = await outputPipe()
   const stdin = input === undefined ? undefined : await childInput(input)
+  const output = await outputPipe()
   const said = output?.fd ?? 'pipe'
   let child: ChildProcess
   try {
@@ -43,9 +43,11 @@ export async function runChild(
     throw error
   } finally {
     // Not awaited: the child may fail before anybody listens.
-    void stdin?.close()
+    void stdin?.close().catch(() => {})
   }
-  const heard = output === undefined ? [child.stdout!, child.stderr!] : [reading(output)]
+  // Without descriptors for its pipes a child has no streams, and fails with an `error` event.
+  const heard =
+    output === undefined ? [child.stdout, child.stderr].filter((stream) => stream != null) : [reading(output)]
   for (const stream of heard) stream.on('data', hear)
   if (input !== undefined) writeInput(child.stdin, input)
   const closed = heard.map((stream) => new Promise<void>((done) => void stream.once('close', done)))

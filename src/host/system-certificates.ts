@@ -2,9 +2,11 @@
  * The certificates that this machine trusts, found where Go's programs look for them: Node carries a list of its own, and
  * what an administrator has added to the machine's must count. Source: Go's crypto/x509/root_unix.go and root_linux.go.
  */
+
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import tls from 'node:tls'
+import { isOutOfDescriptors } from './descriptors.ts'
 
 /** The first that is there counts: Debian's, Red Hat's (6 and 7), SUSE's, OpenELEC's and Alpine's. */
 const FILES = [
@@ -24,6 +26,7 @@ const LINK = /^[0-9a-f]{8}\.\d+$/
 /**
  * Reads without holding up the thread, and each time anew: whoever asks often remembers.
  * @returns PEM, each certificate once, though files and folders repeat each other three times over; none when none is found
+ * @throws EMFILE or ENFILE, rather than return an incomplete list
  */
 export async function systemCertificates(env: NodeJS.ProcessEnv = process.env): Promise<string[]> {
   if (process.platform === 'darwin' || process.platform === 'win32') {
@@ -45,7 +48,8 @@ async function gather(file: string, found: Set<string>): Promise<boolean> {
   try {
     for (const [pem] of (await readFile(file, 'utf8')).matchAll(CERTIFICATE)) found.add(pem.replaceAll('\r', ''))
     return true
-  } catch {
+  } catch (error) {
+    if (isOutOfDescriptors(error)) throw error
     return false
   }
 }
@@ -55,7 +59,8 @@ async function namesIn(folder: string): Promise<string[]> {
   try {
     const entries = await readdir(folder, { withFileTypes: true })
     return entries.filter((entry) => !(entry.isSymbolicLink() && LINK.test(entry.name))).map(({ name }) => name)
-  } catch {
+  } catch (error) {
+    if (isOutOfDescriptors(error)) throw error
     return []
   }
 }

@@ -63,6 +63,10 @@ function trustOf({ ca, papers }: TlsWish): TrustStore | Promise<TrustStore> {
   if (system?.source !== source) {
     const store = systemCertificates().then((found) => makeTrustStore(found.length > 0 ? found : nodeCertificates()))
     system = { source, store }
+    // Out of descriptors: the next connection reads them again.
+    store.catch(() => {
+      system = undefined
+    })
   }
   return system.store
 }

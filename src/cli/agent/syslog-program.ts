@@ -3,6 +3,7 @@
  * `logger`, one for the agent's life, which knows no severities and cuts long lines into several.
  */
 import { spawn } from 'node:child_process'
+import type { Writable } from 'node:stream'
 
 const SEVERITY = 'notice'
 /** A `logger` that hangs must not fill the memory: beyond so many bytes that wait, lines are dropped. */
@@ -23,14 +24,16 @@ export function openLogger(facility: string, tag: string, failed: (why: string) 
   }
   child.on('error', (error) => end(error.message))
   child.on('exit', (code) => end(`logger ended with exit code ${code}`))
-  child.stdin.on('error', (error: Error) => end(error.message))
+  // A child that could not get descriptors has no stdin.
+  const stdin: Writable | undefined = child.stdin
+  stdin?.on('error', (error: Error) => end(error.message))
   return {
     write(line: string) {
-      if (open && child.stdin.writableLength < WAITING_BYTES_MAX) child.stdin.write(`${line}\n`)
+      if (open && stdin !== undefined && stdin.writableLength < WAITING_BYTES_MAX) stdin.write(`${line}\n`)
     },
     close() {
       open = false
-      child.stdin.end()
+      stdin?.end()
     },
   }
 }

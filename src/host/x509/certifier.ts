@@ -96,7 +96,8 @@ export function makeCertifier(): Certifier {
         TIME_MS_MAX,
       )
       waiting.set(id, { resolve: resolve as (made: unknown) => void, reject, timer })
-      child.send({ id, task, wish } satisfies Question)
+      // A child that could not get descriptors has no channel; its `error` event fails the request.
+      if (child.connected) child.send({ id, task, wish } satisfies Question)
     })
   }
 
