@@ -1,7 +1,9 @@
 /** Calls of HTTP/2 over a connection that is open already: the other end of http2.ts. */
+
 import type { ClientHttp2Session } from 'node:http2'
 import { duplexOf } from './conn-duplex.ts'
 import type { Conn } from './host.ts'
+import { closeWithPeer } from './http2-session.ts'
 
 export interface AnswerHandler {
   /** The headers, before anything else. */
@@ -25,7 +27,10 @@ const SESSION_MEGABYTES_MAX = 256
 /** So much may be on its way to us without our word: large answers then do not stop at each round trip. */
 const STREAM_WINDOW_BYTES = 1 << 20
 const SESSION_WINDOW_BYTES = 8 << 20
-/** A peer that is gone without a word is found out by this; servers of Go break with whoever asks every 15 s. */
+/**
+ * Pings detect a dead server while calls are open. grpc-go closes a connection with "too_many_pings" if they come within
+ * 15 s of each other, or while no call is open; TCP keepalive covers an idle connection.
+ */
 const PING_MS = 30_000
 const PONG_MS = 10_000
 
@@ -44,7 +49,9 @@ export function openHttp2(conn: Conn, first: Uint8Array): Http2Peer {
   const { duplex, handler } = duplexOf(conn)
   conn.open(handler)
   conn.write(first)
+  closeWithPeer(duplex)
   let greeted = false
+  let calls = 0
   const session: ClientHttp2Session = process.getBuiltinModule('node:http2').connect('http://server', {
     createConnection: () => duplex,
     maxSessionMemory: SESSION_MEGABYTES_MAX,
@@ -57,9 +64,10 @@ export function openHttp2(conn: Conn, first: Uint8Array): Http2Peer {
   })
   let silent: NodeJS.Timeout | undefined
   const pinging = setInterval(() => {
-    clearTimeout(silent)
-    silent = setTimeout(() => session.destroy(), PONG_MS)
-    if (!session.destroyed) session.ping(() => clearTimeout(silent))
+    if (calls === 0 || session.destroyed) return
+    // Destroying only the session would wait for its GOAWAY to be written.
+    silent = setTimeout(() => conn.destroy(), PONG_MS)
+    session.ping(() => clearTimeout(silent))
   }, PING_MS)
   session.once('close', () => {
     clearInterval(pinging)
@@ -86,7 +94,11 @@ export function openHttp2(conn: Conn, first: Uint8Array): Http2Peer {
       stream.on('trailers', told)
       stream.on('error', () => {})
       stream.on('data', data)
-      stream.once('close', () => close(trailers))
+      calls += 1
+      stream.once('close', () => {
+        calls -= 1
+        close(trailers)
+      })
       stream.end(body)
       return {
         pause: () => void stream.pause(),

@@ -28,7 +28,7 @@ import type { Router } from './router.ts'
 
 export interface SnapshotsParts {
   config: Pick<RuntimeConfig, 'datacenter'>
-  host: Pick<Host, 'now' | 'date' | 'soon' | 'dial'>
+  host: Pick<Host, 'now' | 'date' | 'soon' | 'wake' | 'dial'>
   store: Store
   replica: Pick<Replica, 'role' | 'status' | 'verify' | 'barrier' | 'stateMeta' | 'restore'>
   snapshots: SnapshotDisk

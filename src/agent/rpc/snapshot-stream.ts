@@ -6,7 +6,7 @@
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
-import type { Conn, ConnHandler, Host } from '../../host/host.ts'
+import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
 import { ConsulError, errorFromText } from '../../model/errors.ts'
 import type { SnapshotAnswer, SnapshotCaller, SnapshotRequest } from '../../model/snapshot.ts'
 import { encodeWith, Reader } from '../../wire/msgpack/msgpack.ts'
@@ -24,6 +24,8 @@ const WAITING_BYTES_MAX = 256 << 10
 const LEFTOVER_BYTES_MAX = 64 << 20
 /** The peer must take bytes, or send them, within this. */
 const IDLE_MS: Millis = 60_000
+/** A server is silent while it takes or restores a snapshot, which can last minutes. */
+const RESPONSE_MS: Millis = 30 * 60_000
 
 /** A connection, as its one user reads and writes it. */
 interface Stream {
@@ -34,8 +36,8 @@ interface Stream {
   write(bytes: Uint8Array): Promise<void>
 }
 
-/** @param patienceMs how long the peer may neither send nor take anything; null: as long as it likes */
-function makeStream(host: Pick<Host, 'now'>, conn: Conn, patienceMs: Millis | null): Stream {
+/** @param patienceMs how long the peer may neither send nor take anything */
+function makeStream(host: Pick<Host, 'now'>, conn: Conn, patienceMs: Millis): Stream {
   const waiting: Uint8Array[] = []
   let waitingBytes = 0
   let held = false
@@ -43,7 +45,7 @@ function makeStream(host: Pick<Host, 'now'>, conn: Conn, patienceMs: Millis | nu
   let closed: Error | null | undefined
   let wakeReader = () => {}
   let wakeWriter = () => {}
-  const alive = () => conn.deadline(patienceMs === null ? null : host.now() + patienceMs)
+  const alive = () => conn.deadline(host.now() + patienceMs)
 
   async function* chunks(): AsyncGenerator<Uint8Array> {
     for (;;) {
@@ -185,15 +187,24 @@ export function serveSnapshot(
  * @param address `host:port`
  */
 export async function askSnapshot(
-  host: Pick<Host, 'now' | 'dial'>,
+  host: Pick<Host, 'now' | 'wake' | 'dial'>,
   address: string,
   { Op, ...request }: SnapshotRequest,
   archive: AsyncIterable<Uint8Array>,
 ): Promise<SnapshotAnswer> {
   const conn = await host.dial(parseHostPort(address))
+  let closed = false
+  let cancelUnread: Cancel | undefined
   try {
-    const { handler, chunks, write } = makeStream(host, conn, null)
-    conn.open(handler)
+    const { handler, chunks, write } = makeStream(host, conn, RESPONSE_MS)
+    conn.open({
+      ...handler,
+      close(error) {
+        closed = true
+        cancelUnread?.()
+        handler.close(error)
+      },
+    })
     conn.write(SNAPSHOT)
     await write(encodeWith((w) => snapshotRequest.write(w, { ...request, Op: SNAPSHOT_OPS[Op] })))
     if (Op === 'restore') for await (const chunk of archive) await write(chunk)
@@ -202,7 +213,9 @@ export async function askSnapshot(
     const [response, first] = await readValue(snapshotResponse, chunks)
     const { Error: failure, ConsistencyLevel: _, ...meta } = response
     if (failure !== '') throw errorFromText(failure)
-    return { meta, archive: closing(conn, after(first, chunks)) }
+    // A caller whose own client has gone never starts to read, and a paused connection does not see the server's FIN.
+    if (!closed) cancelUnread = host.wake(host.now() + IDLE_MS, () => conn.destroy())
+    return { meta, archive: closing(conn, after(first, chunks), () => cancelUnread?.()) }
   } catch (error) {
     conn.destroy()
     if (error instanceof ConsulError) throw error
@@ -210,7 +223,12 @@ export async function askSnapshot(
   }
 }
 
-async function* closing(conn: Conn, chunks: AsyncGenerator<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* closing(
+  conn: Conn,
+  chunks: AsyncGenerator<Uint8Array>,
+  started: () => void,
+): AsyncGenerator<Uint8Array> {
+  started()
   try {
     yield* chunks
   } finally {

@@ -19,6 +19,7 @@ export function converseHttp2(
   { signal, enough }: Conversation,
 ): Promise<Answer> {
   return new Promise((resolve, reject) => {
+    signal.throwIfAborted()
     const session = connect('https://localhost', { createConnection: () => socket, maxSessionMemory: 1 })
     let answer: Answer | undefined
     const end = (error?: unknown) => {
