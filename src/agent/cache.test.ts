@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { silentLog } from '../base/log.ts'
 import { Registry } from '../base/metrics.ts'
 import { NANOS_PER_MS } from '../base/units.ts'
 import { allowAll } from '../core/acl/authorizer.ts'
@@ -17,6 +18,7 @@ function setUp(rights: FindRights = () => UNRESTRICTED) {
   const cache = makeCache(
     {
       metrics,
+      log: silentLog,
       now: () => now,
       wake(at, run) {
         const alarm = { at, run }

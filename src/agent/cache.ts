@@ -5,6 +5,7 @@
  * Each token has answers of its own, and they go when it may see something else, or nothing any more.
  * Rules: Consul's agent/cache/cache.go and agent/cache-types.
  */
+import { type Limit, limitReporter } from '../base/limits.ts'
 import { type Instant, NANOS_PER_MS } from '../base/units.ts'
 import { ANYBODY, METHOD_NEEDS } from '../core/acl/needs.ts'
 import type { Host } from '../host/host.ts'
@@ -35,6 +36,10 @@ const IDLE_MS_MAX = 72 * 3_600_000
 const STREAMED_IDLE_MS_MAX = 20 * 60_000
 /** Each may hold a blocking query at a server; past this the one that was asked for longest ago goes. */
 const ENTRIES_MAX = 10_000
+const ENTRIES: Limit = {
+  name: 'cache_max_entries',
+  message: 'agent cache is full: evicting the least recently used entry; spread cached queries over more agents',
+}
 const REFRESH_WAIT_NANOS = 600_000 * NANOS_PER_MS
 /** So many failures in a row are tried again at once, later ones after a doubling pause. */
 const QUICK_TRIES = 3
@@ -66,11 +71,12 @@ export interface AgentCache {
 }
 
 export function makeCache(
-  host: Pick<Host, 'now' | 'wake' | 'metrics'>,
+  host: Pick<Host, 'now' | 'wake' | 'metrics' | 'log'>,
   caller: Pick<Caller, 'call'>,
   rights: FindRights,
 ): AgentCache {
   /** Asked for longest ago first. */
+  const reportLimit = limitReporter(host)
   const entries = new Map<string, Entry>()
   const meters = cacheMeters(host.metrics, () => entries.size)
   let stopped = false
@@ -91,6 +97,7 @@ export function makeCache(
         waiting: new Set(),
         gone: new AbortController(),
       }
+      if (entries.size >= ENTRIES_MAX) reportLimit(ENTRIES, { max: ENTRIES_MAX })
       for (const [oldest, old] of entries) {
         if (entries.size < ENTRIES_MAX) break
         if (old.waiting.size === 0) drop(oldest, old)

@@ -4,11 +4,11 @@
  */
 import type { Ends } from '../base/ends.ts'
 import { joinHostPort, socketPath } from '../base/host-port.ts'
-import { limitReporter } from '../base/limits.ts'
+import { type Limit, limitReporter } from '../base/limits.ts'
 import { messageOf } from '../base/message-of.ts'
 import { makeServiceTtls, type Zone } from '../core/dns/zone.ts'
 import { bound } from '../host/bound.ts'
-import type { Address, Host, HttpLimits, Listener } from '../host/host.ts'
+import type { Address, Host, HttpLimits, Listener, StreamLimits } from '../host/host.ts'
 import { readMetricsScript, readUiFiles } from '../host/ui-files.ts'
 import type { Backend } from '../serve/backend.ts'
 import { type DnsOptions, makeDns } from '../serve/dns.ts'
@@ -21,6 +21,11 @@ import { withinCidrs } from './gossip/cidrs.ts'
 import { makeRecursors } from './recursors.ts'
 import type { AgentTls } from './tls/tls.ts'
 import { PROCONSUL_VERSION } from './version.ts'
+
+const DNS_CONNECTIONS: Limit = {
+  name: 'dns_tcp_max_conns',
+  message: 'rejected DNS connection: too many are open; make clients close idle connections',
+}
 
 type Dns = ReturnType<typeof makeDns>
 
@@ -140,9 +145,10 @@ export async function openDns(
   onReload: OnReload,
 ): Promise<Listener[]> {
   if (config.ports.dns < 0) return []
-  const recursors = makeRecursors(host)
+  const reportLimit = limitReporter(host)
+  const recursors = makeRecursors(host, reportLimit)
   await recursors.take(config.dns)
-  const options: DnsOptions = { ...dnsOptionsOf(config, backend), forward: recursors.forward }
+  const options: DnsOptions = { ...dnsOptionsOf(config, backend), forward: recursors.forward, reportLimit }
   onReload(async (fresh) => {
     Object.assign(options, dnsOptionsOf({ ...fresh, datacenter: config.datacenter }, backend))
     await recursors.take(fresh.dns).catch((error: unknown) => {
@@ -150,9 +156,10 @@ export async function openDns(
     })
   })
   const dns = makeDns(backend, options)
+  const limits = { connectionsLimit: DNS_CONNECTIONS, reportLimit }
   const doors: Listener[] = []
   for (const address of config.addresses.dns) {
-    const { udp, tcp } = await openBoth(host, { host: address, port: config.ports.dns }, dns)
+    const { udp, tcp } = await openBoth(host, { host: address, port: config.ports.dns }, dns, limits)
     const shown = joinHostPort(udp.address.host, udp.address.port)
     const opened = (network: 'udp' | 'tcp', door: Listener) => {
       ends.defer(() => {
@@ -172,7 +179,12 @@ export async function openDns(
 const FREE_PORT_TRIES = 20
 
 /** DNS is answered on one port number over both. */
-async function openBoth(host: Host, at: Address, dns: Dns): Promise<{ udp: Listener; tcp: Listener }> {
+async function openBoth(
+  host: Host,
+  at: Address,
+  dns: Dns,
+  limits: StreamLimits,
+): Promise<{ udp: Listener; tcp: Listener }> {
   for (let tries = 1; ; tries++) {
     const opening = host.udp(at, (bytes, from, port) => {
       const answer = dns.udp(bytes, from.host)
@@ -181,7 +193,7 @@ async function openBoth(host: Host, at: Address, dns: Dns): Promise<{ udp: Liste
     })
     const udp = await bound('udp', at, opening)
     try {
-      const messages = host.messages(udp.address, (message, from) => dns.tcp(message, from.host))
+      const messages = host.messages(udp.address, (message, from) => dns.tcp(message, from.host), limits)
       return { udp, tcp: await bound('tcp', udp.address, messages) }
     } catch (error) {
       await udp.close()

@@ -3,8 +3,10 @@
  * until one knows the name or knows that there is none. Decides whom to ask and which answer counts; never looks into names or records.
  * Source: Consul's agent/dns.go (handleRecurse, recursorAddr).
  */
+
 import { isIP, isIPv6 } from 'node:net'
 import { joinHostPort } from '../base/host-port.ts'
+import { IGNORE_LIMITS, type Limit } from '../base/limits.ts'
 import { messageOf } from '../base/message-of.ts'
 import { shuffle } from '../base/random.ts'
 import type { Address, Host } from '../host/host.ts'
@@ -17,6 +19,10 @@ const NO_ERROR = 0
 const NAME_ERROR = 3
 /** Questions under way at one time, each with a socket of its own; more are not answered. */
 const UNDER_WAY_MAX = 1024
+const UNDER_WAY: Limit = {
+  name: 'dns_max_recursions',
+  message: 'failed DNS query: too many wait for recursors; check that the recursors respond',
+}
 
 export type RecursorConfig = Pick<DnsConfig, 'recursors' | 'recursorStrategy' | 'recursorTimeout'>
 
@@ -27,7 +33,10 @@ export interface Recursors {
   take(config: RecursorConfig): Promise<void>
 }
 
-export function makeRecursors(host: Pick<Host, 'exchange' | 'lookup' | 'log' | 'random'>): Recursors {
+export function makeRecursors(
+  host: Pick<Host, 'exchange' | 'lookup' | 'log' | 'random'>,
+  reportLimit = IGNORE_LIMITS,
+): Recursors {
   let servers: Address[] = []
   let waitMs = 0
   let inOrder = true
@@ -35,7 +44,11 @@ export function makeRecursors(host: Pick<Host, 'exchange' | 'lookup' | 'log' | '
   const log = host.log.named('dns')
 
   async function forward(message: Uint8Array, network: 'udp' | 'tcp'): Promise<Uint8Array | undefined> {
-    if (host.exchange === undefined || underWay >= UNDER_WAY_MAX) return undefined
+    if (host.exchange === undefined) return undefined
+    if (underWay >= UNDER_WAY_MAX) {
+      reportLimit(UNDER_WAY, { max: UNDER_WAY_MAX })
+      return undefined
+    }
     underWay += 1
     try {
       for (const server of inOrder ? servers : shuffle([...servers], host.random)) {

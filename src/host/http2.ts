@@ -2,13 +2,21 @@
  * HTTP/2 over connections that are open already, as gRPC uses it: calls with headers, bytes both ways, and trailers at the
  * end. By Node's own `http2`, which is loaded with the first connection: most agents never have one.
  */
+
 import type { Http2Server, Http2Stream, IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
+import { IGNORE_LIMITS, type Limit, type ReportLimit } from '../base/limits.ts'
 import { duplexOf } from './conn-duplex.ts'
 import type { Conn, ConnHandler } from './host.ts'
-import { closeWithPeer, NO_RESET_LIMIT } from './http2-session.ts'
+import { closeWithPeer } from './http2-session.ts'
 
 /** Calls of one peer at a time: a client agent has one for each service that it follows. */
 const CALLS_MAX = 10_000
+const CALLS: Limit = {
+  name: 'grpc_max_streams',
+  message: 'gRPC connection is at its stream limit: further calls wait or are refused; spread watches over more agents',
+}
+/** Cancelled calls per connection: every open one at once, several times over, and then a steady rate per second. */
+const RESETS = { streamResetBurst: 10 * CALLS_MAX, streamResetRate: CALLS_MAX }
 /** The peer must have spoken HTTP/2 by then. */
 const HANDSHAKE_MS = 10_000
 /** What a peer's calls may hold together, in megabytes, before new ones are refused: a large service's instances, many times. */
@@ -53,12 +61,16 @@ export interface Http2Door {
 }
 
 /** @param headers of every answer */
-export function serveHttp2(headers: Record<string, string>, onCall: (call: Http2Call) => void): Http2Door {
+export function serveHttp2(
+  headers: Record<string, string>,
+  onCall: (call: Http2Call) => void,
+  reportLimit = IGNORE_LIMITS,
+): Http2Door {
   let server: Http2Server | undefined
   const sessions = new Set<ServerHttp2Session>()
   return {
     accept(conn) {
-      server ??= makeServer(headers, onCall, sessions)
+      server ??= makeServer(headers, onCall, sessions, reportLimit)
       const { duplex, handler } = duplexOf(conn)
       closeWithPeer(duplex)
       server.emit('connection', duplex)
@@ -80,9 +92,10 @@ function makeServer(
   headers: Record<string, string>,
   onCall: (call: Http2Call) => void,
   sessions: Set<ServerHttp2Session>,
+  reportLimit: ReportLimit,
 ): Http2Server {
   const server = process.getBuiltinModule('node:http2').createServer({
-    ...NO_RESET_LIMIT,
+    ...RESETS,
     maxSessionMemory: SESSION_MEGABYTES_MAX,
     settings: { maxConcurrentStreams: CALLS_MAX },
   })
@@ -90,6 +103,14 @@ function makeServer(
     const timer = setTimeout(() => session.destroy(), HANDSHAKE_MS)
     session.once('remoteSettings', () => clearTimeout(timer))
     sessions.add(session)
+    let calls = 0
+    session.on('stream', (stream) => {
+      calls += 1
+      if (calls >= CALLS_MAX) reportLimit(CALLS, { max: CALLS_MAX })
+      stream.once('close', () => {
+        calls -= 1
+      })
+    })
     session.once('close', () => {
       clearTimeout(timer)
       sessions.delete(session)

@@ -2,10 +2,13 @@
  * UDP ports, and TCP listeners of whole messages. Decides how sockets are tuned and bounded: no peer's packet, error or
  * slowness ends the process, or holds more than a named share of it. What a message means is its handler's affair.
  */
+
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer, isIPv6, type Socket } from 'node:net'
+import { shedConnection } from './descriptors.ts'
 import type { Address, Listener, MessageHandler, StreamLimits, UdpPort } from './host.ts'
+import { limitConnections } from './stream.ts'
 
 /** Bursts wait in the kernel while we think: about a thousand small packets. The system may allow less. */
 const UDP_BUFFER_BYTES = 2 * 1024 * 1024
@@ -33,7 +36,10 @@ export async function listenUdp(
   // Rejects on 'error'. Asked for first: with a lookup that answers at once, binding is over when `bind` returns.
   const listening = once(socket, 'listening')
   socket.bind(bind.port, bind.host)
-  await listening
+  await listening.catch((error: unknown) => {
+    socket.close()
+    throw error
+  })
   enlargeBuffers(socket)
   const { address, port } = socket.address()
   let open = true
@@ -77,11 +83,12 @@ export async function listenMessages(
 ): Promise<Listener> {
   const sockets = new Set<Socket>()
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
+    if (shedConnection(socket, 'client', limits.reportLimit)) return
     sockets.add(socket)
     socket.on('close', () => sockets.delete(socket))
     serve(socket, handle, idleMs)
   })
-  server.maxConnections = limits.connectionsMax ?? CONNECTIONS_MAX
+  limitConnections(server, { connectionsMax: CONNECTIONS_MAX, ...limits })
   server.listen({ host: bind.host, port: bind.port })
   await once(server, 'listening')
   // A connection that could not be accepted (no file descriptors left) is its peer's loss alone.

@@ -2,8 +2,10 @@
  * Byte streams over TCP: listeners and dialers of `Conn`. Decides how sockets are tuned and bounded; what the bytes mean
  * is their owner's affair. Both sides may end their half; a connection breaks at its deadline, on errors, or when told.
  */
+
 import { once } from 'node:events'
 import { connect, createServer, type Server, type Socket } from 'node:net'
+import { shedConnection } from './descriptors.ts'
 import type { Address, Conn, ConnHandler, Listener, StreamLimits } from './host.ts'
 
 /** Open connections of one listener, unless it is told otherwise; more are closed at once. */
@@ -19,12 +21,13 @@ const TIMER_MS_MAX = 2 ** 31 - 1
 export async function listenStream(bind: Address, on: (conn: Conn) => void, limits?: StreamLimits): Promise<Listener> {
   const conns = new Set<Conn>()
   const server = createServer({ allowHalfOpen: true, ...TUNING }, (socket) => {
+    if (shedConnection(socket, 'agent', limits?.reportLimit)) return
     const conn = makeConn(socket)
     conns.add(conn)
     socket.on('close', () => conns.delete(conn))
     on(conn)
   })
-  server.maxConnections = limits?.connectionsMax ?? CONNECTIONS_MAX
+  limitConnections(server, limits ?? {})
   server.listen({ host: bind.host, port: bind.port })
   await once(server, 'listening')
   // A connection that could not be accepted (no file descriptors left) is its peer's loss alone.
@@ -39,6 +42,14 @@ export async function listenStream(bind: Address, on: (conn: Conn) => void, limi
       await closed
     },
   }
+}
+
+/** Closes and reports connections beyond `connectionsMax`. */
+export function limitConnections(server: Server, limits: StreamLimits): void {
+  const { connectionsMax: max = CONNECTIONS_MAX, connectionsLimit, reportLimit } = limits
+  server.maxConnections = max
+  if (connectionsLimit === undefined) return
+  server.on('drop', (peer) => reportLimit?.(connectionsLimit, { client: peer?.remoteAddress, max }))
 }
 
 /** Resolves when connected; rejects with the system's error, or ETIMEDOUT after `timeoutMs`. */
@@ -114,7 +125,9 @@ export function makeConn(socket: Socket): Conn {
         return
       }
       socket.on('data', data)
-      socket.on('end', end)
+      // Node emits a FIN without data even while nobody reads.
+      if (socket.readableEnded) queueMicrotask(end)
+      else socket.on('end', end)
       if (given.drain !== undefined) socket.on('drain', drain)
     },
     pause: () => void socket.pause(),

@@ -4,6 +4,7 @@
  * goes wrong inside is SERVFAIL outside. With replies at hand (`peek`) the answer comes at once, without a promise.
  */
 
+import type { Limit, ReportLimit } from '../base/limits.ts'
 import { NANOS_PER_MS, type Nanos } from '../base/units.ts'
 import {
   type ClientSubnet,
@@ -41,6 +42,7 @@ export interface DnsOptions {
   cache?: { MaxAge: Nanos } | undefined
   /** Asks the recursors: their answer, or undefined when none has one. Without it they are all taken to be down. */
   forward?: (message: Uint8Array, network: Network) => Promise<Uint8Array | undefined>
+  reportLimit?: ReportLimit
 }
 
 type Resolution = Generator<Ask, Answer, Answered>
@@ -58,6 +60,10 @@ const CLEARED_ON_REFUSAL = FLAG.authoritative | FLAG.zero | 0xf
  * seconds, and UDP has no other limit: some kilobytes each must not become gigabytes.
  */
 export const WAITING_MAX = 4096
+const WAITING: Limit = {
+  name: 'dns_max_pending',
+  message: 'failed DNS query: too many wait for the servers; check that the cluster has a leader',
+}
 /** From here on a reply counts as stale, in nanoseconds: five seconds without a word of the leader. */
 const STALE_NANOS_MIN = 5_000 * NANOS_PER_MS
 
@@ -137,7 +143,10 @@ export function makeDns(backend: Backend, options: DnsOptions): Dns {
         countStale(ask, reply)
         step = resolution.next(reply)
       } else if (waiting < WAITING_MAX) return runLater(resolution, ask)
-      else step = resolution.throw(new ConsulError('rate-limited'))
+      else {
+        options.reportLimit?.(WAITING, { max: WAITING_MAX })
+        step = resolution.throw(new ConsulError('rate-limited'))
+      }
     }
     return step.value
   }

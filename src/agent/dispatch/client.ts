@@ -2,6 +2,7 @@
  * Who answers a client agent's callers: one server of its datacenter, and the next when that fails. Source: Consul's
  * agent/consul/client.go.
  */
+
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { TokenBucket } from '../../base/token-bucket.ts'
@@ -15,6 +16,7 @@ import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { ConnectionLost, type Pool } from '../rpc/pool.ts'
 import { askSnapshot } from '../rpc/snapshot-stream.ts'
+import { rateReporter } from './rate-limit.ts'
 import { forwarded, holdUntil, inDatacenter, mayRetry, RETRY_FRACTION } from './remote.ts'
 import type { Router } from './router.ts'
 
@@ -43,7 +45,7 @@ export interface ClientDispatch {
 
 export function clientDispatch(parts: ClientDispatchParts): ClientDispatch {
   const { config, host, pool, router, limit, log } = parts
-  const exceeded = host.metrics.counter('client.rpc.exceeded')
+  const reportExceeded = rateReporter({ now: () => host.now(), metrics: host.metrics, log })
   let stopped = false
   let { rpcClientTimeout } = config
   parts.onReload((fresh) => {
@@ -52,7 +54,7 @@ export function clientDispatch(parts: ClientDispatchParts): ClientDispatch {
 
   function refuseExcess(): void {
     if (limit.take(host.now())) return
-    exceeded.add(1)
+    reportExceeded()
     throw new ConsulError('rate-limited')
   }
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { silentLog } from '../../base/log.ts'
 import { NO_METRICS } from '../../base/metrics.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -10,7 +11,7 @@ const LIMITED = { code: 'rate-limited' }
 
 suite('the limit of calls', () => {
   let at = 0
-  const host = { now: () => at, metrics: NO_METRICS }
+  const host = { now: () => at, metrics: NO_METRICS, log: silentLog }
   const answers: Caller = {
     call: () => Promise.resolve(NOBODY_ASKED),
     peek: () => NOBODY_ASKED,

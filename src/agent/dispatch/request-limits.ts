@@ -3,6 +3,7 @@
  * other servers, and those that come through its own doors. Questions about the cluster's state go free, so that operators
  * see what happens. Source: Consul's agent/consul/rate/handler.go.
  */
+import { type Limit, limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { TokenBucket } from '../../base/token-bucket.ts'
 import type { MethodTable } from '../../core/methods/table.ts'
@@ -14,6 +15,11 @@ import type { RequestLimits } from '../config/runtime.ts'
 
 /** After a quiet time, so many seconds' worth may come at once. */
 const BURST_SECONDS = 10
+
+const REQUEST_RATE: Limit = {
+  name: 'request_limits',
+  message: 'request rate exceeds limits.request_limits; slow the clients down or raise read_rate and write_rate',
+}
 
 const WRITING_ACTS: ReadonlySet<Method> = new Set<Method>(['Session.Renew', 'Coordinate.Update', 'Internal.EventFire'])
 
@@ -30,6 +36,7 @@ export interface LimitParts {
 /** The same caller, which refuses what is over the limits where they are enforced, and else only says so. */
 export function limitedServer(caller: Caller, { host, methods, onReload, leads, log, ...parts }: LimitParts): Caller {
   let limits = parts.limits
+  const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
   const bucket = (perSecond: number) => new TokenBucket(perSecond, Math.trunc(perSecond) * BURST_SECONDS, host.now())
   let buckets = { read: bucket(limits.readRate), write: bucket(limits.writeRate) }
   onReload(({ requestLimits }) => {
@@ -44,7 +51,7 @@ export function limitedServer(caller: Caller, { host, methods, onReload, leads, 
     if (sort === undefined || buckets[sort].take(host.now())) return undefined
     const { mode } = limits
     host.metrics.counter('rpc.rate_limit.exceeded', { limit_type: `global/${sort}`, op: method, mode }).add(1)
-    log.debug('over the limit of requests', {
+    reportLimit(REQUEST_RATE, {
       rpc: method,
       limit_type: `global/${sort}`,
       limit_enforced: mode === 'enforcing',

@@ -1,4 +1,5 @@
 /** The port of a gossip pool, one number for UDP and TCP; and in Consul's words why it cannot be had. */
+import { type Limit, limitReporter } from '../../base/limits.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { GossipAddress } from '../../core/gossip/serf.ts'
 import { bound } from '../../host/bound.ts'
@@ -7,11 +8,15 @@ import type { PoolName } from './pool.ts'
 
 /** Streams that peers have opened; more are closed at once. As many push/pulls as memberlist takes at a time. */
 const STREAMS_MAX = 128
+const STREAMS: Limit = {
+  name: 'gossip_max_streams',
+  message: 'rejected gossip connection: too many are open; check what connects to the Serf port',
+}
 /** Attempts to find a number that is free for both. */
 const PORT_TRIES = 20
 
 export interface BindParts {
-  host: Pick<Host, 'listen' | 'udp'>
+  host: Pick<Host, 'listen' | 'udp' | 'now' | 'log' | 'metrics'>
   role: 'server' | 'client'
   pool: PoolName
   /** With port 0 any that is free. */
@@ -25,7 +30,7 @@ export async function bindBoth(
   accept: (conn: Conn) => void,
 ): Promise<{ udp: UdpPort; tcp: Listener }> {
   const { host, bind } = parts
-  const limits = { connectionsMax: STREAMS_MAX }
+  const limits = { connectionsMax: STREAMS_MAX, connectionsLimit: STREAMS, reportLimit: limitReporter(host) }
   for (let tries = 1; ; tries++) {
     const tcp = await bound('tcp', bind, host.listen(bind, accept, limits)).catch((error: unknown) => {
       throw startError(parts, 'TCP', error)

@@ -2,8 +2,11 @@
  * The servers' port (8300): the first byte of a connection says what it is for (protocol/rpc.md section 1). Here it is
  * read, and the connection handed to whoever serves that; the rest are turned away with a line in the log.
  */
+
 import { joinHostPort } from '../../base/host-port.ts'
+import { type Limit, limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
+import { codeOf } from '../../base/system-words.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Address, Conn, ConnHandler, Host, Listener } from '../../host/host.ts'
 import type { SecureConn } from '../../host/secure-conn.ts'
@@ -36,6 +39,19 @@ const NAMES: Record<number, string> = {
   6: 'gossip',
   7: 'TLS for agents without a certificate',
   9: 'the resource service',
+}
+
+const CONNECTIONS: Limit = {
+  name: 'rpc_max_conns',
+  message: 'rejected RPC connection: too many are open; check what connects to the server port',
+}
+const CLIENT_CONNECTIONS: Limit = {
+  name: 'rpc_max_conns_per_client',
+  message: 'rejected RPC connection: too many from this address; raise limits.rpc_max_conns_per_client',
+}
+const HANDSHAKE_TIMEOUT: Limit = {
+  name: 'rpc_handshake_timeout',
+  message: 'closed RPC connection: the client sent nothing in time; check it or raise limits.rpc_handshake_timeout',
 }
 
 export interface PortLimits {
@@ -95,6 +111,7 @@ export async function bindServerPort(parts: Omit<AcceptParts, keyof Serving>): P
   const { host, bind, log, tls } = parts
   const { handshakeMs } = parts.limits
   const meters = portMeters(host.metrics)
+  const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
   const perClient = new Map<string, number>()
   let serving: Serving | undefined
   const early: Conn[] = []
@@ -104,7 +121,7 @@ export async function bindServerPort(parts: Omit<AcceptParts, keyof Serving>): P
     const open = perClient.get(client) ?? 0
     const { connsPerClientMax } = parts.limits
     if (connsPerClientMax > 0 && open >= connsPerClientMax) {
-      log.error('too many RPC connections of one client', { client, limit: connsPerClientMax })
+      reportLimit(CLIENT_CONNECTIONS, { client, max: connsPerClientMax })
       return false
     }
     perClient.set(client, open + 1)
@@ -143,7 +160,8 @@ export async function bindServerPort(parts: Omit<AcceptParts, keyof Serving>): P
       close(error) {
         if (secured === undefined) uncount(conn)
         if (inner === undefined && error !== undefined) {
-          log.debug('failed to read byte', { conn: `from=${from}`, error: error.message })
+          if (codeOf(error) === 'ETIMEDOUT') reportLimit(HANDSHAKE_TIMEOUT, { client: conn.remote.host })
+          else log.debug('failed to read byte', { conn: `from=${from}`, error: error.message })
         }
         inner?.close(error)
       },
@@ -205,6 +223,7 @@ export async function bindServerPort(parts: Omit<AcceptParts, keyof Serving>): P
           role: 'server',
           from,
           serve,
+          reportLimit,
           closed(error) {
             if (error !== undefined)
               log.debug('multiplexed connection failed', { conn: `from=${from}`, error: error.message })
@@ -226,11 +245,12 @@ export async function bindServerPort(parts: Omit<AcceptParts, keyof Serving>): P
     }
   }
 
-  const listener = await host.listen(bind, (conn) => {
+  const accept = (conn: Conn) => {
     if (!counted(conn)) conn.destroy()
     else if (serving === undefined) early.push(conn)
     else take(conn)
-  })
+  }
+  const listener = await host.listen(bind, accept, { connectionsLimit: CONNECTIONS, reportLimit })
   return {
     address: listener.address,
     close: () => listener.close(),

@@ -2,6 +2,7 @@
  * A yamux session over a connection: gives the pure session (wire/rpc/yamux.ts) its bytes, its clock and its farewell, and
  * its streams to their owners. One turn's frames leave together.
  */
+import type { Limit, ReportLimit } from '../../base/limits.ts'
 import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
 import { Yamux, YamuxError, type YamuxEvent } from '../../wire/rpc/yamux.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
@@ -10,6 +11,10 @@ import type { Duplex, DuplexHandler } from './duplex.ts'
 const WRITE_TIMEOUT_MS = 30_000
 /** Answers that the peer does not take; past this we take no more questions until it does. */
 const UNSENT_BYTES_MAX = 4 << 20
+const STREAMS: Limit = {
+  name: 'rpc_max_streams',
+  message: 'rejected RPC stream: too many on one connection; spread blocking queries over more agents',
+}
 
 export interface Mux {
   /** What the connection's events must be given to. */
@@ -30,9 +35,10 @@ export interface MuxParts {
   /** Serves a stream that the peer opened. None are accepted when absent. */
   serve?: (duplex: Duplex) => DuplexHandler
   closed(error: Error | undefined): void
+  reportLimit?: ReportLimit
 }
 
-export function makeMux({ host, conn, role, from, serve, closed }: MuxParts): Mux {
+export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: MuxParts): Mux {
   const session = new Yamux({ role, now: host.now(), ...(serve === undefined && { streamsMax: 0 }) })
   const owners = new Map<number, DuplexHandler>()
   /** Streams whose owners wait for the peer to take what was written. */
@@ -141,6 +147,9 @@ export function makeMux({ host, conn, role, from, serve, closed }: MuxParts): Mu
         return
       case 'reset':
         forget(event.stream, new Error('stream reset'))
+        return
+      case 'refused':
+        reportLimit?.(STREAMS, { client: from, max: event.max })
         return
       case 'go-away':
         return

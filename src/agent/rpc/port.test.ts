@@ -264,7 +264,7 @@ suite('the first byte', { timeout: 120_000 }, () => {
     const tooMany = await dial(stage, [1])
     tooMany.on('error', () => {})
     await once(tooMany, 'close')
-    assert.ok(stage.log.some(({ message }) => message === 'too many RPC connections of one client'))
+    assert.ok(stage.log.some(({ fields }) => fields.limit === 'rpc_max_conns_per_client'))
     assert.ok(opened <= stage.raft)
     for (const socket of sockets) socket.destroy()
   })

@@ -2,12 +2,17 @@
  * One who follows a service. What it is sent is shared with others who follow the same; what it does not take at once waits
  * here. Whoever does not keep up with the changes is told to begin anew rather than kept in memory.
  */
+import { IGNORE_LIMITS, type Limit, type ReportLimit } from '../../base/limits.ts'
 import type { Http2Call } from '../../host/http2.ts'
 import { GRPC, GrpcError, messageHeader } from '../../wire/grpc/frames.ts'
 import type { Begin } from './slices.ts'
 
 /** Changes that wait for a peer to take what it has. Those of hours, for most services. */
 const WAITING_BYTES_MAX = 4 << 20
+const BACKLOG: Limit = {
+  name: 'subscription_backlog',
+  message: 'reset subscription: the subscriber reads too slowly; check the load and network of that agent',
+}
 
 const TOO_SLOW = new GrpcError(GRPC.aborted, 'subscription closed by server: too many changes wait to be taken')
 
@@ -26,13 +31,15 @@ export interface Answering {
 export class Follower implements Answering {
   readonly #call: Pick<Http2Call, 'write' | 'end'>
   readonly #begin: Begin
+  readonly #reportLimit: ReportLimit
   /** In order, with how much each counts. */
   #waiting: { frame: Uint8Array; bytes: number }[] = []
   #bytes = 0
   #room = true
   #over = false
 
-  constructor(call: Pick<Http2Call, 'write' | 'end'>, begin: Begin) {
+  constructor(call: Pick<Http2Call, 'write' | 'end'>, begin: Begin, reportLimit = IGNORE_LIMITS) {
+    this.#reportLimit = reportLimit
     this.#call = call
     this.#begin = begin
   }
@@ -44,7 +51,9 @@ export class Follower implements Answering {
 
   change(frame: Uint8Array): void {
     this.#send(frame, frame.length)
-    if (this.#bytes > WAITING_BYTES_MAX) this.end(TOO_SLOW)
+    if (this.#bytes <= WAITING_BYTES_MAX) return
+    this.#reportLimit(BACKLOG, { max: WAITING_BYTES_MAX })
+    this.end(TOO_SLOW)
   }
 
   /** Many may be at once, after all have asked for the same. */

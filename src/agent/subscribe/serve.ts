@@ -3,6 +3,7 @@
  * (protocol/since-1.8.7.md section 3), and ask for peerings (unary.ts). Each server answers from its own state, once that
  * is no older than what the asker has seen.
  */
+import { limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import type { Index, Millis } from '../../base/units.ts'
 import type { HealthSubject } from '../../core/store/health-updates.ts'
@@ -73,6 +74,7 @@ export function serveSubscriptions(parts: SubscribeParts): Subscriptions {
   const publisher = makePublisher(host, store, begin)
   const forwarding = makeForwarding(host, parts.router)
   const meters = grpcMeters(host.metrics)
+  const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
   const changed = new Map<string, Index>()
   let stopped = false
   replica.onReplaced(() => publisher.endAll(RESET))
@@ -125,7 +127,7 @@ export function serveSubscriptions(parts: SubscribeParts): Subscriptions {
     await catchUp(seen)
     log.trace('new subscription', { ...subject, index: seen })
     const rights = await parts.rights(token)
-    const follower = new Follower(call, begin)
+    const follower = new Follower(call, begin, reportLimit)
     const sight = { can: rights.can, since: changed.get(token) ?? 0 }
     const leave = publisher.follow(subject, sight, follower, seen > 0)
     const stay = rights.onEnd(() => {
@@ -181,7 +183,7 @@ export function serveSubscriptions(parts: SubscribeParts): Subscriptions {
     if (stopped) refuse(STOPPING)
   }
 
-  const door = serveHttp2(GRPC_HEADERS, onCall)
+  const door = serveHttp2(GRPC_HEADERS, onCall, reportLimit)
   return {
     accept(conn) {
       const ended = meters.connection()

@@ -4,6 +4,7 @@
  * this where they serve no streams.
  * Source: Consul's agent/rpcclient/health (health.go), agent/submatview (store.go).
  */
+import { type Limit, limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
@@ -25,13 +26,17 @@ const IDLE_MS: Millis = 20 * 60_000
 const LOOK_MS: Millis = 60_000
 /** A server takes so many streams of one connection; who asks for more services waits for them by calls. */
 const FOLLOWED_MAX = 8_000
+const FOLLOWED: Limit = {
+  name: 'max_subscriptions',
+  message: 'too many subscriptions: falling back to blocking queries; spread watches over more agents',
+}
 /** After streams have failed, calls are made in their place for so long at least. */
 const REST_MS: Millis = 5_000
 /** A server that serves none is asked for one again after so long, or when gossip has news of it. */
 const REFUSED_MS: Millis = 60_000
 
 export interface StreamedHealthParts {
-  host: Pick<Host, 'now' | 'wake' | 'soon' | 'dial' | 'random'>
+  host: Pick<Host, 'now' | 'wake' | 'soon' | 'dial' | 'random' | 'metrics'>
   config: Pick<RuntimeConfig, 'datacenter' | 'defaultQueryTime' | 'maxQueryTime'>
   /** Asks servers. */
   caller: Caller
@@ -47,6 +52,7 @@ export interface StreamedHealth {
 }
 
 export function streamedHealth({ host, config, caller, router, log }: StreamedHealthParts): StreamedHealth {
+  const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
   const followed = new Map<string, Following>()
   /** Servers by name, and until when they are not asked. */
   const refusing = new Map<string, number>()
@@ -87,7 +93,10 @@ export function streamedHealth({ host, config, caller, router, log }: StreamedHe
     const known = followed.get(key)
     const { overSince = null } = known ?? {}
     if (known !== undefined && (overSince === null || host.now() - overSince < REST_MS)) return known
-    if (known === undefined && followed.size >= FOLLOWED_MAX) return undefined
+    if (known === undefined && followed.size >= FOLLOWED_MAX) {
+      reportLimit(FOLLOWED, { max: FOLLOWED_MAX })
+      return undefined
+    }
     const NamedSubject = { Key: service, Namespace: '', Partition: '', PeerName }
     const subject: FollowingParts['subject'] = {
       ...{ Topic: topic, Token, Datacenter: datacenter, NamedSubject },

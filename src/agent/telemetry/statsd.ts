@@ -2,7 +2,9 @@
  * Numbers as lines to statsd and dogstatsd (datagrams) and statsite (a stream): each value of a sample, what was added to a
  * counter since the last lines went out, gauges once an interval. Forms: github.com/statsd/statsd docs/metric_types.md, docs.datadoghq.com (DogStatsD datagrams).
  */
+
 import { isIP } from 'node:net'
+import { type Limit, limitReporter } from '../../base/limits.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { INTERVAL_MS, type Registry, type Series } from '../../base/metrics.ts'
 import type { Address, Cancel, Host, UdpPort } from '../../host/host.ts'
@@ -183,11 +185,21 @@ export function sendToSocket(registry: Registry, host: Host, path: string, form:
   }
 }
 
+const UNSENT_BYTES_MAX = 1 << 20
+const UNSENT: Limit = {
+  name: 'statsite_backlog',
+  message: 'dropped metrics: statsite does not read them; check telemetry.statsite_address',
+}
+/** How long statsite has to take the last lines and close. */
+const CLOSE_MS = 1_000
+
 /** statsite takes the same lines over TCP. What cannot be sent is lost, as with datagrams; the peer is sought again. */
 export function sendStream(registry: Registry, host: Host, address: string): () => void {
   const to = addressOf(address)
   let conn: Awaited<ReturnType<Host['dial']>> | undefined
+  const reportLimit = limitReporter(host)
   let dialling = false
+  let overflowed = false
   let notBefore = host.now()
   let stopped = false
   const connect = () => {
@@ -215,12 +227,21 @@ export function sendStream(registry: Registry, host: Host, address: string): () 
   }
   const stop = gather(registry, host, statsdForm, (lines) => {
     if (conn === undefined) connect()
-    else conn.write(Buffer.from(lines))
+    else if (conn.unsent <= UNSENT_BYTES_MAX) conn.write(Buffer.from(lines))
+    else if (!overflowed) {
+      // Reporting adds a metric, which must not re-enter this flush.
+      overflowed = true
+      host.soon(() => {
+        reportLimit(UNSENT, { address })
+        overflowed = false
+      })
+    }
   })
   return () => {
     stop()
     stopped = true
     conn?.end()
+    conn?.deadline(host.now() + CLOSE_MS)
   }
 }
 

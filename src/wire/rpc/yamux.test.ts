@@ -193,7 +193,7 @@ test('bytes in any pieces mean the same', () => {
   const summary = (events: YamuxEvent[]) => {
     const perStream = new Map<number, string>()
     for (const event of events) {
-      if (event.kind === 'go-away') continue
+      if (event.kind === 'go-away' || event.kind === 'refused') continue
       const what = event.kind === 'data' ? Buffer.from(event.bytes).toString('hex') : event.kind
       perStream.set(event.stream, (perStream.get(event.stream) ?? '') + what)
     }

@@ -34,6 +34,8 @@ export type YamuxEvent =
   | { kind: 'ended'; stream: number }
   /** The stream is gone, both ways, whatever was under way. */
   | { kind: 'reset'; stream: number }
+  /** The peer opened a stream beyond `streamsMax`, and was sent a reset. */
+  | { kind: 'refused'; max: number }
   /** The peer takes no new streams; those that are open go on. */
   | { kind: 'go-away'; code: GoAwayCode }
 
@@ -289,6 +291,7 @@ export class Yamux {
     if (id === 0 || this.#streams.has(id)) throw this.#broken(`stream ${id} was opened twice`)
     if (this.#theirs >= this.#streamsMax) {
       this.#out.frame({ type: 'window', flags: { rst: true }, stream: id, length: 0 })
+      events.push({ kind: 'refused', max: this.#streamsMax })
       return undefined
     }
     this.#theirs += 1
