@@ -42,6 +42,7 @@ export function connectTls(plain: Socket, options: ConnectOptions): Promise<Conn
     })
     const settle = () => {
       signal?.removeEventListener('abort', aborted)
+      plain.off('error', broken).on('error', ignore)
       socket.off('close', closed).off('error', broken).on('error', ignore)
     }
     const fail = (error: unknown) => {
@@ -53,7 +54,7 @@ export function connectTls(plain: Socket, options: ConnectOptions): Promise<Conn
     const aborted = () => fail(signal?.reason)
     const closed = () => fail(new Error('EOF'))
     const broken = (error: Error) => fail(alertOf(error) ?? error)
-    plain.on('error', ignore)
+    plain.on('error', broken)
     socket.on('error', broken).on('close', closed)
     signal?.addEventListener('abort', aborted)
     if (signal?.aborted) aborted()

@@ -2,22 +2,15 @@
  * Who a program is within the mesh: a service's certificate and the roots that others are believed by, both from the agent,
  * both followed for as long as the program runs.
  */
-import { createSecureContext, DEFAULT_CIPHERS, type SecureContext, type SecureContextOptions } from 'node:tls'
+import type { SecureContext } from 'node:tls'
 import { ApiError, type Consul, follow, type ReadOptions, type Reply } from '../api/index.ts'
 import type { Millis } from '../base/units.ts'
-
-/** The first cipher is the one that Consul's proxies choose, too: on common processors it is the quickest. */
-export const MESH_TLS = {
-  minVersion: 'TLSv1.2',
-  ciphers: `TLS_AES_128_GCM_SHA256:${DEFAULT_CIPHERS}`,
-} as const
+import { type Credentials, meshContext } from '../host/tls-contexts.ts'
 
 const PAUSE_MS: Millis = 250
 const PAUSE_MS_MAX: Millis = 30_000
 /** For the first certificate. */
 const FIRST_MS_MAX: Millis = 30_000
-
-export type Credentials = Required<Pick<SecureContextOptions, 'ca' | 'cert' | 'key'>>
 
 export interface Identity {
   /** What counts now. */
@@ -67,7 +60,7 @@ export async function takeIdentity(
   })
   return {
     credentials: () => ({ ...known }),
-    context: () => (context ??= createSecureContext({ ...known, ...MESH_TLS })),
+    context: () => (context ??= meshContext(known)),
     onChange(run) {
       listeners.add(run)
       return () => void listeners.delete(run)

@@ -2,14 +2,18 @@
  * A program that takes part in the service mesh as a service: it lets in whom intentions allow, and reaches others by their
  * names. Connections are TLS with both ends' certificates. Source of the rules: Consul's connect/service.go and tls.go.
  */
-import { connect as connectTcp, type Socket } from 'node:net'
-import { connect as connectTls, createServer, type Server, type TLSSocket, type TlsOptions } from 'node:tls'
+import { connect as connectTcp } from 'node:net'
+import { createServer, type Server, type TLSSocket, type TlsOptions } from 'node:tls'
 import type { Consul } from '../api/index.ts'
 import { messageOf } from '../base/message-of.ts'
 import type { Millis } from '../base/units.ts'
 import { type ConnectOptions, connect as connectAgent } from '../client/index.ts'
 import { parseMeshId } from '../core/mesh/ids.ts'
-import { type Credentials, type Identity, MESH_TLS, takeIdentity } from './identity.ts'
+import { type Credentials, meshContextOptions } from '../host/tls-contexts.ts'
+import { connectTls, peerChain, verifyPeer } from '../host/tls-handshake.ts'
+import type { Certificate } from '../host/x509/parse.ts'
+import { trustStoreOf } from '../host/x509/trust-store.ts'
+import { type Identity, takeIdentity } from './identity.ts'
 import { type Destination, findInstances, type Instance } from './instances.ts'
 import { ROOMY, TCP_OPTIONS } from './relay.ts'
 
@@ -70,14 +74,14 @@ function serve(
   options: TlsOptions = {},
 ): Server {
   const server = createServer({
-    ...{ handshakeTimeout: HANDSHAKE_MS, honorCipherOrder: true, ...TCP_OPTIONS, ...MESH_TLS },
-    ...options,
-    ...identity.credentials(),
-    ...{ requestCert: true, rejectUnauthorized: true },
+    ...{ handshakeTimeout: HANDSHAKE_MS, ...TCP_OPTIONS },
+    ...meshContextOptions(identity.credentials(), options),
+    // The client is verified by `admit`, instead of by OpenSSL.
+    ...{ requestCert: true, rejectUnauthorized: false },
     // A FIN during the handshake must close the socket; the caller's choice applies after it.
     allowHalfOpen: false,
   })
-  const renew = (credentials: Credentials) => server.setSecureContext({ ...MESH_TLS, ...options, ...credentials })
+  const renew = (credentials: Credentials) => server.setSecureContext(meshContextOptions(credentials, options))
   let unsubscribe = identity.onChange(renew)
   server.on('close', () => {
     unsubscribe()
@@ -97,7 +101,7 @@ function serve(
     // Whatever comes before it is known who may send it waits in the socket.
     const lost = (error: Error) => told(error)
     socket.on('error', lost)
-    admit(consul, service, socket).then(
+    admit(consul, service, identity, socket).then(
       (peer) => {
         if (socket.destroyed) return
         socket.off('error', lost)
@@ -116,14 +120,31 @@ function serve(
 }
 
 /** @returns who connects. Rejects when it may not, and when that cannot be learnt */
-async function admit(consul: Consul, service: string, socket: TLSSocket): Promise<string> {
-  const { uri, serial } = shownBy(socket)
+async function admit(consul: Consul, service: string, identity: Identity, socket: TLSSocket): Promise<string> {
+  const { uri, serial } = idOf(verifyClient(identity, socket))
   const id = parseMeshId(uri)
   if (id.kind !== 'service') throw new Error(`${uri} is no service`)
   const asked = { Target: service, ClientCertURI: uri, ClientCertSerial: serial }
   const { Authorized, Reason } = await consul.connect.authorize(asked, { signal: AbortSignal.timeout(AUTHORIZE_MS) })
   if (!Authorized) throw new Error(`${id.service} may not connect to ${service}: ${Reason}`)
   return id.service
+}
+
+/** Closes the socket at once on failure, before the program's own listeners for 'secureConnection' see it. */
+function verifyClient(identity: Identity, socket: TLSSocket): Certificate {
+  try {
+    const [leaf] = verifyPeer(trustStoreOf(identity.credentials().ca), peerChain(socket), { usage: 'client' })
+    markVerified(socket)
+    return leaf
+  } catch (error) {
+    socket.destroy()
+    throw error
+  }
+}
+
+/** Replaces OpenSSL's verdict, which programs may look at. */
+function markVerified(socket: TLSSocket): TLSSocket {
+  return Object.assign(socket, { authorized: true, authorizationError: null })
 }
 
 async function reach(
@@ -146,37 +167,22 @@ async function reach(
   throw new Error(`cannot connect to "${destination.name}": ${messageOf(last)}`, { cause: last })
 }
 
-function dial({ host, port, id }: Instance, identity: Identity, over: AbortSignal): Promise<MeshSocket> {
-  return new Promise((resolve, reject) => {
-    const plain: Socket = connectTcp({ host, port, allowHalfOpen: true, ...TCP_OPTIONS })
-    const socket = connectTls({
-      ...ROOMY,
-      secureContext: identity.context(),
-      socket: plain,
-      // Who answers is said by the id in the certificate, not by a host name.
-      checkServerIdentity: () => undefined,
-    })
-    const end = (error?: Error) => {
-      over.removeEventListener('abort', stop)
-      socket.off('error', end).off('secureConnect', secured)
-      if (error === undefined) {
-        resolve(Object.assign(socket, { peerService: id.service }))
-        return
-      }
-      socket.on('error', () => {}).destroy()
-      plain.on('error', () => {}).destroy()
-      reject(error)
-    }
-    const stop = () => end(new Error(`${host}:${port} did not answer in time`))
-    const secured = () => {
-      const { uri } = shownBy(socket)
-      end(isOf(uri, id) ? undefined : new Error(`${host}:${port} is ${uri}, not ${id.service} of ${id.datacenter}`))
-    }
-    plain.on('error', end)
-    socket.on('error', end).on('secureConnect', secured)
-    over.addEventListener('abort', stop)
-    if (over.aborted) stop()
+async function dial({ host, port, id }: Instance, identity: Identity, over: AbortSignal): Promise<MeshSocket> {
+  const context = identity.context()
+  const { socket, path } = await connectTls(connectTcp({ host, port, allowHalfOpen: true, ...TCP_OPTIONS }), {
+    context,
+    trust: trustStoreOf(identity.credentials().ca),
+    // A service is identified by the SPIFFE ID in its certificate, not by a host name.
+    name: undefined,
+    signal: over,
+    socketOptions: ROOMY,
+  }).catch((error: unknown) => {
+    throw over.aborted ? new Error(`${host}:${port} did not answer in time`) : error
   })
+  const { uri } = idOf(path![0])
+  if (isOf(uri, id)) return Object.assign(markVerified(socket), { peerService: id.service })
+  socket.destroy()
+  throw new Error(`${host}:${port} is ${uri}, not ${id.service} of ${id.datacenter}`)
 }
 
 function isOf(uri: string, { service, datacenter }: Instance['id']): boolean {
@@ -189,10 +195,11 @@ function isOf(uri: string, { service, datacenter }: Instance['id']): boolean {
   }
 }
 
-/** The id in the certificate of the other end; Node puts names in quotes that hold a comma. */
-function shownBy(socket: TLSSocket): { uri: string; serial: string } {
-  const certificate = socket.getPeerX509Certificate()
-  const [, quoted, plain] = /(?:^|, )URI:(?:"((?:[^"\\]|\\.)*)"|([^,]*))/.exec(certificate?.subjectAltName ?? '') ?? []
-  const serial = (certificate?.serialNumber ?? '').toLowerCase().match(/../g)?.join(':') ?? ''
-  return { uri: quoted === undefined ? (plain ?? '') : (JSON.parse(`"${quoted}"`) as string), serial }
+/** The SPIFFE ID, and the serial number as Consul writes it. */
+function idOf({ names, serial }: Certificate): { uri: string; serial: string } {
+  const bytes = serial
+    .toString('hex')
+    .replace(/^00(?=.)/, '')
+    .match(/../g)!
+  return { uri: names?.uri[0] ?? '', serial: bytes.join(':') }
 }
