@@ -3,10 +3,10 @@
  * each other finds out late. Messages are those of Go's crypto/x509, which scripts know.
  */
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
-import { quoteGo } from '../base/go-quote.ts'
 import { messageOf } from '../base/message-of.ts'
 import type { WallMs } from '../base/units.ts'
-import { domainsOf } from '../host/x509/certificate.ts'
+import { certificatesIn } from '../host/x509/der.ts'
+import { makeTrustStore } from '../host/x509/trust-store.ts'
 
 const BLOCK = /-----BEGIN ([^-\r\n]+)-----[^-]*-----END \1-----/g
 /** OpenSSL writes the curve before the key. */
@@ -56,37 +56,13 @@ function keyOf(text: string): KeyObject {
   return createPrivateKey(block)
 }
 
-/** @returns why nobody would believe the certificate */
-export function disbelief(signer: Signer, certificate: string, now: WallMs): string | undefined {
-  const made = new X509Certificate(certificate)
-  const authority = new X509Certificate(signer.certificate)
-  for (const each of [made, authority]) {
-    const [from, to] = [Date.parse(each.validFrom), Date.parse(each.validTo)]
-    const when = now < from ? `before ${goTime(from)}` : now >= to ? `after ${goTime(to)}` : undefined
-    if (when !== undefined) {
-      return `x509: certificate has expired or is not yet valid: current time ${goTime(now)} is ${when}`
-    }
+/** @returns why agents that trust the CA would refuse the certificate */
+export function verificationError(signer: Signer, certificate: string, now: WallMs): string | undefined {
+  try {
+    // A certificate that expires this very moment is of no use either.
+    makeTrustStore([signer.certificate]).verify(certificatesIn(certificate), { usage: 'any', now: now + 1 })
+    return undefined
+  } catch (error) {
+    return messageOf(error)
   }
-  if (!authority.ca) return 'x509: invalid signature: parent certificate cannot sign this kind of certificate'
-  const names = [...(made.subjectAltName ?? '').matchAll(/DNS:([^,]+)/g)].map(([, name = '']) => name)
-  const { permitted, excluded } = domainsOf(signer.certificate)
-  const unauthorized = 'x509: a root or intermediate certificate is not authorized to sign for this name'
-  for (const name of names) {
-    const ban = excluded.find((domain) => isWithin(name, domain))
-    if (ban !== undefined) return `${unauthorized}: DNS name ${quoteGo(name)} is excluded by constraint ${quoteGo(ban)}`
-    if (permitted.length > 0 && !permitted.some((domain) => isWithin(name, domain))) {
-      return `${unauthorized}: DNS name ${quoteGo(name)} is not permitted by any constraint`
-    }
-  }
-  return undefined
-}
-
-/** @param domain with a dot before it: only what is below it */
-function isWithin(name: string, domain: string): boolean {
-  const [inner, outer] = [name.toLowerCase(), domain.toLowerCase()]
-  return outer === '' || inner === outer || inner.endsWith(outer.startsWith('.') ? outer : `.${outer}`)
-}
-
-function goTime(date: WallMs): string {
-  return new Date(date).toISOString().replace(/\.\d+/, '')
 }

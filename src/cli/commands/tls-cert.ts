@@ -9,7 +9,7 @@ import { command } from '../command.ts'
 import { text, texts, whole, yes } from '../flag-kinds.ts'
 import { readFileBytes } from '../input.ts'
 import { isThere, saveNew } from '../new-files.ts'
-import { daysAfter, disbelief, signerOf } from '../signing.ts'
+import { daysAfter, signerOf, verificationError } from '../signing.ts'
 
 const DAYS = 365
 const FILES_MAX = 10_000
@@ -32,10 +32,8 @@ interface Wanted {
 
 function namesOf({ role, datacenter, domain, node, dnsNames, addresses }: Wanted) {
   const own = `${role}.${datacenter}.${domain}`
-  // As the original has it, the command line's certificates have their own names alone.
-  const more = role === 'cli' ? [] : dnsNames
-  const dns = [...more, ...(node === '' ? [] : [`${node}.${own}`]), own, 'localhost']
-  const ip = role === 'cli' ? [] : [...addresses, '127.0.0.1']
+  const dns = [...dnsNames, ...(node === '' ? [] : [`${node}.${own}`]), own, 'localhost']
+  const ip = role === 'cli' ? addresses : [...addresses, '127.0.0.1']
   return {
     own,
     all: [
@@ -112,7 +110,7 @@ const create = command({
         purposes: { server: ['server', 'client'] as const, client: ['client', 'server'] as const, cli: [] }[role],
         names: names.all,
       })
-      const why = disbelief(signer, certificate, now)
+      const why = verificationError(signer, certificate, now)
       if (why !== undefined) return fail(why)
       saveNew([
         { path: files.certificate, text: certificate },

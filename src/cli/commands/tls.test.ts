@@ -92,6 +92,11 @@ suite('tls cert create', () => {
     await authority()
     assert.match((await create('-cli')).out, /^==> Using .*\n==> Saved dc1-cli-consul-0\.pem\n/)
     assert.equal(certificate('dc1-cli-consul-0.pem').subjectAltName, 'DNS:cli.dc1.consul, DNS:localhost')
+    await create('-cli', '-additional-ipaddress', '10.0.0.1', '-additional-dnsname', 'admin.example')
+    assert.equal(
+      certificate('dc1-cli-consul-1.pem').subjectAltName,
+      'DNS:admin.example, DNS:cli.dc1.consul, DNS:localhost, IP Address:10.0.0.1',
+    )
   })
 
   test('signs with an authority as editors and OpenSSL save it', async () => {
