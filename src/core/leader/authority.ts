@@ -64,7 +64,8 @@ export function rootOf(facts: RootFacts, provider: string, clusterId: string): C
   return {
     ID: facts.id,
     Name: `${provider[0]!.toUpperCase()}${provider.slice(1)} CA Primary Cert`,
-    SerialNumber: BigInt(facts.serial),
+    // The field is a uint64 in Consul, too.
+    SerialNumber: BigInt.asUintN(64, BigInt(facts.serial)),
     SigningKeyID: facts.keyId,
     ExternalTrustDomain: clusterId,
     NotBefore: timeOf(facts.notBefore),

@@ -92,6 +92,37 @@ export async function makeCertificate(wish: CertificateWish): Promise<string> {
   return `${made.toString('pem')}\n`
 }
 
+/**
+ * A CA's certificate under another issuer. Its subject, key and extensions stay: OpenSSL finds an issuer by the key identifier
+ * that its leaves name, however the CA computed it.
+ * @returns PEM
+ */
+export async function reissue(
+  certificate: string,
+  { serial, notBefore, notAfter, signer }: Pick<CertificateWish, 'serial' | 'notBefore' | 'notAfter' | 'signer'>,
+): Promise<string> {
+  const original = new X509Certificate(certificate)
+  const parent = new X509Certificate(signer.certificate ?? certificate)
+  const signerId = parent.getExtension(SubjectKeyIdentifierExtension)?.keyId
+  const made = await X509CertificateGenerator.create({
+    serialNumber: evenHex(serial),
+    subject: original.subjectName,
+    issuer: parent.subjectName,
+    notBefore: new Date(notBefore),
+    notAfter: new Date(notAfter),
+    publicKey: original.publicKey,
+    signingKey: await signingKey(signer.key),
+    signingAlgorithm: { ...algorithmOf(signer.key), hash: hashOf(signer.key) },
+    extensions: [
+      ...original.extensions.filter((each) => !(each instanceof AuthorityKeyIdentifierExtension)),
+      // A version 1 root has no extensions, but an intermediate needs this one.
+      ...(original.extensions.length === 0 ? [new BasicConstraintsExtension(true, undefined, true)] : []),
+      ...(signerId === undefined ? [] : [new AuthorityKeyIdentifierExtension(signerId)]),
+    ],
+  })
+  return `${made.toString('pem')}\n`
+}
+
 function extensionsOf(wish: CertificateWish, ownId: string, parent: X509Certificate | undefined): Extension[] {
   const { use, names = [], purposes = [], permittedDomains = [] } = wish
   const signerId = parent === undefined ? ownId : parent.getExtension(SubjectKeyIdentifierExtension)?.keyId
@@ -120,15 +151,6 @@ function permitting(domains: readonly string[]): Extension {
   const trees = domains.map((dNSName) => new GeneralSubtree({ base: new GeneralName({ dNSName }) }))
   const constraints = new NameConstraints({ permittedSubtrees: new GeneralSubtrees(trees) })
   return new Extension(id_ce_nameConstraints, true, AsnConvert.serialize(constraints))
-}
-
-/** The domains that an authority may sign for, and those that it may not. @param certificate PEM */
-export function domainsOf(certificate: string): { permitted: string[]; excluded: string[] } {
-  const found = new X509Certificate(certificate).getExtension(id_ce_nameConstraints)
-  const constraints = found && AsnConvert.parse(found.value, NameConstraints)
-  const domains = (trees: Iterable<{ base: { dNSName?: string } }> = []) =>
-    [...trees].flatMap(({ base }) => base.dNSName ?? [])
-  return { permitted: domains(constraints?.permittedSubtrees), excluded: domains(constraints?.excludedSubtrees) }
 }
 
 /** Go's form of a public key, by whose hash Consul names it. */

@@ -7,7 +7,7 @@ export interface CertificateFacts {
   certificate: string
   /** SHA-1 of the certificate. */
   id: string
-  /** The last 64 bits of it. */
+  /** In decimal; up to 20 bytes. */
   serial: string
   /** Of the key that it is for, and of that which signed it. */
   keyId: string

@@ -8,7 +8,7 @@ import {
   randomInt,
 } from 'node:crypto'
 import type { Millis, WallMs } from '../../base/units.ts'
-import { type AlternativeName, makeCertificate, type Signer } from './certificate.ts'
+import { type AlternativeName, makeCertificate, reissue, type Signer } from './certificate.ts'
 import { type Authority, type CertificateFacts, DRIFT_MS, type SigningWish } from './facts.ts'
 import { bitsOf, newKey, pemOfKey } from './keys.ts'
 import { AuthorityKeyIdentifierExtension, SubjectKeyIdentifierExtension, X509Certificate } from './library.ts'
@@ -89,7 +89,7 @@ export function factsOf(pem: string): CertificateFacts {
   return {
     certificate: pem.endsWith('\n') ? pem : `${pem}\n`,
     id: withColons(createHash('sha1').update(parsed.raw).digest('hex')),
-    serial: String(BigInt.asUintN(64, BigInt(`0x${parsed.serialNumber}`))),
+    serial: String(BigInt(`0x${certificate.serialNumber}`)),
     keyId: withColons(certificate.getExtension(SubjectKeyIdentifierExtension)?.keyId ?? ''),
     signerId: withColons(certificate.getExtension(AuthorityKeyIdentifierExtension)?.keyId ?? ''),
     notBefore: Date.parse(parsed.validFrom),
@@ -145,18 +145,12 @@ export async function crossSign(wish: {
   serial: number
   now: WallMs
 }): Promise<string> {
-  const parsed = new X509Certificate(wish.certificate)
-  const { publicKey, subjectAltName = '' } = new Parsed(wish.certificate)
   const notBefore = wish.now - DRIFT_MS
-  return makeCertificate({
-    subject: parsed.subjectName,
+  return reissue(wish.certificate, {
     serial: BigInt(wish.serial),
     notBefore,
     notAfter: notBefore + CROSS_SIGNED_MS,
-    publicKey,
     signer: signerOf(wish.authority),
-    use: 'authority',
-    names: [...subjectAltName.matchAll(/URI:([^,]+)/g)].map(([, value = '']) => ({ type: 'url', value })),
   })
 }
 

@@ -17,12 +17,18 @@ import { promisify } from 'node:util'
 import type { AlternativeName } from './certificate.ts'
 import {
   BITS,
+  bitBytesOf,
+  countOf,
+  DerError,
   der,
   fromPem,
   integer,
+  membersOf,
   moment,
   OBJECT_ID,
   OCTETS,
+  oidOf,
+  onlyValue,
   pem,
   SEQUENCE,
   SET,
@@ -31,6 +37,9 @@ import {
 } from './der.ts'
 import { type CertificateFacts, DRIFT_MS, type SigningWish } from './facts.ts'
 import { bitsOf } from './keys.ts'
+import { parseDistinguishedName } from './names.ts'
+import { parseCertificate, parseExtensions } from './parse.ts'
+import { parsePublicKey } from './signature.ts'
 
 const generate = promisify(generateKeyPair)
 const signLater = promisify(sign)
@@ -42,6 +51,7 @@ const P256_KEY = hex('3059301306072a8648ce3d020106082a8648ce3d030107034200')
 const POINT_BYTES = 65
 /** Bits by the ids of curves. */
 const CURVES: Record<string, number> = { '2a8648ce3d030107': 256, '2b81040022': 384, '2b81040023': 521 }
+const PRINTABLE = /^[\x20-\x7e]+$/
 const REQUEST = 'CERTIFICATE REQUEST'
 
 /** By the names of OpenSSL: how a key of this kind signs. */
@@ -118,36 +128,23 @@ export async function signLeaf(
   return factsOf(pem('CERTIFICATE', await signed(content, signer.key)))
 }
 
+/** @throws DerError */
 export function factsOf(text: string): CertificateFacts | undefined {
   const raw = fromPem('CERTIFICATE', text)
-  const extensions = raw && extensionsOf(raw)
-  if (extensions === undefined) return undefined
-  const [, serial, , , times, , spki] = contentOf(raw!)
-  const [notBefore, notAfter] = (valuesOf(times?.body ?? Buffer.of()) ?? []).map(timeOf)
-  if (notBefore === undefined || notAfter === undefined) return undefined
-  const keyIds = valuesOf(extensions.get(SIGNER_KEY_ID) ?? Buffer.of())?.[0]
-  const signerId = keyIds && valuesOf(keyIds.body)?.find(({ tag }) => tag === 0x80)
-  const ownId = valuesOf(extensions.get(OWN_KEY_ID) ?? Buffer.of())?.[0]
-  const [algorithm] = valuesOf(spki!.body) ?? []
-  const curve = valuesOf(algorithm?.body ?? Buffer.of())?.[1]?.body.toString('hex') ?? ''
-  const keyBits = CURVES[curve]
+  if (raw === undefined) return undefined
+  const { serial, subjectKeyId, authorityKeyId, notBefore, notAfter, publicKey } = parseCertificate(raw)
+  const curve = valuesOf(valuesOf(onlyValue(publicKey.spki, 'public key').body)![0]!.body)![1]
+  const keyBits = CURVES[curve?.body.toString('hex') ?? '']
   return {
     certificate: text.endsWith('\n') ? text : `${text}\n`,
-    id: withColons(createHash('sha1').update(raw!).digest()),
-    serial: String(BigInt.asUintN(64, BigInt(`0x${serial!.body.toString('hex')}`))),
-    keyId: withColons(ownId?.body),
-    signerId: withColons(signerId?.body),
+    id: withColons(createHash('sha1').update(raw).digest()),
+    serial: String(BigInt(`0x${serial.toString('hex')}`)),
+    keyId: withColons(subjectKeyId),
+    signerId: withColons(authorityKeyId),
     ...{ notBefore, notAfter },
-    keyType: keyBits === undefined ? 'rsa' : 'ec',
-    keyBits: keyBits ?? bitsOf(createPublicKey({ key: spki!.whole, format: 'der', type: 'spki' })),
+    keyType: publicKey.type === 'ec' ? 'ec' : 'rsa',
+    keyBits: keyBits ?? bitsOf(createPublicKey({ key: publicKey.spki, format: 'der', type: 'spki' })),
   }
-}
-
-/** Certificates have two forms of a moment, one without the century. */
-function timeOf({ tag, body }: Value): number {
-  const text = body.toString('latin1')
-  const full = tag === 0x18 ? text : `${text < '50' ? '20' : '19'}${text}`
-  return Date.parse(full.replace(/^(....)(..)(..)(..)(..)(..)Z$/, '$1-$2-$3T$4:$5:$6Z'))
 }
 
 function extension(id: string, critical: boolean, value: Buffer): Buffer {
@@ -156,8 +153,7 @@ function extension(id: string, critical: boolean, value: Buffer): Buffer {
 
 /** Whoever has no other name than these must have them understood. */
 function namesExtension(names: readonly AlternativeName[]): Buffer | undefined {
-  const isPlain = ({ type, value }: AlternativeName) =>
-    type === 'ip' ? isIP(value) === 4 : /^[\x20-\x7e]+$/.test(value)
+  const isPlain = ({ type, value }: AlternativeName) => (type === 'ip' ? isIP(value) === 4 : PRINTABLE.test(value))
   if (names.length === 0 || !names.every(isPlain)) return undefined
   const bytes = ({ type, value }: AlternativeName) =>
     type === 'ip' ? Buffer.from(value.split('.').map(Number)) : Buffer.from(value)
@@ -198,70 +194,47 @@ function remember(text: string, found: Promise<Asked | undefined>): void {
 }
 
 async function understand(text: string): Promise<Asked | undefined> {
-  const [whole, ...more] = valuesOf(fromPem(REQUEST, text) ?? Buffer.of()) ?? []
-  const [info, algorithm, signature] = valuesOf(whole?.body ?? Buffer.of()) ?? []
-  const [, , spki, attributes, ...others] = valuesOf(info?.body ?? Buffer.of()) ?? []
-  if (more.length + others.length > 0 || whole?.tag !== SEQUENCE || attributes?.tag !== 0xa0) return undefined
-  // Whole bytes: none of the last one's bits are left over.
-  if (signature?.tag !== BITS || signature.body[0] !== 0) return undefined
-  const names = requestedNames(attributes)
-  if (names === undefined) return undefined
-  const key = publicKeyOf(spki!.whole)
-  const signs = key && signsAs(key)
-  if (signs === undefined || !signs.algorithm.equals(algorithm!.whole)) return undefined
-  const isOwn = verify(signs.hash, info!.whole, key!, signature.body.subarray(1))
-  return isOwn ? { spki: spki!.whole, names } : undefined
-}
-
-function publicKeyOf(spki: Buffer): KeyObject | undefined {
   try {
-    return createPublicKey({ key: spki, format: 'der', type: 'spki' })
+    return parseRequest(fromPem(REQUEST, text) ?? Buffer.of())
   } catch {
+    // The library will say what is wrong.
     return undefined
   }
 }
 
-/** Of a request that has nothing to say but these. */
-function requestedNames({ body }: Value): AlternativeName[] | undefined {
-  const [attribute, ...others] = valuesOf(body) ?? []
-  const [id, set] = valuesOf(attribute?.body ?? Buffer.of()) ?? []
-  const [list] = valuesOf(set?.body ?? Buffer.of()) ?? []
-  if (others.length > 0 || list === undefined || id?.body.toString('hex') !== REQUESTED_EXTENSIONS) return undefined
-  const found = listed(list.body)
-  const names = valuesOf(found?.get(NAMES) ?? Buffer.of())?.[0]
-  if (found?.size !== 1 || names === undefined) return undefined
+/** @returns undefined for a CSR that asks for more than SANs, or is not signed as usual for its key. @throws if malformed */
+function parseRequest(bytes: Buffer): Asked | undefined {
+  const [info, algorithm, signature] = exactly(3, onlyValue(bytes, 'CSR'))
+  const [version, subject, publicKey, attributes] = exactly(4, info)
+  parseDistinguishedName(subject, 'subject')
+  const [id, values] = exactly(2, exactly(1, attributes, 0xa0)[0])
+  const extensions = parseExtensions(exactly(1, values, SET)[0])
+  if (countOf(version, 'version') !== 0 || oidOf(id, 'attribute') !== REQUESTED_EXTENSIONS) return undefined
+  const names = extensions.size === 1 ? requestedNames(extensions.get(NAMES)?.value ?? Buffer.of()) : undefined
+  const { spki, type } = parsePublicKey(publicKey)
+  if (names === undefined || type === undefined) return undefined
+  const key = createPublicKey({ key: spki, format: 'der', type: 'spki' })
+  const signs = signsAs(key)
+  if (!signs?.algorithm.equals(algorithm!.whole)) return undefined
+  return verify(signs.hash, info!.whole, key, bitBytesOf(signature, 'signature')) ? { spki, names } : undefined
+}
+
+function exactly(count: number, value: Value | undefined, tag = SEQUENCE): Value[] {
+  const members = membersOf(value, 'CSR', tag)
+  if (members.length !== count) throw new DerError('malformed CSR')
+  return members
+}
+
+/** @returns undefined unless all are IPv4 addresses or printable ASCII */
+function requestedNames(extension: Buffer): AlternativeName[] | undefined {
   const types = Object.entries(NAME_TAGS) as [AlternativeName['type'], number][]
-  const read = (valuesOf(names.body) ?? []).map(({ tag, body: value }) => {
+  const read = membersOf(onlyValue(extension, 'SANs'), 'SANs').map(({ tag, body }) => {
     const [type] = types.find(([, each]) => each === tag) ?? []
-    if (type === 'ip') return value.length === 4 ? { type, value: value.join('.') } : undefined
-    return type !== undefined && value.every((each) => each >= 0x20 && each < 0x7f)
-      ? { type, value: value.toString('latin1') }
-      : undefined
+    if (type === 'ip') return body.length === 4 ? { type, value: body.join('.') } : undefined
+    const value = body.toString('latin1')
+    return type !== undefined && PRINTABLE.test(value) ? { type, value } : undefined
   })
   return read.length > 0 && read.every((each) => each !== undefined) ? read : undefined
-}
-
-/** Of a certificate, by their ids in hexadecimal. */
-function extensionsOf(certificate: Buffer): Map<string, Buffer> | undefined {
-  const list = contentOf(certificate).find(({ tag }) => tag === 0xa3)
-  return listed(valuesOf(list?.body ?? Buffer.of())?.[0]?.body ?? Buffer.of())
-}
-
-function contentOf(certificate: Buffer): Value[] {
-  const [whole] = valuesOf(certificate) ?? []
-  const [content] = valuesOf(whole?.body ?? Buffer.of()) ?? []
-  return valuesOf(content?.body ?? Buffer.of()) ?? []
-}
-
-function listed(extensions: Buffer): Map<string, Buffer> | undefined {
-  const found = new Map<string, Buffer>()
-  for (const { body } of valuesOf(extensions) ?? []) {
-    const parts = valuesOf(body)
-    const [id, value] = [parts?.[0], parts?.at(-1)]
-    if (id?.tag !== OBJECT_ID || value?.tag !== OCTETS) return undefined
-    found.set(id.body.toString('hex'), value.body)
-  }
-  return found
 }
 
 interface Signer {
@@ -282,14 +255,11 @@ function signerOf({ certificate, privateKey }: SigningWish['authority']): Signer
 }
 
 function readSigner(certificate: string, privateKey: string): Signer | undefined {
-  const { raw } = new Parsed(certificate)
+  const { subject, subjectKeyId: keyId } = parseCertificate(new Parsed(certificate).raw)
   const key = createPrivateKey(privateKey)
   const algorithm = signsAs(key)?.algorithm
-  // Version, serial number, algorithm, issuer, times, subject.
-  const name = contentOf(raw)[5]?.whole
-  const keyId = valuesOf(extensionsOf(raw)?.get(OWN_KEY_ID) ?? Buffer.of())?.[0]?.body
-  if (algorithm === undefined || name === undefined || keyId === undefined) return undefined
-  return { key, algorithm, name, keyId }
+  if (algorithm === undefined || keyId === undefined) return undefined
+  return { key, algorithm, name: Buffer.from(subject.id, 'latin1'), keyId }
 }
 
 function withColons(bytes: Buffer = Buffer.of()): string {

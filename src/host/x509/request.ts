@@ -11,6 +11,7 @@ import {
 } from './library.ts'
 
 const SUBJECT_ALTERNATIVE_NAME = '2.5.29.17'
+const EXTENSION_REQUEST = '1.2.840.113549.1.9.14'
 const KINDS = new Set(['dns', 'ip', 'url', 'email'])
 /** Fits a thousand names. The library's PEM parser overflows the stack on a few megabytes. */
 const CSR_CHARS_MAX = 128 << 10
@@ -50,6 +51,13 @@ export async function readRequest(pem: string): Promise<CertificateRequest> {
   if (type !== 'CERTIFICATE REQUEST') throw new Error('first PEM-block should be CERTIFICATE REQUEST type')
   const request = new Pkcs10CertificateRequest(pem)
   if (!(await request.verify())) throw new Error('the certificate request is not signed by its own key')
+  // A CA that is handed the request might read the other one, whose names were not authorized.
+  if (request.getAttributes(EXTENSION_REQUEST).flatMap(({ values }) => values).length > 1) {
+    throw new Error('the certificate request lists its extensions more than once')
+  }
+  if (request.getExtensions(SUBJECT_ALTERNATIVE_NAME).length > 1) {
+    throw new Error('the certificate request lists its alternative names more than once')
+  }
   const found = request.getExtension(SUBJECT_ALTERNATIVE_NAME)
   const { items } = found === null ? { items: [] } : new SubjectAlternativeNameExtension(found.rawData).names
   return {
