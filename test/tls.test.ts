@@ -151,7 +151,14 @@ suite('an agent that speaks TLS', { timeout: 120_000 }, () => {
     assert.equal(await pinged([3], {}), '')
     const stranger = await (await makeAuthority()).issue()
     assert.equal(await pinged([3], stranger), '')
-    await agent.printed(/TLS handshake failed/)
+    await agent.printed(/TLS handshake failed: protocol=RPC conn=.*peer did not return a certificate/)
+    await agent.printed(/TLS handshake failed: protocol=RPC conn=.*unknown authority.* subject=somebody issuer=/)
+  })
+
+  test('logs why an HTTPS client gave up', async () => {
+    const socket = connectTls(trusting({ ALPNProtocols: ['unknown'] }))
+    await assert.rejects(text(socket))
+    await agent.printed(/TLS handshake failed: protocol=HTTPS conn=.*from=127\.0\.0\.1.*no application protocol/)
   })
 
   test('shows its certificate to what it checks, and trusts its own authorities', async () => {
