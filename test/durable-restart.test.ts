@@ -226,7 +226,7 @@ describe('a durable server', () => {
       await filled(dataDir)
       for (const name of newestFirst(snapshots(dataDir))) rmSync(join(snapshots(dataDir), name, 'meta'))
       const told = await refused(dataDir)
-      assert.match(told, /incomplete: no snapshot can be used, and the raft log begins with entry \d+\. Restore it/)
+      assert.match(told, /incomplete: no snapshot can be used, and the raft log begins with entry \d+\. Copy the data/)
     })
 
     /** But for one that the end of an agent left half written. */
@@ -273,6 +273,19 @@ describe('a data directory is refused', () => {
     } finally {
       execFileSync('umount', [dataDir])
     }
+  })
+
+  test('when its newest written segment is missing', async () => {
+    const dataDir = folder()
+    const agent = await start(dataDir)
+    // The fifth does not fit into the first segment.
+    for (let n = 0; n < 5; n++) await put(agent, `/v1/kv/n${n}`, 'x'.repeat(500_000))
+    await agent.kill('SIGKILL')
+    rmSync(join(dataDir, 'raft', 'log', '0000000002.log'))
+    assert.match(
+      await refused(dataDir),
+      /0000000002\.log": the segment is missing\. Entries from \d+ on are lost.*Copy the data/,
+    )
   })
 
   test('when the end of its log is not what was written', async () => {

@@ -1,6 +1,6 @@
 /** Clusters after a disaster: the quorum is gone for good, or all servers were down at once. Real processes, real disks. */
 import assert from 'node:assert/strict'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -126,6 +126,52 @@ test('a follower whose log is damaged has it again from the leader', { timeout: 
       await until(`${key} is there`, async () => (await storedAt(agents[2]!, key)) === `value of ${key}`)
     }
     assert.doesNotMatch(agents[2]!.output(), /lost entries/)
+  } finally {
+    await cluster.end()
+  }
+})
+
+/** The oldest segment of a server's log that holds the text. */
+function segmentWith(dataDir: string, text: string): string {
+  const folder = join(dataDir, 'raft', 'log')
+  const paths = readdirSync(folder)
+    .sort()
+    .map((name) => join(folder, name))
+  return paths.find((path) => readFileSync(path).includes(text)) ?? assert.fail(`no segment holds "${text}"`)
+}
+
+test('a server that lost its newest or its first segment recovers from the leader', { timeout: 300_000 }, async () => {
+  const cluster = await threeServers({ performance: { raft_multiplier: 1 } })
+  const { agents, dataDir, start, until, kill } = cluster
+  const put = (key: string, value = `value of ${key}`) =>
+    until(`${key} is written`, async () => (await agents[0]!.http('PUT', `/v1/kv/${key}`, value)).status === 200)
+  const replicated = (n: number, key: string) =>
+    until(`s${n} has ${key}`, async () => (await agents[n]!.http('GET', `/v1/kv/${key}?stale`)).status === 200)
+  try {
+    for (const n of [0, 1, 2]) await start(n)
+    await put('first')
+    for (let n = 0; n < 5; n++) await put(`large/${n}`, 'x'.repeat(500_000))
+    await replicated(1, 'large/4')
+    await kill(1)
+    await put('acknowledged')
+    for (const n of [0, 2]) await kill(n)
+    rmSync(segmentWith(dataDir(2), 'value of acknowledged'))
+
+    // Only s0 still has the last write, so the other two must not elect a leader.
+    for (const n of [1, 2]) await start(n)
+    await agents[2]!.printed(/the raft log lost entries.*the segment is missing.* to=unknown/)
+    await agents[2]!.printed(/rejecting vote request since our last (index|term) is greater/)
+    await start(0)
+    for (const n of [1, 2]) await replicated(n, 'acknowledged')
+
+    await kill(2)
+    rmSync(join(dataDir(2), 'raft', 'log', '0000000001.log'))
+    await start(2)
+    await agents[2]!.printed(/the raft log lost entries.*0000000001\.log.* from=1 /)
+    for (const key of ['first', 'acknowledged']) await replicated(2, key)
+    // The quorum needs its vote.
+    await kill(1)
+    await put('afterwards')
   } finally {
     await cluster.end()
   }

@@ -13,6 +13,8 @@ export type DiskFault =
   /** What is stored is not what was written. */
   | 'corrupt'
   | 'full'
+  /** The process or the system is out of file descriptors or memory: the data is not at fault. */
+  | 'exhausted'
   /** Anything else that the operating system refuses. */
   | 'io'
   /** A log write that does not follow what is on disk, because a write before it failed. */
@@ -37,7 +39,15 @@ const FAULTS: Record<string, [DiskFault, string]> = {
   ENOENT: ['io', 'nothing can be made there'],
   ENOSPC: ['full', 'no space left on the disk'],
   EDQUOT: ['full', 'the disk quota is used up'],
+  EMFILE: ['exhausted', 'too many open files: raise the limit of the process (ulimit -n)'],
+  ENFILE: ['exhausted', 'too many open files in the system'],
+  ENOMEM: ['exhausted', 'out of memory'],
 }
+
+/** Advice for a data directory that cannot be used. The damaged directory may be the only copy of some writes. */
+export const REPLACE_DATA_DIR =
+  'Copy the data directory to a safe place first. Then start this server on a new data directory: ' +
+  'it gets the state from the other servers, or from a snapshot that you restore'
 
 /** @param what names the file or directory, as a sentence's beginning */
 export function diskError(what: string, error: unknown): DiskError {
@@ -45,6 +55,12 @@ export function diskError(what: string, error: unknown): DiskError {
   const code = (error as { code?: unknown } | null)?.code
   const [fault, why] = (typeof code === 'string' ? FAULTS[code] : undefined) ?? ['io', messageOf(error)]
   return new DiskError(fault, `${what}: ${why}`, { cause: error })
+}
+
+/** Whether a failed read says nothing about the data, which must then not be treated as lost or corrupt. */
+export function isEnvironmental(error: unknown): boolean {
+  const { fault } = diskError('', error)
+  return fault === 'exhausted' || fault === 'permission'
 }
 
 export function hasCode(error: unknown, code: string): boolean {

@@ -37,7 +37,8 @@ export class SimDisk {
   /** What is known to be durable of the log. */
   private ledger: Ledger = EMPTY_LEDGER
   private begun = false
-  private decay: { name: string; at: number } | undefined
+  /** Undoes the last damage to the log. */
+  private repair: (() => void) | undefined
   /** Snapshots, newest first. */
   snapshots: Snapshot[] = []
   /** The newest snapshot cannot be read: the one before it must do. */
@@ -96,22 +97,28 @@ export class SimDisk {
     this.logFiles.crash()
   }
 
-  /** A bit of what is in the log flips. */
+  /** A bit of what is in the log flips, or its newest segments are deleted. */
   decayLog(): void {
+    if (this.random.float() < 0.4) {
+      // The newest is usually the unused spare.
+      this.repair = this.logFiles.delete(this.logFiles.segments().slice(-2 - this.random.int(2)))
+      return
+    }
     const { files } = this.logFiles
     const names = [...files.keys()]
     if (names.length === 0) return
     const name = names[this.random.int(names.length)]!
     // Most of a segment may never have been written.
     const at = this.random.int(files.get(name)!.seen.length) >> this.random.int(6)
-    if (this.logFiles.decay(name, at)) this.decay = { name, at }
+    if (this.logFiles.decay(name, at)) this.repair = () => void this.logFiles.decay(name, at)
   }
 
   /** Somebody brings back what it had. @returns whether anything was amiss */
   restoreLog(): boolean {
-    const { decay } = this
-    this.decay = undefined
-    return decay !== undefined && this.logFiles.decay(decay.name, decay.at)
+    const { repair } = this
+    this.repair = undefined
+    repair?.()
+    return repair !== undefined
   }
 
   /** Whether whoever lacks that entry gets no vote of this server's, though its log has lost it. */

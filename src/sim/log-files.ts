@@ -23,6 +23,8 @@ export class SimLogFiles {
   full = false
   /** How many more writes fail, with what they began. */
   failures = 0
+  /** No file can be opened, read or created; open files keep working. */
+  outOfDescriptors = false
   /** A write takes up to this long. */
   delayMs = 3
   readonly files = new Map<string, SimFile>()
@@ -61,6 +63,20 @@ export class SimLogFiles {
     return true
   }
 
+  /** Names of the segments, oldest first. */
+  segments(): string[] {
+    return [...this.files.keys()].filter((name) => name.endsWith('.log')).sort()
+  }
+
+  /** Deletes files for good, as an operator or a file system check might. @returns a function that restores them */
+  delete(names: string[]): () => void {
+    const deleted = [...this.files].filter(([name]) => names.includes(name))
+    for (const name of names) this.files.delete(name)
+    return () => {
+      for (const [name, file] of deleted) this.files.set(name, file)
+    }
+  }
+
   /** For one process; `live` tells whether it still runs. */
   open(): LogFiles {
     const process = this.processes
@@ -70,6 +86,7 @@ export class SimLogFiles {
     const while_ = (): Promise<void> =>
       new Promise((resolve) => world.after(random.float() * this.delayMs, () => live() && resolve()))
     const fileOf = (name: string): SimFile => {
+      if (this.outOfDescriptors) throw tooManyFiles()
       const file = files.get(name)
       if (file === undefined) throw Object.assign(new Error('no such file'), { code: 'ENOENT' })
       return file
@@ -83,6 +100,7 @@ export class SimLogFiles {
       read: async (name) => fileOf(name).seen.slice(),
       create: async (name, head, fill, bytes) => {
         await while_()
+        if (this.outOfDescriptors) throw tooManyFiles()
         if (this.full) throw noSpace()
         const content = new Uint8Array(Buffer.alloc(bytes, fill))
         content.set(head)
@@ -129,6 +147,10 @@ export class SimLogFiles {
 function store({ seen, stored }: SimFile, sector: number): void {
   const from = sector * SECTOR_BYTES
   stored.set(seen.subarray(from, from + SECTOR_BYTES), from)
+}
+
+function tooManyFiles(): Error {
+  return Object.assign(new Error('too many open files'), { code: 'EMFILE' })
 }
 
 function noSpace(): Error {

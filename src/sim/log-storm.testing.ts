@@ -1,6 +1,7 @@
 /**
  * The Raft log against a disk that fails at every moment. Whatever happens, a restart finds what was acknowledged, and of
- * the rest either a whole change or nothing of it.
+ * the rest either a whole change or nothing of it. Loss is reported only when there is one: at the end, when the newest
+ * segments are deleted.
  */
 import assert from 'node:assert/strict'
 import { silentLog } from '../base/log.ts'
@@ -8,11 +9,14 @@ import { seededRandom } from '../base/random.ts'
 import { type Entry, type HardState, NO_HARD_STATE } from '../core/raft/messages.ts'
 import type { LogDisk } from '../host/host.ts'
 import type { Change } from '../host/log/body.ts'
-import { type LogOptions, openLog } from '../host/log/log.ts'
+import { openLog } from '../host/log/log.ts'
+import type { LogFiles } from '../host/log/port.ts'
+import { TAIL_MARKER } from '../host/log/tail-marker.ts'
 import { SimLogFiles } from './log-files.ts'
 import { World } from './world.ts'
 
 const SEGMENT_BYTES = 8192
+const ROUNDS = 12
 
 /** What a log says after some changes. */
 interface State {
@@ -33,11 +37,17 @@ export async function stormLog(seed: number, open: typeof openLog = openLog): Pr
   let possible: State[] = [{ hardState: NO_HARD_STATE, first: 1, entries: [] }]
   let term = 1
   let begun = false
-  for (let round = 0; round < 12; round++) {
-    files.full = random.float() < 0.1
+  const start = (view: LogFiles) =>
+    within(world, open({ files: view, log: silentLog, begun, segmentBytes: SEGMENT_BYTES }))
+  for (let round = 0; round <= ROUNDS; round++) {
+    // The last round has a healthy disk, so that the tail marker is current.
+    const stormy = round < ROUNDS
+    const happens = (chance: number) => stormy && random.float() < chance
+    if (!stormy) files.failures = 0
+    files.full = happens(0.1)
+    files.outOfDescriptors = false
     const { failures } = files
-    const options: LogOptions = { files: files.open(), log: silentLog, begun, segmentBytes: SEGMENT_BYTES }
-    const opened: LogDisk | Error = await within(world, open(options))
+    const opened = await start(happens(0.25) ? withoutTailMarker(files.open()) : files.open())
     if (opened instanceof Error) {
       // Not on a new log that finds no room, nor on a disk that takes nothing of what may not be durable.
       assert.ok((files.full && !begun) || failures > 0, `seed ${seed}, round ${round}: ${opened.message}`)
@@ -55,8 +65,9 @@ export async function stormLog(seed: number, open: typeof openLog = openLog): Pr
     for (let n = random.int(30); n >= 0; n--) {
       term++
       const { change, after } = draw(possible.at(-1)!)
-      if (random.float() < 0.05) files.failures = 1 + random.int(3)
-      if (random.float() < 0.1) files.full = !files.full
+      if (happens(0.05)) files.failures = 1 + random.int(3)
+      if (happens(0.1)) files.full = !files.full
+      files.outOfDescriptors = happens(0.1)
       possible.push(after)
       const written = opened.write(change)
       // The process, or the machine, ends while this is under way.
@@ -73,6 +84,17 @@ export async function stormLog(seed: number, open: typeof openLog = openLog): Pr
     if (random.float() < 0.5) files.crash()
     else files.kill()
   }
+
+  files.delete(files.segments().slice(-1 - random.int(3)))
+  const opened = await start(files.open())
+  if (opened instanceof Error) assert.fail(`seed ${seed}, after deleting segments: ${opened.message}`)
+  const loaded = await opened.load()
+  const isIntact = possible.some((state) => same(state, loaded))
+  const isBounded = (loaded.lost?.known?.term ?? -1) >= possible[0]!.hardState.term
+  assert.ok(
+    loaded.lost === undefined ? isIntact : isBounded,
+    `seed ${seed}: deleted segments went unnoticed, or their term`,
+  )
 
   function draw(before: State): { change: Change; after: State } {
     let { first, entries } = before
@@ -94,6 +116,17 @@ export async function stormLog(seed: number, open: typeof openLog = openLog): Pr
       first = Math.max(first, change.compactTo + 1)
     }
     return { change, after: { hardState: change.hardState ?? before.hardState, first, entries } }
+  }
+}
+
+/** The folder as a release sees it that neither reads nor writes the tail marker. */
+function withoutTailMarker(files: LogFiles): LogFiles {
+  const ignored = { write: async () => {}, sync: async () => {}, close: async () => {} }
+  return {
+    ...files,
+    list: async () => (await files.list()).filter((name) => name !== TAIL_MARKER),
+    create: async (name, ...rest) => (name === TAIL_MARKER ? undefined : files.create(name, ...rest)),
+    open: async (name) => (name === TAIL_MARKER ? ignored : files.open(name)),
   }
 }
 

@@ -196,7 +196,8 @@ export class SimServer {
     const { life } = this
     const host = this.host(life)
     const reading = settings.readings?.[server.id] ?? READING
-    const opened = await openState(makeStore(memoryRows()), this.disk.mount(), silentLog)
+    const self = { id: server.id, bootstraps: false }
+    const opened = await openState(makeStore(memoryRows()), this.disk.mount(), silentLog, { self })
     const { store, saved, logDisk, snapshots, kept, chunks } = opened
     if (life !== this.life) return
     const raft = checkers.watch(

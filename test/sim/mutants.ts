@@ -141,8 +141,30 @@ export const LOG_MUTANTS = {
   'back-to-the-old': {
     about:
       'after a write to a new segment failed, the log goes on in the old one, and a restart takes the new one for it',
-    from: 1260,
+    from: 190,
     patches: [{ file: 'log.ts', from: "this.current.over ??= 'left'", to: '{}' }],
+  },
+  'tail-unchecked': {
+    about: 'a log without its newest segments passes for a complete one',
+    patches: [{ file: 'recover.ts', from: 'if (tail === undefined) return', to: 'return' }],
+  },
+  'marker-lags-term': {
+    about: 'a new term is acknowledged before the tail marker records it',
+    patches: [{ file: 'tail-marker.ts', from: ' || before.term !== tail.term', to: '' }],
+  },
+  'marker-lags-segment': {
+    about: 'the first batch of a segment is acknowledged before the tail marker records it',
+    patches: [{ file: 'tail-marker.ts', from: 'before?.segment !== tail.segment || before.term', to: 'before?.term' }],
+  },
+  'marker-ahead': {
+    about: 'the tail marker names a batch before that is durable, so a crash raises a false alarm',
+    patches: [
+      {
+        file: 'log.ts',
+        from: 'await current.file.write(current.at, bytes)',
+        to: 'await this.mark({ ...current, batch }); await current.file.write(current.at, bytes)',
+      },
+    ],
   },
   'half-a-batch': {
     about: 'the records of a batch count one by one',

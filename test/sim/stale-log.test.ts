@@ -52,7 +52,7 @@ async function startFrom({ termOf, first = FIRST, floor = null }: Found) {
   ])
   await Promise.all([stored, world.run(2000)])
 
-  const opening = openState(makeStore(memoryRows()), disk.mount(), silentLog)
+  const opening = openState(makeStore(memoryRows()), disk.mount(), silentLog, { self: { id: 's1', bootstraps: false } })
   const [{ saved }] = await Promise.all([opening, world.run(3000)])
   const raft = makeRaft({
     id: 's1',

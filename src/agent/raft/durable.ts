@@ -5,12 +5,13 @@ import type { Index, Instant } from '../../base/units.ts'
 import type { SnapshotMeta } from '../../core/raft/messages.ts'
 import type { Saved } from '../../core/raft/raft.ts'
 import type { Store } from '../../core/store/store.ts'
+import { REPLACE_DATA_DIR } from '../../host/disk-error.ts'
 import type { Disk, LogDisk, SnapshotDisk } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { readState } from '../../wire/archive/snapshot.ts'
 import { decodeMeta } from '../../wire/archive/snapshot-meta.ts'
 import { ChunkAssembler } from '../../wire/raft/chunking.ts'
-import { withoutLost } from './lost-log.ts'
+import { type LocalServer, withoutLost } from './lost-log.ts'
 
 export interface OpenedState {
   store: Store
@@ -38,6 +39,7 @@ export interface OpenOptions {
   meter?: RestoreMeter
   /** An operator wants the server to go on with what its disk still has. */
   accepted?: boolean
+  self: LocalServer
 }
 
 /** @param store empty */
@@ -45,7 +47,7 @@ export async function openState(
   store: Store,
   disk: Pick<Disk, 'openLog' | 'openSnapshots'>,
   log: Log,
-  { meter, accepted = false }: OpenOptions = {},
+  { meter, accepted = false, self }: OpenOptions,
 ): Promise<OpenedState> {
   const chunks = new ChunkAssembler()
   const snapshots = await disk.openSnapshots()
@@ -55,7 +57,7 @@ export async function openState(
   const openedLog = await disk.openLog()
   // With the entry that the snapshot ends with, if it is still there: its term tells whether the log goes with the snapshot.
   const loaded = await openedLog.load(Math.max(1, kept.newest))
-  const { hardState, entries, last } = await withoutLost({ disk: openedLog, loaded, snapshot, accepted, log })
+  const { hardState, entries, last } = await withoutLost({ disk: openedLog, loaded, snapshot, accepted, self, log })
   const saved = { hardState, snapshot, entries }
   const logDisk = reachingBack(openedLog, last, kept)
   if (isGap(saved, last)) {
@@ -92,7 +94,7 @@ function gapText({ snapshot, entries }: Saved): string {
   const state =
     snapshot === null ? 'no snapshot can be used' : `the newest usable snapshot ends with entry ${snapshot.index}`
   const log = first === undefined ? 'the raft log is empty' : `the raft log begins with entry ${first}`
-  return `the data directory is incomplete: ${state}, and ${log}. Restore it from a backup`
+  return `the data directory is incomplete: ${state}, and ${log}. ${REPLACE_DATA_DIR}`
 }
 
 /** The log, kept back to the snapshot before the newest: should the newest turn out broken, nothing is missing. */

@@ -5,13 +5,20 @@
  * A server that is alone refuses to guess; an operator may tell it to go on, by peers.json.
  */
 import type { Log } from '../../base/log.ts'
+import type { ServerId } from '../../base/units.ts'
 import { endsBefore } from '../../core/raft/log.ts'
-import type { Configuration, Entry, HardState, SnapshotMeta } from '../../core/raft/messages.ts'
+import { type Entry, type HardState, type SnapshotMeta, UNKNOWN_INDEX } from '../../core/raft/messages.ts'
+import { REPLACE_DATA_DIR } from '../../host/disk-error.ts'
 import type { LoadedLog, LogDisk } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { decodeConfiguration } from '../../wire/raft/log.ts'
 
-const START_OVER = 'Start over on an empty data directory: the other servers, or a saved snapshot, hold the state'
+/** What the agent's configuration says about this server. */
+export interface LocalServer {
+  id: ServerId
+  /** It is configured to form a cluster by itself. */
+  bootstraps: boolean
+}
 
 export interface LostParts {
   disk: LogDisk
@@ -19,6 +26,7 @@ export interface LostParts {
   snapshot: SnapshotMeta | null
   /** An operator wants it to go on with what is there. */
   accepted: boolean
+  self: LocalServer
   log: Log
 }
 
@@ -26,7 +34,7 @@ export interface LostParts {
  * @returns what counts now, which is durable
  * @throws ConsulError when it may not go on
  */
-export async function withoutLost({ disk, loaded, snapshot, accepted, log }: LostParts): Promise<LoadedLog> {
+export async function withoutLost({ disk, loaded, snapshot, accepted, self, log }: LostParts): Promise<LoadedLog> {
   const { lost, entries, hardState } = loaded
   if (lost === undefined) return loaded
   if (snapshot !== null && entries.length === 0) {
@@ -36,14 +44,23 @@ export async function withoutLost({ disk, loaded, snapshot, accepted, log }: Los
   }
   const last = entries.at(-1) ?? snapshot ?? { index: 0, term: 0 }
   const { known } = lost
+  const what = `${lost.why}. Entries from ${last.index + 1} on are lost`
+  if (accepted && last.index === 0) {
+    throw new ConsulError('refused', `${what}, so raft/peers.json has no state to recover. ${REPLACE_DATA_DIR}`)
+  }
   if (!accepted) {
-    if (!hasCompany(entries, snapshot)) {
-      const without = 'to go on without them, write raft/peers.json as raft/peers.info says'
-      const what = `${lost.why}. Entries from ${last.index + 1} on are lost, and no other server is known to have them`
-      throw new ConsulError('refused', `${what}. ${START_OVER}; ${without}`)
+    if (!hasPeers(entries, snapshot, self)) {
+      const otherwise =
+        last.index === 0
+          ? 'If the cluster has other servers, start this one without bootstrap mode instead'
+          : 'Or, to continue without the lost entries, write raft/peers.json as raft/peers.info describes'
+      throw new ConsulError(
+        'refused',
+        `${what}, and no other server is known to have them. ${REPLACE_DATA_DIR}. ${otherwise}`,
+      )
     }
     if (known === undefined) {
-      throw new ConsulError('refused', `${lost.why}, and nothing tells where the log ended. ${START_OVER}`)
+      throw new ConsulError('refused', `${lost.why}, and nothing tells where the log ended. ${REPLACE_DATA_DIR}`)
     }
   }
   const term = Math.max(hardState.term, known?.term ?? 0, last.term)
@@ -56,13 +73,14 @@ export async function withoutLost({ disk, loaded, snapshot, accepted, log }: Los
   log.error('the raft log lost entries, which the leader has to send again', {
     error: lost.why,
     from: last.index + 1,
-    to: known?.end.index ?? 'unknown',
+    to: known === undefined || known.end.index === UNKNOWN_INDEX ? 'unknown' : known.end.index,
   })
   return { hardState: bound, entries, last: last.index }
 }
 
-function hasCompany(entries: Entry[], snapshot: SnapshotMeta | null): boolean {
+/** By the newest Raft configuration that is left; when none is, by the agent's configuration. */
+function hasPeers(entries: Entry[], snapshot: SnapshotMeta | null, self: LocalServer): boolean {
   const changed = entries.findLast(({ type }) => type === 'configuration')
-  const configuration: Configuration | undefined = changed ? decodeConfiguration(changed.data) : snapshot?.configuration
-  return (configuration?.servers.length ?? 0) > 1
+  const configuration = changed ? decodeConfiguration(changed.data) : snapshot?.configuration
+  return configuration?.servers.some(({ id }) => id !== self.id) ?? !self.bootstraps
 }

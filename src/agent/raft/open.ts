@@ -81,6 +81,7 @@ export async function openRaft(parts: RaftParts): Promise<RaftState> {
   const opened = await openState(store, disk, log, {
     meter: { now: host.now, restored },
     accepted: !config.dev && (await isRecovery(disk)),
+    self: { id: self.id, bootstraps: mayBegin(config) },
   })
   ends.adopt(opened.logDisk, close)
   await removeOldRows(disk)

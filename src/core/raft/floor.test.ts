@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import type { InstallRequest, RaftReply, SnapshotMeta } from './messages.ts'
-import { appendOf, command, Script, voteFor, votersOf } from './script.suite.ts'
+import { type InstallRequest, type RaftReply, type SnapshotMeta, UNKNOWN_INDEX } from './messages.ts'
+import { appendOf, command, heartbeatOf, Script, voteFor, votersOf } from './script.suite.ts'
 import { serverOf, TIMING } from './simulation.suite.ts'
 
 const LOST: SnapshotMeta = { index: 100, term: 3, configuration: votersOf(3), configurationIndex: 1 }
@@ -141,5 +141,35 @@ suite('a state given up for an older one', () => {
     assert.deepEqual(floors().at(-1), FLOOR)
     script.asked(appendOf(9, [92, 3], [command(93, 9, 'newest')], 93))
     assert.deepEqual(floors(), [FLOOR, null])
+  })
+})
+
+suite('a log whose end was lost in term 3', () => {
+  const floor = { index: UNKNOWN_INDEX, term: 3 }
+  const damaged = () => new Script({ entries: [command(2, 3, 'left')], hardState: { term: 3, ...NO_VOTE, floor } })
+  const votes = (script: Script, term: number, last: [number, number]) => {
+    const reply = script.wait(LONG_MS).asked(voteFor(3, term, last, true))
+    return reply?.type === 'vote' && reply.granted
+  }
+
+  test('neither stands nor votes for a log of that term, whatever heartbeats it gets', () => {
+    const script = damaged()
+    script.asked(heartbeatOf(3))
+    assert.equal(votes(script, 4, [1_000_000, 3]), false)
+    assert.equal(asksForVotes(script), false)
+    assert.equal(votes(script, 5, [3, 4]), true)
+  })
+
+  test('learns its floor from the first append of that term, durably, before the leader backs off', () => {
+    const script = damaged()
+    script.durable = false
+    assert.equal(script.asked(appendOf(3, [70, 3], [], 60)), undefined)
+    const [write] = script.seen('persist')
+    assert.deepEqual(write?.hardState?.floor, { index: 70, term: 3 })
+    script.durable = true
+    script.tell({ kind: 'persisted', write: write!.write })
+    assert(success(script.asked(appendOf(3, [2, 3], [command(3, 3, 'again')], 60))))
+    assert.equal(votes(script, 4, [69, 3]), false)
+    assert.equal(votes(script, 5, [70, 3]), true)
   })
 })

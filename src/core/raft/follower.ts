@@ -6,7 +6,7 @@ import type { Index, Term } from '../../base/units.ts'
 import { toldCommit } from './catch-up.ts'
 import { faultOf } from './configuration.ts'
 import { endsBefore } from './log.ts'
-import type { AppendRequest, Configuration, Entry, InstallRequest } from './messages.ts'
+import { type AppendRequest, type Configuration, type Entry, type InstallRequest, UNKNOWN_INDEX } from './messages.ts'
 import type { RaftState } from './state.ts'
 
 /** Adopts the term and the leader that a peer claims to be. @returns false when it is not to be believed */
@@ -43,6 +43,7 @@ export function onAppend(raft: RaftState, id: number, request: AppendRequest): v
     refuse(lastIndex, false)
     return
   }
+  resolveFloor(raft, request)
   if (prevIndex > lastIndex) {
     raft.say('warn', 'failed to get previous log', {
       'previous-index': prevIndex,
@@ -87,6 +88,19 @@ export function onAppend(raft: RaftState, id: number, request: AppendRequest): v
   raft.commitKnown = Math.max(raft.commitKnown, Math.min(request.commit, upTo))
   raft.advance()
   raft.answer(id, { type: 'append', term: raft.term, lastIndex, success: true, noRetryBackoff: false }, upTo)
+}
+
+/**
+ * A server that lost the end of its log does not know how much it had acknowledged in its last term. That term's leader
+ * does: it sends from beyond the last acknowledged entry until it is refused, and the refusal waits for the new floor to be
+ * durable. Heartbeats carry no position. A leader of a later term lifts the floor by committing (`RaftState.advance`).
+ */
+function resolveFloor(raft: RaftState, { term, prevIndex, entries, commit }: AppendRequest): void {
+  if (raft.floor?.index !== UNKNOWN_INDEX || raft.floor.term !== term) return
+  const sentTo = prevIndex + (entries?.length ?? 0)
+  if (sentTo === 0) return
+  raft.floor = { index: Math.max(sentTo, commit), term }
+  raft.saveHardState()
 }
 
 /**

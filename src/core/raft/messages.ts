@@ -137,9 +137,13 @@ export interface HardState {
   /**
    * Where a log of ours ended that we are giving up for an older state of the leader's, or gave up. Until we have what
    * came in its place, whoever knows less gets no vote from us: we may have helped to commit it. Null for none.
+   * Also where a log ended that lost entries; the index is `UNKNOWN_INDEX` while only the term is known.
    */
   floor: LogEnd | null
 }
+
+/** Beyond every real index: a floor with it demands a log that ends in a later term. */
+export const UNKNOWN_INDEX: Index = Number.MAX_SAFE_INTEGER
 
 /** Of a server that never heard of any term. */
 export const NO_HARD_STATE: HardState = { term: 0, votedTerm: 0, votedFor: '', floor: null }

@@ -31,16 +31,14 @@ export function openLogFiles(path: string): LogFiles {
       try {
         await withFile(unfinished, async (file) => {
           const block = Buffer.alloc(Math.min(bytes, FILL_BYTES), fill)
-          for (let at = 0; at < bytes; at += block.length) {
-            await file.write(block, 0, Math.min(block.length, bytes - at), at)
-          }
-          await file.write(head, 0, head.length, 0)
+          for (let at = 0; at < bytes; at += block.length) await writeFully(file.fd, block.subarray(0, bytes - at), at)
+          await writeFully(file.fd, head, 0)
           await file.sync()
         })
         await rename(unfinished, whole)
         await syncFolder(path)
       } catch (error) {
-        await rm(unfinished, { force: true }).catch(() => {})
+        for (const each of [unfinished, whole]) await rm(each, { force: true }).catch(() => {})
         throw error
       }
     },
@@ -59,17 +57,21 @@ export function openLogFiles(path: string): LogFiles {
 function logFile(fd: number): LogFile {
   const sync = () => promisify(fdatasync)(fd)
   return {
-    write: (at, bytes) =>
-      new Promise((resolve, reject) => {
-        const next = (from: number): void =>
-          write(fd, bytes, from, bytes.length - from, at + from, (error, written) => {
-            if (error !== null) reject(error)
-            else if (from + written === bytes.length) WRITE_SYNCS === 0 ? sync().then(resolve, reject) : resolve()
-            else next(from + written)
-          })
-        next(0)
-      }),
+    write: (at, bytes) => (WRITE_SYNCS === 0 ? writeFully(fd, bytes, at).then(sync) : writeFully(fd, bytes, at)),
     sync,
     close: () => promisify(close)(fd),
   }
+}
+
+/** write(2) may store only a part, as when the disk fills up: only the next call then reports the error. */
+function writeFully(fd: number, bytes: Uint8Array, at: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const next = (from: number): void =>
+      write(fd, bytes, from, bytes.length - from, at + from, (error, written) => {
+        if (error !== null) reject(error)
+        else if (from + written === bytes.length) resolve()
+        else next(from + written)
+      })
+    next(0)
+  })
 }

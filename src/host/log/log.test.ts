@@ -1,15 +1,17 @@
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { afterEach, beforeEach, suite, test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
-import type { Entry, HardState } from '../../core/raft/messages.ts'
+import { type Entry, type HardState, UNKNOWN_INDEX } from '../../core/raft/messages.ts'
 import type { LogDisk } from '../host.ts'
 import type { Change } from './body.ts'
 import { openLogFiles } from './files.ts'
-import type { Seal } from './format.ts'
+import { decodeSegmentHeader, type Seal } from './format.ts'
 import { type LogOptions, openLog } from './log.ts'
+import type { LogFiles } from './port.ts'
+import { TAIL_MARKER } from './tail-marker.ts'
 
 const NO_STATE: HardState = { term: 0, votedTerm: 0, votedFor: '', floor: null }
 const STATE: HardState = { term: 3, votedTerm: 2, votedFor: '10.0.0.1:8300', floor: { index: 7, term: 2 } }
@@ -60,7 +62,10 @@ function plain(each: Entry): Entry {
 }
 
 const indexes = (found: { entries: Entry[] }) => found.entries.map((each) => each.index)
-const segments = () => readdirSync(folder).sort()
+const segments = () =>
+  readdirSync(folder)
+    .filter((name) => name.endsWith('.log'))
+    .sort()
 
 suite('the raft log in segments', () => {
   test('is empty when new', async () => {
@@ -186,7 +191,45 @@ function xorSeal(key: number): Seal {
   }
 }
 
+suite('a raft log without file descriptors', () => {
+  const emfile = () => Promise.reject(Object.assign(new Error('EMFILE'), { code: 'EMFILE' }))
+
+  test('refuses what needs a new segment, leaks no segments, and recovers', async () => {
+    const real = openLogFiles(folder)
+    let exhausted = false
+    const log = await open({ files: { ...real, open: (name) => (exhausted ? emfile() : real.open(name)) } })
+    await log.write(change({ entries: [entry(1, 10_000)] }))
+    exhausted = true
+    for (let n = 0; n < 5; n++) {
+      await assert.rejects(log.write(change({ entries: [entry(2, 10_000)] })), { message: /too many open files/ })
+    }
+    assert.equal(segments().length, 2)
+    exhausted = false
+    await log.write(change({ entries: [entry(2, 10_000)] }))
+    assert.deepEqual(indexes(await reload(log)), [1, 2])
+  })
+
+  test('does not take a segment that it cannot open for a lost one', async () => {
+    const log = await open()
+    for (const each of entries(1, 3, 10_000)) await log.write(change({ entries: [each] }))
+    await log.close()
+    const real = openLogFiles(folder)
+    const files: LogFiles = { ...real, read: (name) => (name === segments()[0] ? emfile() : real.read(name)) }
+    const again = await open({ files })
+    await assert.rejects(again.load(), { fault: 'exhausted' })
+    assert.deepEqual(indexes(await reload(again)), [1, 2, 3])
+  })
+})
+
 suite('a damaged raft log', () => {
+  /** Only the term bounds what was lost. */
+  const UNKNOWN_END = { end: { index: UNKNOWN_INDEX, term: STATE.term }, term: STATE.term }
+
+  async function load(): ReturnType<LogDisk['load']> {
+    const log = await open({ begun: true })
+    return log.load().finally(() => log.close())
+  }
+
   /** Three segments of single entries, and then some. @returns where the data of an entry lies */
   async function written(): Promise<(index: number) => { path: string; at: number }> {
     const log = await open()
@@ -252,6 +295,69 @@ suite('a damaged raft log', () => {
     await log.close()
   })
 
+  for (const [what, doomed] of Object.entries<(newest: string) => string[]>({
+    'its newest written segment': (newest) => [newest],
+    'that segment and the spare': (newest) => segments().filter((name) => name >= newest),
+    'any segment': () => segments(),
+  })) {
+    test(`without ${what} reports the loss until the log is rewritten`, async () => {
+      const { path } = (await written())(80)
+      for (const name of doomed(basename(path))) rmSync(join(folder, name))
+      for (let start = 0; start < 2; start++) {
+        assert.deepEqual((await load()).lost, { why: `raft log "${path}": the segment is missing`, known: UNKNOWN_END })
+      }
+      const log = await open({ begun: true })
+      const next = (await log.load()).entries.length + 1
+      await log.write(change({ truncateFrom: next, entries: [entry(next, 20, 9)] }))
+      assert.equal((await reload(log)).entries.length, next)
+    })
+  }
+
+  test('whose newest segment was replaced by an older copy reports the loss', async () => {
+    const { path } = (await written())(80)
+    const older = readFileSync(path)
+    const log = await open({ begun: true })
+    await log.write(change({ entries: [entry(81)] }))
+    await log.close()
+    writeFileSync(path, older)
+    const why = `raft log "${path}": its newest records are missing`
+    assert.deepEqual((await load()).lost, { why, known: UNKNOWN_END })
+  })
+
+  test('replaces a missing or corrupt tail marker', async () => {
+    const { path } = (await written())(80)
+    const marker = join(folder, TAIL_MARKER)
+    const intact = readFileSync(marker)
+    for (const damage of [() => rmSync(marker), () => flip({ path: marker, at: 23 }), () => truncateSync(marker, 0)]) {
+      damage()
+      assert.equal((await load()).lost, undefined)
+      assert.deepEqual(readFileSync(marker), intact)
+    }
+    rmSync(path)
+    assert.notEqual((await load()).lost, undefined)
+  })
+
+  test('does not take a lost sector for a torn write when later batches follow it', async () => {
+    const { path, at } = (await written())(77)
+    const file = readFileSync(path)
+    const sector = at - (at % 512)
+    writeFileSync(path, file.fill(decodeSegmentHeader(file)!.pattern, sector, sector + 1024))
+    // The segment alone must show it: after a crash the marker may lag.
+    rmSync(join(folder, TAIL_MARKER))
+    assert.deepEqual((await load()).lost?.known?.end, { index: 80, term: 1 })
+  })
+
+  test('does not take the last readable record for the end when the rest is gone', async () => {
+    const { path, at } = (await written())(78)
+    const whole = readFileSync(path)
+    rmSync(join(folder, TAIL_MARKER))
+    for (const damaged of [whole.subarray(0, at + 100), Buffer.from(whole).fill(0, at + 100)]) {
+      writeFileSync(path, damaged)
+      const { lost } = await load()
+      assert.deepEqual([lost?.why.includes(path), lost?.known], [true, undefined])
+    }
+  })
+
   test('cut short or overwritten with zeros is found out', async () => {
     const { path, at } = (await written())(80)
     const whole = readFileSync(path)
@@ -271,6 +377,7 @@ suite('a damaged raft log', () => {
 
   test('that is gone, empty or something else is not taken for a new one', async () => {
     await written()
+    rmSync(join(folder, TAIL_MARKER))
     for (const name of segments()) writeFileSync(join(folder, name), 'not a log '.repeat(2000))
     await assert.rejects(open(), { fault: 'corrupt', message: /it does not begin as a segment of a log/ })
     for (const name of segments()) truncateSync(join(folder, name), 0)

@@ -10,7 +10,7 @@ import { Buffer } from 'node:buffer'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Entry } from '../../core/raft/messages.ts'
-import { DiskError, diskError } from '../disk-error.ts'
+import { DiskError, diskError, REPLACE_DATA_DIR } from '../disk-error.ts'
 import type { LogDisk } from '../host.ts'
 import { BatchEncoder, bodyOf, pieces } from './batch.ts'
 import { type Body, type Change, entryBytes, NO_CHANGE } from './body.ts'
@@ -18,8 +18,8 @@ import { decodeSegmentHeader, encodeSegmentHeader, SEGMENT_HEADER_BYTES, type Se
 import { changed, clipped, endOf, type Ledger } from './ledger.ts'
 import type { LogFile, LogFiles } from './port.ts'
 import { type Recovered, readEntries, recover, segmentName } from './recover.ts'
+import { TAIL_MARKER, TailMarker } from './tail-marker.ts'
 
-const START_OVER = 'start over on an empty data directory: the other servers, or a saved snapshot, hold the state'
 /** Large enough for seconds of load, small enough that a short log takes little room. */
 const SEGMENT_BYTES = 2 << 20
 /** A batch takes no further change once it has so much, so that the first writers do not wait for the last. */
@@ -64,8 +64,8 @@ export async function openLog(options: LogOptions): Promise<LogDisk> {
     const recovered = await recover(options.files, options.seal)
     const { current, lost } = recovered
     const gone = options.begun ? `raft log "${options.files.path}": it is gone or empty` : undefined
-    const nothing = current === undefined ? (lost?.why ?? gone) : undefined
-    if (nothing !== undefined) throw new DiskError('corrupt', `${nothing}; ${START_OVER}`)
+    const nothing = current === undefined && lost?.known === undefined ? (lost?.why ?? gone) : undefined
+    if (nothing !== undefined) throw new DiskError('corrupt', `${nothing}. ${REPLACE_DATA_DIR}`)
     const log = new SegmentedLog(options, recovered)
     try {
       await log.begin()
@@ -91,6 +91,7 @@ class SegmentedLog implements LogDisk {
   private readonly segmentBytes: number
   private readonly queue: Pending[] = []
   private readonly encoder: BatchEncoder
+  private readonly marker: TailMarker
   /** Until the entries were read. */
   private recovered: Recovered | undefined
   private ledger: Ledger
@@ -117,13 +118,14 @@ class SegmentedLog implements LogDisk {
     this.log = log
     this.seal = seal
     this.encoder = new BatchEncoder(seal, () => this.pause(0))
+    this.marker = new TailMarker(files, log, recovered.names.includes(TAIL_MARKER))
     this.segmentBytes = segmentBytes
     this.recovered = recovered
     this.ledger = recovered.ledger
     this.batch = recovered.batch
     this.found = recovered.current?.scan.batches.at(-1)?.number ?? 0
     this.numbers = new Set(recovered.numbers)
-    this.newest = Math.max(0, ...recovered.numbers)
+    this.newest = Math.max(recovered.tail?.segment ?? 0, ...recovered.numbers)
     this.spare = recovered.spare
   }
 
@@ -169,6 +171,7 @@ class SegmentedLog implements LogDisk {
     await this.writing
     this.wakeSparing?.()
     await this.sparing
+    await this.marker.close()
     await this.current?.file.close()
     this.current = undefined
     this.log.trace('closed the raft log', { path: this.files.path })
@@ -254,6 +257,7 @@ class SegmentedLog implements LogDisk {
     current.recent.push({ end: current.at, entries: bodies.flatMap((body) => body.entries) })
     current.recent = current.recent.filter(({ end }) => end > page)
     this.ledger = ledger
+    await this.mark(current)
     const before = this.current
     if (before !== current) {
       this.current = current
@@ -261,6 +265,11 @@ class SegmentedLog implements LogDisk {
       this.tidy()
       this.keepSpare()
     } else if (changes.some(({ truncateFrom, compactTo }) => truncateFrom !== null || compactTo !== null)) this.tidy()
+  }
+
+  /** Call it once the segment's last batch is durable. */
+  private mark({ segment, batch }: Current): Promise<void> | undefined {
+    return this.marker.advance({ segment: segment.number, batch, term: this.ledger.hardState.term })
   }
 
   /** What a segment begins with: all that is known, so that older ones can go. */
@@ -312,6 +321,7 @@ class SegmentedLog implements LogDisk {
     bytes.set(file.subarray(last.at, end))
     try {
       await current.file.write(last.at, bytes)
+      await this.mark(current)
     } catch (error) {
       current.over = 'broken'
       this.log.warn('failed to write the raft log', { error: messageOf(error) })
@@ -331,8 +341,15 @@ class SegmentedLog implements LogDisk {
     if (segment !== undefined && segment.bytes >= needed && segment.sealed === (this.seal !== undefined)) {
       this.spare = undefined
     } else segment = await this.create(Math.max(needed, this.segmentBytes))
-    const file = await this.files.open(segmentName(segment.number))
-    return { segment, file, at: SEGMENT_HEADER_BYTES, batch: 0, recent: [], over: undefined }
+    try {
+      const file = await this.files.open(segmentName(segment.number))
+      return { segment, file, at: SEGMENT_HEADER_BYTES, batch: 0, recent: [], over: undefined }
+    } catch (error) {
+      // Out of descriptors, the segment serves the next attempt: retries must not fill the disk with unused ones.
+      if (this.spare === undefined && diskError('', error).fault === 'exhausted') this.spare = segment
+      else this.remove(segment.number)
+      throw error
+    }
   }
 
   private async create(bytes: number): Promise<Segment> {

@@ -1,16 +1,18 @@
 /**
  * What a log's files say after a restart. The newest segment with a whole batch in it tells which entries there are and in
- * which segments they lie; whatever it does not name is left over. Nothing is changed here.
+ * which segments they lie; whatever it does not name is left over. The tail marker tells whether newer ones are missing.
+ * Nothing is changed here.
  */
 import { messageOf } from '../../base/message-of.ts'
 import type { Index } from '../../base/units.ts'
-import type { Entry } from '../../core/raft/messages.ts'
-import { DiskError } from '../disk-error.ts'
+import { type Entry, UNKNOWN_INDEX } from '../../core/raft/messages.ts'
+import { DiskError, diskError, isEnvironmental } from '../disk-error.ts'
 import type { LostLog } from '../host.ts'
 import { decodeSegmentHeader, type Seal, type Segment } from './format.ts'
 import { changed, EMPTY_LEDGER, endOf, type Ledger } from './ledger.ts'
 import type { LogFiles } from './port.ts'
 import { type Scan, type ScanOptions, scanSegment } from './scan.ts'
+import { decodeTail, TAIL_MARKER, type Tail } from './tail-marker.ts'
 
 const NAME = /^\d{10}\.log$/
 
@@ -27,13 +29,19 @@ export interface Recovered {
   spare: Segment | undefined
   /** All segments that lie there. */
   numbers: number[]
+  /** All files that lie there. */
+  names: string[]
+  /** Undefined when the tail marker is absent or corrupt. */
+  tail: Tail | undefined
   /** The highest number of a batch. */
   batch: number
   lost: LostLog | undefined
 }
 
 export async function recover(files: LogFiles, seal: Seal | undefined): Promise<Recovered> {
-  const numbers = (await files.list())
+  const names = await files.list()
+  const tail = names.includes(TAIL_MARKER) ? decodeTail(await files.read(TAIL_MARKER)) : undefined
+  const numbers = names
     .filter((name) => NAME.test(name))
     .map((name) => Number.parseInt(name, 10))
     .sort((a, b) => b - a)
@@ -42,14 +50,19 @@ export async function recover(files: LogFiles, seal: Seal | undefined): Promise<
     current: undefined,
     spare: undefined,
     numbers,
+    names,
+    tail,
     batch: 0,
     lost: undefined,
   }
+  /** The newest batch that left a trace, readable or not. */
+  let reached: Position | undefined
   for (const number of numbers) {
     const file = await files.read(segmentName(number))
     const segment = decodeSegmentHeader(file)
     if (segment === undefined || segment.number !== number) {
       recovered.lost ??= { why: placeIn(files, number, 0, 'it does not begin as a segment of a log'), known: undefined }
+      reached ??= { segment: number, batch: Number.POSITIVE_INFINITY }
       continue
     }
     const scan = scanned(files, file, segment, { seal })
@@ -57,17 +70,37 @@ export async function recover(files: LogFiles, seal: Seal | undefined): Promise<
     if (damage !== undefined) {
       recovered.lost ??= { why: placeIn(files, number, damage.at, damage.what), known: damage.known }
       recovered.batch = Math.max(recovered.batch, damage.known?.batch ?? 0)
+      reached ??= { segment: number, batch: damage.known?.batch ?? Number.POSITIVE_INFINITY }
     }
     if (batches.length === 0) {
-      if (damage === undefined && end === dirtyUntil) recovered.spare ??= segment
+      // The log must continue above every segment that is damaged or missing.
+      const isAbove = recovered.lost === undefined && number > (tail?.segment ?? 0)
+      if (isAbove && end === dirtyUntil) recovered.spare ??= segment
       continue
     }
     recovered.current = { segment, file, scan }
     recovered.batch = Math.max(recovered.batch, batches.at(-1)!.number)
     recovered.ledger = replay(files, segment, scan)
+    reached ??= { segment: number, batch: batches.at(-1)!.number }
     break
   }
+  if (tail === undefined) return recovered
+  if (reached === undefined || isBefore(reached, tail)) {
+    const what = numbers.includes(tail.segment) ? 'its newest records are missing' : 'the segment is missing'
+    recovered.lost = { why: `raft log "${files.path}/${segmentName(tail.segment)}": ${what}`, known: undefined }
+  }
+  if (recovered.lost !== undefined) {
+    // Where the log ended is unknown, but no entry of it was of a later term.
+    const term = Math.max(tail.term, recovered.ledger.hardState.term)
+    recovered.lost.known ??= { end: { index: UNKNOWN_INDEX, term }, term }
+  }
   return recovered
+}
+
+type Position = Pick<Tail, 'segment' | 'batch'>
+
+function isBefore(a: Position, b: Position): boolean {
+  return a.segment === b.segment ? a.batch < b.batch : a.segment < b.segment
 }
 
 function replay(files: LogFiles, { number }: Segment, { batches }: Scan): Ledger {
@@ -125,6 +158,7 @@ export async function readEntries(
     try {
       file = await files.read(segmentName(number))
     } catch (error) {
+      if (isEnvironmental(error)) throw diskError(`raft log "${files.path}/${segmentName(number)}"`, error)
       return { batches: [], problem: placeIn(files, number, 0, `it cannot be read: ${messageOf(error)}`) }
     }
     const segment = decodeSegmentHeader(file)

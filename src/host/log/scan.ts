@@ -32,7 +32,7 @@ export interface Damage {
   at: number
   /** What is wrong there. */
   what: string
-  /** The newest that is known of the log behind it: where it ended, and the server's term. */
+  /** The segment's last record: where the log ended, and the server's term. Undefined when that record may be gone too. */
   known: { batch: number; end: LogEnd; term: number } | undefined
 }
 
@@ -84,9 +84,10 @@ export function scanSegment(bytes: Uint8Array, segment: Segment, { until, seal }
     const wasLast = behind.every((record) => record.batch <= batch)
     const to = Math.min(file.length, found?.to ?? at + RECORD_HEADER_BYTES)
     const cutShort = written === at || hasGap(file, at, to, segment)
-    if (file.length < segment.bytes) damaged(file.length, 'the file is cut short', behind.at(-1) ?? found)
+    const last = behind.at(-1) ?? found
+    if (file.length < segment.bytes) damaged(file.length, 'the file is cut short', undefined)
     else if (cutShort && wasLast) scan.dirtyUntil = written
-    else damaged(at, 'its checksum does not match', behind.at(-1) ?? found)
+    else damaged(at, 'its checksum does not match', last !== undefined && written <= last.to ? last : undefined)
   }
 
   function damaged(at: number, what: string, known: Damage['known']): void {

@@ -1,0 +1,115 @@
+/**
+ * The tail marker: a small file beside the segments that records how far the log has reached. Without it, a log whose
+ * newest segments were deleted looks like a complete, shorter log.
+ *
+ * The marker is written after the batch that it names is durable, so it may lag behind the log but is never ahead of it:
+ * neither a crash nor a release that ignores the file causes a false alarm. It is overwritten in place, within one sector,
+ * through a descriptor that stays open, so an update is atomic and needs neither free space nor a free descriptor.
+ */
+import { Buffer } from 'node:buffer'
+import type { Log } from '../../base/log.ts'
+import { messageOf } from '../../base/message-of.ts'
+import type { Term } from '../../base/units.ts'
+import { crc32 } from '../../wire/zlib.ts'
+import type { Cancel } from '../host.ts'
+import type { LogFile, LogFiles } from './port.ts'
+
+export const TAIL_MARKER = 'TAIL'
+const MAGIC = Buffer.from('PCRAFTTL')
+const MARKER_BYTES = 40
+/** How long the marker may lag behind batches that change neither segment nor term. Also the retry interval. */
+const LAG_MS = 5000
+
+export interface Tail {
+  segment: number
+  batch: number
+  /** The server has acknowledged nothing, and cast no vote, in a later term. */
+  term: Term
+}
+
+function encodeTail({ segment, batch, term }: Tail): Buffer {
+  const out = Buffer.alloc(MARKER_BYTES)
+  out.set(MAGIC)
+  out.writeDoubleLE(segment, 16)
+  out.writeDoubleLE(batch, 24)
+  out.writeDoubleLE(term, 32)
+  out.writeUInt32LE(crc32(out.subarray(12)), 8)
+  return out
+}
+
+/** @returns undefined for a corrupt marker */
+export function decodeTail(bytes: Uint8Array): Tail | undefined {
+  if (bytes.length < MARKER_BYTES) return undefined
+  const from = Buffer.from(bytes.buffer, bytes.byteOffset, MARKER_BYTES)
+  if (!from.subarray(0, 8).equals(MAGIC) || from.readUInt32LE(8) !== crc32(from.subarray(12))) return undefined
+  return { segment: from.readDoubleLE(16), batch: from.readDoubleLE(24), term: from.readDoubleLE(32) }
+}
+
+export class TailMarker {
+  private readonly files: LogFiles
+  private readonly log: Log
+  private exists: boolean
+  private file: LogFile | undefined
+  private latest: Tail | undefined
+  private stored: Tail | undefined
+  private flushing: Promise<void> = Promise.resolve()
+  private cancelTimer: Cancel | undefined
+  private failing = false
+
+  constructor(files: LogFiles, log: Log, exists: boolean) {
+    this.files = files
+    this.log = log
+    this.exists = exists
+  }
+
+  /**
+   * Records a durable batch. The first batch of a segment or of a term must not be acknowledged before the returned promise
+   * resolves. It never rejects: a marker that cannot be written is no reason to refuse a durable batch, and is retried.
+   */
+  advance(tail: Tail): Promise<void> | undefined {
+    const before = this.latest
+    this.latest = tail
+    if (before?.segment !== tail.segment || before.term !== tail.term) return this.flush()
+    this.flushLater()
+    return undefined
+  }
+
+  async close(): Promise<void> {
+    await this.flush()
+    this.cancelTimer?.()
+    await this.file?.close()
+  }
+
+  private flushLater(): void {
+    this.cancelTimer ??= this.files.wake(LAG_MS, () => {
+      this.cancelTimer = undefined
+      void this.flush()
+    })
+  }
+
+  private flush(): Promise<void> {
+    this.flushing = this.flushing.then(() => this.store())
+    return this.flushing
+  }
+
+  private async store(): Promise<void> {
+    const tail = this.latest
+    if (tail === undefined || tail === this.stored) return
+    const bytes = encodeTail(tail)
+    try {
+      if (!this.exists) await this.files.create(TAIL_MARKER, bytes, Uint8Array.of(0), bytes.length)
+      this.exists = true
+      this.file ??= await this.files.open(TAIL_MARKER)
+      await this.file.write(0, bytes)
+      this.stored = tail
+      this.failing = false
+    } catch (error) {
+      if (!this.failing) {
+        const path = `${this.files.path}/${TAIL_MARKER}`
+        this.log.warn('failed to write the tail marker of the raft log, retrying', { path, error: messageOf(error) })
+      }
+      this.failing = true
+      this.flushLater()
+    }
+  }
+}
