@@ -85,8 +85,11 @@ export interface Self {
   checks(): LocalCheck[]
   /** Where the ports of sidecars are taken from that name none. */
   sidecarPorts: PortRange
-  /** Resolves once stored locally (and on disk); the catalog follows by anti-entropy, at once when it can. */
-  registerService(registration: ServiceRegistration): Promise<void>
+  /**
+   * Resolves once stored locally (and on disk); the catalog follows by anti-entropy, at once when it can. When it rejects,
+   * neither the service nor its sidecar is registered.
+   */
+  registerService(registration: ServiceRegistration, sidecar?: ServiceRegistration): Promise<void>
   /** Throws `ConsulError` (not-found: unknown service). */
   deregisterService(id: string): Promise<void>
   registerCheck(registration: CheckRegistration): Promise<void>

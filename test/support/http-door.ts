@@ -245,7 +245,7 @@ function makeSelf(dev: boolean, pass: (ms: number) => Promise<void>): Self {
     ],
     services: () => local.services(),
     checks: () => local.checks(),
-    registerService: (registration) => ask({ kind: 'register-service', registration }),
+    registerService: (registration, sidecar) => ask({ kind: 'register-service', registration, sidecar }),
     deregisterService: (id) => ask({ kind: 'deregister-service', id }),
     registerCheck: (registration) => ask({ kind: 'register-check', registration }),
     deregisterCheck: (id) => ask({ kind: 'deregister-check', id }),

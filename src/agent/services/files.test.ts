@@ -29,3 +29,20 @@ test('registrations under the names of older versions of Consul count, and do no
     [{ Token: '', Service: { ID: 'both', Port: 3 } }],
   )
 })
+
+test('a file that cannot be saved fails its own request, whose other changes are skipped', async () => {
+  const disk = memoryDisk()
+  const writeFile: typeof disk.writeFile = (name, bytes) =>
+    name.startsWith('services/') ? Promise.reject(new Error('no space')) : disk.writeFile(name, bytes)
+  const files = localFiles({ ...disk, writeFile }, silentLog)
+  files.save('checks', 'old', {}, 1)
+  files.save('services', 'web', {}, 2)
+  files.forget('checks', 'old', 2)
+  files.save('checks', 'new', {}, 3)
+  const outcomes = await Promise.allSettled([1, 2, 3].map((ticket) => files.written(ticket)))
+  assert.deepEqual(
+    outcomes.map(({ status }) => status),
+    ['fulfilled', 'rejected', 'fulfilled'],
+  )
+  assert.equal((await disk.listFiles('checks')).length, 2)
+})

@@ -22,10 +22,11 @@ export const FOLDERS = Object.keys(ID_OF) as PersistFolder[]
 export interface LocalFiles {
   /** What is there; files that cannot be read are left out. */
   read(): Promise<Record<'services' | 'checks' | 'states' | 'configs', unknown[]>>
-  save(folder: PersistFolder, id: string, value: unknown): void
-  forget(folder: PersistFolder, id: string): void
-  /** Resolves when all of that is on disk; rejects when the last of it could not be written. */
-  written(): Promise<void>
+  /** @param ticket of the request that causes it: once one of its files cannot be saved, its other changes are skipped */
+  save(folder: PersistFolder, id: string, value: unknown, ticket?: number): void
+  forget(folder: PersistFolder, id: string, ticket?: number): void
+  /** Resolves when all changes so far have ended; rejects when one of that request's failed. Call it once per request. */
+  written(ticket?: number): Promise<void>
 }
 
 export function localFiles(
@@ -33,11 +34,27 @@ export function localFiles(
   log: Log,
 ): LocalFiles {
   let last: Promise<void> = Promise.resolve()
+  /** By ticket. */
+  const failures = new Map<number, { error: unknown; skipsRest: boolean }>()
 
-  function next(run: () => Promise<void>): void {
-    // One file that fails is told to whoever waits for it, and does not keep later ones from being written.
-    last = last.then(run, run)
-    last.catch((error: unknown) => log.error('failed to write to the data directory', { error: String(error) }))
+  function next(run: () => Promise<void>, ticket?: number, skipsRest = false): void {
+    last = last.then(async () => {
+      if (ticket !== undefined && failures.get(ticket)?.skipsRest) return
+      try {
+        await run()
+      } catch (error) {
+        log.error('failed to write to the data directory', { error: String(error) })
+        if (ticket !== undefined) failures.set(ticket, { error, skipsRest })
+      }
+    })
+  }
+
+  async function written(ticket?: number): Promise<void> {
+    await last
+    if (ticket === undefined) return
+    const failure = failures.get(ticket)
+    failures.delete(ticket)
+    if (failure !== undefined) throw failure.error
   }
 
   async function readAll(folder: PersistFolder): Promise<unknown[]> {
@@ -75,9 +92,10 @@ export function localFiles(
       const [services, checks, states, configs] = await Promise.all(FOLDERS.map(readAll))
       return { services: services!, checks: checks!, states: states!, configs: configs! }
     },
-    save: (folder, id, value) => next(() => disk.writeFile(fileName(folder, id), Buffer.from(JSON.stringify(value)))),
-    forget: (folder, id) => next(() => disk.removeFile(fileName(folder, id))),
-    written: () => last,
+    save: (folder, id, value, ticket) =>
+      next(() => disk.writeFile(fileName(folder, id), Buffer.from(JSON.stringify(value))), ticket, true),
+    forget: (folder, id, ticket) => next(() => disk.removeFile(fileName(folder, id)), ticket),
+    written,
   }
 }
 

@@ -10,6 +10,7 @@ import {
   type LocalCall,
   type LocalEffect,
   type LocalInput,
+  type LocalServiceRegistration,
   makeLocal,
 } from '../../core/local/local.ts'
 import { drive } from '../../host/drive.ts'
@@ -137,10 +138,10 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
         call(effect)
         return
       case 'persist':
-        files.save(effect.folder, effect.id, effect.value)
+        files.save(effect.folder, effect.id, effect.value, effect.ticket)
         return
       case 'forget':
-        files.forget(effect.folder, effect.id)
+        files.forget(effect.folder, effect.id, effect.ticket)
         return
       case 'probe': {
         const { attempt } = effect
@@ -175,9 +176,17 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
         return
       case 'done': {
         const { ticket } = effect
-        files.written().then(
-          () => settle(ticket)?.done(),
-          (error: unknown) => settle(ticket)?.refused(error instanceof Error ? error : new Error(String(error))),
+        files.written(ticket).then(
+          () => {
+            driven.tell({ kind: 'written', ticket, ok: true })
+            settle(ticket)?.done()
+          },
+          async (error: unknown) => {
+            // The caller gets the error once the registration is undone, on disk too.
+            driven.tellNow({ kind: 'written', ticket, ok: false })
+            await files.written()
+            settle(ticket)?.refused(error instanceof Error ? error : new Error(String(error)))
+          },
         )
         return
       }
@@ -216,6 +225,13 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
     })
   }
 
+  async function withDefaults(registration: LocalServiceRegistration): Promise<LocalServiceRegistration> {
+    const { service, token } = registration
+    if (!config.centralConfig || !isCentral(service)) return registration
+    const question = centralQuestion(service, token, config.datacenter)
+    return { ...registration, defaults: await central.ask(service.ID || service.Service, question) }
+  }
+
   const load = async (wanted: RuntimeConfig) => {
     const others = core.services().map(({ service }) => service)
     return ask({ kind: 'load', definitions: localDefinitions(wanted, others) })
@@ -244,12 +260,12 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
     self: {
       services: () => core.services(),
       checks: () => core.checks(),
-      async registerService(registration) {
-        const { service, token } = registration
-        const asked = config.centralConfig && isCentral(service)
-        const question = asked ? centralQuestion(service, token, config.datacenter) : undefined
-        const defaults = question === undefined ? undefined : await central.ask(service.ID || service.Service, question)
-        await ask({ kind: 'register-service', registration: { ...registration, defaults } })
+      async registerService(registration, sidecar) {
+        await ask({
+          kind: 'register-service',
+          registration: await withDefaults(registration),
+          sidecar: sidecar && (await withDefaults(sidecar)),
+        })
       },
       deregisterService: (id) => ask({ kind: 'deregister-service', id }),
       registerCheck: (registration) => ask({ kind: 'register-check', registration }),
@@ -294,7 +310,7 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
       central.again()
     },
     leaving: () => driven.tellNow({ kind: 'stop' }),
-    flush: files.written,
+    flush: () => files.written(),
   }
 }
 

@@ -147,8 +147,8 @@ suite('definitions of the configuration', () => {
     local.ask({ kind: 'register-service', registration: registration(service('both')) })
     const effects = local.load({ services: [registration(service('both', { Port: 9 }))] })
     assert.deepEqual(
-      effects.filter(({ kind }) => kind === 'forget'),
-      [{ kind: 'forget', folder: 'services', id: 'both' }],
+      effects.flatMap((effect) => (effect.kind === 'forget' ? `${effect.folder}/${effect.id}` : [])),
+      ['services/both'],
     )
     assert.deepEqual(local.services(), ['api:80', 'both:9'])
     local.load({})
@@ -175,7 +175,7 @@ suite('definitions of the configuration', () => {
     local.load({ services: [registration(service('a', { Port: 1 }))] })
     const files = { services: [{ Service: service('a', { Port: 2 }), Token: '' }], checks: [], states: [], configs: [] }
     const effects = local.ask({ kind: 'restore', files, date: 0 })
-    assert.deepEqual(effects, [{ kind: 'forget', folder: 'services', id: 'a' }])
+    assert.deepEqual(effects, [{ kind: 'forget', folder: 'services', id: 'a', ticket: 2 }])
     assert.deepEqual(local.services(), ['a:1'])
   })
 

@@ -13,9 +13,10 @@ import type { NodeService } from '../../model/catalog.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import { earliest, makeChecks } from './checks.ts'
 import type { LocalContext, LocalDefinitions, LocalEffect, LocalInput, LocalSettings } from './messages.ts'
-import { makeRegistry } from './registry.ts'
+import { makeRegistry, type Refusal } from './registry.ts'
 import { LocalState } from './state.ts'
 import { makeSync } from './sync.ts'
+import { UndoLog } from './undo.ts'
 
 export { type CentralDefaults, type CentralQuestion, centralQuestion, isCentral } from '../../model/central-config.ts'
 export type {
@@ -49,9 +50,14 @@ export function makeLocal(options: LocalOptions): Local {
   const { random, ...given } = options
   const settings: LocalSettings = { ...given, meta: wholeMeta(given.meta, given.version) }
   const effects: LocalEffect[] = []
+  /** Of the request that is being handled. */
+  let ticket: number | undefined
   const context: LocalContext = {
     settings,
-    emit: (effect) => effects.push(effect),
+    emit(effect) {
+      const isFile = effect.kind === 'persist' || effect.kind === 'forget'
+      effects.push(isFile && ticket !== undefined ? { ...effect, ticket } : effect)
+    },
     log(level: Level, message: string, fields: Fields = {}, part: '' | 'anti-entropy' = '') {
       effects.push({ kind: 'log', part, level, message, fields })
     },
@@ -59,7 +65,15 @@ export function makeLocal(options: LocalOptions): Local {
   const state = new LocalState()
   const checks = makeChecks(context, state, random)
   const sync = makeSync(context, state, checks, random)
-  const registry = makeRegistry(context, state, checks)
+  const undo = new UndoLog()
+  const registry = makeRegistry(context, state, checks, undo)
+
+  /** A request that is undone if its files cannot be stored. */
+  function register(now: Instant, request: number, run: () => Refusal): void {
+    const refusal = undo.record(request, run)
+    if (refusal !== undefined) registry.revert(now, undo.settle(request, false))
+    registry.answer(request, refusal)
+  }
 
   function load(now: Instant, ticket: number, definitions: LocalDefinitions): void {
     const refusal = registry.load(now, definitions)
@@ -78,19 +92,26 @@ export function makeLocal(options: LocalOptions): Local {
   function handle(now: Instant, input: LocalInput | Tick): void {
     switch (input.kind) {
       case 'register-service':
-        return registry.answer(input.ticket, registry.addService(now, input.registration))
+        return register(
+          now,
+          input.ticket,
+          () =>
+            registry.addService(now, input.registration) ?? (input.sidecar && registry.addService(now, input.sidecar)),
+        )
       case 'deregister-service':
         return registry.answer(input.ticket, registry.removeService(input.id))
       case 'register-check':
-        return registry.answer(input.ticket, registry.addCheck(now, input.registration))
+        return register(now, input.ticket, () => registry.addCheck(now, input.registration))
       case 'deregister-check':
         return registry.answer(input.ticket, registry.removeCheck(input.id))
       case 'load':
         return load(now, input.ticket, input.definitions)
       case 'maintain':
-        return registry.answer(input.ticket, registry.maintain(now, input))
+        return register(now, input.ticket, () => registry.maintain(now, input))
       case 'update-check':
         return registry.answer(input.ticket, registry.report(now, input.id, input.status, input.output, input.date))
+      case 'written':
+        return registry.revert(now, undo.settle(input.ticket, input.ok))
       case 'restore':
         return registry.restore(now, input.files, input.date)
       case 'start':
@@ -124,7 +145,9 @@ export function makeLocal(options: LocalOptions): Local {
 
   return {
     step(now, input) {
+      ticket = 'ticket' in input && input.kind !== 'written' ? input.ticket : undefined
       handle(now, input)
+      ticket = undefined
       for (const { service, check } of checks.tick(now)) {
         registry.removeService(service)
         context.log('info', 'Check for service has been critical for too long; deregistered service', {

@@ -78,7 +78,7 @@ export interface PersistedFiles {
 
 /** Each asked for once and answered by `done` or `refused` with the same ticket. */
 type Asked = { ticket: number } & (
-  | { kind: 'register-service'; registration: LocalServiceRegistration }
+  | { kind: 'register-service'; registration: LocalServiceRegistration; sidecar?: LocalServiceRegistration | undefined }
   | { kind: 'deregister-service'; id: string }
   | { kind: 'register-check'; registration: LocalCheckRegistration }
   | { kind: 'deregister-check'; id: string }
@@ -100,6 +100,8 @@ export interface NodeHealth {
 
 export type LocalInput =
   | Asked
+  /** Follows each `done`: whether the request's files were stored. If not, a registration is undone. */
+  | { kind: 'written'; ticket: number; ok: boolean }
   /** Before `start`: what an earlier process left behind. */
   | { kind: 'restore'; files: PersistedFiles; date: WallMs }
   /** Begin to compare with the catalog. */
@@ -135,9 +137,9 @@ export type PersistFolder = 'services' | 'services/configs' | 'checks' | 'checks
 
 export type LocalEffect =
   | LocalCall
-  /** Store a JSON-ready value under folder and id, in place of any other. */
-  | { kind: 'persist'; folder: PersistFolder; id: string; value: unknown }
-  | { kind: 'forget'; folder: PersistFolder; id: string }
+  /** Store a JSON-ready value under folder and id, in place of any other. `ticket`: of the request that causes it. */
+  | { kind: 'persist'; folder: PersistFolder; id: string; value: unknown; ticket?: number }
+  | { kind: 'forget'; folder: PersistFolder; id: string; ticket?: number }
   /** Comes after the `persist` and `forget` of the same request: it holds once they are done. */
   /** To be answered by `probed`, in time and whatever happens; unless it is abandoned, and then not at all. */
   | { kind: 'probe'; attempt: number; check: string; probe: Probe }

@@ -37,6 +37,7 @@ import {
 } from './persisted.ts'
 import { sameData } from './same.ts'
 import type { LocalState } from './state.ts'
+import type { Previous, UndoLog } from './undo.ts'
 
 /** How a check came to be: over the API, or from the configuration by itself or with its service. */
 type Origin = 'asked' | 'defined' | 'service-defined'
@@ -50,6 +51,8 @@ export interface Registry {
   removeService(id: string): Refusal
   addCheck(now: Instant, registration: LocalCheckRegistration): Refusal
   removeCheck(id: string): Refusal
+  /** Puts back what a refused registration replaced, in the files too: some of them may have been written. */
+  revert(now: Instant, previous: Previous): void
   report(now: Instant, id: string, status: string, output: string, date: WallMs): Refusal
   restore(now: Instant, files: PersistedFiles, date: WallMs): void
   /** What the configuration says now: what it said before and no longer says goes. Refused, it changes nothing. */
@@ -59,7 +62,7 @@ export interface Registry {
   maintain(now: Instant, wish: { service: string; enable: boolean; reason: string; token: string }): Refusal
 }
 
-export function makeRegistry(context: LocalContext, state: LocalState, checks: Checks): Registry {
+export function makeRegistry(context: LocalContext, state: LocalState, checks: Checks, undo: UndoLog): Registry {
   const { settings, emit, log } = context
   const persist = (folder: PersistFolder, id: string, value: unknown) => {
     if (settings.durable) emit({ kind: 'persist', folder, id, value })
@@ -109,6 +112,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
   ): void {
     const id = service.ID
     const old = state.services.get(id)
+    undo.services.note(id, old)
     const central = settings.centralConfig && isCentral(service)
     if (old?.registered !== undefined && !old.deleted && !central) unfollow(id)
     if (!central) {
@@ -146,6 +150,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
       })
       return undefined
     }
+    undo.services.note(id, entry)
     entry.deleted = true
     state.touchService(id)
     checks.serviceChanged(id)
@@ -177,6 +182,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
   function keepCheck(now: Instant, given: HealthCheck, how: { run: CheckRun; token: string }, origin: Origin): void {
     const id = given.CheckID
     const replaced = state.check(id)
+    undo.checks.note(id, replaced)
     const old = replaced?.check.ServiceID === given.ServiceID ? replaced : undefined
     const full = shownCheck(given, how.run, settings.nodeName, settings.discardCheckOutput)
     // The real agent does not name the type of a check that stands by itself in the configuration.
@@ -199,6 +205,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
   function removeCheck(id: string): Refusal {
     if (id === '') return 'CheckID missing'
     const entry = state.check(id)
+    undo.checks.note(id, entry)
     if (entry !== undefined) {
       entry.deleted = true
       checks.stopped(id)
@@ -208,6 +215,23 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     }
     log('debug', 'removed check', { check: id })
     return undefined
+  }
+
+  function revert(now: Instant, previous: Previous): void {
+    for (const [id, entry] of previous.services) {
+      const service = entry?.registered ?? entry?.service
+      if (entry && service) {
+        keepService(service, entry.token, entry.definition, entry.defaults)
+        if (entry.definition === undefined) persist('services', id, persistedService(service, entry.token))
+        else forget('services', id)
+      } else if (state.service(id) !== undefined) removeService(id)
+    }
+    for (const [id, entry] of previous.checks) {
+      if (entry?.check && (entry.check.ServiceID === '' || state.service(entry.check.ServiceID))) {
+        keepCheck(now, entry.check, entry, entry.configured ? 'defined' : 'asked')
+        state.setCheck(id, { ...state.checks.get(id)!, definition: entry.definition })
+      } else removeCheck(id)
+    }
   }
 
   function report(now: Instant, id: string, status: string, output: string, date: WallMs): Refusal {
@@ -372,6 +396,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     removeService,
     addCheck: (now, registration) => addCheck(now, registration),
     removeCheck,
+    revert,
     report,
     restore,
     answer(ticket, refusal) {

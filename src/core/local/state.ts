@@ -31,7 +31,7 @@ export interface CheckEntry {
   deleted: boolean
   /** It came with the configuration: by itself, from this definition, or with its service. */
   configured?: boolean
-  definition?: string
+  definition?: string | undefined
   /** Since when the check is critical without a break; null when it is not. */
   criticalSince: Instant | null
   /** What a TTL check's owner said last. */

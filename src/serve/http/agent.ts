@@ -161,7 +161,8 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
   })
   const can = await authorizer(exchange)
   for (const { service } of registrations) vetServiceRegistration(can, exchange, service)
-  for (const registration of registrations) await backend.self.registerService(registration)
+  const [registration, sidecar] = registrations
+  await backend.self.registerService(registration!, sidecar)
   return done()
 }
 

@@ -1,0 +1,70 @@
+/**
+ * The undo log of registrations whose files are still being written. A registration takes effect at once; when its files
+ * cannot be stored, the services and checks that it replaced or removed are put back.
+ */
+import type { CheckEntry, ServiceEntry } from './state.ts'
+
+/** By ID, the entries before a request changed them; undefined where there was none. */
+export interface Previous {
+  services: Map<string, ServiceEntry | undefined>
+  checks: Map<string, CheckEntry | undefined>
+}
+
+export class UndoLog {
+  readonly services = new Changes<ServiceEntry>()
+  readonly checks = new Changes<CheckEntry>()
+
+  /** Runs a request whose changes can be undone until `settle` is called with its ticket. */
+  record<T>(ticket: number, run: () => T): T {
+    this.services.ticket = this.checks.ticket = ticket
+    try {
+      return run()
+    } finally {
+      this.services.ticket = this.checks.ticket = undefined
+    }
+  }
+
+  /** Requests settle in the order in which they ran. @returns what to put back; nothing for a stored request */
+  settle(ticket: number, stored: boolean): Previous {
+    return { services: this.services.settle(ticket, stored), checks: this.checks.settle(ticket, stored) }
+  }
+}
+
+class Changes<Entry extends { deleted: boolean }> {
+  /** Of the request that is being recorded. */
+  ticket: number | undefined
+  /** By ID, the unsettled changes, oldest first. */
+  readonly #pending = new Map<string, { ticket: number; before: Entry | undefined }[]>()
+  readonly #idsByTicket = new Map<number, string[]>()
+
+  /** Call it before an entry is replaced or removed. A change outside a recorded request is final. */
+  note(id: string, entry: Entry | undefined): void {
+    const { ticket } = this
+    if (ticket === undefined) {
+      this.#pending.delete(id)
+      return
+    }
+    const changes = this.#pending.get(id) ?? []
+    if (changes.at(-1)?.ticket === ticket) return
+    const before = entry === undefined || entry.deleted ? undefined : { ...entry }
+    this.#pending.set(id, [...changes, { ticket, before }])
+    this.#idsByTicket.set(ticket, [...(this.#idsByTicket.get(ticket) ?? []), id])
+  }
+
+  settle(ticket: number, stored: boolean): Map<string, Entry | undefined> {
+    const previous = new Map<string, Entry | undefined>()
+    for (const id of this.#idsByTicket.get(ticket) ?? []) {
+      const changes = this.#pending.get(id)
+      if (changes?.[0]?.ticket !== ticket) continue
+      const { before } = changes.shift()!
+      const [next] = changes
+      if (next === undefined) this.#pending.delete(id)
+      if (stored) continue
+      // A later request has replaced the entry again: should that fail too, it must not bring back this one's.
+      if (next === undefined) previous.set(id, before)
+      else next.before = before
+    }
+    this.#idsByTicket.delete(ticket)
+    return previous
+  }
+}
