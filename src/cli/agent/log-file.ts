@@ -89,8 +89,12 @@ export function openLogFile(options: LogFileOptions): LogFile {
         // The folder may be gone, or ours no more: what is open goes on.
       }
       try {
-        writeSync(file.fd, bytes)
-        file.bytes += bytes.length
+        // A write may be short, as when the disk fills up.
+        for (let at = 0; at < bytes.length; ) {
+          const written = writeSync(file.fd, bytes, at)
+          at += written
+          file.bytes += written
+        }
       } catch {
         // The disk may be full: the log on standard output goes on.
       }

@@ -116,14 +116,14 @@ function logIn(
 
 /** Whole or not at all, since others read it meanwhile; and for its owner alone. */
 async function keepSecret(path: string, secret: string): Promise<void> {
-  const { closeSync, fsyncSync, openSync, renameSync, rmSync, writeSync } = await import('node:fs')
+  const { closeSync, fsyncSync, openSync, renameSync, rmSync, writeFileSync } = await import('node:fs')
   const { dirname } = await import('node:path')
   await makeFolders(dirname(path), 0o755)
   const unfinished = `${path}-${randomBytes(8).toString('hex')}.tmp`
   try {
     const file = openSync(unfinished, 'wx', 0o600)
     try {
-      writeSync(file, secret)
+      writeFileSync(file, secret)
       fsyncSync(file)
     } finally {
       closeSync(file)

@@ -324,6 +324,15 @@ suite('a damaged raft log', () => {
     assert.deepEqual((await load()).lost, { why, known: UNKNOWN_END })
   })
 
+  test('has lost nothing when only unwritten space is cut off, as a short write leaves it', async () => {
+    await written()
+    for (const name of segments().slice(-2)) truncateSync(join(folder, name), SEGMENT_BYTES - 4096)
+    rmSync(join(folder, TAIL_MARKER))
+    const log = await open({ begun: true })
+    for (const each of entries(81, 140, 500)) await log.write(change({ entries: [each] }))
+    assert.equal((await reload(log)).entries.length, 140)
+  })
+
   test('replaces a missing or corrupt tail marker', async () => {
     const { path } = (await written())(80)
     const marker = join(folder, TAIL_MARKER)

@@ -67,6 +67,8 @@ export async function recover(files: LogFiles, seal: Seal | undefined): Promise<
     }
     const scan = scanned(files, file, segment, { seal })
     const { batches, damage, end, dirtyUntil } = scan
+    // A short write may have left the file smaller than its header says.
+    segment.bytes = Math.min(segment.bytes, file.length)
     if (damage !== undefined) {
       recovered.lost ??= { why: placeIn(files, number, damage.at, damage.what), known: damage.known }
       recovered.batch = Math.max(recovered.batch, damage.known?.batch ?? 0)

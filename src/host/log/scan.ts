@@ -85,7 +85,9 @@ export function scanSegment(bytes: Uint8Array, segment: Segment, { until, seal }
     const to = Math.min(file.length, found?.to ?? at + RECORD_HEADER_BYTES)
     const cutShort = written === at || hasGap(file, at, to, segment)
     const last = behind.at(-1) ?? found
-    if (file.length < segment.bytes) damaged(file.length, 'the file is cut short', undefined)
+    // A file that ends early has lost no record if unwritten space is left at its end.
+    const isTruncated = file.length < segment.bytes && written + RECORD_HEADER_BYTES > file.length
+    if (isTruncated) damaged(file.length, 'the file is cut short', undefined)
     else if (cutShort && wasLast) scan.dirtyUntil = written
     else damaged(at, 'its checksum does not match', last !== undefined && written <= last.to ? last : undefined)
   }
