@@ -70,6 +70,6 @@ function adviceOf({ message }: UnreadableEntry, later: readonly string[]): strin
   return [
     `this server (Proconsul ${PROCONSUL_VERSION}) stands aside: ${message}.`,
     'Nothing is lost. It goes on storing the log and voting for the others, leaves all questions to the leader, and never leads.',
-    `Start a later version of Proconsul on this data directory, or ${instead} in its place on an empty one`,
+    `Start a later version of Proconsul on this data directory, or ${instead} in its place on a new one, keeping this one`,
   ].join(' ')
 }

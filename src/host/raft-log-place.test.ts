@@ -130,7 +130,7 @@ suite('the raft log of an older version', () => {
     const folder = oldDirectory()
     const path = join(folder, 'raft', 'log.mdb')
     writeFileSync(path, readFileSync(path).subarray(0, 100_000))
-    const refused = { fault: 'corrupt', message: /log\.mdb": .*start over on an empty data directory/ }
+    const refused = { fault: 'corrupt', message: /log\.mdb": .*Copy the data directory to a safe place first/ }
     await assert.rejects(contentOf(folder), refused)
     await assert.rejects(contentOf(folder), refused)
     assert.equal(readFileSync(join(folder, 'proconsul.json'), 'utf8'), '{"layout":1}\n')

@@ -14,7 +14,7 @@ const ELSEWHERE = { data_dir: '/proconsul-migrate-check', bind_addr: '127.0.0.1'
 /** Settings that mean something here, and do another thing than there. */
 const OTHERWISE: Readonly<Record<string, string>> = {
   data_dir:
-    'Proconsul has data in a format of its own: "consul migrate data" makes it from Consul\'s, or begin with an empty directory',
+    'Proconsul has data in a format of its own: "consul migrate data" makes it from Consul\'s, or keep that and begin with a new directory',
   raft_logstore: 'Proconsul has one kind of Raft log',
 }
 

@@ -35,7 +35,7 @@ export function takenOver({ state, registrations, files, left }: Takeover, from:
   const wayBack =
     state === undefined
       ? ''
-      : ' Once Proconsul has run, go back to it only with all servers at once, to the state of now; to change one alone, let it leave and start Consul on an empty directory.'
+      : ' Once Proconsul has run, go back to it only with all servers at once, to the state of now; to change one alone, let it leave and start Consul on a new directory, keeping the old ones.'
   const width = Math.max(...rows.map(([what]) => what!.length))
   return `Took over ${from}:
 ${rows.map(([what, says]) => `  ${what!.padEnd(width)}  ${says}`).join('\n')}

@@ -5,7 +5,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { type Entry, type HardState, NO_HARD_STATE } from '../../core/raft/messages.ts'
 import { CorruptEntry, decodeEntry, decodeLogState, type LogState } from '../../wire/raft/log.ts'
-import { DiskError, diskError } from '../disk-error.ts'
+import { DiskError, diskError, REPLACE_DATA_DIR } from '../disk-error.ts'
 import { LmdbFault, type LmdbFile, openLmdbFile } from './lmdb-file.ts'
 
 const STATE_KEY = 0
@@ -80,6 +80,5 @@ function decoded<T>(path: string, what: string, decode: () => T): T {
 }
 
 function corrupt(path: string, what: string, cause?: unknown): DiskError {
-  const advice = 'start over on an empty data directory: the other servers, or a saved snapshot, hold the state'
-  return new DiskError('corrupt', `raft log "${path}": ${what}; ${advice}`, { cause })
+  return new DiskError('corrupt', `raft log "${path}": ${what}. ${REPLACE_DATA_DIR}`, { cause })
 }
