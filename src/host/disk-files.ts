@@ -1,7 +1,7 @@
 /** Small files, whole: written so that after a crash there is the old content or the new, never something between. */
 import { constants } from 'node:fs'
 import { appendFile, type FileHandle, open, readdir, readFile, rename, rm } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { assert } from '../base/assert.ts'
 import { diskError, hasCode } from './disk-error.ts'
 import { makeFolders } from './folders.ts'
@@ -58,7 +58,7 @@ export function openFiles(root: string): Files {
   async function write(name: string, bytes: Uint8Array): Promise<void> {
     const path = pathOf(name)
     try {
-      await makeFolders(dirname(path), FOLDER_MODE)
+      await makeFoldersDurably(dirname(path), FOLDER_MODE)
       await writeFileDurably(path, bytes)
     } catch (error) {
       throw diskError(`file "${path}"`, error)
@@ -80,7 +80,7 @@ export function openFiles(root: string): Files {
       inTurn(name, async () => {
         const path = pathOf(name)
         try {
-          await makeFolders(dirname(path), FOLDER_MODE)
+          await makeFoldersDurably(dirname(path), FOLDER_MODE)
           await appendFile(path, bytes, { mode: FILE_MODE })
         } catch (error) {
           throw diskError(`file "${path}"`, error)
@@ -132,6 +132,19 @@ export async function writeFileDurably(path: string, bytes: Uint8Array): Promise
     throw error
   }
   await syncFolder(dirname(path))
+}
+
+/** Creates a directory and its missing parents, and syncs each new directory entry. */
+export async function makeFoldersDurably(path: string, mode: number): Promise<void> {
+  const first = await makeFolders(path, mode)
+  if (first === undefined) return
+  const existing = dirname(resolve(first))
+  for (let made = resolve(path); made.length > existing.length; made = dirname(made)) {
+    await syncFolder(dirname(made)).catch((error: unknown) => {
+      // A parent that may be written but not read cannot be opened.
+      if (!hasCode(error, 'EACCES')) throw error
+    })
+  }
 }
 
 /** Opens a new file (an old one is emptied), readable for the owner alone. */

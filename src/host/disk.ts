@@ -13,14 +13,13 @@
  */
 import { constants } from 'node:fs'
 import { access, stat } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import type { Log } from '../base/log.ts'
 import { DiskError, diskError, hasCode } from './disk-error.ts'
-import { openFiles, syncFolder } from './disk-files.ts'
+import { makeFoldersDurably, openFiles } from './disk-files.ts'
 import { lockDirectory } from './disk-lock.ts'
 import { openEncryption } from './encryption/encryption.ts'
 import { readKeyFile } from './encryption/key-file.ts'
-import { makeFolders } from './folders.ts'
 import type { Disk, DiskEncryption, LogDisk } from './host.ts'
 import { LAYOUT, LAYOUT_FILE, LAYOUT_OF_FILES, type Layout, readLayout, writeLayout } from './layout.ts'
 
@@ -102,7 +101,7 @@ export async function openDisk(path: string, log: Log, wanted: DiskEncryption = 
 async function prepare(path: string): Promise<void> {
   const what = `data directory "${path}"`
   try {
-    await makeFolders(path, FOLDER_MODE)
+    await makeFoldersDurably(path, FOLDER_MODE)
     await access(path, constants.R_OK | constants.W_OK | constants.X_OK)
   } catch (error) {
     throw diskError(what, error)
@@ -119,15 +118,14 @@ async function refuseConsuls(path: string, what: string): Promise<void> {
     const why = isOurs
       ? `has been used by HashiCorp Consul since Proconsul used it (it holds ${name}). To go on with what Proconsul had, move ${name} away`
       : `belongs to a HashiCorp Consul server (it holds ${name}), and Proconsul keeps a format of its own. Make one from it with ` +
-        `"consul migrate data ${path} NEW_DATA_DIR", or start on an empty directory`
+        `"consul migrate data ${path} NEW_DATA_DIR", or keep it as it is and start on a new directory`
     throw new DiskError('foreign', `${what} ${why}`)
   }
 }
 
 async function makeFolder(path: string): Promise<void> {
   try {
-    const made = await makeFolders(path, FOLDER_MODE)
-    if (made !== undefined) await syncFolder(dirname(made))
+    await makeFoldersDurably(path, FOLDER_MODE)
   } catch (error) {
     throw diskError(`folder "${path}"`, error)
   }

@@ -35,6 +35,16 @@ beforeEach(() => {
 afterEach(() => rmSync(folder, { recursive: true, force: true }))
 
 suite('a vault', () => {
+  test('uses no nonce twice with a key, even within one millisecond', (t) => {
+    t.mock.timers.enable({ apis: ['Date'], now: 1_700_000_000_000 })
+    const vault = newVault()
+    // The same key and nonce would give the same bytes.
+    const sealed = Array.from({ length: 1000 }, () =>
+      Buffer.from(vault.seal(bytes('same'), bytes('here'))).toString('hex'),
+    )
+    assert.equal(new Set(sealed).size, 1000)
+  })
+
   test('opens what it sealed, in its place alone, also with later data keys', () => {
     const vault = newVault()
     const place = bytes('here')
