@@ -3,8 +3,9 @@ import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { test } from 'node:test'
-import { type AgentProcess, freePorts, startAgentProcess } from './support/process.ts'
+import { type TestContext, test } from 'node:test'
+import { setTimeout } from 'node:timers/promises'
+import { type AgentProcess, freePorts, type Ports, startAgentProcess } from './support/process.ts'
 import { mountImage, mountMemory, unmount } from './support/small-disk.ts'
 
 /** Within it a disk that has room again is found out. */
@@ -87,6 +88,79 @@ for (const [kind, mount] of Object.entries(DISKS)) {
     }
   })
 }
+
+/** Servers on data directories of 12 MB each. @returns undefined where tmpfs cannot be mounted */
+async function smallServers(t: TestContext, count: number) {
+  const folder = mkdtempSync(join(tmpdir(), 'proconsul-full-'))
+  const disks: string[] = []
+  const agents: AgentProcess[] = []
+  t.after(async () => {
+    await Promise.all(agents.map((agent) => agent.kill()))
+    for (const disk of disks) await unmount(disk)
+    rmSync(folder, { recursive: true })
+  })
+  const ports: Ports[] = []
+  for (let n = 0; n < count; n++) {
+    const disk = join(folder, String(n))
+    mkdirSync(disk)
+    if (!mountMemory(disk, 'size=12m')) return undefined
+    disks.push(disk)
+    ports.push(await freePorts())
+  }
+  async function start(n: number): Promise<AgentProcess> {
+    const joins = count === 1 ? [] : ports.map(({ serfLan }) => `-retry-join=127.0.0.1:${serfLan}`)
+    const args = ['-server', `-bootstrap-expect=${count}`, '-bind=127.0.0.1', `-node=s${n}`, '-retry-interval=1s']
+    const tuning = '-hcl=performance { raft_multiplier = 2 } autopilot { last_contact_threshold = "10s" }'
+    agents[n] = await startAgentProcess([...args, ...joins, tuning, `-data-dir=${join(disks[n]!, 'data')}`], {
+      ports: ports[n]!,
+      wait: count === 1,
+    })
+    return agents[n]
+  }
+  async function until(what: string, holds: () => Promise<boolean>): Promise<void> {
+    for (const end = Date.now() + ROOM_MS; !(await holds().catch(() => false)); await setTimeout(50)) {
+      if (Date.now() > end)
+        assert.fail(`timed out: ${what}\n${agents.map((each) => each.output().slice(-3000)).join('\n')}`)
+    }
+  }
+  return { agents, start, until, ballast: (n: number) => join(disks[n]!, 'ballast') }
+}
+
+const LARGE = 'x'.repeat(300_000)
+const puts = async (agent: AgentProcess, key: string, value = LARGE) =>
+  (await agent.http('PUT', `/v1/kv/${key}`, value)).status === 200
+
+test('a single server that filled its disk with keys takes writes again once they are deleted', async (t) => {
+  const servers = await smallServers(t, 1)
+  if (servers === undefined) return t.skip('only root may mount tmpfs')
+  const { start, until, ballast } = servers
+  let agent = await start(0)
+  assert.ok(await puts(agent, 'kept', 'small'))
+  // The second time, the reserve must have been allocated again.
+  for (const restarts of [false, true]) {
+    for (let n = 0; n < 8; n++) await until(`key ${n} is written`, () => puts(agent, `large/${n}`))
+    await until('not a byte is free', async () => {
+      fillUp(ballast(0))
+      const registered = await agent.http('PUT', '/v1/agent/service/register', '{"Name":"web","Check":{"TTL":"1m"}}')
+      if (registered.status === 200) await agent.http('PUT', '/v1/agent/service/deregister/web')
+      return /no space/.test(registered.body)
+    })
+    for (const list of ['services', 'checks']) {
+      assert.deepEqual(JSON.parse((await agent.http('GET', `/v1/agent/${list}`)).body), {})
+    }
+    for (let n = 8; await puts(agent, `large/${n}`); n++);
+    assert.equal((await agent.http('DELETE', '/v1/kv/large/?recurse')).status, 200)
+    if (restarts) {
+      await agent.kill()
+      agent = await start(0)
+    }
+    await until('it takes writes', () => puts(agent, 'large/again'))
+    rmSync(ballast(0))
+  }
+  await agent.kill()
+  agent = await start(0)
+  assert.deepEqual(JSON.parse((await agent.http('GET', '/v1/kv/?keys')).body), ['kept', 'large/again'])
+})
 
 /** Writes until nothing fits any more. */
 function fillUp(path: string): void {

@@ -53,6 +53,8 @@ export async function openSnapshotDisk(
 ): Promise<OpenedSnapshots> {
   await removeUnfinished(folder)
   let receptions = 0
+  /** Unfinished folders that could not be removed, as happens without a free descriptor. The next snapshot tries again. */
+  const leftovers = new Set<string>()
   /** How often one snapshot was kept alone. */
   let swept = 0
   /** The last of those that get their names, one after the other. */
@@ -66,6 +68,7 @@ export async function openSnapshotDisk(
           const size = await verify(path)
           return await read(path, size)
         } catch (error) {
+          if (diskError('', error).fault === 'exhausted') throw diskError(`snapshot "${path}"`, error)
           log.warn('skipping a snapshot that cannot be used', { path, error: messageOf(error) })
         }
       }
@@ -89,6 +92,8 @@ export async function openSnapshotDisk(
     },
 
     receive: (state) => receive(`received-${++receptions}`, state),
+
+    removeFallback: () => inTurn(() => makeRoom(folder, log)),
 
     async refresh() {
       let settled = true
@@ -128,9 +133,15 @@ export async function openSnapshotDisk(
     return turn
   }
 
+  async function removeLeftover(path: string): Promise<void> {
+    leftovers.delete(path)
+    await rm(path, { recursive: true, force: true }).catch(() => leftovers.add(path))
+  }
+
   async function receive(as: string, state: AsyncIterable<Uint8Array>): Promise<Received> {
     const unfinished = join(folder, as) + UNFINISHED
-    const discard = () => rm(unfinished, { recursive: true, force: true }).catch(() => {})
+    const discard = () => removeLeftover(unfinished)
+    for (const path of [...leftovers]) await removeLeftover(path)
     /** Whatever fails, nothing is left lying about. */
     const guarded = async <T>(path: string, run: () => Promise<T>): Promise<T> => {
       try {
@@ -158,13 +169,15 @@ export async function openSnapshotDisk(
         await writeSummed(join(unfinished, SUMS), [Buffer.from(sums)])
         await syncFolder(unfinished)
         await replace(unfinished, path)
-        await syncFolder(folder)
       })
     }
     return {
       async keep(name, meta) {
         await give(name, meta)
-        await removeOld(folder, log)
+        // The snapshot is durable, whatever becomes of the old ones.
+        await removeOld(folder).catch((error: unknown) => {
+          log.warn('failed to remove an old snapshot', { path: folder, error: messageOf(error) })
+        })
       },
       async keepAlone(name, meta) {
         await give(name, meta)
@@ -272,15 +285,11 @@ async function replace(finished: string, path: string): Promise<void> {
 }
 
 /** One from beyond the newest is of a history that lost, and must not stand in for it when it breaks. */
-async function removeOld(folder: string, log: Log): Promise<void> {
+async function removeOld(folder: string): Promise<void> {
   const [newest, ...others] = await snapshotNames(folder)
   for (const [at, name] of others.entries()) {
     if (at < KEPT - 1 && !(indexOf(name) > indexOf(newest!))) continue
-    try {
-      await rm(join(folder, name), { recursive: true, force: true })
-    } catch (error) {
-      log.warn('failed to remove an old snapshot', { path: join(folder, name), error: messageOf(error) })
-    }
+    await rm(join(folder, name), { recursive: true, force: true })
   }
 }
 

@@ -231,6 +231,8 @@ export interface LogDisk {
   }): Promise<void>
   /** Why there is no more room than it takes to make some; undefined when all is well. */
   scarce?(): string | undefined
+  /** Frees the space that is set aside for a snapshot on a full disk, and allocates nothing ahead while `save` runs. */
+  withReserve?(save: () => Promise<void>): Promise<void>
   close(): Promise<void>
 }
 
@@ -256,6 +258,8 @@ export interface SnapshotDisk {
    * Resolves when all of it is durable. Absent where nobody restores from outside.
    */
   receive?(state: AsyncIterable<Uint8Array>): Promise<ReceivedState>
+  /** Frees space: removes all snapshots but the newest, if that is intact. */
+  removeFallback?(): Promise<void>
 }
 
 export interface ReceivedState {

@@ -8,6 +8,8 @@ export interface ServerStats {
   LastContact: string
   LastTerm: Term
   LastIndex: Index
+  /** Proconsul only: why the server cannot write its Raft log. */
+  DiskError?: string | undefined
 }
 
 export interface StatusMethods {

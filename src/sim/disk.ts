@@ -149,6 +149,7 @@ export class SimDisk {
     const disk = await openLog({ files, log: silentLog, begun: this.begun, segmentBytes: SEGMENT_BYTES })
     this.begun = true
     return {
+      ...disk,
       load: async (from = 1) => {
         const loaded = await disk.load(from)
         const { entries, last } = loaded
@@ -163,7 +164,6 @@ export class SimDisk {
         await disk.write(change)
         this.ledger = changed(this.ledger, { standing: null, ...change }, 0) as Ledger
       },
-      close: () => disk.close(),
     }
   }
 

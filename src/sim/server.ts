@@ -334,6 +334,7 @@ export class SimServer {
       host,
       store,
       replica,
+      logDisk,
       snapshots,
       kept,
       chunks,

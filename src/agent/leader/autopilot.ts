@@ -31,11 +31,14 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import type { MemberEvent } from '../gossip/pool.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
+import { handOverOnDiskError } from './autopilot-handover.ts'
 import type { Duty } from './leadership.ts'
 
 /** Consul's rhythms. */
 const HEALTH_MS: Millis = 2_000
 const TEND_MS: Millis = 10_000
+/** How often the leader checks its own disk. */
+const DISK_MS: Millis = 1_000
 /** Events may be missed: all members are looked at again so often. */
 const RECONCILE_MS: Millis = 60_000
 /** Older servers do not tell how they are. */
@@ -52,7 +55,7 @@ export interface AutopilotParts {
   nodeId: string
   host: Pick<Host, 'now' | 'date' | 'wake' | 'metrics'>
   store: Pick<Store, 'read'>
-  replica: Pick<Replica, 'status' | 'change' | 'role'>
+  replica: Pick<Replica, 'status' | 'change' | 'role' | 'diskError' | 'transfer'>
   pool: Pick<Pool, 'call'>
   members(): SerfMember[]
   forceLeave(name: string): Promise<void>
@@ -71,6 +74,7 @@ export function makeAutopilot(parts: AutopilotParts): Autopilot {
   let leading = false
   let timers: Cancel[] = []
   let assessed: ClusterHealth | null = null
+  let handingOver = false
   /** Changes go one after the other, each judged by what the one before has left. */
   let queue: Promise<void> = Promise.resolve()
 
@@ -130,7 +134,7 @@ export function makeAutopilot(parts: AutopilotParts): Autopilot {
   async function statsOf(id: string, address: string): Promise<ServerStats | undefined> {
     if (id === nodeId) {
       const { lastIndex, lastTerm } = replica.status()
-      return { LastContact: '0', LastIndex: lastIndex, LastTerm: lastTerm }
+      return { LastContact: '0', LastIndex: lastIndex, LastTerm: lastTerm, DiskError: replica.diskError() }
     }
     return pool.call(address, 'Status.RaftStats', {}, { timeoutMs: HEALTH_MS }).catch((error: unknown) => {
       log.debug('failed to get the stats of a server', { id, error: messageOf(error) })
@@ -212,6 +216,13 @@ export function makeAutopilot(parts: AutopilotParts): Autopilot {
         const wanted = settings()
         if (wanted !== undefined) examine(wanted).catch((error) => log.error('health', { error: messageOf(error) }))
       })
+      every(DISK_MS, () => {
+        if (handingOver) return
+        handingOver = true
+        void handOverOnDiskError({ replica, statsOf, log }, settings()?.MaxTrailingLogs ?? 0).finally(() => {
+          handingOver = false
+        })
+      })
       every(TEND_MS, () => {
         const wanted = settings()
         if (wanted !== undefined) tend(wanted)
@@ -250,7 +261,7 @@ export interface Founding {
   stop(): void
 }
 
-export interface FoundingParts extends Omit<AutopilotParts, 'forceLeave' | 'store'> {
+export interface FoundingParts extends Omit<AutopilotParts, 'forceLeave' | 'store' | 'replica'> {
   replica: Pick<Replica, 'status' | 'change' | 'role' | 'begin'>
 }
 

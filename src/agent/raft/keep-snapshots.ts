@@ -2,7 +2,7 @@
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Store } from '../../core/store/store.ts'
-import type { Cancel, Host, SnapshotDisk } from '../../host/host.ts'
+import type { Cancel, Host, LogDisk, SnapshotDisk } from '../../host/host.ts'
 import { encodeState } from '../../wire/archive/snapshot.ts'
 import { encodeMeta, snapshotId } from '../../wire/archive/snapshot-meta.ts'
 import type { ChunkAssembler } from '../../wire/raft/chunking.ts'
@@ -16,6 +16,10 @@ import type { Replica } from './replica.ts'
 const LOG_BYTES_MAX = 64 << 20
 /** How often the two bounds are held against the log; `raft_snapshot_interval` is Consul's own, longer, rhythm. */
 const LOOK_MS_MAX = 5_000
+/** The same while the disk is full: writes are refused until a snapshot succeeds. */
+const FULL_LOOK_MS_MAX = 1_000
+/** A failed snapshot is retried after this long, or sooner once new entries may have made the state smaller. */
+const RETRY_MS = 30_000
 /** After a snapshot comes a rest of so many times its length, so that a large state under writes is not always at it. */
 const REST_FACTOR = 2
 
@@ -28,6 +32,7 @@ export interface SnapshotParts {
   host: Host
   store: Store
   replica: Replica
+  logDisk: Pick<LogDisk, 'withReserve'>
   snapshots: SnapshotDisk
   kept: KeptSnapshots
   chunks: ChunkAssembler
@@ -42,22 +47,28 @@ export function keepSnapshots(parts: SnapshotParts): () => Promise<void> {
   let cancel: Cancel = () => {}
   let stopped = false
   let restMs = 0
+  let failed: { entries: number; retryAt: number } | undefined
 
   function due(): boolean {
     const { entries, bytes } = replica.sinceSnapshot()
+    if (failed?.entries === entries && host.now() < failed.retryAt) return false
+    if (failed !== undefined || replica.isDiskFull()) return entries > 0
     return entries >= config.raftSnapshotThreshold || bytes >= LOG_BYTES_MAX
   }
 
   function schedule(): void {
     if (stopped) return
-    const interval = Math.min(config.raftSnapshotInterval, LOOK_MS_MAX)
+    const interval = Math.min(config.raftSnapshotInterval, replica.isDiskFull() ? FULL_LOOK_MS_MAX : LOOK_MS_MAX)
     const wait = Math.max(interval * (1 + host.random.float()), restMs)
     cancel = host.wake(host.now() + wait, () => {
       restMs = 0
       if (!due()) return schedule()
       const began = host.now()
+      const { entries } = replica.sinceSnapshot()
+      failed = undefined
       running = takeSnapshot({ ...parts, meters })
         .catch((error: unknown) => {
+          failed = { entries, retryAt: host.now() + RETRY_MS }
           log.error('failed to take snapshot', { error: messageOf(error) })
         })
         .then(() => {
@@ -75,8 +86,10 @@ export function keepSnapshots(parts: SnapshotParts): () => Promise<void> {
   }
 }
 
+/** On a full disk nothing is retained that a restart can do without: no trailing entries, and no fallback snapshot. */
 async function takeSnapshot(parts: SnapshotParts & { meters: SnapshotMeters }): Promise<void> {
-  const { config, host, meters, store, replica, snapshots, kept, chunks, log } = parts
+  const { config, host, meters, store, replica, logDisk, snapshots, kept, chunks, log } = parts
+  const isFull = replica.isDiskFull()
   const began = host.now()
   const meta = replica.snapshotMeta()
   const id = snapshotId(meta, host.date())
@@ -85,17 +98,19 @@ async function takeSnapshot(parts: SnapshotParts & { meters: SnapshotMeters }): 
   const shown = host.now()
   meters.shown.add(shown - began)
   log.info('starting snapshot up to', { index: meta.index })
+  const save = () => snapshots.save(id, encodeMeta(meta, id), slices(encodeState(rows, meta.index, pending), host))
   try {
-    await snapshots.save(id, encodeMeta(meta, id), slices(encodeState(rows, meta.index, pending), host))
+    await (isFull && logDisk.withReserve !== undefined ? logDisk.withReserve(save) : save())
   } finally {
     rows.release()
   }
   // Meanwhile one from beyond it may have come from elsewhere.
   if (meta.index > kept.newest) {
-    kept.before = kept.newest
+    kept.before = isFull ? meta.index : kept.newest
     kept.newest = meta.index
   }
-  replica.snapshotTaken(meta, config.raftTrailingLogs)
+  replica.snapshotTaken(meta, isFull ? 0 : config.raftTrailingLogs)
+  if (isFull) await snapshots.removeFallback?.()
   meters.written.add(host.now() - shown)
   meters.taken.add(host.now() - began)
   log.info('snapshot complete up to', { index: meta.index, ms: Math.round(host.now() - began) })

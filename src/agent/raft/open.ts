@@ -127,7 +127,7 @@ export async function openRaft(parts: RaftParts): Promise<RaftState> {
   if (!config.dev) ends.defer(keepLastSeen(lastSeen))
   const snapshotSettings: SnapshotSettings = snapshotSettingsOf(config)
   reloads.onReload((fresh) => void Object.assign(snapshotSettings, snapshotSettingsOf(fresh)))
-  ends.defer(keepSnapshots({ ...state, config: snapshotSettings, replica, log: log.named('snapshot') }))
+  ends.defer(keepSnapshots({ ...state, logDisk, config: snapshotSettings, replica, log: log.named('snapshot') }))
   return {
     ...{ id: self.id, store, snapshots, kept, chunks, replica, accept: transport.accept },
     meet(member) {

@@ -17,6 +17,7 @@ import type {
 } from '../../core/raft/messages.ts'
 import type { Raft, RaftStatus } from '../../core/raft/raft.ts'
 import type { Store } from '../../core/store/store.ts'
+import { DiskError } from '../../host/disk-error.ts'
 import { drive } from '../../host/drive.ts'
 import type { Host, LogDisk } from '../../host/host.ts'
 import type { Command } from '../../model/command.ts'
@@ -59,6 +60,10 @@ export interface Replica {
   change(change: ServerChange): Promise<void>
   /** Hands leadership over: to that server, or to whoever is most caught up. Rejects when it cannot be had. */
   transfer(to?: ServerId | null): Promise<void>
+  /** Why the log takes no ordinary writes: its disk is nearly full, or the last write failed. */
+  diskError(): string | undefined
+  /** The log cannot grow until space is freed. */
+  isDiskFull(): boolean
   status(): RaftStatus
   role(): RoleChange
   /**
@@ -116,6 +121,8 @@ export function makeReplica(parts: ReplicaParts): Replica {
   let current: RoleChange = { leading: false, term: 0, leader: null }
   /** What the disk said last. */
   let trouble = ''
+  /** Of the last write to the log, if that failed. */
+  let writeError: unknown
   let stopped = false
   let stall: UnreadableEntry | undefined
   let bytesInVain = 0
@@ -142,6 +149,7 @@ export function makeReplica(parts: ReplicaParts): Replica {
         const began = host.now()
         disk.write(effect).then(
           () => {
+            writeError = undefined
             const write = {
               leading: current.leading,
               entries: effect.entries.length,
@@ -153,6 +161,7 @@ export function makeReplica(parts: ReplicaParts): Replica {
           (error: unknown) => {
             const why = messageOf(error)
             trouble = why
+            writeError = error
             log.error('failed to write the raft log', { error: why })
             driven.tell({ kind: 'persist-failed', write: effect.write, why })
           },
@@ -353,6 +362,8 @@ export function makeReplica(parts: ReplicaParts): Replica {
     verify: () => done(submit((ticket) => ({ kind: 'verify', ticket }))),
     change: (change) => done(submit((ticket) => ({ kind: 'change-servers', ticket, change }))),
     transfer: (to = null) => done(submit((ticket) => ({ kind: 'transfer-leadership', ticket, to }))),
+    diskError: () => disk.scarce?.() ?? (writeError === undefined ? undefined : messageOf(writeError)),
+    isDiskFull: () => disk.scarce?.() !== undefined || (writeError instanceof DiskError && writeError.fault === 'full'),
     leaseHolds: () => raft.leaseHolds(host.now()),
     isCaughtUp: () => raft.isCaughtUp(),
     status: () => raft.status(host.now()),

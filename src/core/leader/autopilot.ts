@@ -151,6 +151,7 @@ export function isHealthy(
   { lastTerm, lastIndex, config }: Standard,
 ): boolean {
   if (!alive || stats === undefined || contactNanos === undefined) return false
+  if (stats.DiskError) return false
   if (contactNanos > config.LastContactThreshold || stats.LastTerm !== lastTerm) return false
   return stats.LastIndex + config.MaxTrailingLogs >= lastIndex
 }

@@ -104,6 +104,23 @@ suite('a follower (paper, section 5.3)', () => {
     assert.deepEqual(script.asked(appendOf(1, [2, 1], [command(3, 1)])), ok(1, 2))
   })
 
+  test('compacts its log on a full disk without the entries that do not fit, and writes them next', () => {
+    const script = new Script()
+    script.asked(appendOf(1, [1, 1], [command(2, 1)], 2))
+    script.tell({ kind: 'applied', index: 2 }).forget()
+    script.durable = false
+    script.asked(appendOf(1, [2, 1], [command(3, 1)], 2))
+    script.tell({ kind: 'persist-failed', write: script.seen('persist')[0]!.write, why: 'full' })
+    const meta = { index: 2, term: 1, configuration: script.status.configuration, configurationIndex: 1 }
+    script.durable = true
+    script.tell({ kind: 'snapshot-taken', meta, trailingLogs: 0 }).wait(300)
+    const writes = script.seen('persist').map(({ entries, compactTo }) => [entries.length, compactTo])
+    assert.deepEqual(writes, [
+      [0, 2],
+      [1, null],
+    ])
+  })
+
   test('a success is not said in a newer term than it was asked in', () => {
     const script = new Script()
     script.asked(heartbeatOf(2))

@@ -94,7 +94,9 @@ export class Writes {
     if (this.under !== null || (this.retryAt !== null && now < this.retryAt)) return null
     if (!this.pending(log)) return null
     const { replacing } = this
-    const lastIndex = replacing ? this.nextIndex - 1 : log.lastIndex
+    // On a full disk a compaction goes without the entries that do not fit: it frees the space for them.
+    const withoutEntries = replacing || (this.failing && this.compactTo !== null)
+    const lastIndex = withoutEntries ? this.nextIndex - 1 : log.lastIndex
     const effect: Persist = {
       kind: 'persist',
       write: ++this.issued,

@@ -18,6 +18,7 @@ import { decodeSegmentHeader, encodeSegmentHeader, SEGMENT_HEADER_BYTES, type Se
 import { changed, clipped, endOf, type Ledger } from './ledger.ts'
 import type { LogFile, LogFiles } from './port.ts'
 import { type Recovered, readEntries, recover, segmentName } from './recover.ts'
+import { RESERVE, Reserve } from './reserve.ts'
 import { TAIL_MARKER, TailMarker } from './tail-marker.ts'
 
 /** Large enough for seconds of load, small enough that a short log takes little room. */
@@ -77,6 +78,7 @@ export async function openLog(options: LogOptions): Promise<LogDisk> {
       load: (from) => log.load(from),
       write: (change) => log.write(change),
       scarce: () => log.scarce(),
+      withReserve: (run) => log.withReserve(run),
       close: () => log.close(),
     }
   } catch (error) {
@@ -92,6 +94,7 @@ class SegmentedLog implements LogDisk {
   private readonly queue: Pending[] = []
   private readonly encoder: BatchEncoder
   private readonly marker: TailMarker
+  private readonly reserve: Reserve
   /** Until the entries were read. */
   private recovered: Recovered | undefined
   private ledger: Ledger
@@ -119,6 +122,7 @@ class SegmentedLog implements LogDisk {
     this.seal = seal
     this.encoder = new BatchEncoder(seal, () => this.pause(0))
     this.marker = new TailMarker(files, log, recovered.names.includes(TAIL_MARKER))
+    this.reserve = new Reserve(files, segmentBytes / 2, recovered.names.includes(RESERVE))
     this.segmentBytes = segmentBytes
     this.recovered = recovered
     this.ledger = recovered.ledger
@@ -163,6 +167,11 @@ class SegmentedLog implements LogDisk {
     if (this.trouble === undefined || this.current === undefined) return undefined
     const { at, segment } = this.current
     return segment.bytes - at < this.segmentBytes / 2 ? this.trouble.message : undefined
+  }
+
+  withReserve(run: () => Promise<void>): Promise<void> {
+    // What is left of the reserve is taken back at once, before others use it.
+    return this.reserve.use(run, this.attempt).finally(() => this.wakeSparing?.())
   }
 
   async close(): Promise<void> {
@@ -382,8 +391,12 @@ class SegmentedLog implements LogDisk {
 
   private async makeSpare(): Promise<void> {
     while (this.spare === undefined && !this.closed) {
-      this.attempt = this.create(this.segmentBytes).then((segment) => {
-        this.spare = segment
+      if (this.reserve.inUse) {
+        await this.pause(ROOM_RETRY_MS)
+        continue
+      }
+      this.attempt = this.reserve.allocateWith(async () => {
+        this.spare = await this.create(this.segmentBytes)
         this.tidy()
       })
       try {

@@ -247,7 +247,7 @@ const indexedCoordinates = struct<IndexedCoordinates & Consistency>({
   Coordinates: list(nodeCoordinate),
 })
 const meta = struct<QueryMeta & Consistency>(QUERY_META)
-const serverStats = struct<ServerStats>({ LastContact: text, LastIndex: int, LastTerm: int })
+const serverStats = struct<ServerStats>({ LastContact: text, LastIndex: int, LastTerm: int, DiskError: sparse(text) })
 const texts: Codec<string[]> = filled(list(text), () => [])
 
 export interface MethodCodec<M extends Method> {

@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { openLogFiles } from './files.ts'
+import { Reserve } from './reserve.ts'
+
+const SEGMENT_BYTES = 200
+
+/** A reserve of 100 bytes on a disk with so much space. */
+function onDisk(free: number) {
+  const disk = { free, reserved: 0 }
+  const take = async (bytes: number) => {
+    if (bytes > disk.free) throw new Error('no space')
+    disk.free -= bytes
+  }
+  const files = {
+    ...openLogFiles('unused'),
+    create: (_name: string, _head: Uint8Array, _fill: Uint8Array, bytes: number) =>
+      take(bytes).then(() => void Object.assign(disk, { reserved: bytes })),
+    remove: async () => void Object.assign(disk, { free: disk.free + disk.reserved, reserved: 0 }),
+  }
+  const reserve = new Reserve(files, 100, false)
+  return { disk, take, reserve, addSegment: () => reserve.allocateWith(() => take(SEGMENT_BYTES)) }
+}
+
+test('the log cannot grow into the reserve, also after a snapshot that did not fit', async () => {
+  const { disk, take, reserve, addSegment } = onDisk(250)
+  await assert.rejects(addSegment())
+  await assert.rejects(reserve.use(() => take(251), undefined))
+  await assert.rejects(addSegment())
+  assert.deepEqual(disk, { free: 150, reserved: 100 })
+})
+
+test('after a snapshot, the space of one compacted segment is enough for the log to go on', async () => {
+  const { disk, take, reserve, addSegment } = onDisk(100)
+  await assert.rejects(addSegment())
+  await reserve.use(() => take(10), undefined)
+  disk.free += SEGMENT_BYTES
+  await addSegment()
+  assert.deepEqual(disk, { free: 90, reserved: 0 })
+})

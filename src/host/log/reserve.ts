@@ -1,0 +1,61 @@
+/**
+ * Disk space set aside for a snapshot. A log that has filled its disk can only be compacted after a snapshot, which needs
+ * space of its own. The log allocates the reserve before any spare segment, so it cannot grow into that space.
+ */
+import type { LogFiles } from './port.ts'
+
+export const RESERVE = 'RESERVE'
+
+export class Reserve {
+  /** A snapshot is using the space: nothing else may be allocated meanwhile. */
+  inUse = false
+  private readonly files: LogFiles
+  private readonly bytes: number
+  private exists: boolean
+  /** A snapshot has succeeded. What the compaction freed may hold a segment, but not the reserve as well. */
+  private hasServed = false
+
+  constructor(files: LogFiles, bytes: number, exists: boolean) {
+    this.files = files
+    this.bytes = bytes
+    this.exists = exists
+  }
+
+  /** Allocates the reserve and a spare segment: the reserve first, except for the first segment after a snapshot. */
+  async allocateWith(createSpare: () => Promise<void>): Promise<void> {
+    if (!this.hasServed) return this.allocate().then(createSpare)
+    await this.release()
+    try {
+      await createSpare()
+      this.hasServed = false
+    } finally {
+      await this.allocate().catch(() => {})
+    }
+  }
+
+  /** @param allocating an allocation in progress, which must end first */
+  async use(save: () => Promise<void>, allocating: Promise<void> | undefined): Promise<void> {
+    this.inUse = true
+    try {
+      await allocating?.catch(() => {})
+      await this.release()
+      await save()
+      this.hasServed = true
+    } finally {
+      this.inUse = false
+    }
+  }
+
+  private async allocate(): Promise<void> {
+    if (this.exists) return
+    // Random, so that file systems that compress set the space aside too.
+    const fill = this.files.random(Math.min(this.bytes, 1 << 17))
+    await this.files.create(RESERVE, fill, fill, this.bytes)
+    this.exists = true
+  }
+
+  private async release(): Promise<void> {
+    await this.files.remove(RESERVE)
+    this.exists = false
+  }
+}
