@@ -1,4 +1,5 @@
 /** Where answers to tokens differ from the real one's for a reason; what differs for all is in explained.ts. */
+import { isDeepStrictEqual } from 'node:util'
 import { EXPLAINED, type Explained } from './explained.ts'
 import type { RawAnswer } from './raw-http.ts'
 
@@ -7,6 +8,14 @@ const denies = ({ status, body }: RawAnswer) => status === 403 || /Permission de
 const OF_A_READ = /^X-Consul-(Index|Knownleader|Lastcontact|Query-Backend): /
 const BARE = 'Permission denied'
 const refuses = (answer: RawAnswer, text: string) => answer.status === 403 && answer.body.toString().startsWith(text)
+const FILTERED = /^X-Consul-Results-Filtered-By-Acls: /
+
+/** The IDs of the listed checks, or undefined where the body is no JSON. */
+function checkIds({ body }: RawAnswer, keep = (_: { ServiceID: string }) => true): string[] | undefined {
+  if (!/^[[{]/.test(String(body))) return undefined
+  const services: { Checks: { CheckID: string; ServiceID: string }[] | null }[] = [JSON.parse(String(body))].flat()
+  return services.flatMap(({ Checks }) => (Checks ?? []).filter(keep).map(({ CheckID }) => CheckID)).sort()
+}
 
 export const OWN_EXPLANATIONS: readonly Explained[] = [
   {
@@ -86,6 +95,24 @@ export const OWN_EXPLANATIONS: readonly Explained[] = [
     reason: 'of a service that the token may not see, the real one says that no leader is known',
     holds: (ours, theirs) => ours.status === 200 && theirs.status === 200,
     but: OF_A_READ,
+  },
+  {
+    request: /^GET .*([?&](filter|tag|node-meta)=|\/health\/state\/|\/execute)/,
+    reason:
+      'ours applies ACLs before it selects rows by content, so that the header does not reveal whether a hidden row matched',
+    holds: (ours, theirs) => ours.headers.some((line) => FILTERED.test(line)) && theirs.status === ours.status,
+    but: FILTERED,
+  },
+  {
+    request: /^GET \/v1\/agent\/health\/service\//,
+    reason: "ours lists the node's checks only to a token that may read the node; they still count for the status",
+    holds: (ours, theirs) =>
+      ours.status === theirs.status &&
+      checkIds(ours) !== undefined &&
+      isDeepStrictEqual(
+        checkIds(ours),
+        checkIds(theirs, (check) => check.ServiceID !== ''),
+      ),
   },
 ]
 

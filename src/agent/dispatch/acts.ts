@@ -101,7 +101,8 @@ export function serverActs(parts: ActsParts): Acts {
       return keyringOperation(at, args, await authorize(args.Token))
     },
     async 'Coordinate.Update'(args) {
-      gather(coordinateUpdate(args, pools.coordinate(), await authorize(args.Token)))
+      const can = await authorize(args.Token)
+      gather(store.read((txn) => coordinateUpdate(txn, args, pools.coordinate(), can)))
       return {}
     },
     'Catalog.ListDatacenters': () => datacentersByDistance(config.datacenter, places),

@@ -19,3 +19,14 @@ export function denied(can: Authorizer, resource: Resource, access: Access, segm
 export function demand(can: Authorizer, resource: Resource, access: Access, segment: string): void {
   if (!can.all && !can.allowed(resource, access, segment)) throw denied(can, resource, access, segment)
 }
+
+/**
+ * `demand` for the name of a stored row that the request did not name. The error includes the name only if the token may
+ * read it.
+ * @throws ConsulError permission-denied
+ */
+export function demandStored(can: Authorizer, resource: Resource, access: Access, segment: string): void {
+  if (can.all || can.allowed(resource, access, segment)) return
+  if (can.allowed(resource, 'read', segment)) throw denied(can, resource, access, segment)
+  throw new ConsulError('permission-denied')
+}

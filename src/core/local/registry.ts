@@ -458,7 +458,7 @@ function definedChecks(
 }
 
 /** A service's checks by their ids. Of two with the same id, the last one counts. */
-function namedChecks(service: string, checks: LocalCheckRegistration[]): Map<string, LocalCheckRegistration> {
+export function namedChecks(service: string, checks: LocalCheckRegistration[]): Map<string, LocalCheckRegistration> {
   const several = checks.length > 1
   return new Map(
     checks.map((given, i) => [given.check.CheckID || `service:${service}${several ? `:${i + 1}` : ''}`, given]),

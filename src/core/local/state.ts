@@ -46,6 +46,9 @@ export class LocalState {
   /** Ids whose entries differ from the catalog, as far as known. */
   readonly dirtyServices = new Set<string>()
   readonly dirtyChecks = new Set<string>()
+  /** IDs whose catalog rows may still belong to another service than the entries here. */
+  readonly reassignedServices = new Set<string>()
+  readonly reassignedChecks = new Set<string>()
   nodeDirty = true
   /** Something became dirty since this was last set to false. */
   touched = false
@@ -69,11 +72,15 @@ export class LocalState {
   }
 
   setService(id: string, entry: ServiceEntry): void {
+    const old = this.services.get(id)
+    if (old !== undefined && old.service?.Service !== entry.service?.Service) this.reassignedServices.add(id)
     this.services.set(id, entry)
     this.touchService(id)
   }
 
   setCheck(id: string, entry: CheckEntry): void {
+    const old = this.checks.get(id)
+    if (old !== undefined && old.check?.ServiceID !== entry.check?.ServiceID) this.reassignedChecks.add(id)
     this.#unlink(id)
     this.checks.set(id, entry)
     const service = entry.check?.ServiceID
@@ -98,12 +105,14 @@ export class LocalState {
   dropService(id: string): void {
     this.services.delete(id)
     this.dirtyServices.delete(id)
+    this.reassignedServices.delete(id)
   }
 
   dropCheck(id: string): void {
     this.#unlink(id)
     this.checks.delete(id)
     this.dirtyChecks.delete(id)
+    this.reassignedChecks.delete(id)
   }
 
   #unlink(id: string): void {

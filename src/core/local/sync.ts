@@ -7,15 +7,15 @@
  */
 import type { Random } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/units.ts'
-import type { IndexedNodeServiceList, NodeService, NodeSpecificRequest, RegisterRequest } from '../../model/catalog.ts'
-import { NO_RUN } from '../../model/check-run.ts'
+import type { IndexedNodeServiceList, NodeSpecificRequest, RegisterRequest } from '../../model/catalog.ts'
 import type { ErrorCode } from '../../model/errors.ts'
-import { type HealthCheck, SERF_HEALTH } from '../../model/health.ts'
+import type { HealthCheck } from '../../model/health.ts'
 import type { IndexedHealthChecks } from '../../model/health-methods.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
 import { type Checks, earliest } from './checks.ts'
+import { compareChecks, compareServices } from './compare.ts'
 import type { LocalContext, LocalInput, SyncMethod } from './messages.ts'
-import { sameCheck, sameNodeInfo, sameService } from './same.ts'
+import { sameNodeInfo } from './same.ts'
 import type { CheckEntry, LocalState, ServiceEntry } from './state.ts'
 
 const RETRY_MS = 15_000
@@ -25,7 +25,6 @@ const LEADER_STAGGER_MS = 3_000
 const SCALE_NODES = 128
 /** Calls under way at once: enough that the servers can write them to the log together. */
 const CALLS_MAX = 16
-const CONSUL_SERVICE = 'consul'
 /** Nanoseconds. A follower's answer may be this old. */
 const READ_STALE_MAX = 2e9
 
@@ -66,6 +65,7 @@ type Sent =
   | { kind: 'check'; id: string; check: HealthCheck }
   | { kind: 'delete-service'; id: string; entry: ServiceEntry }
   | { kind: 'delete-check'; id: string; entry: CheckEntry }
+  | { kind: 'evict'; id: string }
 
 /** What says by which token an entry reaches the catalog. */
 type Speaking = Pick<ServiceEntry, 'token' | 'definition'> & Pick<CheckEntry, 'configured'>
@@ -249,48 +249,8 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
   function compare({ services, checks: found }: Run): void {
     const node = services?.NodeServices ?? { Node: null, Services: null }
     state.nodeDirty ||= !sameNodeInfo(node.Node, settings)
-    compareServices(node.Services ?? [])
-    compareChecks(found?.HealthChecks ?? [])
-  }
-
-  function compareServices(found: NodeService[]): void {
-    const remote = new Map(found.map((service) => [service.ID, service]))
-    for (const id of state.services.keys()) if (!remote.has(id)) state.dirtyServices.add(id)
-    for (const [id, theirs] of remote) {
-      const entry = state.services.get(id)
-      if (entry === undefined) {
-        if (id === CONSUL_SERVICE) continue
-        state.setService(id, { service: null, token: '', deleted: true })
-        continue
-      }
-      if (entry.deleted || entry.service === null) {
-        state.dirtyServices.add(id)
-        continue
-      }
-      if (entry.service.EnableTagOverride) entry.service = { ...entry.service, Tags: theirs.Tags }
-      if (sameService(entry.service, theirs)) state.dirtyServices.delete(id)
-      else state.dirtyServices.add(id)
-    }
-  }
-
-  function compareChecks(found: HealthCheck[]): void {
-    const remote = new Map(found.map((check) => [check.CheckID, check]))
-    for (const id of state.checks.keys()) if (!remote.has(id)) state.dirtyChecks.add(id)
-    for (const [id, theirs] of remote) {
-      const entry = state.checks.get(id)
-      if (entry === undefined) {
-        if (id === SERF_HEALTH) {
-          log('debug', 'Skipping remote check since it is managed automatically', { check: SERF_HEALTH })
-        } else state.setCheck(id, remoteOnly())
-        continue
-      }
-      if (entry.deleted || entry.check === null) {
-        state.dirtyChecks.add(id)
-        continue
-      }
-      if (sameCheck(entry.check, theirs, !checks.isDeferred(id))) state.dirtyChecks.delete(id)
-      else state.dirtyChecks.add(id)
-    }
+    compareServices(state, node.Services ?? [])
+    compareChecks(context, state, checks, found?.HealthChecks ?? [])
   }
 
   function settle(current: Run, sent: Sent, reply: Reply<SyncMethod>): void {
@@ -307,6 +267,7 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
         return
       case 'service':
         state.nodeDirty = false
+        state.reassignedServices.delete(sent.id)
         cleanService(sent.id, sent.entry, sent.checks)
         log('info', 'Synced service', { service: sent.id })
         return
@@ -332,6 +293,7 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
   function cleanCheck(id: string, check: HealthCheck): void {
     if (state.check(id)?.check !== check) return
     state.dirtyChecks.delete(id)
+    state.reassignedChecks.delete(id)
     checks.sent(id)
   }
 
@@ -347,6 +309,30 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
   function forgetCheck(id: string, entry: CheckEntry): void {
     if (state.checks.get(id) === entry) state.dropCheck(id)
     log('info', 'Deregistered check', { check: id })
+  }
+
+  /**
+   * A token may not replace the catalog row of another service. Where an ID has changed its owner on this node, the agent
+   * deregisters the outdated row with its own token, and the next run repeats the registration.
+   * @returns false when no such row explains the denial
+   */
+  function evict(current: Run, sent: Sent): boolean {
+    if (sent.kind !== 'service' && sent.kind !== 'check') return false
+    const before = current.underWay
+    const deregister = (id: string, row: { ServiceID: string } | { CheckID: string }) => {
+      const args = { Datacenter: settings.datacenter, Node: settings.nodeName, Token: agentToken(), ...row }
+      call(current, 'Catalog.Deregister', args, { kind: 'evict', id })
+      changed = true
+    }
+    if (sent.kind === 'service' && state.reassignedServices.delete(sent.id)) {
+      deregister(sent.id, { ServiceID: sent.id })
+      // The catalog deletes the checks with their service.
+      for (const id of state.checksOf(sent.id)) state.touchCheck(id)
+    }
+    for (const id of sent.kind === 'service' ? sent.checks.keys() : [sent.id]) {
+      if (state.reassignedChecks.delete(id)) deregister(id, { CheckID: id })
+    }
+    return current.underWay > before
   }
 
   /** To try again before the next full comparison would be refused again. */
@@ -442,7 +428,9 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
       const { sent, current } = end
       if (sent.kind === 'delete-service' && message.includes('Unknown service')) forgetService(sent.id, sent.entry)
       else if (sent.kind === 'delete-check' && message.includes('Unknown check')) forgetCheck(sent.id, sent.entry)
-      else if (!(isAclError(code) && blocked(sent, accessor))) {
+      else if (sent.kind === 'evict')
+        log('warn', 'Deregistering outdated entry failed.', { id: sent.id, error: message })
+      else if (!(isAclError(code) && (evict(current, sent) || blocked(sent, accessor)))) {
         refuse(sent, message)
         current.failure ??= message
       }
@@ -467,16 +455,4 @@ export function scaleFactor(nodes: number): number {
 
 function isAclError(code: ErrorCode): boolean {
   return code === 'permission-denied' || code === 'acl-not-found'
-}
-
-function remoteOnly(): CheckEntry {
-  return {
-    check: null,
-    run: NO_RUN,
-    token: '',
-    deleted: true,
-    criticalSince: null,
-    lastOutput: '',
-    reapAfterMs: 0,
-  }
 }

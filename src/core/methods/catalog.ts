@@ -6,6 +6,8 @@ import { uuidFault } from '../../base/uuid.ts'
 import type {
   DeregisterRequest,
   Empty,
+  IndexedServices,
+  Node,
   NodeService,
   NodeSpecificRequest,
   RegisterRequest,
@@ -13,23 +15,37 @@ import type {
 } from '../../model/catalog.ts'
 import { checkType } from '../../model/check-run.ts'
 import type { HealthCheck } from '../../model/health.ts'
+import type { Found } from '../../model/query.ts'
 import { serviceFault } from '../../model/service-rules.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { quietly } from '../acl/noting.ts'
 import { makeFilter, NODE_FIELDS, NODE_SERVICE_FIELDS, SERVICE_NODE_FIELDS } from '../filter/filter.ts'
-import { addressNodes, nodeServiceList, nodeServices, nodes, serviceNodes, services } from '../store/catalog-reads.ts'
+import {
+  addressNodes,
+  type MetaFilters,
+  nodeServiceList,
+  nodeServices,
+  nodes,
+  pairs,
+  satisfies,
+  serviceNodes,
+  services,
+} from '../store/catalog-reads.ts'
 import { connectNodes, gatewayServices } from '../store/connect-reads.ts'
+import type { ReadTxn } from '../store/rows.ts'
+import type { Slices } from '../store/slices.ts'
 import { vetDeregistration, vetRegistration } from './catalog-acl.ts'
+import { flagHidden, hasMeta, instanceRows, nodeReader, serviceRowReader } from './catalog-visibility.ts'
 import { wantedTags } from './health.ts'
 import { alsoOfPeers } from './imported.ts'
 import { mergedIndex, mergedServiceNodes, mergedServices } from './merge-central.ts'
 import { sortByDistance } from './near.ts'
 import { demand, refused } from './refuse.ts'
+import { demandServiceRead } from './stored-names.ts'
 import { type MethodTable, sliced } from './table.ts'
 
-/** Servers register themselves under this name; any agent may write it for its own server. */
-const CONSUL_SERVICE = 'consul'
 const ANY_ADDRESS = new Set(['0.0.0.0', '::', '[::]'])
+const HIDDEN_NODE: Partial<ServiceNode> = { ID: '', Address: '', Datacenter: '', TaggedAddresses: null, NodeMeta: null }
 const DONE: Empty = {}
 
 export const catalogMethods = alsoOfPeers({
@@ -59,9 +75,11 @@ export const catalogMethods = alsoOfPeers({
   'Catalog.ListNodes': sliced<'Catalog.ListNodes'>(function* (txn, args, can) {
     const wanted = makeFilter(args.Filter, NODE_FIELDS)
     const found = yield* nodes(txn, args.NodeMetaFilters)
+    const mayRead = (node: Node) => can.allowed('node', 'read', node.Node)
+    if (hasMeta(args) && (yield* flagHidden(can, () => txn.prefix('nodes', ''), mayRead))) found.Nodes ??= []
     if (found.Nodes === null) return found
+    if (!can.all) found.Nodes = found.Nodes.filter(mayRead)
     if (wanted !== undefined) found.Nodes = found.Nodes.filter(wanted)
-    if (!can.all) found.Nodes = found.Nodes.filter((node) => can.allowed('node', 'read', node.Node))
     sortByDistance(txn, args, found.Nodes, (node) => node.Node)
     return found
   }),
@@ -69,8 +87,9 @@ export const catalogMethods = alsoOfPeers({
   'Catalog.ListServices': sliced<'Catalog.ListServices'>(function* (txn, args, can) {
     if (args.PeerName) throw refused('listing service names imported from a peer is not supported')
     const wanted = makeFilter(args.Filter, SERVICE_NODE_FIELDS)
-    const found = yield* services(txn, args.NodeMetaFilters, wanted)
-    if (can.all) return found
+    if (can.all) return yield* services(txn, args.NodeMetaFilters, wanted)
+    if (wanted !== undefined || hasMeta(args)) return yield* selectedServices(txn, can, args.NodeMetaFilters, wanted)
+    const found = yield* services(txn)
     const seen: Record<string, string[]> = Object.create(null)
     for (const [name, tags] of Object.entries(found.Services)) {
       if (can.allowed('service', 'read', name)) seen[name] = tags
@@ -90,13 +109,24 @@ export const catalogMethods = alsoOfPeers({
       : args.ServiceAddress
         ? addressNodes(txn, args.ServiceAddress, { meta })
         : yield* serviceNodes(txn, args.ServiceName, { tags: wantedTags(args), meta })
+    const byAddress = !args.Connect && args.ServiceAddress
+    if (byAddress || args.TagFilter || hasMeta(args)) {
+      const candidates = () =>
+        byAddress ? txn.prefix('services', '') : instanceRows(txn, args.ServiceName, args.Connect)
+      if (yield* flagHidden(can, candidates, serviceRowReader(txn, can))) found.ServiceNodes ??= []
+    }
     if (found.ServiceNodes === null) return found
+    if (!can.all) {
+      const mayReadNode = nodeReader(txn, can)
+      found.ServiceNodes = found.ServiceNodes.filter(
+        ({ Node, ServiceName }) => mayReadNode(Node) && can.allowed('service', 'read', ServiceName),
+      )
+    }
     if (args.MergeCentralConfig) {
       found.Index = mergedIndex(txn, found.Index)
       found.ServiceNodes = mergedServiceNodes(txn, found.ServiceNodes)
     }
     if (wanted !== undefined) found.ServiceNodes = found.ServiceNodes.filter(wanted)
-    if (!can.all) found.ServiceNodes = found.ServiceNodes.filter((instance) => mayRead(can, instance))
     sortByDistance(txn, args, found.ServiceNodes, (instance) => instance.Node)
     return found
   }),
@@ -110,8 +140,7 @@ export const catalogMethods = alsoOfPeers({
       const { Node, Services } = found.NodeServices
       if (!can.allowed('node', 'read', Node.Node)) return { Index: found.Index, NodeServices: null }
       for (const [id, service] of Object.entries(Services)) {
-        // Consul holds the rules against the ids here, not the names.
-        if (wanted?.(service) === false || !can.allowed('service', 'read', id)) delete Services[id]
+        if (!can.allowed('service', 'read', service.Service) || wanted?.(service) === false) delete Services[id]
       }
       return found
     },
@@ -120,7 +149,7 @@ export const catalogMethods = alsoOfPeers({
   'Catalog.GatewayServices': {
     kind: 'read',
     run(txn, args, can) {
-      demand(can, 'service', 'read', args.ServiceName)
+      demandServiceRead(txn, can, args.ServiceName)
       const found = gatewayServices(txn, args.ServiceName)
       // Real agents show their users what they get, and never get a null.
       const Services = found.Services ?? []
@@ -144,7 +173,7 @@ export const catalogMethods = alsoOfPeers({
         return { Index: found.Index, NodeServices: { Node: null, Services: null } }
       }
       const maySee = (service: NodeService) =>
-        wanted?.(service) !== false && can.allowed('service', 'read', service.Service)
+        can.allowed('service', 'read', service.Service) && wanted?.(service) !== false
       const seen = Services?.filter(maySee) ?? null
       return { Index: found.Index, NodeServices: { Node, Services: seen } }
     },
@@ -156,8 +185,20 @@ function nodeFilter(args: NodeSpecificRequest): ReturnType<typeof makeFilter> {
   return makeFilter(args.Filter, NODE_SERVICE_FIELDS)
 }
 
-function mayRead(can: Authorizer, instance: ServiceNode): boolean {
-  return can.allowed('node', 'read', instance.Node) && can.allowed('service', 'read', instance.ServiceName)
+/** Listing a service needs no permission for its nodes, so a filter sees a hidden node as one that has only a name. */
+function* selectedServices(
+  txn: ReadTxn,
+  can: Authorizer,
+  meta: MetaFilters,
+  wanted: ReturnType<typeof makeFilter>,
+): Slices<Found<IndexedServices>> {
+  const required = pairs(meta)
+  const mayReadNode = nodeReader(txn, required.length > 0 ? can : quietly(can))
+  return yield* services(txn, null, (instance) => {
+    if (!can.allowed('service', 'read', instance.ServiceName)) return false
+    const seen = mayReadNode(instance.Node) ? instance : { ...instance, ...HIDDEN_NODE }
+    return satisfies(seen.NodeMeta, required) && wanted?.(seen) !== false
+  })
 }
 
 /** The registration as the log will hold it: checked, its defaults filled in, the single check among the others. */
@@ -185,7 +226,7 @@ function registration(args: RegisterRequest, can: Authorizer, datacenter: string
  */
 export function vetOwnService(asked: NodeService, can: Authorizer): NodeService {
   const service = vetService(asked)
-  if (service.Service !== CONSUL_SERVICE) demand(can, 'service', 'write', service.Service)
+  demand(can, 'service', 'write', service.Service)
   if (service.Kind === 'connect-proxy') demand(can, 'service', 'write', service.Proxy.DestinationServiceName)
   return service
 }

@@ -12,6 +12,7 @@ import { withHash } from '../../model/content-hash.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { timeOf } from '../../model/time.ts'
 import type { Authorizer, Resource } from '../acl/authorizer.ts'
+import { demandStored } from '../acl/denied.ts'
 import { judged } from '../acl/noting.ts'
 import { makeFilter, SERVICE_DEFAULTS_FIELDS, syntaxFault } from '../filter/filter.ts'
 import { relatedServices } from '../store/chain-entries.ts'
@@ -22,6 +23,7 @@ import { deepEqual } from '../store/same.ts'
 import { allServiceIntentions, intentionsTo, withKeptIds } from '../store/service-intentions.ts'
 import { demand, denied, refused, refuseOlder } from './refuse.ts'
 import { serviceConfig } from './service-config.ts'
+import { demandIntentions, demandServiceRead } from './stored-names.ts'
 import type { Env, MethodTable } from './table.ts'
 
 export const configEntryMethods = {
@@ -36,7 +38,7 @@ export const configEntryMethods = {
       const normalized = normalizedEntry(args.Entry)
       const fault = entryFault(normalized) ?? subsetsFault(normalized) ?? certificateFault(normalized, env)
       if (fault !== undefined) throw refused(fault)
-      demandWrite(can, normalized)
+      demandWrite(txn, can, normalized)
       for (const warning of entryWarnings(args.Entry)) env.warn?.(warning)
       const before = standingEntry(txn, normalized.Kind, normalized.Name)
       const Entry =
@@ -70,7 +72,7 @@ export const configEntryMethods = {
     propose(txn, args, can, env) {
       const asked = normalizedEntry(args.Entry)
       refuseKind(txn, asked.Kind)
-      demandWrite(can, asked)
+      demandWrite(txn, can, asked)
       const before = standingEntry(txn, asked.Kind, asked.Name)
       if (before === undefined) return { answer: { Deleted: true } }
       const cas = args.Op === 'delete-cas'
@@ -93,11 +95,13 @@ export const configEntryMethods = {
     run(txn, args, can) {
       const Name = args.Name ?? ''
       refuseKind(txn, args.Kind)
-      if (!mayRead(can, args.Kind, Name)) {
-        const [resource, segment] = readsOf(args.Kind, Name)
+      const Entry = standingEntry(txn, args.Kind, Name) ?? null
+      for (const name of [Name, Entry?.Name ?? Name]) {
+        if (mayRead(can, args.Kind, name)) continue
+        const [resource, segment] = readsOf(args.Kind, name)
         throw denied(can, resource, 'read', segment)
       }
-      return { Index: configIndex(txn, args.Kind), Entry: standingEntry(txn, args.Kind, Name) ?? null }
+      return { Index: configIndex(txn, args.Kind), Entry }
     },
   },
 
@@ -129,7 +133,7 @@ export const configEntryMethods = {
   'ConfigEntry.ResolveServiceConfig': {
     kind: 'read',
     run(txn, args, can) {
-      demand(can, 'service', 'read', args.Name)
+      demandServiceRead(txn, can, args.Name)
       return serviceConfig(txn, args)
     },
   },
@@ -187,16 +191,17 @@ function visible(entries: ConfigEntry[], can: Authorizer): ConfigEntry[] {
 }
 
 /** Whoever leads a service's requests elsewhere must be allowed to know where to. */
-function demandWrite(can: Authorizer, entry: ConfigEntry): void {
+function demandWrite(txn: ReadTxn, can: Authorizer, entry: ConfigEntry): void {
   switch (entry.Kind) {
     case 'service-intentions':
-      demand(can, 'intention', 'write', entry.Name)
+      demandIntentions(txn, can, 'write', entry.Name)
       return
     case 'service-defaults':
     case 'service-router':
     case 'service-splitter':
     case 'service-resolver':
       demand(can, 'service', 'write', entry.Name)
+      demandStored(can, 'service', 'write', storedEntry(txn, entry)?.Name ?? entry.Name)
       for (const name of relatedServices(entry)) if (name !== entry.Name) demand(can, 'service', 'read', name)
       return
     default:

@@ -1,7 +1,10 @@
 /** The methods of network coordinates. Source: Consul's agent/consul/coordinate_endpoint.go. */
 import type { Coordinate, CoordinateUpdateRequest, NodeCoordinate } from '../../model/coordinate.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
+import { demandStored } from '../acl/denied.ts'
 import { coordinateList, nodeCoordinates } from '../store/coordinate.ts'
+import type { ReadTxn } from '../store/rows.ts'
+import { demandNode, storedNodeName } from './catalog-acl.ts'
 import { demand, refused } from './refuse.ts'
 import type { MethodTable } from './table.ts'
 
@@ -23,6 +26,7 @@ export const coordinateMethods = {
     kind: 'read',
     run(txn, args, can) {
       demand(can, 'node', 'read', args.Node)
+      demandStored(can, 'node', 'read', storedNodeName(txn, args.Node))
       return nodeCoordinates(txn, args.Node)
     },
   },
@@ -33,11 +37,16 @@ export const coordinateMethods = {
  * @param own the coordinate of the server that judges: others of another dimension are of no use
  * @throws ConsulError refused, permission-denied
  */
-export function coordinateUpdate(args: CoordinateUpdateRequest, own: Coordinate, can: Authorizer): NodeCoordinate {
+export function coordinateUpdate(
+  txn: ReadTxn,
+  args: CoordinateUpdateRequest,
+  own: Coordinate,
+  can: Authorizer,
+): NodeCoordinate {
   const { Node, Segment, Coord } = args
   if (Coord === null || !isSound(Coord)) throw refused('invalid coordinate')
   if (Coord.Vec?.length !== own.Vec?.length) throw refused('incompatible coordinate')
-  demand(can, 'node', 'write', Node)
+  demandNode(txn, can, Node)
   return { Node, Segment: Segment ?? '', Coord }
 }
 

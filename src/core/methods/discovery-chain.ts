@@ -5,7 +5,8 @@ import { CONFIG_COUNTER } from '../store/config-entry.ts'
 import { compileChain, DEFAULT_NAMESPACE } from '../store/discovery-chain.ts'
 import { CA_CONFIG_KEY } from '../store/tables.ts'
 import { addressOf, virtualIp } from '../store/virtual-ip.ts'
-import { demand, refused } from './refuse.ts'
+import { refused } from './refuse.ts'
+import { demandServiceRead } from './stored-names.ts'
 import type { MethodTable } from './table.ts'
 
 /** Until the cluster has a certificate authority nobody can connect by these names, but routes may be looked at. */
@@ -18,7 +19,7 @@ export const discoveryChainMethods = {
   'DiscoveryChain.Get': {
     kind: 'read',
     run(txn, args, can) {
-      demand(can, 'service', 'read', args.Name)
+      demandServiceRead(txn, can, args.Name)
       if (args.Name === '') throw refused('Must provide service name')
       const Index = txn.counter(CONFIG_COUNTER)
       const datacenter = args.Datacenter || DEFAULT_DATACENTER

@@ -1,6 +1,5 @@
 /** The methods of health. Source: Consul's agent/consul/health_endpoint.go. */
 import type { ServiceSpecificRequest } from '../../model/catalog.ts'
-import type { HealthCheck } from '../../model/health.ts'
 import type { CheckServiceNode, IndexedCheckServiceNodes, IndexedHealthChecks } from '../../model/health-methods.ts'
 import type { Found, QueryOptions, QuerySource, ToDatacenter } from '../../model/query.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
@@ -9,6 +8,9 @@ import { foldTag, hasTags, pairs, satisfies } from '../store/catalog-reads.ts'
 import { connectInstances, ingressInstances } from '../store/connect-reads.ts'
 import { checkServiceNodes, checksInState, nodeChecks, serviceChecks } from '../store/health-reads.ts'
 import type { ReadTxn } from '../store/rows.ts'
+import { drain } from '../store/slices.ts'
+import { serviceNamePrefix } from '../store/tables.ts'
+import { checkReader, flagHidden, hasMeta } from './catalog-visibility.ts'
 import { alsoOfPeers } from './imported.ts'
 import { mergedIndex, mergedInstances } from './merge-central.ts'
 import { sortByDistance } from './near.ts'
@@ -18,21 +20,30 @@ import { type MethodTable, sliced } from './table.ts'
 export const healthMethods = alsoOfPeers({
   'Health.ChecksInState': sliced<'Health.ChecksInState'>(function* (txn, args, can) {
     const wanted = checkFilter(args)
-    return arranged(txn, args, visible(yield* checksInState(txn, args.State, args.NodeMetaFilters), can, wanted))
+    const found = yield* checksInState(txn, args.State, args.NodeMetaFilters)
+    if (args.State !== 'any' || hasMeta(args)) {
+      if (yield* flagHidden(can, () => txn.prefix('checks', ''), checkReader(txn, can))) found.HealthChecks ??= []
+    }
+    return arranged(txn, args, visible(txn, found, can, wanted))
   }),
 
   'Health.NodeChecks': {
     kind: 'read',
     run(txn, args, can) {
       const wanted = checkFilter(args)
-      return visible(nodeChecks(txn, args.Node), can, wanted)
+      return visible(txn, nodeChecks(txn, args.Node), can, wanted)
     },
   },
 
   'Health.ServiceChecks': sliced<'Health.ServiceChecks'>(function* (txn, args, can) {
     if (args.TagFilter) throw refused('Tag filtering is not supported')
     const wanted = checkFilter(args)
-    return arranged(txn, args, visible(yield* serviceChecks(txn, args.ServiceName, args.NodeMetaFilters), can, wanted))
+    const found = yield* serviceChecks(txn, args.ServiceName, args.NodeMetaFilters)
+    if (hasMeta(args)) {
+      const candidates = () => txn.by('checks-by-service', serviceNamePrefix(args.ServiceName))
+      if (yield* flagHidden(can, candidates, checkReader(txn, can))) found.HealthChecks ??= []
+    }
+    return arranged(txn, args, visible(txn, found, can, wanted))
   }),
 
   'Health.ServiceNodes': {
@@ -42,13 +53,18 @@ export const healthMethods = alsoOfPeers({
       if (args.Connect === true || args.Ingress === true) demand(can, 'service', 'read', args.ServiceName)
       const wanted = makeFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS)
       const found = instancesFor(txn, args)
+      if (args.TagFilter || hasMeta(args)) {
+        const unfiltered = { ...args, NodeMetaFilters: null, ServiceTag: '', ServiceTags: [] }
+        const candidates = () => instancesFor(txn, unfiltered).Nodes ?? []
+        if (drain(flagHidden(can, candidates, (instance) => mayReadInstance(can, instance)))) found.Nodes ??= []
+      }
       if (found.Nodes === null) return found
+      if (!can.all) found.Nodes = found.Nodes.filter((instance) => mayReadInstance(can, instance))
       if (args.MergeCentralConfig) {
         found.Index = mergedIndex(txn, found.Index)
         found.Nodes = mergedInstances(txn, found.Nodes)
       }
       if (wanted !== undefined) found.Nodes = found.Nodes.filter(wanted)
-      if (!can.all) found.Nodes = found.Nodes.filter((instance) => mayReadInstance(can, instance))
       sortByDistance(txn, args, found.Nodes, (instance) => instance.Node.Node)
       return found
     },
@@ -91,16 +107,15 @@ function checkFilter({ Filter }: QueryOptions): ReturnType<typeof makeFilter> {
 }
 
 function visible(
+  txn: ReadTxn,
   found: Found<IndexedHealthChecks>,
   can: Authorizer,
   wanted: ReturnType<typeof makeFilter>,
 ): Found<IndexedHealthChecks> {
   if ((can.all && wanted === undefined) || found.HealthChecks === null) return found
-  const mayReadCheck = (check: HealthCheck): boolean =>
-    wanted?.(check) !== false &&
-    can.allowed('node', 'read', check.Node) &&
-    (check.ServiceName === '' || can.allowed('service', 'read', check.ServiceName))
-  return { Index: found.Index, HealthChecks: found.HealthChecks.filter(mayReadCheck) }
+  const mayRead = checkReader(txn, can)
+  const HealthChecks = found.HealthChecks.filter((check) => mayRead(check) && wanted?.(check) !== false)
+  return { Index: found.Index, HealthChecks }
 }
 
 function arranged(

@@ -22,13 +22,21 @@ import {
 import { intentionFault, precedenceOf } from '../../model/intention-rules.ts'
 import { timeOf } from '../../model/time.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { judged } from '../acl/noting.ts'
+import { demandStored } from '../acl/denied.ts'
+import { judged, quietly } from '../acl/noting.ts'
 import { INTENTION_FIELDS, makeFilter } from '../filter/filter.ts'
 import { duplicateOf, intentionBetween, intentionById, intentions, matchingIntentions } from '../store/intention.ts'
 import type { ReadTxn } from '../store/rows.ts'
 import { deepEqual } from '../store/same.ts'
-import { isKeptInEntry, serviceIntentions, sourceOf, storedIntentions } from '../store/service-intentions.ts'
+import {
+  intentionsTo,
+  isKeptInEntry,
+  serviceIntentions,
+  sourceOf,
+  storedIntentions,
+} from '../store/service-intentions.ts'
 import { demand, refused, refuseOlder } from './refuse.ts'
+import { demandIntentions } from './stored-names.ts'
 import type { Env, MethodTable } from './table.ts'
 
 const DEFAULT_NAMESPACE = 'default'
@@ -43,7 +51,9 @@ export const intentionMethods = {
       const change = changeOf(txn, args, can, env)
       if (change === undefined) return { answer: '' }
       if ('row' in change) {
-        const body: IntentionRequest = { ...args, Datacenter, Op: change.op, Intention: change.row }
+        // A mutation would be applied in place of the authorized row.
+        const { Mutation: _, ...request } = args
+        const body: IntentionRequest = { ...request, Datacenter, Op: change.op, Intention: change.row }
         return { command: { type: 'Intention', body } }
       }
       const Op = change.entry.Sources === null ? 'delete' : 'upsert'
@@ -68,8 +78,8 @@ export const intentionMethods = {
     run(txn, args, can) {
       const wanted = makeFilter(args.Filter, INTENTION_FIELDS)
       const { Index, Intentions: all } = intentions(txn, args.Legacy)
-      const found = wanted === undefined ? all : all.filter(wanted)
-      const seen = can.all ? found : found.filter((row) => mayReadIntention(can, row))
+      const readable = can.all ? all : all.filter((row) => mayReadIntention(can, row))
+      const seen = wanted === undefined ? readable : readable.filter(wanted)
       return { Index, Intentions: args.Legacy === undefined ? seen.flatMap(asRow) : seen }
     },
   },
@@ -78,8 +88,13 @@ export const intentionMethods = {
     kind: 'read',
     run(txn, { Match }, can) {
       if (Match === null || Match === undefined) throw refused('Match must be specified on args')
-      for (const { Name } of Match.Entries ?? []) if (Name !== '') demand(can, 'intention', 'read', Name)
-      return matchingIntentions(txn, Match)
+      for (const { Name } of Match.Entries ?? []) if (Name !== '') demandIntentions(txn, can, 'read', Name)
+      const found = matchingIntentions(txn, Match)
+      if (can.all) return found
+      // A wildcard applies to the named service; any other match may spell the name differently.
+      const end = (row: Intention) => (Match.Type === 'source' ? row.SourceName : row.DestinationName)
+      const readable = (row: Intention) => end(row) === WILDCARD || mayReadIntention(quietly(can), row)
+      return { ...found, Matches: found.Matches.map((rows) => rows?.filter(readable) ?? null) }
     },
   },
 
@@ -89,6 +104,9 @@ export const intentionMethods = {
       if (Check === null || Check === undefined) throw refused('Check must be specified on args')
       if (Check.SourceType !== CONSUL_SOURCE) throw refused(`unsupported SourceType: ${quoteGo(Check.SourceType)}`)
       if (Check.DestinationName !== '') demand(can, 'service', 'read', Check.DestinationName)
+      for (const row of can.all ? [] : intentionsTo(txn, Check.DestinationName)) {
+        if (row.DestinationName !== Check.DestinationName) demandStored(can, 'service', 'read', row.DestinationName)
+      }
       return { Allowed: allowed(txn, Check, can.connects !== false) }
     },
   },
@@ -158,7 +176,7 @@ function changeOf(txn: ReadTxn, args: IntentionRequest, can: Authorizer, env: En
   const now = timeOf(env.now)
   switch (args.Op) {
     case 'create': {
-      demandWrite(can, asked)
+      demandWrite(txn, can, asked)
       if (asked.ID !== '') throw refused('ID must be empty when creating a new intention')
       const row = finished({ ...asked, ID: env.uuid(), CreatedAt: now, UpdatedAt: now })
       if (!isKeptInEntry(txn, row.DestinationName)) return { op: 'create', row }
@@ -168,8 +186,8 @@ function changeOf(txn: ReadTxn, args: IntentionRequest, can: Authorizer, env: En
     }
     case 'update': {
       const before = existing(txn, asked.ID, 'modify')
-      demandWrite(can, before)
-      if (asked.DestinationName !== '') demandWrite(can, asked)
+      demandWrite(txn, can, before)
+      if (asked.DestinationName !== '') demandWrite(txn, can, asked)
       const row = finished({ ...asked, CreatedAt: before.CreatedAt, UpdatedAt: now })
       const moves = before.DestinationName !== row.DestinationName
       if (!before.fromEntry && !(moves && isKeptInEntry(txn, row.DestinationName))) return { op: 'update', row }
@@ -178,15 +196,15 @@ function changeOf(txn: ReadTxn, args: IntentionRequest, can: Authorizer, env: En
       return inEntry(txn, row, before)
     }
     case 'upsert':
-      demandWrite(can, asked)
+      demandWrite(txn, can, asked)
       return setByName(txn, finished({ ...asked, ID: '' }, true), env)
     case 'delete': {
       const before = asked.ID !== '' ? existing(txn, asked.ID, 'delete') : between(txn, asked)
       if (before === undefined) {
-        demandWrite(can, asked)
+        demandWrite(txn, can, asked)
         return undefined
       }
-      demandWrite(can, before)
+      demandWrite(txn, can, before)
       return before.fromEntry ? outOfEntry(txn, before) : { op: 'delete', row: before }
     }
     default:
@@ -299,7 +317,7 @@ export function mayReadIntention(can: Authorizer, { SourceName, SourcePeer, Dest
 }
 
 /** Nobody may write what has no destination. */
-function demandWrite(can: Authorizer, { DestinationName }: Intention): void {
+function demandWrite(txn: ReadTxn, can: Authorizer, { DestinationName }: Intention): void {
   if (DestinationName === '') throw new ConsulError('permission-denied')
-  demand(can, 'intention', 'write', DestinationName)
+  demandIntentions(txn, can, 'write', DestinationName)
 }

@@ -16,6 +16,7 @@ import { mayReadInstance } from './health.ts'
 import { alsoOfPeers, rightsToImported } from './imported.ts'
 import { mayReadIntention } from './intention.ts'
 import { demand, refused } from './refuse.ts'
+import { demandServiceRead } from './stored-names.ts'
 import { type MethodTable, sliced } from './table.ts'
 
 export const internalMethods = {
@@ -27,9 +28,9 @@ export const internalMethods = {
     if (args.PeerName) throw refused(`this endpoint does not support specifying a peer: ${quoteGo(args.PeerName)}`)
     const wanted = makeFilter(args.Filter, NODE_INFO_FIELDS)
     function* dumpOf(peer: string, rights: Authorizer) {
-      const found = yield* nodeDump(catalogOf(txn, peer))
+      const found = visible(yield* nodeDump(catalogOf(txn, peer)), rights)
       if (wanted !== undefined && found.Dump !== null) found.Dump = found.Dump.filter(wanted)
-      return visible(found, rights)
+      return found
     }
     const own = yield* dumpOf('', can)
     let Index = Math.max(own.Index, txn.counter(PEERING_COUNTER))
@@ -48,7 +49,7 @@ export const internalMethods = {
     function* dumpOf(peer: string, rights: Authorizer) {
       const found = yield* serviceDump(catalogOf(txn, peer), kind)
       if (found.Nodes === null || (rights.all && wanted === undefined)) return found
-      const Nodes = found.Nodes.filter((each) => wanted?.(each) !== false && mayReadInstance(rights, each))
+      const Nodes = found.Nodes.filter((each) => mayReadInstance(rights, each) && wanted?.(each) !== false)
       return { ...found, Nodes }
     }
     const own: Found<IndexedInstances> = args.PeerName ? { Index: 0, Nodes: null } : yield* dumpOf('', can)
@@ -81,7 +82,7 @@ export const internalMethods = {
       if (gateway === undefined || more.length > 0) {
         throw refused(`Expected 1 gateway name, got ${gateway === undefined ? 0 : more.length + 1}`)
       }
-      demand(can, 'service', 'read', gateway.Name)
+      demandServiceRead(txn, can, gateway.Name)
       const { Index: listed, Services } = gatewayServices(txn, gateway.Name)
       const Entries = (Services ?? []).map(({ Service }) => ({ Namespace: gateway.Namespace, Name: Service.Name }))
       const { Index, Matches } = matchingIntentions(txn, { Type: 'destination', Entries })
@@ -94,7 +95,7 @@ export const internalMethods = {
 
   'Internal.ServiceTopology': sliced<'Internal.ServiceTopology'>(function* (txn, { ServiceName, ServiceKind }, can) {
     if (ServiceName === '') throw refused('Must provide a service name')
-    demand(can, 'service', 'read', ServiceName)
+    demandServiceRead(txn, can, ServiceName)
     if (!TOPOLOGY_KINDS.includes(ServiceKind)) throw refused(`unsupported kind ${quoteGo(ServiceKind)}`)
     const found = yield* serviceTopology(txn, ServiceName, ServiceKind, can.connects !== false)
     const seen = can.all ? found.ServiceTopology : seenTopology(found.ServiceTopology, can)
@@ -109,7 +110,7 @@ export const internalMethods = {
     kind: 'read',
     run(txn, args, can) {
       if (args.ServiceName === '') throw refused('Must provide gateway name')
-      demand(can, 'service', 'read', args.ServiceName)
+      demandServiceRead(txn, can, args.ServiceName)
       const found = gatewayInstances(txn, args.ServiceName)
       if (can.all || found.Dump === null) return found
       const seen = found.Dump.filter(

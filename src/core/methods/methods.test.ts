@@ -177,6 +177,8 @@ suite('Catalog.Register', () => {
       )
     assert.throws(() => attempt({}, 'service:write:web'), DENIED)
     attempt({}, 'node:write:a')
+    assert.throws(() => attempt({ ServiceID: 'web' }, 'service:write:web'), DENIED, 'the node owns that check ID')
+    attempt({ ServiceID: 'web' }, 'service:write:web', 'node:write:a')
     attempt({ ServiceID: 'web' }, 'service:write:web')
     assert.throws(() => attempt({ ServiceID: 'web' }, 'node:write:a'), DENIED)
     assert.throws(() => attempt({ ServiceID: 'db' }, 'node:write:a'), /Unknown service ID 'db' for check ID 'c'/)
@@ -545,7 +547,8 @@ test('the server itself answers few methods', () => {
 
 test('coordinates that are no numbers, or of another dimension, are refused', () => {
   const own = { Vec: [0, 0], Error: 1, Adjustment: 0, Height: 0 }
-  const update = (Coord: Coordinate | null) => coordinateUpdate({ Node: 'n', Coord }, own, allowAll)
+  const update = (Coord: Coordinate | null) =>
+    makeCluster().store.read((txn) => coordinateUpdate(txn, { Node: 'n', Coord }, own, allowAll))
   assert.deepEqual(update({ ...own, Vec: [1, 2] }), { Node: 'n', Segment: '', Coord: { ...own, Vec: [1, 2] } })
   assert.throws(() => update({ ...own, Vec: [1, Number.NaN] }), { message: 'invalid coordinate' })
   assert.throws(() => update({ ...own, Height: Number.POSITIVE_INFINITY }), { message: 'invalid coordinate' })

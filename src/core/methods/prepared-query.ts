@@ -219,7 +219,7 @@ function search(
   const suits = suitable(wanted)
   const inMesh = wanted.Connect || connect
   const all = inMesh ? connectInstances(txn, wanted.Service) : checkServiceNodes(txn, wanted.Service)
-  const Nodes = (all.Nodes ?? []).filter((instance) => suits(instance) && mayRead(reader, instance))
+  const Nodes = (all.Nodes ?? []).filter((instance) => mayRead(reader, instance) && suits(instance))
   const found = {
     ...{ Service: wanted.Service, Nodes: shuffle(Nodes, random), DNS, Failovers: 0 },
     ...(Peer ? { Datacenter: '', PeerName: Peer } : { Datacenter: datacenter }),

@@ -7,8 +7,10 @@ import { NANOS_PER_SECOND, type Nanos } from '../../base/units.ts'
 import type { Found } from '../../model/query.ts'
 import type { IndexedSessions, Session, SessionRequest, SessionSpecificRequest } from '../../model/session.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
+import { demandStored } from '../acl/denied.ts'
 import type { ReadTxn } from '../store/rows.ts'
 import { nodeSessions, sessionGet, sessionList } from '../store/session.ts'
+import { storedNodeName } from './catalog-acl.ts'
 import { demand, refused } from './refuse.ts'
 import type { Env, MethodTable } from './table.ts'
 
@@ -64,6 +66,7 @@ export function renewal(txn: ReadTxn, args: SessionSpecificRequest, can: Authori
 function creation(txn: ReadTxn, args: SessionRequest, can: Authorizer, env: Env): SessionRequest {
   if (args.Session.Node === '') throw refused('Must provide Node')
   demand(can, 'session', 'write', args.Session.Node)
+  demandStored(can, 'session', 'write', storedNodeName(txn, args.Session.Node))
   const session = withBehavior(args.Session)
   if (session.TTL !== '') checkTtl(session.TTL, env.sessionTtlMin || TTL_MIN_NANOS)
   let id = env.uuid()

@@ -7,15 +7,29 @@ import { uuidFault } from '../../base/uuid.ts'
 import type { NodeService } from '../../model/catalog.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { HealthCheck } from '../../model/health.ts'
+import type { IntentionRequest } from '../../model/intention.ts'
 import type { TxnError, TxnKVOp, TxnOp, TxnResponse, TxnResult } from '../../model/txn.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
+import { demandStored } from '../acl/denied.ts'
 import { intentionById } from '../store/intention.ts'
 import type { ReadTxn } from '../store/rows.ts'
 import { sessionGet } from '../store/session.ts'
 import { readTxn } from '../store/txn.ts'
 import { vetOwnService } from './catalog.ts'
+import {
+  demandCheckSet,
+  demandImported,
+  demandNode,
+  demandNodeSet,
+  demandStoredCheck,
+  demandStoredService,
+  storedNodeName,
+} from './catalog-acl.ts'
+import { rightsToImported } from './imported.ts'
 import { demand, refused, refuseOlder } from './refuse.ts'
+import { demandIntentions } from './stored-names.ts'
 import type { MethodTable } from './table.ts'
+import { isDelete } from './write-scope.ts'
 
 export const txnMethods = {
   'Txn.Apply': {
@@ -27,9 +41,9 @@ export const txnMethods = {
       if (ops.some(({ KV }) => KV?.Verb === 'get-or-empty')) refuseOlder(env, 'writes beside get-or-empty')
       return { command: { type: 'Txn', body: { ...args, Ops: ops } } }
     },
-    reply(result, _command, _index, can) {
+    reply(result, _command, _index, can, state) {
       if (result.kind !== 'txn') throw refused(`unexpected return type ${result.kind}`)
-      return visible(result.response, can)
+      return state.read((txn) => visible(txn, result.response, can))
     },
   },
 
@@ -39,7 +53,7 @@ export const txnMethods = {
       const { ops, errors } = prepare(txn, args.Ops ?? [], can, around)
       if (errors.length > 0) return { Results: null, Errors: errors }
       const all = readTxn(txn, ops)
-      const seen = visible(all, can)
+      const seen = visible(txn, all, can)
       return args.Token && seen.Results?.length !== all.Results?.length
         ? { ...seen, ResultsFilteredByACLs: true }
         : seen
@@ -71,38 +85,53 @@ function prepare(
   return { ops, errors }
 }
 
-/** In the order in which the state looks for what is to be done. */
+/**
+ * Branches in the order of the state store. Operations are authorized against the state before the transaction. That covers
+ * earlier operations too: any row that an operation meets is either in that state, or was written by an earlier operation,
+ * which the same token had to be allowed.
+ */
 function prepared(txn: ReadTxn, op: TxnOp, can: Authorizer, delays: Delays): TxnOp {
   if (op.KV !== null) {
     vetKey(op.KV, can, delays)
   } else if (op.Intention !== null) {
     // Over HTTP nobody can ask for these, or for sessions, but servers and agents can.
-    const { ID = '', DestinationName = '' } = op.Intention.Intention ?? {}
-    const standing = ID === '' ? undefined : intentionById(txn, ID).Intention
-    for (const name of [standing?.DestinationName ?? DestinationName, DestinationName]) {
-      if (name !== '') demand(can, 'intention', 'write', name)
-    }
+    vetIntention(txn, op.Intention, can)
   } else if (op.Node !== null) {
     if (op.Node.Verb === 'get') return op
     const { ID, Node } = op.Node.Node
     if (Node === '') throw refused('Must provide node')
     const fault = ID === '' ? undefined : uuidFault(ID)
     if (fault !== undefined) throw refused(`Bad node ID: ${fault}`)
-    demand(can, 'node', 'write', Node)
+    if (isDelete(op.Node.Verb)) demandNode(txn, can, Node)
+    else demandNodeSet(txn, can, op.Node.Node)
+    demandImported(can, op.Node.Node)
   } else if (op.Service !== null) {
     if (op.Service.Verb === 'get') return op
     const Service: NodeService = vetOwnService(op.Service.Service, can)
+    demandStoredService(txn, can, op.Service.Node, Service.ID)
+    demandImported(can, Service)
     return { ...op, Service: { ...op.Service, Service } }
   } else if (op.Check !== null) {
     if (op.Check.Verb === 'get') return op
     const Check: HealthCheck = { ...op.Check.Check, CheckID: op.Check.Check.CheckID || op.Check.Check.Name }
     if (Check.ServiceID === '') demand(can, 'node', 'write', Check.Node)
     else demand(can, 'service', 'write', Check.ServiceName)
+    if (isDelete(op.Check.Verb)) demandStoredCheck(txn, can, Check.Node, Check.CheckID)
+    else demandCheckSet(txn, can, Check)
+    demandImported(can, Check)
     return { ...op, Check: { ...op.Check, Check } }
   } else if (op.Session !== null) {
     for (const { Node } of sessionGet(txn, op.Session.Session.ID).Sessions ?? []) demand(can, 'session', 'write', Node)
   }
   return op
+}
+
+function vetIntention(txn: ReadTxn, { Op, Intention, Mutation }: IntentionRequest, can: Authorizer): void {
+  if (Mutation) throw refused('intention mutations are not allowed in a transaction: use Intention.Apply')
+  const { ID = '', DestinationName = '' } = Intention ?? {}
+  if (Op !== 'delete' || DestinationName !== '') demandIntentions(txn, can, 'write', DestinationName)
+  const stored = intentionById(txn, ID).Intention
+  if (stored !== undefined) demandStored(can, 'intention', 'write', stored.DestinationName)
 }
 
 function vetKey({ Verb, DirEnt: { Key } }: TxnKVOp, can: Authorizer, delays: Delays): void {
@@ -126,17 +155,18 @@ function vetKey({ Verb, DirEnt: { Key } }: TxnKVOp, can: Authorizer, delays: Del
   if (Verb === 'lock' && delays.lockDelayed(Key)) throw refused(`failed to lock key ${quoteGo(Key)} due to lock delay`)
 }
 
-function visible(response: TxnResponse, can: Authorizer): TxnResponse {
+function visible(txn: ReadTxn, response: TxnResponse, can: Authorizer): TxnResponse {
   if (can.all || response.Results === null) return response
-  return { ...response, Results: response.Results.filter((result) => mayRead(result, can)) }
+  return { ...response, Results: response.Results.filter((result) => mayRead(txn, result, can)) }
 }
 
-function mayRead({ KV, Node, Service, Check }: TxnResult, can: Authorizer): boolean {
+function mayRead(txn: ReadTxn, { KV, Node, Service, Check }: TxnResult, own: Authorizer): boolean {
+  const can = (Node ?? Service ?? Check)?.PeerName ? rightsToImported(own) : own
   if (KV !== null) return can.allowed('key', 'read', KV.Key)
   if (Node !== null) return can.allowed('node', 'read', Node.Node)
   if (Service !== null) return can.allowed('service', 'read', Service.Service)
   if (Check === null) return true
   return Check.ServiceName !== ''
     ? can.allowed('service', 'read', Check.ServiceName)
-    : can.allowed('node', 'read', Check.Node)
+    : can.allowed('node', 'read', storedNodeName(txn, Check.Node))
 }

@@ -2,6 +2,7 @@
  * `/v1/agent/health/service/…`: how a service of this agent is, for load balancers that look at nothing but the status:
  * 200 passing, 429 warning, 503 critical or in maintenance, 404 unknown (agent/agent_endpoint.go).
  */
+import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { demand } from '../../core/acl/denied.ts'
 import type { HttpResponse } from '../../host/host.ts'
 import type { NodeService } from '../../model/catalog.ts'
@@ -11,7 +12,7 @@ import { agentServiceJson } from '../../wire/json/rows.ts'
 import type { Self } from '../backend.ts'
 import { HttpError } from './errors.ts'
 import { type Exchange, jsonCompact, refuseNamespace } from './exchange.ts'
-import { authorizer, permit } from './permit.ts'
+import { authorizer, mayRead, permit } from './permit.ts'
 
 const STATUS_CODES: Record<string, number> = { passing: 200, warning: 429 }
 const UNHEALTHY = 503
@@ -38,7 +39,7 @@ export async function serviceHealthById(exchange: Exchange): Promise<HttpRespons
     return withReason(answer, reason)
   }
   demand(can, 'service', 'read', found.service.Service)
-  const { code, status, json } = healthOf(backend.self, found.service)
+  const { code, status, json } = healthOf(backend.self, can, found.service)
   return withReason(wantsText(exchange) ? text(code, status) : jsonCompact(exchange, json, code), status)
 }
 
@@ -46,13 +47,13 @@ export async function serviceHealthByName(exchange: Exchange): Promise<HttpRespo
   const { rest, backend } = exchange
   if (rest === '') throw new HttpError(500, 'Missing service Name')
   refuseNamespace(exchange)
-  await permit(exchange, 'service', 'read', rest)
+  const can = await permit(exchange, 'service', 'read', rest)
   let code = NOT_FOUND
   let status = `ServiceName ${rest} Not Found`
   const bodies: string[] = []
   for (const { service } of backend.self.services()) {
     if (service.Service !== rest) continue
-    const health = healthOf(backend.self, service)
+    const health = healthOf(backend.self, can, service)
     bodies.push(health.json)
     // The worst of them all, as the codes are ordered.
     if (code === NOT_FOUND || code < health.code) {
@@ -81,15 +82,16 @@ function withReason(response: HttpResponse, reason: string): HttpResponse {
   return response
 }
 
-/** The service's own checks and those of the node. */
-function healthOf(self: Self, service: NodeService): ServiceHealth {
+/** The service's own checks and those of the node. The latter always count for the status, but are listed only if readable. */
+function healthOf(self: Self, can: Authorizer, service: NodeService): ServiceHealth {
   const checks = self
     .checks()
     .map(({ check }) => check)
     .filter(({ ServiceID }) => ServiceID === service.ID || ServiceID === '')
   const status = aggregate(checks)
   const code = STATUS_CODES[status] ?? UNHEALTHY
-  const list = `[${checks.map(checkJson).join(',')}]`
+  const readable = checks.filter((check) => mayRead(can, check, self.nodeName))
+  const list = `[${readable.map(checkJson).join(',')}]`
   return {
     code,
     status,

@@ -3,11 +3,13 @@
  * and reading the configuration again (`/v1/agent/reload`). Source: agent/agent_endpoint.go.
  */
 import { quoteGo } from '../../base/go-quote.ts'
+import { demandCheckIds } from '../../core/local/authorize.ts'
 import type { HttpResponse } from '../../host/host.ts'
+import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/health.ts'
 import { HttpError } from './errors.ts'
 import { done, type Exchange, refuseNamespace } from './exchange.ts'
 import { token } from './options.ts'
-import { authorizer, permit, permitAgent, unknownService, vetServiceUpdate } from './permit.ts'
+import { authorizer, permitAgent, unknownService, vetServiceUpdate } from './permit.ts'
 
 export async function reload(exchange: Exchange): Promise<HttpResponse> {
   const { backend } = exchange
@@ -18,7 +20,7 @@ export async function reload(exchange: Exchange): Promise<HttpResponse> {
 
 export async function nodeMaintenance(exchange: Exchange): Promise<HttpResponse> {
   const enable = readEnable(exchange)
-  await permit(exchange, 'node', 'write', exchange.backend.self.nodeName)
+  demandCheckIds(await authorizer(exchange), exchange.backend.self, [NODE_MAINTENANCE])
   return maintain(exchange, '', enable)
 }
 
@@ -27,7 +29,9 @@ export async function serviceMaintenance(exchange: Exchange): Promise<HttpRespon
   if (id === '') throw new HttpError(400, 'Missing service ID')
   const enable = readEnable(exchange)
   refuseNamespace(exchange)
-  vetServiceUpdate(await authorizer(exchange), exchange, id)
+  const can = await authorizer(exchange)
+  vetServiceUpdate(can, exchange, id)
+  demandCheckIds(can, backend.self, [SERVICE_MAINTENANCE_PREFIX + id])
   if (!backend.self.services().some(({ service }) => service.ID === id)) {
     throw unknownService(id)
   }

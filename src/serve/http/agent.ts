@@ -7,6 +7,7 @@ import {
   MEMBER_FIELDS,
   makeFilter,
 } from '../../core/filter/filter.ts'
+import { demandCheckRegistration, demandServiceRegistration } from '../../core/local/authorize.ts'
 import type { HttpResponse } from '../../host/host.ts'
 import type { NodeService } from '../../model/catalog.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -25,17 +26,7 @@ import {
 import { HttpError } from './errors.ts'
 import { done, type Exchange, jsonCompact, refuseNamespace, refusePartition, tellFiltered } from './exchange.ts'
 import { token } from './options.ts'
-import {
-  authorizer,
-  mayRead,
-  permit,
-  permitAgent,
-  unknownCheck,
-  vetCheckRegistration,
-  vetCheckUpdate,
-  vetServiceRegistration,
-  vetServiceUpdate,
-} from './permit.ts'
+import { authorizer, mayRead, permit, permitAgent, unknownCheck, vetCheckUpdate, vetServiceUpdate } from './permit.ts'
 
 /** Parts of the answer that are structures in Go keep their order; the others are maps, whose keys are sorted. */
 const STRUCTURES = new Set(['Config', 'Coord', 'Member'])
@@ -61,10 +52,11 @@ export async function members(exchange: Exchange): Promise<HttpResponse> {
   }
   if (wan && !backend.self.inWan) return jsonCompact(exchange, 'null')
   const wanted = makeFilter(params.get('filter'), MEMBER_FIELDS)
-  const found = backend.self.members(wan ? 'wan' : 'lan').filter((member) => wanted?.(member) !== false)
-  const shown = found.filter((member) => can.allowed('node', 'read', member.Name))
+  const all = backend.self.members(wan ? 'wan' : 'lan')
+  const readable = all.filter((member) => can.allowed('node', 'read', member.Name))
+  const shown = wanted === undefined ? readable : readable.filter(wanted)
   const response = jsonCompact(exchange, `[${shown.map(memberJson).join(',')}]`)
-  return tellFiltered(response, shown.length < found.length, token(exchange))
+  return tellFiltered(response, readable.length < all.length, token(exchange))
 }
 
 function memberJson(member: Member): string {
@@ -79,15 +71,15 @@ export async function localServices(exchange: Exchange): Promise<HttpResponse> {
   refuseNamespace(exchange)
   const can = await authorizer(exchange)
   const wanted = makeFilter(exchange.params.get('filter'), AGENT_SERVICE_FIELDS)
-  const services = exchange.backend.self.services().map(({ service }) => service)
-  const found = wanted === undefined ? services : services.filter((service) => wanted(agentView(service)))
-  const shown = found.filter(({ Service }) => can.allowed('service', 'read', Service))
+  const all = exchange.backend.self.services().map(({ service }) => service)
+  const readable = all.filter(({ Service }) => can.allowed('service', 'read', Service))
+  const shown = wanted === undefined ? readable : readable.filter((service) => wanted(agentView(service)))
   const byId = Object.fromEntries(shown.map((service) => [service.ID, service]))
   const response = jsonCompact(
     exchange,
     jsonMap(byId, (service) => agentServiceJson(service, exchange.backend.self.datacenter)),
   )
-  return tellFiltered(response, shown.length < found.length, token(exchange))
+  return tellFiltered(response, readable.length < all.length, token(exchange))
 }
 
 /** A service as filters see it: with the weights that are shown, and only proxies have what belongs to proxies. */
@@ -106,14 +98,14 @@ export async function checks(exchange: Exchange): Promise<HttpResponse> {
   const can = await authorizer(exchange)
   const { self } = exchange.backend
   const all = self.checks().map(({ check }) => check)
-  const found = filterLate(exchange.params.get('filter'), HEALTH_CHECK_FIELDS, all)
-  const shown = found.filter((check) => mayRead(can, check, self.nodeName))
+  const readable = all.filter((check) => mayRead(can, check, self.nodeName))
+  const shown = filterLate(exchange.params.get('filter'), HEALTH_CHECK_FIELDS, readable)
   const byId = Object.fromEntries(shown.map((check) => [check.CheckID, check]))
   const response = jsonCompact(
     exchange,
     jsonMap(byId, (check) => healthCheckJson(check, -1)),
   )
-  return tellFiltered(response, shown.length < found.length, token(exchange))
+  return tellFiltered(response, readable.length < all.length, token(exchange))
 }
 
 export async function join(exchange: Exchange): Promise<HttpResponse> {
@@ -160,7 +152,10 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
     sidecarPorts: backend.self.sidecarPorts,
   })
   const can = await authorizer(exchange)
-  for (const { service } of registrations) vetServiceRegistration(can, exchange, service)
+  const authorize = () => {
+    for (const each of registrations) demandServiceRegistration(can, backend.self, each)
+  }
+  authorize()
   const [registration, sidecar] = registrations
   await backend.self.registerService(registration!, sidecar)
   return done()
@@ -179,8 +174,8 @@ export async function checkRegister(exchange: Exchange): Promise<HttpResponse> {
   const definition = (await decodeBody(exchange, checkDefinitionBody))!
   const { scriptsAllowed } = exchange.door
   const registration = soleCheckRegistration(definition, token(exchange), { scriptsAllowed })
-  vetCheckRegistration(await authorizer(exchange), exchange, registration.check)
   const { self } = exchange.backend
+  demandCheckRegistration(await authorizer(exchange), self, registration.check)
   await self.registerCheck(registration).catch((error: unknown) => {
     const { ServiceID } = registration.check
     const known = ServiceID === '' || self.services().some(({ service }) => service.ID === ServiceID)

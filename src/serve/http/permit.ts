@@ -5,7 +5,7 @@
 import { quoteGo } from '../../base/go-quote.ts'
 import type { Authorizer, Resource } from '../../core/acl/authorizer.ts'
 import { demand } from '../../core/acl/denied.ts'
-import type { NodeService } from '../../model/catalog.ts'
+import { demandCheckIds, demandServiceId } from '../../core/local/authorize.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { Exchange } from './exchange.ts'
@@ -40,43 +40,20 @@ export function mayRead(can: Authorizer, { ServiceName }: HealthCheck, nodeName:
   return ServiceName === '' ? can.allowed('node', 'read', nodeName) : can.allowed('service', 'read', ServiceName)
 }
 
-/** The service as it will be, and the one that it takes the place of. */
-export function vetServiceRegistration(can: Authorizer, exchange: Exchange, service: NodeService): void {
-  if (can.all) return
-  const id = service.ID || service.Service
-  const standing = exchange.backend.self.services().find((each) => each.service.ID === id)?.service
-  demand(can, 'service', 'write', service.Service)
-  if (standing !== undefined) demand(can, 'service', 'write', standing.Service)
-  if (service.Kind === 'connect-proxy') {
-    const { DestinationServiceName: destination } = service.Proxy
-    demand(can, 'service', 'write', destination)
-  }
-}
-
-/** A service that stands already. */
+/** A registered service. */
 export function vetServiceUpdate(can: Authorizer, exchange: Exchange, id: string): void {
   if (can.all) return
-  const standing = exchange.backend.self.services().find(({ service }) => service.ID === id)?.service
-  if (standing === undefined) throw unknownService(id)
-  demand(can, 'service', 'write', standing.Service)
-}
-
-/** The check as it will be, and the one that it takes the place of. */
-export function vetCheckRegistration(can: Authorizer, exchange: Exchange, check: HealthCheck): void {
-  if (can.all) return
   const { self } = exchange.backend
-  const owner = self.services().find(({ service }) => service.ID === check.ServiceID)?.service.Service ?? ''
-  demandOwner(can, check.ServiceID === '' ? '' : owner, self.nodeName)
-  const standing = self.checks().find((each) => each.check.CheckID === check.CheckID)?.check
-  if (standing !== undefined) demandOwner(can, standing.ServiceName, self.nodeName)
+  if (!self.services().some(({ service }) => service.ID === id)) throw unknownService(id)
+  demandServiceId(can, self, id)
 }
 
+/** A registered check. */
 export function vetCheckUpdate(can: Authorizer, exchange: Exchange, id: string): void {
   if (can.all) return
   const { self } = exchange.backend
-  const standing = self.checks().find(({ check }) => check.CheckID === id)?.check
-  if (standing === undefined) throw unknownCheck(id)
-  demandOwner(can, standing.ServiceName, self.nodeName)
+  if (!self.checks().some(({ check }) => check.CheckID === id)) throw unknownCheck(id)
+  demandCheckIds(can, self, [id])
 }
 
 export function unknownService(id: string): ConsulError {
@@ -91,9 +68,4 @@ export function unknownCheck(id: string): ConsulError {
     'not-found',
     `Unknown check ID ${quoteGo(id)}. Ensure that the check ID is passed, not the check name.`,
   )
-}
-
-function demandOwner(can: Authorizer, serviceName: string, nodeName: string): void {
-  if (serviceName !== '') demand(can, 'service', 'write', serviceName)
-  else demand(can, 'node', 'write', nodeName)
 }

@@ -1,0 +1,64 @@
+/** The comparison step of anti-entropy (sync.ts): marks as dirty whatever differs between this node and the catalog. */
+import type { NodeService } from '../../model/catalog.ts'
+import { NO_RUN } from '../../model/check-run.ts'
+import { type HealthCheck, SERF_HEALTH } from '../../model/health.ts'
+import type { Checks } from './checks.ts'
+import type { LocalContext } from './messages.ts'
+import { sameCheck, sameService } from './same.ts'
+import type { CheckEntry, LocalState } from './state.ts'
+
+const CONSUL_SERVICE = 'consul'
+
+export function compareServices(state: LocalState, found: NodeService[]): void {
+  const remote = new Map(found.map((service) => [service.ID, service]))
+  for (const id of state.services.keys()) if (!remote.has(id)) state.dirtyServices.add(id)
+  for (const [id, theirs] of remote) {
+    const entry = state.services.get(id)
+    if (entry === undefined) {
+      if (id === CONSUL_SERVICE) continue
+      state.setService(id, { service: null, token: '', deleted: true })
+      continue
+    }
+    if (entry.deleted || entry.service === null) {
+      state.dirtyServices.add(id)
+      continue
+    }
+    if (theirs.Service !== entry.service.Service) state.reassignedServices.add(id)
+    if (entry.service.EnableTagOverride) entry.service = { ...entry.service, Tags: theirs.Tags }
+    if (sameService(entry.service, theirs)) state.dirtyServices.delete(id)
+    else state.dirtyServices.add(id)
+  }
+}
+
+export function compareChecks({ log }: LocalContext, state: LocalState, checks: Checks, found: HealthCheck[]): void {
+  const remote = new Map(found.map((check) => [check.CheckID, check]))
+  for (const id of state.checks.keys()) if (!remote.has(id)) state.dirtyChecks.add(id)
+  for (const [id, theirs] of remote) {
+    const entry = state.checks.get(id)
+    if (entry === undefined) {
+      if (id === SERF_HEALTH) {
+        log('debug', 'Skipping remote check since it is managed automatically', { check: SERF_HEALTH })
+      } else state.setCheck(id, remoteOnly())
+      continue
+    }
+    if (entry.deleted || entry.check === null) {
+      state.dirtyChecks.add(id)
+      continue
+    }
+    if (theirs.ServiceID !== entry.check.ServiceID) state.reassignedChecks.add(id)
+    if (sameCheck(entry.check, theirs, !checks.isDeferred(id))) state.dirtyChecks.delete(id)
+    else state.dirtyChecks.add(id)
+  }
+}
+
+function remoteOnly(): CheckEntry {
+  return {
+    check: null,
+    run: NO_RUN,
+    token: '',
+    deleted: true,
+    criticalSince: null,
+    lastOutput: '',
+    reapAfterMs: 0,
+  }
+}

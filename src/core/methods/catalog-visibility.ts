@@ -1,0 +1,68 @@
+/**
+ * What a token may read of the catalog.
+ *
+ * `ResultsFilteredByACLs` must not depend on the content of hidden rows. Otherwise a caller could test that content with a
+ * tag, a node meta pair or a status, and read the answer from the header. So the flag is set when ACLs hide any row that
+ * the request names, whether or not the rest of the request would have selected it.
+ */
+
+import type { ServiceRow } from '../../model/catalog.ts'
+import type { HealthCheck } from '../../model/health.ts'
+import type { Authorizer } from '../acl/authorizer.ts'
+import { quietly } from '../acl/noting.ts'
+import { type MetaFilters, pairs } from '../store/catalog-reads.ts'
+import { connectRows } from '../store/connect-reads.ts'
+import type { ReadTxn } from '../store/rows.ts'
+import { SliceCounter, type Slices } from '../store/slices.ts'
+import { serviceNamePrefix } from '../store/tables.ts'
+import { storedNodeName } from './catalog-acl.ts'
+
+/**
+ * For catalog reads that the state store has narrowed by content.
+ * @param candidates the rows before that narrowing
+ * @param mayRead asks `can`, which records a denial
+ * @returns whether any is hidden. The list must then be empty rather than nil, as it would be had a hidden row matched.
+ */
+export function* flagHidden<Row>(
+  can: Authorizer,
+  candidates: () => Iterable<Row>,
+  mayRead: (row: Row) => boolean,
+): Slices<boolean> {
+  if (readsAll(can, 'node') && readsAll(can, 'service')) return false
+  const slice = new SliceCounter()
+  for (const row of candidates()) {
+    if (!mayRead(row)) return true
+    if (slice.full()) yield
+  }
+  return false
+}
+
+export function hasMeta({ NodeMetaFilters }: { NodeMetaFilters?: MetaFilters }): boolean {
+  return pairs(NodeMetaFilters).length > 0
+}
+
+/** All instances of a service, or with `connect` all that take its mesh connections. */
+export function instanceRows(txn: ReadTxn, name: string, connect: boolean | undefined): Iterable<ServiceRow> {
+  return connect ? connectRows(txn, name).rows : txn.by('services-by-name', serviceNamePrefix(name))
+}
+
+/** Services and checks store the node's name as their writer spelled it; rules match the node's own spelling. */
+export function nodeReader(txn: ReadTxn, can: Authorizer): (name: string) => boolean {
+  if (readsAll(can, 'node')) return () => true
+  return (name) => can.allowed('node', 'read', storedNodeName(txn, name))
+}
+
+export function serviceRowReader(txn: ReadTxn, can: Authorizer): (row: ServiceRow) => boolean {
+  const mayReadNode = nodeReader(txn, can)
+  return ({ Node, Service }) => mayReadNode(Node) && can.allowed('service', 'read', Service.Service)
+}
+
+export function checkReader(txn: ReadTxn, can: Authorizer): (check: HealthCheck) => boolean {
+  const mayReadNode = nodeReader(txn, can)
+  return ({ Node, ServiceName }) =>
+    mayReadNode(Node) && (ServiceName === '' || can.allowed('service', 'read', ServiceName))
+}
+
+function readsAll(can: Authorizer, resource: 'node' | 'service'): boolean {
+  return can.all || quietly(can).allowed(resource, 'read-all', '')
+}

@@ -1,0 +1,31 @@
+/**
+ * Config entries and intentions are found by name without regard to case, while ACL rules match exact names. A request that
+ * spells a name differently must also be authorized for the stored spelling.
+ */
+import type { Authorizer } from '../acl/authorizer.ts'
+import { demand, demandStored } from '../acl/denied.ts'
+import { CHAIN_KINDS } from '../store/chain-entries.ts'
+import type { ReadTxn } from '../store/rows.ts'
+import { intentionsTo, storedIntentions } from '../store/service-intentions.ts'
+import { configKey } from '../store/tables.ts'
+
+const SERVICE_KINDS = ['service-defaults', ...CHAIN_KINDS, 'ingress-gateway', 'terminating-gateway']
+
+/** For reads whose response is derived from the config entries of a service. @throws ConsulError permission-denied */
+export function demandServiceRead(txn: ReadTxn, can: Authorizer, name: string): void {
+  if (can.all) return
+  demand(can, 'service', 'read', name)
+  for (const kind of SERVICE_KINDS) {
+    const stored = txn.get('config-entries', configKey(kind, name))
+    if (stored !== undefined) demandStored(can, 'service', 'read', stored.Name)
+  }
+}
+
+/** For the intentions whose destination is this service. @throws ConsulError permission-denied */
+export function demandIntentions(txn: ReadTxn, can: Authorizer, access: 'read' | 'write', destination: string): void {
+  if (can.all) return
+  demand(can, 'intention', access, destination)
+  const entry = storedIntentions(txn, destination)
+  const names = entry === undefined ? intentionsTo(txn, destination).map((row) => row.DestinationName) : [entry.Name]
+  for (const name of names) demandStored(can, 'intention', access, name)
+}

@@ -1,0 +1,129 @@
+/**
+ * Which stored rows decide the authorization of a command, and for which of them the command changes the owner. The leader
+ * uses both to keep a write from being authorized against a row that an earlier, unapplied command is about to replace
+ * (agent/dispatch/pending-writes.ts). Updates that keep the owner, such as a check's status, change no key.
+ */
+import type { Node, NodeService } from '../../model/catalog.ts'
+import type { Command } from '../../model/command.ts'
+import type { HealthCheck } from '../../model/health.ts'
+import type { TxnCatalogVerb, TxnOp } from '../../model/txn.ts'
+import { nodeById } from '../store/catalog.ts'
+import type { ReadTxn } from '../store/rows.ts'
+import { changesNode } from '../store/same.ts'
+import { checkKey, fold, nodeKey, queryKey, serviceKey } from '../store/tables.ts'
+
+/** Opaque keys of rows. */
+export interface WriteScope {
+  /** Includes all of `changes`. */
+  depends: string[]
+  changes: string[]
+}
+
+/** Intentions move between rows and config entries, and are rarely written: one key covers them all. */
+const INTENTIONS = 'intentions'
+
+/** @returns undefined for commands whose authorization depends on no row that can change its owner */
+export function writeScope(txn: ReadTxn, command: Command): WriteScope | undefined {
+  if (command.type === 'KVS') return undefined
+  const scope = new Scope(txn)
+  switch (command.type) {
+    case 'Register': {
+      const { body } = command
+      if (changesNode(body, txn.get('nodes', nodeKey(body.Node)))) scope.setNode({ Node: body.Node, ID: body.ID ?? '' })
+      else scope.node(body.Node, false)
+      if (body.Service) scope.setService(body.Node, body.Service)
+      if (body.Check) scope.setCheck(body.Check)
+      for (const check of body.Checks ?? []) scope.setCheck(check)
+      break
+    }
+    case 'Deregister': {
+      const { Node, ServiceID, CheckID } = command.body
+      if (ServiceID) scope.service(Node, ServiceID, true)
+      else if (CheckID) scope.check(Node, CheckID, true)
+      else scope.node(Node, true)
+      break
+    }
+    case 'Txn':
+      for (const op of command.body.Ops ?? []) scope.operation(op)
+      break
+    case 'Session':
+      if (command.body.Op === 'create') scope.node(command.body.Session.Node, false)
+      break
+    case 'PreparedQuery':
+      scope.add(`query\0${queryKey(command.body.Query?.ID ?? '')}`, true)
+      break
+    case 'Intention':
+      scope.add(INTENTIONS, true)
+      break
+    case 'ConfigEntry':
+      // The method table serializes the writes of config entries, but not against transactions.
+      if (command.body.Entry.Kind === 'service-intentions') scope.add(INTENTIONS, true)
+      break
+  }
+  return scope.depends.length === 0 ? undefined : scope
+}
+
+class Scope implements WriteScope {
+  readonly depends: string[] = []
+  readonly changes: string[] = []
+  readonly #txn: ReadTxn
+
+  constructor(txn: ReadTxn) {
+    this.#txn = txn
+  }
+
+  add(key: string, changed: boolean): void {
+    this.depends.push(key)
+    if (changed) this.changes.push(key)
+  }
+
+  operation({ Intention, Node, Service, Check }: TxnOp): void {
+    if (Intention !== null) this.add(INTENTIONS, true)
+    if (Node !== null && Node.Verb !== 'get') this.setNode(Node.Node)
+    if (Service !== null && Service.Verb !== 'get') {
+      if (isDelete(Service.Verb)) this.service(Service.Node, Service.Service.ID, true)
+      else this.setService(Service.Node, Service.Service)
+    }
+    if (Check !== null && Check.Verb !== 'get') {
+      if (isDelete(Check.Verb)) this.check(Check.Check.Node, Check.Check.CheckID, true)
+      else this.setCheck(Check.Check)
+    }
+  }
+
+  node(name: string, changed: boolean): void {
+    this.add(`node\0${nodeKey(name)}`, changed)
+  }
+
+  /** Deleting a node deletes its services, so they depend on it. */
+  service(node: string, id: string, changed: boolean): void {
+    this.node(node, false)
+    this.add(`service\0${serviceKey(node, id)}`, changed)
+  }
+
+  /** A stored check belongs to its service, and is deleted with it. */
+  check(node: string, id: string, changed: boolean): void {
+    this.service(node, this.#txn.get('checks', checkKey(node, id))?.ServiceID ?? '', false)
+    this.add(`check\0${checkKey(node, id)}`, changed)
+  }
+
+  setNode({ Node, ID }: Pick<Node, 'Node' | 'ID'>): void {
+    this.node(Node, true)
+    if (ID === '') return
+    this.add(`node-id\0${fold(ID)}`, true)
+    const renamed = nodeById(this.#txn, ID)
+    if (renamed !== undefined) this.node(renamed.Node, true)
+  }
+
+  setService(node: string, { ID, Service }: NodeService): void {
+    this.service(node, ID, this.#txn.get('services', serviceKey(node, ID))?.Service.Service !== Service)
+  }
+
+  setCheck({ Node, CheckID, ServiceID }: HealthCheck): void {
+    this.service(Node, ServiceID, false)
+    this.check(Node, CheckID, this.#txn.get('checks', checkKey(Node, CheckID))?.ServiceID !== ServiceID)
+  }
+}
+
+export function isDelete(verb: TxnCatalogVerb): boolean {
+  return verb === 'delete' || verb === 'delete-cas'
+}
