@@ -69,6 +69,7 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'ACL.OIDCAuthURL': () => ({ Auth: { ...login, RedirectURI: '' } }),
   'ACL.OIDCCallback': () => ({ Auth: { ...login, State: 'none', Code: 'none' } }),
   'ACL.ReplicationStatus': none,
+  'ACL.WatchChanges': () => ({ After: -1 }),
 
   'KVS.Apply': (i) => {
     const Op = i.pick(['set', 'cas', 'delete', 'delete-tree', 'lock', 'unlock'] as const)

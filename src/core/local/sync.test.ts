@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
+import type { RegisterRequest } from '../../model/catalog.ts'
 import { asked, Bench, service, ttl, unnamed, web } from './local.testing.ts'
 import { scaleFactor } from './sync.ts'
 
@@ -129,4 +130,35 @@ test('a service comes by the token of whoever registered it, and goes by that of
   // Its own may be gone by then.
   bench.ask({ kind: 'deregister-service', id: 'web' })
   assert.equal(tokenOf('Catalog.Deregister'), 'of the agent')
+})
+
+test('when an ID moves to another service, the agent removes the old row that the new token may not replace', () => {
+  const bench = new Bench({ tokens: { agent: () => 'agent', user: () => '', configured: () => '' } })
+  const register = (name: string, ID: string, checks: string[]) => {
+    const registration = web({
+      service: service(name, { ID }),
+      token: name,
+      checks: checks.map((id) => asked(id, ttl(60))),
+    })
+    bench.ask({ kind: 'register-service', registration })
+  }
+  /** Answers as a server does where each token may write only the service of its name. */
+  const settle = () => {
+    const { services, checks } = bench.catalog
+    for (let call = bench.calls.shift(); call !== undefined; call = bench.calls.shift()) {
+      const { Token, Service, Check } = call.args as Partial<RegisterRequest>
+      const ids = [Service?.ID, checks.get(Check?.CheckID ?? '')?.ServiceID]
+      const isForeign = ids.some((id) => (services.get(id ?? '')?.Service ?? Token) !== Token)
+      if (isForeign) bench.say({ kind: 'failed', id: call.id, code: 'permission-denied', message: 'Permission denied' })
+      else bench.answer(call)
+    }
+    return [services.get('shared')?.Service, checks.get('moves')?.ServiceID]
+  }
+  register('db', 'shared', [])
+  register('db', 'db1', ['moves'])
+  bench.say({ kind: 'start' })
+  assert.deepEqual(settle(), ['db', 'db1'])
+  register('web', 'shared', [])
+  register('web', 'web1', ['moves'])
+  assert.deepEqual(settle(), ['web', 'web1'])
 })
