@@ -91,6 +91,10 @@ export interface Errand {
   serverName?: string
   /** Any certificate will do. */
   skipVerify?: boolean
+  /** Return a redirect to the caller. By default, those of GET requests are followed. */
+  manualRedirect?: boolean
+  /** Takes precedence over the proxies of the environment. */
+  proxyUrl?: string
   timeoutMs: number
 }
 
@@ -100,6 +104,7 @@ export interface ErrandAnswer {
   reason: string
   /** "" where none is told. */
   contentType: string
+  headers?: { [name in 'age' | 'cache-control' | 'location' | 'retry-after']?: string | undefined }
   body: Uint8Array
 }
 

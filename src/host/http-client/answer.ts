@@ -198,7 +198,9 @@ export class AnswerReader implements Answer {
   }
 }
 
-const KEPT = ['content-encoding', 'content-length', 'content-type', 'location', 'transfer-encoding'] as const
+/** The headers that callers see. */
+export const EXPOSED_HEADERS = ['age', 'cache-control', 'location', 'retry-after'] as const
+const KEPT = [...EXPOSED_HEADERS, 'content-encoding', 'content-length', 'content-type', 'transfer-encoding'] as const
 export type Kept = (typeof KEPT)[number]
 
 function isKept(name: string): name is Kept {

@@ -1,7 +1,7 @@
 /** A request to a server that an operator has named, and its whole answer: keys, tokens, what a cluster says of an account. */
 import { quoteGo } from '../../base/go-quote.ts'
 import type { Errand, ErrandAnswer } from '../host.ts'
-import { AnswerReader } from './answer.ts'
+import { AnswerReader, EXPOSED_HEADERS } from './answer.ts'
 import { converse } from './converse.ts'
 import { faultOf } from './fault.ts'
 import { openFor } from './open.ts'
@@ -11,6 +11,7 @@ import { type HttpUrl, parseUrl, resolveUrl, urlText } from './url.ts'
 /** Sets of keys have some kilobytes; whoever answers with more is none of whom we ask. */
 const BODY_BYTES_MAX = 4 << 20
 const REDIRECTS_MAX = 10
+const REDIRECTS = new Set([301, 302, 303, 307, 308])
 const LATE = 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)'
 
 /** @throws Error in Go's words, with the URL but for its password */
@@ -21,9 +22,10 @@ export async function runErrand(errand: Errand): Promise<ErrandAnswer> {
   let url = parseUrl(errand.url)
   try {
     for (let count = 1; ; count++) {
-      const { answer, location } = await once(errand, url, late.signal)
+      const answer = await once(errand, url, late.signal)
+      const location = REDIRECTS.has(answer.status) ? answer.headers?.location : undefined
       // What is sent goes to no one else.
-      if (location === undefined || errand.method !== 'GET') return answer
+      if (location === undefined || errand.method !== 'GET' || errand.manualRedirect) return answer
       if (count >= REDIRECTS_MAX) throw new Error(`stopped after ${REDIRECTS_MAX} redirects`)
       url = resolveUrl(url, location)
     }
@@ -38,7 +40,7 @@ async function once(
   { method, headers, body, timeoutMs, ...wish }: Errand,
   url: HttpUrl,
   signal: AbortSignal,
-): Promise<{ answer: ErrandAnswer; location: string | undefined }> {
+): Promise<ErrandAnswer> {
   if (url.scheme !== 'http' && url.scheme !== 'https') {
     throw new Error(`unsupported protocol scheme ${quoteGo(url.scheme)}`)
   }
@@ -53,7 +55,11 @@ async function once(
   if (fault !== undefined) throw new Error(fault)
   const { skipVerify = false, serverName = '', ca, papers } = wish
   const tls = { skipVerify, serverName, ca, papers }
-  const { socket, proxy } = await openFor(url, { tls, patience: timeoutMs, signal, protocol: 'http/1.1' })
+  const { proxyUrl } = wish
+  const { socket, proxy } = await openFor(url, {
+    ...{ tls, patience: timeoutMs, signal, protocol: 'http/1.1' },
+    ...(proxyUrl && { choose: () => parseUrl(proxyUrl) }),
+  })
   try {
     const chunks: Uint8Array[] = []
     let size = 0
@@ -66,10 +72,8 @@ async function once(
     if (size > BODY_BYTES_MAX) throw new Error(`the answer has more than ${BODY_BYTES_MAX} bytes`)
     const { status, reason } = reader
     const contentType = reader.header('content-type') ?? ''
-    return {
-      answer: { status, reason, contentType, body: Buffer.concat(chunks) },
-      location: [301, 302, 303, 307, 308].includes(status) ? reader.header('location') : undefined,
-    }
+    const exposed = Object.fromEntries(EXPOSED_HEADERS.map((name) => [name, reader.header(name)]))
+    return { status, reason, contentType, headers: exposed, body: Buffer.concat(chunks) }
   } finally {
     socket.destroy()
   }
