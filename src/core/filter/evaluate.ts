@@ -42,7 +42,11 @@ function compileMatch(match: Match, fields: Fields): Test {
   if (!operatorsOf(field).has(operator)) {
     throw new FilterError(`Invalid match operator ${quoteGo(operator)} for selector ${quoteGo(selector.join('.'))}`)
   }
-  return reach({ kind: 'struct', fields }, selector, 0, missing(operator), leafTest(match, field))
+  const leaf = leafTest(match, field)
+  const parent = path.at(-2)
+  const isPattern = operator === 'Matches' || operator === 'Not Matches'
+  const absent = isPattern && parent?.kind === 'map' && parent.strictPatterns ? leaf('') : missing(operator)
+  return reach({ kind: 'struct', fields }, selector, 0, absent, leaf)
 }
 
 /** The fields along the selector; elements of lists count for their lists. */

@@ -12,8 +12,8 @@ export type Field =
   | { kind: 'int' }
   | { kind: 'bool' }
   | { kind: 'list'; of: Field }
-  /** Any text is a key. */
-  | { kind: 'map'; of: Field }
+  /** Any text is a key. `strictPatterns`: `matches` treats a missing key as "", instead of always holding. */
+  | { kind: 'map'; of: Field; strictPatterns?: true }
   | { kind: 'struct'; fields: Fields }
 
 export type Fields = Readonly<Record<string, Field>>

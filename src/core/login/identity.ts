@@ -27,23 +27,19 @@ export interface ServiceAccount {
 
 const text = { kind: 'text' } as const
 const CLAIMS: Fields = {
-  value: { kind: 'map', of: text },
+  // In Consul, `value.team matches "^admin$"` holds for a JWT without that claim, and grants a token.
+  value: { kind: 'map', of: text, strictPatterns: true },
   list: { kind: 'map', of: { kind: 'list', of: text } },
 }
 const SERVICE_ACCOUNT: Fields = {
   serviceaccount: { kind: 'struct', fields: { namespace: text, name: text, uid: text } },
 }
 
-/** Claims that the token does not have are empty. */
+/** A mapped claim that the JWT lacks is absent for selectors, and empty in bind names. */
 export function identityOfClaims(config: TokenConfig, { values, lists }: Claims): Identity {
   const blank = Object.values(config.ClaimMappings).map((name) => [name, ''])
-  const value: Record<string, string> = { ...Object.fromEntries(blank), ...values }
-  const none = Object.values(config.ListClaimMappings).map((name) => [name, []])
-  return {
-    row: { value, list: { ...Object.fromEntries(none), ...lists } },
-    selectable: CLAIMS,
-    names: Object.fromEntries(Object.entries(value).map(([name, each]) => [`value.${name}`, each])),
-  }
+  const variables = [...blank, ...Object.entries(values)].map(([name, each]) => [`value.${name}`, each])
+  return { row: { value: values, list: lists }, selectable: CLAIMS, names: Object.fromEntries(variables) }
 }
 
 export function identityOfAccount(account: ServiceAccount): Identity {

@@ -68,14 +68,26 @@ suite('what a token says', () => {
     })
   })
 
-  test('what it does not say is empty to selectors and names', () => {
-    const config = configured({ ClaimMappings: { a: 'a' }, ListClaimMappings: { l: 'l' } })
-    const nobody = identityOfClaims(config, { values: {}, lists: {} })
-    const empty = rule('service', 'x\x24{value.a}', 'value.a == "" and list.l is empty')
-    assert.equal(ruleFault(empty, blankIdentity(config)), undefined)
-    assert.deepEqual(bindingsFor([empty], nobody, 'dc1', () => undefined).ServiceIdentities, [
-      { ServiceName: 'x', Datacenters: null },
-    ])
+  test('a missing claim is absent for selectors and empty in bind names', () => {
+    const config = configured({ ClaimMappings: { s: 's' }, ListClaimMappings: { g: 'g' } })
+    const bound = (selector: string, payload: Record<string, unknown>) => {
+      const identity = identityOfClaims(config, claimsFrom(payload, config))
+      const rules = [rule('service', 'x\x24{value.s}', selector)]
+      return bindingsFor(rules, identity, 'dc1', () => undefined).ServiceIdentities.map((each) => each.ServiceName)
+    }
+    for (const selector of ['"s" in value', '"g" in list', 'value.s == ""', 'value is not empty']) {
+      assert.deepEqual(bound(selector, {}), [], selector)
+      assert.deepEqual(bound(selector, { s: null, g: null }), [], selector)
+      assert.deepEqual(bound(selector, { s: '', g: [] }), ['x'], selector)
+    }
+    for (const selector of ['"s" not in value', '"g" not in list', 'value.s != ""', 'list.g is empty']) {
+      assert.deepEqual(bound(selector, {}), ['x'], selector)
+      assert.deepEqual(bound(selector, { s: '', g: ['a'] }), [], selector)
+    }
+    assert.deepEqual(bound('value.s matches "^admin$"', { s: 'admin' }), ['xadmin'])
+    assert.deepEqual(bound('value.s matches "^admin$"', {}), [])
+    assert.deepEqual(bound('value.unmapped matches "^admin$"', {}), [])
+    assert.deepEqual(bound('value.s not matches "^admin$"', {}), ['x'])
   })
 })
 
