@@ -118,6 +118,20 @@ suite('logging in', { timeout: 200_000 }, () => {
     await login('served', await sign(second, { sub: 'web' }))
   })
 
+  test('not with a withdrawn key, once the auth method is updated or recreated', async () => {
+    const Config = { JWKSURL: provider.keysUrl, ClaimMappings: { sub: 'name' } }
+    for (const recreate of [false, true]) {
+      const withdrawn = newKey(`withdrawn-${recreate}`)
+      provider.keys.push(withdrawn)
+      await method('withdrawn', 'jwt', Config)
+      await login('withdrawn', await sign(withdrawn, { sub: 'web' }))
+      provider.keys.pop()
+      if (recreate) await ask('DELETE', '/v1/acl/auth-method/withdrawn')
+      await method('withdrawn', 'jwt', Config)
+      await refused('withdrawn', await sign(withdrawn, { sub: 'web' }), 500, /failed to verify id token signature/)
+    }
+  })
+
   test('by a token of a provider that is found by its address', async () => {
     await method('found', 'jwt', { OIDCDiscoveryURL: provider.url, ClaimMappings: { sub: 'name' } })
     const issuer = provider.keys[0]!
@@ -136,6 +150,7 @@ suite('logging in', { timeout: 200_000 }, () => {
     accounts.set(named, { namespace: 'shop', name: 'db', uid: '2', annotations })
     assert.deepEqual((await login('cluster', web)).ServiceIdentities, [{ ServiceName: 'shop-web' }])
     assert.deepEqual((await login('cluster', named)).ServiceIdentities, [{ ServiceName: 'shop-store' }])
+    await login('cluster', `${web}\n`)
     await refused('cluster', unknown, 500, /lookup failed: invalid bearer token/)
     await refused('cluster', 'nonsense', 500, /failed to parse and validate JWT/)
     const other = { ...Config, ServiceAccountJWT: web }

@@ -166,6 +166,9 @@ export async function loginCases(keys: Keys, publicKeys: Omit<Keys, 'certificate
   login('by RSA', withToken(await signed({}, keys.rsa, 'RS256')))
   login('by RSA-PSS', withToken(await signed({}, keys.rsa, 'PS512')))
   login('by Ed25519', withToken(await signed({}, keys.ed, 'EdDSA')))
+  login('a trailing newline', withToken(`${await signed({})}\n`))
+  login('wrapped lines', withToken(` ${(await signed({})).replace(/.{64}/g, '$&\r\n')}`))
+  login('whitespace alone', withToken(' \n'))
   login('with meta', withToken(await signed({}), { Meta: { b: '<x>', a: 'y "q"' } }))
   login('an unknown field', withToken('x', { Odd: 1 }))
   login('odd meta', withToken('x', { Meta: { a: 1 } }))
@@ -186,6 +189,14 @@ export async function loginCases(keys: Keys, publicKeys: Omit<Keys, 'certificate
   method('global tokens', { ...good, Name: 'global', TokenLocality: 'global', MaxTokenTTL: undefined })
   rule('global tokens', { ...bound('x'), AuthMethod: 'global' })
   login('global', { AuthMethod: 'global', BearerToken: await signed({}) })
+  // Mapped claims that the JWT lacks.
+  for (const [i, Selector] of MISSING_CLAIM_SELECTORS.entries()) {
+    const AuthMethod = `missing-${i}`
+    method(`for ${Selector}`, { ...good, Name: AuthMethod })
+    rule(`for ${Selector}`, { ...bound(`x${hole('value.name')}`), AuthMethod, Selector })
+    const BearerToken = await signed({ name: undefined, groups: undefined })
+    login(`without the claim of ${Selector}`, { AuthMethod, BearerToken })
+  }
   return cases
 
   function signed(more: object, key = keys.ec, alg = 'ES256'): Promise<string> {
@@ -201,6 +212,17 @@ const SAID = {
 function encoded(value: object): string {
   return Buffer.from(JSON.stringify(value)).toString('base64url')
 }
+
+const MISSING_CLAIM_SELECTORS = [
+  ...['"name" in value', '"groups" in list', 'value.name == ""', '"" in value.name', 'list.groups is not empty'],
+  ...[
+    '"name" not in value',
+    '"groups" not in list',
+    'value.name != ""',
+    '"" not in value.name',
+    'list.groups is empty',
+  ],
+]
 
 const SELECTORS = [
   ...['value.nope==x', 'nope', 'nope==x', 'value.name', 'value.name is empty', '"a" in list.groups'],

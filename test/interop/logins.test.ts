@@ -80,7 +80,7 @@ async function newKeys(): Promise<Keys> {
 const [, , real] = process.argv
 if (real !== undefined && existsSync(real)) {
   const keys = await newKeys()
-  const answers = await answersOf(keys, ['-grpc-tls-port=-1'], real)
+  const answers = await answersOf(keys, ['-grpc-tls-port=-1', '-bind=127.0.0.1'], real)
   writeFileSync(RECORDED, `${JSON.stringify({ keys, answers } satisfies Recorded, null, 1)}\n`)
 } else {
   suite('logins, as Consul answers them', { timeout: 120_000 }, async () => {

@@ -36,7 +36,7 @@ export function sign(key: SigningKey, said: Said): Promise<string> {
   return new SignJWT(claims).setProtectedHeader({ alg: key.algorithm, kid: key.id }).sign(key.secret)
 }
 
-function publicJwk({ id, secret, algorithm }: SigningKey): JWK {
+export function publicJwk({ id, secret, algorithm }: SigningKey): JWK {
   const { d: _d, p: _p, q: _q, dp: _dp, dq: _dq, qi: _qi, ...jwk } = secret.export({ format: 'jwk' }) as JWK
   return { ...jwk, kid: id, alg: algorithm, use: 'sig' }
 }
@@ -84,7 +84,7 @@ export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
   const provider: Provider = {
     url,
     keysUrl: `${url}/keys`,
-    client: { id: 'consul', secret: 'between us' },
+    client: { id: 'consul-1.apps_example', secret: 'between us-_.~' },
     keys: [newKey('one', 'RS256')],
     claims: {},
     info: {},

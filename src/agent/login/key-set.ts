@@ -1,7 +1,8 @@
-/** Keys that a server publishes. They are asked for anew when a token comes that none of them has signed: keys change. */
+/** Fetches and caches a JSON Web Key Set (RFC 7517). */
+import type { Instant, Millis } from '../../base/units.ts'
 import type { Errand, ErrandAnswer } from '../../host/host.ts'
 import { JsonError } from '../../wire/json/decode.ts'
-import { headerOf, isSignedBy, type JWK, jsonOf, type Key, tokenFault } from './signatures.ts'
+import { headerOf, isSignedBy, type JWK, jsonOf, tokenFault } from './signatures.ts'
 
 export type Ask = (errand: Errand) => Promise<ErrandAnswer>
 
@@ -15,64 +16,117 @@ export interface Got {
   /** Of an answer that is not 200: its status, and what else it says. */
   refusal?: { reason: string; text: string }
   json: Record<string, unknown>
+  headers: ErrandAnswer['headers']
 }
 
 /** @throws Error whose message says why there is no answer; JsonError, for one that makes no sense */
 export async function getJson(ask: Ask, url: string, ca: string): Promise<Got> {
   const errand = { method: 'GET', url, headers: { Accept: 'application/json' }, body: '' } as const
-  const { status, reason, body } = await ask({ ...errand, timeoutMs: PATIENCE_MS, ...(ca !== '' && { ca }) })
-  if (status === 200) return { json: jsonOf(body) }
-  return { refusal: { reason, text: Buffer.from(body).toString().slice(0, TOLD_CHARS_MAX) }, json: {} }
+  const { status, reason, headers, body } = await ask({ ...errand, timeoutMs: PATIENCE_MS, ...(ca !== '' && { ca }) })
+  if (status === 200) return { json: jsonOf(body), headers }
+  return { refusal: { reason, text: Buffer.from(body).toString().slice(0, TOLD_CHARS_MAX) }, json: {}, headers }
 }
 
 export interface KeySet {
-  /** @throws Error whose message says why the token is not to be trusted, or nobody can tell */
+  /** Fetches the keys now. @throws Error that says why they are unavailable */
+  load(): Promise<void>
+  /** @throws Error that says why the signature is invalid or cannot be checked */
   verify(token: string): Promise<void>
 }
 
+export interface KeySetDeps {
+  ask: Ask
+  now(): Instant
+}
+
+/** How long keys are cached when the response does not say, and at most. */
+const DEFAULT_TTL_MS: Millis = 300_000
+const TTL_MS_MAX: Millis = 3_600_000
+/** While the server fails, expired keys stay in use and are refreshed this often. */
+const ERROR_BACKOFF_MS: Millis = 60_000
+/** Anyone can send a JWT that no cached key verifies, so the fetches that those cause are rate limited. */
+const MISS_INTERVAL_MS: Millis = 5_000
+const MISS_BURST = 3
+/** A stricter limit applies while the response's `max-age` says that the keys are current. */
+const FRESH_MISS_INTERVAL_MS: Millis = 30_000
+
 const UNKNOWN_KEY = 'failed to verify id token signature'
 
-export function remoteKeySet(ask: Ask, url: string, ca: string): KeySet {
-  let known: JWK[] = []
-  let coming: Promise<JWK[]> | undefined
+export function remoteKeySet({ ask, now }: KeySetDeps, url: string, ca: string): KeySet {
+  let keys: JWK[] = []
+  let expiresAt = Number.NEGATIVE_INFINITY
+  let nextMissFetchAt = Number.NEGATIVE_INFINITY
+  let lastError: Error | undefined
+  let inFlight: Promise<void> | undefined
 
-  async function fetched(): Promise<JWK[]> {
-    const { refusal, json } = await getJson(ask, url, ca).catch((error: Error) => {
+  async function fetchKeys(): Promise<void> {
+    const { refusal, json, headers } = await getJson(ask, url, ca).catch((error: Error) => {
       const what = error instanceof JsonError ? 'failed to decode keys:' : 'get keys failed'
       throw new Error(`fetching keys oidc: ${what} ${error.message}`, { cause: error })
     })
     if (refusal !== undefined) {
       throw new Error(`fetching keys oidc: get keys failed: ${refusal.reason} ${refusal.text}`)
     }
-    const keys = Array.isArray(json.keys) ? json.keys : []
-    known = keys.filter((key): key is JWK => typeof key === 'object' && key !== null)
-    return known
+    const published: unknown[] = Array.isArray(json.keys) ? json.keys : []
+    keys = published.filter((key): key is JWK => typeof key === 'object' && key !== null).map(normalized)
+    const ttl = freshnessOf(headers)
+    expiresAt = now() + Math.min(ttl ?? DEFAULT_TTL_MS, TTL_MS_MAX)
+    if (ttl) nextMissFetchAt = Math.max(nextMissFetchAt, now() + Math.min(ttl, FRESH_MISS_INTERVAL_MS))
+    lastError = undefined
+  }
+
+  /** Concurrent callers share one request. A failure keeps the cached keys. */
+  function refresh(): Promise<void> {
+    inFlight ??= fetchKeys()
+      .catch((error: Error) => {
+        lastError = error
+        expiresAt = Math.max(expiresAt, now() + ERROR_BACKOFF_MS)
+      })
+      .finally(() => {
+        inFlight = undefined
+      })
+    return inFlight
+  }
+
+  function allowMissFetch(): boolean {
+    if (now() < nextMissFetchAt) return false
+    nextMissFetchAt = Math.max(nextMissFetchAt, now() - (MISS_BURST - 1) * MISS_INTERVAL_MS) + MISS_INTERVAL_MS
+    return true
   }
 
   return {
+    async load() {
+      await refresh()
+      if (lastError !== undefined) throw lastError
+    },
+
     async verify(token) {
       const fault = tokenFault(token)
       if (fault !== undefined) throw new Error(`oidc: malformed jwt: ${fault}`)
-      const kid = headerOf(token).kid
-      const fitting = (keys: JWK[]): Key[] => keys.filter((key) => kid === undefined || kid === '' || key.kid === kid)
-      if (await isSignedBy(token, fitting(known))) return
-      // Whoever asks meanwhile waits for the same answer.
-      coming ??= fetched().finally(() => {
-        coming = undefined
-      })
-      if (!(await isSignedBy(token, fitting(await coming)))) throw new Error(UNKNOWN_KEY)
+      const { kid = '' } = headerOf(token)
+      const verifiesWith = (all: JWK[]) => isSignedBy(token, kid === '' ? all : all.filter((key) => key.kid === kid))
+      const cached = keys
+      const hit = await verifiesWith(cached)
+      if (hit ? now() >= expiresAt : inFlight !== undefined || allowMissFetch()) await refresh()
+      if (keys === cached ? hit : await verifiesWith(keys)) return
+      throw lastError ?? new Error(UNKNOWN_KEY)
     },
   }
 }
 
-/** Signed by nobody: a set that can be had says just that. */
-const PROBE = 'eyJhbGciOiJSUzI1NiJ9.e30.AA'
+/** The remaining freshness lifetime of a response (RFC 9111 section 4.2); undefined if it states none. */
+function freshnessOf(headers: ErrandAnswer['headers']): Millis | undefined {
+  const directives = headers?.['cache-control'] ?? ''
+  if (/(?:^|,)\s*no-(?:store|cache)\s*(?:,|$)/i.test(directives)) return 0
+  const maxAge = /(?:^|,)\s*max-age="?(\d{1,12})/i.exec(directives)?.[1]
+  if (maxAge === undefined) return undefined
+  const age = Number(/^\d{1,12}$/.exec(headers?.age ?? '')?.[0] ?? 0)
+  return Math.max(0, Number(maxAge) - age) * 1000
+}
 
-/** What keeps the keys from being had. */
-export async function keySetFault(set: KeySet): Promise<string | undefined> {
-  const error = await set.verify(PROBE).then(
-    () => undefined,
-    (error: Error) => error.message,
-  )
-  return error === UNKNOWN_KEY ? undefined : error
+/** `jose` rejects empty members and a public key that lists "sign", both of which providers publish. */
+function normalized({ use, alg, key_ops, ...key }: JWK): JWK {
+  const operations = Array.isArray(key_ops) ? key_ops : []
+  const isForSignatures = operations.length === 0 || operations.includes('verify') || operations.includes('sign')
+  return { ...key, ...(use && { use }), ...(alg && { alg }), ...(!isForSignatures && { key_ops: operations }) }
 }

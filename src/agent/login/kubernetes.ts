@@ -4,16 +4,24 @@
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
+import type { Millis } from '../../base/units.ts'
 import { refused } from '../../core/login/claims.ts'
 import type { KubernetesConfig } from '../../core/login/config.ts'
 import type { ServiceAccount } from '../../core/login/identity.ts'
+import type { Errand, ErrandAnswer, Host } from '../../host/host.ts'
 import { parseUrl } from '../../host/http-client/url.ts'
 import type { Ask } from './key-set.ts'
 import { jsonOf, tokenFault } from './signatures.ts'
 
 const NAME_ANNOTATION = 'consul.hashicorp.com/service-name'
 const PATIENCE_MS = 30_000
+/** As in client-go. */
+const RETRIES_MAX = 10
 const HAS_SCHEME = /^[a-z][a-z\d+.-]*:\/\//i
+
+export interface KubernetesDeps extends Pick<Host, 'now' | 'wake'> {
+  ask: Ask
+}
 
 /** What the API says, as far as it matters here. */
 interface Reply {
@@ -23,11 +31,15 @@ interface Reply {
 }
 
 /** @throws ConsulError refused */
-export async function serviceAccount(ask: Ask, config: KubernetesConfig, token: string): Promise<ServiceAccount> {
+export async function serviceAccount(
+  deps: KubernetesDeps,
+  config: KubernetesConfig,
+  token: string,
+): Promise<ServiceAccount> {
   const malformed = tokenFault(token)
   if (malformed !== undefined) throw refused(`failed to parse and validate JWT: ${malformed}`)
   const review = { kind: 'TokenReview', apiVersion: 'authentication.k8s.io/v1', spec: { token } }
-  const { status = {} } = await call(ask, config, '/apis/authentication.k8s.io/v1/tokenreviews', review)
+  const { status = {} } = await call(deps, config, '/apis/authentication.k8s.io/v1/tokenreviews', review)
   const failed = (why: string) => refused(`lookup failed: ${why}`)
   if (typeof status.error === 'string' && status.error !== '') throw failed(status.error)
   if (status.authenticated !== true) throw failed('service account jwt not valid')
@@ -36,15 +48,15 @@ export async function serviceAccount(ask: Ask, config: KubernetesConfig, token: 
   if (parts.length !== 4) throw failed('unexpected username format')
   if (system !== 'system' || kind !== 'serviceaccount') throw failed('username returned is not a service account')
   const place = `/api/v1/namespaces/${encodeURIComponent(namespace)}/serviceaccounts/${encodeURIComponent(account)}`
-  const { metadata } = await call(ask, config, place).catch((error: Error) => {
+  const { metadata } = await call(deps, config, place).catch((error: Error) => {
     throw refused(`annotation lookup failed: ${error.message}`)
   })
   const name = metadata?.annotations?.[NAME_ANNOTATION]
   return { namespace, name: typeof name === 'string' ? name : account, uid: String(status.user?.uid ?? '') }
 }
 
-async function call(ask: Ask, config: KubernetesConfig, path: string, body?: object): Promise<Reply> {
-  const answer = await ask({
+async function call(deps: KubernetesDeps, config: KubernetesConfig, path: string, body?: object): Promise<Reply> {
+  const answer = await sendWithRetries(deps, {
     method: body === undefined ? 'GET' : 'POST',
     url: baseOf(config.Host) + path,
     headers: {
@@ -61,6 +73,23 @@ async function call(ask: Ask, config: KubernetesConfig, path: string, body?: obj
   const reply = replyIn(answer.body)
   if (answer.status >= 200 && answer.status <= 299 && reply !== undefined) return reply
   throw refused(typeof reply?.message === 'string' ? reply.message : `the Kubernetes API has answered ${answer.reason}`)
+}
+
+async function sendWithRetries({ ask, now, wake }: KubernetesDeps, request: Errand): Promise<ErrandAnswer> {
+  const deadline = now() + request.timeoutMs
+  for (let retries = 0; ; retries++) {
+    const response = await ask(request)
+    const delay = retryDelay(response)
+    if (delay === undefined || retries === RETRIES_MAX || now() + delay >= deadline) return response
+    await new Promise<void>((resolve) => wake(now() + delay, resolve))
+  }
+}
+
+/** Throttled requests are retried, and so are server errors that carry `Retry-After`. */
+function retryDelay({ status, headers }: ErrandAnswer): Millis | undefined {
+  const seconds = /^\d+$/.exec(headers?.['retry-after'] ?? '')?.[0]
+  if (status === 429) return Number(seconds ?? 1) * 1000
+  return status >= 500 && seconds !== undefined ? Number(seconds) * 1000 : undefined
 }
 
 function replyIn(body: Uint8Array): Reply | undefined {

@@ -3,14 +3,14 @@
  * traded here for a token that says it. The package `openid-client` speaks the protocol, and loads with the first login.
  * Sources: OpenID Connect Core 1.0 section 3.1; Consul's internal/go-sso/oidcauth/oidc.go.
  */
-import type { Configuration, ServerMetadata } from 'openid-client'
+import type { ClientAuth, ServerMetadata } from 'openid-client'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { claimsFrom, type Payload, refused } from '../../core/login/claims.ts'
 import type { TokenConfig } from '../../core/login/config.ts'
 import { type Identity, identityOfClaims } from '../../core/login/identity.ts'
 import type { Ask } from './key-set.ts'
-import { type Provider, providedClaims } from './provider.ts'
+import { issuerAlias, type Provider, providedClaims } from './provider.ts'
 import { isAllowedRedirect } from './redirects.ts'
 
 /** A login that has begun. */
@@ -42,19 +42,50 @@ export function codeFlow(
   const { code_challenge_methods_supported: challenges = [] } = metadata
   const isChallenged = challenges.includes('S256')
 
-  async function open(redirect: string): Promise<{ oidc: typeof import('openid-client'); client: Configuration }> {
+  /** @param send performs the library's HTTP requests */
+  async function open(
+    redirect: string,
+    send = (request: Fetch) => fetched(ask, config, request),
+    issuer = metadata.issuer,
+  ) {
     const oidc = await import('openid-client')
+    const { OIDCClientID: id, OIDCClientSecret: secret } = config
     const { token_endpoint_auth_methods_supported: ways = ['client_secret_basic'] } = metadata
-    const isBasic = ways.includes('client_secret_basic')
-    const prove = isBasic ? oidc.ClientSecretBasic : oidc.ClientSecretPost
-    const client = new oidc.Configuration(metadata, config.OIDCClientID, {}, prove(config.OIDCClientSecret))
+    const auth = ways.includes('client_secret_basic') ? basicAuth(id, secret) : oidc.ClientSecretPost(secret)
+    const client = new oidc.Configuration({ ...metadata, issuer }, id, {}, auth)
     oidc.allowInsecureRequests(client)
     client[oidc.customFetch] = (url, { method, headers, body }) => {
       // The library tidies it up, and providers compare it letter by letter.
       if (body instanceof URLSearchParams && body.has('redirect_uri')) body.set('redirect_uri', redirect)
-      return fetched(ask, config, { url, method, headers, body })
+      return send({ url, method, headers, body })
     }
     return { oidc, client }
+  }
+
+  async function exchangeCode({ redirect, state, nonce, verifier }: Begun, code: string) {
+    const callback = new URL(redirect)
+    callback.search = new URLSearchParams({ code, state }).toString()
+    const checks = {
+      ...{ expectedState: state, expectedNonce: nonce, idTokenExpected: true },
+      ...(isChallenged && { pkceCodeVerifier: verifier }),
+    }
+    // A code is valid once, and the library accepts one issuer: an alias is checked against the same response.
+    let response: Promise<Response> | undefined
+    const sendOnce = async (request: Fetch) => {
+      response ??= fetched(ask, config, request)
+      return (await response).clone()
+    }
+    const grant = async (issuer: string) => {
+      const { oidc, client } = await open(redirect, sendOnce, issuer)
+      return oidc.authorizationCodeGrant(client, callback, checks)
+    }
+    const alias = issuerAlias(metadata.issuer)
+    try {
+      return await Promise.any([metadata.issuer, ...(alias === undefined ? [] : [alias])].map(grant))
+    } catch (error) {
+      const [first] = (error as AggregateError).errors
+      throw refused(`Provider login failed: Error exchanging oidc code: ${innermost(first)}`)
+    }
   }
 
   async function more(
@@ -88,23 +119,12 @@ export function codeFlow(
       return url.href
     },
 
-    async finish({ redirect, state, nonce, verifier }, code, now) {
-      const opened = await open(redirect)
-      const answered = new URL(redirect)
-      answered.search = new URLSearchParams({ code, state }).toString()
-      const checks = {
-        ...{ expectedState: state, expectedNonce: nonce, idTokenExpected: true },
-        ...(isChallenged && { pkceCodeVerifier: verifier }),
-      }
-      const tokens = await opened.oidc
-        .authorizationCodeGrant(opened.client, answered, checks)
-        .catch((error: unknown) => {
-          throw refused(`Provider login failed: Error exchanging oidc code: ${innermost(error)}`)
-        })
+    async finish(begun, code, now) {
+      const tokens = await exchangeCode(begun, code)
       try {
         const proved = await providedClaims(provider, config, tokens.id_token!, now, config.OIDCClientID)
         const { nonce: _, ...claims } = proved
-        const info = await more(opened, tokens.access_token, String(claims.sub))
+        const info = await more(await open(begun.redirect), tokens.access_token, String(claims.sub))
         const all = { ...claims, ...info }
         if (config.VerboseOIDCLogging) log.debug('OIDC provider response', { claims: JSON.stringify(all) })
         return identityOfClaims(config, claimsFrom(all, config))
@@ -112,6 +132,17 @@ export function codeFlow(
         throw refused(`Token verification failed: ${messageOf(error)}`)
       }
     },
+  }
+}
+
+/** Escapes as Go's oauth2 package does. The library's own version also escapes `-_.~`, which some providers do not decode. */
+function basicAuth(id: string, secret: string): ClientAuth {
+  const escaped = (text: string) =>
+    encodeURIComponent(text)
+      .replace(/[!'()*]/g, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`)
+      .replaceAll('%20', '+')
+  return (_server, _client, _body, headers) => {
+    headers.set('authorization', `Basic ${btoa(`${escaped(id)}:${escaped(secret)}`)}`)
   }
 }
 

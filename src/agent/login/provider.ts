@@ -6,7 +6,7 @@ import { quoteGo } from '../../base/go-quote.ts'
 import { audienceFault, type Payload, refused } from '../../core/login/claims.ts'
 import type { TokenConfig } from '../../core/login/config.ts'
 import { JsonError } from '../../wire/json/decode.ts'
-import { type Ask, getJson, type KeySet, remoteKeySet } from './key-set.ts'
+import { getJson, type KeySet, type KeySetDeps, remoteKeySet } from './key-set.ts'
 import { headerOf, readClaims, tokenFault } from './signatures.ts'
 
 export interface Provider {
@@ -16,9 +16,9 @@ export interface Provider {
 }
 
 /** @throws Error whose message says why there is none */
-export async function discover(ask: Ask, url: string, ca: string): Promise<Provider> {
+export async function discover(deps: KeySetDeps, url: string, ca: string): Promise<Provider> {
   const place = `${url.replace(/\/$/, '')}/.well-known/openid-configuration`
-  const { refusal, json } = await getJson(ask, place, ca).catch((error: Error) => {
+  const { refusal, json } = await getJson(deps.ask, place, ca).catch((error: Error) => {
     if (!(error instanceof JsonError)) throw error
     throw new Error(`oidc: failed to decode provider discovery object: ${error.message}`, { cause: error })
   })
@@ -27,7 +27,12 @@ export async function discover(ask: Ask, url: string, ca: string): Promise<Provi
     const [wanted, given] = [quoteGo(url), quoteGo(String(json.issuer ?? ''))]
     throw new Error(`oidc: issuer did not match the issuer returned by provider, expected ${wanted} got ${given}`)
   }
-  return { metadata: { ...json, issuer: url }, keys: remoteKeySet(ask, String(json.jwks_uri ?? ''), ca) }
+  return { metadata: { ...json, issuer: url }, keys: remoteKeySet(deps, String(json.jwks_uri ?? ''), ca) }
+}
+
+/** Google documents that its ID tokens may name the issuer without a scheme. No other provider gets this exception. */
+export function issuerAlias(issuer: string): string | undefined {
+  return issuer === 'https://accounts.google.com' ? 'accounts.google.com' : undefined
 }
 
 /** By which the clocks of provider and cluster may differ where a token does not hold yet. */
@@ -50,7 +55,7 @@ export async function providedClaims(
   if (malformed !== undefined) throw invalid(`oidc: malformed jwt: ${malformed}`)
   const { payload, claims } = readClaims(token, (why) => invalid(`oidc: failed to unmarshal claims: ${why}`))
   const { issuer, audience, expires, notBefore } = claims
-  if (issuer !== metadata.issuer) {
+  if (issuer !== metadata.issuer && issuer !== issuerAlias(metadata.issuer)) {
     const [wanted, given] = [quoteGo(metadata.issuer), quoteGo(issuer)]
     throw invalid(`oidc: id token issued by a different provider, expected ${wanted} got ${given}`)
   }

@@ -34,6 +34,11 @@ export function readKey(pem: string): KeyObject | string {
   return ['rsa', 'ec', 'ed25519'].includes(key.asymmetricKeyType ?? '') ? key : NO_KEY
 }
 
+/** Like go-jose, ignore whitespace anywhere in a JWT: token files usually end with a newline. */
+export function withoutWhitespace(token: string): string {
+  return token.replace(/\p{White_Space}/gu, '')
+}
+
 /** Why the text is no signed token at all. */
 export function tokenFault(token: string): string | undefined {
   const parts = token.split('.')

@@ -5,17 +5,18 @@
 import { quoteGo } from '../../base/go-quote.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import type { Instant } from '../../base/units.ts'
 import { claimsFault, claimsFrom, type Payload, refused } from '../../core/login/claims.ts'
 import { configOf, type KubernetesConfig, type TokenConfig } from '../../core/login/config.ts'
 import { type Identity, identityOfAccount, identityOfClaims } from '../../core/login/identity.ts'
 import type { Host } from '../../host/host.ts'
 import type { AclAuthMethod } from '../../model/acl.ts'
 import { hasCertificate } from './certificates.ts'
-import { type Ask, type KeySet, keySetFault, remoteKeySet } from './key-set.ts'
+import { type Ask, type KeySet, remoteKeySet } from './key-set.ts'
 import { hostFault, serviceAccount } from './kubernetes.ts'
 import { type CodeFlow, codeFlow } from './oidc.ts'
 import { discover, type Provider, providedClaims } from './provider.ts'
-import { isSignedBy, type Read, readClaims, readKey, tokenFault } from './signatures.ts'
+import { isSignedBy, type Read, readClaims, readKey, tokenFault, withoutWhitespace } from './signatures.ts'
 
 export interface Voucher {
   /** Rejects with ConsulError refused, for a token that is not good here. */
@@ -34,14 +35,15 @@ export interface Vouchers {
 /** Few clusters have more methods than that; those are made anew when they are used. */
 const KNOWN_MAX = 100
 
-export function makeVouchers(host: Pick<Host, 'ask' | 'date'>, log: Log): Vouchers {
-  /** By what they are made of, the last used last. */
+export function makeVouchers(host: Pick<Host, 'ask' | 'date' | 'now' | 'wake'>, log: Log): Vouchers {
+  /** By revision of the auth method, in least-recently-used order. */
   const known = new Map<string, Promise<Voucher>>()
   const now = () => host.date() / 1000
   const ask: Ask = (errand) => {
     if (host.ask === undefined) return Promise.reject(new Error('nobody outside can be asked'))
     return host.ask(errand)
   }
+  const deps = { ask, now: () => host.now(), wake: (at: Instant, run: () => void) => host.wake(at, run) }
 
   /** Rejects with what is wrong. */
   async function open(method: AclAuthMethod): Promise<Voucher> {
@@ -51,21 +53,23 @@ export function makeVouchers(host: Pick<Host, 'ask' | 'date'>, log: Log): Vouche
     const { OIDCDiscoveryURL: provider, OIDCDiscoveryCACert, JWKSURL, JWKSCACert } = config
     if (provider !== '') {
       checkAuthority('OIDCDiscoveryCACert', OIDCDiscoveryCACert)
-      const found = await discover(ask, provider, OIDCDiscoveryCACert).catch((error: Error) => {
+      const found = await discover(deps, provider, OIDCDiscoveryCACert).catch((error: Error) => {
         throw new Error(`error checking OIDCDiscoveryURL: ${error.message}`, { cause: error })
       })
       return ofProvider(config, found)
     }
     if (JWKSURL === '') return ofKeys(config)
     checkAuthority('JWKSCACert', JWKSCACert)
-    const keys = remoteKeySet(ask, JWKSURL, JWKSCACert)
-    const fault = await keySetFault(keys)
-    if (fault !== undefined) throw new Error(`error checking JWKSURL: ${fault}`)
+    const keys = remoteKeySet(deps, JWKSURL, JWKSCACert)
+    await keys.load().catch((error: Error) => {
+      throw new Error(`error checking JWKSURL: ${error.message}`, { cause: error })
+    })
     return ofKeySet(config, keys)
   }
 
   function ofCluster(config: KubernetesConfig): Voucher {
-    const { Host: host, CACert, ServiceAccountJWT } = config
+    const { Host: host, CACert } = config
+    const ServiceAccountJWT = withoutWhitespace(config.ServiceAccountJWT)
     if (!hasCertificate(CACert)) {
       throw new Error('error parsing kubernetes ca cert: data does not contain any valid RSA or ECDSA certificates')
     }
@@ -73,7 +77,8 @@ export function makeVouchers(host: Pick<Host, 'ask' | 'date'>, log: Log): Vouche
     if (fault !== undefined) throw new Error(`Config.ServiceAccountJWT is not a valid JWT: ${fault}`)
     const wrongHost = hostFault(host)
     if (wrongHost !== undefined) throw new Error(wrongHost)
-    return { identify: async (bearer) => identityOfAccount(await serviceAccount(ask, config, bearer)) }
+    const api = { ...config, ServiceAccountJWT }
+    return { identify: async (bearer) => identityOfAccount(await serviceAccount(deps, api, withoutWhitespace(bearer))) }
   }
 
   function ofProvider(config: TokenConfig, provider: Provider): Voucher {
@@ -125,8 +130,9 @@ export function makeVouchers(host: Pick<Host, 'ask' | 'date'>, log: Log): Vouche
       ),
 
     async of(method) {
-      const { Name, Type, Config } = method
-      const kept = JSON.stringify([Type, Config])
+      const { Name, Type, Config, ModifyIndex } = method
+      // Updating or recreating an auth method discards its cached keys, even if its configuration is the same.
+      const kept = JSON.stringify([Name, ModifyIndex, Type, Config])
       const found = known.get(kept) ?? open(method)
       known.delete(kept)
       known.set(kept, found)
@@ -147,7 +153,7 @@ function ofTokens(config: TokenConfig, verified: (bearer: string) => Promise<Pay
   return {
     async identify(bearer) {
       if (bearer === '') throw refused('missing jwt')
-      return identityOfClaims(config, claimsFrom(await verified(bearer), config))
+      return identityOfClaims(config, claimsFrom(await verified(withoutWhitespace(bearer)), config))
     },
   }
 }
