@@ -1,148 +1,105 @@
-/**
- * Vault's HTTP API on 127.0.0.1, as far as certificate authorities ask it: what it signs is really signed. Where REAL_VAULT
- * names a binary, that runs instead.
- */
+/** The real Vault (`REAL_VAULT`) on 127.0.0.1, with telemetry off. */
 import { spawn } from 'node:child_process'
-import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
-import { createServer, type IncomingMessage } from 'node:http'
-import type { AddressInfo } from 'node:net'
-import { text } from 'node:stream/consumers'
-import { crossSign, makeRoot, readNames, request, signAuthority, signLeaf } from '../../src/host/x509/mesh.ts'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { freePorts } from './process.ts'
+import { makeUntil } from './until.ts'
+
+/** For the `skip` option of tests. */
+export const NO_VAULT = !process.env.REAL_VAULT && 'REAL_VAULT does not name a Vault binary'
 
 export interface VaultServer {
   address: string
+  /** The root token. */
   token: string
-  /** What was asked, as method and path; of a real one nothing is known. */
-  asked: string[]
+  /** Calls the API with the root token. @returns the response body; rejects for an error status */
+  api<T = { data: Record<string, string> }>(method: string, path: string, body?: object): Promise<T>
   stop(): Promise<void>
 }
 
-const TOKEN = 'the-token-of-tests'
-const WEEK_MS = 7 * 86_400_000
-
-type Fields = Record<string, string>
-
-interface Place {
-  certificate: string
-  privateKey: string
-  /** Of a request that is not signed yet. */
-  pending: string
-  keyId: string
+const DEV_TOKEN = 'the-token-of-tests'
+const COMMON = {
+  disable_mlock: true,
+  telemetry: { disable_hostname: true, prometheus_retention_time: '0s', usage_gauge_period: 'none' },
 }
 
-export async function startVault(): Promise<VaultServer> {
-  const real = process.env.REAL_VAULT
-  return real === undefined ? startImitation() : startReal(real)
-}
-
-async function startReal(binary: string): Promise<VaultServer> {
+/** In dev mode. @param listeners in addition to the plain HTTP one */
+export async function startVault(listeners: object[] = []): Promise<VaultServer> {
   const address = `127.0.0.1:${(await freePorts()).http}`
-  const args = [
-    'server',
-    '-dev',
-    '-dev-no-store-token',
-    `-dev-root-token-id=${TOKEN}`,
-    `-dev-listen-address=${address}`,
-  ]
-  const child = spawn(binary, args, { stdio: 'ignore' })
-  const closed = once(child, 'close')
-  while (!(await fetch(`http://${address}/v1/sys/health`).catch(() => undefined))?.ok) {
-    await new Promise((done) => setTimeout(done, 100))
+  const args = ['-dev', '-dev-no-store-token', `-dev-root-token-id=${DEV_TOKEN}`, `-dev-listen-address=${address}`]
+  const config = {
+    disable_clustering: true,
+    ...(listeners.length > 0 && { listener: listeners.map((tcp) => ({ tcp })) }),
   }
-  return {
-    ...{ address: `http://${address}`, token: TOKEN, asked: [] },
-    async stop() {
-      child.kill()
-      await closed
-    },
+  // Dev mode mounts this last.
+  return launch(address, args, config, 'sys/mounts/secret/tune')
+}
+
+/** An active node and a standby that redirects to it, as standbys do without request forwarding. */
+export async function startVaultPair(consulAddress: string): Promise<{ active: VaultServer; standby: VaultServer }> {
+  async function startNode(): Promise<VaultServer> {
+    const address = `127.0.0.1:${(await freePorts()).http}`
+    const config = {
+      ...{ api_addr: `http://${address}`, disable_clustering: true },
+      storage: { consul: { address: consulAddress, disable_registration: 'true' } },
+      listener: [{ tcp: { address, tls_disable: true } }],
+    }
+    return launch(address, [], config, 'sys/seal-status')
+  }
+  const [active, standby] = await Promise.all([startNode(), startNode()])
+  try {
+    const shares = { secret_shares: 1, secret_threshold: 1 }
+    const { keys, root_token } = await active.api<{ keys: string[]; root_token: string }>('PUT', 'sys/init', shares)
+    for (const node of [active, standby]) {
+      node.token = root_token
+      await node.api('PUT', 'sys/unseal', { key: keys[0] })
+      await makeUntil(60_000)('Vault has an active node', async () => !!(await node.api('GET', 'sys/mounts')))
+    }
+    return { active, standby }
+  } catch (error) {
+    await Promise.all([active.stop(), standby.stop()])
+    throw error
   }
 }
 
-async function startImitation(): Promise<VaultServer> {
-  const places = new Map<string, Place>()
-  const asked: string[] = []
-  const now = () => Date.now()
-  const empty = (): Place => ({ certificate: '', privateKey: '', pending: '', keyId: '' })
-  const authorityOf = ({ certificate, privateKey }: Place) => ({ certificate, privateKey })
-  const signing = (place: Place) => ({ authority: authorityOf(place), serial: 7, now: now(), lifeMs: WEEK_MS })
-
-  /** @returns what stands under `data`; undefined where there is no such place */
-  async function answer(place: Place, what: string, given: Fields): Promise<object | string | undefined> {
-    switch (what) {
-      case 'ca/pem':
-      case 'ca_chain':
-        return place.certificate
-      case 'root/generate/internal': {
-        const clusterId = given.uri_sans!.replace('spiffe://', '').replace('.consul', '')
-        const wish = { privateKey: '', certificate: '', keyType: given.key_type!, keyBits: Number(given.key_bits) }
-        Object.assign(place, await makeRoot({ ...wish, clusterId, serial: 1, lifeMs: WEEK_MS, now: now() }))
-        return { certificate: place.certificate }
-      }
-      case 'intermediate/generate/internal': {
-        const names = [{ type: 'url', value: given.uri_sans! } as const]
-        const made = await request({
-          names,
-          authority: true,
-          keyType: given.key_type!,
-          keyBits: Number(given.key_bits),
-        })
-        place.pending = made.privateKey
-        place.keyId = randomUUID()
-        return { csr: made.request, key_id: place.keyId }
-      }
-      case 'intermediate/set-signed':
-        Object.assign(place, { certificate: given.certificate, privateKey: place.pending })
-        return { mapping: { [`issuer-of-${place.keyId}`]: place.keyId } }
-      case 'root/sign-intermediate':
-        return { certificate: await signAuthority({ ...signing(place), request: given.csr! }) }
-      case 'root/sign-self-issued':
-        return { certificate: await crossSign({ ...signing(place), certificate: given.certificate! }) }
-      case 'sign/leaf-cert': {
-        const names = await readNames({ request: given.csr! })
-        const { certificate } = await signLeaf({ ...signing(place), request: given.csr!, names })
-        return { certificate }
-      }
-      default:
-        return {}
-    }
-  }
-
-  const server = createServer(async (message, response) => {
-    const path = message.url!.replace('/v1/', '')
-    asked.push(`${message.method} ${path}`)
-    const send = (status: number, body: object | string) =>
-      response.writeHead(status).end(typeof body === 'string' ? body : JSON.stringify(body))
-    if (path === 'auth/approle/login') {
-      const { role_id } = await bodyOf(message)
-      if (role_id !== 'consul') return send(400, { errors: ['invalid role ID'] })
-      return send(200, { auth: { client_token: TOKEN } })
-    }
-    if (message.headers['x-vault-token'] !== TOKEN) return send(403, { errors: ['permission denied'] })
-    if (path === 'auth/token/lookup-self') return send(200, { data: { ttl: 0, renewable: false } })
-    const mounted = /^sys\/mounts\/(.*?)(\/tune)?$/.exec(path)
-    if (mounted !== null) {
-      if (message.method === 'DELETE') places.delete(mounted[1]!)
-      else if (mounted[2] === undefined) places.set(mounted[1]!, empty())
-      return send(204, '')
-    }
-    const slash = path.indexOf('/')
-    const place = places.get(path.slice(0, slash))
-    if (place === undefined) return send(404, { errors: [`no handler for route "${path}"`] })
-    const data = await answer(place, path.slice(slash + 1), await bodyOf(message))
-    return typeof data === 'string' ? send(data === '' ? 204 : 200, data) : send(200, { data })
+async function launch(address: string, args: string[], config: object, readyPath: string): Promise<VaultServer> {
+  const home = mkdtempSync(join(tmpdir(), 'proconsul-vault-'))
+  writeFileSync(join(home, 'vault.json'), JSON.stringify({ ...COMMON, ...config }))
+  const child = spawn(process.env.REAL_VAULT!, ['server', `-config=${join(home, 'vault.json')}`, ...args], {
+    // One of Vault's database drivers would otherwise look for a session bus.
+    env: { HOME: home, DBUS_SESSION_BUS_ADDRESS: 'disabled:' },
+    stdio: ['ignore', 'pipe', 'pipe'],
   })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  return {
-    ...{ address: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, token: TOKEN, asked },
+  let output = ''
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
+  const closed = once(child, 'close')
+  const server: VaultServer = {
+    address: `http://${address}`,
+    token: DEV_TOKEN,
+    async api(method, path, body) {
+      const headers = { 'X-Vault-Token': server.token }
+      const response = await fetch(`${server.address}/v1/${path}`, {
+        method,
+        headers,
+        body: body ? JSON.stringify(body) : null,
+      })
+      const text = await response.text()
+      if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${text}`)
+      return JSON.parse(text || '{}')
+    },
     async stop() {
-      server.closeAllConnections()
-      server.close()
+      child.kill('SIGKILL')
+      await closed
+      rmSync(home, { recursive: true, force: true })
     },
   }
-}
-
-async function bodyOf(message: IncomingMessage): Promise<Fields> {
-  return JSON.parse((await text(message)) || '{}')
+  try {
+    await makeUntil(60_000, () => output)('Vault is up', async () => !!(await server.api('GET', readyPath)))
+  } catch (error) {
+    await server.stop()
+    throw error
+  }
+  return server
 }

@@ -16,7 +16,7 @@ import { ConsulError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { type AuthorityParts, makeAuthority } from './authority.ts'
 
-const CONNECT = { enabled: true, caProvider: 'consul', caConfig: {}, clusterId: '' }
+const CONNECT = { enabled: true, caProvider: 'consul', caConfig: {}, clusterId: '', vaultCredentialDirs: [] }
 
 function stage(
   given: Partial<AuthorityParts['config']> = {},

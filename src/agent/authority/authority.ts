@@ -25,11 +25,14 @@ import { authorityRows } from './rows.ts'
 import { takeRoot } from './secondary.ts'
 import { makeSigning, type Sign } from './signing.ts'
 import { vaultProvider } from './vault.ts'
+import type { FilePolicy } from './vault-files.ts'
+import { type Environment, vaultSettings } from './vault-settings.ts'
+import type { LoginCache } from './vault-token.ts'
 
 /** Between tries, doubled after each. */
 const PAUSE_MS: Millis = 1_000
 const PAUSE_MS_MAX: Millis = 60_000
-/** How often it is looked whether this datacenter's certificate must be signed anew. */
+/** How often the leader checks whether the intermediate is due, or the provider has a new root. */
 const RENEWAL_MS: Millis = 3_600_000
 
 export interface AuthorityParts {
@@ -40,6 +43,8 @@ export interface AuthorityParts {
   /** The agent's own: the primary datacenter signs for whoever has a token that may write as an operator. */
   tokens: Pick<AgentTokens, 'get'>
   certifier: Certifier
+  /** For the `VAULT_*` variables; the process's by default. */
+  env?: Environment
   propose(command: Command): Promise<{ result: Result }>
   log: Log
 }
@@ -57,10 +62,11 @@ const isEmpty = (state: CaConfiguration['State']) => Object.keys(state ?? {}).le
 
 /** Does nothing where the mesh is turned off. */
 export function makeAuthority(parts: AuthorityParts): Authority {
-  const { config, host, store, caller, tokens, certifier, log } = parts
+  const { config, host, store, caller, tokens, certifier, env = process.env, log } = parts
   const { connect, datacenter, primaryDatacenter } = config
   const isPrimary = primaryDatacenter === datacenter
   const rows = authorityRows(store, parts.propose)
+  const logins: LoginCache = {}
   /** Another with each term: what a former one began is given up. */
   let term: object | undefined
   let provider: Provider | undefined
@@ -87,11 +93,31 @@ export function makeAuthority(parts: AuthorityParts): Authority {
     try {
       const common = { host, certifier, isPrimary, log: log.named(name) }
       return name === 'vault'
-        ? await vaultProvider(common, configuration)
+        ? await vaultProvider({ ...common, env, logins, filePolicy: filePolicy() }, configuration)
         : builtInProvider({ ...common, store, write: rows.write }, configuration)
     } catch (error) {
       throw new ConsulError('refused', `error configuring provider: ${messageOf(error)}`, { cause: error })
     }
+  }
+
+  function filePolicy(): FilePolicy {
+    const settingsOf = (configuration: CaConfiguration | undefined) => {
+      try {
+        return configuration?.Provider === 'vault' ? vaultSettings(configuration, env) : undefined
+      } catch {
+        // An invalid configuration grants access to no file.
+        return undefined
+      }
+    }
+    const allowedDirs = connect.vaultCredentialDirs
+    return { allowedDirs, local: settingsOf(first('')), stored: settingsOf(rows.configuration()) }
+  }
+
+  /** Stops whichever provider is left unused, so that it does not go on renewing its token. */
+  function install(own: object | undefined, made: Provider): void {
+    const unused = term === own ? provider : made
+    if (term === own) provider = made
+    if (unused !== provider) unused?.stop?.()
   }
 
   const first = (clusterId: string) => firstConfiguration(connect.caProvider, connect.caConfig, clusterId)
@@ -113,7 +139,7 @@ export function makeAuthority(parts: AuthorityParts): Authority {
   async function begin(own: object, pauseMs: Millis): Promise<void> {
     try {
       const made = await inTurn(() => beginPrimary(inTerm(own), () => first(connect.clusterId || uuid(host.random))))
-      if (term === own) provider = made
+      install(own, made)
     } catch (error) {
       if (term !== own) return
       log.error('Failed to initialize Connect CA', { error: messageOf(error) })
@@ -125,8 +151,8 @@ export function makeAuthority(parts: AuthorityParts): Authority {
   async function follow(own: object, root: CaRoot): Promise<void> {
     if (rows.configuration() === undefined) await rows.write({ Op: 'set-config', Config: first('') })
     const made = provider ?? (await makeProvider({ ...rows.configuration()!, ClusterID: root.ExternalTrustDomain }))
+    install(own, made)
     if (term !== own) return
-    provider = made
     primaryRoot = root
     await takeRoot(secondary, made, root)
   }
@@ -151,6 +177,12 @@ export function makeAuthority(parts: AuthorityParts): Authority {
     }
     if (isPrimary) await keepSigner(inTerm(own), provider, configuration)
     else if (primaryRoot !== undefined) await takeRoot(secondary, provider, primaryRoot)
+  }
+
+  /** Adopts a root that was rotated in the provider, without waiting for the next periodic check. */
+  async function syncRoot(own: object | undefined): Promise<void> {
+    const configuration = rows.configuration()
+    if (isPrimary && provider?.hasExternalRoot && configuration) await keepSigner(inTerm(own), provider, configuration)
   }
 
   return {
@@ -187,7 +219,10 @@ export function makeAuthority(parts: AuthorityParts): Authority {
 
     sign: makeSigning({ host, datacenter, certifier, rows, provider: () => provider }),
 
-    signAuthority(request) {
+    async signAuthority(request) {
+      const own = term
+      // Otherwise the other datacenter could get a certificate of a root that nobody trusts yet.
+      if (provider?.hasExternalRoot) await inTurn(() => syncRoot(own))
       if (provider === undefined) throw new ConsulError('refused', 'CA has not finished initializing')
       return provider.signAuthority(request)
     },
@@ -199,17 +234,22 @@ export function makeAuthority(parts: AuthorityParts): Authority {
         // Whoever reads it, changes something and writes it back may leave it as it was.
         const isOwn = isEmpty(wanted.State) || isDeepStrictEqual(wanted.State, before.State)
         if (!isOwn) throw new ConsulError('refused', 'CA Provider State is read-only')
-        if (isSameConfiguration(wanted, before)) return
+        if (isSameConfiguration(wanted, before)) return syncRoot(own)
         // The cluster's id may not be changed, and is not asked of whoever writes a configuration.
         const next = { ...wanted, ClusterID: before.ClusterID, State: stateOf(wanted, before) }
         if (isPrimary) {
-          provider = await reconfigurePrimary(inTerm(own), provider, next)
+          install(own, await reconfigurePrimary(inTerm(own), provider, next))
           return
         }
         if (primaryRoot === undefined) throw new ConsulError('refused', 'CA has not finished initializing')
         const made = await makeProvider(next)
-        await takeRoot(secondary, made, primaryRoot, next)
-        provider = made
+        try {
+          await takeRoot(secondary, made, primaryRoot, next)
+        } catch (error) {
+          made.stop?.()
+          throw error
+        }
+        install(own, made)
       }),
   }
 }

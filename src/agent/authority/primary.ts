@@ -29,48 +29,76 @@ export async function beginPrimary(parts: PrimaryParts, first: () => CaConfigura
   const former = rows.configuration()
   const configuration = former ?? first()
   const provider = await makeProvider(configuration)
-  if (former === undefined) await rows.write({ Op: 'set-config', Config: configuration })
-  await keepSigner(parts, provider, configuration)
+  try {
+    if (former === undefined) await rows.write({ Op: 'set-config', Config: configuration })
+    await keepSigner(parts, provider, configuration)
+  } catch (error) {
+    provider.stop?.()
+    throw error
+  }
   log.info('initialized primary datacenter CA with provider', { provider: configuration.Provider })
   return provider
 }
 
-/** Sees to it that there is a root, and what signs leaves, while that is due. */
+/** Creates the first root, adopts one that was rotated in the provider, and renews the intermediate when it is due. */
 export async function keepSigner(
   parts: PrimaryParts,
   provider: Provider,
   configuration: CaConfiguration,
 ): Promise<void> {
-  const { host, store, rows, stillLeads } = parts
+  const { rows, log } = parts
   const active = rows.active()
-  if (active !== undefined && !(provider.makeSigning && (await isSignerDue(parts, provider, active)))) return
-  const root = active ?? rootOf(await provider.root(), configuration.Provider, configuration.ClusterID)
-  const next = provider.makeSigning ? await withSigner(parts, root, await provider.makeSigning()) : root
-  stillLeads()
-  await rows.propose(store.read((txn) => withRoot(txn, next, host.date())))
+  const root = active === undefined || provider.hasExternalRoot ? await rootFrom(provider, configuration) : active
+  if (active === undefined) return activate(parts, provider, root)
+  if (active.ID !== root.ID) {
+    const IntermediateCerts = await crossSignedIfPossible(provider, root, active, log)
+    await activate(parts, provider, { ...root, IntermediateCerts })
+    log.info('CA rotated to the new root found in the provider', { provider: configuration.Provider, id: root.ID })
+  } else if (provider.makeSigning && (await isSignerDue(parts, provider, active))) {
+    await activate(parts, provider, active)
+  }
 }
 
-/** @returns who signs from now on. @throws ConsulError for what cannot be: then all stays as it was */
+/** @returns the provider that signs from now on. @throws ConsulError, and then the previous configuration stays */
 export async function reconfigurePrimary(
   parts: PrimaryParts,
   before: Provider | undefined,
   wanted: CaConfiguration,
 ): Promise<Provider> {
-  const { host, store, rows, makeProvider, stillLeads, log } = parts
+  const { rows, makeProvider, stillLeads, log } = parts
   const next = await makeProvider(wanted)
-  const root = rootOf(await next.root(), wanted.Provider, wanted.ClusterID)
-  const active = rows.active()
-  stillLeads()
-  if (active?.ID === root.ID) {
-    await rows.write({ Op: 'set-config', Config: wanted })
+  try {
+    const root = await rootFrom(next, wanted)
+    const active = rows.active()
+    stillLeads()
+    if (active?.ID !== root.ID) {
+      await rotate(parts, before, next, root, wanted)
+      return next
+    }
+    // The root stays, but its intermediate may have moved: to another mount, or to another provider.
+    if (!next.makeSigning && active.SigningKeyID !== root.SigningKeyID) await activate(parts, next, root, wanted)
+    else if (next.makeSigning && (await isSignerDue(parts, next, active))) await activate(parts, next, active, wanted)
+    else await rows.write({ Op: 'set-config', Config: wanted })
     log.info('CA provider config updated')
     return next
+  } catch (error) {
+    next.stop?.()
+    throw error
   }
+}
+
+async function rotate(
+  parts: PrimaryParts,
+  before: Provider | undefined,
+  next: Provider,
+  root: CaRoot,
+  wanted: CaConfiguration,
+): Promise<void> {
+  const { rows, log } = parts
+  const active = rows.active()
   try {
-    const crossed = active === undefined ? [] : await crossSigned(before, root, wanted, log)
-    const believed = { ...root, IntermediateCerts: crossed }
-    const signs = next.makeSigning ? await withSigner(parts, believed, await next.makeSigning()) : believed
-    await rows.propose(store.read((txn) => withRoot(txn, signs, host.date(), wanted)))
+    const IntermediateCerts = active === undefined ? [] : await crossSigned(before, root, active, wanted, log)
+    await activate(parts, next, { ...root, IntermediateCerts }, wanted)
   } catch (error) {
     await next.forget(rows.configuration()).catch((why) => log.warn(CLEANUP_FAILED, { error: messageOf(why) }))
     throw error
@@ -78,14 +106,27 @@ export async function reconfigurePrimary(
   log.info('CA rotated to new root under provider', { provider: wanted.Provider })
   // What it keeps is of no use any more, and does no harm.
   await before?.forget(wanted).catch((error) => log.warn(CLEANUP_FAILED, { error: messageOf(error) }))
-  return next
 }
 
 const CLEANUP_FAILED = 'failed to clean up CA provider'
 
+async function rootFrom(provider: Provider, { Provider: name, ClusterID }: CaConfiguration): Promise<CaRoot> {
+  return rootOf(await provider.root(), name, ClusterID)
+}
+
+/** Commits the root as the active one, with a new intermediate if the provider uses one. */
+async function activate(parts: PrimaryParts, provider: Provider, root: CaRoot, wanted?: CaConfiguration) {
+  const { host, store, rows, stillLeads } = parts
+  stillLeads()
+  const signed = provider.makeSigning ? await withSigner(parts, root, await provider.makeSigning()) : root
+  stillLeads()
+  await rows.propose(store.read((txn) => withRoot(txn, signed, host.date(), wanted)))
+}
+
 async function crossSigned(
   before: Provider | undefined,
   root: CaRoot,
+  active: CaRoot,
   { ForceWithoutCrossSigning }: CaConfiguration,
   log: Log,
 ): Promise<string[]> {
@@ -93,9 +134,23 @@ async function crossSigned(
     log.warn('ForceWithoutCrossSigning set, CA reconfiguration skipping cross-signing')
     return []
   }
-  if (before?.crossSign !== undefined) return [await before.crossSign(root.RootCert)]
+  if (before?.hasExternalRoot && (await before.root()).id === root.ID) {
+    return crossSignedIfPossible(before, root, active, log)
+  }
+  if (before?.crossSign !== undefined) return [await before.crossSign(root.RootCert, active.RootCert)]
   const way = 'ForceWithoutCrossSigning does it all the same, and interrupts services until they have new certificates.'
   throw new ConsulError('refused', `The current CA Provider does not support cross-signing. ${way}`)
+}
+
+/** A rotation inside the provider has already happened, so it is adopted even if the previous root can no longer sign. */
+async function crossSignedIfPossible(provider: Provider, root: CaRoot, active: CaRoot, log: Log): Promise<string[]> {
+  try {
+    return provider.crossSign ? [await provider.crossSign(root.RootCert, active.RootCert)] : []
+  } catch (error) {
+    const message = 'Could not cross-sign the new root: services reject new certificates until they have the new roots'
+    log.warn(message, { error: messageOf(error) })
+    return []
+  }
 }
 
 /** What asks for nothing new changes nothing. */

@@ -6,6 +6,8 @@ import type { CaConfiguration } from '../../model/connect-ca.ts'
 export interface Provider {
   /** Of a primary datacenter: made when there is none. */
   root(): Promise<CertificateFacts>
+  /** The root can be rotated in the provider, without a change of the configuration. */
+  hasExternalRoot?: true
   /** What leaves are signed with, in PEM; '' before there is one. */
   signing(): Promise<string>
   /** In a primary datacenter whose root signs no leaves itself: makes the certificate that does, anew. @returns PEM */
@@ -14,8 +16,8 @@ export interface Provider {
   signLeaf(request: string, names: AlternativeName[]): Promise<CertificateFacts>
   /** For another datacenter. @returns PEM */
   signAuthority(request: string): Promise<string>
-  /** A new root, signed by this one, in PEM. Absent where it cannot. */
-  crossSign?(certificate: string): Promise<string>
+  /** Signs a new root with the active root `by`; all in PEM. Absent where it cannot. */
+  crossSign?(certificate: string, by: string): Promise<string>
   /** Of another datacenter than the primary one: has the primary's authority sign a new key, and signs with it from then on. */
   renew(root: string, sign: (request: string) => Promise<string>): Promise<string>
   /** Nothing signs with it any more. @param next what does instead, which may use the same places */

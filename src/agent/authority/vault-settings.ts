@@ -28,15 +28,21 @@ export interface VaultLogin {
 
 const ADDRESS = 'https://127.0.0.1:8200'
 
-/** @throws ConsulError */
-export function vaultSettings(configuration: Pick<CaConfiguration, 'Config'>): VaultSettings {
+export type Environment = Readonly<Record<string, string | undefined>>
+
+/**
+ * `VAULT_TOKEN` is not used: the configuration could send it to any address.
+ * @throws ConsulError
+ */
+export function vaultSettings(configuration: Pick<CaConfiguration, 'Config'>, env: Environment = {}): VaultSettings {
   const common = authoritySettings(configuration)
   const given = lowered(configuration.Config ?? {})
   const text = (name: string) => String(given.get(name) ?? '')
-  const place = (what: string, name: string, namespace: string): VaultPlace => {
+  const namespace = text('namespace') || (env.VAULT_NAMESPACE ?? '')
+  const place = (what: string, name: string, ownNamespace: string): VaultPlace => {
     const path = text(name)
     if (path === '') throw new ConsulError('refused', `must provide a valid path ${what} PKI backend`)
-    return { namespace: text(namespace) || text('namespace'), path: path.endsWith('/') ? path : `${path}/` }
+    return { namespace: text(ownNamespace) || namespace, path: path.endsWith('/') ? path : `${path}/` }
   }
   const token = text('token')
   const login = loginOf(given.get('authmethod') ?? given.get('auth_method'))
@@ -47,7 +53,7 @@ export function vaultSettings(configuration: Pick<CaConfiguration, 'Config'>): V
     throw new ConsulError('refused', 'only one of Vault token or Vault auth method can be provided, but not both')
   }
   return {
-    ...{ ...common, token, login, address: text('address') || ADDRESS, namespace: text('namespace') },
+    ...{ ...common, token, login, address: text('address') || env.VAULT_ADDR || ADDRESS, namespace },
     root: place('to a root', 'rootpkipath', 'rootpkinamespace'),
     intermediate: place('for the intermediate', 'intermediatepkipath', 'intermediatepkinamespace'),
     tls: {

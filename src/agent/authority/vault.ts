@@ -4,23 +4,20 @@
  */
 import { randomInt } from 'node:crypto'
 import { formatGoDuration } from '../../base/go-duration.ts'
-import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import { trustDomainOf } from '../../core/mesh/ids.ts'
-import type { Host } from '../../host/host.ts'
 import type { Certifier } from '../../host/x509/certifier.ts'
 import type { CaConfiguration } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Provider } from './provider.ts'
-import { openVault, type VaultData } from './vault-client.ts'
+import { openVault, type VaultClientDeps } from './vault-client.ts'
+import type { VaultData } from './vault-connection.ts'
 import { type VaultPlace, vaultSettings } from './vault-settings.ts'
 
-export interface VaultParts {
-  host: Pick<Host, 'now' | 'wake' | 'ask'>
+export interface VaultParts extends VaultClientDeps {
   certifier: Certifier
   isPrimary: boolean
-  log: Log
 }
 
 /** Under which leaves are signed: real servers use the same. */
@@ -29,13 +26,11 @@ const ROLE = 'leaf-cert'
 const span = (ms: Millis) => formatGoDuration(ms * NANOS_PER_MS)
 
 /** Rejects when Vault cannot be set up. */
-export async function vaultProvider(
-  { host, certifier, isPrimary, log }: VaultParts,
-  configuration: CaConfiguration,
-): Promise<Provider> {
-  const settings = vaultSettings(configuration)
+export async function vaultProvider(parts: VaultParts, configuration: CaConfiguration): Promise<Provider> {
+  const { certifier, isPrimary, env, log } = parts
+  const settings = vaultSettings(configuration, env)
   const { root, intermediate, rootMs, intermediateMs, leafMs, keyType, keyBits } = settings
-  const vault = await openVault(settings, host, log)
+  const vault = await openVault(settings, parts)
   const uri_sans = `spiffe://${trustDomainOf(configuration.ClusterID)}`
   const key = { key_type: keyType, key_bits: keyBits }
 
@@ -117,6 +112,18 @@ export async function vaultProvider(
     return textOf(await vault.write(root, 'root/generate/internal', wish), 'certificate')
   }
 
+  /** The path under which a root signs. After a rotation inside Vault, the previous root is no longer the default issuer. */
+  async function issuerPath(certificate: string): Promise<string> {
+    const { id } = await certifier.make('factsOf', certificate)
+    const isWanted = async (pem: unknown) => !!pem && (await certifier.make('factsOf', String(pem))).id === id
+    if (await isWanted(await certificateAt(root))) return 'root'
+    const { keys } = await vault.read(root, 'issuers?list=true')
+    for (const issuer of Array.isArray(keys) ? keys : []) {
+      if (await isWanted((await vault.read(root, `issuer/${issuer}/json`)).certificate)) return `issuer/${issuer}`
+    }
+    throw new ConsulError('refused', `the active root is not among the issuers of ${root.path} in Vault`)
+  }
+
   try {
     await setUp()
   } catch (error) {
@@ -124,6 +131,7 @@ export async function vaultProvider(
     throw error
   }
   return {
+    hasExternalRoot: true,
     root: async () => certifier.make('factsOf', `${(await ownRoot()).trim()}\n`),
     signing: async () => {
       const found = await certificateAt(intermediate)
@@ -135,8 +143,9 @@ export async function vaultProvider(
       return certifier.make('factsOf', `${textOf(signed, 'certificate')}\n`)
     },
     signAuthority: async (csr) => `${await signedByRoot(csr, { max_path_length: 0 })}\n`,
-    async crossSign(certificate) {
-      return `${textOf(await vault.write(root, 'root/sign-self-issued', { certificate }), 'certificate')}\n`
+    async crossSign(certificate, by) {
+      const signed = await vault.write(root, `${await issuerPath(by)}/sign-self-issued`, { certificate })
+      return `${textOf(signed, 'certificate')}\n`
     },
     renew: (_, sign) => renewSigning(sign),
     async forget(next) {

@@ -12,7 +12,15 @@ test('connect is on unless a file says otherwise', () => {
     caProvider: 'consul',
     caConfig: {},
     clusterId: '',
+    vaultCredentialDirs: ['/run/secrets', '/var/run/secrets'],
   })
+})
+
+test('directories for Vault credentials replace the default, and must be absolute', () => {
+  const withDirs = (vault_credential_dirs: string[]) => file({ data_dir: '/d', proconsul: { vault_credential_dirs } })
+  assert.deepEqual(load(withDirs(['/etc/vault'])).config.connect.vaultCredentialDirs, ['/etc/vault'])
+  assert.deepEqual(load(withDirs([])).config.connect.vaultCredentialDirs, [])
+  assert.throws(() => load(withDirs([''])), /vault_credential_dirs: paths must be absolute/)
 })
 
 test("the authority's settings have the API's names, however a file spells them", () => {

@@ -3,6 +3,7 @@
  * of the authority go by the names that Consul's API has for them (`LeafCertTTL`), whichever a file uses.
  * Sources: agent/config/builder.go, runtime.go (ConnectCAConfiguration).
  */
+import { isAbsolute } from 'node:path'
 import { uuidFault } from '../../base/uuid.ts'
 import { type Setting, type Settings, settingAt } from './decode.ts'
 
@@ -14,7 +15,12 @@ export interface ConnectConfig {
   caConfig: Record<string, unknown>
   /** The cluster's id in its trust domain; '' where the first leader makes one. */
   clusterId: string
+  /** The directories from which a CA configuration that is set through the API may read files. */
+  vaultCredentialDirs: readonly string[]
 }
+
+/** Where Kubernetes, Docker and Podman mount secrets. */
+const SECRET_MOUNTS = ['/run/secrets', '/var/run/secrets']
 
 const API_NAMES = new Map(
   `PrivateKey RootCert IntermediateCertTTL Address Token RootPKIPath RootPKINamespace IntermediatePKIPath
@@ -40,11 +46,14 @@ export function buildConnect(settings: Settings, problems: string[]): ConnectCon
   else if (clusterId !== '' && uuidFault(clusterId) !== undefined) {
     problems.push('connect.ca_config: cluster_id must be a UUID')
   }
+  const vaultCredentialDirs = (settingAt(settings, 'proconsul.vault_credential_dirs') ?? SECRET_MOUNTS) as string[]
+  if (!vaultCredentialDirs.every(isAbsolute)) problems.push('proconsul.vault_credential_dirs: paths must be absolute')
   return {
     enabled: given.enabled === true || isNeeded,
     caProvider: typeof given.ca_provider === 'string' && given.ca_provider !== '' ? given.ca_provider : 'consul',
     caConfig,
     clusterId: String(clusterId),
+    vaultCredentialDirs,
   }
 }
 

@@ -182,7 +182,7 @@ export const CONFIG_SHAPE: StructShape = struct(
     /** Proconsul's own. */
     proconsul: struct(
       { string: 'otlp_endpoint state_engine' },
-      { encryption: struct({ string: 'key_file', bool: 'enabled' }) },
+      { encryption: struct({ string: 'key_file', bool: 'enabled' }), vault_credential_dirs: TEXTS },
     ),
     raft_boltdb: replaced(struct({ bool: 'nofreelistsync' })),
     raft_logstore: RAFT_LOGSTORE,

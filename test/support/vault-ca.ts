@@ -1,0 +1,133 @@
+/** A leader's CA in this process. It talks to Vault over real HTTP, while the test fires its timers. */
+import { X509Certificate } from 'node:crypto'
+import { type Authority, makeAuthority } from '../../src/agent/authority/authority.ts'
+import { makeLog } from '../../src/base/log.ts'
+import { seededRandom } from '../../src/base/random.ts'
+import { allowAll } from '../../src/core/acl/authorizer.ts'
+import { rootsAndConfig } from '../../src/core/store/connect-ca.ts'
+import type { Errand } from '../../src/host/host.ts'
+import { runErrand } from '../../src/host/http-client/errand.ts'
+import type { Caller } from '../../src/model/rpc.ts'
+import { certifierHere } from './certifier.ts'
+import { makeCluster } from './cluster.ts'
+import { makeUntil } from './until.ts'
+
+export type CaConfig = Record<string, unknown>
+
+export interface LeaderOptions {
+  /** The Vault settings of the agent's configuration file. Without them, the built-in provider. */
+  local?: CaConfig
+  dirs?: string[]
+  env?: Record<string, string>
+}
+
+export const until = makeUntil(60_000)
+
+export async function csrFor(uri: string, authority = false): Promise<string> {
+  const names = [{ type: 'url', value: uri } as const]
+  return (await certifierHere.make('request', { names, authority, keyType: 'ec', keyBits: 256 })).request
+}
+
+export function makeCaServer() {
+  const cluster = makeCluster()
+  const logged: string[] = []
+  const requests: Errand[] = []
+  const timers = new Set<{ at: number; run(): void }>()
+  const network = { down: false }
+  let now = 0
+  let authority: Authority | undefined
+  const host = {
+    ...{ now: () => now, date: Date.now, random: seededRandom(1) },
+    wake(at: number, run: () => void) {
+      const timer = { at, run }
+      timers.add(timer)
+      return () => void timers.delete(timer)
+    },
+    ask(request: Errand) {
+      requests.push(request)
+      return network.down ? Promise.reject(new Error('network is unreachable')) : runErrand(request)
+    },
+  }
+  const state = () => cluster.store.read(rootsAndConfig)
+  const trustDomain = () => `${state().config!.ClusterID}.consul`
+
+  /** Steps down and leads again, in the same process. Rejects with the error that the CA logs. */
+  async function reelect(): Promise<void> {
+    authority!.stop()
+    const from = logged.length
+    const outcome = () => logged.slice(from).find((line) => /^(initialized primary|Failed to initialize)/.test(line))
+    authority!.start()
+    await until('the CA has started', async () => outcome() !== undefined)
+    if (outcome()!.startsWith('Failed')) throw new Error(outcome())
+  }
+
+  return {
+    ...{ logged, requests, timers, network, state, trustDomain, reelect },
+    activeRoot: () => state().roots.find(({ Active }) => Active)!,
+    stop: () => authority?.stop(),
+
+    /** Leads as a new process on the same replicated state. */
+    start({ local, dirs = [], env = {} }: LeaderOptions = {}): Promise<void> {
+      authority?.stop()
+      const provider = { caProvider: local ? 'vault' : 'consul', caConfig: local ?? {} }
+      const connect = { enabled: true, clusterId: '', vaultCredentialDirs: dirs, ...provider }
+      authority = makeAuthority({
+        ...{ host, env, store: cluster.store, certifier: certifierHere, tokens: { get: () => '' } },
+        config: { datacenter: 'dc1', primaryDatacenter: 'dc1', connect },
+        caller: {} as Caller,
+        propose: async (command) => cluster.apply(command),
+        log: makeLog(
+          'connect',
+          ({ message, fields }) => void logged.push(`${message} ${Object.values(fields ?? {}).join(' ')}`),
+          () => 'info',
+        ),
+      })
+      return reelect()
+    },
+
+    configure: (Config: CaConfig) =>
+      authority!.configure({
+        ...{ ClusterID: '', Provider: 'vault', Config, State: null, ForceWithoutCrossSigning: false },
+        ...{ CreateIndex: 0, ModifyIndex: 0 },
+      }),
+
+    /** @returns the leaf and its intermediates, in PEM */
+    async leaf(): Promise<string> {
+      return (await authority!.sign(await csrFor(`spiffe://${trustDomain()}/ns/default/dc/dc1/svc/web`), allowAll))
+        .CertPEM
+    },
+
+    signIntermediate: async () => authority!.signAuthority(await csrFor(`spiffe://${trustDomain()}`, true)),
+
+    /** Advances to the earliest timer, and waits until its task has scheduled the next run. @returns the time advanced */
+    async tick(): Promise<number> {
+      const { size } = timers
+      const [timer] = [...timers].sort((a, b) => a.at - b.at)
+      const elapsed = timer!.at - now
+      timers.delete(timer!)
+      now = timer!.at
+      timer!.run()
+      await until('the timer is set again', async () => timers.size === size)
+      return elapsed
+    },
+  }
+}
+
+/** Whether signatures lead from the first certificate of the chain, through any of the others, to the root. */
+export function chainsTo(chain: string, root: string): boolean {
+  const [leaf, ...others] = chain
+    .match(/-----BEGIN[^-]+-----[^-]+-----END[^-]+-----/g)!
+    .map((pem) => new X509Certificate(pem))
+  const anchor = new X509Certificate(root)
+  const reaches = (certificate: X509Certificate, pool: X509Certificate[]): boolean =>
+    certificate.verify(anchor.publicKey) ||
+    pool.some(
+      (next) =>
+        certificate.verify(next.publicKey) &&
+        reaches(
+          next,
+          pool.filter((each) => each !== next),
+        ),
+    )
+  return reaches(leaf!, others)
+}
