@@ -1,5 +1,7 @@
 /** An agent process whose CA moves to a real Vault cluster, which it reaches through a standby node. */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { X509Certificate } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -44,7 +46,8 @@ suite('an agent with Vault as its CA', { timeout: 200_000, skip: NO_VAULT }, () 
       role_id: (await active.api('GET', 'auth/approle/role/ca/role-id')).data.role_id!,
       secret_id: (await active.api('POST', 'auth/approle/role/ca/secret-id')).data.secret_id!,
     }
-    await until('the built-in CA has a root', async () => !!(oldRoot = await activeRoot()))
+    await until('the built-in CA has a root', async () => !!(await activeRoot()))
+    oldRoot = await activeRoot()
   })
   after(async () => {
     await Promise.all([active?.stop(), standby?.stop(), agent?.kill()])
@@ -64,5 +67,21 @@ suite('an agent with Vault as its CA', { timeout: 200_000, skip: NO_VAULT }, () 
     const root = await activeRoot()
     assert.notEqual(root, oldRoot)
     await until('the leaf is from Vault', async () => chainsTo((await leaf('web')).CertPEM, root))
+  })
+
+  test('issues leaves that OpenSSL verifies against the old root and the new one', async () => {
+    const roots = { old: oldRoot, current: await activeRoot() }
+    const { chain, ...anchors } = writeAll(folder, { chain: (await leaf('web')).CertPEM, ...roots })
+    for (const anchor of Object.values(anchors)) {
+      const args = ['verify', '-CAfile', anchor, '-untrusted', chain, chain]
+      assert.equal(execFileSync('openssl', args, { encoding: 'utf8' }), `${chain}: OK\n`)
+    }
+  })
+
+  test("reports Vault's serial numbers in full", async () => {
+    const { CertPEM, SerialNumber } = await leaf('web')
+    const serial = BigInt(`0x${new X509Certificate(CertPEM).serialNumber}`)
+    assert.ok(serial >= 2n ** 64n)
+    assert.equal(BigInt(`0x${SerialNumber.replaceAll(':', '')}`), serial)
   })
 })

@@ -267,6 +267,7 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       const rules = Object.entries({
         'sys/mounts/*': '"create", "read", "update", "delete"',
         [`${local.IntermediatePKIPath}/*`]: '"create", "read", "update", "delete"',
+        [`${local.RootPKIPath}/ca/pem`]: '"read"',
         [`${local.RootPKIPath}/root/*`]: '"update"',
         [`${local.RootPKIPath}/issuer/+/sign-self-issued`]: '"update"',
       }).map(([path, capabilities]) => `path "${path}" { capabilities = [${capabilities}] }`)
