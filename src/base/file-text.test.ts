@@ -16,7 +16,7 @@ const saved: Record<string, (text: string) => Buffer> = {
 
 for (const [how, save] of Object.entries(saved)) {
   test(`a file saved as ${how} reads as it was written`, () => {
-    const text = fc.string({ unit: 'grapheme' }).map((rest) => `{${rest}`)
+    const text = fc.string({ unit: 'grapheme' }).map((rest) => `{${rest.replaceAll('\r', '')}`)
     fc.assert(fc.property(text, (written) => assert.equal(textOfFile(save(written)), written)))
   })
 }
@@ -25,4 +25,12 @@ test('an empty file is empty text, and a lone byte is kept', () => {
   assert.equal(textOfFile(new Uint8Array()), '')
   assert.equal(textOfFile(Uint8Array.of(0x61)), 'a')
   assert.equal(textOfFile(Uint8Array.of(0)), '\0')
+})
+
+test('lines that end in CR alone are read as lines, in every encoding', () => {
+  for (const save of Object.values(saved)) {
+    assert.equal(textOfFile(save('# note\ra = 1\r')), '# note\na = 1\n')
+    assert.equal(textOfFile(save('# note\ra = 1\n')), '# note\na = 1\n')
+    for (const kept of ['a = 1\r\nb = 2\r\n', 'a = "x\r"\nb = 2\n']) assert.equal(textOfFile(save(kept)), kept)
+  }
 })
