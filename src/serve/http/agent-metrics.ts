@@ -31,7 +31,12 @@ export async function metricsStream(exchange: Exchange): Promise<HttpResponse> {
     stream.push(`${indentJson(intervalJson(interval))}\n`)
   })
   stream.gone.addEventListener('abort', off)
-  return { status: 200, headers: ['Vary', 'Accept-Encoding'], body: stream.body, live: true }
+  return {
+    status: 200,
+    headers: ['Content-Type', 'application/json', 'Vary', 'Accept-Encoding'],
+    body: stream.body,
+    live: true,
+  }
 }
 
 /** A scraper names the form by its version (agent/agent_endpoint.go, acceptsOpenMetricsMimeType and before). */

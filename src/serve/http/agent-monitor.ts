@@ -35,5 +35,10 @@ export async function monitor(exchange: Exchange): Promise<HttpResponse> {
     off()
     if (dropped > 0) backend.log.warn('Dropped logs during monitor request', { dropped_count: dropped })
   })
-  return { status: 200, headers: ['Vary', 'Accept-Encoding'], body: stream.body, live: true }
+  return {
+    status: 200,
+    headers: ['Content-Type', 'text/plain; charset=utf-8', 'Vary', 'Accept-Encoding'],
+    body: stream.body,
+    live: true,
+  }
 }

@@ -23,9 +23,12 @@ export function roots(exchange: Exchange): HttpResponse | Promise<HttpResponse> 
   return ask(exchange, 'ConnectCA.Roots', args, pem ? chain : listed)
 }
 
-/** From the agent's cache: every proxy on the machine asks for them. */
-export function agentRoots(exchange: Exchange): Promise<HttpResponse> {
-  return fromCache(exchange, 'ConnectCA.Roots', readOptions(exchange), listed)
+/** From the agent's cache, unless that is disabled: every proxy on the machine asks for them. */
+export function agentRoots(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+  // Roots are public. With the token in the cache key, anybody could add entries by inventing tokens.
+  const { Token: _token, ...args } = readOptions(exchange)
+  if (!exchange.door.useCache) return ask(exchange, 'ConnectCA.Roots', args, listed)
+  return fromCache(exchange, 'ConnectCA.Roots', args, listed)
 }
 
 export function configuration(exchange: Exchange): HttpResponse | Promise<HttpResponse> {

@@ -9,6 +9,7 @@ import { parseMeshId } from '../../core/mesh/ids.ts'
 import type { HttpResponse } from '../../host/host.ts'
 import { WILDCARD } from '../../model/config-entry.ts'
 import { type Intention, intentionText } from '../../model/intention.ts'
+import type { Reply } from '../../model/rpc.ts'
 import { issuedCertJson } from '../../wire/json/connect-ca.ts'
 import { struct, text } from '../../wire/json/decode.ts'
 import { jsonText } from '../../wire/json/json.ts'
@@ -58,17 +59,20 @@ export async function authorize(exchange: Exchange): Promise<HttpResponse> {
     return decided(exchange, false, `Mismatched partitions: "${source.partition}" != "default"`)
   }
   const Match = { Type: 'destination', Entries: [{ Namespace: 'default', Name: Target }] } as const
-  const args = { Datacenter: exchange.backend.self.datacenter, Match: { ...Match, Entries: [...Match.Entries] } }
-  const found = await exchange.backend.cached(
-    'Intention.Match',
-    { ...args, Token: token(exchange) },
-    contextOf(exchange),
-  )
-  const { reply, hit, ageMs } = found
-  const response = judged(
-    exchange,
-    reply.Matches?.[0]?.find((each) => isFrom(each, source)),
-  )
+  const { backend, door } = exchange
+  const args = {
+    Datacenter: backend.self.datacenter,
+    Match: { ...Match, Entries: [...Match.Entries] },
+    Token: token(exchange),
+  }
+  const judge = ({ Matches }: Reply<'Intention.Match'>) =>
+    judged(
+      exchange,
+      Matches?.[0]?.find((each) => isFrom(each, source)),
+    )
+  if (!door.useCache) return judge(await backend.call('Intention.Match', args, contextOf(exchange)))
+  const { reply, hit, ageMs } = await backend.cached('Intention.Match', args, contextOf(exchange))
+  const response = judge(reply)
   if (hit) response.headers.unshift('Age', (ageMs / 1000).toFixed(0))
   response.headers.push('X-Cache', hit ? 'HIT' : 'MISS')
   return response

@@ -16,7 +16,7 @@ suite('operators', () => {
     door.measured.counter('things').add(3)
     const { body, headers, live } = await door.stream('GET', '/v1/agent/metrics/stream', (run) => leave.push(run))
     assert.equal(live, true)
-    assert.ok(!headers.includes('Content-Type'), 'the real one names no type')
+    assert.ok(headers.includes('application/json'))
     const pieces = (body as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]()
     door.measured.turn(10_000)
     const first = Buffer.from((await pieces.next()).value as Uint8Array).toString()
