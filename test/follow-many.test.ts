@@ -124,11 +124,26 @@ suite('several reads in one stream', () => {
     }
   })
 
+  test('raw values become JSON strings, and pretty results stay on one line', async () => {
+    const value = 'not "JSON"\r\n\nid: 7\n'
+    await agent.http('PUT', '/v1/kv/forms', value)
+    const urls = ['/v1/kv/forms?raw', '/v1/kv/forms?pretty', '/v1/agent/members?pretty', '/v1/agent/members']
+    const consul = connect({ address: `http://127.0.0.1:${agent.ports.http}` })
+    const bodies = new Map<string, unknown>()
+    for await (const { Url, Body } of consul.followMany(urls)) if (bodies.set(Url, Body).size === urls.length) break
+    assert.equal(bodies.get(urls[0]!), value)
+    assert.equal((bodies.get(urls[1]!) as { Key: string }[])[0]!.Key, 'forms')
+    for (const url of urls.slice(2)) assert.equal((bodies.get(url) as { Name: string }[])[0]!.Name, 'x')
+  })
+
   test('refuses what is no read, and too many', async () => {
     for (const query of [
       '',
       '?url=http://127.0.0.1/',
       '?url=/v1/follow?url=/v1/kv/a',
+      '?url=/v1/%2566ollow?url=/v1/kv/a',
+      '?url=/v1/agent/monitor',
+      '?url=/v1/snapshot',
       `?${'url=/v1/kv/a&'.repeat(33)}`,
     ])
       assert.equal((await agent.http('GET', `/v1/follow${query}`)).status, 400, query)

@@ -4,6 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
+import { takeEvents } from '../api/follow-many.ts'
 import { type Agent, startTestAgent } from '../testing.ts'
 
 const ROOT = '5d3b1ca4-0f5f-4d5e-8b0a-7b4c0c3e2a11'
@@ -90,6 +91,39 @@ suite('audit log', () => {
     const [, unknown] = await events('/v1/kv/c')
     assert.deepEqual([unknown!.auth, unknown!.response], [{ accessor_id: '' }, { status: '403' }])
     assert.equal(unknown!.request.query, 'token=<hidden>')
+  })
+
+  /** @returns the first event of the stream */
+  async function follow(url: string, query = '', headers: Record<string, string> = {}) {
+    const response = await ask('GET', `/v1/follow?url=${encodeURIComponent(url)}${query}`, headers)
+    let text = ''
+    for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) {
+      text += chunk
+      if (text.includes('\n\n')) break
+    }
+    return takeEvents(text).told[0]!
+  }
+
+  test('each read of /v1/follow is logged with its own token and status', async () => {
+    await ask('PUT', '/v1/kv/followed/inner', { 'X-Consul-Token': ROOT })
+    assert.equal((await follow(`/v1/kv/followed/?recurse&token=${ROOT}`)).Kind, 'value')
+    const inner = (await events('/v1/kv/followed/')).at(-1)!
+    assert.deepEqual([inner.auth.description, inner.response], ['Initial Management Token', { status: '200' }])
+
+    assert.equal((await follow('/v1/agent/self')).Kind, 'failure')
+    const refused = (await events('/v1/agent/self')).at(-1)!
+    assert.deepEqual([refused.auth.accessor_id, refused.response], [ANONYMOUS, { status: '403' }])
+  })
+
+  test('the reads of /v1/follow use its token parameter', async () => {
+    assert.equal((await follow('/v1/agent/host', `&token=${ROOT}`)).Kind, 'value')
+    assert.equal((await events('/v1/agent/host')).at(-1)!.auth.description, 'Initial Management Token')
+  })
+
+  test('a token inside a followed URL is hidden, although the agent does not know it', async () => {
+    for (const name of ['token', '%74oken']) await follow(`/v1/kv/nested?dc=dc1&${name}=${UNKNOWN}`)
+    const { query } = (await events('/v1/follow')).at(-1)!.request
+    assert.equal(decodeURIComponent(query!), 'url=/v1/kv/nested?dc=dc1&%74oken=<hidden>')
   })
 
   test('no secret is told, wherever it was put', async () => {

@@ -8,7 +8,7 @@ import { type Limit, limitReporter } from '../base/limits.ts'
 import { messageOf } from '../base/message-of.ts'
 import { makeServiceTtls, type Zone } from '../core/dns/zone.ts'
 import { bound } from '../host/bound.ts'
-import type { Address, Host, HttpLimits, Listener, StreamLimits } from '../host/host.ts'
+import type { Address, Host, HttpHandler, HttpLimits, HttpRequest, Listener, StreamLimits } from '../host/host.ts'
 import { readMetricsScript, readUiFiles } from '../host/ui-files.ts'
 import type { Backend } from '../serve/backend.ts'
 import { type DnsOptions, makeDns } from '../serve/dns.ts'
@@ -61,9 +61,10 @@ export async function openHttp(
     ui: uiOf(config, host, onReload),
     metrics: config.ui.metrics.proxy,
     relay: host.relay,
+    subRequests: (request: HttpRequest) => handle(request),
   }
   const handler = makeHttpHandler(backend, options)
-  const handle = await withAudit(handler, { sinks: config.audit, host, backend, ends, onReload })
+  const handle: HttpHandler = await withAudit(handler, { sinks: config.audit, host, backend, ends, onReload })
   const limits = {
     connsPerClientMax: config.httpMaxConnsPerClient,
     headBytesMax: config.http.maxHeaderBytes,

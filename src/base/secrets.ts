@@ -25,6 +25,10 @@ const ID = /[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}/gi
 const WHOLE_ID = new RegExp(`^${ID.source}$`, 'i')
 /** `?token=`, also with its name escaped as no client does, and `X-Consul-Token: `. */
 const PARAMETER = /([?&;](?:t|%74)(?:o|%6f)(?:k|%6b)(?:e|%65)(?:n|%6e)=)[^&;\s"']+/gi
+/** A parameter whose value has escapes: it may be a URL with a token of its own, as in `/v1/follow?url=`. */
+const ESCAPED_VALUE = /=([^&;=%\s"']*%[^&;\s"']*)/g
+/** Levels of URLs within URLs that are looked into. */
+const NESTING_MAX = 3
 const HEADER =
   /(x-consul-token["']?\s*[:=]\s*[["']*|authorization["']?\s*[:=]\s*[["']*(?:bearer|basic)\s+)[^\s"',}\]]+/gi
 const NAMED = /consul-token|authorization/i
@@ -59,7 +63,17 @@ export function makeSecrets(): Secrets {
 function withoutForms(text: string): string {
   let out = text
   if (out.includes('://')) out = withoutPassword(out)
-  if (out.includes('=')) out = out.replace(PARAMETER, `$1<${HIDDEN}>`)
+  if (out.includes('=')) out = withoutTokenParameter(out, NESTING_MAX)
   if (out.includes('/v1/acl/')) out = out.replace(LEGACY_PATH, `$1<${HIDDEN}>`)
   return NAMED.test(out) ? out.replace(HEADER, `$1${HIDDEN}`) : out
+}
+
+function withoutTokenParameter(text: string, levels: number): string {
+  const out = text.replace(PARAMETER, `$1<${HIDDEN}>`)
+  if (levels === 0 || !out.includes('%')) return out
+  return out.replace(ESCAPED_VALUE, (whole, value: string) => {
+    const inner = value.replace(/%([0-7][0-9a-f])/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)))
+    const hidden = withoutTokenParameter(inner, levels - 1).replace(LEGACY_PATH, `$1<${HIDDEN}>`)
+    return hidden === inner ? whole : `=${encodeURIComponent(hidden.toWellFormed())}`
+  })
 }

@@ -2,15 +2,18 @@
  * Beyond Consul: `GET /v1/follow?url=…&url=…` follows several reads in one stream of server-sent events. Browsers open six
  * connections to a host, and a page watches more than that.
  *
- * Reads that can block are followed as sse.ts does it, and told when they change, but no more than twice a second; all others are
- * asked again every second, and told when their answer is another one. One whose answer is too large for an event is told as
- * such, and followed no more. Each event names its read, so that a failure of one does not end the rest. The event's
- * id holds the place in each, by which a client that comes back goes on where it was.
+ * Each read is a request of its own, with the caller's token unless its URL has one, and is authorized and audited as such.
+ * Reads that can block are followed by sse.ts and reported at most twice a second; the others are polled every second and
+ * reported when their response differs. Each event names its read, so that one failure does not end the rest. The event's ID
+ * holds the position of every read, from which a reconnecting client resumes.
  */
 import type { HttpRequest, HttpResponse } from '../../host/host.ts'
-import { badRequest } from './errors.ts'
+import { badRequest, failureOf } from './errors.ts'
 import type { Exchange } from './exchange.ts'
-import { TOO_LARGE } from './sse.ts'
+import { shownToken } from './options.ts'
+import { cleanPath, decodePath } from './params.ts'
+import { onRevoked } from './revocation.ts'
+import { JSON_EVENTS, jsonOf, TOO_LARGE, textOf } from './sse.ts'
 import { openStream, type Stream } from './stream.ts'
 
 /** More than any page shows; each costs what a blocking query does. */
@@ -35,11 +38,12 @@ export async function followMany(exchange: Exchange): Promise<HttpResponse> {
   if (urls.length === 0) throw badRequest('Missing "url": the path of a read, once for each that is to be followed')
   if (urls.length > READS_MAX)
     throw badRequest(`${urls.length} reads are too many for one stream: at most ${READS_MAX}`)
-  const wrong = urls.find((url) => !url.startsWith('/v1/') || url.startsWith('/v1/follow'))
+  const wrong = urls.find((url) => !isFollowable(url))
   if (wrong !== undefined)
     throw badRequest(`Cannot follow ${JSON.stringify(wrong)}: it is no path of a read under /v1/`)
   const marks = (exchange.request.header('last-event-id') ?? exchange.params.get('after')).split(',')
-  const reads = urls.map((url, at): Read => ({ url, mark: marks.length === urls.length ? marks[at]! : '' }))
+  const usable = marks.length === urls.length && marks.every((mark) => /^\w*$/.test(mark))
+  const reads = urls.map((url, at): Read => ({ url, mark: usable ? marks[at]! : '' }))
 
   const stream = openStream(exchange, EVENTS_MAX)
   const tell = (at: number, kind: string, body: string): void => {
@@ -50,27 +54,67 @@ export async function followMany(exchange: Exchange): Promise<HttpResponse> {
   }
   for (const at of reads.keys()) void followOne(exchange, stream, reads[at]!, (kind, body) => tell(at, kind, body))
   void signLife(exchange, stream)
+  // With a token that is invalid from the start the reads fail and the stream stays: ending it would make clients reconnect in a loop.
+  let wasValid = false
+  const noteValid = () => {
+    wasValid = true
+  }
+  onRevoked(exchange, noteValid, stream.gone, (error) => {
+    if (!wasValid) return
+    for (const read of reads) read.mark = ''
+    for (const at of reads.keys()) tell(at, 'failure', JSON.stringify(failureOf(error).text))
+    stream.end()
+  })
   const headers = ['Cache-Control', 'no-store', 'Content-Type', 'text/event-stream', 'Vary', 'Accept']
   return { status: 200, headers, body: stream.body, live: true }
 }
 
-type Tell = (kind: 'value' | 'not-found' | 'failure' | 'too-large', body: string) => void
+/** Judged by the path as the router sees it, so that escapes cannot nest one stream in another. */
+function isFollowable(url: string): boolean {
+  const decoded = decodePath(url.split('?', 1)[0]!, false)
+  if (!url.startsWith('/v1/') || !('path' in decoded)) return false
+  const path = cleanPath(decoded.path)
+  return path.startsWith('/v1/') && !NOT_FOLLOWABLE.some((prefix) => path.startsWith(prefix))
+}
+
+/** Their responses are streams or archives, not values. */
+const NOT_FOLLOWABLE = ['/v1/follow', '/v1/agent/monitor', '/v1/agent/metrics/stream', '/v1/snapshot']
+
+type Kind = 'value' | 'not-found' | 'failure' | 'too-large'
+/** @param body JSON on one line */
+type Tell = (kind: Kind, body: string) => void
 
 async function followOne(exchange: Exchange, stream: Stream, read: Read, tell: Tell): Promise<void> {
   const { self, stopping } = exchange.backend
-  let last = ''
+  let last: [Kind, string] | undefined
+  const tellChange: Tell = (kind, body) => {
+    if (last?.[0] !== kind || last[1] !== body) tell(kind, body)
+    last = [kind, body]
+  }
   while (!stream.gone.aborted) {
-    const answer = await exchange.door.ask(subRequest(exchange.request, stream.gone, read))
-    if (answer.live && typeof answer.body === 'object' && Symbol.asyncIterator in answer.body) {
-      if (!(await passOn(answer.body, read, tell))) return
-    } else {
-      const text = await textOf(answer)
-      if (answer.status === 500 && text.trim() === TOO_LARGE) return tell('too-large', JSON.stringify(TOO_LARGE))
-      if (text !== last) {
-        last = text
-        if (answer.status === 200) tell('value', isJson(answer) ? text.trimEnd() : JSON.stringify(text))
-        else tell(answer.status === 404 ? 'not-found' : 'failure', JSON.stringify(text))
+    const done = new AbortController()
+    const abort = () => done.abort()
+    stream.gone.addEventListener('abort', abort)
+    try {
+      const response = await exchange.door.ask(subRequest(exchange, done.signal, read))
+      if (response.headers.includes('text/event-stream')) {
+        last = undefined
+        if (!(await passOn(response, read, tell))) return
+      } else {
+        const text = await textOf(response)
+        if (response.status === 500 && text.trim() === TOO_LARGE) return tell('too-large', JSON.stringify(TOO_LARGE))
+        // The next success is reported even if the data is unchanged.
+        read.mark = ''
+        if (response.status === 200) tellChange('value', jsonOf(response, text))
+        else tellChange(response.status === 404 ? 'not-found' : 'failure', JSON.stringify(text))
       }
+    } catch (error) {
+      const { text } = failureOf(error)
+      if (text === TOO_LARGE) return tell('too-large', JSON.stringify(TOO_LARGE))
+      tellChange('failure', JSON.stringify(text))
+    } finally {
+      stream.gone.removeEventListener('abort', abort)
+      abort()
     }
     await self.nextChange(PAUSE_MS, stream.gone)
     if (stopping.aborted) return stream.end()
@@ -81,11 +125,11 @@ async function followOne(exchange: Exchange, stream: Stream, read: Read, tell: T
  * Events of one read, as sse.ts writes them: whole ones, each of a few lines.
  * @returns whether to ask again
  */
-async function passOn(events: AsyncIterable<Uint8Array>, read: Read, tell: Tell): Promise<boolean> {
+async function passOn({ body = '' }: HttpResponse, read: Read, tell: Tell): Promise<boolean> {
   const decoder = new TextDecoder()
   let text = ''
-  for await (const chunk of events) {
-    text += decoder.decode(chunk, { stream: true })
+  for await (const chunk of typeof body === 'string' || body instanceof Uint8Array ? [body] : body) {
+    text += typeof chunk === 'string' ? chunk : decoder.decode(chunk, { stream: true })
     const parts = text.split('\n\n')
     text = parts.pop()!
     for (const part of parts) {
@@ -110,10 +154,11 @@ async function passOn(events: AsyncIterable<Uint8Array>, read: Read, tell: Tell)
   return true
 }
 
-/** The same asker, with another question. */
-function subRequest(request: HttpRequest, gone: AbortSignal, { url, mark }: Read): HttpRequest {
+function subRequest(exchange: Exchange, gone: AbortSignal, { url, mark }: Read): HttpRequest {
+  const { request } = exchange
   const headers: Record<string, string | undefined> = {
-    accept: 'text/event-stream',
+    accept: JSON_EVENTS,
+    'x-consul-token': shownToken(exchange) || undefined,
     'accept-encoding': undefined,
     'last-event-id': mark === '' ? undefined : mark,
   }
@@ -125,7 +170,7 @@ function subRequest(request: HttpRequest, gone: AbortSignal, { url, mark }: Read
     tooLarge: false,
     remote: request.remote,
     eventsApartMs: EVENTS_APART_MS,
-    onGone: (run) => gone.addEventListener('abort', run, { once: true }),
+    onGone: (run) => (gone.aborted ? run() : gone.addEventListener('abort', run, { once: true })),
   }
 }
 
@@ -136,15 +181,4 @@ async function signLife({ backend }: Exchange, stream: Stream): Promise<void> {
     told = backend.now()
     if (!stream.push(':\n\n')) return
   }
-}
-
-const isJson = ({ headers }: HttpResponse) => headers.includes('application/json')
-
-async function textOf({ body = '' }: HttpResponse): Promise<string> {
-  if (typeof body === 'string') return body
-  const decoder = new TextDecoder()
-  if (body instanceof Uint8Array) return decoder.decode(body)
-  let text = ''
-  for await (const chunk of body) text += typeof chunk === 'string' ? chunk : decoder.decode(chunk, { stream: true })
-  return text
 }

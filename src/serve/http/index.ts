@@ -66,6 +66,8 @@ export interface HttpOptions {
   /** What browsers may ask of the server that keeps the metrics. */
   metrics?: MetricsDoor
   relay?: Host['relay']
+  /** Handles the requests that an endpoint makes for its caller: this handler with what wraps it, such as the audit log. */
+  subRequests?: HttpHandler
 }
 
 const KV_VALUE_BYTES_MAX = 512 << 10
@@ -108,7 +110,7 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
   const timer = makeTimers(backend.measured)
   const door: Door = {
     backend,
-    ask: (request) => handle(request),
+    ask: options.subRequests ?? handle,
     slicer: new Slicer(backend.soon),
     pretty: backend.self.dev,
     ...configuredLimits(options),

@@ -28,6 +28,9 @@ const EVENT_CHARS_MAX = 4 << 20
 
 export const TOO_LARGE = 'the result is too large to be followed as events'
 
+/** The `Accept` header of follow-many.ts: the data of every result is then JSON on one line, also with `?raw` or `?pretty`. */
+export const JSON_EVENTS = 'text/event-stream;data=json'
+
 export function wantsEvents({ method, request }: Exchange, { pattern }: Pick<Route, 'pattern'>): boolean {
   if (method !== 'GET') return false
   const accepted = request.header('accept')
@@ -65,7 +68,7 @@ export async function eventStream(exchange: Exchange, endpoint: Endpoint): Promi
   const mark = markOf(first)
   if (mark === undefined) return endpoint(exchange)
   const stream = openStream(exchange, WAITING_EVENTS_MAX)
-  const chars = mark === known ? 0 : await push(stream, first, mark)
+  const chars = mark === known ? 0 : await push(source, stream, first, mark)
   void follow(source, stream, mark, exchange.backend, chars ?? 0)
   return { status: 200, headers: EVENT_HEADERS.slice(), body: stream.body, live: true }
 }
@@ -107,7 +110,7 @@ async function follow(source: Source, stream: Stream, start: string, backend: Ba
       } else {
         // An index that falls means another state (a restored snapshot): what it names is new as well.
         mark = next
-        const chars = await push(stream, answer, next)
+        const chars = await push(source, stream, answer, next)
         if (chars === undefined) break
         await keepApart(source, stream, backend, chars)
       }
@@ -128,9 +131,11 @@ async function keepApart(source: Source, { gone }: Stream, backend: Backend, cha
 }
 
 /** @returns the event's length; undefined when it was dropped */
-async function push(stream: Stream, answer: HttpResponse, mark: string): Promise<number | undefined> {
+async function push(source: Source, stream: Stream, answer: HttpResponse, mark: string): Promise<number | undefined> {
   const type = answer.status === 404 ? 'event: not-found\n' : ''
-  const event = `${type}id: ${mark}\n${dataLines(await textOf(answer))}\n\n`
+  const text = await textOf(answer)
+  const data = source.wantsJson && answer.status === 200 ? jsonOf(answer, text) : text
+  const event = `${type}id: ${mark}\n${dataLines(data)}\n\n`
   return stream.push(event) ? event.length : undefined
 }
 
@@ -142,7 +147,15 @@ function dataLines(text: string): string {
     .join('\n')
 }
 
-async function textOf({ body = '' }: HttpResponse): Promise<string> {
+/** A response's body as JSON on one line: a string, unless it is JSON already. */
+export function jsonOf({ headers }: HttpResponse, text: string): string {
+  const isJson = headers.includes('application/json') && text.trim() !== ''
+  // Line breaks occur in JSON only between its tokens.
+  return isJson ? text.replace(/[\r\n]\s*/g, '') : JSON.stringify(text)
+}
+
+/** @throws HttpError for a body that is too large for an event */
+export async function textOf({ body = '' }: HttpResponse): Promise<string> {
   if (typeof body === 'string') return bounded(body)
   if (body instanceof Uint8Array) return bounded(new TextDecoder().decode(body))
   const decoder = new TextDecoder()
@@ -184,6 +197,10 @@ class Source {
 
   get apartMs(): number {
     return this.#exchange.request.eventsApartMs ?? 0
+  }
+
+  get wantsJson(): boolean {
+    return this.#exchange.request.header('accept') === JSON_EVENTS
   }
 
   leave(): void {
