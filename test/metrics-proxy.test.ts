@@ -93,7 +93,7 @@ function behaves(command: string | undefined): void {
     for (const path of paths) {
       const status = await statusOf(path)
       // Led to the path that is meant, as by Go's server, or refused.
-      assert.ok([301, 307, 403].includes(status), `${path}: ${status}`)
+      assert.ok([301, 307, 400, 403].includes(status), `${path}: ${status}`)
     }
     assert.equal(asked.length, before)
     assert.equal(await statusOf('/api/v1%2Fquery'), 200)

@@ -42,6 +42,11 @@ export const EXPLAINED: readonly Explained[] = [
       ours.body.includes('cannot be printed') && theirs.status === 400 && theirs.body.length === 0,
   },
   {
+    request: /./,
+    reason: 'a path whose ".." leaves its endpoint is refused, where Consul redirects it to the other endpoint',
+    holds: (ours, theirs) => theirs.status === 301 && ours.body.includes('leads out of this endpoint'),
+  },
+  {
     request: /^(PUT|POST|DELETE) [^?]*\/(\/|\.)/,
     reason: 'a write is taken as it is asked for, where the real one redirects it and it is lost',
     holds: (ours, theirs) => theirs.status === 301 && ours.status !== 301,

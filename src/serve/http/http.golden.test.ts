@@ -21,6 +21,7 @@ const CHANGED: readonly [RegExp, why: string][] = [
   [/^PUT \/v1\/kv\/a\/\/b /, 'a key with an empty part is written, where a redirect lost it'],
   [/^GET \/v1\/kv\/\?keys $/, 'and it is listed'],
   [/^PUT \/v1\/agent\/check\/register .*"ServiceID":"nope"/, 'so is a service'],
+  [/^GET \/v1\/kv\/%2e%2e\//, 'a key does not redirect to another endpoint'],
 ]
 
 test('the table of requests is the one that was recorded', () => {

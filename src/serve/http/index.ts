@@ -27,6 +27,7 @@ import type { WebUi } from './web-ui.ts'
 const EXACT = new Set(['/v1/kv/', '/v1/agent/service/'])
 const UNPRINTABLE =
   'The path has a character that cannot be printed; disable_http_unprintable_char_filter lets such keys pass'
+const LEAVES_ENDPOINT = 'Invalid path: ".." leads out of this endpoint'
 /** Whoever may only read may use these. */
 const READS = new Set(['GET', 'HEAD', 'OPTIONS'])
 
@@ -178,16 +179,20 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     clean: string,
     query: string,
   ): HttpResponse | Promise<HttpResponse> {
-    const away = () => redirect(request, router.wantsSlash(clean) ? `${clean}/` : clean, query)
+    const own = router.find(path)
+    // A name that an application got from its user must not lead the application, and its token, to another endpoint.
+    const escapes = own !== undefined && !`${clean}/`.startsWith(own.pattern)
+    const away = () =>
+      escapes ? plain(400, LEAVES_ENDPOINT) : redirect(request, router.wantsSlash(clean) ? `${clean}/` : clean, query)
     if (READS.has(request.method)) {
-      const own = router.find(path)
       if (request.method !== 'GET' || own === undefined || !EXACT.has(own.pattern)) return away()
       const orAway = (response: HttpResponse) => (response.status === 404 ? away() : response)
       const found = measured(request, own, path, query)
       return found instanceof Promise ? found.then(orAway) : orAway(found)
     }
     const write = routeOfWrite(router, request.method, path)
-    return write === undefined ? away() : measured(request, write.route, write.path, query)
+    if (write === undefined || (escapes && write.route !== own)) return away()
+    return measured(request, write.route, write.path, query)
   }
 
   function answer(

@@ -27,6 +27,15 @@ suite('paths that are not clean', () => {
     assert.equal(headerOf(await door.ask('GET', '/v1/catalog//nodes?stale'), 'Location'), '/v1/catalog/nodes?stale')
   })
 
+  test('a name with ".." does not lead to another endpoint', async () => {
+    const door = makeDoor()
+    for (const url of ['/v1/kv/../agent/self', '/v1/kv/a/%2e%2e/%2e%2e/acl/tokens', '/v1/health/service/../../kv/a']) {
+      assert.equal((await door.ask('GET', url)).status, 400, url)
+    }
+    assert.equal((await door.ask('PUT', '/v1/health/service/../../kv/a', { body: 'x' })).status, 400)
+    assert.equal((await door.ask('GET', '/v1/kv/a/../b')).status, 301)
+  })
+
   test('services, checks and sessions go by ids with empty parts', async () => {
     const door = makeDoor()
     const body = '{"ID":"http//web","Name":"web","Check":{"CheckID":"/alive","TTL":"1h"}}'
