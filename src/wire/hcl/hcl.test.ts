@@ -37,6 +37,10 @@ suite('HCL', () => {
     assert.deepEqual(plain('a = <<EOF\r\nx\r\nEOF\r\n'), { a: 'x\n' })
   })
 
+  test('CR alone ends a comment', () => {
+    assert.deepEqual(plain('# one\ra = 1\n// two\rb = "x\ry"\n'), { a: 1, b: 'x\ry' })
+  })
+
   test('blocks become lists, labels objects around them, comments nothing', () => {
     const text = `
       # one

@@ -24,11 +24,42 @@ export class HclBlocks extends Array<HclObject> {}
 /** No configuration is as large; what is, is a mistake or an attack. */
 const HCL_CHARS_MAX = 32 * 1024 * 1024
 
+export interface HclOptions {
+  /** CR alone does not end a comment: for texts that must mean here what they mean to Consul. */
+  commentsEndAtLf?: boolean
+  /** Called with the first key that is assigned twice in one block, in any letter case. Its last value counts. */
+  onRepeatedKey?(key: string, at: Position): void
+}
+
 /** @throws HclError, with line and column */
-export function parseHcl(text: string): HclObject {
+export function parseHcl(text: string, { commentsEndAtLf, onRepeatedKey }: HclOptions = {}): HclObject {
   if (text.length > HCL_CHARS_MAX) throw new HclError({ line: 1, column: 1 }, `longer than ${HCL_CHARS_MAX} characters`)
-  const items = /^\s*\{/.test(text) ? treeOfJson(text) : parseTree(text)
-  return objectOf('root', items, emptyObject(), NOWHERE)
+  const items = /^\s*\{/.test(text) ? treeOfJson(text) : parseTree(text, commentsEndAtLf)
+  const root = objectOf('root', items, emptyObject(), NOWHERE)
+  const repeated = onRepeatedKey && repeatedKey(items)
+  if (repeated !== undefined) onRepeatedKey?.(keyText(repeated), repeated)
+  return root
+}
+
+function repeatedKey(items: readonly Item[]): Token | undefined {
+  const assigned = new Set<string>()
+  for (const item of items) {
+    if (item.value.kind !== 'literal') {
+      const inner = repeatedKeyWithin(item.value)
+      if (inner !== undefined) return inner
+    } else if (assigned.has(labelOf(item))) return item.keys[0]
+    else assigned.add(labelOf(item))
+  }
+  return undefined
+}
+
+function repeatedKeyWithin(node: Node): Token | undefined {
+  if (node.kind !== 'list') return node.kind === 'object' ? repeatedKey(node.items) : undefined
+  for (const element of node.items) {
+    const found = repeatedKeyWithin(element)
+    if (found !== undefined) return found
+  }
+  return undefined
 }
 
 const NOWHERE: Position = { line: 0, column: 0 }

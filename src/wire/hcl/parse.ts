@@ -27,8 +27,8 @@ export type Node =
 export const HCL_DEPTH_MAX = 200
 
 /** @throws HclError */
-export function parseTree(text: string): Item[] {
-  const tokens = new Tokens(text)
+export function parseTree(text: string, commentsEndAtLf = false): Item[] {
+  const tokens = new Tokens(text, commentsEndAtLf)
   let items: Item[] = []
   let failed: unknown
   try {

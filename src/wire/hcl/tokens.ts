@@ -48,6 +48,8 @@ export class HclError extends Error {
 
 /** One at a time: a repeated group takes a stack frame of the regular expression engine for each repetition. */
 const BLANK = /[ \t\n\r]+|#[^\n]*|\/\/[^\n]*|\/\*[\s\S]*?\*\//y
+/** The same where CR alone ends a comment too. */
+const BLANK_TO_CR = /[ \t\n\r]+|#[^\n\r]*|\/\/[^\n\r]*|\/\*[\s\S]*?\*\//y
 const NAME = /[\p{L}_][\p{L}\p{Nd}_.-]*/uy
 const NUMBER = /-?(?:0[xX][0-9a-fA-F]*|\d+(?:\.\d*)?(?:[eE][+-]?\d*)?)/y
 const FRACTION = /\.\d+/y
@@ -69,6 +71,7 @@ const MARKS: Record<string, TokenType> = {
 
 export class Tokens {
   readonly #text: string
+  readonly #blank: RegExp
   #at = 0
   /** How far lines and columns have been counted, and where the line that is reached there ends; -1 with the text. */
   #counted = 0
@@ -77,7 +80,9 @@ export class Tokens {
   #lineEnd = 0
   #fault: HclError | undefined
 
-  constructor(text: string) {
+  /** @param commentsEndAtLf as in Consul, where a comment swallows all lines that end in CR alone */
+  constructor(text: string, commentsEndAtLf = false) {
+    this.#blank = commentsEndAtLf ? BLANK : BLANK_TO_CR
     this.#text = text.includes('\r\n') ? text.replaceAll('\r\n', '\n') : text
     this.#lineEnd = this.#text.indexOf('\n')
     const unfit = UNFIT.exec(this.#text)
@@ -104,7 +109,7 @@ export class Tokens {
   #skipBlank(): void {
     const text = this.#text
     for (;;) {
-      if (this.#match(BLANK)) continue
+      if (this.#match(this.#blank)) continue
       if (text[this.#at] !== '/') return
       if (text[this.#at + 1] === '*') {
         this.#at = text.length
