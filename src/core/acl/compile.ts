@@ -2,21 +2,28 @@
 import type { AclPolicy } from '../../model/acl.ts'
 import type { Authorizer } from './authorizer.ts'
 import { type DefaultPolicy, makeAuthorizer, Permissions } from './permissions.ts'
-import { parseRules, type Rule } from './rules.ts'
+import { parseRules, type Rule, repeatedKeyWarning } from './rules.ts'
 
 /** So many policies and sets of them are remembered; what has not been asked for longest is forgotten first. */
 const KEPT_MAX = 4_096
 
 export type Compile = (policies: readonly AclPolicy[], accessor: string) => Authorizer
 
-/** @returns a function that throws ConsulError refused for rules that cannot be read */
-export function makeCompiler(otherwise: DefaultPolicy): Compile {
+/**
+ * @param warn called when rules that repeat a key are first used
+ * @returns a function that throws ConsulError refused for rules that cannot be read
+ */
+export function makeCompiler(otherwise: DefaultPolicy, warn?: (message: string) => void): Compile {
   const rules = new Kept<string, { id: number; rules: Rule[] }>()
   const sets = new Kept<string, Permissions>()
   let lastId = 0
-  const rulesOf = (text: string) => rules.get(text, () => ({ id: ++lastId, rules: parseRules(text) }))
+  const rulesOf = ({ Name, Rules }: AclPolicy) =>
+    rules.get(Rules, () => ({
+      id: ++lastId,
+      rules: parseRules(Rules, (problem) => warn?.(repeatedKeyWarning(Name, problem))),
+    }))
   return (policies, accessor) => {
-    const parts = policies.map(({ Rules }) => rulesOf(Rules))
+    const parts = policies.map(rulesOf)
     const key = parts.map(({ id }) => id).join()
     const permissions = sets.get(key, () => new Permissions(parts.flatMap((part) => part.rules)))
     return makeAuthorizer(permissions, otherwise, accessor)

@@ -25,10 +25,13 @@ const WHOLE = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const
 /** Resources that have names. */
 const NAMED = ['agent', 'event', 'key', 'node', 'query', 'service', 'session'] as const
 
-/** @throws ConsulError refused, that names what is wrong and where */
-export function parseRules(text: string): Rule[] {
+/**
+ * @param onRepeatedKey called with a description if a block assigns a key twice; the last value counts
+ * @throws ConsulError refused, that names what is wrong and where
+ */
+export function parseRules(text: string, onRepeatedKey?: (problem: string) => void): Rule[] {
   if (text === '') return []
-  const found = byLowerName(read(text))
+  const found = byLowerName(read(text, onRepeatedKey))
   const rules: Rule[] = []
   for (const resource of WHOLE) {
     const said = last(found.get(resource))
@@ -45,9 +48,18 @@ export function parseRules(text: string): Rule[] {
   return rules
 }
 
-function read(text: string): HclObject {
+/** For a stored policy, which keeps working. */
+export function repeatedKeyWarning(policyName: string, problem: string): string {
+  return `ACL policy ${quoteGo(policyName)} repeats a key (${problem}): the last value counts; remove the others`
+}
+
+function read(text: string, onRepeatedKey: ((problem: string) => void) | undefined): HclObject {
   try {
-    return parseHcl(text)
+    return parseHcl(text, {
+      // A stored policy must grant the same on every server, Consul's included.
+      commentsEndAtLf: true,
+      onRepeatedKey: (key, { line, column }) => onRepeatedKey?.(`At ${line}:${column}: ${quoteGo(key)} is set twice`),
+    })
   } catch (error) {
     if (error instanceof HclError) throw refused(`Failed to parse ACL rules: ${error.message}`)
     throw error

@@ -4,7 +4,7 @@ import { uuidFault } from '../../base/uuid.ts'
 import type { AclPolicy, AclRole } from '../../model/acl.ts'
 import { BUILTIN_POLICIES } from '../../model/acl-policies.ts'
 import { ROLE_NAME } from '../acl/names.ts'
-import { parseRules } from '../acl/rules.ts'
+import { parseRules, repeatedKeyWarning } from '../acl/rules.ts'
 import { policyHash, roleHash } from '../store/acl-hash.ts'
 import { policyNamed, roleNamed, shownRole } from '../store/acl-reads.ts'
 import type { ReadTxn } from '../store/rows.ts'
@@ -36,9 +36,12 @@ export const aclPolicyMethods = {
     propose(txn, { Policy: asked }, can, env) {
       demand(can, 'acl', 'write', '')
       const ID = vetPolicy(txn, asked, env)
-      // Editors put a mark before what they save, and servers of Consul can read no rules behind it.
-      const Rules = asked.Rules.replace(/^\ufeff/, '')
-      parseRules(Rules)
+      const unchanged = policy(txn, ID)?.Rules === asked.Rules
+      const Rules = unchanged ? asked.Rules.replace(BYTE_ORDER_MARK, '') : portableRules(asked.Rules)
+      parseRules(Rules, (problem) => {
+        if (!unchanged) throw refused(`Failed to parse ACL rules: ${problem}; remove one of the two`)
+        env.warn?.(repeatedKeyWarning(asked.Name, problem))
+      })
       const Policy = { ...asked, ID, Rules }
       return { command: { type: 'ACLPolicySet', body: { Policies: [{ ...Policy, Hash: policyHash(Policy) }] } } }
     },
@@ -160,6 +163,14 @@ export const aclRoleMethods = {
 
 const policy = (txn: ReadTxn, id: string): AclPolicy | undefined => txn.get('acl-policies', fold(id))
 const role = (txn: ReadTxn, id: string): AclRole | undefined => txn.get('acl-roles', fold(id))
+
+const BYTE_ORDER_MARK = /^\ufeff/
+
+/** Servers of Consul reject a byte-order mark, and let a comment swallow the lines after it that end in CR alone. */
+function portableRules(rules: string): string {
+  const text = rules.replace(BYTE_ORDER_MARK, '')
+  return /#|\/\//.test(text) ? text.replace(/\r(?!\n)/g, '\n') : text
+}
 
 /** @returns its id, a new one where it has none */
 function vetPolicy(txn: ReadTxn, asked: AclPolicy, env: Env): string {

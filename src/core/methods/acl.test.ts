@@ -1,13 +1,15 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeCluster } from '../../../test/support/cluster.ts'
-import type { AclToken } from '../../model/acl.ts'
+import type { AclPolicy, AclToken } from '../../model/acl.ts'
 import { ZERO_TIME } from '../../model/time.ts'
 import { allowAll } from '../acl/authorizer.ts'
+import { makeCompiler } from '../acl/compile.ts'
 import { answeringTokens } from './acl-token.ts'
 
 const NOTHING = { Policies: null, Roles: null, ServiceIdentities: null, NodeIdentities: null, Hash: null }
 const INDEXES = { CreateIndex: 0, ModifyIndex: 0 }
+const POLICY = { ID: '', Name: 'p', Description: '', Syntax: 0, Datacenters: null, Hash: null, ...INDEXES }
 const TOKEN: AclToken = {
   ...{ AccessorID: '', SecretID: '', Description: '', ...NOTHING, Type: '', Rules: '', Local: false, AuthMethod: '' },
   ...{ ExpirationTime: null, ExpirationTTL: 0, CreateTime: ZERO_TIME, ...INDEXES },
@@ -16,9 +18,49 @@ const TOKEN: AclToken = {
 suite('tokens and policies', () => {
   test('the mark that editors put before a text is not kept with the rules', () => {
     const { call } = makeCluster()
-    const Policy = { ID: '', Name: 'p', Description: '', Syntax: 0, Datacenters: null, Hash: null, ...INDEXES }
-    const { Rules } = call('ACL.PolicySet', { Policy: { ...Policy, Rules: '\ufeffacl = "read"' } })
+    const { Rules } = call('ACL.PolicySet', { Policy: { ...POLICY, Rules: '\ufeffacl = "read"' } })
     assert.equal(Rules, 'acl = "read"')
+  })
+
+  test('new rules that repeat a key are refused', () => {
+    const { call } = makeCluster()
+    const set = (Rules: string) => call('ACL.PolicySet', { Policy: { ...POLICY, Rules } })
+    for (const rules of [
+      'acl = "read"\nacl = "write"',
+      'operator = "deny"\n"OPERATOR" = "write"',
+      'key "a" { policy = "deny" Policy = "write" }',
+      'service "a" { policy = "read" intentions = "deny" intentions = "write" }',
+      '{"acl": "read", "acl": "write"}',
+      '{"key": {"a": {"policy": "deny", "policy": "write"}}}',
+      '{"key": [{"a": [{"policy": "deny", "policy": "write"}]}]}',
+    ]) {
+      assert.throws(() => set(rules), /At \d+:\d+: "\w+" is set twice/, rules)
+    }
+    // Repeated blocks merge by precedence, as those of several policies do.
+    assert.ok(set('key "a" { policy = "deny" }  key "a" { policy = "write" }  key "b" { policy = "read" }').ID)
+  })
+
+  test('stored or replicated rules that repeat a key keep working, with a warning', () => {
+    const { call, apply, env } = makeCluster()
+    const warnings: string[] = []
+    env.warn = (message) => warnings.push(message)
+    const stored = { ...POLICY, ID: '10000000-0000-0000-0000-000000000000', Rules: 'acl = "read"\nacl = "write"' }
+    assert.notEqual(apply({ type: 'ACLPolicySet', body: { Policies: [stored] } }).result.kind, 'failed')
+    const compile = makeCompiler('deny', env.warn)
+    for (const accessor of ['a', 'b']) assert.ok(compile([stored], accessor).allowed('acl', 'write', ''))
+    assert.equal(call('ACL.PolicySet', { Policy: { ...stored, Name: 'renamed' } }).Rules, stored.Rules)
+    assert.throws(() => call('ACL.PolicySet', { Policy: { ...stored, Rules: `${stored.Rules}\n` } }), /set twice/)
+    assert.deepEqual(
+      warnings.map((message) => /^ACL policy "(\w+)" repeats a key \(At 2:1: "acl"/.exec(message)?.[1]),
+      ['p', 'renamed'],
+    )
+  })
+
+  test('a comment does not swallow new rules whose lines end in CR, and stored ones grant no more than before', () => {
+    const Rules = '# secrets\rkey "a" { policy = "write" }\r'
+    const mayWrite = (policy: AclPolicy) => makeCompiler('deny')([policy], '').allowed('key', 'write', 'a')
+    assert.equal(mayWrite(makeCluster().call('ACL.PolicySet', { Policy: { ...POLICY, Rules } })), true)
+    assert.equal(mayWrite({ ...POLICY, Rules }), false)
   })
 
   test('tokens that have expired are shown to nobody, though they are still there', () => {
