@@ -8,7 +8,14 @@ import {
   type ServiceDefaults,
   WILDCARD,
 } from '../../model/config-entry.ts'
-import { type ChainEntries, type ChainQuestion, compileChain, DEFAULT_NAMESPACE } from './discovery-chain.ts'
+import {
+  type ChainEntries,
+  type ChainQuestion,
+  compileChain,
+  DEFAULT_NAMESPACE,
+  DEFAULT_PROTOCOL,
+  globalProtocol,
+} from './discovery-chain.ts'
 import type { ReadTxn } from './rows.ts'
 import { configKey, configPrefix } from './tables.ts'
 
@@ -76,15 +83,19 @@ export function* entriesOf<K extends ConfigKind>(txn: ReadTxn, kind: K): Iterabl
   for (const entry of txn.prefix('config-entries', configPrefix(kind))) yield entry as EntryOf<K>
 }
 
+/** The proposed entry as chains see it. */
+export function proposedEntry({ next, strict }: Proposal): ConfigEntry | undefined {
+  // What is proposed says its protocol only once it is stored, unless it comes from another datacenter.
+  return next?.Kind === 'proxy-defaults' && !strict ? { ...next, Config: { protocol: next.Protocol } } : next
+}
+
 /** The entries that the chain of a service may need, with the proposed one in place of the stored one. */
 export function chainEntries(txn: ReadTxn, service: string, proposal?: Proposal): ChainEntries {
   function entry<K extends ConfigKind>(kind: K, name: string): EntryOf<K> | undefined {
     const proposed = proposal !== undefined && proposal.kind === kind && proposal.name === name
-    const found = proposed ? proposal.next : txn.get('config-entries', configKey(kind, name))
-    // What is proposed says its protocol only once it is stored, unless it comes from another datacenter.
-    const isLate = proposed && found?.Kind === 'proxy-defaults' && !proposal.strict
-    const asSeen = isLate ? { ...found, Config: { protocol: found.Protocol } } : found
-    return asSeen as EntryOf<K> | undefined
+    return (proposed ? proposedEntry(proposal) : txn.get('config-entries', configKey(kind, name))) as
+      | EntryOf<K>
+      | undefined
   }
 
   const found: ChainEntries = {
@@ -124,6 +135,23 @@ export function chainEntries(txn: ReadTxn, service: string, proposal?: Proposal)
     if (own !== undefined) found.services.set(name, own)
   }
   return found
+}
+
+/** What validation needs of a chain: its protocol, and the type of its first node. */
+export interface ChainSummary {
+  protocol: string
+  top: string
+}
+
+/** Most services have no router, splitter or resolver: their chain is not compiled. @throws ConsulError refused */
+export function summarizeChain(service: string, entries: ChainEntries): ChainSummary {
+  const { routers, splitters, resolvers, services, globalProxy } = entries
+  if (service !== '' && routers.size + splitters.size + resolvers.size === 0) {
+    const protocol = services.get(service)?.Protocol ?? globalProtocol(globalProxy)
+    return { protocol: protocol.toLowerCase() || DEFAULT_PROTOCOL, top: 'resolver' }
+  }
+  const chain = compileChain(questionFor(service), entries)
+  return { protocol: chain.Protocol, top: chain.Nodes![chain.StartNode]!.Type }
 }
 
 /** The protocol of a service by its own defaults and those of all; nothing else is asked. */

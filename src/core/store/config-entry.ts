@@ -5,6 +5,7 @@ import type { Result } from '../../model/command.ts'
 import { type ConfigEntry, type ConfigEntryRequest, isKnown } from '../../model/config-entry.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { checkGraph } from './config-graph.ts'
+import { reindexEntry } from './config-index.ts'
 import { raiseCounter, setCounter } from './counters.ts'
 import { globalProtocol } from './discovery-chain.ts'
 import { deleteGateway, updateDestination, updateGateway } from './gateway-services.ts'
@@ -65,7 +66,9 @@ export function putConfigEntry(txn: WriteTxn, index: Index, entry: ConfigEntry):
   if (entry.Kind === 'ingress-gateway' || entry.Kind === 'terminating-gateway') updateGateway(txn, index, entry)
   if (entry.Kind === 'service-intentions') replaceIntentions(txn, index, entry.Name, entry)
   if (entry.Kind === 'service-defaults' && entry.Destination !== null) updateDestination(txn, index, entry.Name, 'put')
+  const before = storedEntry(txn, entry)
   txn.put('config-entries', entry)
+  reindexEntry(txn, before, entry)
   raiseCounter(txn, CONFIG_COUNTER, index)
 }
 
@@ -78,6 +81,7 @@ export function deleteEntry(txn: WriteTxn, index: Index, { Kind, Name }: Pick<Co
   if (Kind === 'ingress-gateway' || Kind === 'terminating-gateway') deleteGateway(txn, index, Name)
   if (Kind === 'service-intentions') replaceIntentions(txn, index, Name, undefined)
   txn.delete('config-entries', key)
+  reindexEntry(txn, before, undefined)
   setCounter(txn, CONFIG_COUNTER, index)
   if (namesService(before)) freeVirtualIp(txn, index, Name)
 }

@@ -4,7 +4,6 @@
  * refuses alike. Source: Consul's agent/consul/state/config_entry.go.
  */
 import {
-  type ConfigEntry,
   type ConfigKind,
   type ExportedServices,
   type IngressGateway,
@@ -15,7 +14,16 @@ import {
   WILDCARD,
 } from '../../model/config-entry.ts'
 import { ConsulError } from '../../model/errors.ts'
-import { CHAIN_KINDS, chainEntries, entriesOf, type Proposal, questionFor, relatedServices } from './chain-entries.ts'
+import {
+  CHAIN_KINDS,
+  type ChainSummary,
+  chainEntries,
+  entriesOf,
+  type Proposal,
+  relatedServices,
+  summarizeChain,
+} from './chain-entries.ts'
+import { entriesReferencing, hasL7Permissions, intentionsToValidate } from './config-index.ts'
 import {
   checkExported,
   exportedNames,
@@ -25,9 +33,9 @@ import {
   refusePermissive,
   refuseUsedProvider,
 } from './config-links.ts'
-import { compileChain, DEFAULT_PROTOCOL, isHttpLike } from './discovery-chain.ts'
+import { DEFAULT_PROTOCOL, isHttpLike } from './discovery-chain.ts'
 import type { ReadTxn } from './rows.ts'
-import { configKey, configPrefix, fold } from './tables.ts'
+import { configKey } from './tables.ts'
 
 /** @throws ConsulError refused */
 export function checkGraph(txn: ReadTxn, proposal: Proposal): void {
@@ -72,48 +80,41 @@ export function checkGraph(txn: ReadTxn, proposal: Proposal): void {
 function checkServices(txn: ReadTxn, proposal: Proposal): void {
   const { kind, name, next } = proposal
   const chains = new Set<string>()
-  const gateways: IngressGateway[] = []
-  const intentions: ServiceIntentions[] = []
+  const exported = exportedNames(txn, proposal)
+  let gateways: IngressGateway[] = []
+  let intentions: ServiceIntentions[] = []
   if (kind === 'proxy-defaults') {
-    for (const each of CHAIN_KINDS)
-      for (const entry of txn.prefix('config-entries', configPrefix(each))) chains.add(entry.Name)
-    gateways.push(...entriesOf(txn, 'ingress-gateway'))
-    intentions.push(...entriesOf(txn, 'service-intentions'))
+    for (const each of CHAIN_KINDS) for (const entry of entriesOf(txn, each)) chains.add(entry.Name)
+    gateways = [...entriesOf(txn, 'ingress-gateway')]
+    intentions = intentionsToValidate(txn, proposal, exported)
   } else if (kind === 'ingress-gateway') {
-    gateways.push(next as IngressGateway)
+    gateways = [next as IngressGateway]
   } else if (kind === 'service-intentions') {
-    intentions.push(next as ServiceIntentions)
+    intentions = [next as ServiceIntentions]
   } else {
     chains.add(name)
-    const leadsHere = (entry: ConfigEntry) => relatedServices(entry).includes(name)
-    for (const each of CHAIN_KINDS)
-      for (const entry of entriesOf(txn, each)) if (leadsHere(entry)) chains.add(entry.Name)
-    for (const entry of entriesOf(txn, 'ingress-gateway')) if (leadsHere(entry)) gateways.push(entry)
-    intentions.push(...entriesOf(txn, 'service-intentions'))
+    for (const each of CHAIN_KINDS) for (const entry of entriesReferencing(txn, each, name)) chains.add(entry.Name)
+    gateways = entriesReferencing(txn, 'ingress-gateway', name)
+    intentions = intentionsToValidate(txn, proposal, exported)
   }
   // Services with intentions count too, whatever is proposed: so it is in Consul. Without entries, nothing can be wrong.
-  const called = new Map(intentions.map((entry) => [fold(entry.Name), entry.Name]))
-  if (called.size > 0) {
-    for (const each of CHAIN_KINDS)
-      for (const entry of entriesOf(txn, each)) {
-        const spelled = called.get(fold(entry.Name))
-        if (spelled !== undefined) chains.add(spelled)
-      }
+  for (const each of CHAIN_KINDS) {
+    for (const { Name } of intentions)
+      if (txn.get('config-entries', configKey(each, Name)) !== undefined) chains.add(Name)
   }
   if (kind === 'service-intentions') chains.add(name)
-  const looking = intentions.filter(looksIntoRequests)
+  const looking = intentions.filter(hasL7Permissions)
   for (const gateway of gateways) for (const service of relatedServices(gateway)) chains.add(service)
   for (const entry of looking) chains.add(entry.Name)
 
-  const exported = chains.size === 0 ? undefined : exportedNames(txn, proposal)
-  const compiled = new Map<string, { protocol: string; top: string }>()
+  const compiled = new Map<string, ChainSummary>()
   for (const service of chains) {
     const entries = chainEntries(txn, service, proposal)
-    const chain = compileChain(questionFor(service), entries)
-    compiled.set(service, { protocol: chain.Protocol, top: chain.Nodes![chain.StartNode]!.Type })
-    if (!exported?.(service)) continue
+    const summary = summarizeChain(service, entries)
+    compiled.set(service, summary)
+    if (!exported(service)) continue
     refuseCrossing(service, entries)
-    if (!isHttpLike(chain.Protocol)) refuseNewTargets(txn, service, chain)
+    if (!isHttpLike(summary.protocol)) refuseNewTargets(txn, service, entries)
   }
   // Who edits the gateway itself is held to its protocols more strictly than who edits a service behind it.
   for (const gateway of gateways) checkListeners(gateway, compiled, kind === 'ingress-gateway')
@@ -127,10 +128,6 @@ function checkServices(txn: ReadTxn, proposal: Proposal): void {
   }
 }
 
-function looksIntoRequests({ Name, Sources }: ServiceIntentions): boolean {
-  return Name !== WILDCARD && (Sources ?? []).some(({ Permissions }) => (Permissions ?? []).length > 0)
-}
-
 function refuseClash(txn: ReadTxn, name: string, kind: ConfigKind, other: ConfigKind): void {
   if (txn.get('config-entries', configKey(other, name)) === undefined) return
   throw new ConsulError(
@@ -139,11 +136,7 @@ function refuseClash(txn: ReadTxn, name: string, kind: ConfigKind, other: Config
   )
 }
 
-function checkListeners(
-  gateway: IngressGateway,
-  compiled: Map<string, { protocol: string; top: string }>,
-  strict: boolean,
-): void {
+function checkListeners(gateway: IngressGateway, compiled: Map<string, ChainSummary>, strict: boolean): void {
   for (const listener of gateway.Listeners ?? []) {
     for (const { Name } of listener.Services ?? []) {
       if (Name === WILDCARD) continue

@@ -51,44 +51,55 @@ export function refuseUsedProvider(txn: ReadTxn, name: string): void {
 }
 
 /** Whether a service is exported to some peer, once the proposal is in force. */
-export function exportedNames(txn: ReadTxn, proposal: Proposal): ((service: string) => boolean) | undefined {
+export function exportedNames(txn: ReadTxn, { name, next }: Proposal): (service: string) => boolean {
   const entry = txn.get('config-entries', configKey('exported-services', 'default')) as ExportedServices | undefined
-  const names = exportsOf(txn, entry, proposal)
-  return names.size === 0 ? undefined : (service) => names.has(service)
+  const names = namedExports(entry)
+  if (!names.delete(WILDCARD)) return (service) => names.has(service)
+  const hasChain = (service: string) =>
+    CHAIN_KINDS.some((kind) => txn.get('config-entries', configKey(kind, service))?.Name === service)
+  return (service) => names.has(service) || (service === name ? next !== undefined : hasChain(service))
+}
+
+function namedExports(entry: ExportedServices | undefined): Set<string> {
+  const toPeer = (entry?.Services ?? []).filter(({ Consumers }) => (Consumers ?? []).some(({ Peer }) => Peer !== ''))
+  return new Set(toPeer.map(({ Name }) => Name))
 }
 
 /** To peers: named one by one, or all that have a discovery chain. */
-function exportsOf(txn: ReadTxn, entry: ExportedServices | undefined, { name, next }: Proposal): Set<string> {
-  const toPeer = (entry?.Services ?? []).filter(({ Consumers }) => (Consumers ?? []).some(({ Peer }) => Peer !== ''))
-  const names = new Set(toPeer.map(({ Name }) => Name))
+function exportsOf(txn: ReadTxn, entry: ExportedServices): Set<string> {
+  const names = namedExports(entry)
   if (!names.delete(WILDCARD)) return names
-  const all = new Set(CHAIN_KINDS.flatMap((kind) => Array.from(entriesOf(txn, kind), ({ Name }) => Name)))
+  for (const kind of CHAIN_KINDS) for (const { Name } of entriesOf(txn, kind)) names.add(Name)
   // Whatever kind is proposed, its name counts: so it is in Consul.
-  if (next === undefined) all.delete(name)
-  else all.add(name)
-  return new Set([...names, ...all])
+  return names.add(entry.Name)
 }
 
 export function checkExported(txn: ReadTxn, entry: ExportedServices): void {
-  const proposal: Proposal = { kind: entry.Kind, name: entry.Name, next: entry }
-  for (const name of exportsOf(txn, entry, proposal)) refuseCrossing(name, chainEntries(txn, name))
+  for (const name of exportsOf(txn, entry)) refuseCrossing(name, chainEntries(txn, name))
 }
 
 /** Peers reach what is in this datacenter and no further. */
-export function refuseCrossing(service: string, { resolvers }: ChainEntries): void {
+export function refuseCrossing(service: string, entries: ChainEntries): void {
+  const what = crossingOf(entries)
+  if (what !== undefined) throw new ConsulError('refused', `peer exported service "${service}" contains ${what}`)
+}
+
+/** How a chain leaves this datacenter, if it does. */
+export function crossingOf({ resolvers }: ChainEntries): string | undefined {
   for (const { Redirect, Failover } of resolvers.values()) {
+    if (Redirect?.Datacenter) return 'cross-datacenter resolver redirect'
+    if (Redirect?.Peer) return 'cross-peer resolver redirect'
     const ways = Object.values(Failover ?? {})
-    const what =
-      (Redirect?.Datacenter && 'cross-datacenter resolver redirect') ||
-      (Redirect?.Peer && 'cross-peer resolver redirect') ||
-      (ways.some(({ Datacenters, Targets }) => Datacenters?.length || Targets?.some((each) => each.Datacenter)) &&
-        'cross-datacenter failover')
-    if (what) throw new ConsulError('refused', `peer exported service "${service}" contains ${what}`)
+    if (ways.some(({ Datacenters, Targets }) => Datacenters?.length || Targets?.some((each) => each.Datacenter))) {
+      return 'cross-datacenter failover'
+    }
   }
+  return undefined
 }
 
 /** Peers know a service whose requests nobody looks into by the identities behind it, which must stay the same. */
-export function refuseNewTargets(txn: ReadTxn, service: string, chain: CompiledDiscoveryChain): void {
+export function refuseNewTargets(txn: ReadTxn, service: string, entries: ChainEntries): void {
+  const chain = compileChain(questionFor(service), entries)
   const before = identities(compileChain(questionFor(service), chainEntries(txn, service)))
   for (const [identity, target] of identities(chain)) {
     if (before.has(identity)) continue

@@ -19,7 +19,7 @@ import { setCounter } from './counters.ts'
 import type { ReadTxn, WriteTxn } from './rows.ts'
 import { finishMigration, INTENTION_COUNTER, isKeptInEntry, mutated } from './service-intentions.ts'
 import { systemMetadata } from './system-metadata.ts'
-import { fold, intentionEndsPrefix } from './tables.ts'
+import { fold, intentionEndPrefix, intentionEndsPrefix } from './tables.ts'
 
 export function applyIntention(txn: WriteTxn, index: Index, request: IntentionRequest): Result {
   const { Op, Intention: asked, Mutation } = request
@@ -129,42 +129,62 @@ export function matchingIntentions(
   txn: ReadTxn,
   { Type, Entries }: IntentionQueryMatch,
 ): { Index: Index; Matches: (Intention[] | null)[] } {
-  const Index = intentionIndex(txn)
-  const ends: (row: Intention) => IntentionMatchEntry =
-    Type === 'source'
-      ? (row) => ({ Namespace: row.SourceNS, Name: row.SourceName })
-      : (row) => ({ Namespace: row.DestinationNS, Name: row.DestinationName })
-  // Sources in other clusters are not the services that have their names here.
-  const all = [...txn.prefix('intentions', '')]
-    .filter((row) => Type === 'destination' || row.SourcePeer === '')
-    .map((row) => {
-      const { Namespace, Name } = ends(row)
-      return { row, key: endKey(Namespace, Name) }
-    })
   const Matches = (Entries ?? []).map((entry) => {
-    const wanted = endKeys(entry)
-    // The sources of an entry are found under just their names, in the same letters.
-    const isNamed = (row: Intention) =>
-      !row.fromEntry || Type === 'destination' || [WILDCARD, entry.Name].includes(row.SourceName)
-    const found = wanted.flatMap((key) =>
-      all.filter((each) => each.key === key && isNamed(each.row)).map(({ row }) => row),
+    const found = coveringEnds(entry).flatMap((end) =>
+      Type === 'source' ? fromSource(txn, end, entry.Name) : toDestination(txn, end),
     )
     return found.length === 0 ? null : found.sort(byPrecedence)
   })
-  return { Index, Matches }
+  return { Index: intentionIndex(txn), Matches }
 }
 
-/** From what means all to what means this one. */
-function endKeys({ Namespace, Name }: IntentionMatchEntry): string[] {
-  const keys = [endKey(WILDCARD, WILDCARD)]
-  if (Namespace === WILDCARD) return keys
-  keys.push(endKey(Namespace, WILDCARD))
-  if (Name !== WILDCARD) keys.push(endKey(Namespace, Name))
-  return keys
+/** Of the matches of the destination, in the same order, those whose source is this one or a wildcard. */
+export function intentionsCovering(
+  txn: ReadTxn,
+  source: IntentionMatchEntry,
+  destination: IntentionMatchEntry,
+): Intention[] {
+  const found: Intention[] = []
+  for (const end of coveringEnds(destination)) {
+    const to = { DestinationNS: end.Namespace, DestinationName: end.Name }
+    for (const SourceNS of new Set([WILDCARD, source.Namespace])) {
+      for (const SourceName of new Set([WILDCARD, source.Name])) {
+        for (const row of txn.by('intentions-by-ends', intentionEndsPrefix({ ...to, SourceNS, SourceName }))) {
+          if (row.SourceNS === SourceNS && row.SourceName === SourceName && hasDestination(row, end)) found.push(row)
+        }
+      }
+    }
+  }
+  return found.sort(byPrecedence)
 }
 
-function endKey(namespace: string, name: string): string {
-  return `${fold(namespace)}\0${fold(name)}`
+/** The ends under which intentions for a service are stored, from the widest wildcard to its own name. */
+function coveringEnds({ Namespace, Name }: IntentionMatchEntry): IntentionMatchEntry[] {
+  const ends = [{ Namespace: WILDCARD, Name: WILDCARD }]
+  if (Namespace === WILDCARD) return ends
+  ends.push({ Namespace, Name: WILDCARD })
+  if (Name !== WILDCARD) ends.push({ Namespace, Name })
+  return ends
+}
+
+function toDestination(txn: ReadTxn, end: IntentionMatchEntry): Intention[] {
+  const rows = txn.by('intentions-by-ends', intentionEndPrefix(end.Namespace, end.Name))
+  return [...rows].filter((row) => hasDestination(row, end))
+}
+
+/** @param spelled the sources of an entry match only in the same case */
+function fromSource(txn: ReadTxn, end: IntentionMatchEntry, spelled: string): Intention[] {
+  const prefix = intentionEndPrefix(end.Namespace, end.Name)
+  return [...txn.by('intentions-by-source', prefix)].filter(
+    ({ SourceNS, SourceName, fromEntry }) =>
+      intentionEndPrefix(SourceNS, SourceName) === prefix &&
+      (!fromEntry || SourceName === WILDCARD || SourceName === spelled),
+  )
+}
+
+/** A prefix alone does not tell: names may contain the separator of keys. */
+function hasDestination(row: Intention, { Namespace, Name }: IntentionMatchEntry): boolean {
+  return intentionEndPrefix(row.DestinationNS, row.DestinationName) === intentionEndPrefix(Namespace, Name)
 }
 
 function byPrecedence(a: Intention, b: Intention): number {

@@ -38,6 +38,8 @@ suite('rows that are kept', () => {
         sampleEntry('ba', { Value: Uint8Array.from({ length: 256 }, (_, i) => i), Flags: 42n }),
         sampleEntry('ключ/\udc80\udcff', { Value: Uint8Array.of(0), Session: 'no \u{1f600} uuid' }),
       ],
+      'config-references': [{ Service: 'api', Kind: 'service-router', Name: 'web' }],
+      'chain-problems': [{ Name: 'web', Problem: 'invalid' }],
       tombstones: [{ Key: 'gone/\udc80', Index: 2 ** 45 }],
       'service-virtual-ips': [
         {

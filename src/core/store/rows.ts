@@ -44,6 +44,13 @@ export interface Tables {
   autopilot: AutopilotConfig
   'federation-states': FederationState
   'config-entries': ConfigEntry
+  /** Derived: the entry `Kind`/`Name` routes, splits, redirects or fails over to `Service` (`config-index.ts`). */
+  'config-references': { Service: string; Kind: ConfigEntry['Kind']; Name: string }
+  /**
+   * Derived: destinations of service-intentions entries that validation may reject as they stand. `invalid` ones always
+   * fail; `crossing` ones only while they are exported.
+   */
+  'chain-problems': { Name: string; Problem: 'invalid' | 'crossing' }
   /** Derived from the entries of gateways and from the instances. */
   'gateway-services': GatewayService
   /** Also those that follow from entries of kind service-intentions. */
@@ -99,6 +106,8 @@ export interface Indexes {
   'gateway-services-by-service': 'gateway-services'
   /** both ends, destination first */
   'intentions-by-ends': 'intentions'
+  /** source namespace \0 source name \0 primary key, of sources in this cluster */
+  'intentions-by-source': 'intentions'
   /** name \0 id */
   'peerings-by-name': 'peerings'
   /** accessor id \0 secret id, of tokens that have one */

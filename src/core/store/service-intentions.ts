@@ -25,7 +25,7 @@ import { raiseCounter } from './counters.ts'
 import type { ReadTxn, WriteTxn } from './rows.ts'
 import { deepEqual } from './same.ts'
 import { setSystemMetadata, systemMetadata } from './system-metadata.ts'
-import { configKey, fold, intentionDestinationPrefix, TABLES } from './tables.ts'
+import { configKey, fold, intentionEndPrefix, TABLES } from './tables.ts'
 
 const KIND = 'service-intentions'
 const NAMESPACE = 'default'
@@ -43,7 +43,7 @@ export function isKeptInEntry(txn: ReadTxn, destination: string): boolean {
 /** All intentions for calls to a service, wherever they are kept. */
 export function intentionsTo(txn: ReadTxn, destination: string): Intention[] {
   const namespaces = destination === WILDCARD ? [NAMESPACE, WILDCARD] : [NAMESPACE]
-  return namespaces.flatMap((each) => [...txn.by('intentions-by-ends', intentionDestinationPrefix(each, destination))])
+  return namespaces.flatMap((each) => [...txn.by('intentions-by-ends', intentionEndPrefix(each, destination))])
 }
 
 /** The entry of a destination, or what it would be if the rows were in one; undefined without any intention. */

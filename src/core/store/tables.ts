@@ -83,8 +83,8 @@ export function intentionEndsPrefix({ SourceNS, SourceName, DestinationNS, Desti
   return `${[DestinationNS, DestinationName, SourceNS, SourceName].map(fold).join('\0')}\0`
 }
 
-/** Prefix in `intentions-by-ends` of all that concern calls to this service. */
-export function intentionDestinationPrefix(namespace: string, name: string): string {
+/** Prefix of the intentions to a service in `intentions-by-ends`, and of those from it in `intentions-by-source`. */
+export function intentionEndPrefix(namespace: string, name: string): string {
   return `${fold(namespace)}\0${fold(name)}\0`
 }
 
@@ -135,7 +135,7 @@ export function checkPrefix(node: string, checkId: string): string {
   return `${fold(node)}\0${fold(checkId)}\0`
 }
 
-/** Prefix of a name's rows in `services-by-name` and `checks-by-service`. */
+/** Prefix of a name's rows in `services-by-name`, `checks-by-service` and `config-references`. */
 export function serviceNamePrefix(name: string): string {
   return `${fold(name)}\0`
 }
@@ -284,6 +284,8 @@ export const TABLES: { [T in TableName]: TableSpec<T> } = {
   autopilot: { key: () => AUTOPILOT_KEY, indexes: [] },
   'federation-states': { key: (row) => fold(row.Datacenter), indexes: [] },
   'config-entries': { key: (row) => configKey(row.Kind, row.Name), indexes: [] },
+  'config-references': { key: (row) => serviceNamePrefix(row.Service) + configKey(row.Kind, row.Name), indexes: [] },
+  'chain-problems': { key: (row) => fold(row.Name), indexes: [] },
   'gateway-services': {
     key: (row) => gatewayServiceKey(row.Gateway.Name, row.Service.Name, row.Port),
     indexes: [
@@ -295,7 +297,14 @@ export const TABLES: { [T in TableName]: TableSpec<T> } = {
   },
   intentions: {
     key: intentionKey,
-    indexes: [{ name: 'intentions-by-ends', key: (row) => intentionEndsPrefix(row) + intentionKey(row) }],
+    indexes: [
+      { name: 'intentions-by-ends', key: (row) => intentionEndsPrefix(row) + intentionKey(row) },
+      {
+        name: 'intentions-by-source',
+        key: (row) =>
+          row.SourcePeer === '' ? intentionEndPrefix(row.SourceNS, row.SourceName) + intentionKey(row) : undefined,
+      },
+    ],
   },
   'system-metadata': { key: (row) => exactKey(row.Key), indexes: [] },
   'service-virtual-ips': { key: ({ Service }) => virtualIpKey(Service.Peer, Service.ServiceName.Name), indexes: [] },
@@ -357,6 +366,7 @@ export const INDEX_TABLES: { [I in IndexName]: Indexes[I] } = {
   'services-by-destination': 'services',
   'gateway-services-by-service': 'gateway-services',
   'intentions-by-ends': 'intentions',
+  'intentions-by-source': 'intentions',
   'peerings-by-name': 'peerings',
   'acl-tokens-by-accessor': 'acl-tokens',
   'acl-tokens-by-auth-method': 'acl-tokens',
