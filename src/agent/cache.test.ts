@@ -254,3 +254,42 @@ suite('the agent’s cache', () => {
     cache.stop()
   })
 })
+
+suite('after a restore', () => {
+  const roots = (Index: number, ActiveRootID: string) => ({ Index, ActiveRootID })
+  const after = (MinQueryIndex: number) => ({ Datacenter: 'dc1', MinQueryIndex })
+
+  test('other content under the same index ends the wait; the same content does not', async () => {
+    const { cache, answer } = setUp()
+    void cache.get('ConnectCA.Roots', after(0))
+    await answer(roots(9, 'a'))
+    const seen: string[] = []
+    void cache.get('ConnectCA.Roots', after(9)).then(({ reply }) => seen.push(reply.ActiveRootID))
+    await answer({ ...roots(9, 'a'), LastContact: 5 })
+    assert.deepEqual(seen, [])
+    await answer(roots(9, 'b'))
+    assert.deepEqual(seen, ['b'])
+  })
+
+  test('a refresh that follows a failure does not block on the old index', async () => {
+    const { cache, calls, answer, fail, turn } = setUp()
+    void cache.get('ConnectCA.Roots', after(0))
+    await answer(roots(9, 'a'))
+    await fail()
+    await turn(1000)
+    assert.equal(calls[0]!.args.MinQueryIndex, 0)
+  })
+
+  test('a result that was requested before the cache expired is fetched again', async () => {
+    const { cache, calls, answer } = setUp()
+    const execute = () => cache.get('PreparedQuery.Execute', { QueryIDOrName: 'q' } as never)
+    const first = execute()
+    cache.expire()
+    await answer({ Service: 'old' })
+    await first
+    const second = execute()
+    await answer({ Service: 'restored' })
+    assert.equal((await second).reply.Service, 'restored')
+    assert.deepEqual([(await execute()).hit, calls.length], [true, 0])
+  })
+})

@@ -8,10 +8,11 @@
 import { type Limit, limitReporter } from '../base/limits.ts'
 import { type Instant, NANOS_PER_MS } from '../base/units.ts'
 import { ANYBODY, METHOD_NEEDS } from '../core/acl/needs.ts'
+import { deepEqual } from '../core/store/same.ts'
 import type { Host } from '../host/host.ts'
 import { ConsulError } from '../model/errors.ts'
 import type { IndexedCheckServiceNodes } from '../model/health-methods.ts'
-import type { QueryMeta, QueryOptions } from '../model/query.ts'
+import { OUTDATED_INDEX_WAIT_MS, type QueryMeta, type QueryOptions } from '../model/query.ts'
 import type { Args, CallContext, Caller, Gone, Reply } from '../model/rpc.ts'
 import type { CachedMethod, CachedReply } from '../serve/backend.ts'
 import type { FindRights } from './acl/rights.ts'
@@ -53,6 +54,12 @@ interface Entry {
   /** undefined before the first answer. */
   reply: unknown
   index: number
+  /** Counts the responses that changed the result without a higher index, as after a restore. */
+  rewinds: number
+  /** The highest index before such a response. */
+  rewoundFrom: number
+  /** How often the cache had been expired when the reply was requested. */
+  expiries: number
   fetchedAt: Instant
   /** Since when refreshing fails; null while it does not. */
   lostAt: Instant | null
@@ -66,6 +73,8 @@ interface Entry {
 
 export interface AgentCache {
   get<M extends CachedMethod>(method: M, args: Args<M>, context?: CallContext): Promise<CachedReply<M>>
+  /** The servers' state may have been replaced: entries that no blocking query keeps fresh are fetched again on their next use. */
+  expire(): void
   /** Ends all refreshing, and tells those who wait. */
   stop(): void
 }
@@ -80,6 +89,7 @@ export function makeCache(
   const entries = new Map<string, Entry>()
   const meters = cacheMeters(host.metrics, () => entries.size)
   let stopped = false
+  let expiries = 0
 
   function touch(key: string): Entry {
     let entry = entries.get(key)
@@ -89,6 +99,9 @@ export function makeCache(
         rules: undefined,
         reply: undefined,
         index: 0,
+        rewinds: 0,
+        rewoundFrom: 0,
+        expiries: 0,
         fetchedAt: 0,
         lostAt: null,
         askedAt: 0,
@@ -121,16 +134,26 @@ export function makeCache(
     // Going to the leader would make little sense for an answer that may be old when it is used.
     const asked = { ...args, UseCache: true, AllowStale: true, RequireConsistent: false }
     Object.assign(asked, { MaxStaleDuration: 0, MinQueryIndex: 0 })
-    if (refreshed) Object.assign(asked, { MinQueryIndex: entry.index, MaxQueryTime: REFRESH_WAIT_NANOS })
+    // After a failure it does not block: the servers may have come back with an older state.
+    const MinQueryIndex = entry.failures > 0 ? 0 : entry.index
+    if (refreshed) Object.assign(asked, { MinQueryIndex, MaxQueryTime: REFRESH_WAIT_NANOS })
+    const expiriesBefore = expiries
     caller.call(method, asked, { signal: entry.gone.signal }).then(
       (reply) => {
         meters.fetched(method, true)
         entry.fetching = false
         entry.failures = 0
         entry.lostAt = null
+        const index = Math.max(1, (reply as Partial<QueryMeta>).Index ?? 0)
+        if (refreshed && (index < entry.index || (index === entry.index && !sameResult(entry.reply, reply)))) {
+          entry.rewinds += 1
+          entry.rewoundFrom = Math.max(entry.rewoundFrom, entry.index)
+          if (index < entry.index) expiries += 1
+        }
         entry.reply = reply
         entry.fetchedAt = host.now()
-        entry.index = Math.max(1, (reply as Partial<QueryMeta>).Index ?? 0)
+        entry.index = index
+        entry.expiries = expiriesBefore
         tell(entry)
         if (refreshed) again(method, args, entry, 0)
       },
@@ -206,11 +229,11 @@ export function makeCache(
     args: Args<M>,
     context: CallContext = {},
   ): Promise<CachedReply<M>> {
-    const options = args as QueryOptions
+    let options = args as QueryOptions
     const key = keyOf(method, args)
     const refreshed = REFRESHED[method]
     const timeoutMs = (options.MaxQueryTime ?? 0) / NANOS_PER_MS
-    const until = timeoutMs > 0 ? host.now() + timeoutMs : null
+    let until = timeoutMs > 0 ? host.now() + timeoutMs : null
     if (METHOD_NEEDS[method] !== ANYBODY) {
       const found = rights(options.Token ?? '')
       const mine = found instanceof Promise ? await found : found
@@ -221,12 +244,18 @@ export function makeCache(
       if (stopped) throw new ConsulError('shutting-down')
       const entry = touch(key)
       const now = host.now()
-      if (entry.reply !== undefined && isFresh(entry, options, refreshed, first, now)) {
+      const expired = first && !refreshed && entry.expiries !== expiries
+      if (entry.reply !== undefined && !expired && isFresh(entry, options, refreshed, first, now)) {
         if (first) meters.hit(method)
         const since = refreshed ? entry.lostAt : entry.fetchedAt
         return { reply: entry.reply as Reply<M>, hit: first, ageMs: since === null ? 0 : now - since }
       }
       if (first) meters.missed(method, (options.MinQueryIndex ?? 0) > 0)
+      const { MinQueryIndex = 0 } = options
+      if (MinQueryIndex > entry.index && MinQueryIndex <= entry.rewoundFrom) {
+        until = Math.min(until ?? Number.POSITIVE_INFINITY, now + OUTDATED_INDEX_WAIT_MS)
+      }
+      const { rewinds } = entry
       fetch(method, args, entry)
       let answered: boolean
       try {
@@ -238,6 +267,8 @@ export function makeCache(
         if (!serves || context.signal?.aborted) throw error
         return { reply: entry.reply as Reply<M>, hit: false, ageMs: 0 }
       }
+      // The result changed although its index did not rise: the state was replaced, or the token's permissions were.
+      if (entry.rewinds !== rewinds || entry.gone.signal.aborted) options = { ...options, MinQueryIndex: 0 }
       if (answered) continue
       // The time that the asker gave is up.
       if (entry.reply === undefined) throw new ConsulError('nothing-cached')
@@ -247,6 +278,9 @@ export function makeCache(
 
   return {
     get,
+    expire() {
+      expiries += 1
+    },
     stop() {
       stopped = true
       for (const entry of entries.values()) {
@@ -260,6 +294,12 @@ export function makeCache(
 
 function idleMsMax(reply: unknown): number {
   return (reply as Partial<IndexedCheckServiceNodes> | undefined)?.streamed ? STREAMED_IDLE_MS_MAX : IDLE_MS_MAX
+}
+
+/** Apart from what describes the server that responded. */
+function sameResult(one: unknown, other: unknown): boolean {
+  const result = (reply: unknown) => ({ ...(reply as object), LastContact: 0, KnownLeader: true, streamed: true })
+  return deepEqual(result(one), result(other))
 }
 
 /** The token is gone, or may not ask at all. */

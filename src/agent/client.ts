@@ -33,8 +33,15 @@ export async function startClient(parts: NodeParts): Promise<RunningNode> {
   const dispatch = ends.adopt(clientDispatch({ config, host, pool, router, limit, onReload, log }), stop)
   const { snapshot } = dispatch
   const acl = { host, log: log.named('acl') }
+  /** Servers reset their feed of ACL changes when they restore a snapshot. */
+  let onReset = () => {}
   const watchChanges: WatchChanges = (onChanges) =>
-    ends.defer(watchAclChanges({ ...acl, datacenter, area: 'lan', pool, pools, router }, onChanges))
+    ends.defer(
+      watchAclChanges({ ...acl, datacenter, area: 'lan', pool, pools, router }, (changes) => {
+        onChanges(changes)
+        if (changes.Reset) onReset()
+      }),
+    )
   const rights = clientRights({ ...acl, config, tokens, caller: dispatch.caller, watchChanges })
   /** Undefined when a server has come or gone since it was looked at. */
   let foreign: boolean | undefined
@@ -52,6 +59,7 @@ export async function startClient(parts: NodeParts): Promise<RunningNode> {
     facts: () => ({ kind: 'client', servers: router.of(config.datacenter).length }),
     leave,
   })
+  onReset = cache.expire
   if (introduction?.certified !== undefined) {
     const { followCertificate } = await import('./automatic/follow.ts')
     const servers = () => router.of(config.datacenter).map(({ address }) => address)

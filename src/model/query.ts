@@ -56,3 +56,9 @@ export type Found<Reply extends QueryMeta> = Omit<Reply, 'LastContact' | 'KnownL
 export interface Imported {
   PeerName?: string
 }
+
+/**
+ * The longest wait of a blocking query whose index belongs to a state that a restore has replaced. The restored indexes are
+ * lower, so it might wait for its whole timeout; without any pause, a client that never lowers its index would spin.
+ */
+export const OUTDATED_INDEX_WAIT_MS = 250

@@ -77,6 +77,7 @@ function knownHere(store: Store): KnownHere {
     policy: (id) => store.read((txn) => txn.get('acl-policies', fold(id))),
     role: (id) => store.read((txn) => txn.get('acl-roles', fold(id))),
     onChange(run) {
+      store.onReplace(run)
       store.onCommit(({ changes }) => {
         if (changes.some(({ table }) => table === 'acl-policies' || table === 'acl-roles')) run()
       })

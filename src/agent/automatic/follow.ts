@@ -62,7 +62,8 @@ export function followCertificate(parts: FollowParts): { stop(): void } {
       return reply
     },
     async tell(roots) {
-      if (roots.Index === current.roots.Index) return
+      // A snapshot of another cluster may bring other roots under the same index.
+      if (roots.Index === current.roots.Index && roots.ActiveRootID === current.roots.ActiveRootID) return
       log.debug('roots watch fired - updating CA certificates')
       await changed({ roots })
     },

@@ -134,6 +134,7 @@ export function makeDispatch(parts: DispatchParts): Dispatch {
     const isNews = (found: unknown) => passed(found, options)
     const wait = { fresh: isNews, until: host.now() + waitMs, signal: context.signal }
     const ended = meters.blocks()
+    const { replaced } = store
     try {
       for (;;) {
         const found = await reads.findFresh(meaning, args, mine, wait)
@@ -144,8 +145,8 @@ export function makeDispatch(parts: DispatchParts): Dispatch {
         // The token is another one by now, or none: then this throws.
         const before = mine
         mine = await rightsOf(args, meaning)
-        // What may be seen has changed, though nothing of what there is has.
-        if (mine.can.rules !== before.can.rules) wait.fresh = () => true
+        // The ACLs changed, or a restore ended the rights along with the state: return although the index has not risen.
+        if (mine.can.rules !== before.can.rules || store.replaced !== replaced) wait.fresh = () => true
       }
     } finally {
       ended()

@@ -12,7 +12,7 @@ import { firstSlice } from '../../core/store/slices.ts'
 import type { Footprint, Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
-import type { QueryMeta, QueryOptions } from '../../model/query.ts'
+import { OUTDATED_INDEX_WAIT_MS, type QueryMeta, type QueryOptions } from '../../model/query.ts'
 import type { Args, Gone, Method } from '../../model/rpc.ts'
 import type { Rights } from '../acl/rights.ts'
 
@@ -54,6 +54,8 @@ interface Seen<F> {
 
 export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Store): Reads {
   let stopped = false
+  /** Loading a snapshot at startup is not a restore: no index goes backwards. */
+  const replacedAtStart = store.replaced
   const blocked = new Set<() => void>()
   /** Those who were woken and have not looked yet. */
   let woken: { look(shares: boolean): void }[] = []
@@ -134,9 +136,11 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
     readonly #wait: Wait<FoundOf<M>>
     readonly #resolve: (found: FoundOf<M> | undefined) => void
     readonly #reject: (error: unknown) => void
+    readonly #replaced = store.replaced
     #over = false
     /** What is found next counts, fresh or not. */
     #last = false
+    #shortened = false
     #gathering = false
     /** What is being gathered has changed since. */
     #changed = false
@@ -161,13 +165,16 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
     /** @param shares nothing is written between this look and others that share */
     look(shares = false): void {
       if (this.#over || this.#gathering) return
+      // A restored state may have lower indexes, which would never reach the one waited for.
+      if (store.replaced !== this.#replaced) this.#last = true
       try {
         const { value, footprint } = shares ? this.#share() : this.#see()
         if (value !== undefined && (this.#last || this.#wait.fresh(value))) return this.#end(value)
         // The footprint is whole after the first slice, and watched from then on: nothing is missed while gathering.
-        if (!this.#last) this.#unwatch = store.watch(footprint, (replaced) => this.#touched(replaced))
+        if (!this.#last) this.#unwatch = store.watch(footprint, () => this.#touched())
         this.#hold()
         if (value === undefined) this.#gather()
+        else this.#shortenIfOutdated(value)
       } catch (error) {
         this.#fail(error)
       }
@@ -195,10 +202,19 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
       if (stopped || signal?.aborted) this.#leave()
     }
 
-    /** @param replaced another state took the place of this one, and its indexes may be lower: waiting for them has no end */
-    #touched(replaced: boolean): void {
+    /** For a query that was not waiting at the moment of a restore, but brings an index from before it. */
+    #shortenIfOutdated(found: FoundOf<M>): void {
+      const { replaced } = store
+      if (this.#over || this.#shortened || replaced === undefined || replaced === replacedAtStart) return
+      const { MinQueryIndex = 0 } = this.#args as QueryOptions
+      if (MinQueryIndex >= replaced.at || MinQueryIndex <= Math.max(1, (found as QueryMeta).Index)) return
+      this.#shortened = true
+      this.#unwake?.()
+      this.#unwake = host.wake(Math.min(this.#wait.until, host.now() + OUTDATED_INDEX_WAIT_MS), () => this.#timeUp())
+    }
+
+    #touched(): void {
       this.#unwatch = undefined
-      if (replaced) this.#last = true
       if (this.#gathering) this.#changed = true
       else lookLater(this)
     }
@@ -218,7 +234,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
           else if (this.#changed) {
             this.#changed = false
             this.look()
-          }
+          } else this.#shortenIfOutdated(found)
         },
         (error: unknown) => this.#fail(error),
       )

@@ -12,6 +12,7 @@ import type { Cancel, Host } from '../../host/host.ts'
 import type { Http2Answer } from '../../host/http2-client.ts'
 import { errorFromText } from '../../model/errors.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
+import { OUTDATED_INDEX_WAIT_MS } from '../../model/query.ts'
 import type { Gone } from '../../model/rpc.ts'
 import type { SubscribeRequest } from '../../model/subscribe.ts'
 import { frame, GRPC, GRPC_HEADERS, makeUnframe } from '../../wire/grpc/frames.ts'
@@ -73,6 +74,8 @@ export class Following {
   #view: View | undefined
   /** Those who wait have seen another state than that which is shown next: its index says nothing to them. */
   #anew = false
+  /** The highest index of the views that were replaced. */
+  #replacedIndex: Index = 0
   #failures = 0
   /** So many servers in a row knew less than is shown. */
   #behind = 0
@@ -102,7 +105,10 @@ export class Following {
     this.askedAt = host.now()
     let anew = false
     if (this.#view === undefined) anew = await this.#wait(0, Math.max(until, host.now() + FIRST_VIEW_MS), signal)
-    if (!anew && this.#view !== undefined && this.#view.index <= above) await this.#wait(above, until, signal)
+    if (!anew && this.#view !== undefined && this.#view.index <= above) {
+      const outdated = this.#view.index < above && above <= this.#replacedIndex
+      await this.#wait(above, outdated ? Math.min(until, host.now() + OUTDATED_INDEX_WAIT_MS) : until, signal)
+    }
     this.askedAt = host.now()
     if (this.#view === undefined) return undefined
     return { index: this.#view.index, instances: this.#view.instances }
@@ -219,7 +225,7 @@ export class Following {
           end('behind')
           return
         }
-        if (coming.index < index) this.#anew = true
+        if (coming.index < index) this.#forgetView()
         this.#view = coming
         coming = undefined
         this.#behind = 0
@@ -229,12 +235,17 @@ export class Following {
     }
   }
 
+  #forgetView(): void {
+    this.#replacedIndex = Math.max(this.#replacedIndex, this.#view?.index ?? 0)
+    this.#view = undefined
+    this.#anew = true
+  }
+
   #endOf(trailers: Record<string, string>): End {
     const status = Number(trailers['grpc-status'])
     if (status === GRPC.unimplemented) return 'unserved'
     if (status === GRPC.aborted) {
-      this.#view = undefined
-      this.#anew = true
+      this.#forgetView()
       return 'reset'
     }
     const { code } = errorFromText(trailers['grpc-message'] ?? '')

@@ -22,6 +22,8 @@ export interface Commit {
 export interface Store {
   /** Index of the last command applied. */
   readonly applied: Index
+  /** The latest replacement of the whole state: a new object each time, undefined before the first. */
+  readonly replaced: { readonly at: Index } | undefined
   /** Never throws for what a command says: failures are results, and change nothing but `applied`. */
   apply(index: Index, command: Command): Commit
   /** For log entries without a command (noop, configuration): only moves `applied`. */
@@ -41,6 +43,8 @@ export interface Store {
   watch(footprint: Footprint, wake: (replaced: boolean) => void): () => void
   /** Every commit, in order, after its rows are readable. */
   onCommit(listener: (commit: Commit) => void): () => void
+  /** Every replacement of the whole state, which is no commit; called before the watches wake. */
+  onReplace(listener: () => void): () => void
   snapshot(): { applied: Index; rows: RowsSnapshot }
   /** Replaces the whole state by these rows; all watches wake. */
   restore(applied: Index, load: (put: WriteTxn) => void): void
@@ -71,6 +75,8 @@ class RowsStore implements Store {
   private readonly rows: Rows
   private readonly watches = new Watches()
   private readonly listeners = new Set<(commit: Commit) => void>()
+  private readonly replaceListeners = new Set<() => void>()
+  replaced: Store['replaced']
   private position: Index = 0
   private batches = 0
 
@@ -149,6 +155,11 @@ class RowsStore implements Store {
     return () => this.listeners.delete(listener)
   }
 
+  onReplace(listener: () => void): () => void {
+    this.replaceListeners.add(listener)
+    return () => this.replaceListeners.delete(listener)
+  }
+
   snapshot(): { applied: Index; rows: RowsSnapshot } {
     return { applied: this.position, rows: this.rows.snapshot() }
   }
@@ -166,6 +177,8 @@ class RowsStore implements Store {
       commit: (applied) => {
         replacement.commit()
         this.position = applied
+        this.replaced = { at: applied }
+        for (const listener of this.replaceListeners) listener()
         this.watches.touchAll()
         this.watches.wake(true)
       },
@@ -174,6 +187,7 @@ class RowsStore implements Store {
 
   close(): void {
     this.listeners.clear()
+    this.replaceListeners.clear()
     this.rows.clear()
   }
 }
