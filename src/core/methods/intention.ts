@@ -25,7 +25,14 @@ import type { Authorizer } from '../acl/authorizer.ts'
 import { demandStored } from '../acl/denied.ts'
 import { judged, quietly } from '../acl/noting.ts'
 import { INTENTION_FIELDS, makeFilter } from '../filter/filter.ts'
-import { duplicateOf, intentionBetween, intentionById, intentions, matchingIntentions } from '../store/intention.ts'
+import {
+  duplicateOf,
+  intentionBetween,
+  intentionById,
+  intentions,
+  intentionsCovering,
+  matchingIntentions,
+} from '../store/intention.ts'
 import type { ReadTxn } from '../store/rows.ts'
 import { deepEqual } from '../store/same.ts'
 import {
@@ -137,12 +144,10 @@ function uuidOf(bytes: Uint8Array): string {
  * request, the connection as such is not allowed.
  */
 function allowed(txn: ReadTxn, check: IntentionQueryCheck, otherwise: boolean): boolean {
-  const Entries = [{ Namespace: check.DestinationNS, Name: check.DestinationName }]
-  const { Matches } = matchingIntentions(txn, { Type: 'destination', Entries })
-  for (const row of Matches[0] ?? []) {
+  const source = { Namespace: check.SourceNS, Name: check.SourceName }
+  const destination = { Namespace: check.DestinationNS, Name: check.DestinationName }
+  for (const row of intentionsCovering(txn, source, destination)) {
     if (row.SourcePeer !== '') continue
-    if (row.SourceNS !== WILDCARD && row.SourceNS !== check.SourceNS) continue
-    if (row.SourceName !== WILDCARD && row.SourceName !== check.SourceName) continue
     // In an entry, either end must be named in the same letters.
     if (row.fromEntry && ![WILDCARD, check.DestinationName].includes(row.DestinationName)) continue
     return row.Action === 'allow'
