@@ -46,7 +46,7 @@ export async function startServer(parts: ServerParts): Promise<RunningNode> {
   const { onReload } = reloads
   const calls = openDispatch({ ...common, host: peers, plainHost: host, tls, onReload, leader: () => leader })
   const { dispatch, snapshot, pool, router, rights, own } = calls
-  const { backend, cache, local, turnAway } = await runCommon({
+  const { backend, local, turnAway } = await runCommon({
     ...{ ...parts, config, pools, snapshot, rights },
     caller: limitedCaller(calls.limited, host, reloadedLimit(config, host, onReload)),
     facts: () => ({ kind: 'server', raft: raft.replica.status(), datacenters: router.datacenters().length || 1 }),
@@ -54,7 +54,6 @@ export async function startServer(parts: ServerParts): Promise<RunningNode> {
   })
   const leader = openLeader({ ...common, dispatch, own, pool, onReload, onLead: local.leaderChanged })
   const { store } = raft
-  ends.defer(store.onReplace(cache.expire))
   const { datacenter } = config
   const members = pools.lanMembers
   ends.defer(
