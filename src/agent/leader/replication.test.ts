@@ -6,7 +6,7 @@ import { Registry } from '../../base/metrics.ts'
 import { memoryRows } from '../../core/store/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import type { Command } from '../../model/command.ts'
-import type { ConfigEntry } from '../../model/config-entry.ts'
+import type { ConfigEntry, ServiceDefaults } from '../../model/config-entry.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { replicationDuty } from './replication.ts'
 
@@ -53,6 +53,7 @@ function stage() {
       asked.shift()!.answer({ Index: 5, Entries: names.map(entry), ...more })
       await settle()
     },
+    entries: () => store.read((txn) => [...txn.prefix('config-entries', '')]),
     names: () => store.read((txn) => [...txn.prefix('config-entries', '')]).map(({ Name }) => Name),
   }
 }
@@ -68,6 +69,16 @@ suite('entries of the primary datacenter', () => {
     assert.match(records[0]!.message, /does not show all config entries/)
     await answer(['c'])
     assert.deepEqual(names(), ['c'])
+    duty.stop()
+  })
+
+  test('follow a restore in the primary, also when a later write has raised the index again', async () => {
+    const { duty, answer, entries } = stage()
+    const web = (Protocol: string, ModifyIndex: number) => ({ ...entry('web'), Protocol, ModifyIndex })
+    duty.start()
+    await answer([], { Index: 9, Entries: [web('grpc', 9)] })
+    await answer([], { Index: 12, Entries: [web('http', 4), { ...entry('x'), ModifyIndex: 12 }] })
+    assert.equal((entries()[0] as ServiceDefaults).Protocol, 'http')
     duty.stop()
   })
 

@@ -54,6 +54,8 @@ export function replicationDuty(parts: ReplicationParts): ConfigReplicationDuty 
   const entries = { status: 0, index: 0 }
   /** Up to which of the primary's indexes all entries are here; 0 where that is not sure. */
   let since = 0
+  /** The primary's entries as of `since`. */
+  let replicated = new Set<string>()
   let allInEntries = false
   if (Datacenter !== datacenter) {
     host.metrics.gauge('leader.replication.config-entries.status', () => entries.status)
@@ -77,8 +79,9 @@ export function replicationDuty(parts: ReplicationParts): ConfigReplicationDuty 
 
   function writeEntries(reply: Reply<'ConfigEntry.ListAll'>): Promise<void> {
     const { Index, Entries: primary, ResultsFilteredByACLs } = reply
-    // An index that went back means another history.
-    if (Index < since) since = 0
+    // The primary was restored if its index went back, or an entry that is not new differs from the replicated one.
+    if (Index < since || primary.some((entry) => entry.ModifyIndex <= since && !replicated.has(versionOf(entry))))
+      since = 0
     const kinds = olderServer() === undefined ? KINDS : FIRST_KINDS
     const ofThese = (entries: readonly ConfigEntry[]) => entries.filter(({ Kind }) => kinds.includes(Kind))
     return write('config entries', ResultsFilteredByACLs === true, (txn) =>
@@ -109,6 +112,7 @@ export function replicationDuty(parts: ReplicationParts): ConfigReplicationDuty 
             entries.index = reply.Index
             // What is not shown, or not wanted for now, may change meanwhile.
             since = reply.ResultsFilteredByACLs || olderServer() !== undefined ? 0 : reply.Index
+            replicated = new Set(reply.Entries.map(versionOf))
           },
           failed(error) {
             entries.status = 0
@@ -147,6 +151,10 @@ export function replicationDuty(parts: ReplicationParts): ConfigReplicationDuty 
     },
   }
   return duty
+}
+
+function versionOf({ Kind, Name, ModifyIndex }: ConfigEntry): string {
+  return `${Kind}/${Name}/${ModifyIndex}`
 }
 
 function deletes({ body }: Command): boolean {
