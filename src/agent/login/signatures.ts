@@ -18,7 +18,7 @@ const NO_KEY = 'data does not contain any valid RSA, ECDSA, or ED25519 public ke
 
 /** @param pem a public key, or a certificate that has one; @returns what is wrong with it */
 export function readKey(pem: string): KeyObject | string {
-  const [, , base64] = /-----BEGIN ([^-]+)-----\s*([A-Za-z0-9+/=\s]*)-----END \1-----/.exec(pem) ?? []
+  const [, , base64] = /-----BEGIN ([^-]+)-----([A-Za-z0-9+/=\s]*)-----END \1-----/.exec(pem) ?? []
   if (base64 === undefined) return NO_KEY
   const der = Buffer.from(base64, 'base64')
   let key: KeyObject
