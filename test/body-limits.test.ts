@@ -144,6 +144,14 @@ suite('request bodies', { timeout: 180_000 }, () => {
     })
   }
 
+  test('refusals are counted and logged', async () => {
+    await http2('POST', '/v1/acl/login', 8_000_000)
+    await until('the warning', async () => /\[WARN\].*limit=http_\w*body/.test(agent.output()))
+    await until('the counter', async () =>
+      /"limit": "http_\w*body/.test((await http1('GET', '/v1/agent/metrics')).body),
+    )
+  })
+
   test('a login with a large real token and the largest metadata succeeds', async () => {
     const key = newKey()
     await put('acl/auth-method', {

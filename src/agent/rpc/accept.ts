@@ -203,7 +203,7 @@ export async function bindServerPort(parts: Omit<AcceptParts, keyof Serving>): P
       conn.destroy()
       return undefined
     }
-    const serve = (duplex: Duplex) => serveCalls(caller, log, duplex, meters)
+    const serve = (duplex: Duplex) => serveCalls(caller, log, duplex, meters, 'all', reportLimit)
     meters.accepted.add(1)
     switch (byte) {
       case RPC:

@@ -1,10 +1,17 @@
 /** Size limits of RPC arguments, checked before they are decoded. The HTTP API has its own (serve/http/body-limits.ts). */
+import type { Limit } from '../../base/limits.ts'
 import { ANYBODY, METHOD_NEEDS } from '../../core/acl/needs.ts'
 import type { Method } from '../../model/rpc.ts'
 import type { CallHeader } from '../../wire/rpc/rpc.ts'
 
 /** Twice the HTTP limit of a login, so that any login that a client agent accepts can be forwarded. */
-export const SMALL_ARGUMENT_BYTES_MAX = 256 << 10
+const SMALL_ARGUMENT_BYTES_MAX = 256 << 10
+
+export const ARGUMENT_SIZE: Limit = {
+  name: 'rpc_argument_size',
+  message:
+    'rejected RPC request: its arguments are over the size limit of the method; check the token or CSR that the client sends',
+}
 
 /** These parse a CSR before they can tell which permission the caller needs. */
 const SIGNING: readonly Method[] = ['ConnectCA.Sign', 'ConnectCA.SignIntermediate', 'AutoEncrypt.Sign']

@@ -60,7 +60,15 @@ test('oversized arguments of an unauthenticated method are refused undecoded, an
     write: (answer: Uint8Array) => void errors.push(reader.push(answer)[0]!.header.Error),
     end: () => assert.fail('the stream was ended'),
   }
-  const handler = serveCalls(caller, silentLog, duplex, portMeters(NO_METRICS))
+  const reported: string[] = []
+  const handler = serveCalls(
+    caller,
+    silentLog,
+    duplex,
+    portMeters(NO_METRICS),
+    'all',
+    ({ name }) => void reported.push(name),
+  )
   const login = (bytes: number) => {
     const Auth = { AuthMethod: 'jwt', BearerToken: 'x'.repeat(bytes), Meta: null }
     return encodeCall(1, 'ACL.Login', (w) =>
@@ -82,4 +90,5 @@ test('oversized arguments of an unauthenticated method are refused undecoded, an
     '',
   ])
   assert.deepEqual(called, ['ACL.Login', 'KVS.Get'])
+  assert.deepEqual(reported, ['rpc_argument_size', 'rpc_argument_size'])
 })

@@ -3,6 +3,7 @@
  * dispatcher, and its answer to bytes. A peer that closes the stream frees what its call holds.
  */
 
+import { IGNORE_LIMITS } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -18,7 +19,7 @@ import {
   unknownMethod,
 } from '../../wire/rpc/rpc.ts'
 import type { PortMeters } from '../telemetry/meters.ts'
-import { argumentBytesMax } from './argument-limits.ts'
+import { ARGUMENT_SIZE, argumentBytesMax } from './argument-limits.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
 
 /** Calls that wait for the one before; past this the peer is held back. Real peers wait for each answer. */
@@ -37,6 +38,7 @@ export function serveCalls(
   duplex: Duplex,
   meters: PortMeters,
   methods: 'first' | 'all' = 'all',
+  reportLimit = IGNORE_LIMITS,
 ): DuplexHandler {
   const reader = new CallReader(methods === 'first' ? FIRST_BYTES_MAX : undefined, argumentBytesMax)
   const waiting: Received<CallHeader>[] = []
@@ -91,6 +93,7 @@ export function serveCalls(
       return
     }
     if (exceededBytesMax !== undefined) {
+      reportLimit(ARGUMENT_SIZE, { method: name, client: duplex.from, max: exceededBytesMax })
       fail(seq, name, `RPC request too large: the arguments of ${name} are limited to ${exceededBytesMax} bytes`)
       return
     }
