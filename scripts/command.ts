@@ -8,6 +8,7 @@ import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join, relative, resolve } from 'node:path'
 import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild'
+import { MEMORY_SHARE } from '../src/agent/memory.ts'
 import { messageOf } from '../src/base/message-of.ts'
 import type { Origin } from '../src/cli/built.ts'
 import { type Piece, START } from '../src/cli/pieces.ts'
@@ -28,7 +29,11 @@ const COMMANDS_BYTES_MAX = 450_000
 const COMPILING_MS_MAX = 120_000
 
 /** What bin/consul tells Node.js. V8 reads compiled code only where its flags are those that it was compiled with. */
-export const NODE_FLAGS = ['--max-semi-space-size=8']
+export const NODE_FLAGS = [
+  '--max-semi-space-size=8',
+  `--max-old-space-size-percentage=${MEMORY_SHARE * 100}`,
+  '--disable-warning=ExperimentalWarning',
+]
 
 /** What is loaded once it is needed, and large. */
 const apart: Plugin = {

@@ -13,6 +13,7 @@ import { clientDispatch } from './dispatch/client.ts'
 import { reloadedLimit } from './dispatch/rate-limit.ts'
 import { runRouter } from './dispatch/router.ts'
 import { openPools } from './gossip/pools.ts'
+import { watchMemory } from './memory.ts'
 import { type NodeParts, type RunningNode, runCommon } from './node.ts'
 import { alsoByGrpc } from './rpc/grpc-calls.ts'
 import { CLIENT_POOL, makePool } from './rpc/pool.ts'
@@ -29,6 +30,7 @@ export async function startClient(parts: NodeParts): Promise<RunningNode> {
   const pool = ends.adopt(alsoByGrpc(makePool(host, CLIENT_POOL), host), stop)
   const router = ends.adopt(runRouter({ host, pools, area: 'lan', pool, log: log.named('manager') }), stop)
   const { onReload } = reloads
+  ends.adopt(watchMemory({ host, config, onReload, log }), stop)
   const limit = reloadedLimit(config, host, onReload)
   const dispatch = ends.adopt(clientDispatch({ config, host, pool, router, limit, onReload, log }), stop)
   const { snapshot } = dispatch

@@ -59,10 +59,16 @@ export class Arena {
   private current = 0
   private filled = UNITS_PER_PAGE
   private reserved = 0
+  private freed = 0
 
   /** Bytes of all pages. */
   get bytes(): number {
     return this.reserved
+  }
+
+  /** Bytes on the free lists: still allocated, and available to new records. */
+  get freeBytes(): number {
+    return this.freed
   }
 
   /** A place of at least this size; what it holds is not cleared. @returns its handle */
@@ -70,8 +76,11 @@ export class Arena {
     const kind = sizeClass(bytes)
     if (kind < 0) return this.addPage(bytes) * UNITS_PER_PAGE
     const handle = this.free[kind]!.pop()
-    if (handle !== undefined) return handle
     const units = CLASS_UNITS[kind]!
+    if (handle !== undefined) {
+      this.freed -= units * UNIT_BYTES
+      return handle
+    }
     if (this.filled + units > UNITS_PER_PAGE) {
       this.current = this.addPage(PAGE_BYTES)
       this.filled = 0
@@ -86,6 +95,7 @@ export class Arena {
     const kind = sizeClass(bytes)
     if (kind >= 0) {
       this.free[kind]!.push(handle)
+      this.freed += CLASS_UNITS[kind]! * UNIT_BYTES
       return
     }
     const page = handle / UNITS_PER_PAGE

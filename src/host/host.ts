@@ -2,6 +2,7 @@
  * The only way to the world: clock, chance, network, disk, processes. Give an agent the real host (node.ts) and it
  * serves; give it a simulated one and a cluster lives in virtual time. Types alone: no code here.
  */
+
 import type { Limit, ReportLimit } from '../base/limits.ts'
 import type { Log } from '../base/log.ts'
 import type { Metrics } from '../base/metrics.ts'
@@ -9,6 +10,7 @@ import type { Random } from '../base/random.ts'
 import type { Index, Instant, Millis, Term, WallMs } from '../base/units.ts'
 import type { Entry, HardState, LogEnd } from '../core/raft/messages.ts'
 import type { Probe, ProbePapers, ProbeResult } from '../model/check-run.ts'
+import type { Memory } from './memory.ts'
 import type { TlsServer } from './tls-terms.ts'
 
 export type Cancel = () => void
@@ -407,6 +409,8 @@ export interface Host {
   ready?(): void
   /** Absent where nothing can be measured. */
   profiler?: Profiler
+  /** Without it, memory has no limit. */
+  memory?: Memory
   log: Log
   /** What is counted of this host's programs. */
   metrics: Metrics

@@ -13,6 +13,7 @@ import type { Host } from './host.ts'
 import { listenHttp } from './http.ts'
 import { interfaces } from './interfaces.ts'
 import { machineId } from './machine-id.ts'
+import { processMemory } from './memory.ts'
 import { listenMessages, listenUdp } from './net.ts'
 import { openProfiler } from './profiler.ts'
 import { dialStream, listenStream } from './stream.ts'
@@ -84,6 +85,7 @@ export function nodeHost(log: Log): Host {
         () => NOT_STARTED,
       ),
     profiler: openProfiler(),
+    memory: processMemory,
     hostname,
     machineId,
     interfaces,

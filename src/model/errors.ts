@@ -28,6 +28,7 @@ export const ERRORS = {
   'leadership-lost': { text: 'leadership lost while committing log', status: 500 },
   'not-leader': { text: 'node is not the leader', status: 500 },
   'disk-full': { text: 'the log cannot be written', status: 500 },
+  'memory-full': { text: 'the leader is near its memory limit', status: 500 },
   'shutting-down': { text: 'raft is already shutdown', status: 500 },
   /** The agent's cache had no answer when the asker's time was up: what Consul makes of having nothing. */
   'nothing-cached': { text: 'internal error: response type not correct', status: 500 },

@@ -118,6 +118,7 @@ function buildConfig(
       keyFile: read.text('proconsul.encryption.key_file') ?? '',
       enabled: read.flag('proconsul.encryption.enabled') ?? true,
     },
+    memoryLimitMb: read.whole('proconsul.memory_limit_mb'),
     ...cluster,
     clientAddrs,
     addresses: {

@@ -185,6 +185,8 @@ export interface RuntimeConfig extends Definitions {
   dataDir: string
   /** Of the data directory. */
   encryption: DiskEncryption
+  /** 0: derived from the machine's memory and the cgroup's limit. */
+  memoryLimitMb: number
   bindAddr: string
   advertiseAddr: string
   advertiseAddrWan: string

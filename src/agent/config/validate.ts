@@ -112,6 +112,7 @@ function checkNumbers({ config, problems }: Validation): void {
     ['dns_config.udp_answer_limit', config.dns.udpAnswerLimit],
     ['dns_config.a_record_limit', config.dns.aRecordLimit],
     ['autopilot.max_trailing_logs', config.autopilot.MaxTrailingLogs],
+    ['proconsul.memory_limit_mb', config.memoryLimitMb],
     ['limits.http_max_conns_per_client', Math.max(0, config.httpMaxConnsPerClient)],
   ] as const) {
     if (value < 0) throw new ConfigError(`${key} cannot be ${value}. Must be greater than or equal to zero`)

@@ -16,9 +16,11 @@ import type { Disk, Host } from '../../host/host.ts'
 import { decodeConfiguration, decodePeers, encodeConfiguration } from '../../wire/raft/log.ts'
 import type { Reloads } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
+import { watchMemory } from '../memory.ts'
 import { restoreMeter } from '../telemetry/raft-meters.ts'
 import { unreadableAmong } from './apply.ts'
 import { type OpenedState, openState } from './durable.ts'
+import { limitGrowth } from './growth.ts'
 import { makeSink, makeSource } from './install.ts'
 import { keepSnapshots, type SnapshotSettings } from './keep-snapshots.ts'
 import { keepLastSeen, refuseLongAway } from './last-seen.ts'
@@ -76,7 +78,9 @@ export async function openRaft(parts: RaftParts): Promise<RaftState> {
   const { raftProtocol } = config
   const address = joinHostPort(config.advertiseAddr, config.ports.server)
   const self = { id: raftProtocol < 3 ? address : nodeId, address }
-  const store = ends.adopt(makeStore(memoryRows()), close)
+  const rows = memoryRows()
+  const store = ends.adopt(makeStore(rows), close)
+  const memory = ends.adopt(watchMemory({ host, config, onReload: reloads.onReload, rows, log }), stop)
   const restored = restoreMeter(host.metrics)
   const opened = await openState(store, disk, log, {
     meter: { now: host.now, restored },
@@ -129,7 +133,8 @@ export async function openRaft(parts: RaftParts): Promise<RaftState> {
   reloads.onReload((fresh) => void Object.assign(snapshotSettings, snapshotSettingsOf(fresh)))
   ends.defer(keepSnapshots({ ...state, logDisk, config: snapshotSettings, replica, log: log.named('snapshot') }))
   return {
-    ...{ id: self.id, store, snapshots, kept, chunks, replica, accept: transport.accept },
+    ...{ id: self.id, store, snapshots, kept, chunks, accept: transport.accept },
+    replica: limitGrowth(replica, store, memory),
     meet(member) {
       const server = serverOf(member, config.datacenter)
       if (server !== undefined) addresses.set(server.id, server.address)

@@ -231,6 +231,15 @@ class MemoryRows implements Rows {
     return this.tables[table].size
   }
 
+  freeBytes(): number {
+    return this.tables.kvs.freeBytes ?? 0
+  }
+
+  reclaim(): boolean {
+    assert(!this.writing, 'reclaiming within a write')
+    return this.tables.kvs.tidy?.() ?? false
+  }
+
   snapshot(): RowsSnapshot {
     assert(!this.writing, 'a snapshot within a write')
     const parts: RowMapSnapshot<unknown>[] = []

@@ -183,7 +183,11 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
     }
   }
 
-  tidy(): void {
+  get freeBytes(): number {
+    return this.arena.freeBytes
+  }
+
+  tidy(): boolean {
     for (let left = this.cutting.tidyEntries; left > 0 && this.cuts.length > 0; left--) {
       const { before, cursor } = this.cuts[0]!
       if (cursor.next()) {
@@ -195,6 +199,7 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
         this.cuts.shift()
       }
     }
+    return this.cuts.length > 0
   }
 
   private isDead(place: number, key: string): boolean {

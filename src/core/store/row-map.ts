@@ -29,8 +29,10 @@ export interface RowMap<R> extends RowMapView<R> {
    * away later, by `tidy`.
    */
   cut?(prefix: string): RangeGone | undefined
-  /** Clears away a little of what `cut` left. */
-  tidy?(): void
+  /** Clears away a little of what `cut` left. @returns whether more remains */
+  tidy?(): boolean
+  /** Off-heap memory of deleted rows that new rows will reuse. */
+  readonly freeBytes?: number
   snapshot(): RowMapSnapshot<R>
 }
 

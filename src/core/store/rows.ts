@@ -197,6 +197,10 @@ export interface Rows {
   write<T>(run: (txn: WriteTxn) => T, changes?: Change[]): T
   /** How many rows a table has. */
   count(table: TableName): number
+  /** Off-heap memory of deleted rows that new rows will reuse. */
+  freeBytes(): number
+  /** Frees a few rows of deleted key trees, as each write does. @returns whether more remain */
+  reclaim(): boolean
   /** A view that stays as it is while writes go on. Not to be taken within a write. */
   snapshot(): RowsSnapshot
   replace(): Replacement

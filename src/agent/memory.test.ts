@@ -1,0 +1,95 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type LogRecord, makeLog } from '../base/log.ts'
+import { NO_METRICS } from '../base/metrics.ts'
+import { watchMemory } from './memory.ts'
+
+const MB = 1 << 20
+
+/** A process with a limit of 100 MB, on a clock that the test advances. */
+function setUp() {
+  const state = { now: 0, heap: 10, buffers: 0, free: 0, collections: 0, collected() {} }
+  const timers = new Set<{ at: number; run(): void }>()
+  const records: LogRecord[] = []
+  const watch = watchMemory({
+    host: {
+      now: () => state.now,
+      wake(at, run) {
+        const timer = { at, run }
+        timers.add(timer)
+        return () => void timers.delete(timer)
+      },
+      metrics: NO_METRICS,
+      memory: {
+        totalBytes: () => 1000 * MB,
+        heapLimitBytes: () => 750 * MB,
+        usage: () => ({ heapBytes: state.heap * MB, bufferBytes: state.buffers * MB }),
+        onCollected(listener) {
+          state.collected = listener
+          return () => {}
+        },
+        collect: () => void state.collections++,
+      },
+    },
+    config: { memoryLimitMb: 100 },
+    onReload() {},
+    rows: { freeBytes: () => state.free * MB, reclaim: () => false },
+    log: makeLog(
+      'agent',
+      (record) => records.push(record),
+      () => 'info',
+    ),
+  })
+  function advance(ms: number): void {
+    state.now += ms
+    for (const timer of [...timers]) if (timer.at <= state.now && timers.delete(timer)) timer.run()
+  }
+  function liveAt(heap: number): string {
+    state.heap = heap
+    state.collected()
+    advance(50)
+    return watch.pressure()
+  }
+  return { state, timers, records, watch, advance, liveAt }
+}
+
+test('garbage requests a collection and refuses nothing', () => {
+  const { state, watch, advance } = setUp()
+  advance(1000)
+  assert.equal(state.collections, 0)
+  state.heap = 200
+  advance(1000)
+  assert.deepEqual([watch.pressure(), state.collections], ['normal', 1])
+})
+
+test('buffers that are freed just after the collection do not count', () => {
+  const { state, watch, advance } = setUp()
+  state.buffers = 200
+  state.collected()
+  state.buffers = 0
+  advance(50)
+  assert.equal(watch.pressure(), 'normal')
+})
+
+test('levels rise at their thresholds, fall below them with a margin, and are logged once each', () => {
+  const { records, liveAt } = setUp()
+  const levels = [64, 66, 81, 91, 88, 86, 78, 76, 61].map(liveAt)
+  assert.deepEqual(levels, ['normal', 'high', 'full', 'critical', 'critical', 'full', 'full', 'high', 'normal'])
+  assert.deepEqual(
+    records.map(({ level }) => level),
+    ['warn', 'error', 'error', 'error', 'warn', 'info'],
+  )
+})
+
+test('a full server keeps requesting collections, and memory of deleted values counts as free', () => {
+  const { state, watch, timers, advance, liveAt } = setUp()
+  state.buffers = 75
+  assert.equal(liveAt(10), 'full')
+  advance(1000)
+  assert.equal(state.collections, 1)
+  state.free = 75
+  advance(1000)
+  assert.equal(watch.pressure(), 'normal')
+  watch.stop()
+  assert.equal(timers.size, 0)
+})

@@ -1,0 +1,140 @@
+/**
+ * Tracks live memory against the agent's limit. Every server holds the same state, so a state that outgrew the limit would abort
+ * all of them together: the leader stops accepting growth before that (raft/growth.ts).
+ *
+ * Only a full collection tells live data from garbage, so the estimate rises only after one. V8 collects more often as the heap
+ * nears its own limit; for a lower limit, and to notice deletions, a collection is requested.
+ */
+import type { Log } from '../base/log.ts'
+import type { Millis } from '../base/units.ts'
+import type { Rows } from '../core/store/rows.ts'
+import type { Host } from '../host/host.ts'
+import type { MemoryUsage } from '../host/memory.ts'
+import type { OnReload } from './config/reload.ts'
+import type { RuntimeConfig } from './config/runtime.ts'
+
+/** The default limit, and V8's heap limit in the command (bin/consul), as a share of the machine's or the cgroup's memory. */
+export const MEMORY_SHARE = 0.75
+
+/** In rising order. `high` only warns; `full` refuses new rows; `critical` refuses updates too. */
+export const PRESSURES = ['normal', 'high', 'full', 'critical'] as const
+export type Pressure = (typeof PRESSURES)[number]
+
+/** The share of the limit at which each level begins. */
+const THRESHOLDS: Record<Pressure, number> = { normal: 0, high: 0.65, full: 0.8, critical: 0.9 }
+/** A level ends this far below its threshold, so that it does not flap. */
+const HYSTERESIS = 0.03
+const POLL_MS: Millis = 1_000
+/** Dead buffers are freed on another thread, shortly after the collection. */
+const SWEEP_MS: Millis = 50
+const WARN_INTERVAL_MS: Millis = 300_000
+const RECLAIM_SLICE_MS: Millis = 2
+const MB = 1 << 20
+
+export interface MemoryWatchDeps {
+  host: Pick<Host, 'now' | 'wake' | 'metrics' | 'memory'>
+  config: Pick<RuntimeConfig, 'memoryLimitMb'>
+  onReload: OnReload
+  /** A server's state. */
+  rows?: Pick<Rows, 'freeBytes' | 'reclaim'>
+  log: Log
+}
+
+export interface MemoryWatch {
+  pressure(): Pressure
+  stop(): void
+}
+
+export function watchMemory({ host, config, onReload, rows, log }: MemoryWatchDeps): MemoryWatch {
+  const { memory, metrics } = host
+  if (memory === undefined) return { pressure: () => 'normal', stop() {} }
+  const heapLimit = memory.heapLimitBytes()
+  const limitOf = (mb: number) => (mb > 0 ? mb * MB : Math.floor(memory.totalBytes() * MEMORY_SHARE))
+  let limit = limitOf(config.memoryLimitMb)
+  let live: MemoryUsage = { heapBytes: 0, bufferBytes: 0 }
+  let pressure: Pressure = 'normal'
+  let warnAt = 0
+
+  const shareOf = ({ heapBytes, bufferBytes }: MemoryUsage) =>
+    Math.max(heapBytes / heapLimit, (heapBytes + bufferBytes) / limit)
+
+  const measure = (): MemoryUsage => {
+    const { heapBytes, bufferBytes } = memory.usage()
+    return { heapBytes, bufferBytes: Math.max(0, bufferBytes - (rows?.freeBytes() ?? 0)) }
+  }
+
+  function pressureOf(usage: MemoryUsage): Pressure {
+    const share = shareOf(usage)
+    const margin = (level: Pressure) => (isAtLeast(pressure, level) ? HYSTERESIS : 0)
+    return PRESSURES.findLast((level) => share >= THRESHOLDS[level] - margin(level))!
+  }
+
+  function update(usage: MemoryUsage): void {
+    const before = pressure
+    live = usage
+    pressure = pressureOf(usage)
+    if (pressure === before && (pressure === 'normal' || host.now() < warnAt)) return
+    warnAt = host.now() + WARN_INTERVAL_MS
+    const fields = {
+      used_mb: Math.round((live.heapBytes + live.bufferBytes) / MB),
+      limit_mb: Math.round(limit / MB),
+      heap_mb: Math.round(live.heapBytes / MB),
+      heap_limit_mb: Math.round(heapLimit / MB),
+    }
+    const advice = `${rows ? 'delete data, ' : ''}add memory or raise proconsul.memory_limit_mb`
+    if (pressure === 'normal') log.info('memory use is back to normal', fields)
+    else if (pressure === 'high' || rows === undefined) log.warn(`memory use is near the limit: ${advice}`, fields)
+    else log.error(`memory is full, and as leader this server refuses writes that grow the state: ${advice}`, fields)
+  }
+
+  /** Deleted key trees are normally freed by later writes, which are now refused. @returns whether more remain */
+  function reclaimSlice(): boolean {
+    const end = host.now() + RECLAIM_SLICE_MS
+    while (rows?.reclaim()) if (host.now() >= end) return true
+    return false
+  }
+
+  const poll = (): void => {
+    const reclaiming = pressure !== 'normal' && reclaimSlice()
+    cancelPoll = host.wake(host.now() + (reclaiming ? RECLAIM_SLICE_MS : POLL_MS), poll)
+    if (reclaiming) return
+    const current = measure()
+    update(lowerOf(live, current))
+    if (isAtLeast(pressure, 'full') || pressureOf(current) !== pressure) memory.collect()
+  }
+  let cancelPoll = host.wake(host.now() + POLL_MS, poll)
+
+  let cancelSweep = () => {}
+  const unsubscribe = memory.onCollected(() => {
+    const collected = measure()
+    cancelSweep()
+    if (isAtLeast(pressure, pressureOf(collected))) update(collected)
+    else cancelSweep = host.wake(host.now() + SWEEP_MS, () => update(lowerOf(collected, measure())))
+  })
+
+  onReload((fresh) => {
+    limit = limitOf(fresh.memoryLimitMb)
+    update(live)
+  })
+  metrics.gauge('runtime.heap_limit_bytes', () => heapLimit)
+  metrics.gauge('runtime.memory_limit_bytes', () => limit)
+  metrics.gauge('runtime.memory_utilization', () => shareOf(live))
+
+  return {
+    pressure: () => pressure,
+    stop() {
+      cancelPoll()
+      cancelSweep()
+      unsubscribe()
+    },
+  }
+}
+
+export function isAtLeast(pressure: Pressure, level: Pressure): boolean {
+  return PRESSURES.indexOf(pressure) >= PRESSURES.indexOf(level)
+}
+
+/** Every measurement is an upper bound on live memory. */
+function lowerOf(a: MemoryUsage, b: MemoryUsage): MemoryUsage {
+  return { heapBytes: Math.min(a.heapBytes, b.heapBytes), bufferBytes: Math.min(a.bufferBytes, b.bufferBytes) }
+}

@@ -1,0 +1,113 @@
+/**
+ * Refuses proposals that grow the state while memory is full. Deletions, the cluster's own bookkeeping and updates of existing
+ * rows, such as health changes and revoked permissions, still commit.
+ */
+import type { ReadTxn, TableName, Tables } from '../../core/store/rows.ts'
+import type { Store } from '../../core/store/store.ts'
+import { checkKey, configKey, kvKey, nodeKey, serviceKey, TABLES } from '../../core/store/tables.ts'
+import type { RegisterRequest } from '../../model/catalog.ts'
+import type { Command, CommandType } from '../../model/command.ts'
+import { ConsulError, ERRORS } from '../../model/errors.ts'
+import type { HealthCheck } from '../../model/health.ts'
+import type { DirEntry } from '../../model/kv.ts'
+import type { TxnOp } from '../../model/txn.ts'
+import type { MemoryWatch, Pressure } from '../memory.ts'
+import type { Replica } from './replica.ts'
+import { makesRoom } from './room.ts'
+
+/** Their rows are few, and a leader needs them to take office and to sign certificates. */
+const BOOKKEEPING = new Set<CommandType>([
+  'Autopilot',
+  'ACLBootstrap',
+  'ConnectCA',
+  'ConnectCALeaf',
+  'CoordinateBatchUpdate',
+  'FederationState',
+  'SystemMetadata',
+])
+
+/** A counter or a timestamp may gain a few digits. */
+const VALUE_GROWTH_BYTES_MAX = 64
+
+const REFUSAL = `${ERRORS['memory-full'].text} and refuses writes that grow the state: delete data, or give the servers more memory`
+
+export function limitGrowth(replica: Replica, store: Pick<Store, 'read'>, memory: MemoryWatch): Replica {
+  return {
+    ...replica,
+    propose(command, ...rest) {
+      const pressure = memory.pressure()
+      if (pressure === 'normal' || store.read((txn) => isAllowed(txn, command, pressure))) {
+        return replica.propose(command, ...rest)
+      }
+      return Promise.reject(new ConsulError('memory-full', REFUSAL))
+    },
+  }
+}
+
+export function isAllowed(txn: ReadTxn, command: Command, pressure: Pressure): boolean {
+  if (pressure === 'normal' || pressure === 'high') return true
+  if (makesRoom(command) || BOOKKEEPING.has(command.type)) return true
+  return pressure === 'full' && onlyUpdates(txn, command)
+}
+
+function onlyUpdates(txn: ReadTxn, { type, body }: Command): boolean {
+  switch (type) {
+    case 'KVS':
+      return fitsKey(txn, body.DirEnt)
+    case 'Register':
+      return isRegistered(txn, body)
+    case 'Txn':
+      return (body.Ops ?? []).every((op) => addsNothing(txn, op))
+    case 'ConfigEntry':
+      return body.Entry !== null && has(txn, 'config-entries', configKey(body.Entry.Kind, body.Entry.Name))
+    case 'ACLTokenSet':
+      return allExist(txn, 'acl-tokens', body.Tokens)
+    case 'ACLPolicySet':
+      return allExist(txn, 'acl-policies', body.Policies)
+    case 'ACLRoleSet':
+      return allExist(txn, 'acl-roles', body.Roles)
+    case 'ACLBindingRuleSet':
+      return allExist(txn, 'acl-binding-rules', body.BindingRules)
+    case 'ACLAuthMethodSet':
+      return allExist(txn, 'acl-auth-methods', body.AuthMethods)
+    // Operators must still be able to deny a connection.
+    case 'Intention':
+      return true
+    default:
+      return false
+  }
+}
+
+function addsNothing(txn: ReadTxn, { KV, Intention, Node, Service, Check }: TxnOp): boolean {
+  if (KV !== null) return !stores(KV.Verb) || fitsKey(txn, KV.DirEnt)
+  if (Intention !== null) return false
+  if (Node !== null) return !stores(Node.Verb) || has(txn, 'nodes', nodeKey(Node.Node.Node))
+  if (Service !== null) {
+    return !stores(Service.Verb) || has(txn, 'services', serviceKey(Service.Node, Service.Service.ID))
+  }
+  return Check === null || !stores(Check.Verb) || hasCheck(txn, Check.Check.Node, Check.Check)
+}
+
+const stores = (verb: string): boolean => ['set', 'cas', 'lock', 'unlock'].includes(verb)
+
+function fitsKey(txn: ReadTxn, { Key, Value }: DirEntry): boolean {
+  const stored = txn.get('kvs', kvKey(Key))
+  return stored !== undefined && (Value?.length ?? 0) <= (stored.Value?.length ?? 0) + VALUE_GROWTH_BYTES_MAX
+}
+
+function isRegistered(txn: ReadTxn, { Node, Service, Check, Checks }: RegisterRequest): boolean {
+  return (
+    has(txn, 'nodes', nodeKey(Node)) &&
+    (!Service || has(txn, 'services', serviceKey(Node, Service.ID))) &&
+    [Check, ...(Checks ?? [])].every((check) => !check || hasCheck(txn, Node, check))
+  )
+}
+
+const has = (txn: ReadTxn, table: TableName, key: string): boolean => txn.get(table, key) !== undefined
+
+const hasCheck = (txn: ReadTxn, node: string, { CheckID }: HealthCheck): boolean =>
+  has(txn, 'checks', checkKey(node, CheckID))
+
+function allExist<T extends TableName>(txn: ReadTxn, table: T, rows: (Tables[T] | null)[] | null): boolean {
+  return (rows ?? []).every((row) => row === null || has(txn, table, TABLES[table].key(row)))
+}

@@ -1,0 +1,68 @@
+/** Memory use of this process, and garbage collections to measure it by. */
+import { totalmem } from 'node:os'
+import { constants, PerformanceObserver } from 'node:perf_hooks'
+import { getHeapStatistics } from 'node:v8'
+
+export interface MemoryUsage {
+  heapBytes: number
+  /** Buffers outside the heap: KV values, log entries, network data. */
+  bufferBytes: number
+}
+
+export interface Memory {
+  /** The machine's memory, or the cgroup's limit if that is lower. */
+  totalBytes(): number
+  /** V8 aborts the process when its heap exceeds this. */
+  heapLimitBytes(): number
+  /** Includes garbage, except right after a collection. */
+  usage(): MemoryUsage
+  /** Calls the listener after each full collection. @returns unsubscribes */
+  onCollected(listener: () => void): () => void
+  /** Requests a full, incremental collection. */
+  collect(): void
+}
+
+/**
+ * An eager request finishes a collection already in progress in one pause, which only a small heap makes short enough for Raft.
+ * The default request never pauses, and starts within 20 s.
+ */
+const EAGER_HEAP_BYTES_MAX = 256 << 20
+
+let collecting = false
+
+export const processMemory: Memory = {
+  // Without a cgroup limit, constrainedMemory is 0 or 2^64.
+  totalBytes: () => Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY),
+  heapLimitBytes: () => getHeapStatistics().heap_size_limit,
+
+  usage() {
+    try {
+      const { heapUsed, arrayBuffers } = process.memoryUsage()
+      return { heapBytes: heapUsed, bufferBytes: arrayBuffers }
+    } catch {
+      // It reads /proc, which fails without a free file descriptor. V8's own count lags behind frees.
+      const heap = getHeapStatistics()
+      return { heapBytes: heap.used_heap_size, bufferBytes: heap.external_memory }
+    }
+  },
+
+  onCollected(listener) {
+    const observer = new PerformanceObserver((list) => {
+      const kinds = list.getEntries().map((entry) => (entry as { detail?: { kind?: number } }).detail?.kind)
+      if (kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) listener()
+    })
+    observer.observe({ entryTypes: ['gc'] })
+    return () => observer.disconnect()
+  },
+
+  // `measureMemory` is the only API that starts incremental marking; `gc()` and the inspector stop the thread for the whole heap.
+  collect() {
+    if (collecting) return
+    collecting = true
+    const execution = getHeapStatistics().used_heap_size <= EAGER_HEAP_BYTES_MAX ? 'eager' : 'default'
+    const done = () => {
+      collecting = false
+    }
+    process.getBuiltinModule('node:vm').measureMemory({ execution }).then(done, done)
+  },
+}
