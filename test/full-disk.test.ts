@@ -162,6 +162,30 @@ test('a single server that filled its disk with keys takes writes again once the
   assert.deepEqual(JSON.parse((await agent.http('GET', '/v1/kv/?keys')).body), ['kept', 'large/again'])
 })
 
+test('a leader with a full disk hands over, is reported unhealthy, and recovers', async (t) => {
+  const servers = await smallServers(t, 3)
+  if (servers === undefined) return t.skip('only root may mount tmpfs')
+  const { agents, start, until, ballast } = servers
+  for (const n of [0, 1, 2]) await start(n)
+  const health = async (): Promise<{ Name: string; Healthy: boolean; Leader: boolean }[]> =>
+    JSON.parse((await agents[0]!.http('GET', '/v1/operator/autopilot/health')).body).Servers
+  let full = -1
+  await until('all are healthy', async () => {
+    const all = await health()
+    full = Number(all.find(({ Leader }) => Leader)!.Name.slice(1))
+    return all.filter(({ Healthy }) => Healthy).length === 3
+  })
+  fillUp(ballast(full))
+  // They fill the spare segment to more than half, and are too large for a snapshot in the reserve.
+  for (let n = 0; n < 11; n++) await until(`key ${n} is written`, () => puts(agents[full]!, `large/${n}`))
+  await until('writes go on under another leader', async () => {
+    const { Healthy, Leader } = (await health()).find(({ Name }) => Name === `s${full}`)!
+    return !Healthy && !Leader && (await puts(agents[full]!, 'small', 'value'))
+  })
+  rmSync(ballast(full))
+  await until('it is healthy again', async () => (await health()).every(({ Healthy }) => Healthy))
+})
+
 /** Writes until nothing fits any more. */
 function fillUp(path: string): void {
   for (const bytes of [1 << 20, 4096]) {

@@ -19,7 +19,8 @@ let disk: Disk
 /** By inode, as of the last fsync: the path, and a file's content or a directory's names with their inodes. */
 let synced: Map<number, { path: string; content: Buffer | Map<string, number> }>
 
-const inodeOf = (path: string) => statSync(path).ino
+/** 0 for a file that another operation has just renamed. */
+const inodeOf = (path: string) => statSync(path, { throwIfNoEntry: false })?.ino ?? 0
 const below = (path: string) => readdirSync(path, { recursive: true, encoding: 'utf8' }).map((name) => join(path, name))
 
 function contentOf(path: string): Buffer | Map<string, number> {

@@ -86,7 +86,9 @@ suite('a data directory at a resource limit', { skip }, () => {
   test('fails a snapshot without descriptors, and cleans up with the next one', async () => {
     const snapshots = await disk.openSnapshots()
     await snapshots.save('1-10-1', Buffer.from('old'), chunks())
+    const received = await snapshots.receive!(chunks())
     await withoutDescriptors(async () => {
+      await assert.rejects(received.keep('1-15-1', Buffer.from('new')), { fault: 'exhausted' })
       await assert.rejects(snapshots.save('1-20-1', Buffer.from('new'), chunks()), { fault: 'exhausted' })
       await assert.rejects(snapshots.open(), /EMFILE|too many open files/)
     })

@@ -89,7 +89,12 @@ export function serverActs(parts: ActsParts): Acts {
       if (stall !== undefined) throw new ConsulError('refused', `this server stands aside: ${stall.message}`)
       const status = replica.status()
       const { lastIndex, lastTerm } = status
-      return { LastContact: contactText(status, host.now()), LastIndex: lastIndex, LastTerm: lastTerm }
+      return {
+        LastContact: contactText(status, host.now()),
+        LastIndex: lastIndex,
+        LastTerm: lastTerm,
+        DiskError: replica.diskError(),
+      }
     },
     async 'Internal.EventFire'({ Name, Payload, Token }) {
       demand(await authorize(Token), 'event', 'write', Name)

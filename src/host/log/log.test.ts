@@ -329,6 +329,7 @@ suite('a damaged raft log', () => {
     for (const name of segments().slice(-2)) truncateSync(join(folder, name), SEGMENT_BYTES - 4096)
     rmSync(join(folder, TAIL_MARKER))
     const log = await open({ begun: true })
+    assert.equal((await log.load()).lost, undefined)
     for (const each of entries(81, 140, 500)) await log.write(change({ entries: [each] }))
     assert.equal((await reload(log)).entries.length, 140)
   })
