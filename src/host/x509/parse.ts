@@ -39,6 +39,8 @@ export interface Certificate extends Signed, Extensions {
 interface Extensions {
   hasUnhandledCritical: boolean
   names: GeneralNames | undefined
+  /** The encoding of `names`. */
+  namesId?: string
   basicConstraints?: { isCa: boolean; pathLength: number }
   /** False if a key usage extension lacks keyCertSign. */
   maySign?: boolean
@@ -135,6 +137,7 @@ const READERS: Record<string, (value: Value, into: Extensions) => boolean> = {
   },
   '551d11': function subjectAlternativeName(value, into) {
     into.names = parseAlternativeNames(value)
+    into.namesId = value.whole.toString('latin1')
     const { dns, ip, uri, email } = into.names
     return dns.length + ip.length + uri.length + email.length > 0
   },

@@ -112,8 +112,7 @@ function issuerError(issuer: Certificate, depth: number, isAnchor: boolean, now:
 
 /** Detects loops through cross-signed CAs. A CA may share name and key with a leaf that has other SANs. */
 function isSameEntity(a: Certificate, b: Certificate): boolean {
-  if (a.subject.id !== b.subject.id || !a.publicKey.spki.equals(b.publicKey.spki)) return false
-  return JSON.stringify(a.names) === JSON.stringify(b.names)
+  return a.subject.id === b.subject.id && a.namesId === b.namesId && a.publicKey.spki.equals(b.publicKey.spki)
 }
 
 /** The constraints that a CA puts on everything below it. */

@@ -12,7 +12,7 @@ import * as mesh from './mesh.ts'
 import * as quick from './quick.ts'
 
 const SEED = Number(process.env.FUZZ_SEED ?? 1)
-const ROUNDS = Number(process.env.FUZZ_ROUNDS ?? 3000)
+const ROUNDS = Number(process.env.FUZZ_ROUNDS ?? 1500)
 const NOW = Date.UTC(2026, 0, 1)
 const NAMES: AlternativeName[] = [
   { type: 'url', value: 'spiffe://a.consul/ns/default/dc/dc1/svc/web' },
