@@ -9,6 +9,13 @@ const DESTINATION_PRECEDENCE = [3, 6, 9]
 
 type Ends = Pick<Intention, 'SourceNS' | 'SourceName' | 'DestinationNS' | 'DestinationName'>
 
+export const NO_NAMESPACES = 'Namespaces is a Consul Enterprise feature'
+
+/** It is the only one, so a wildcard is refused too. */
+export function isDefaultNamespace(namespace: string): boolean {
+  return namespace === '' || namespace.toLowerCase() === 'default'
+}
+
 export function precedenceOf(row: Ends): number {
   const most = DESTINATION_PRECEDENCE[exactness(row.DestinationNS, row.DestinationName)]!
   return most - (2 - exactness(row.SourceNS, row.SourceName))

@@ -105,11 +105,6 @@ export const EXPLAINED: readonly Explained[] = [
     holds: (ours, theirs) => ours.status === 200 && theirs.status === 200,
   },
   {
-    request: /\/v1\/connect\/intentions/,
-    reason: 'namespaces are refused in intentions as in other places, or are those of everyone',
-    holds: (_, theirs) => theirs.body.includes('Namespaces is a Consul Enterprise feature'),
-  },
-  {
     request: /^GET \/v1\/discovery-chain\/.*cached&index=1/,
     reason: 'the real one has written entries when it started, so that an index of 1 is old there',
     but: /^(X-Cache|Age): /,

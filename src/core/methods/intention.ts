@@ -19,7 +19,7 @@ import {
   type IntentionRequest,
   NO_INTENTION,
 } from '../../model/intention.ts'
-import { intentionFault, precedenceOf } from '../../model/intention-rules.ts'
+import { intentionFault, isDefaultNamespace, NO_NAMESPACES, precedenceOf } from '../../model/intention-rules.ts'
 import { timeOf } from '../../model/time.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { demandStored } from '../acl/denied.ts'
@@ -95,6 +95,7 @@ export const intentionMethods = {
     kind: 'read',
     run(txn, { Match }, can) {
       if (Match === null || Match === undefined) throw refused('Match must be specified on args')
+      for (const { Namespace } of Match.Entries ?? []) refuseNamespace('match entry', Namespace)
       for (const { Name } of Match.Entries ?? []) if (Name !== '') demandIntentions(txn, can, 'read', Name)
       const found = matchingIntentions(txn, Match)
       if (can.all) return found
@@ -109,12 +110,13 @@ export const intentionMethods = {
     kind: 'read',
     run(txn, { Check }, can) {
       if (Check === null || Check === undefined) throw refused('Check must be specified on args')
+      const check = withNamespaces(Check)
       if (Check.SourceType !== CONSUL_SOURCE) throw refused(`unsupported SourceType: ${quoteGo(Check.SourceType)}`)
       if (Check.DestinationName !== '') demand(can, 'service', 'read', Check.DestinationName)
       for (const row of can.all ? [] : intentionsTo(txn, Check.DestinationName)) {
         if (row.DestinationName !== Check.DestinationName) demandStored(can, 'service', 'read', row.DestinationName)
       }
-      return { Allowed: allowed(txn, Check, can.connects !== false) }
+      return { Allowed: allowed(txn, check, can.connects !== false) }
     },
   },
 } satisfies Partial<MethodTable>
@@ -225,12 +227,15 @@ function existing(txn: ReadTxn, id: string, verb: string): Intention {
   return found
 }
 
+/** @throws ConsulError refused for another namespace, whose intention would otherwise apply to the default one */
 function withNamespaces<T extends { SourceNS: string; DestinationNS: string }>(ends: T): T {
-  return {
-    ...ends,
-    SourceNS: ends.SourceNS || DEFAULT_NAMESPACE,
-    DestinationNS: ends.DestinationNS || DEFAULT_NAMESPACE,
-  }
+  refuseNamespace('source', ends.SourceNS)
+  refuseNamespace('destination', ends.DestinationNS)
+  return { ...ends, SourceNS: DEFAULT_NAMESPACE, DestinationNS: DEFAULT_NAMESPACE }
+}
+
+function refuseNamespace(what: string, namespace: string): void {
+  if (!isDefaultNamespace(namespace)) throw refused(`Invalid ${what} namespace ${quoteGo(namespace)}: ${NO_NAMESPACES}`)
 }
 
 function between(txn: ReadTxn, asked: Intention): Intention | undefined {

@@ -14,6 +14,7 @@ import {
   type IntentionQueryRequest,
   NO_INTENTION,
 } from '../../model/intention.ts'
+import { isDefaultNamespace, NO_NAMESPACES } from '../../model/intention-rules.ts'
 import { type Decode, int, JsonError, struct, text, textMap, textOf, uint64, untyped } from '../../wire/json/decode.ts'
 import { inside, jsonArray, jsonObject, jsonText } from '../../wire/json/json.ts'
 import { intentionJson } from '../../wire/json/mesh.ts'
@@ -54,6 +55,10 @@ function listIntentions(exchange: Exchange): HttpResponse | Promise<HttpResponse
 
 async function createIntention(exchange: Exchange): Promise<HttpResponse> {
   const asked = await readBody(exchange, (why) => new HttpError(500, `Failed to decode request body: ${why}`))
+  for (const field of ['SourceNS', 'DestinationNS'] as const) {
+    const namespace = asked?.[field] ?? ''
+    if (!isDefaultNamespace(namespace)) throw badRequest(`Invalid ${field}(${namespace}): ${NO_NAMESPACES}`)
+  }
   return apply(exchange, 'create', asked)
 }
 
