@@ -9,6 +9,14 @@ import type { GoTime } from './time.ts'
 
 /** The token of whoever shows none; it cannot be deleted. */
 export const ANONYMOUS_TOKEN_ID = '00000000-0000-0000-0000-000000000002'
+/** Its secret. */
+export const ANONYMOUS_SECRET = 'anonymous'
+
+/** Whether a request carries a token that not everybody knows. */
+export function isAuthenticated(secret = ''): boolean {
+  return secret !== '' && secret !== ANONYMOUS_SECRET
+}
+
 /** The policy that allows all; it can be renamed, but neither changed nor deleted. */
 export const MANAGEMENT_POLICY_ID = '00000000-0000-0000-0000-000000000001'
 

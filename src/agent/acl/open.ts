@@ -7,7 +7,7 @@ import { BOOTSTRAP_COUNTER } from '../../core/store/acl.ts'
 import type { Store } from '../../core/store/store.ts'
 import { exactKey, fold } from '../../core/store/tables.ts'
 import type { Host } from '../../host/host.ts'
-import { ANONYMOUS_TOKEN_ID } from '../../model/acl.ts'
+import { ANONYMOUS_SECRET, ANONYMOUS_TOKEN_ID } from '../../model/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { SERVER_TOKEN } from '../../model/system-metadata.ts'
@@ -16,9 +16,6 @@ import { type KnownHere, remoteRights, type WatchChanges } from './remote-rights
 import { type FindRights, lasting, UNRESTRICTED } from './rights.ts'
 import { stateRights } from './state-rights.ts'
 import type { AgentTokens } from './tokens.ts'
-
-/** Whoever shows no token shows this one. */
-const ANONYMOUS = 'anonymous'
 
 export interface RightsParts {
   config: Pick<RuntimeConfig, 'acl' | 'datacenter' | 'primaryDatacenter' | 'nodeName'>
@@ -33,7 +30,7 @@ export interface RightsParts {
 /** What is known to be secret is not written any more. The anonymous token's is a word that everybody knows. */
 function hideIn({ secrets }: Log): (secret: string) => void {
   return (secret) => {
-    if (secret !== ANONYMOUS) secrets.hide(secret)
+    if (secret !== ANONYMOUS_SECRET) secrets.hide(secret)
   }
 }
 
@@ -41,7 +38,7 @@ function hideIn({ secrets }: Log): (secret: string) => void {
 export function clientRights(parts: RightsParts): FindRights {
   const { acl, datacenter } = parts.config
   if (!acl.enabled) return () => UNRESTRICTED
-  const compile = makeCompiler(acl.defaultPolicy)
+  const compile = makeCompiler(acl.defaultPolicy, (message) => parts.log.warn(message))
   const hide = hideIn(parts.log)
   return withOwnTokens(parts, remoteRights({ ...parts, acl, datacenter, askedDatacenter: datacenter, compile, hide }))
 }
@@ -51,7 +48,7 @@ export function serverRights(parts: RightsParts & { store: Store; own: string })
   const { config, host, store } = parts
   const { acl, datacenter, primaryDatacenter } = config
   if (!acl.enabled) return () => UNRESTRICTED
-  const compile = makeCompiler(acl.defaultPolicy)
+  const compile = makeCompiler(acl.defaultPolicy, (message) => parts.log.warn(message))
   const hide = hideIn(parts.log)
   const here = stateRights({ store, datacenter, compile, host, hide })
   const isPrimary = datacenter === primaryDatacenter
@@ -67,7 +64,7 @@ export function serverRights(parts: RightsParts & { store: Store; own: string })
     if (rights !== undefined) return rights
     if (isSame(parts.own, secret) || isSame(leadersToken(store), secret)) return OWN
     if (elsewhere !== undefined && !knowsAll()) return elsewhere(secret)
-    if (secret === ANONYMOUS) return lasting(compile([], ANONYMOUS_TOKEN_ID))
+    if (secret === ANONYMOUS_SECRET) return lasting(compile([], ANONYMOUS_TOKEN_ID))
     throw unknownToken(store)
   })
 }
@@ -104,7 +101,7 @@ function withOwnTokens({ config, tokens }: RightsParts, find: FindRights): FindR
   const recovery = lasting(recoveryAuthorizer(config.nodeName))
   return (secret) => {
     if (ROOT_SECRETS.has(secret)) throw new ConsulError('refused', 'Cannot resolve root ACL')
-    if (secret === '') return find(ANONYMOUS)
+    if (secret === '') return find(ANONYMOUS_SECRET)
     return isSame(tokens.get('agent_recovery'), secret) ? recovery : find(secret)
   }
 }

@@ -11,6 +11,7 @@ import type { ReadTxn } from '../../core/store/rows.ts'
 import { firstSlice } from '../../core/store/slices.ts'
 import type { Footprint, Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { isAuthenticated } from '../../model/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { OUTDATED_INDEX_WAIT_MS, type QueryMeta, type QueryOptions } from '../../model/query.ts'
 import type { Args, Gone, Method } from '../../model/rpc.ts'
@@ -284,7 +285,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
  * whether there is a thing of some name.
  */
 function told<F>(found: F, noting: Noting | undefined, { Token }: QueryOptions): F {
-  if (noting?.refused === true && Token) (found as Partial<QueryMeta>).ResultsFilteredByACLs = true
+  if (noting?.refused === true && isAuthenticated(Token)) (found as Partial<QueryMeta>).ResultsFilteredByACLs = true
   return found
 }
 
@@ -297,7 +298,7 @@ const WHEN = new Set(['MinQueryIndex', 'MaxQueryTime', 'Token'])
 
 function asksSame(one: object, other: object): boolean {
   // Who shows a token is told more.
-  const alike = Boolean((one as QueryOptions).Token) === Boolean((other as QueryOptions).Token)
+  const alike = isAuthenticated((one as QueryOptions).Token) === isAuthenticated((other as QueryOptions).Token)
   return alike && covers(one as Parts, other as Parts) && covers(other as Parts, one as Parts)
 }
 

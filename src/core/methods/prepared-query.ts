@@ -3,8 +3,10 @@
  * datacenter has no healthy instance, others are asked, one after the other. Source: Consul's
  * agent/consul/prepared_query_endpoint.go.
  */
+
 import { goDurationFault, parseGoDuration } from '../../base/go-duration.ts'
 import { shuffle } from '../../base/random.ts'
+import { isAuthenticated } from '../../model/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import type {
@@ -224,7 +226,7 @@ function search(
     ...{ Service: wanted.Service, Nodes: shuffle(Nodes, random), DNS, Failovers: 0 },
     ...(Peer ? { Datacenter: '', PeerName: Peer } : { Datacenter: datacenter }),
   }
-  return reader.refused && token !== '' ? { ...found, ResultsFilteredByACLs: true } : found
+  return reader.refused && isAuthenticated(token) ? { ...found, ResultsFilteredByACLs: true } : found
 }
 
 function mayRead(can: Authorizer, { Node, Service }: CheckServiceNode): boolean {
