@@ -30,6 +30,8 @@ export interface AclConfig {
   roleTtl: Millis
   /** To list keys needs a right of its own. */
   keyListPolicy: boolean
+  /** `service:write` alone may add Envoy overrides, as in Consul 1.16. */
+  envoyOverridesUnrestricted?: boolean
   /** Servers of other datacenters keep the primary's tokens too. */
   tokenReplication: boolean
   /** Tokens that were set over HTTP outlive a restart. */
@@ -62,6 +64,7 @@ export function buildAcl(read: Reader, problems: string[]): AclConfig {
     policyTtl: ttl('policy_ttl'),
     roleTtl: ttl('role_ttl'),
     keyListPolicy: read.flag('acl.enable_key_list_policy') ?? false,
+    ...(read.flag('proconsul.envoy_overrides_need_mesh_write') === false && { envoyOverridesUnrestricted: true }),
     tokenReplication: read.flag('acl.enable_token_replication') ?? false,
     tokenPersistence: read.flag('acl.enable_token_persistence') ?? false,
     initialManagement: secret('initial_management'),

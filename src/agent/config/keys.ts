@@ -181,7 +181,7 @@ export const CONFIG_SHAPE: StructShape = struct(
     primary_gateways: TEXTS,
     /** Proconsul's own. */
     proconsul: struct(
-      { string: 'otlp_endpoint state_engine', int: 'memory_limit_mb' },
+      { string: 'otlp_endpoint state_engine', int: 'memory_limit_mb', bool: 'envoy_overrides_need_mesh_write' },
       { encryption: struct({ string: 'key_file', bool: 'enabled' }), vault_credential_dirs: TEXTS },
     ),
     raft_boltdb: replaced(struct({ bool: 'nofreelistsync' })),

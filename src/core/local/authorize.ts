@@ -7,6 +7,7 @@ import type { NodeService } from '../../model/catalog.ts'
 import { type HealthCheck, NODE_MAINTENANCE, SERF_HEALTH, SERVICE_MAINTENANCE_PREFIX } from '../../model/health.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { demand } from '../acl/denied.ts'
+import { demandOverrides, proxyOverrides } from '../acl/envoy-overrides.ts'
 import { fold } from '../store/tables.ts'
 import type { LocalServiceRegistration } from './messages.ts'
 import { namedChecks } from './registry.ts'
@@ -32,6 +33,13 @@ export function demandServiceRegistration(
   demandServiceId(can, local, id)
   if (service.Kind === 'connect-proxy') demand(can, 'service', 'write', service.Proxy.DestinationServiceName)
   demandCheckIds(can, local, [...namedChecks(id, checks).keys()])
+}
+
+/** @throws ConsulError permission-denied */
+export function demandLocalOverrides(can: Authorizer, local: LocalView, service: NodeService): void {
+  const id = service.ID || service.Service
+  const registered = () => local.services().find((each) => each.service.ID === id)?.service.Proxy
+  demandOverrides(can, proxyOverrides(service.Proxy), () => proxyOverrides(registered()))
 }
 
 /** The new check, and the one that it replaces. @throws ConsulError permission-denied */

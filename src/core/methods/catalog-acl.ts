@@ -3,12 +3,14 @@
  * or deletes. Rows are looked up as the state store does (case-insensitive keys, nodes also by ID), while rules match the
  * exact names in those rows. docs/access-control.md lists the rules and the cascades.
  */
-import type { DeregisterRequest, Node, RegisterRequest } from '../../model/catalog.ts'
+import type { DeregisterRequest, Node, NodeService, RegisterRequest } from '../../model/catalog.ts'
 import { type HealthCheck, SERF_HEALTH } from '../../model/health.ts'
 import type { Imported } from '../../model/query.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { demandStored } from '../acl/denied.ts'
+import { demandOverrides, entryOverrides, proxyOverrides } from '../acl/envoy-overrides.ts'
 import { nodeById } from '../store/catalog.ts'
+import { standingEntry } from '../store/config-entry.ts'
 import type { ReadTxn } from '../store/rows.ts'
 import { changesNode } from '../store/same.ts'
 import { checkKey, fold, nodeKey, serviceKey } from '../store/tables.ts'
@@ -114,4 +116,19 @@ function checkOwner(txn: ReadTxn, check: HealthCheck): ['node' | 'service', 'wri
   if (check.ServiceID === '') return ['node', 'write', storedNodeName(txn, check.Node)]
   const service = txn.get('services', serviceKey(check.Node, check.ServiceID))?.Service
   return ['service', 'write', service?.Service ?? check.ServiceName]
+}
+
+/** Agents register a proxy with the central defaults merged in, so the overrides of those count as approved too. */
+export function demandProxyOverrides(txn: ReadTxn, can: Authorizer, node: string, service: NodeService): void {
+  if (can.all) return
+  demandOverrides(can, proxyOverrides(service.Proxy), () => [
+    ...proxyOverrides(txn.get('services', serviceKey(node, service.ID))?.Service.Proxy),
+    ...entryOverrides(standingEntry(txn, 'proxy-defaults', 'global')),
+    ...entryOverrides(standingEntry(txn, 'service-defaults', defaultsName(service))),
+  ])
+}
+
+/** Only a sidecar's token is checked against its destination. */
+function defaultsName({ Kind, Service, Proxy: proxy }: NodeService): string {
+  return Kind === 'connect-proxy' ? proxy.DestinationServiceName : Service
 }

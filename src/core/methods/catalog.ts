@@ -34,7 +34,7 @@ import {
 import { connectNodes, gatewayServices } from '../store/connect-reads.ts'
 import type { ReadTxn } from '../store/rows.ts'
 import type { Slices } from '../store/slices.ts'
-import { vetDeregistration, vetRegistration } from './catalog-acl.ts'
+import { demandProxyOverrides, vetDeregistration, vetRegistration } from './catalog-acl.ts'
 import { flagHidden, hasMeta, instanceRows, nodeReader, serviceRowReader } from './catalog-visibility.ts'
 import { wantedTags } from './health.ts'
 import { alsoOfPeers } from './imported.ts'
@@ -54,6 +54,7 @@ export const catalogMethods = alsoOfPeers({
     propose(txn, args, can, env) {
       const body = registration(args, can, env.datacenter)
       vetRegistration(txn, can, body)
+      if (body.Service && !env.envoyOverridesUnrestricted) demandProxyOverrides(txn, can, body.Node, body.Service)
       return { command: { type: 'Register', body } }
     },
     reply: () => DONE,

@@ -13,6 +13,7 @@ import { ConsulError } from '../../model/errors.ts'
 import { timeOf } from '../../model/time.ts'
 import type { Authorizer, Resource } from '../acl/authorizer.ts'
 import { demandStored } from '../acl/denied.ts'
+import { demandOverrides, entryOverrides } from '../acl/envoy-overrides.ts'
 import { judged } from '../acl/noting.ts'
 import { makeFilter, SERVICE_DEFAULTS_FIELDS, syntaxFault } from '../filter/filter.ts'
 import { relatedServices } from '../store/chain-entries.ts'
@@ -41,6 +42,8 @@ export const configEntryMethods = {
       demandWrite(txn, can, normalized)
       for (const warning of entryWarnings(args.Entry)) env.warn?.(warning)
       const before = standingEntry(txn, normalized.Kind, normalized.Name)
+      if (!env.envoyOverridesUnrestricted)
+        demandOverrides(can, entryOverrides(normalized), () => entryOverrides(before))
       const Entry =
         normalized.Kind === 'service-intentions'
           ? withKeptIds(normalized, before as ServiceIntentions | undefined, timeOf(env.now))

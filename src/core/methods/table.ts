@@ -32,6 +32,8 @@ export interface Env {
   keyPairFault?(certificate: string, key: string): string | undefined
   /** What keeps the method from letting anybody in: keys that cannot be read, servers that do not answer. */
   authMethodFault?(method: AclAuthMethod): Promise<string | undefined>
+  /** Envoy overrides need no `mesh:write` (core/acl/envoy-overrides.ts). */
+  envoyOverridesUnrestricted?: boolean
   /** Tells operators of what is taken all the same. */
   warn?(text: string): void
   /** The shortest time to live of a session; 0 or absent: Consul's own. */

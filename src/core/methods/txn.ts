@@ -4,6 +4,7 @@
  */
 import { quoteGo } from '../../base/go-flags.ts'
 import { uuidFault } from '../../base/uuid.ts'
+import { isAuthenticated } from '../../model/acl.ts'
 import type { NodeService } from '../../model/catalog.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { HealthCheck } from '../../model/health.ts'
@@ -21,6 +22,7 @@ import {
   demandImported,
   demandNode,
   demandNodeSet,
+  demandProxyOverrides,
   demandStoredCheck,
   demandStoredService,
   storedNodeName,
@@ -28,7 +30,7 @@ import {
 import { rightsToImported } from './imported.ts'
 import { demand, refused, refuseOlder } from './refuse.ts'
 import { demandIntentions } from './stored-names.ts'
-import type { MethodTable } from './table.ts'
+import type { Env, MethodTable } from './table.ts'
 import { isDelete } from './write-scope.ts'
 
 export const txnMethods = {
@@ -54,28 +56,26 @@ export const txnMethods = {
       if (errors.length > 0) return { Results: null, Errors: errors }
       const all = readTxn(txn, ops)
       const seen = visible(txn, all, can)
-      return args.Token && seen.Results?.length !== all.Results?.length
+      return isAuthenticated(args.Token) && seen.Results?.length !== all.Results?.length
         ? { ...seen, ResultsFilteredByACLs: true }
         : seen
     },
   },
 } satisfies Partial<MethodTable>
 
-interface Delays {
-  lockDelayed(key: string): boolean
-}
+type TxnEnv = Pick<Env, 'lockDelayed' | 'envoyOverridesUnrestricted'>
 
 /** The operations with their defaults filled in, and what is wrong with them. */
 function prepare(
   txn: ReadTxn,
   asked: readonly TxnOp[],
   can: Authorizer,
-  delays: Delays,
+  env: TxnEnv,
 ): { ops: TxnOp[]; errors: TxnError[] } {
   const errors: TxnError[] = []
   const ops = asked.map((op, at) => {
     try {
-      return prepared(txn, op, can, delays)
+      return prepared(txn, op, can, env)
     } catch (error) {
       if (!(error instanceof ConsulError)) throw error
       errors.push({ OpIndex: at, What: error.message })
@@ -90,9 +90,9 @@ function prepare(
  * earlier operations too: any row that an operation meets is either in that state, or was written by an earlier operation,
  * which the same token had to be allowed.
  */
-function prepared(txn: ReadTxn, op: TxnOp, can: Authorizer, delays: Delays): TxnOp {
+function prepared(txn: ReadTxn, op: TxnOp, can: Authorizer, env: TxnEnv): TxnOp {
   if (op.KV !== null) {
-    vetKey(op.KV, can, delays)
+    vetKey(op.KV, can, env)
   } else if (op.Intention !== null) {
     // Over HTTP nobody can ask for these, or for sessions, but servers and agents can.
     vetIntention(txn, op.Intention, can)
@@ -110,6 +110,9 @@ function prepared(txn: ReadTxn, op: TxnOp, can: Authorizer, delays: Delays): Txn
     const Service: NodeService = vetOwnService(op.Service.Service, can)
     demandStoredService(txn, can, op.Service.Node, Service.ID)
     demandImported(can, Service)
+    if (!isDelete(op.Service.Verb) && !env.envoyOverridesUnrestricted) {
+      demandProxyOverrides(txn, can, op.Service.Node, Service)
+    }
     return { ...op, Service: { ...op.Service, Service } }
   } else if (op.Check !== null) {
     if (op.Check.Verb === 'get') return op
@@ -134,7 +137,7 @@ function vetIntention(txn: ReadTxn, { Op, Intention, Mutation }: IntentionReques
   if (stored !== undefined) demandStored(can, 'intention', 'write', stored.DestinationName)
 }
 
-function vetKey({ Verb, DirEnt: { Key } }: TxnKVOp, can: Authorizer, delays: Delays): void {
+function vetKey({ Verb, DirEnt: { Key } }: TxnKVOp, can: Authorizer, env: TxnEnv): void {
   if (Key === '' && Verb !== 'delete-tree') throw refused('Must provide key')
   switch (Verb) {
     // What these find is filtered afterwards.
@@ -152,7 +155,7 @@ function vetKey({ Verb, DirEnt: { Key } }: TxnKVOp, can: Authorizer, delays: Del
     default:
       demand(can, 'key', 'write', Key)
   }
-  if (Verb === 'lock' && delays.lockDelayed(Key)) throw refused(`failed to lock key ${quoteGo(Key)} due to lock delay`)
+  if (Verb === 'lock' && env.lockDelayed(Key)) throw refused(`failed to lock key ${quoteGo(Key)} due to lock delay`)
 }
 
 function visible(txn: ReadTxn, response: TxnResponse, can: Authorizer): TxnResponse {

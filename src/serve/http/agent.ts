@@ -7,7 +7,7 @@ import {
   MEMBER_FIELDS,
   makeFilter,
 } from '../../core/filter/filter.ts'
-import { demandCheckRegistration, demandServiceRegistration } from '../../core/local/authorize.ts'
+import { demandCheckRegistration, demandLocalOverrides, demandServiceRegistration } from '../../core/local/authorize.ts'
 import type { HttpResponse } from '../../host/host.ts'
 import type { NodeService } from '../../model/catalog.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -153,7 +153,10 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
   })
   const can = await authorizer(exchange)
   const authorize = () => {
-    for (const each of registrations) demandServiceRegistration(can, backend.self, each)
+    for (const each of registrations) {
+      demandServiceRegistration(can, backend.self, each)
+      if (!door.acl.envoyOverridesUnrestricted) demandLocalOverrides(can, backend.self, each.service)
+    }
   }
   authorize()
   const [registration, sidecar] = registrations

@@ -4,6 +4,7 @@
  */
 import type { Nanos } from '../../base/units.ts'
 import type { Host, HttpRequest, HttpResponse } from '../../host/host.ts'
+import { isAuthenticated } from '../../model/acl.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import { COMPACT, type Depth, indentJson } from '../../wire/json/json.ts'
 import type { Backend } from '../backend.ts'
@@ -39,7 +40,7 @@ export interface Door {
   /** It is told where nodes stand in the network (disable_coordinates says no). */
   coordinates: boolean
   /** Access control, and what it lets those do whose tokens say nothing. */
-  acl: { enabled: boolean; defaultPolicy: string }
+  acl: { enabled: boolean; defaultPolicy: string; envoyOverridesUnrestricted?: boolean }
   /** The profiler answers without ACLs too (enable_debug). */
   debug: boolean
   /** The web UI is served here, with what it may ask of the server that keeps the metrics, and how that is asked. */
@@ -130,7 +131,7 @@ const FILTERED = ['X-Consul-Results-Filtered-By-Acls', 'true']
 
 /** For what this agent knows itself: says that something was left out, if whoever asked has shown a token. */
 export function tellFiltered(response: HttpResponse, isFiltered: boolean, token: string): HttpResponse {
-  if (isFiltered && token !== '') response.headers.push(...FILTERED)
+  if (isFiltered && isAuthenticated(token)) response.headers.push(...FILTERED)
   return response
 }
 

@@ -1,0 +1,84 @@
+/**
+ * Settings with which a service's owner could run code in a proxy or replace its configuration, and so reach the proxy's host,
+ * its private key and its intentions. Adding or changing one needs `mesh:write` besides `service:write`.
+ */
+import type { ConnectProxyConfig } from '../../model/catalog.ts'
+import type { ConfigEntry } from '../../model/config-entry.ts'
+import { ConsulError } from '../../model/errors.ts'
+import { deepEqual } from '../store/same.ts'
+import type { Authorizer } from './authorizer.ts'
+import { denied } from './denied.ts'
+
+export interface Override {
+  /** Where it stands, for the error message. */
+  path: string
+  /** The extension's name, or the key without case and underscores. */
+  name: string
+  value: unknown
+}
+
+const CODE_EXTENSIONS = ['builtin/lua', 'builtin/wasm']
+/** Consul matches keys by Unicode case folding, and those of upstreams also as `EnvoyClusterJSON`. */
+const RAW_KEY = /^envoy.*json/isu
+const ENVOY_KEY = /^envoy_/iu
+/** Other `envoy_` values are pasted into the bootstrap JSON unescaped, where these characters would end the string. */
+const ESCAPES_STRING = /["\\]/
+
+/**
+ * @param approved overrides that are already in place for this service: its owner can keep writing the rest
+ * @throws ConsulError permission-denied
+ */
+export function demandOverrides(can: Authorizer, next: readonly Override[], approved: () => readonly Override[]): void {
+  if (can.all || next.length === 0 || can.allowed('mesh', 'write', '')) return
+  const known = Map.groupBy(approved(), ({ name }) => name)
+  const added = next.find(({ name, value }) => !known.get(name)?.some((each) => deepEqual(each.value, value)))
+  if (added === undefined) return
+  const { message } = denied(can, 'mesh', 'write', '')
+  throw new ConsulError('permission-denied', `${message} (needed to set ${added.path})`)
+}
+
+export function proxyOverrides(proxy: ConnectProxyConfig | undefined): Override[] {
+  if (proxy === undefined) return []
+  const upstreams = (proxy.Upstreams ?? []).flatMap(({ Config }, i) => rawKeys(`Proxy.Upstreams[${i}].Config`, Config))
+  return [...codeExtensions('Proxy.', proxy.EnvoyExtensions), ...rawKeys('Proxy.Config', proxy.Config), ...upstreams]
+}
+
+export function entryOverrides(entry: ConfigEntry | undefined): Override[] {
+  if (entry?.Kind === 'proxy-defaults') {
+    return [...codeExtensions('', entry.EnvoyExtensions), ...rawKeys('Config', entry.Config)]
+  }
+  if (entry?.Kind !== 'service-defaults') return []
+  const { Defaults, Overrides } = entry.UpstreamConfig ?? {}
+  return [
+    ...codeExtensions('', entry.EnvoyExtensions),
+    ...rawKeys('UpstreamConfig.Defaults', Defaults),
+    ...(Overrides ?? []).flatMap((each, i) => rawKeys(`UpstreamConfig.Overrides[${i}]`, each)),
+  ]
+}
+
+function codeExtensions(
+  prefix: string,
+  extensions: readonly { Name: string; Arguments: unknown }[] | null | undefined,
+): Override[] {
+  return (extensions ?? [])
+    .map(({ Name, Arguments }, i) => ({
+      path: `${prefix}EnvoyExtensions[${i}]`,
+      name: Name.toLowerCase(),
+      value: Arguments,
+    }))
+    .filter(({ name }) => CODE_EXTENSIONS.includes(name))
+}
+
+function rawKeys(path: string, config: object | null | undefined): Override[] {
+  return Object.entries(config ?? {})
+    .filter(([key, value]) =>
+      RAW_KEY.test(key) ? value !== '' && value !== null : ENVOY_KEY.test(key) && escapes(value),
+    )
+    .map(([key, value]) => ({ path: `${path}.${key}`, name: key.toLowerCase().replaceAll('_', ''), value }))
+}
+
+/** Consul decodes weakly: bytes, and lists of one string, count as strings. */
+function escapes(value: unknown): boolean {
+  if (value instanceof Uint8Array) return escapes(new TextDecoder().decode(value))
+  return Array.isArray(value) ? value.some(escapes) : typeof value === 'string' && ESCAPES_STRING.test(value)
+}
