@@ -13,11 +13,11 @@ import { clientDispatch } from './dispatch/client.ts'
 import { reloadedLimit } from './dispatch/rate-limit.ts'
 import { runRouter } from './dispatch/router.ts'
 import { openPools } from './gossip/pools.ts'
-import { watchMemory } from './memory.ts'
 import { type NodeParts, type RunningNode, runCommon } from './node.ts'
 import { alsoByGrpc } from './rpc/grpc-calls.ts'
 import { CLIENT_POOL, makePool } from './rpc/pool.ts'
 import { streamedHealth } from './subscribe/streamed-health.ts'
+import { watchMemory } from './telemetry/memory.ts'
 import { peersHost } from './tls/dial.ts'
 
 export async function startClient(parts: NodeParts): Promise<RunningNode> {

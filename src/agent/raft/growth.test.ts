@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { memoryRows } from '../../core/store/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import type { Command } from '../../model/command.ts'
-import { PRESSURES } from '../memory.ts'
+import { PRESSURES } from '../telemetry/memory.ts'
 import { isAllowed } from './growth.ts'
 
 const entry = (Key: string, bytes: number) => ({

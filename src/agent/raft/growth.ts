@@ -11,7 +11,7 @@ import { ConsulError, ERRORS } from '../../model/errors.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { DirEntry } from '../../model/kv.ts'
 import type { TxnOp } from '../../model/txn.ts'
-import type { MemoryWatch, Pressure } from '../memory.ts'
+import type { MemoryWatch, Pressure } from '../telemetry/memory.ts'
 import type { Replica } from './replica.ts'
 import { makesRoom } from './room.ts'
 

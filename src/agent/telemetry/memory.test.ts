@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type LogRecord, makeLog } from '../base/log.ts'
-import { NO_METRICS } from '../base/metrics.ts'
+import { type LogRecord, makeLog } from '../../base/log.ts'
+import { NO_METRICS } from '../../base/metrics.ts'
 import { watchMemory } from './memory.ts'
 
 const MB = 1 << 20

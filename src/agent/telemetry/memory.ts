@@ -5,13 +5,13 @@
  * Only a full collection tells live data from garbage, so the estimate rises only after one. V8 collects more often as the heap
  * nears its own limit; for a lower limit, and to notice deletions, a collection is requested.
  */
-import type { Log } from '../base/log.ts'
-import type { Millis } from '../base/units.ts'
-import type { Rows } from '../core/store/rows.ts'
-import type { Host } from '../host/host.ts'
-import type { MemoryUsage } from '../host/memory.ts'
-import type { OnReload } from './config/reload.ts'
-import type { RuntimeConfig } from './config/runtime.ts'
+import type { Log } from '../../base/log.ts'
+import type { Millis } from '../../base/units.ts'
+import type { Rows } from '../../core/store/rows.ts'
+import type { Host } from '../../host/host.ts'
+import type { MemoryUsage } from '../../host/memory.ts'
+import type { OnReload } from '../config/reload.ts'
+import type { RuntimeConfig } from '../config/runtime.ts'
 
 /** The default limit, and V8's heap limit in the command (bin/consul), as a share of the machine's or the cgroup's memory. */
 export const MEMORY_SHARE = 0.75
