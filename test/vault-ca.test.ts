@@ -179,7 +179,8 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
 
   suite('keeps its token', () => {
     test('from a single-use secret ID through renewals, outages, reconfiguration and elections', async () => {
-      const local = configWith(appRole(await newRole({ secret_id_num_uses: 1, token_ttl: '10m' })))
+      const files = writeAll(secrets, await newRole({ secret_id_num_uses: 1, token_ttl: '10m' }))
+      const local = configWith(appRole({ role_id_file_path: files.role_id, secret_id_file_path: files.secret_id }))
       const server = await leading({ local })
       await server.tick()
       server.network.down = true
@@ -191,6 +192,7 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
 
       await server.configure({ ...local, LeafCertTTL: '48h' })
       assert.equal(server.timers.size, 2, 'the replaced provider has stopped renewing')
+      rmSync(files.secret_id)
       await server.reelect()
       await server.signs()
       server.stop()
@@ -290,6 +292,18 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
         const leaf = await server.leaf()
         assert.deepEqual([chainsTo(leaf, next), chainsTo(leaf, previous)], [true, true], name)
         assert.ok(server.state().roots.some(({ RootCert }) => RootCert === previous))
+      }
+    })
+
+    test('with its root while that is missing in Vault, and with a new one if the intermediate is lost too', async () => {
+      const local = configWith()
+      const server = await leading({ local })
+      const { ID } = server.activeRoot()
+      for (const mount of [local.RootPKIPath, local.IntermediatePKIPath]) {
+        await vault.api('DELETE', `sys/mounts/${mount}`)
+        await server.reelect()
+        await server.signs()
+        assert.equal(server.activeRoot().ID === ID, mount === local.RootPKIPath)
       }
     })
 

@@ -182,7 +182,7 @@ export function makeAuthority(parts: AuthorityParts): Authority {
   /** Adopts a root that was rotated in the provider, without waiting for the next periodic check. */
   async function syncRoot(own: object | undefined): Promise<void> {
     const configuration = rows.configuration()
-    if (isPrimary && provider?.hasExternalRoot && configuration) await keepSigner(inTerm(own), provider, configuration)
+    if (isPrimary && provider?.externalRoot && configuration) await keepSigner(inTerm(own), provider, configuration)
   }
 
   return {
@@ -222,7 +222,7 @@ export function makeAuthority(parts: AuthorityParts): Authority {
     async signAuthority(request) {
       const own = term
       // Otherwise the other datacenter could get a certificate of a root that nobody trusts yet.
-      if (provider?.hasExternalRoot) await inTurn(() => syncRoot(own))
+      if (provider?.externalRoot) await inTurn(() => syncRoot(own))
       if (provider === undefined) throw new ConsulError('refused', 'CA has not finished initializing')
       return provider.signAuthority(request)
     },

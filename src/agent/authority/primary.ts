@@ -48,13 +48,16 @@ export async function keepSigner(
 ): Promise<void> {
   const { rows, log } = parts
   const active = rows.active()
-  const root = active === undefined || provider.hasExternalRoot ? await rootFrom(provider, configuration) : active
-  if (active === undefined) return activate(parts, provider, root)
-  if (active.ID !== root.ID) {
+  if (active === undefined) return activate(parts, provider, await rootFrom(provider, configuration))
+  const isDue = provider.makeSigning !== undefined && (await isSignerDue(parts, provider, active))
+  // A root that has vanished from the provider is replaced only once a new intermediate is needed.
+  const current = isDue ? await provider.root() : await provider.externalRoot?.()
+  if (current !== undefined && current.id !== active.ID) {
+    const root = rootOf(current, configuration.Provider, configuration.ClusterID)
     const IntermediateCerts = await crossSignedIfPossible(provider, root, active, log)
     await activate(parts, provider, { ...root, IntermediateCerts })
     log.info('CA rotated to the new root found in the provider', { provider: configuration.Provider, id: root.ID })
-  } else if (provider.makeSigning && (await isSignerDue(parts, provider, active))) {
+  } else if (isDue) {
     await activate(parts, provider, active)
   }
 }
@@ -134,7 +137,7 @@ async function crossSigned(
     log.warn('ForceWithoutCrossSigning set, CA reconfiguration skipping cross-signing')
     return []
   }
-  if (before?.hasExternalRoot && (await before.root()).id === root.ID) {
+  if (before?.externalRoot && (await before.externalRoot())?.id === root.ID) {
     return crossSignedIfPossible(before, root, active, log)
   }
   if (before?.crossSign !== undefined) return [await before.crossSign(root.RootCert, active.RootCert)]

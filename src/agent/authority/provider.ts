@@ -6,8 +6,8 @@ import type { CaConfiguration } from '../../model/connect-ca.ts'
 export interface Provider {
   /** Of a primary datacenter: made when there is none. */
   root(): Promise<CertificateFacts>
-  /** The root can be rotated in the provider, without a change of the configuration. */
-  hasExternalRoot?: true
+  /** Of providers whose root can be rotated without a change of the configuration: the current one. Never creates one. */
+  externalRoot?(): Promise<CertificateFacts | undefined>
   /** What leaves are signed with, in PEM; '' before there is one. */
   signing(): Promise<string>
   /** In a primary datacenter whose root signs no leaves itself: makes the certificate that does, anew. @returns PEM */

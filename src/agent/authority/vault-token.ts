@@ -82,9 +82,9 @@ export async function openToken(deps: VaultTokenDeps, settings: VaultSettings): 
       return await logIn()
     } catch (error) {
       const { latest } = logins
-      if (latest?.key !== cacheKey || !hasStatus(error, 400, 403)) throw error
+      if (latest?.key !== cacheKey || !(error instanceof ConsulError)) throw error
       const resumed = await lookUp(latest.token).catch(() => Promise.reject(error))
-      log.warn('Vault refused the login, continuing with the token of the previous one', { error: messageOf(error) })
+      log.warn('Vault login failed, continuing with the token of the previous one', { error: messageOf(error) })
       return resumed
     }
   }

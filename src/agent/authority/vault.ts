@@ -97,9 +97,15 @@ export async function vaultProvider(parts: VaultParts, configuration: CaConfigur
     return textOf(await vault.write(root, 'root/sign-intermediate', wish), 'certificate')
   }
 
-  async function ownRoot(): Promise<string> {
-    const standing = await certificateAt(root)
-    if (standing === undefined) {
+  const factsOf = (pem: string) => certifier.make('factsOf', `${pem}\n`)
+
+  async function externalRoot() {
+    const certificate = await certificateAt(root)
+    return certificate ? factsOf((await vault.text(root, 'ca_chain'))?.trim() || certificate) : undefined
+  }
+
+  async function createRoot() {
+    if ((await certificateAt(root)) === undefined) {
       const config = { max_lease_ttl: span(rootMs), default_lease_ttl: span(rootMs) }
       await vault.write(mounts(root), nameOf(root), {
         type: 'pki',
@@ -107,9 +113,8 @@ export async function vaultProvider(parts: VaultParts, configuration: CaConfigur
         config,
       })
     }
-    if (standing) return (await vault.text(root, 'ca_chain'))?.trim() || standing
     const wish = { common_name: commonName(configuration.ClusterID, isPrimary), uri_sans, ...key }
-    return textOf(await vault.write(root, 'root/generate/internal', wish), 'certificate')
+    return factsOf(textOf(await vault.write(root, 'root/generate/internal', wish), 'certificate'))
   }
 
   /** The path under which a root signs. After a rotation inside Vault, the previous root is no longer the default issuer. */
@@ -131,8 +136,8 @@ export async function vaultProvider(parts: VaultParts, configuration: CaConfigur
     throw error
   }
   return {
-    hasExternalRoot: true,
-    root: async () => certifier.make('factsOf', `${(await ownRoot()).trim()}\n`),
+    externalRoot,
+    root: async () => (await externalRoot()) ?? createRoot(),
     signing: async () => {
       const found = await certificateAt(intermediate)
       return found ? `${found}\n` : ''
