@@ -71,6 +71,7 @@ suite('an agent with Vault as its CA', { timeout: 200_000, skip: NO_VAULT }, () 
 
   test('issues leaves that OpenSSL verifies against the old root and the new one', async () => {
     const roots = { old: oldRoot, current: await activeRoot() }
+    assert.notEqual(roots.current, roots.old)
     const { chain, ...anchors } = writeAll(folder, { chain: (await leaf('web')).CertPEM, ...roots })
     for (const anchor of Object.values(anchors)) {
       const args = ['verify', '-CAfile', anchor, '-untrusted', chain, chain]

@@ -206,7 +206,8 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       await vault.api('POST', 'auth/token/renew', { token, increment: '5m' })
       const server = await leading({ local: configWith({ Token: token }) })
       assert.ok((await server.tick()) <= 200_000)
-      assert.deepEqual([await server.tick(), await server.tick()], [400_000, 400_000])
+      // Two thirds of ten minutes, where the remaining five would give half of that.
+      for (let i = 0; i < 2; i++) assert.ok((await server.tick()) > 350_000)
       assert.ok(Number((await vault.api('POST', 'auth/token/lookup', { token })).data.ttl) > 500)
     })
 

@@ -103,7 +103,7 @@ export function makeCaServer() {
     async tick(): Promise<number> {
       const { size } = timers
       const [timer] = [...timers].sort((a, b) => a.at - b.at)
-      const elapsed = timer!.at - now
+      const elapsed = Math.round(timer!.at - now)
       timers.delete(timer!)
       now = timer!.at
       timer!.run()
