@@ -1,0 +1,96 @@
+/** A long-running process of the executable under test: an agent or a sidecar. Its output goes to a log file. */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { appendFileSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { createInterface } from 'node:readline'
+
+/** The unit of CPU times in /proc (USER_HZ). */
+const TICKS_PER_SECOND = 100
+
+export interface DaemonOptions {
+  name: string
+  executable: string
+  args: string[]
+  env: Record<string, string>
+  logFile: string
+  onLine(line: string, stream: 'stdout' | 'stderr'): void
+  onUnexpectedExit(status: string): void
+}
+
+export class Daemon {
+  readonly name: string
+  /** How often it was started. */
+  starts = 0
+  private readonly options: DaemonOptions
+  private child: ChildProcess | undefined
+
+  constructor(options: DaemonOptions) {
+    this.name = options.name
+    this.options = options
+  }
+
+  get running(): boolean {
+    return this.child !== undefined
+  }
+
+  start(): void {
+    const { executable, args, env, logFile, onLine, onUnexpectedExit } = this.options
+    const child = spawn(executable, args, { env, stdio: ['ignore', 'pipe', 'pipe'] })
+    this.child = child
+    this.starts += 1
+    for (const stream of ['stdout', 'stderr'] as const) {
+      createInterface({ input: child[stream] }).on('line', (line) => {
+        appendFileSync(logFile, `${line}\n`)
+        onLine(line, stream)
+      })
+    }
+    child.once('exit', (code, signal) => {
+      if (this.child !== child) return
+      this.child = undefined
+      onUnexpectedExit(String(code ?? signal))
+    })
+  }
+
+  signal(signal: NodeJS.Signals): void {
+    this.child?.kill(signal)
+  }
+
+  async kill(): Promise<void> {
+    const { child } = this
+    if (child === undefined) return
+    this.child = undefined
+    child.kill('SIGKILL')
+    await once(child, 'exit')
+  }
+
+  /** @returns what each open file descriptor refers to */
+  descriptors(): string[] {
+    return readdirSync(this.proc('fd')).flatMap((fd) => {
+      try {
+        return [readlinkSync(this.proc(`fd/${fd}`))]
+      } catch {
+        // Closed since the listing.
+        return []
+      }
+    })
+  }
+
+  residentBytes(): number {
+    return Number(/^VmRSS:\s*(\d+) kB$/m.exec(readFileSync(this.proc('status'), 'utf8'))![1]) * 1024
+  }
+
+  private proc(file: string): string {
+    if (this.child === undefined) throw new Error(`${this.name} is not running`)
+    return `/proc/${this.child.pid}/${file}`
+  }
+}
+
+/** CPU time of this process and of all descendants that have been waited for. */
+export function cpuSeconds(): number {
+  const stat = readFileSync('/proc/self/stat', 'utf8')
+  const times = stat
+    .slice(stat.lastIndexOf(')') + 2)
+    .split(' ')
+    .slice(11, 15)
+  return times.reduce((sum, ticks) => sum + Number(ticks), 0) / TICKS_PER_SECOND
+}

@@ -1,0 +1,106 @@
+/**
+ * Every error that a client saw or a process logged, and which of them are unexpected. An error is tolerated only if a
+ * window overlaps it in time and lists its text: a disruption opens one, and so does an election that nobody asked for,
+ * which an overloaded machine can cause at any time.
+ */
+
+/** What a client or an agent may report while the cluster has no leader or changes it. */
+export const ELECTION_ERRORS = [
+  /No cluster leader|leadership lost|node is not the leader|leadership transfer in progress/i,
+  /Not ready to serve consistent reads|Raft leader not found in server lookup mapping/,
+  /peer has newer term, stopping replication/,
+  /CA is uninitialized|CA has not finished initializing/,
+]
+
+/** What they may report in addition while a server is dead or frozen. */
+export const OUTAGE_ERRORS = [
+  ...ELECTION_ERRORS,
+  /connection refused|connection reset|broken pipe|\bEOF\b|i\/o timeout|ECONNREFUSED|ECONNRESET|EPIPE/i,
+  /stream reset|session shutdown|the server has failed|rpc error getting client|connection (was )?closed/,
+  /raft: failed to (appendEntries|heartbeat|install|send snapshot|make requestVote)|memberlist: Push\/Pull with/,
+  /http2: (client conn|server sent GOAWAY|no cached connection)|use of closed network connection/,
+  // Exit codes of curl: failed to connect, HTTP/2 framing, TLS handshake, empty reply, send and receive failures.
+  /curl: \((7|16|35|52|55|56)\)/,
+]
+
+/** How long before and after an election's log line its errors may appear. */
+const ELECTION_MARGIN_MS = 10_000
+const ELECTION_LINE = /entering candidate state|cluster leadership lost/
+
+interface Span {
+  from: number
+  to: number
+}
+
+interface Failure extends Span {
+  source: string
+  message: string
+}
+
+interface Window extends Span {
+  patterns: RegExp[]
+}
+
+export class ErrorLog {
+  readonly unexpected: string[] = []
+  toleratedCount = 0
+  private pending: Failure[] = []
+  private readonly windows: Window[] = []
+  private readonly expectedLogs: RegExp[] = []
+  private readonly now: () => number
+
+  constructor(now = Date.now) {
+    this.now = now
+  }
+
+  /** @param from when the failed operation began */
+  add(source: string, message: string, from = this.now()): void {
+    this.pending.push({ source, message, from, to: this.now() })
+  }
+
+  /** Takes a line of output. Agents and sidecars log to stdout; stderr carries Node's own warnings and crashes. */
+  logged(source: string, line: string, stream: 'stdout' | 'stderr'): void {
+    if (ELECTION_LINE.test(line)) {
+      const now = this.now()
+      this.windows.push({ from: now - ELECTION_MARGIN_MS, to: now + ELECTION_MARGIN_MS, patterns: ELECTION_ERRORS })
+    }
+    if (stream === 'stdout' && !line.includes('[ERROR]')) return
+    if (!this.expectedLogs.some((pattern) => pattern.test(line))) this.add(source, line.trim())
+  }
+
+  /** Log lines that are never errors. */
+  expectLogs(patterns: RegExp[]): void {
+    this.expectedLogs.push(...patterns)
+  }
+
+  /** Opens a window. @returns what closes it, after a grace period */
+  tolerate(patterns: RegExp[]): (graceMs: number) => void {
+    const window = { from: this.now(), to: Number.POSITIVE_INFINITY, patterns }
+    this.windows.push(window)
+    return (graceMs) => {
+      window.to = this.now() + graceMs
+    }
+  }
+
+  /**
+   * @param final also judges recent errors, which an election's log line could still explain
+   * @returns the newly found unexpected errors
+   */
+  judge(final = false): string[] {
+    const cutoff = final ? Number.POSITIVE_INFINITY : this.now() - ELECTION_MARGIN_MS
+    const due = this.pending.filter(({ to }) => to <= cutoff)
+    this.pending = this.pending.filter(({ to }) => to > cutoff)
+    const found = due
+      .filter((failure) => !this.isTolerated(failure))
+      .map(({ source, message, to }) => `${new Date(to).toISOString()} ${source}: ${message}`)
+    this.toleratedCount += due.length - found.length
+    for (const line of found) this.unexpected.push(line)
+    return found
+  }
+
+  private isTolerated({ from, to, message }: Failure): boolean {
+    return this.windows.some(
+      (window) => window.from <= to && from <= window.to && window.patterns.some((pattern) => pattern.test(message)),
+    )
+  }
+}
