@@ -42,9 +42,9 @@ export const EXPLAINED: readonly Explained[] = [
       ours.body.includes('cannot be printed') && theirs.status === 400 && theirs.body.length === 0,
   },
   {
-    request: /./,
+    request: /^\w+ [^?]*\/(\.|%2e){2}(\/|\?|$)/i,
     reason: 'a path whose ".." leaves its endpoint is refused, where Consul redirects it to the other endpoint',
-    holds: (ours, theirs) => theirs.status === 301 && ours.body.includes('leads out of this endpoint'),
+    holds: (ours, theirs) => theirs.status === 301 && ours.status === 400,
   },
   {
     request: /^(PUT|POST|DELETE) [^?]*\/(\/|\.)/,
