@@ -9,6 +9,7 @@ import type { Server } from '../core/raft/messages.ts'
 import { bound } from '../host/bound.ts'
 import { firstCaller } from './dispatch/first-acts.ts'
 import { openDispatch } from './dispatch/open.ts'
+import { trackPendingWrites } from './dispatch/pending-writes.ts'
 import { limitedCaller, reloadedLimit } from './dispatch/rate-limit.ts'
 import { measureUsage } from './dispatch/usage-meters.ts'
 import { openPools } from './gossip/pools.ts'
@@ -36,7 +37,9 @@ export async function startServer(parts: ServerParts): Promise<RunningNode> {
   /** Raft looks for its peers before gossip has met any. */
   let wanMembers = (): SerfMember[] => []
   const peers = peersHost({ host, tls, datacenter: withPort.datacenter, members: () => wanMembers() })
-  const raft = await openRaft({ ...parts, host: peers, config: withPort, log })
+  const opened = await openRaft({ ...parts, host: peers, config: withPort, log })
+  const pendingWrites = withPort.acl.enabled ? trackPendingWrites(opened.store, opened.replica) : undefined
+  const raft = { ...opened, replica: { ...opened.replica, propose: (pendingWrites ?? opened.replica).propose } }
   const pools = await openPools({ ...parts, config: withPort })
   wanMembers = () => pools.wan?.serf.members() ?? []
   const config = { ...withPort, ports: { ...withPort.ports, ...pools.ports } }
@@ -44,7 +47,15 @@ export async function startServer(parts: ServerParts): Promise<RunningNode> {
   pools.onMember('lan', (_, member) => raft.meet(member))
   const common = { config, host, disk, tokens, certifier, raft, pools, log, ends }
   const { onReload } = reloads
-  const calls = openDispatch({ ...common, host: peers, plainHost: host, tls, onReload, leader: () => leader })
+  const calls = openDispatch({
+    ...common,
+    host: peers,
+    plainHost: host,
+    tls,
+    pendingWrites,
+    onReload,
+    leader: () => leader,
+  })
   const { dispatch, snapshot, pool, router, rights, own } = calls
   const { backend, local, turnAway } = await runCommon({
     ...{ ...parts, config, pools, snapshot, rights },

@@ -88,8 +88,13 @@ export interface Self {
   /**
    * Resolves once stored locally (and on disk); the catalog follows by anti-entropy, at once when it can. When it rejects,
    * neither the service nor its sidecar is registered.
+   * @param authorize runs right before the local state changes, which may be after a wait for the servers; throws to refuse
    */
-  registerService(registration: ServiceRegistration, sidecar?: ServiceRegistration): Promise<void>
+  registerService(
+    registration: ServiceRegistration,
+    sidecar?: ServiceRegistration,
+    authorize?: () => void,
+  ): Promise<void>
   /** Throws `ConsulError` (not-found: unknown service). */
   deregisterService(id: string): Promise<void>
   registerCheck(registration: CheckRegistration): Promise<void>

@@ -29,7 +29,10 @@ export async function rowsOf(world: World, rules: Pick<Rules, 'may'>): Promise<R
     // The catalog alone lets a node's token remove services. The agent's catalog rows mirror its local ones.
     const removable = node !== LOCAL && may('node', node)
     for (const service of services) {
-      add(`${place} service ${service.ID}`, service, may('service', service.Service), { removable })
+      // Documented cascade: a terminating gateway's config entry sets the virtual IPs among its tagged addresses.
+      const own =
+        service.Kind === 'terminating-gateway' ? { ...service, TaggedAddresses: null, ModifyIndex: 0 } : service
+      add(`${place} service ${service.ID}`, own, may('service', service.Service), { removable })
     }
     for (const check of checks) {
       const service = services.find(({ ID }) => fold(ID) === fold(check.ServiceID))

@@ -5,7 +5,7 @@
  */
 import type { Log } from '../../base/log.ts'
 import type { Instrument } from '../../base/metrics.ts'
-import { NANOS_PER_MS } from '../../base/units.ts'
+import { type Instant, NANOS_PER_MS } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { demand } from '../../core/acl/denied.ts'
 import type {
@@ -30,6 +30,7 @@ import type { Pool } from '../rpc/pool.ts'
 import { dispatchMeters } from '../telemetry/meters.ts'
 import { makeLeaderCalls } from './at-leader.ts'
 import { makeFreshness } from './freshness.ts'
+import type { PendingWrites } from './pending-writes.ts'
 import {
   type ActMethod,
   type Acts,
@@ -51,6 +52,7 @@ const WAIT_JITTER_FRACTION = 1 / 16
 const WAIT_JITTER_STEPS = 64
 /** Whoever takes stale answers wants them soon: programs that ask by DNS give up after five seconds. */
 const STALE_HOLD_MS = 3_000
+const CONTENDED = 'write timed out: concurrent writes keep replacing the same entries, try again'
 
 export interface DispatchParts {
   host: Host
@@ -62,6 +64,8 @@ export interface DispatchParts {
   acts: Acts
   store: Store
   replica: Replica
+  /** Absent with ACLs disabled. */
+  pendingWrites?: Pick<PendingWrites, 'conflict'> | undefined
   /** What tokens may do. */
   rights: FindRights
   /** Calls other servers. */
@@ -252,11 +256,24 @@ export function makeDispatch(parts: DispatchParts): Dispatch {
     return meaning.inTurn === true ? inTurn(() => writeNow(meaning, args)) : writeNow(meaning, args)
   }
 
-  async function writeNow<M extends Method>(meaning: Write<M>, args: Args<M>): Promise<Reply<M>> {
+  async function writeNow<M extends Method>(
+    meaning: Write<M>,
+    args: Args<M>,
+    waitingSince?: Instant,
+  ): Promise<Reply<M>> {
     const found = rightsOf(args)
     const { can } = found instanceof Promise ? await found : found
+    // Leadership may have changed during a wait, and a new leader's state lags until it is ready.
+    if (!leader.ready) throw new ConsulError('no-leader')
     const proposal = store.read((txn) => meaning.propose(txn, args, can, env))
     if ('answer' in proposal) return proposal.answer
+    const conflict = parts.pendingWrites?.conflict(proposal.command)
+    if (conflict !== undefined) {
+      const since = waitingSince ?? host.now()
+      if (host.now() - since > config.rpcHoldTimeout) throw new ConsulError('refused', CONTENDED)
+      await conflict
+      return writeNow(meaning, args, since)
+    }
     const { index, result } = await replica.propose(proposal.command)
     if (result.kind === 'failed') throw new ConsulError('refused', (meaning.refusal ?? '') + result.message)
     return proposal.done ?? meaning.reply(result, proposal.command, index, can, store)

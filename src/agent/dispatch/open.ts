@@ -42,6 +42,7 @@ import { type Dispatch, makeDispatch } from './dispatch.ts'
 import { firstActs } from './first-acts.ts'
 import { measuredCaller } from './measured-calls.ts'
 import { operatorActs } from './operator.ts'
+import type { PendingWrites } from './pending-writes.ts'
 import { limitedServer } from './request-limits.ts'
 import { type Router, runRouter } from './router.ts'
 import { makeSnapshots } from './snapshots.ts'
@@ -65,6 +66,8 @@ export interface DispatchParts {
   /** Connections that are not yet in TLS. */
   plainHost: Pick<Host, 'now' | 'dial'>
   raft: RaftState
+  /** Absent with ACLs disabled. */
+  pendingWrites: PendingWrites | undefined
   pools: Pools
   onReload: OnReload
   /** It is made after this, and asked once it leads. */
@@ -154,6 +157,7 @@ export function openDispatch(parts: DispatchParts): OpenDispatch {
   const dispatch: Dispatch = ends.adopt(
     makeDispatch({
       ...{ host, config, methods, acts, store, replica, rights, router, env, log },
+      pendingWrites: parts.pendingWrites,
       pool: withFirstCalls(pool, { host: parts.plainHost, tls, datacenter }),
     }),
     stop,

@@ -260,12 +260,11 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
     self: {
       services: () => core.services(),
       checks: () => core.checks(),
-      async registerService(registration, sidecar) {
-        await ask({
-          kind: 'register-service',
-          registration: await withDefaults(registration),
-          sidecar: sidecar && (await withDefaults(sidecar)),
-        })
+      async registerService(given, givenSidecar, authorize) {
+        const registration = await withDefaults(given)
+        const sidecar = givenSidecar && (await withDefaults(givenSidecar))
+        authorize?.()
+        await ask({ kind: 'register-service', registration, sidecar })
       },
       deregisterService: (id) => ask({ kind: 'deregister-service', id }),
       registerCheck: (registration) => ask({ kind: 'register-check', registration }),

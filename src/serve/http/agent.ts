@@ -160,7 +160,7 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
   }
   authorize()
   const [registration, sidecar] = registrations
-  await backend.self.registerService(registration!, sidecar)
+  await backend.self.registerService(registration!, sidecar, authorize)
   return done()
 }
 
