@@ -91,3 +91,18 @@ function escapeInvalid(bytes: Uint8Array): string {
   }
   return out + decoder.decode(bytes.subarray(start))
 }
+
+/**
+ * Text as names and ids are compared: each code point in lower case by itself (Go's `strings.ToLower`; JavaScript's
+ * own also looks at neighbours), bytes that are not UTF-8 all alike.
+ */
+export function fold(text: string): string {
+  if (isAscii(text)) return text.toLowerCase()
+  let out = ''
+  for (const char of text.toWellFormed()) {
+    const lower = char.toLowerCase()
+    // U+0130 is the one code point that JavaScript lowers to two; Go gives the first alone.
+    out += char === '\u0130' ? 'i' : lower
+  }
+  return byteKey(out)
+}

@@ -103,3 +103,8 @@ export const NO_CHECK: HealthCheck = Object.freeze({
 export const SERF_HEALTH = 'serfHealth'
 export const NODE_MAINTENANCE = '_node_maintenance'
 export const SERVICE_MAINTENANCE_PREFIX = '_service_maintenance:'
+
+/** The ID of the check at this position among those defined with a service: its own, or else a default. */
+export function serviceCheckId(serviceId: string, own: string, position: number, count: number): string {
+  return own || `service:${serviceId}${count > 1 ? `:${position + 1}` : ''}`
+}

@@ -161,8 +161,9 @@ suite('a token for node mine and service web', () => {
       call(token, 'Catalog.Register', { Node: 'mine', Address, SkipNodeUpdate: true, ...fields })
 
     /** Both calls begin in one tick, so the first is still pending when the second is authorized. */
-    const secondIsDenied = (first: Promise<unknown>, second: Promise<unknown>) =>
-      Promise.all([first, assert.rejects(second, DENIED)])
+    async function secondIsDenied(first: Promise<unknown>, second: Promise<unknown>): Promise<void> {
+      await Promise.all([first, assert.rejects(second, DENIED)])
+    }
 
     test('a new service', () =>
       secondIsDenied(

@@ -104,6 +104,12 @@ export const OWN_EXPLANATIONS: readonly Explained[] = [
     but: FILTERED,
   },
   {
+    request: /^GET \/v1\/query\/.*\/execute/,
+    reason: 'the anonymous secret counts as no token, to which ours does not reveal that results were filtered',
+    holds: (_ours, _theirs, { headers }) => headers?.['X-Consul-Token'] === 'anonymous',
+    but: FILTERED,
+  },
+  {
     request: /^GET \/v1\/agent\/health\/service\//,
     reason: "ours lists the node's checks only to a token that may read the node; they still count for the status",
     holds: (ours, theirs) =>

@@ -14,7 +14,13 @@ import {
   usedDefaults,
 } from '../../model/central-config.ts'
 import { type CheckRun, NO_RUN } from '../../model/check-run.ts'
-import { type HealthCheck, NO_CHECK, NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/health.ts'
+import {
+  type HealthCheck,
+  NO_CHECK,
+  NODE_MAINTENANCE,
+  SERVICE_MAINTENANCE_PREFIX,
+  serviceCheckId,
+} from '../../model/health.ts'
 import { sidecarId } from '../../model/sidecar.ts'
 import { type Checks, shownCheck } from './checks.ts'
 import type {
@@ -458,11 +464,8 @@ function definedChecks(
 }
 
 /** A service's checks by their ids. Of two with the same id, the last one counts. */
-export function namedChecks(service: string, checks: LocalCheckRegistration[]): Map<string, LocalCheckRegistration> {
-  const several = checks.length > 1
-  return new Map(
-    checks.map((given, i) => [given.check.CheckID || `service:${service}${several ? `:${i + 1}` : ''}`, given]),
-  )
+function namedChecks(service: string, checks: LocalCheckRegistration[]): Map<string, LocalCheckRegistration> {
+  return new Map(checks.map((given, i) => [serviceCheckId(service, given.check.CheckID, i, checks.length), given]))
 }
 
 function checkOfService(check: HealthCheck, CheckID: string, service: NodeService): HealthCheck {

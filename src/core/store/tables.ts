@@ -5,7 +5,7 @@
  * exactly, as in Consul's own schema (agent/consul/state: the `TableSchema` functions). Composite keys join their parts
  * with \0, which also ends a name in a prefix: `nodePrefix('a')` does not match rows of node "ab".
  */
-import { byteKey, isAscii } from '../../base/text.ts'
+import { byteKey, fold } from '../../base/text.ts'
 import type { NodeService } from '../../model/catalog.ts'
 import type { Intention } from '../../model/intention.ts'
 import type { ResourceId } from '../../model/resource.ts'
@@ -22,20 +22,7 @@ export interface TableSpec<T extends TableName> {
   indexes: readonly IndexSpec<T>[]
 }
 
-/**
- * Text as names and ids are compared: each code point in lower case by itself (Go's `strings.ToLower`; JavaScript's
- * own also looks at neighbours), bytes that are not UTF-8 all alike.
- */
-export function fold(text: string): string {
-  if (isAscii(text)) return text.toLowerCase()
-  let out = ''
-  for (const char of text.toWellFormed()) {
-    const lower = char.toLowerCase()
-    // U+0130 is the one code point that JavaScript lowers to two; Go gives the first alone.
-    out += char === '\u0130' ? 'i' : lower
-  }
-  return byteKey(out)
-}
+export { fold }
 
 export const kvKey = byteKey
 export const nodeKey = fold

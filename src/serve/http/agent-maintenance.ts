@@ -3,13 +3,13 @@
  * and reading the configuration again (`/v1/agent/reload`). Source: agent/agent_endpoint.go.
  */
 import { quoteGo } from '../../base/go-quote.ts'
-import { demandCheckIds } from '../../core/local/authorize.ts'
 import type { HttpResponse } from '../../host/host.ts'
 import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/health.ts'
 import { HttpError } from './errors.ts'
 import { done, type Exchange, refuseNamespace } from './exchange.ts'
 import { token } from './options.ts'
 import { authorizer, permitAgent, unknownService, vetServiceUpdate } from './permit.ts'
+import { demandCheckIds } from './permit-local.ts'
 
 export async function reload(exchange: Exchange): Promise<HttpResponse> {
   const { backend } = exchange

@@ -7,7 +7,6 @@ import {
   MEMBER_FIELDS,
   makeFilter,
 } from '../../core/filter/filter.ts'
-import { demandCheckRegistration, demandLocalOverrides, demandServiceRegistration } from '../../core/local/authorize.ts'
 import type { HttpResponse } from '../../host/host.ts'
 import type { NodeService } from '../../model/catalog.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -27,6 +26,7 @@ import { HttpError } from './errors.ts'
 import { done, type Exchange, jsonCompact, refuseNamespace, refusePartition, tellFiltered } from './exchange.ts'
 import { token } from './options.ts'
 import { authorizer, mayRead, permit, permitAgent, unknownCheck, vetCheckUpdate, vetServiceUpdate } from './permit.ts'
+import { demandCheckRegistration, demandLocalOverrides, demandServiceRegistration } from './permit-local.ts'
 
 /** Parts of the answer that are structures in Go keep their order; the others are maps, whose keys are sorted. */
 const STRUCTURES = new Set(['Config', 'Coord', 'Member'])

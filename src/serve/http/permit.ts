@@ -5,11 +5,11 @@
 import { quoteGo } from '../../base/go-quote.ts'
 import type { Authorizer, Resource } from '../../core/acl/authorizer.ts'
 import { demand } from '../../core/acl/denied.ts'
-import { demandCheckIds, demandServiceId } from '../../core/local/authorize.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { Exchange } from './exchange.ts'
 import { token } from './options.ts'
+import { demandCheckIds, demandServiceId } from './permit-local.ts'
 
 export type Access = 'read' | 'write'
 

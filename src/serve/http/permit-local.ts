@@ -3,36 +3,42 @@
  * case, and anti-entropy deletes there with the agent's token. So a write needs permission for every local entry that
  * shares a catalog row with it, and for the IDs that the leader and maintenance mode use.
  */
+
+import { fold } from '../../base/text.ts'
+import type { Authorizer } from '../../core/acl/authorizer.ts'
+import { demand } from '../../core/acl/denied.ts'
+import { demandOverrides, proxyOverrides } from '../../core/acl/envoy-overrides.ts'
 import type { NodeService } from '../../model/catalog.ts'
-import { type HealthCheck, NODE_MAINTENANCE, SERF_HEALTH, SERVICE_MAINTENANCE_PREFIX } from '../../model/health.ts'
-import type { Authorizer } from '../acl/authorizer.ts'
-import { demand } from '../acl/denied.ts'
-import { demandOverrides, proxyOverrides } from '../acl/envoy-overrides.ts'
-import { fold } from '../store/tables.ts'
-import type { LocalServiceRegistration } from './messages.ts'
-import { namedChecks } from './registry.ts'
+import {
+  type HealthCheck,
+  NODE_MAINTENANCE,
+  SERF_HEALTH,
+  SERVICE_MAINTENANCE_PREFIX,
+  serviceCheckId,
+} from '../../model/health.ts'
+import type { Self, ServiceRegistration } from '../backend.ts'
 
 const CONSUL_SERVICE = 'consul'
 const NODE_CHECK_IDS = [SERF_HEALTH, NODE_MAINTENANCE].map(fold)
 
-export interface LocalView {
-  nodeName: string
-  services(): readonly { service: NodeService }[]
-  checks(): readonly { check: HealthCheck }[]
-}
+type LocalView = Pick<Self, 'nodeName' | 'services' | 'checks'>
 
 /** The new service, the one that it replaces, and the checks that its own replace. @throws ConsulError permission-denied */
 export function demandServiceRegistration(
   can: Authorizer,
   local: LocalView,
-  { service, checks }: Pick<LocalServiceRegistration, 'service' | 'checks'>,
+  { service, checks }: ServiceRegistration,
 ): void {
   if (can.all) return
   const id = service.ID || service.Service
   demand(can, 'service', 'write', service.Service)
   demandServiceId(can, local, id)
   if (service.Kind === 'connect-proxy') demand(can, 'service', 'write', service.Proxy.DestinationServiceName)
-  demandCheckIds(can, local, [...namedChecks(id, checks).keys()])
+  demandCheckIds(
+    can,
+    local,
+    checks.map(({ check }, at) => serviceCheckId(id, check.CheckID, at, checks.length)),
+  )
 }
 
 /** @throws ConsulError permission-denied */
