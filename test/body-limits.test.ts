@@ -169,6 +169,12 @@ suite('request bodies', { timeout: 180_000 }, () => {
     assert.equal(status, 200, body)
   })
 
+  test('a config entry is not validated for a caller who may not write it', async () => {
+    const entry = { Kind: 'service-resolver', Name: 'web', Subsets: { v1: { Filter: 'not a filter' } } }
+    assert.equal((await put('config', entry)).status, 500)
+    assert.equal((await agent.http('PUT', '/v1/config', JSON.stringify(entry), { 'X-Consul-Token': '' })).status, 403)
+  })
+
   const emptyMaps = Array(200_000).fill({})
   const template = (Name: string, Service: string) => ({
     Name,

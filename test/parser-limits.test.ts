@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseRules } from '../src/core/acl/rules.ts'
 import { readRequest } from '../src/host/x509/request.ts'
+import { repeated } from '../src/model/meta-rules.ts'
 import { parseHcl } from '../src/wire/hcl/hcl.ts'
 
 test('a 5 MB junk CSR is refused by its length', async () => {
@@ -17,4 +18,9 @@ test('HCL with millions of comments or stray slashes does not overflow the stack
 
 test('a block with more rules than a call takes arguments is read whole', () => {
   assert.equal(parseRules(`key {${'"a" { policy = "read" }'.repeat(140_000)}}`).length, 140_000)
+})
+
+test('a duplicate is found in a list that a quadratic search would not finish', () => {
+  const names = Array.from({ length: 500_000 }, (_, i) => `service-${i}`)
+  assert.equal(repeated([...names, 'service-7']), 'service-7')
 })

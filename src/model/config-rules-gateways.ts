@@ -146,8 +146,9 @@ export function apiGatewayFault({ Listeners }: ApiGateway): string | undefined {
   if (listeners.length === 0) return 'api gateway must have at least one listener'
   const twice = repeated(listeners.map(({ Name }) => Name))
   if (twice !== undefined) return `found multiple listeners with the name "${twice}"`
+  const firstOnPort = new Map(listeners.toReversed().map((listener) => [listener.Port, listener]))
   for (const one of listeners) {
-    const other = listeners.find(({ Port }) => Port === one.Port)!
+    const other = firstOnPort.get(one.Port)!
     if (other.Hostname !== one.Hostname || other.Protocol !== one.Protocol) {
       return `listeners "${other.Name}" and "${one.Name}" share port ${one.Port}, so their Hostname and Protocol must agree`
     }

@@ -52,7 +52,12 @@ export function given(...fields: readonly unknown[]): number {
 }
 
 export function repeated(texts: readonly string[]): string | undefined {
-  return texts.find((text, i) => texts.indexOf(text) < i)
+  const seen = new Set<string>()
+  for (const text of texts) {
+    if (seen.has(text)) return text
+    seen.add(text)
+  }
+  return undefined
 }
 
 /** Any labels of a length that DNS can carry; what characters they are made of is not asked. */

@@ -3,8 +3,10 @@
  * and certificates can be read, and servers answer, is for whoever can try (agent/login).
  * Source: Consul's internal/go-sso/oidcauth/config.go, agent/consul/authmethod/kubeauth/k8s.go.
  */
+
 import { quoteGo } from '../../base/go-quote.ts'
 import type { AclAuthMethod } from '../../model/acl.ts'
+import { repeated } from '../../model/meta-rules.ts'
 import { type Kind, type Read, readConfig } from './config-reader.ts'
 
 /** Of `jwt` and `oidc`; each refuses what is the other's alone. */
@@ -103,6 +105,6 @@ function tokenFault(type: 'jwt' | 'oidc', config: Read<typeof TOKEN_SHAPE>): str
 
 function mappingFault(key: string, mappings: Record<string, string>): string | undefined {
   const names = Object.values(mappings)
-  const double = names.find((name, i) => names.indexOf(name) !== i)
+  const double = repeated(names)
   return double === undefined ? undefined : `${key} contains multiple mappings for key ${quoteGo(double)}`
 }

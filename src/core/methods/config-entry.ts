@@ -36,10 +36,11 @@ export const configEntryMethods = {
       if (args.Entry.Kind === 'bound-api-gateway') {
         throw new ConsulError('permission-denied', 'Permission denied: only writeable by controller')
       }
+      // Before validation, unlike in Consul: compiling the filters and patterns of a large entry takes long.
+      demandWrite(txn, can, args.Entry)
       const normalized = normalizedEntry(args.Entry)
       const fault = entryFault(normalized) ?? subsetsFault(normalized) ?? certificateFault(normalized, env)
       if (fault !== undefined) throw refused(fault)
-      demandWrite(txn, can, normalized)
       for (const warning of entryWarnings(args.Entry)) env.warn?.(warning)
       const before = standingEntry(txn, normalized.Kind, normalized.Name)
       if (!env.envoyOverridesUnrestricted)
