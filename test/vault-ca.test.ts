@@ -257,6 +257,22 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       }
     })
 
+    test('when the same root moves between the built-in provider and Vault', async () => {
+      const { cert, key } = await makeAuthority()
+      const inVault = configWith()
+      const builtIn = { RootCert: cert, PrivateKey: key, CSRMaxPerSecond: 0 }
+      await vault.api('POST', `sys/mounts/${inVault.RootPKIPath}`, { type: 'pki', config: { max_lease_ttl: '87600h' } })
+      await vault.api('POST', `${inVault.RootPKIPath}/config/ca`, { pem_bundle: cert + key })
+      const server = await leading()
+      await server.configure(builtIn, 'consul')
+      const { ID, SigningKeyID } = server.activeRoot()
+      await server.configure(inVault)
+      await server.signs()
+      await server.configure(builtIn, 'consul')
+      await server.signs()
+      assert.deepEqual([server.activeRoot().ID, server.activeRoot().SigningKeyID], [ID, SigningKeyID])
+    })
+
     async function rotateInVault({ RootPKIPath }: CaConfig) {
       const next = { common_name: `root ${++serial}`, key_type: 'ec' }
       const { data } = await vault.api('POST', `${RootPKIPath}/root/rotate/internal`, next)

@@ -85,9 +85,9 @@ export function makeCaServer() {
       return reelect()
     },
 
-    configure: (Config: CaConfig) =>
+    configure: (Config: CaConfig, Provider = 'vault') =>
       authority!.configure({
-        ...{ ClusterID: '', Provider: 'vault', Config, State: null, ForceWithoutCrossSigning: false },
+        ...{ ClusterID: '', Provider, Config, State: null, ForceWithoutCrossSigning: false },
         ...{ CreateIndex: 0, ModifyIndex: 0 },
       }),
 

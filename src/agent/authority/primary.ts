@@ -79,7 +79,8 @@ export async function reconfigurePrimary(
       return next
     }
     // The root stays, but its intermediate may have moved: to another mount, or to another provider.
-    if (!next.makeSigning && active.SigningKeyID !== root.SigningKeyID) await activate(parts, next, root, wanted)
+    const isOtherProvider = rows.configuration()?.Provider !== wanted.Provider
+    if (isOtherProvider && !next.makeSigning) await activate(parts, next, root, wanted)
     else if (next.makeSigning && (await isSignerDue(parts, next, active))) await activate(parts, next, active, wanted)
     else await rows.write({ Op: 'set-config', Config: wanted })
     log.info('CA provider config updated')
