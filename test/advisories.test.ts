@@ -229,6 +229,12 @@ suite('Envoy overrides', () => {
     const owner = await tokenFor(server, OWNER)
     for (const [path, body] of registrations({ Config })) await server.must('PUT', path, body, owner)
   })
+
+  test('envoy_overrides_need_mesh_write = false restores the rule of Consul 1.16', async () => {
+    const owner = await tokenFor(lenient, OWNER)
+    await lenient.must('PUT', '/v1/catalog/register', { Node: 'n', Address: '10.0.0.1' })
+    for (const [path, body] of writes()) await lenient.must('PUT', path, body, owner)
+  })
 })
 
 test('intentions of other namespaces are refused, not applied to the default one', async () => {

@@ -198,6 +198,7 @@ function environment(
       return config.acl.tokenReplication && tokens.get('replication') !== '' ? 'local' : 'none'
     },
     olderServer: () => olderServer(pools.lanMembers()),
+    envoyOverridesUnrestricted: config.acl.envoyOverridesUnrestricted === true,
     keyPairFault,
     authMethodFault,
     warn: (text) => log.warn(text),
