@@ -106,6 +106,22 @@ suite('a token for node mine and service web', () => {
     ])
   })
 
+  test('registers an external node again, and updates its checks by check-and-set, as a monitor does', async () => {
+    const Checks = [{ CheckID: 'ping' }, { CheckID: 'http', ServiceID: 'web1' }]
+    const node = { Node: 'mine', Address, NodeMeta: { 'external-node': 'true' }, Service: web, Checks }
+    for (let times = 0; times < 2; times++) await succeeds(TOKEN, '/v1/catalog/register', node)
+    const { HealthChecks } = await call(TOKEN, 'Health.NodeChecks', { Node: 'mine' })
+    const Ops = HealthChecks!.map((check) => ({
+      ...NO_OP,
+      Check: { Verb: 'cas' as const, Check: { ...check, Status: 'passing' } },
+    }))
+    const { Results } = await call(TOKEN, 'Txn.Apply', { Ops })
+    assert.deepEqual(
+      Results?.map(({ Check }) => Check?.Status),
+      ['passing', 'passing'],
+    )
+  })
+
   test('renames its own node', async () => {
     for (const Node of ['mine', 'fresh'])
       await succeeds(TOKEN, '/v1/catalog/register', { Node, ID: fixedUuid(3), Address })
