@@ -2,10 +2,11 @@
  * Settings with which a service's owner could run code in a proxy or replace its configuration, and so reach the proxy's host,
  * its private key and its intentions. Adding or changing one needs `mesh:write` besides `service:write`.
  */
+
+import { deepEqual } from '../../base/deep-equal.ts'
 import type { ConnectProxyConfig } from '../../model/catalog.ts'
 import type { ConfigEntry } from '../../model/config-entry.ts'
 import { ConsulError } from '../../model/errors.ts'
-import { deepEqual } from '../store/same.ts'
 import type { Authorizer } from './authorizer.ts'
 import { denied } from './denied.ts'
 

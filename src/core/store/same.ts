@@ -5,28 +5,12 @@
  * differs from empty. Names of nodes are read without regard to case. Indexes never count, nor does how a check is
  * run, but for its definition. Source: Consul's agent/structs, `IsSame` of Node, NodeService and HealthCheck.
  */
+import { deepEqual } from '../../base/deep-equal.ts'
 import type { Node, NodeService, RegisterRequest, Weights } from '../../model/catalog.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import { nodeKey } from './tables.ts'
 
-/** Structural equality of plain data: objects, arrays, bytes and scalars. */
-export function deepEqual(a: unknown, b: unknown): boolean {
-  if (Object.is(a, b)) return true
-  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false
-  if (Array.isArray(a)) {
-    if (!Array.isArray(b) || a.length !== b.length) return false
-    return a.every((item, i) => deepEqual(item, b[i]))
-  }
-  if (a instanceof Uint8Array) {
-    return b instanceof Uint8Array && a.length === b.length && a.every((byte, i) => byte === b[i])
-  }
-  if (Array.isArray(b) || b instanceof Uint8Array) return false
-  const left = a as Record<string, unknown>
-  const right = b as Record<string, unknown>
-  const keys = Object.keys(left)
-  if (keys.length !== Object.keys(right).length) return false
-  return keys.every((key) => Object.hasOwn(right, key) && deepEqual(left[key], right[key]))
-}
+export { deepEqual }
 
 /** Where it runs does not count: a node that says nothing new but that keeps its row. */
 export function sameNode(a: Node, b: Node): boolean {
