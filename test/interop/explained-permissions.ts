@@ -106,8 +106,9 @@ export const OWN_EXPLANATIONS: readonly Explained[] = [
   {
     request: /^GET \/v1\/query\/.*\/execute/,
     reason: 'the anonymous secret counts as no token, to which ours does not reveal that results were filtered',
-    holds: (_ours, _theirs, { headers }) => headers?.['X-Consul-Token'] === 'anonymous',
-    but: FILTERED,
+    holds: (ours, theirs, { headers }) =>
+      headers?.['X-Consul-Token'] === 'anonymous' &&
+      ours.body.toString() === theirs.body.toString().replace(/("ResultsFilteredByACLs": ?)true/, '$1false'),
   },
   {
     request: /^GET \/v1\/agent\/health\/service\//,
