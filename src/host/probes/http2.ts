@@ -3,6 +3,7 @@
  * Sources: github.com/grpc/grpc/doc/health-checking.md, doc/PROTOCOL-HTTP2.md; Consul's agent/checks/grpc.go, check.go
  * (CheckH2PING).
  */
+
 import { STATUS_CODES } from 'node:http'
 import { type ClientHttp2Session, connect } from 'node:http2'
 import type { Socket } from 'node:net'
@@ -13,6 +14,7 @@ import type { Millis } from '../../base/units.ts'
 import type { Probe, ProbeResult, ProbeTls } from '../../model/check-run.ts'
 import { type DialTarget, dialTcp } from '../dial.ts'
 import { openTunnel } from '../http-client/open.ts'
+import { closeWithPeer } from '../http2-session.ts'
 import { secured } from '../tls.ts'
 import { dialFault, dialTarget, fieldsOf, handshakeWords } from './words.ts'
 
@@ -186,6 +188,7 @@ async function withSession(
       // Connected already: the address is for form's sake, and not each of ours would pass there.
       const opened = connect('http://localhost', { maxSessionMemory: 1, createConnection: () => socket })
       session = opened
+      closeWithPeer(socket)
       let connected = false
       // Connected to something is not yet connected to HTTP/2: its settings are what says so.
       opened.on('remoteSettings', () => {
