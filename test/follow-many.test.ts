@@ -149,11 +149,20 @@ suite('several reads in one stream', () => {
       assert.equal((await agent.http('GET', `/v1/follow${query}`)).status, 400, query)
   })
 
-  test('an agent that is told to stop ends them, and itself', async () => {
-    const streams = await Promise.all([1, 2].map(() => follow(['/v1/catalog/datacenters', '/v1/catalog/nodes'])))
-    for (const stream of streams) await stream.next()
-    const ended = agent.kill('SIGTERM')
-    streams[0]!.leave()
-    assert.equal(await ended, 1)
+  test('SIGTERM ends open streams and the agent', { timeout: 60_000 }, async () => {
+    for (let n = 0; n < 7; n++) await agent.http('PUT', `/v1/kv/large/${n}`, 'x'.repeat(500_000))
+    // One stream per loop that must stop: a read ends its whole stream, which would hide a busy loop beside it.
+    const polled = await follow(['/v1/catalog/datacenters'])
+    const blocking = await follow(['/v1/kv/unchanged'])
+    const heartbeatOnly = await follow(['/v1/kv/large/?recurse'])
+    await Promise.all([polled.next(), blocking.next()])
+    assert.equal((await heartbeatOnly.next()).Kind, 'too-large')
+    const exited = agent.kill('SIGTERM')
+    for (const stream of [polled, blocking]) {
+      await assert.rejects(async () => {
+        for (;;) await stream.next()
+      }, /the stream ended/)
+    }
+    assert.equal(await exited, 1)
   })
 })
