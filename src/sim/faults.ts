@@ -47,7 +47,7 @@ const BLOWS = ['crash', 'bounce', 'isolate', 'pause'] as const
 const BLOWS_AT_RESTORE = [...BLOWS, 'isolate', 'seclude', 'seclude'] as const
 type Blow = (typeof BLOWS_AT_RESTORE)[number]
 
-const LEADER = -1
+export const LEADER = -1
 /** Of the pauses between faults: they come in bursts, with quiet times in between. */
 const GAP_MS = 150
 const QUIET_MS = 4000

@@ -25,9 +25,10 @@ suite('planted bugs are found', () => {
       const mutant: Mutant = MUTANTS[name]
       const { from, step } = mutant.seeds ?? { from: 1, step: 1 }
       for (let seed = from; seed < from + SEEDS_MAX * step; seed += step) {
-        const { violation } = await simulate({ seed, makeRaft })
+        const run = { seed, ...(mutant.faults && { faults: mutant.faults }) }
+        const { violation } = await simulate({ ...run, makeRaft })
         // What the sound core shows too, if anything, is not what was planted.
-        if (violation === undefined || (await simulate({ seed })).violation !== undefined) continue
+        if (violation === undefined || (await simulate(run)).violation !== undefined) continue
         context.diagnostic(`seed ${seed}: ${violation.slice(0, 200)}`)
         return
       }

@@ -9,6 +9,7 @@ import { registerHooks, stripTypeScriptTypes } from 'node:module'
 import { fileURLToPath } from 'node:url'
 import type { makeRaft } from '../../src/core/raft/raft.ts'
 import type { openLog } from '../../src/host/log/log.ts'
+import { type Fault, LEADER } from '../../src/sim/faults.ts'
 import { RESTORES_EVERY } from '../../src/sim/run.ts'
 
 export interface Mutant {
@@ -16,6 +17,8 @@ export interface Mutant {
   about: string
   /** Where the search begins, and how it goes on, where most runs could not show it. */
   seeds?: { from: number; step: number }
+  /** Played instead of each seed's random faults, for a bug that those hardly ever show. */
+  faults?: Fault[]
   patches: Patch[]
 }
 
@@ -31,7 +34,7 @@ const STAYS_IN_OFFICE = { file: 'leader.ts', from: 'if (raft.now - contactAt > l
 export const MUTANTS = {
   'vote-not-saved': {
     about: 'a vote is given without being written down, and forgotten by a crash',
-    seeds: { from: 118, step: 1 },
+    seeds: { from: 142, step: 1 },
     patches: [
       {
         file: 'election.ts',
@@ -66,7 +69,7 @@ export const MUTANTS = {
   },
   'changes-at-once': {
     about: 'a change of servers begins before the one before it is committed',
-    seeds: { from: 375, step: 1 },
+    seeds: { from: 483, step: 1 },
     patches: [{ file: 'callers.ts', from: 'raft.commitIndex >= configurations.latestIndex', to: 'true' }],
   },
   'any-log-elected': {
@@ -81,7 +84,7 @@ export const MUTANTS = {
   },
   'unverified-reads': {
     about: 'a consistent read does not wait for the answers to its round',
-    seeds: { from: 45, step: 1 },
+    seeds: { from: 56, step: 1 },
     patches: [
       {
         file: 'callers.ts',
@@ -94,7 +97,12 @@ export const MUTANTS = {
   'late-word-to-stand': {
     about:
       'a word to stand for election from an earlier term is followed, whatever the leader of this one reads by its lease',
-    seeds: { from: 200, step: 1 },
+    // Each second: several transfers, then the leader is cut off while late copies of their requests still arrive.
+    faults: [2000, 3000, 4000, 5000, 6000].flatMap((at): Fault[] => [
+      ...[0, 100, 200, 300, 400].map((ms): Fault => ({ at: at + ms, kind: 'transfer' })),
+      { at: at + 500, kind: 'isolate', server: LEADER },
+      { at: at + 900, kind: 'heal' },
+    ]),
     patches: [{ file: 'raft.ts', from: 'if (term === null || term >= raft.term) elect', to: 'if (true) elect' }],
   },
   'restored-read-too-soon': {
@@ -136,6 +144,7 @@ export const LOG_MUTANTS = {
   },
   'rest-left-behind': {
     about: 'what a cut short write left stays there, and the next one that is cut short passes for damage',
+    from: 103,
     patches: [{ file: 'log.ts', from: 'Buffer.alloc(dirtyUntil - last.at', to: 'Buffer.alloc(end - last.at' }],
   },
   'back-to-the-old': {
