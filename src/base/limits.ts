@@ -35,8 +35,10 @@ export function limitReporter(host: { now(): Instant; log: Log; metrics: Metrics
     state.count += 1
     const now = host.now()
     if (now < state.quietUntil) return
-    host.log.warn(message, { limit: name, ...fields, count: state.count })
+    const { count } = state
+    // Before logging: the line itself may reach a limit, in the stream of `consul monitor`.
     state.count = 0
     state.quietUntil = now + LIMIT_LOG_INTERVAL_MS
+    host.log.warn(message, { limit: name, ...fields, count })
   }
 }

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { aRequest, makeDoor } from '../../../test/support/http-door.ts'
+import { makeLog } from '../../base/log.ts'
+import { Registry } from '../../base/metrics.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { Exchange } from './exchange.ts'
 import { NO_PARAMS } from './params.ts'
@@ -119,12 +121,25 @@ suite('event streams', () => {
     const response = await door.ask('GET', '/v1/catalog/nodes', EVENTS)
     assert.deepEqual([response.status, response.text], [500, 'the result is too large to be followed as events'])
 
-    const stream = openStream(new Exchange({} as never, aRequest('GET', '/'), '/', NO_PARAMS, ''), 10)
+    const measured = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
+    const log = makeLog(
+      '',
+      () => {},
+      () => 'warn',
+    )
+    const backend = { now: () => 0, log, measured }
+    const stream = openStream(new Exchange({ backend } as never, aRequest('GET', '/'), '/', NO_PARAMS, ''), 10)
+    // As in a monitor, the warning goes to the stream that is full, and is dropped too.
+    log.tap('warn', ({ message }) => void stream.push(message))
     assert.equal(stream.push('x'.repeat(2 << 20)), true)
     assert.equal(stream.push('y'), false)
     await stream.body[Symbol.asyncIterator]().next()
     for (let i = 0; i < 10; i++) assert.equal(stream.push('z'), true)
     assert.equal(stream.push('z'), false)
+    assert.deepEqual(
+      measured.series().map(({ labels, total }) => [labels.limit, total.sum]),
+      [['http_stream_backlog', 3]],
+    )
   })
 
   test('are for those who would rather have them than JSON', async () => {

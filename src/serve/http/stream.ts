@@ -1,5 +1,7 @@
 /** Answers that go on: pieces reach the asker as they come, until one of the two ends it. */
+import { type Limit, limitReporter, type ReportLimit } from '../../base/limits.ts'
 import { demand } from '../../core/acl/denied.ts'
+import type { Backend } from '../backend.ts'
 import type { Exchange } from './exchange.ts'
 import { onRevoked } from './revocation.ts'
 
@@ -17,6 +19,19 @@ export interface Stream {
 const utf8 = new TextEncoder()
 /** Of text that waits, besides the first piece of it. */
 const WAITING_CHARS_MAX = 1 << 20
+const BACKLOG: Limit = {
+  name: 'http_stream_backlog',
+  message: 'dropped data of a streamed response: the client reads too slowly; check its load and network',
+}
+
+const reporters = new WeakMap<Backend, ReportLimit>()
+
+function reportBacklog({ backend, request }: Exchange): void {
+  const report =
+    reporters.get(backend) ?? limitReporter({ now: () => backend.now(), log: backend.log, metrics: backend.measured })
+  reporters.set(backend, report)
+  report(BACKLOG, { client: request.remote.host })
+}
 
 /** A stream of the agent's own data, which ends when its token loses `agent:read`. */
 export function openAgentStream(exchange: Exchange, waitingMax: number): Stream {
@@ -27,7 +42,7 @@ export function openAgentStream(exchange: Exchange, waitingMax: number): Stream 
 }
 
 /** @param waitingMax pieces that wait at a time */
-export function openStream({ request }: Exchange, waitingMax: number): Stream {
+export function openStream(exchange: Exchange, waitingMax: number): Stream {
   const gone = new AbortController()
   const waiting: string[] = []
   let chars = 0
@@ -38,7 +53,7 @@ export function openStream({ request }: Exchange, waitingMax: number): Stream {
     gone.abort()
     wake()
   }
-  request.onGone(finish)
+  exchange.request.onGone(finish)
 
   async function* body(): AsyncGenerator<Uint8Array> {
     try {
@@ -62,7 +77,11 @@ export function openStream({ request }: Exchange, waitingMax: number): Stream {
     body: body(),
     gone: gone.signal,
     push(piece) {
-      if (ended || waiting.length >= waitingMax || (chars > 0 && chars + piece.length > WAITING_CHARS_MAX)) return false
+      if (ended) return false
+      if (waiting.length >= waitingMax || (chars > 0 && chars + piece.length > WAITING_CHARS_MAX)) {
+        reportBacklog(exchange)
+        return false
+      }
       waiting.push(piece)
       chars += piece.length
       wake()
