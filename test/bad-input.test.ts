@@ -12,7 +12,7 @@ import { after, before, suite, test } from 'node:test'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { seededRandom } from '../src/base/random.ts'
-import { startTestAgent } from '../src/testing.ts'
+import { startTestAgent } from './support/checked-agent.ts'
 import { type AgentProcess, freePorts, type Ports, runCommand, startAgentProcess } from './support/process.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'proconsul-bad-input-'))

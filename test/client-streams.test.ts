@@ -4,7 +4,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { type Agent, startAgent } from '../src/index.ts'
+import type { Agent } from '../src/index.ts'
+import { startAgent } from './support/checked-agent.ts'
 import { freePorts, httpRequest } from './support/process.ts'
 
 suite('health of services through a client agent', { timeout: 120_000 }, () => {

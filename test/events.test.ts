@@ -1,7 +1,8 @@
 /** User events and membership over HTTP, on an agent in this process. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import { type Agent, startTestAgent } from '../src/testing.ts'
+import type { Agent } from '../src/testing.ts'
+import { startTestAgent } from './support/checked-agent.ts'
 
 interface UserEvent {
   ID: string

@@ -9,7 +9,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, suite, test } from 'node:test'
-import { type Agent, startAgent } from '../src/index.ts'
+import type { Agent } from '../src/index.ts'
+import { startAgent } from './support/checked-agent.ts'
 import { freePorts, httpRequest, type Ports } from './support/process.ts'
 
 const CLIENTS = Number(process.env.CLIENTS ?? 16)

@@ -1,7 +1,7 @@
 /** `limits.request_limits` for those who ask a server directly, as a user sees it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { startTestAgent } from '../src/testing.ts'
+import { startTestAgent } from './support/checked-agent.ts'
 
 test('a server refuses too many requests by HTTP, and answers of itself all the same', async (t) => {
   const request_limits = { mode: 'enforcing', read_rate: 1, write_rate: 1 }

@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
-import { startTestAgent } from '../../src/testing.ts'
 import { makeAuthority, type Pair, serverNames, writeAll } from '../support/certificates.ts'
+import { startTestAgent } from '../support/checked-agent.ts'
 
 const RAFT = 1
 const TLS = 3

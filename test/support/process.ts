@@ -10,6 +10,8 @@ import { request } from 'node:http'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { spawnAgent } from './checked-process.ts'
+import type { LeakOptions } from './leaks.ts'
 
 export { realConsul } from './real-consul.ts'
 
@@ -48,6 +50,7 @@ export interface AgentProcess {
    * Rejects when it has ended, or a minute has passed, without that.
    */
   printed(pattern: RegExp): Promise<void>
+  /** Without a signal: checks for leaks (leaks.ts), then sends SIGKILL. A signal that is named is sent at once. */
   kill(signal?: NodeJS.Signals): Promise<number | NodeJS.Signals>
 }
 
@@ -133,24 +136,35 @@ async function isFree(port: number): Promise<boolean> {
   }
 }
 
-/**
- * @param args after `agent`, without the port flags
- * @param command whose `agent` it is
- * @param token shown by whoever waits for it to be up, where access is controlled
- */
+export interface AgentProcessOptions extends LeakOptions {
+  /** The program to run; `bin/consul` unless given. */
+  command?: string
+  /** Whether to apply the checks of leaks.ts; true for `bin/consul` unless given. */
+  checked?: boolean
+  ports?: Ports
+  /** False: returns at once instead of waiting for a leader. */
+  wait?: boolean
+  env?: Record<string, string>
+  /** The ACL token for that wait. */
+  token?: string
+}
+
+/** @param args after `agent`, without the port flags */
 export async function startAgentProcess(
   args: string[],
   {
     command = CONSUL,
+    checked = command === CONSUL,
     ports,
     wait = true,
-    env = {},
+    env,
     token,
-  }: { command?: string; ports?: Ports; wait?: boolean; env?: Record<string, string>; token?: string } = {},
+    provokes,
+  }: AgentProcessOptions = {},
 ): Promise<AgentProcess> {
   const own = ports ?? (await freePorts())
   const folder = command === CONSUL ? undefined : folderFor(args)
-  const child = spawn(
+  const { child, checkLeaks } = spawnAgent(
     command,
     [
       'agent',
@@ -165,7 +179,7 @@ export async function startAgentProcess(
       ...(command === CONSUL ? [] : ['-hcl=disable_update_check = true']),
       ...(folder === undefined ? [] : [`-data-dir=${folder}`]),
     ],
-    { env: { ...process.env, ...env }, stdio: ['ignore', 'pipe', 'pipe'] },
+    { env, checked, provokes },
   )
   let printedSoFar = ''
   const listeners = new Set<() => void>()
@@ -211,8 +225,9 @@ export async function startAgentProcess(
         listeners.add(look)
         look()
       }),
-    async kill(signal = 'SIGKILL') {
-      if (!gone()) child.kill(signal)
+    async kill(signal) {
+      if (signal === undefined) await checkLeaks()
+      if (!gone()) child.kill(signal ?? 'SIGKILL')
       return exited
     },
   }
@@ -220,7 +235,7 @@ export async function startAgentProcess(
   const until = Date.now() + START_TIMEOUT_MS
   while (!(await leads(agent, token))) {
     if (gone() || Date.now() > until) {
-      await agent.kill()
+      await agent.kill('SIGKILL')
       throw new Error(`the agent did not come up:\n${tail()}`)
     }
     await new Promise((done) => setTimeout(done, POLL_MS))

@@ -3,7 +3,7 @@
  * directory that outlives it: to be killed, stopped, cut off and started again. And clients that write down what they
  * saw, for the judges in src/sim.
  */
-import { type ChildProcess, spawn } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { Agent, request } from 'node:http'
@@ -11,6 +11,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import type { Action, Answer, History, Value } from '../../src/sim/history.ts'
+import { type SpawnOptions, spawnAgent } from './checked-process.ts'
+import type { LeakOptions } from './leaks.ts'
 import { CONSUL, realConsul } from './process.ts'
 
 export type Kind = 'ours' | 'real'
@@ -30,6 +32,8 @@ export interface QuorumServer {
   signal(signal: NodeJS.Signals): void
   /** kill -9, and waits until it is gone. */
   kill(): Promise<void>
+  /** Closes the harness's own connections, and applies the checks of leaks.ts. */
+  checkLeaks(): Promise<void>
   leave(): Promise<void>
   ask(method: string, path: string, body?: string, timeoutMs?: number): Promise<Reply>
   output(): string
@@ -45,7 +49,7 @@ export interface Quorum {
   stop(): Promise<void>
 }
 
-export interface QuorumOptions {
+export interface QuorumOptions extends LeakOptions {
   /** The network's first three numbers, and which last ones servers get. Loopback unless given. */
   network?: string
   /** Wraps the command, to run it elsewhere. */
@@ -108,7 +112,8 @@ export async function startQuorum(kinds: Kind[], options: QuorumOptions = {}): P
       ),
     ]
     const binary = kind === 'ours' ? CONSUL : (options.real ?? realConsul()!)
-    const server = makeServer(kind, name, host, options.within?.(host, binary, args) ?? { command: binary, args })
+    const program = options.within?.(host, binary, args) ?? { command: binary, args }
+    const server = makeServer(kind, name, host, program, { checked: kind === 'ours', provokes: options.provokes })
     servers.push(server)
     return server
   }
@@ -147,6 +152,7 @@ export async function startQuorum(kinds: Kind[], options: QuorumOptions = {}): P
       return found!
     },
     async stop() {
+      await Promise.all(servers.map((server) => server.checkLeaks()))
       await Promise.all(servers.map((server) => server.kill()))
       rmSync(folder, { recursive: true, force: true })
     },
@@ -169,7 +175,9 @@ function makeServer(
   name: string,
   host: string,
   { command, args }: { command: string; args: string[] },
+  options: SpawnOptions,
 ): QuorumServer {
+  let checkLeaks = async () => {}
   let child: ChildProcess | undefined
   let exited: Promise<void> = Promise.resolve()
   let output = ''
@@ -183,10 +191,12 @@ function makeServer(
       return child !== undefined
     },
     start() {
-      const started = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] })
+      const spawned = spawnAgent(command, args, options)
+      const started = spawned.child
+      checkLeaks = spawned.checkLeaks
       child = started
       process.once('exit', end)
-      for (const stream of [started.stdout, started.stderr]) {
+      for (const stream of [started.stdout!, started.stderr!]) {
         stream.on('data', (data: Buffer) => {
           output = (output + data.toString()).slice(-200_000)
         })
@@ -205,6 +215,10 @@ function makeServer(
       await exited
       agent.destroy()
       agent = new Agent({ keepAlive: true })
+    },
+    checkLeaks() {
+      agent.destroy()
+      return checkLeaks()
     },
     async leave() {
       // Whether it still answers when all is done depends on who closes first.

@@ -5,6 +5,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import type { LeakOptions } from './leaks.ts'
 import { type AgentProcess, type Answer, freePorts, type Ports, realConsul, startAgentProcess } from './process.ts'
 
 export type Kind = 'ours' | '1.8.7' | '1.16.4'
@@ -38,7 +39,7 @@ const SETTINGS = {
   gossip_wan: { probe_interval: '500ms', probe_timeout: '500ms', suspicion_mult: 6 },
 }
 
-export interface Wish {
+export interface Wish extends LeakOptions {
   kind: Kind
   name: string
   server?: boolean
@@ -134,7 +135,7 @@ export function secured(): Secured {
           ...lan.map((other) => `-retry-join=127.0.0.1:${other.ports.serfLan}`),
           ...wan.map((other) => `-retry-join-wan=127.0.0.1:${other.ports.serfWan}`),
         ],
-        { ports, wait: false, ...(command !== undefined && { command }) },
+        { ports, wait: false, provokes: wish.provokes, ...(command !== undefined && { command }) },
       )
       const one: SecuredAgent = {
         ...{ name, kind, ports, agent },

@@ -19,6 +19,8 @@ import type { Server } from '../../src/core/raft/messages.ts'
 import { nodeHost } from '../../src/host/node.ts'
 import type { Args, Caller, Method, Reply } from '../../src/model/rpc.ts'
 import { certifierHere } from './certifier.ts'
+import { checkHost } from './checked-agent.ts'
+import type { LeakOptions } from './leaks.ts'
 import { freePorts, type Ports } from './process.ts'
 
 const NAMING: MetricsNaming = { prefix: 'consul', host: '', allow: [], block: [], otherwise: true }
@@ -51,11 +53,14 @@ export interface Cluster {
 const WAIT_MS = 60_000
 const LOOK_MS = 10
 
-/** @param settings as in a configuration file; `disk: false` keeps everything in memory */
-export async function startCluster(
-  size: number,
-  { disk = true, settings = {} }: { disk?: boolean; settings?: Record<string, unknown> } = {},
-): Promise<Cluster> {
+export interface ClusterOptions extends LeakOptions {
+  /** False keeps everything in memory. */
+  disk?: boolean
+  /** As in a configuration file. */
+  settings?: Record<string, unknown>
+}
+
+export async function startCluster(size: number, options: ClusterOptions = {}): Promise<Cluster> {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-cluster-'))
   const ports = await Promise.all(Array.from({ length: size }, () => freePorts()))
   const cluster: Server[] = ports.map(({ server }, at) => ({
@@ -63,7 +68,7 @@ export async function startCluster(
     address: `127.0.0.1:${server}`,
     suffrage: 'voter',
   }))
-  const members = cluster.map((server, at) => makeMember(server, at, ports[at]!, folder, { disk, settings, cluster }))
+  const members = cluster.map((server, at) => makeMember(server, at, ports[at]!, folder, cluster, options))
   await Promise.all(members.map((member) => member.start()))
 
   async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
@@ -104,12 +109,13 @@ function makeMember(
   at: number,
   ports: Ports,
   folder: string,
-  { disk, settings, cluster }: { disk: boolean; settings: Record<string, unknown>; cluster: Server[] },
+  cluster: Server[],
+  { disk = true, settings = {}, provokes }: ClusterOptions,
 ): Member {
   const name = `server-${at + 1}`
   const dataDir = join(folder, name)
   const log: LogRecord[] = []
-  const host = nodeHost(
+  const bare = nodeHost(
     makeLog(
       'agent',
       (record) => log.push(record),
@@ -133,7 +139,7 @@ function makeMember(
     hostname: 'test',
     interfaces: [],
   })
-  let ends = new Ends()
+  let stop = async () => {}
   const member: Member = {
     name,
     id,
@@ -146,22 +152,30 @@ function makeMember(
     },
     call: (method, args) => member.caller().call(method, args),
     async start() {
-      ends = new Ends()
+      const ends = new Ends()
+      const measured = new Registry(NAMING, 0)
+      const checks = checkHost(name, { ...bare, metrics: measured }, { provokes })
+      const { host } = checks
+      checks.measuring(() => measured.latest())
+      let running: RunningNode | undefined
+      stop = () =>
+        checks.stop(() => {
+          running?.turnAway()
+          return ends.disposeAsync()
+        })
       const held = ends.adopt(await host.disk(disk ? dataDir : ''), close)
       const tokens = await openTokens(config.acl, held, host.log)
       const tls = await openTls(config)
-      const running = await startServer({
+      running = await startServer({
         ...{ config, nodeId: id, host, disk: held, tokens, tls, certifier: certifierHere, cluster, ends },
-        ...{ reloads: makeReloads(host.log, undefined), measured: new Registry(NAMING, 0), stopAgent: () => {} },
+        ...{ reloads: makeReloads(host.log, undefined), measured, stopAgent: () => {} },
       })
       running.opened()
       member.running = running
     },
-    async stop() {
-      const { running } = member
+    stop() {
       member.running = undefined
-      running?.turnAway()
-      await ends.disposeAsync()
+      return stop()
     },
     wipe: () => rmSync(dataDir, { recursive: true, force: true }),
     leads() {

@@ -35,13 +35,20 @@ For a first look, with everything in memory:
 }
 
 async function run(io: Io, argv: string[]): Promise<number> {
-  const bare = nodeHost(
+  let latest: (() => Interval) | undefined
+  let bare = nodeHost(
     makeLog(
       'agent',
       (record) => output.sink(record),
       () => level,
     ),
   )
+  if (io.env.PROCONSUL_RESOURCES_FD) {
+    const { reportResources } = await import('../agent/resource-reports.ts')
+    bare = reportResources(bare, Number(io.env.PROCONSUL_RESOURCES_FD), () => latest?.())
+    // Programs that the agent starts do not inherit the descriptor.
+    delete process.env.PROCONSUL_RESOURCES_FD
+  }
   const host = { ...bare, ...(io.env.NOTIFY_SOCKET && { ready: () => void tellReady(io.env.NOTIFY_SOCKET, bare.log) }) }
   let loaded: ReturnType<typeof loadConfig>
   const introToken = io.env.CONSUL_INTRO_TOKEN
@@ -74,7 +81,6 @@ async function run(io: Io, argv: string[]): Promise<number> {
     },
   })
   for (const warning of warnings) host.log.warn(warning)
-  let latest: (() => Interval) | undefined
   // Also because Node would open its debugger at the first of them, and end at the other.
   process.on('SIGUSR1', () => void showMetrics(io, latest))
   process.on('SIGUSR2', () => {})

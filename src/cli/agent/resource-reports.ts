@@ -1,0 +1,17 @@
+/** Reports what the agent holds to the test harness that started it (docs/testing.md). */
+import { writeSync } from 'node:fs'
+import type { Interval } from '../../base/metrics.ts'
+import type { Host } from '../../host/host.ts'
+import { trackResources } from '../../host/resource-tracker.ts'
+
+/**
+ * Writes a line of JSON to the file descriptor: one at once, which shows that it is safe to signal, and one per SIGUSR2.
+ * @returns the host to run the agent on
+ */
+export function reportResources(host: Host, fd: number, metrics: () => Interval | undefined): Host {
+  const tracker = trackResources(host)
+  const write = (interval?: Interval) => void writeSync(fd, `${JSON.stringify(tracker.report(interval))}\n`)
+  process.on('SIGUSR2', () => write(metrics()))
+  write()
+  return tracker.host
+}

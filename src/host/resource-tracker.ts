@@ -1,0 +1,91 @@
+/**
+ * Wraps a host to record what an agent holds, for the test harness's leak checks (docs/testing.md). It costs a little per
+ * timer and request, so an agent has it only when a test asks for it.
+ */
+import type { Interval } from '../base/metrics.ts'
+import type { Host, HttpHandler, Listener } from './host.ts'
+
+export interface Resources {
+  /** The TCP ports that the agent has listened on. */
+  ports: number[]
+  /** Timers that have neither fired nor been cancelled, each with its callback's source text. */
+  timers: { id: number; dueInMs: number; callback: string }[]
+  /** Reads whose client has gone and whose handler still runs. Writes are left out: they finish regardless. */
+  abandonedReads: { id: number; url: string }[]
+  /** Blocking queries, the agent's own included. */
+  blockingQueries: number
+  /** Streams that a server feeds for client agents. */
+  subscriptions: number
+}
+
+export interface ResourceTracker {
+  host: Host
+  /** @param metrics any interval of the agent's metrics; their gauges are read afresh */
+  report(metrics: Interval | undefined): Resources
+}
+
+const CALLBACK_CHARS_MAX = 120
+
+export function trackResources(host: Host): ResourceTracker {
+  const ports: number[] = []
+  const timers = new Map<number, { at: number; run: () => void }>()
+  const abandoned = new Map<number, string>()
+  let lastId = 0
+
+  function recordPort(listener: Listener): Listener {
+    ports.push(listener.address.port)
+    return listener
+  }
+
+  function trackReads(handle: HttpHandler): HttpHandler {
+    return (request) => {
+      const response = handle(request)
+      if (request.method !== 'GET' || !(response instanceof Promise)) return response
+      const id = ++lastId
+      let running = true
+      const finish = () => {
+        running = false
+        abandoned.delete(id)
+      }
+      request.onGone(() => void (running && abandoned.set(id, request.url)))
+      response.then(finish, finish)
+      return response
+    }
+  }
+
+  return {
+    host: {
+      ...host,
+      wake(at, run) {
+        const id = ++lastId
+        timers.set(id, { at, run })
+        const cancel = host.wake(at, () => {
+          timers.delete(id)
+          run()
+        })
+        return () => {
+          timers.delete(id)
+          cancel()
+        }
+      },
+      http: (bind, bodyBytesMax, handle, limits) =>
+        host.http(bind, bodyBytesMax, trackReads(handle), limits).then(recordPort),
+      messages: (...args) => host.messages(...args).then(recordPort),
+      listen: (...args) => host.listen(...args).then(recordPort),
+    },
+    report(metrics) {
+      const gauge = (name: string) => metrics?.gauges.find(({ series }) => series.name.endsWith(name))?.series.read()
+      return {
+        ports,
+        timers: [...timers].map(([id, { at, run }]) => ({
+          id,
+          dueInMs: at - host.now(),
+          callback: String(run).replace(/\s+/g, ' ').slice(0, CALLBACK_CHARS_MAX),
+        })),
+        abandonedReads: [...abandoned].map(([id, url]) => ({ id, url: host.log.secrets.shown(url) })),
+        blockingQueries: gauge('rpc.queries_blocking') ?? 0,
+        subscriptions: gauge('grpc.server.streams') ?? 0,
+      }
+    },
+  }
+}

@@ -1,0 +1,94 @@
+/** Spawns an agent process with the checks of leaks.ts. */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { createInterface } from 'node:readline'
+import type { Readable } from 'node:stream'
+import type { Resources } from '../../src/host/resource-tracker.ts'
+import {
+  CHECKS_ENABLED,
+  type Finding,
+  failTest,
+  heldWhileRunning,
+  type LeakOptions,
+  loggedExceptions,
+  persistent,
+} from './leaks.ts'
+import { isFrozen, socketsOf } from './sockets.ts'
+
+const REPORT_FD = 3
+/** An agent that does not report is frozen or wedged, which is for its test to judge. */
+const REPORT_TIMEOUT_MS = 10_000
+
+export interface SpawnOptions extends LeakOptions {
+  env?: Record<string, string>
+  /** False for Consul, and for other releases of Proconsul. */
+  checked: boolean
+}
+
+export interface CheckedProcess {
+  child: ChildProcess
+  /** Fails the test if the agent holds anything for clients that have gone. Its log is checked when it exits. */
+  checkLeaks(): Promise<void>
+}
+
+export function spawnAgent(command: string, args: string[], options: SpawnOptions): CheckedProcess {
+  const env = { ...process.env, ...options.env }
+  if (!options.checked || !CHECKS_ENABLED) {
+    return { child: spawn(command, args, { env, stdio: ['ignore', 'pipe', 'pipe'] }), checkLeaks: async () => {} }
+  }
+  const child = spawn(command, args, {
+    env: { ...env, PROCONSUL_RESOURCES_FD: String(REPORT_FD) },
+    stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
+  })
+  const name = `the agent (${args.join(' ')})`
+  const output = ['', '']
+  for (const [n, stream] of [child.stdout!, child.stderr!].entries()) stream.on('data', (data) => (output[n] += data))
+  const requestReport = openReports(child)
+  child.once('close', () => failTest(name, loggedExceptions(output.join('\n')), options))
+
+  async function look(): Promise<Finding[]> {
+    const resources = await requestReport()
+    return resources === undefined ? [] : heldWhileRunning(resources, socketsOf(child.pid!))
+  }
+
+  let checking: Promise<void> | undefined
+  return {
+    child,
+    checkLeaks() {
+      checking ??= persistent(look, options).then((findings) => failTest(name, findings, options))
+      return checking
+    },
+  }
+}
+
+/** @returns a function that asks for a report; it gives undefined when the agent cannot send one */
+function openReports(child: ChildProcess): () => Promise<Resources | undefined> {
+  let listening = false
+  let deliver: ((resources?: Resources) => void) | undefined
+  const lines = createInterface({ input: child.stdio[REPORT_FD] as Readable })
+  lines.on('line', (line) => {
+    listening = true
+    deliver?.(parse(line))
+  })
+  child.once('exit', () => {
+    listening = false
+    deliver?.()
+  })
+  return () =>
+    new Promise((resolve) => {
+      if (!listening || isFrozen(child.pid!) || !child.kill('SIGUSR2')) return resolve(undefined)
+      const timer = setTimeout(() => resolve(undefined), REPORT_TIMEOUT_MS)
+      deliver = (resources) => {
+        clearTimeout(timer)
+        resolve(resources)
+      }
+    })
+}
+
+function parse(line: string): Resources | undefined {
+  try {
+    return JSON.parse(line)
+  } catch {
+    // A kill has cut the line short.
+    return undefined
+  }
+}

@@ -1,0 +1,124 @@
+/**
+ * The checks that the harness applies to each agent when a test is done with it: nothing is held for clients that have
+ * gone, and no exception was logged. A clean agent passes at the first look; only a suspect one is waited for.
+ */
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
+import type { Resources } from '../../src/host/resource-tracker.ts'
+import type { SocketInfo } from './sockets.ts'
+
+export type Kind = 'sockets' | 'timers' | 'watches' | 'subscriptions' | 'exceptions'
+
+export interface LeakOptions {
+  /** Kinds of findings that the test provokes on purpose, each with the reason. */
+  provokes?: Partial<Record<Kind, string>>
+}
+
+export interface Finding {
+  kind: Kind
+  /** The same in each look for as long as the resource is held. */
+  key: string
+  detail: string
+}
+
+/** Benchmarks and scripts start agents through the harness too, and get no checks. */
+export const CHECKS_ENABLED = /\.(test|fixture)\.ts$/.test(process.argv[1] ?? '')
+
+const POLL_MS = 20
+/** Longer than any handshake or RPC timeout. It is counted in looks, so a stalled machine extends it. */
+const PATIENCE_MS = Number(process.env.PROCONSUL_LEAK_PATIENCE_MS ?? 45_000)
+const POLL_MS_MAX = 500
+/** An agent without clients runs its own: checks, session TTLs, cache refreshes, replication. */
+const OWN_TIMERS_MAX = 128
+const OWN_BLOCKING_QUERIES_MAX = 64
+/** A stopped agent may finish a short pause; a longer timer keeps the embedding process alive. */
+const TIMER_AFTER_STOP_MS_MAX = 1_000
+const LISTED_MAX = 10
+
+/** A stack trace, as text or within JSON; the errors that V8 raises for programming mistakes; Node's leak warning. */
+const EXCEPTION =
+  /^.*(?:Unexpected failure|(?:\n|\\n) {4}at [^\n]*:\d+:\d+|\b(?:Type|Range|Reference)Error: |Cannot (?:read|set) properties of|is not (?:a function|iterable)|Maximum call stack|MaxListenersExceededWarning).*$/m
+
+export function loggedExceptions(output: string): Finding[] {
+  const found = EXCEPTION.exec(output)
+  if (found === null) return []
+  const detail = output
+    .slice(found.index, found.index + 2000)
+    .split('\n')
+    .slice(0, 8)
+    .join('\n')
+  return [{ kind: 'exceptions', key: 'log', detail }]
+}
+
+/** What a running agent holds although nobody needs it. */
+export function heldWhileRunning(resources: Resources, sockets: SocketInfo[]): Finding[] {
+  const { ports, timers, abandonedReads, blockingQueries, subscriptions } = resources
+  const findings: Finding[] = [
+    ...sockets.filter(({ state }) => state === 'abandoned').map((socket) => socketFinding(socket, 'its peer has gone')),
+    ...abandonedReads.map(
+      ({ id, url }): Finding => ({ kind: 'watches', key: `read ${id}`, detail: `GET ${url} still waits` }),
+    ),
+  ]
+  // Port 0 stands for a Unix socket, whose clients cannot be told from the process's pipes.
+  const hasClients =
+    ports.includes(0) || sockets.some((each) => each.state === 'connected' && ports.includes(each.localPort))
+  if (hasClients) return findings
+  const limit = (kind: Kind, count: number, max: number, detail: string) => {
+    if (count > max) findings.push({ kind, key: kind, detail: `${count} ${detail}` })
+  }
+  limit('subscriptions', subscriptions, 0, 'subscriptions without a connection')
+  limit('watches', blockingQueries, OWN_BLOCKING_QUERIES_MAX, 'blocking queries without a connection')
+  limit('timers', timers.length, OWN_TIMERS_MAX, `timers without a connection, the newest: ${timers.at(-1)?.callback}`)
+  return findings
+}
+
+/** What a stopped agent in this process still holds. */
+export function heldAfterStop({ timers, blockingQueries, subscriptions }: Resources, sockets: SocketInfo[]): Finding[] {
+  const findings = sockets.map((socket) => socketFinding(socket, 'open after the stop'))
+  for (const { id, dueInMs, callback } of timers) {
+    const detail = `due in ${Math.round(dueInMs)} ms after the stop: ${callback}`
+    if (dueInMs > TIMER_AFTER_STOP_MS_MAX) findings.push({ kind: 'timers', key: `timer ${id}`, detail })
+  }
+  if (blockingQueries > 0)
+    findings.push({ kind: 'watches', key: 'watches', detail: `${blockingQueries} after the stop` })
+  if (subscriptions > 0)
+    findings.push({ kind: 'subscriptions', key: 'subscriptions', detail: `${subscriptions} after the stop` })
+  return findings
+}
+
+function socketFinding({ inode, description }: SocketInfo, problem: string): Finding {
+  return { kind: 'sockets', key: `socket ${inode}`, detail: `${description}: ${problem}` }
+}
+
+/** @returns the findings of the first look that every later look has too; clients may come and go meanwhile */
+export async function persistent(
+  look: () => Finding[] | Promise<Finding[]>,
+  { provokes = {} }: LeakOptions,
+): Promise<Finding[]> {
+  let suspects = (await look()).filter(({ kind }) => !provokes[kind])
+  for (let waitedMs = 0; suspects.length > 0 && waitedMs < PATIENCE_MS; ) {
+    const pauseMs = Math.min(POLL_MS + waitedMs / 4, POLL_MS_MAX)
+    await sleep(pauseMs)
+    waitedMs += pauseMs
+    const keys = new Set(suspects.map(({ key }) => key))
+    suspects = (await look()).filter(({ key }) => keys.has(key))
+  }
+  return suspects
+}
+
+/**
+ * Fails the current test, or its file if the test has ended, with an uncaught exception. Rejecting instead would skip the
+ * rest of the caller's cleanup and leave other agents running.
+ */
+export async function failTest(agent: string, findings: Finding[], { provokes = {} }: LeakOptions): Promise<void> {
+  const unexpected = findings.filter(({ kind }) => !provokes[kind])
+  if (unexpected.length === 0) return
+  const lines = unexpected.slice(0, LISTED_MAX).map(({ kind, detail }) => `${kind}: ${detail}`)
+  const advice = 'If the test causes this on purpose, start the agent with `provokes: { KIND: "reason" }`.'
+  const error = new Error(
+    [`${agent} failed ${unexpected.length} of the harness's checks:`, ...lines, advice].join('\n'),
+  )
+  process.nextTick(() => {
+    throw error
+  })
+  await setImmediate()
+}
