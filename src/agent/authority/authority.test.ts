@@ -203,6 +203,22 @@ suite('the authority', { timeout: 60_000 }, () => {
     )
   })
 
+  test('signs requests that arrive while the root is being replaced', async () => {
+    const { authority, web, cluster } = await ready()
+    const request = await requestFor(web)
+    // This host's clock stands still, so a rate limit would never let a second request pass.
+    const unlimited = { CSRMaxPerSecond: 0 }
+    await authority.configure({ ...CONFIGURATION, Config: unlimited })
+    const signing: Promise<unknown>[] = []
+    const { apply } = cluster
+    cluster.apply = (command) => {
+      if (/set-roots|provider-state/.test(opOf(command))) signing.push(authority.sign(request, allowAll))
+      return apply(command)
+    }
+    await authority.configure({ ...CONFIGURATION, Config: { ...unlimited, PrivateKeyType: 'ec', PrivateKeyBits: 384 } })
+    assert.equal((await Promise.all(signing)).length, 3)
+  })
+
   test('keeps with a configuration what the tests of clients have it keep', async () => {
     const { authority, cluster } = await ready()
     const state = async (Config: Record<string, unknown>) => {

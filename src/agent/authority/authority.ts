@@ -217,7 +217,7 @@ export function makeAuthority(parts: AuthorityParts): Authority {
       reading = undefined
     },
 
-    sign: makeSigning({ host, datacenter, certifier, rows, provider: () => provider }),
+    sign: makeSigning({ host, datacenter, certifier, rows, provider: () => provider, reconfigured: () => turn }),
 
     async signAuthority(request) {
       const own = term

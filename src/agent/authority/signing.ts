@@ -21,12 +21,14 @@ export interface SigningParts {
   rows: AuthorityRows
   /** undefined while there is none. */
   provider(): Provider | undefined
+  /** Resolves when no change of the root or the configuration is in progress. */
+  reconfigured(): Promise<unknown>
 }
 
 /** @returns a certificate for the request, if the asker may have it */
 export type Sign = (request: string, can: Authorizer) => Promise<IssuedCert>
 
-export function makeSigning({ host, datacenter, certifier, rows, provider }: SigningParts): Sign {
+export function makeSigning({ host, datacenter, certifier, rows, provider, reconfigured }: SigningParts): Sign {
   const pace = makePace(host)
   let known: { configuration: CaConfiguration; settings: AuthoritySettings } | undefined
 
@@ -36,6 +38,19 @@ export function makeSigning({ host, datacenter, certifier, rows, provider }: Sig
   }
 
   return async (request, can) => {
+    const before = provider()
+    try {
+      return await sign(request, can)
+    } catch (error) {
+      if (!(error instanceof ConsulError) || error.code !== 'refused') throw error
+      // A rotation deletes the previous provider's key, possibly under a request that was about to use it.
+      await reconfigured()
+      if (provider() === before) throw error
+      return sign(request, can)
+    }
+  }
+
+  async function sign(request: string, can: Authorizer): Promise<IssuedCert> {
     const names = await certifier.make('readNames', { request })
     const id = askedId(names, can, datacenter)
     const [signer, root, configuration] = [provider(), rows.active(), rows.configuration()]
