@@ -217,6 +217,8 @@ export class Datacenter {
       encrypt: this.gossipKey,
       enable_local_script_checks: true,
       telemetry: { prometheus_retention_time: '1m' },
+      // The default of 5 s is too short for an overloaded machine.
+      limits: { https_handshake_timeout: '30s', rpc_handshake_timeout: '30s' },
       performance: { raft_multiplier: 3 },
     }
   }

@@ -19,6 +19,7 @@ export const OUTAGE_ERRORS = [
   /stream reset|session shutdown|the server has failed|rpc error getting client|connection (was )?closed/,
   /raft: failed to (appendEntries|heartbeat|install|send snapshot|make requestVote)|memberlist: Push\/Pull with/,
   /http2: (client conn|server sent GOAWAY|no cached connection)|use of closed network connection/,
+  /TLS handshake failed.*timed out/,
   // Exit codes of curl: failed to connect, HTTP/2 framing, TLS handshake, empty reply, send and receive failures.
   /curl: \((7|16|35|52|55|56)\)/,
 ]
