@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
 import { textFromBytes } from '../../base/text.ts'
 import {
@@ -122,6 +125,18 @@ suite('fragments', () => {
     assert.equal(encoded, 2)
     assert.equal(fragment({ n: 1 }, -1), '{"n":1}')
     assert.equal(encoded, 3)
+  })
+
+  test('a row that nothing else refers to is not kept alive', async () => {
+    const fragment = fragments((row: { n: number }) => String(row.n))
+    const row = new WeakRef({ n: 1 })
+    assert.equal(fragment(row.deref()!, -1), '1')
+    // A WeakRef keeps its target until the end of the current job.
+    await setImmediate()
+    setFlagsFromString('--expose-gc')
+    runInNewContext('gc')()
+    assert.equal(row.deref(), undefined)
+    assert.equal(fragment({ n: 2 }, -1), '2')
   })
 
   test('what is used stays remembered, what is not is forgotten', () => {

@@ -214,27 +214,20 @@ const FRAGMENTS_MAX = 8192
 /**
  * Remembers the text of rows by their identity: a row object never changes once it is in the store.
  * Two generations bound the memory without bookkeeping on a hit: a full young generation becomes the old one.
+ * They hold rows weakly, since a client agent decodes new ones from each RPC response.
  * @param encode a row as compact JSON
  */
 export function fragments<Row extends object>(encode: (row: Row) => string): (row: Row, depth: Depth) => string {
-  const young: Map<Row, string>[] = []
-  const old: Map<Row, string>[] = []
+  const caches: { young: WeakMap<Row, string>; old: WeakMap<Row, string>; added: number }[] = []
   return (row, depth) => {
-    const slot = depth + 1
-    let recent = young[slot]
-    if (recent === undefined) {
-      recent = new Map()
-      young[slot] = recent
-    }
-    const known = recent.get(row)
+    caches[depth + 1] ??= { young: new WeakMap(), old: new WeakMap(), added: 0 }
+    const cache = caches[depth + 1]!
+    const known = cache.young.get(row)
     if (known !== undefined) return known
-    const text = old[slot]?.get(row) ?? flat(atDepth(encode(row), depth))
-    if (recent.size >= FRAGMENTS_MAX / 2) {
-      old[slot] = recent
-      recent = new Map()
-      young[slot] = recent
-    }
-    recent.set(row, text)
+    const text = cache.old.get(row) ?? flat(atDepth(encode(row), depth))
+    if (cache.added >= FRAGMENTS_MAX / 2) Object.assign(cache, { young: new WeakMap(), old: cache.young, added: 0 })
+    cache.young.set(row, text)
+    cache.added += 1
     return text
   }
 }
