@@ -147,14 +147,15 @@ export function makeLeaves({ datacenter, host, caller, cache, certifier }: Leave
     })
   }
 
-  /** Until the time is up, or the mesh has other roots than these. */
-  async function newsOf(known: IndexedCaRoots, ms: Millis): Promise<void> {
+  /** Until the time is up, the caller has gone, or the mesh has other roots than these. */
+  async function newsOf(known: IndexedCaRoots, ms: Millis, gone: Gone | undefined): Promise<void> {
+    if (gone?.aborted) return
     const over = new AbortController()
     const end = () => over.abort()
-    ended.signal.addEventListener('abort', end)
+    for (const signal of [ended.signal, gone]) signal?.addEventListener('abort', end)
     const change = roots(known.Index, ms, over.signal).catch(() => sleep(ms, over.signal))
     await Promise.race([change, sleep(ms, over.signal)])
-    ended.signal.removeEventListener('abort', end)
+    for (const signal of [ended.signal, gone]) signal?.removeEventListener('abort', end)
     over.abort()
   }
 
@@ -172,7 +173,7 @@ export function makeLeaves({ datacenter, host, caller, cache, certifier }: Leave
         const issued = entry.issued!
         const left = until - host.now()
         if (issued.ModifyIndex > wish.index || left <= 0) return { issued, hit: issued === before && wish.index > 0 }
-        await newsOf(known, Math.min(left, Math.max(0, due - host.date())))
+        await newsOf(known, Math.min(left, Math.max(0, due - host.date())), gone)
       }
     },
 
