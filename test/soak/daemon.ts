@@ -75,8 +75,9 @@ export class Daemon {
     })
   }
 
+  /** Without the pages of mapped files, whose share depends on the page cache. */
   residentBytes(): number {
-    return Number(/^VmRSS:\s*(\d+) kB$/m.exec(readFileSync(this.proc('status'), 'utf8'))![1]) * 1024
+    return Number(/^RssAnon:\s*(\d+) kB$/m.exec(readFileSync(this.proc('status'), 'utf8'))![1]) * 1024
   }
 
   private proc(file: string): string {
