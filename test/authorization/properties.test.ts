@@ -155,9 +155,10 @@ test('confidentiality: states that differ only in unreadable content give the sa
     await t.test(`seed ${seed}`, async (t) => {
       const one = await World.start(seed, 'alpha')
       t.after(() => one.agent.stop())
+      await one.silenceAgent()
       const other = await World.start(seed, 'beta')
       t.after(() => other.agent.stop())
-      await Promise.all([one.silenceAgent(), other.silenceAgent()])
+      await other.silenceAgent()
       // Reads come first, while no row has been deleted; then everything, with background effects at the end.
       const reads = plan(seed, ROW_READS, 8).filter(([operation]) => ROW_READS.includes(operation))
       const all = plan(seed + 1, [...ROW_READS, ...ROW_WRITES], 2)
