@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { after, before, suite, test } from 'node:test'
+import { startTestAgent } from '../src/testing.ts'
 import { askDns } from './support/dns-client.ts'
 import { MANAGEMENT, type SecuredAgent, secured } from './support/secured.ts'
 
@@ -194,5 +195,25 @@ suite('after a restore', { timeout: 240_000 }, () => {
         received += value
       }
     })
+  }
+})
+
+test('a server without ACLs drops a cached prepared query result', async () => {
+  const agent = await startTestAgent()
+  try {
+    const send = (method: string, path: string, body?: string | Uint8Array) =>
+      fetch(`${agent.http}/v1/${path}`, { method, ...(body && { body }) })
+    const register = (Address: string) =>
+      send('PUT', 'catalog/register', JSON.stringify({ Node: 'n', Address, Service: { Service: 'web' } }))
+    const execute = async () => (await send('GET', 'query/q/execute?cached')).text()
+    await register('10.0.0.1')
+    await send('POST', 'query', JSON.stringify({ Name: 'q', Service: { Service: 'web' } }))
+    const snapshot = await (await send('GET', 'snapshot')).bytes()
+    await register('10.0.0.2')
+    assert.match(await execute(), /10\.0\.0\.2/)
+    assert.equal((await send('PUT', 'snapshot', snapshot)).status, 200)
+    assert.match(await execute(), /10\.0\.0\.1/)
+  } finally {
+    await agent.stop()
   }
 })

@@ -57,7 +57,7 @@ export async function startServer(parts: ServerParts): Promise<RunningNode> {
     leader: () => leader,
   })
   const { dispatch, snapshot, pool, router, rights, own } = calls
-  const { backend, local, turnAway } = await runCommon({
+  const { backend, cache, local, turnAway } = await runCommon({
     ...{ ...parts, config, pools, snapshot, rights },
     caller: limitedCaller(calls.limited, host, reloadedLimit(config, host, onReload)),
     facts: () => ({ kind: 'server', raft: raft.replica.status(), datacenters: router.datacenters().length || 1 }),
@@ -65,6 +65,7 @@ export async function startServer(parts: ServerParts): Promise<RunningNode> {
   })
   const leader = openLeader({ ...common, dispatch, own, pool, onReload, onLead: local.leaderChanged })
   const { store } = raft
+  ends.defer(store.onReplace(cache.expire))
   const { datacenter } = config
   const members = pools.lanMembers
   ends.defer(

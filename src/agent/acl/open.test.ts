@@ -5,7 +5,7 @@ import { silentLog } from '../../base/log.ts'
 import { Registry } from '../../base/metrics.ts'
 import { memoryRows } from '../../core/store/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
-import type { AclToken } from '../../model/acl.ts'
+import type { AclPolicy, AclToken } from '../../model/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { SERVER_TOKEN } from '../../model/system-metadata.ts'
 import { timeOf } from '../../model/time.ts'
@@ -18,13 +18,13 @@ const token = (SecretID: string): AclToken => ({
   ...{ ExpirationTTL: 0, CreateTime: timeOf(0), Hash: null, CreateIndex: 0, ModifyIndex: 0 },
 })
 
-function stage({ datacenter = 'first', tokenReplication = false } = {}) {
+function stage({ datacenter = 'first', tokenReplication = false, ofPrimary = undefined as AclToken | undefined } = {}) {
   const store = makeStore(memoryRows())
   let index = 0
   const asked: string[] = []
   const parts = {
     config: {
-      acl: { enabled: true, defaultPolicy: 'deny', downPolicy: 'extend-cache', tokenReplication },
+      acl: { enabled: true, defaultPolicy: 'deny', downPolicy: 'extend-cache', tokenReplication, tokenTtl: 30_000 },
       ...{ datacenter, primaryDatacenter: 'first', nodeName: 'n' },
     },
     host: {
@@ -35,6 +35,7 @@ function stage({ datacenter = 'first', tokenReplication = false } = {}) {
     caller: {
       async call(_: string, { TokenID }: { TokenID: string }) {
         asked.push(TokenID)
+        if (ofPrimary !== undefined) return { Token: ofPrimary, SourceDatacenter: 'first' }
         throw new ConsulError('acl-not-found')
       },
     },
@@ -44,6 +45,8 @@ function stage({ datacenter = 'first', tokenReplication = false } = {}) {
   const options = { CAS: false, AllowMissingLinks: false, ProhibitUnprivileged: false, FromReplication: false }
   return {
     asked,
+    store,
+    rights,
     write: (secret: string) =>
       store.apply(++index, { type: 'ACLTokenSet', body: { ...options, Tokens: [token(secret)] } }),
     lead(Value: string) {
@@ -81,6 +84,22 @@ suite('a server', () => {
     write('a')
     await assert.rejects(who('a'), { code: 'acl-not-found' })
     assert.deepEqual(asked, ['a'])
+  })
+
+  test('of a secondary datacenter applies restored policies to the tokens that it has cached', async () => {
+    const { store, rights } = stage({
+      datacenter: 'second',
+      ofPrimary: { ...token('a'), Policies: [{ ID: 'p', Name: 'p' }] },
+    })
+    const restore = (index: number, level: string) => {
+      const policy = { ID: 'p', Name: 'p', Rules: `operator = "${level}"`, Datacenters: null } as AclPolicy
+      store.restore(index, (txn) => txn.put('acl-policies', policy))
+    }
+    const mayWrite = async () => (await rights('a')).can.allowed('operator', 'write', '')
+    restore(1, 'write')
+    assert.equal(await mayWrite(), true)
+    restore(2, 'read')
+    assert.equal(await mayWrite(), false)
   })
 
   test('of one that keeps them asks until it has some', async () => {
