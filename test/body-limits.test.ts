@@ -128,8 +128,8 @@ suite('request bodies', { timeout: 180_000 }, () => {
     })
 
     test(`${protocol}: an oversized body of unknown length is not taken for an empty one`, async () => {
-      const body = ['x'.repeat(128 << 10), 'x']
       for (const path of ['/v1/event/fire/deploy', '/v1/acl/bootstrap']) {
+        const body = ['x'.repeat(bodyBytesMax()('PUT', path)), 'x']
         assert.equal((await send('PUT', path, body)).status, 413, path)
       }
       assert.deepEqual(JSON.parse((await send('GET', '/v1/event/list')).body), [])

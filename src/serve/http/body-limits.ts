@@ -12,7 +12,7 @@ export const TXN_ROUTE = '/v1/txn'
 /** Endpoints that take a few short fields, or no body at all. Fits a login with a 64 KiB JWT and the largest `Meta`. */
 const DEFAULT_BYTES_MAX = 128 << 10
 /** One object with lists or certificates in it. Fits a system's whole CA bundle several times. */
-const OBJECT_BYTES_MAX = 1 << 20
+const OBJECT_BYTES_MAX = 2 << 20
 /** Generated documents, such as a policy or a config entry that names every service, and untruncated check output. */
 const DOCUMENT_BYTES_MAX = 8 << 20
 /** Registrations with all their checks. Encoded for RPC they grow up to four times (wire/rpc/rpc.ts). */
@@ -33,6 +33,8 @@ export const ROUTE_BYTES_MAX: ReadonlyMap<string, number> = new Map([
   ['/v1/connect/intentions', OBJECT_BYTES_MAX],
   ['/v1/connect/intentions/', OBJECT_BYTES_MAX],
   ['/v1/connect/intentions/exact', OBJECT_BYTES_MAX],
+  // Not parsed. Up to this size the error is Consul's, which names the much lower limit of gossip.
+  ['/v1/event/fire/', OBJECT_BYTES_MAX],
   ['/v1/query', OBJECT_BYTES_MAX],
   ['/v1/query/', OBJECT_BYTES_MAX],
   ['/v1/session/create', OBJECT_BYTES_MAX],
