@@ -57,6 +57,7 @@ suite('a limit that is reached', () => {
         ports,
         tls: { https: writeAll(folder, { cert_file: cert, key_file: key }) },
         http_config: { max_header_bytes: 1_000 },
+        connect: { ca_config: { csr_max_per_second: 1 } },
         telemetry: { prometheus_retention_time: '1h' },
         limits: {
           ...{ http_max_conns_per_client: 20, https_handshake_timeout: '1s' },
@@ -93,4 +94,15 @@ suite('a limit that is reached', () => {
       assert.match(String(first.fields.client), /^127\.0\.0\.1/)
     })
   }
+
+  test('csr_rate is counted and logged', async (t) => {
+    const done = new AbortController()
+    t.after(() => done.abort())
+    let services = 0
+    await until('csr_rate is counted', async () => {
+      fetch(`${agent.http}/v1/agent/connect/ca/leaf/service-${services++}`, { signal: done.signal }).catch(() => {})
+      return (await counted('csr_rate')) >= 1
+    })
+    assert.equal(records.find(({ fields }) => fields.limit === 'csr_rate')?.level, 'warn')
+  })
 })

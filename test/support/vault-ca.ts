@@ -1,7 +1,9 @@
 /** A leader's CA in this process. It talks to Vault over real HTTP, while the test fires its timers. */
+
 import { X509Certificate } from 'node:crypto'
 import { type Authority, makeAuthority } from '../../src/agent/authority/authority.ts'
 import { makeLog } from '../../src/base/log.ts'
+import { NO_METRICS } from '../../src/base/metrics.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import { allowAll } from '../../src/core/acl/authorizer.ts'
 import { rootsAndConfig } from '../../src/core/store/connect-ca.ts'
@@ -37,6 +39,7 @@ export function makeCaServer() {
   let now = 0
   let authority: Authority | undefined
   const host = {
+    metrics: NO_METRICS,
     ...{ now: () => now, date: Date.now, random: seededRandom(1) },
     wake(at: number, run: () => void) {
       const timer = { at, run }

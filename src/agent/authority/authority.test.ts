@@ -1,4 +1,5 @@
 /** Whoever leads, the mesh has one root certificate, and all servers have the same. */
+
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { suite, test } from 'node:test'
@@ -6,6 +7,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { certifierHere } from '../../../test/support/certifier.ts'
 import { makeCluster } from '../../../test/support/cluster.ts'
 import { makeLog } from '../../base/log.ts'
+import { NO_METRICS } from '../../base/metrics.ts'
 import { seededRandom } from '../../base/random.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
 import { withoutOldRoots } from '../../core/leader/authority.ts'
@@ -27,7 +29,13 @@ function stage(
   const written: Command[] = []
   const said: string[] = []
   let told = () => {}
-  const host = { now: () => 0, date: () => Date.UTC(2026, 0, 1), wake: () => () => {}, random: seededRandom(1) }
+  const host = {
+    now: () => 0,
+    metrics: NO_METRICS,
+    date: () => Date.UTC(2026, 0, 1),
+    wake: () => () => {},
+    random: seededRandom(1),
+  }
   const call = async (method: string, args: { MinQueryIndex?: number; CSR: string }) => {
     if (method === 'ConnectCA.SignIntermediate') return signs!(args.CSR)
     // The second asks for what comes next: nothing does.

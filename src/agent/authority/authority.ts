@@ -2,7 +2,9 @@
  * The certificate authority of the mesh, which works while this server leads: root certificates, and certificates for services
  * and agents. In the primary datacenter it makes its root, in others the primary's root signs for it.
  */
+
 import { isDeepStrictEqual } from 'node:util'
+import { limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { uuid } from '../../base/random.ts'
@@ -37,7 +39,7 @@ const RENEWAL_MS: Millis = 3_600_000
 
 export interface AuthorityParts {
   config: Pick<RuntimeConfig, 'datacenter' | 'primaryDatacenter' | 'connect'>
-  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'ask'>
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'ask' | 'metrics'>
   store: Pick<Store, 'read'>
   caller: Pick<Caller, 'call'>
   /** The agent's own: the primary datacenter signs for whoever has a token that may write as an operator. */
@@ -217,7 +219,15 @@ export function makeAuthority(parts: AuthorityParts): Authority {
       reading = undefined
     },
 
-    sign: makeSigning({ host, datacenter, certifier, rows, provider: () => provider, reconfigured: () => turn }),
+    sign: makeSigning({
+      reportLimit: limitReporter({ now: () => host.now(), metrics: host.metrics, log }),
+      host,
+      datacenter,
+      certifier,
+      rows,
+      provider: () => provider,
+      reconfigured: () => turn,
+    }),
 
     async signAuthority(request) {
       const own = term

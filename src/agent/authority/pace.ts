@@ -2,11 +2,17 @@
  * How many certificates are signed: so many a second, or so many at once. Whoever would have to wait for long is sent away,
  * and comes again at a moment of its own choosing. Source: Consul's agent/consul/leader_connect_ca.go (SignCertificate).
  */
+import { IGNORE_LIMITS, type Limit } from '../../base/limits.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
 
 const WAIT_MS_MAX: Millis = 500
+const SIGNING: Limit = {
+  name: 'csr_rate',
+  message:
+    'rejected CSR: signing limit reached; raise csr_max_per_second or csr_max_concurrent in the CA configuration',
+}
 
 export interface Limits {
   /** 0: no limit. */
@@ -20,14 +26,17 @@ export interface Pace {
   run<T>(limits: Limits, task: () => Promise<T>): Promise<T>
 }
 
-export function makePace(host: Pick<Host, 'now' | 'wake'>): Pace {
+export function makePace(host: Pick<Host, 'now' | 'wake'>, reportLimit = IGNORE_LIMITS): Pace {
   /** When the next may begin. */
   let next: Instant = 0
   let busy = 0
   const waiting: (() => void)[] = []
 
   const until = (at: Instant) => new Promise<void>((done) => host.wake(at, done))
-  const tooMany = () => new ConsulError('refused', 'Rate limit reached, try again later')
+  const tooMany = () => {
+    reportLimit(SIGNING)
+    return new ConsulError('refused', 'Rate limit reached, try again later')
+  }
 
   async function takePlace(atOnceMax: number): Promise<void> {
     if (busy < atOnceMax) {

@@ -1,4 +1,5 @@
 /** Signs certificates for whoever may have them. Source: Consul's agent/consul/leader_connect_ca.go (SignCertificate). */
+import type { ReportLimit } from '../../base/limits.ts'
 import type { WallMs } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { type AuthoritySettings, authoritySettings } from '../../core/leader/authority-settings.ts'
@@ -16,6 +17,7 @@ import type { AuthorityRows } from './rows.ts'
 
 export interface SigningParts {
   host: Pick<Host, 'now' | 'date' | 'wake'>
+  reportLimit: ReportLimit
   datacenter: string
   certifier: Certifier
   rows: AuthorityRows
@@ -28,8 +30,16 @@ export interface SigningParts {
 /** @returns a certificate for the request, if the asker may have it */
 export type Sign = (request: string, can: Authorizer) => Promise<IssuedCert>
 
-export function makeSigning({ host, datacenter, certifier, rows, provider, reconfigured }: SigningParts): Sign {
-  const pace = makePace(host)
+export function makeSigning({
+  host,
+  reportLimit,
+  datacenter,
+  certifier,
+  rows,
+  provider,
+  reconfigured,
+}: SigningParts): Sign {
+  const pace = makePace(host, reportLimit)
   let known: { configuration: CaConfiguration; settings: AuthoritySettings } | undefined
 
   function settingsOf(configuration: CaConfiguration): AuthoritySettings {
