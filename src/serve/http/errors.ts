@@ -3,6 +3,7 @@
  * model/errors.ts; those that only HTTP knows (a parameter that cannot be read) are `HttpError`s.
  */
 import { messageOf } from '../../base/message-of.ts'
+import { DiskError } from '../../host/disk-error.ts'
 import { ConsulError, ERRORS } from '../../model/errors.ts'
 
 /** An answer in plain text instead of the one asked for. */
@@ -29,7 +30,7 @@ export function failureOf(error: unknown): Failure {
     const text = error.code === 'rate-limited' ? '' : error.message
     return { status: ERRORS[error.code].status, text, unexpected: false }
   }
-  return { status: 500, text: messageOf(error), unexpected: true }
+  return { status: 500, text: messageOf(error), unexpected: !(error instanceof DiskError) }
 }
 
 /** A request that is refused here, before anyone is asked. */
