@@ -1,6 +1,6 @@
 /** Tests that assert nothing, on agents with one fault each. leak-checks.test.ts runs them and expects the harness to fail them. */
 import { once } from 'node:events'
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { get } from 'node:http'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -10,6 +10,7 @@ import type { Conn, Host, HttpHandler } from '../../src/host/host.ts'
 import { startAgent, startTestAgent } from '../support/checked-agent.ts'
 import type { LeakOptions } from '../support/leaks.ts'
 import { freePorts, httpRequest, ROOT, startAgentProcess } from '../support/process.ts'
+import { socketsOf } from '../support/sockets.ts'
 import { makeUntil } from '../support/until.ts'
 
 const until = makeUntil(60_000)
@@ -33,24 +34,25 @@ function wrapConns(wrap: (conn: Conn) => void): (host: Host) => Host {
   })
 }
 
-// The processes come first: they must be gone before the last test forces the exit.
-test('process', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'proconsul-faulty-'))
-  t.after(() => rmSync(folder, { recursive: true }))
-  const command = join(folder, 'consul')
-  const program = [process.execPath, '--import', join(import.meta.dirname, 'faults.ts'), join(ROOT, 'src/cli/main.ts')]
-  writeFileSync(command, `#!/bin/sh\nexec ${program.map((word) => `'${word}'`).join(' ')} "$@"\n`)
-  chmodSync(command, 0o755)
-  const agent = await startAgentProcess(['-dev'], { command, checked: true })
-  await agent.http('GET', '/debug/pprof/cmdline')
-  await agent.printed(/Unexpected failure/)
-  await agent.kill()
+const folder = mkdtempSync(join(tmpdir(), 'proconsul-faulty-'))
+const command = join(folder, 'consul')
+const program = [process.execPath, '--import', join(import.meta.dirname, 'faults.ts'), join(ROOT, 'src/cli/main.ts')]
+writeFileSync(command, `#!/bin/sh\nexec ${program.map((word) => `'${word}'`).join(' ')} "$@"\n`, { mode: 0o755 })
+/** Started outside any test, so what is found in its log fails the file. */
+const faulty = await startAgentProcess(['-dev'], { command, checked: true })
+rmSync(folder, { recursive: true })
+
+test('process', async () => {
+  await faulty.http('GET', '/debug/pprof/cmdline')
+  await faulty.printed(/Unexpected failure/)
+  await faulty.kill()
 })
 
 test('background work', async () => {
   const agent = await startAgentProcess(['-dev'])
   // Each cached read leaves a blocking query and its timer behind, to keep its entry fresh.
   for (let n = 0; n < 150; n++) await agent.http('GET', `/v1/catalog/service/service-${n}?cached`)
+  await until('no client is connected', async () => socketsOf(agent.child.pid!).every(({ state }) => state === 'other'))
   await agent.kill()
 })
 
@@ -135,6 +137,9 @@ async function requestThatThrows(options: LeakOptions): Promise<void> {
   await agent.stop()
 }
 
-test('exception', () => requestThatThrows({}))
+test('exception', async (t) => {
+  await requestThatThrows({})
+  t.after(() => console.log('cleaned up'))
+})
 
 test('declared exception', () => requestThatThrows({ provokes: { exceptions: 'the profiler is broken on purpose' } }))

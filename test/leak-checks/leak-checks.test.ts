@@ -26,8 +26,8 @@ suite('a test that asserts nothing', { skip }, () => {
       join(import.meta.dirname, 'faulty-agents.fixture.ts'),
     ]
     const env = { NODE_TEST_CONTEXT: '', PROCONSUL_LEAK_PATIENCE_MS: '200' }
-    const { code, stdout } = await runCommand(args, { command: process.execPath, env, timeoutMs: 240_000 })
-    report = stdout
+    const { code, stdout, stderr } = await runCommand(args, { command: process.execPath, env, timeoutMs: 240_000 })
+    report = stdout + stderr
     assert.equal(code, 1, report)
   })
 
@@ -48,8 +48,12 @@ suite('a test that asserts nothing', { skip }, () => {
     })
   }
 
-  test('fails if its agent is a process that logs an exception', () => {
-    assert.match(report, /exceptions: .*Unexpected failure.*TypeError: Cannot read properties of undefined/)
+  test('fails with its file if an agent process shared by the file logs an exception', () => {
+    assert.match(report, /exceptions: .*Cannot read properties of undefined/)
+  })
+
+  test('still runs its own cleanup when it fails', () => {
+    assert.match(report, /^cleaned up$/m)
   })
 
   test('passes if it declares the exception that it provokes', () => {

@@ -83,7 +83,7 @@ export function checkHost(name: string, host: Host, options: LeakOptions): HostC
     await stopAgent()
     const after = await persistent(look(heldAfterStop), options)
     untap()
-    await failTest(name, [...before, ...after, ...loggedExceptions(logged)], options)
+    failTest(name, [...before, ...after, ...loggedExceptions(logged)], options)
   }
 
   let stopping: Promise<void> | undefined

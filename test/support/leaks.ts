@@ -2,7 +2,8 @@
  * The checks that the harness applies to each agent when a test is done with it: nothing is held for clients that have
  * gone, and no exception was logged. A clean agent passes at the first look; only a suspect one is waited for.
  */
-import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
+import { getTestContext } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Resources } from '../../src/host/resource-tracker.ts'
 import type { SocketInfo } from './sockets.ts'
 
@@ -105,11 +106,18 @@ export async function persistent(
   return suspects
 }
 
+/** Failures that no test has taken: they fail the test file. */
+const unreported = new Set<Error>()
+process.on('exit', () => {
+  for (const { message } of unreported) console.error(message)
+  if (unreported.size > 0) process.exitCode = 1
+})
+
 /**
- * Fails the current test, or its file if the test has ended, with an uncaught exception. Rejecting instead would skip the
- * rest of the caller's cleanup and leave other agents running.
+ * Fails the current test after its own cleanup, or else its file. Throwing at once would skip that cleanup and leave
+ * agents running.
  */
-export async function failTest(agent: string, findings: Finding[], { provokes = {} }: LeakOptions): Promise<void> {
+export function failTest(agent: string, findings: Finding[], { provokes = {} }: LeakOptions): void {
   const unexpected = findings.filter(({ kind }) => !provokes[kind])
   if (unexpected.length === 0) return
   const lines = unexpected.slice(0, LISTED_MAX).map(({ kind, detail }) => `${kind}: ${detail}`)
@@ -117,8 +125,13 @@ export async function failTest(agent: string, findings: Finding[], { provokes = 
   const error = new Error(
     [`${agent} failed ${unexpected.length} of the harness's checks:`, ...lines, advice].join('\n'),
   )
-  process.nextTick(() => {
+  unreported.add(error)
+  const context = getTestContext()
+  if (context === undefined || !('after' in context)) return
+  const report = () => {
+    unreported.delete(error)
     throw error
-  })
-  await setImmediate()
+  }
+  // Added from within a hook, it runs after the hooks that the test has yet to add.
+  context.after(() => context.after(report))
 }
