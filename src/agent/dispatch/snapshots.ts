@@ -24,6 +24,7 @@ import { makePipe, slices } from '../raft/install.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { UserSnapshot } from '../raft/restores.ts'
 import { askSnapshot } from '../rpc/snapshot-stream.ts'
+import { releasing } from './releasing.ts'
 import type { Router } from './router.ts'
 
 export interface SnapshotsParts {
@@ -64,7 +65,9 @@ export function makeSnapshots(parts: SnapshotsParts): SnapshotCaller {
       rows.release()
       throw error
     }
-    const archive = releasing(writeArchive({ meta, size, state: state(), now: host.date() }), () => rows.release())
+    const archive = releasing(host, writeArchive({ meta, size, state: state(), now: host.date() }), () =>
+      rows.release(),
+    )
     const LastContact = contact === null ? 0 : Math.round((host.now() - contact) * NANOS_PER_MS)
     return { meta: { Index: meta.index, LastContact, KnownLeader: leader !== null }, archive }
   }
@@ -211,12 +214,4 @@ function refusal(error: unknown): unknown {
   const known = (error as SnapshotError).name === 'SnapshotError'
   const why = known ? error.message : `failed to read snapshot file: ${error.message}`
   return new ConsulError('refused', why, { cause: error })
-}
-
-async function* releasing(chunks: AsyncIterable<Uint8Array>, release: () => void): AsyncGenerator<Uint8Array> {
-  try {
-    yield* chunks
-  } finally {
-    release()
-  }
 }

@@ -1,0 +1,28 @@
+/** Ties a resource to a stream that its consumer may never start. */
+import type { Millis } from '../../base/units.ts'
+import type { Host } from '../../host/host.ts'
+
+/** A generator that is never started does not run its `finally`, as when the client has left before the response. */
+const UNREAD_MS: Millis = 60_000
+
+/** Calls `release` once: when the stream ends, fails or is abandoned, or when nobody starts to read it. */
+export function releasing<T>(
+  host: Pick<Host, 'now' | 'wake'>,
+  chunks: AsyncIterable<T>,
+  release: () => void,
+): AsyncGenerator<T> {
+  let expired = false
+  const cancel = host.wake(host.now() + UNREAD_MS, () => {
+    expired = true
+    release()
+  })
+  return (async function* () {
+    if (expired) throw new Error('the stream was not read in time')
+    cancel()
+    try {
+      yield* chunks
+    } finally {
+      release()
+    }
+  })()
+}
