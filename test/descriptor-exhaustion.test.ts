@@ -110,3 +110,28 @@ suite('out of file descriptors', { skip, timeout: 240_000 }, () => {
     })
   })
 })
+
+test('a durable server applies its first regular expression without a free descriptor', { skip }, async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'proconsul-descriptors-'))
+  const agent = await startAgentProcess([
+    ...['-server', '-bootstrap', '-bind=127.0.0.1', `-data-dir=${folder}`],
+    '-hcl=performance { raft_multiplier = 1 }',
+  ])
+  const established = new Agent({ keepAlive: true, maxSockets: 1 })
+  t.after(async () => {
+    established.destroy()
+    await agent.kill()
+    rmSync(folder, { recursive: true })
+  })
+  async function createQuery(query: object): Promise<string> {
+    const target = { host: '127.0.0.1', port: agent.ports.http, method: 'POST', path: '/v1/query' }
+    const sent = request({ ...target, agent: established })
+    const [response] = await once(sent.end(JSON.stringify({ ...query, Service: { Service: 'web' } })), 'response')
+    return text(response)
+  }
+  await createQuery({ Name: 'plain' })
+  execFileSync('prlimit', [`--pid=${agent.child.pid}`, '--nofile=3:'])
+  const created = await createQuery({ Name: 'geo', Template: { Type: 'name_prefix_match', Regexp: '^geo-(.*)$' } })
+  execFileSync('prlimit', [`--pid=${agent.child.pid}`, '--nofile=1024:'])
+  assert.match(created, /^\{"ID":/)
+})

@@ -9,6 +9,12 @@ import type { RE2JS } from 're2js'
 /** Loaded with the first pattern: its tables of characters would take a twentieth of an agent's start. */
 let engine: typeof import('re2js') | undefined
 
+/** Reads a file on the first call, which fails without a free descriptor. */
+export function loadRegexpEngine(): typeof import('re2js') {
+  engine ??= createRequire(import.meta.url)('re2js') as typeof import('re2js')
+  return engine
+}
+
 /** Of a pattern; reading one takes longer than matching. */
 const LENGTH_MAX = 10_000
 
@@ -55,16 +61,16 @@ const NAMES = /\\Q[\s\S]*?(?:\\E|$)|\\[\s\S]|\[\^?\]?(?:\[:\^?\w+:\]|\\[\s\S]|[^
 
 function compile(pattern: string): RE2JS {
   if (pattern.length > LENGTH_MAX) throw new GoRegexpError('expression too large', pattern)
-  engine ??= createRequire(import.meta.url)('re2js') as typeof import('re2js')
+  const { RE2JS, RE2JSSyntaxException } = loadRegexpEngine()
   try {
-    const program = engine.RE2JS.compile(pattern)
+    const program = RE2JS.compile(pattern)
     // So groups are named since Go 1.22, with which no server of Consul 1.16 was built: they would refuse it.
     if (pattern.includes('(?<') && [...pattern.matchAll(NAMES)].some(([, head]) => head === '?<')) {
       throw new GoRegexpError('invalid or unsupported Perl syntax', '(?<')
     }
     return program
   } catch (error) {
-    if (!(error instanceof engine.RE2JSSyntaxException)) throw error
+    if (!(error instanceof RE2JSSyntaxException)) throw error
     const what = error.getDescription()
     // In Go several groups may have one name.
     if (what === 'duplicate capture group name') {

@@ -3,6 +3,7 @@
  * and the snapshots that keep the log short.
  */
 import { close, type Ends, stop } from '../../base/ends.ts'
+import { loadRegexpEngine } from '../../base/go-regexp.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import type { Log } from '../../base/log.ts'
 import type { ServerId } from '../../base/units.ts'
@@ -78,6 +79,8 @@ export async function openRaft(parts: RaftParts): Promise<RaftState> {
   const { raftProtocol } = config
   const address = joinHostPort(config.advertiseAddr, config.ports.server)
   const self = { id: raftProtocol < 3 ? address : nodeId, address }
+  // Applying a query template compiles a pattern, and applying a log entry must not fail on a file.
+  if (!config.dev) loadRegexpEngine()
   const rows = memoryRows()
   const store = ends.adopt(makeStore(rows), close)
   const memory = ends.adopt(watchMemory({ host, config, onReload: reloads.onReload, rows, log }), stop)
