@@ -50,14 +50,16 @@ suite('audit log', () => {
     fetch(agent.http + path, { method, headers, ...(method === 'PUT' && { body: 'the value' }) })
 
   /** Of the requests for this path, once the last of them is answered. */
-  async function events(endpoint: string): Promise<Event['payload'][]> {
+  async function events(endpoint: string, queryPart = ''): Promise<Event['payload'][]> {
     for (;;) {
       const text = readFileSync(join(folder, 'audit.json'), 'utf8')
       const all = text
         .split('\n')
         .filter(Boolean)
         .map((line) => JSON.parse(line) as Event)
-      const found = all.map(({ payload }) => payload).filter(({ request }) => request.endpoint === endpoint)
+      const found = all
+        .map(({ payload }) => payload)
+        .filter(({ request }) => request.endpoint === endpoint && (request.query ?? '').includes(queryPart))
       if (found.at(-1)?.stage === 'OperationComplete') {
         assert.ok(!text.includes(ROOT) && !text.includes(UNKNOWN) && !text.includes('the value'))
         return found
@@ -123,7 +125,7 @@ suite('audit log', () => {
 
   test('a token inside a followed URL is hidden, although the agent does not know it', async () => {
     for (const name of ['token', '%74oken']) await follow(`/v1/kv/nested?dc=dc1&${name}=${UNKNOWN}`)
-    const { query } = (await events('/v1/follow')).at(-1)!.request
+    const { query } = (await events('/v1/follow', '74oken')).at(-1)!.request
     assert.equal(decodeURIComponent(query!), 'url=/v1/kv/nested?dc=dc1&%74oken=<hidden>')
   })
 

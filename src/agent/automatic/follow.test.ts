@@ -17,7 +17,7 @@ async function follow() {
     const CertPEM = JSON.stringify({ signerId, notBefore, notAfter })
     return { CertPEM, ModifyIndex, ValidBefore: timeOf(notAfter) } as IssuedCert
   }
-  const roots = { Index: 5 } as Certified['roots']
+  const roots = { Index: 5, ActiveRootID: 'first' } as Certified['roots']
   const taken: Certified[] = []
   const begun: number[] = []
   let token = 'first'
