@@ -93,7 +93,7 @@ export async function openSnapshotDisk(
 
     receive: (state) => receive(`received-${++receptions}`, state),
 
-    removeFallback: () => inTurn(() => makeRoom(folder, log)),
+    removeFallback: (name) => inTurn(() => makeRoom(folder, log, name)),
 
     async refresh() {
       let settled = true
@@ -294,9 +294,9 @@ async function removeOld(folder: string): Promise<void> {
 }
 
 /** For the next try: one that is known to be whole is enough when the disk is full. */
-async function makeRoom(folder: string, log: Log): Promise<void> {
+async function makeRoom(folder: string, log: Log, onlyIfNewest?: string): Promise<void> {
   const [newest, ...others] = await snapshotNames(folder)
-  if (newest === undefined || others.length === 0) return
+  if (newest === undefined || others.length === 0 || newest !== (onlyIfNewest ?? newest)) return
   try {
     await verify(join(folder, newest))
     for (const name of others) await rm(join(folder, name), { recursive: true, force: true })

@@ -393,3 +393,17 @@ function asNobody(): () => void {
     rmSync(before, { recursive: true, force: true })
   }
 }
+
+test('the fallback snapshot is removed only for the newest one', () =>
+  withDisk(folder, async (disk) => {
+    const snapshots = await disk.openSnapshots()
+    const state = async function* () {
+      yield bytes('state')
+    }
+    for (const name of ['1-10-1', '1-20-1']) await snapshots.save(name, bytes('meta'), state())
+    const names = () => readdirSync(join(folder, 'raft', 'snapshots')).sort()
+    await snapshots.removeFallback!('1-10-1')
+    assert.deepEqual(names(), ['1-10-1', '1-20-1'])
+    await snapshots.removeFallback!('1-20-1')
+    assert.deepEqual(names(), ['1-20-1'])
+  }))

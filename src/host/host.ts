@@ -265,8 +265,8 @@ export interface SnapshotDisk {
    * Resolves when all of it is durable. Absent where nobody restores from outside.
    */
   receive?(state: AsyncIterable<Uint8Array>): Promise<ReceivedState>
-  /** Frees space: removes all snapshots but the newest, if that is intact. */
-  removeFallback?(): Promise<void>
+  /** Frees space: removes all other snapshots, if this one is intact and the newest. A newer one may yet be discarded. */
+  removeFallback?(name: string): Promise<void>
 }
 
 export interface ReceivedState {

@@ -41,7 +41,7 @@ export interface SnapshotParts {
 
 /** @returns what ends it; resolves when a snapshot that was under way is done */
 export function keepSnapshots(parts: SnapshotParts): () => Promise<void> {
-  const { config, host, replica, log } = parts
+  const { config, host, replica, logDisk, log } = parts
   const meters = snapshotMeters(host.metrics)
   let running: Promise<void> = Promise.resolve()
   let cancel: Cancel = () => {}
@@ -56,6 +56,12 @@ export function keepSnapshots(parts: SnapshotParts): () => Promise<void> {
     return entries >= config.raftSnapshotThreshold || bytes >= LOG_BYTES_MAX
   }
 
+  function snapshot(): Promise<void> {
+    const isFull = replica.isDiskFull()
+    const take = () => takeSnapshot({ ...parts, meters }, isFull)
+    return isFull && logDisk.withReserve !== undefined ? logDisk.withReserve(take) : take()
+  }
+
   function schedule(): void {
     if (stopped) return
     const interval = Math.min(config.raftSnapshotInterval, replica.isDiskFull() ? FULL_LOOK_MS_MAX : LOOK_MS_MAX)
@@ -66,7 +72,7 @@ export function keepSnapshots(parts: SnapshotParts): () => Promise<void> {
       const began = host.now()
       const { entries } = replica.sinceSnapshot()
       failed = undefined
-      running = takeSnapshot({ ...parts, meters })
+      running = snapshot()
         .catch((error: unknown) => {
           failed = { entries, retryAt: host.now() + RETRY_MS }
           log.error('failed to take snapshot', { error: messageOf(error) })
@@ -87,9 +93,8 @@ export function keepSnapshots(parts: SnapshotParts): () => Promise<void> {
 }
 
 /** On a full disk nothing is retained that a restart can do without: no trailing entries, and no fallback snapshot. */
-async function takeSnapshot(parts: SnapshotParts & { meters: SnapshotMeters }): Promise<void> {
-  const { config, host, meters, store, replica, logDisk, snapshots, kept, chunks, log } = parts
-  const isFull = replica.isDiskFull()
+async function takeSnapshot(parts: SnapshotParts & { meters: SnapshotMeters }, isFull: boolean): Promise<void> {
+  const { config, host, meters, store, replica, snapshots, kept, chunks, log } = parts
   const began = host.now()
   const meta = replica.snapshotMeta()
   const id = snapshotId(meta, host.date())
@@ -98,9 +103,8 @@ async function takeSnapshot(parts: SnapshotParts & { meters: SnapshotMeters }): 
   const shown = host.now()
   meters.shown.add(shown - began)
   log.info('starting snapshot up to', { index: meta.index })
-  const save = () => snapshots.save(id, encodeMeta(meta, id), slices(encodeState(rows, meta.index, pending), host))
   try {
-    await (isFull && logDisk.withReserve !== undefined ? logDisk.withReserve(save) : save())
+    await snapshots.save(id, encodeMeta(meta, id), slices(encodeState(rows, meta.index, pending), host))
   } finally {
     rows.release()
   }
@@ -110,7 +114,7 @@ async function takeSnapshot(parts: SnapshotParts & { meters: SnapshotMeters }): 
     kept.newest = meta.index
   }
   replica.snapshotTaken(meta, isFull ? 0 : config.raftTrailingLogs)
-  if (isFull) await snapshots.removeFallback?.()
+  if (isFull) await snapshots.removeFallback?.(id)
   meters.written.add(host.now() - shown)
   meters.taken.add(host.now() - began)
   log.info('snapshot complete up to', { index: meta.index, ms: Math.round(host.now() - began) })
