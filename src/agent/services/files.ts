@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import type { Log } from '../../base/log.ts'
+import { messageOf } from '../../base/message-of.ts'
 import type { PersistFolder } from '../../core/local/local.ts'
 import { DiskError } from '../../host/disk-error.ts'
 import type { Disk } from '../../host/host.ts'
@@ -43,7 +44,7 @@ export function localFiles(
       try {
         await run()
       } catch (error) {
-        log.error('failed to write to the data directory', { error: String(error) })
+        log.error('failed to write to the data directory', { error: messageOf(error) })
         if (ticket !== undefined) failures.set(ticket, { error, skipsRest })
       }
     })

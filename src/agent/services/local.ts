@@ -185,7 +185,7 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
             // The caller gets the error once the registration is undone, on disk too.
             driven.tellNow({ kind: 'written', ticket, ok: false })
             await files.written()
-            settle(ticket)?.refused(error instanceof Error ? error : new Error(String(error)))
+            settle(ticket)?.refused(new ConsulError('refused', messageOf(error), { cause: error }))
           },
         )
         return
