@@ -151,7 +151,7 @@ test('a single server that filled its disk with keys takes writes again once the
     for (let n = 8; await puts(agent, `large/${n}`); n++);
     assert.equal((await agent.http('DELETE', '/v1/kv/large/?recurse')).status, 200)
     if (restarts) {
-      await agent.kill()
+      await agent.kill('SIGKILL')
       agent = await start(0)
     }
     await until('it takes writes', () => puts(agent, 'large/again'))
