@@ -324,6 +324,32 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       }
     })
 
+    test('with an intermediate as the new root, which Vault cannot cross-sign, only by force', async () => {
+      const [local, next] = [configWith(), configWith()]
+      const server = await leading({ local })
+      await vault.api('POST', `sys/mounts/${next.RootPKIPath}`, { type: 'pki' })
+      const generated = await vault.api('POST', `${next.RootPKIPath}/intermediate/generate/internal`, {
+        common_name: 'Issuing CA',
+      })
+      const request = { csr: generated.data.csr, format: 'pem_bundle' }
+      const { certificate } = (await vault.api('POST', `${local.RootPKIPath}/root/sign-intermediate`, request)).data
+      await vault.api('POST', `${next.RootPKIPath}/intermediate/set-signed`, { certificate })
+      await assert.rejects(server.configure(next), /not self-issued.*-force-without-cross-signing/)
+      await server.signs()
+    })
+
+    test('with a warning for a rotated root of the same name', async () => {
+      const local = configWith()
+      const server = await leading({ local })
+      for (const _ of ['first', 'second']) {
+        assert.ok(!server.logged.some((line) => line.includes('its own common name')))
+        const rotated = await vault.api('POST', `${local.RootPKIPath}/root/rotate/internal`, { common_name: 'Root' })
+        await vault.api('POST', `${local.RootPKIPath}/root/replace`, { default: rotated.data.issuer_id })
+        await server.reelect()
+      }
+      assert.ok(server.logged.some((line) => line.includes('its own common name')))
+    })
+
     test('with a rotated root whose predecessor was deleted', async () => {
       const local = configWith()
       const server = await leading({ local })

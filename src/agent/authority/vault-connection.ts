@@ -83,7 +83,7 @@ function redirectTarget(from: string, location: string): string {
 function errorsIn({ reason, body }: ErrandAnswer): string {
   try {
     const { errors } = JSON.parse(Buffer.from(body).toString()) as { errors?: string[] }
-    if (errors?.length) return `${reason}: ${errors.join('; ').slice(0, ERROR_CHARS_MAX)}`
+    if (errors?.length) return `${reason}: ${errors.join('; ').slice(0, ERROR_CHARS_MAX).replace(/\s+/g, ' ').trim()}`
   } catch {
     // The response of a proxy or load balancer.
   }

@@ -28,6 +28,8 @@ export interface VaultFiles {
 }
 
 const SETTING = 'proconsul.vault_credential_dirs'
+const EXEMPTION_ENDS =
+  "; it is exempt only while Vault's address, namespace, auth method and TLS settings stay the same"
 /** Room for a bundle of all public root certificates. */
 const FILE_BYTES_MAX = 4 << 20
 const PATH_CHARS_MAX = 4096
@@ -44,7 +46,10 @@ export async function restrictedFiles(settings: VaultSettings, policy: FilePolic
       other !== undefined && pathsOf(other)[field] === path && hasSameDestination(other, settings)
     if (isInheritedFrom(local)) exempt.add(path)
     else if ((await resolveWithin(allowedDirs, path)) === undefined) {
-      if (!isInheritedFrom(stored)) throw notAllowed(path)
+      if (!isInheritedFrom(stored)) {
+        const wasUsed = [local, stored].some((other) => other !== undefined && pathsOf(other)[field] === path)
+        throw notAllowed(path, ` (${field}${wasUsed ? EXEMPTION_ENDS : ''})`)
+      }
       log.warn(`The stored CA configuration reads a file outside ${SETTING}: add its directory there`, { field, path })
       exempt.add(path)
     }
@@ -127,8 +132,8 @@ async function readRegularFile(path: string): Promise<string> {
   }
 }
 
-function notAllowed(path: string): ConsulError {
-  const advice = `move it, or add its directory to ${SETTING} on every server`
+function notAllowed(path: string, detail = ''): ConsulError {
+  const advice = `move it, or add its directory to ${SETTING} on every server${detail}`
   return new ConsulError(
     'refused',
     `${quoteGo(path)} is outside the directories allowed for Vault credentials: ${advice}`,

@@ -2,7 +2,7 @@
  * An authority whose keys lie in Vault and never leave it: one of its places has the root, another signs leaves by a certificate
  * of that. Source: Consul's agent/connect/ca/provider_vault.go.
  */
-import { randomInt } from 'node:crypto'
+import { randomInt, X509Certificate } from 'node:crypto'
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
@@ -22,6 +22,13 @@ export interface VaultParts extends VaultClientDeps {
 
 /** Under which leaves are signed: real servers use the same. */
 const ROLE = 'leaf-cert'
+
+const NOT_SELF_ISSUED =
+  'Vault cannot cross-sign the new CA certificate, since it is an intermediate and not self-issued. ' +
+  'ForceWithoutCrossSigning (-force-without-cross-signing) rotates without; services may then fail until they have the new roots'
+const SAME_SUBJECT =
+  'The new root has the subject of the previous one: peers that use OpenSSL reject new certificates until they have the new roots. ' +
+  'Give each root its own common name'
 
 const span = (ms: Millis) => formatGoDuration(ms * NANOS_PER_MS)
 
@@ -149,7 +156,12 @@ export async function vaultProvider(parts: VaultParts, configuration: CaConfigur
     },
     signAuthority: async (csr) => `${await signedByRoot(csr, { max_path_length: 0 })}\n`,
     async crossSign(certificate, by) {
-      const signed = await vault.write(root, `${await issuerPath(by)}/sign-self-issued`, { certificate })
+      const next = new X509Certificate(certificate)
+      if (next.issuer !== next.subject) throw new ConsulError('refused', NOT_SELF_ISSUED)
+      // Vault gives the result its own key as authority key ID, so that OpenSSL takes it for self-signed.
+      if (next.subject === new X509Certificate(by).subject) log.warn(SAME_SUBJECT)
+      const path = `${await issuerPath(by)}/sign-self-issued`
+      const signed = await vault.write(root, path, { certificate: next.toString() })
       return `${textOf(signed, 'certificate')}\n`
     },
     renew: (_, sign) => renewSigning(sign),

@@ -166,7 +166,9 @@ async function reloadByItself(
     changed() {
       host.log.info('the configuration has changed: reading it again')
       agent.reload().catch((error: unknown) => {
-        host.log.error('the changed configuration cannot be taken up: all stays as it was', { error: messageOf(error) })
+        host.log.error('automatic reload failed; the previous configuration stays in effect', {
+          error: messageOf(error),
+        })
       })
     },
   })

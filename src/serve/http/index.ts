@@ -9,6 +9,7 @@ import type { Log } from '../../base/log.ts'
 import { both, type Instrument, type Metrics } from '../../base/metrics.ts'
 import { NANOS_PER_MS, type Nanos } from '../../base/units.ts'
 import type { Host, HttpHandler, HttpRequest, HttpResponse } from '../../host/host.ts'
+import { isGoingDown } from '../../model/errors.ts'
 import { acceptsGzip, gzipChunks } from '../../wire/archive/gzip.ts'
 import type { Backend } from '../backend.ts'
 import { bodyLimit, bodyTooLarge, type ConfiguredLimits, KV_ROUTE, TXN_ROUTE } from './body-limits.ts'
@@ -255,8 +256,8 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
 
   function fail(exchange: Exchange, error: unknown): HttpResponse {
     const { status, text, unexpected } = failureOf(error)
-    // A call that was given up because its asker went away is no error.
-    if ((status >= 500 || status === 403) && !exchange.left) complain(exchange, text)
+    // A request that ends because its client has left, or because an agent stops, is no error.
+    if ((status >= 500 || status === 403) && !exchange.left && !isGoingDown(error)) complain(exchange, text)
     if (unexpected) log.error('Unexpected failure', { error: error instanceof Error ? error.stack : String(error) })
     const response = plain(status, text)
     if (exchange.metaOnFailure) pushMeta(response.headers, NO_META)
