@@ -18,6 +18,8 @@ interface TcpRow {
   inode: string
 }
 
+/** Standard streams and the report pipe come from the test, whose network namespace, and so whose tables, may be another. */
+const INHERITED_FD_MAX = 3
 const LISTEN = '0A'
 const CLOSE_WAIT = '08'
 /** Of a socket that no process holds any more. */
@@ -28,7 +30,7 @@ const OTHER_TABLES = { udp: 9, udp6: 9, netlink: 9, unix: 6 }
 export function socketsOf(pid: number): SocketInfo[] {
   const held = orElse(() => readdirSync(`/proc/${pid}/fd`), []).flatMap((fd) => {
     const [, inode] = /^socket:\[(\d+)\]$/.exec(orElse(() => readlinkSync(`/proc/${pid}/fd/${fd}`), '')) ?? []
-    return inode === undefined ? [] : [{ fd: Number(fd), inode }]
+    return inode === undefined || Number(fd) <= INHERITED_FD_MAX ? [] : [{ fd: Number(fd), inode }]
   })
   const tcp = [...table(pid, 'tcp'), ...table(pid, 'tcp6')].map(
     (row): TcpRow => ({ local: address(row[1]!), remote: address(row[2]!), state: row[3]!, inode: row[9]! }),
