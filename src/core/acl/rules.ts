@@ -5,7 +5,7 @@
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { ConsulError } from '../../model/errors.ts'
-import { HclError, type HclObject, type HclValue, parseHcl } from '../../wire/hcl/hcl.ts'
+import { HclError, type HclObject, type HclValue, hiddenAfterCr, parseHcl } from '../../wire/hcl/hcl.ts'
 import type { Resource } from './authorizer.ts'
 
 export const LEVELS = ['read', 'list', 'write', 'deny'] as const
@@ -26,7 +26,7 @@ const WHOLE = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const
 const NAMED = ['agent', 'event', 'key', 'node', 'query', 'service', 'session'] as const
 
 /**
- * @param onRepeatedKey called with a description if a block assigns a key twice; the last value counts
+ * @param onRepeatedKey called with a description if a block assigns a key different values; the last value counts
  * @throws ConsulError refused, that names what is wrong and where
  */
 export function parseRules(text: string, onRepeatedKey?: (problem: string) => void): Rule[] {
@@ -48,18 +48,42 @@ export function parseRules(text: string, onRepeatedKey?: (problem: string) => vo
   return rules
 }
 
+/**
+ * New rules must also be unambiguous; stored ones keep the meaning that `parseRules` gives them.
+ * @throws ConsulError refused
+ */
+export function validateNewRules(text: string): void {
+  const hidden = parsing(() => hiddenAfterCr(text))
+  if (hidden !== undefined) {
+    throw refused(
+      `Failed to parse ACL rules: At ${hidden.line}:${hidden.column}: a carriage return (CR) alone does not end a comment, ` +
+        'so the text after it would be ignored; end lines with LF or CR LF',
+    )
+  }
+  parseRules(text, (problem) => {
+    throw refused(`Failed to parse ACL rules: ${problem}; remove one of the two`)
+  })
+}
+
 /** For a stored policy, which keeps working. */
 export function repeatedKeyWarning(policyName: string, problem: string): string {
   return `ACL policy ${quoteGo(policyName)} repeats a key (${problem}): the last value counts; remove the others`
 }
 
 function read(text: string, onRepeatedKey: ((problem: string) => void) | undefined): HclObject {
-  try {
-    return parseHcl(text, {
+  return parsing(() =>
+    parseHcl(text, {
       // A stored policy must grant the same on every server, Consul's included.
       commentsEndAtLf: true,
-      onRepeatedKey: (key, { line, column }) => onRepeatedKey?.(`At ${line}:${column}: ${quoteGo(key)} is set twice`),
-    })
+      onRepeatedKey: (key, { line, column }) =>
+        onRepeatedKey?.(`At ${line}:${column}: ${quoteGo(key)} is set twice with different values`),
+    }),
+  )
+}
+
+function parsing<T>(parse: () => T): T {
+  try {
+    return parse()
   } catch (error) {
     if (error instanceof HclError) throw refused(`Failed to parse ACL rules: ${error.message}`)
     throw error

@@ -4,7 +4,7 @@ import { uuidFault } from '../../base/uuid.ts'
 import type { AclPolicy, AclRole } from '../../model/acl.ts'
 import { BUILTIN_POLICIES } from '../../model/acl-policies.ts'
 import { ROLE_NAME } from '../acl/names.ts'
-import { parseRules, repeatedKeyWarning } from '../acl/rules.ts'
+import { parseRules, repeatedKeyWarning, validateNewRules } from '../acl/rules.ts'
 import { policyHash, roleHash } from '../store/acl-hash.ts'
 import { policyNamed, roleNamed, shownRole } from '../store/acl-reads.ts'
 import type { ReadTxn } from '../store/rows.ts'
@@ -37,11 +37,9 @@ export const aclPolicyMethods = {
       demand(can, 'acl', 'write', '')
       const ID = vetPolicy(txn, asked, env)
       const unchanged = policy(txn, ID)?.Rules === asked.Rules
-      const Rules = unchanged ? asked.Rules.replace(BYTE_ORDER_MARK, '') : portableRules(asked.Rules)
-      parseRules(Rules, (problem) => {
-        if (!unchanged) throw refused(`Failed to parse ACL rules: ${problem}; remove one of the two`)
-        env.warn?.(repeatedKeyWarning(asked.Name, problem))
-      })
+      const Rules = asked.Rules.replace(BYTE_ORDER_MARK, '')
+      if (unchanged) parseRules(Rules, (problem) => env.warn?.(repeatedKeyWarning(asked.Name, problem)))
+      else validateNewRules(Rules)
       const Policy = { ...asked, ID, Rules }
       return { command: { type: 'ACLPolicySet', body: { Policies: [{ ...Policy, Hash: policyHash(Policy) }] } } }
     },
@@ -164,13 +162,8 @@ export const aclRoleMethods = {
 const policy = (txn: ReadTxn, id: string): AclPolicy | undefined => txn.get('acl-policies', fold(id))
 const role = (txn: ReadTxn, id: string): AclRole | undefined => txn.get('acl-roles', fold(id))
 
+/** Consul's servers reject rules that begin with one. */
 const BYTE_ORDER_MARK = /^\ufeff/
-
-/** Servers of Consul reject a byte-order mark, and let a comment swallow the lines after it that end in CR alone. */
-function portableRules(rules: string): string {
-  const text = rules.replace(BYTE_ORDER_MARK, '')
-  return /#|\/\//.test(text) ? text.replace(/\r(?!\n)/g, '\n') : text
-}
 
 /** @returns its id, a new one where it has none */
 function vetPolicy(txn: ReadTxn, asked: AclPolicy, env: Env): string {

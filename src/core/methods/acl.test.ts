@@ -22,11 +22,12 @@ suite('tokens and policies', () => {
     assert.equal(Rules, 'acl = "read"')
   })
 
-  test('new rules that repeat a key are refused', () => {
+  test('new rules that give a key different values are refused', () => {
     const { call } = makeCluster()
     const set = (Rules: string) => call('ACL.PolicySet', { Policy: { ...POLICY, Rules } })
     for (const rules of [
       'acl = "read"\nacl = "write"',
+      'acl = "read"\nacl = "read"\nacl = "write"',
       'operator = "deny"\n"OPERATOR" = "write"',
       'key "a" { policy = "deny" Policy = "write" }',
       'service "a" { policy = "read" intentions = "deny" intentions = "write" }',
@@ -38,6 +39,18 @@ suite('tokens and policies', () => {
     }
     // Repeated blocks merge by precedence, as those of several policies do.
     assert.ok(set('key "a" { policy = "deny" }  key "a" { policy = "write" }  key "b" { policy = "read" }').ID)
+  })
+
+  test('a key may be repeated with the same value, as in the connect-inject policy of the Helm chart', () => {
+    for (const Rules of [
+      'operator = "write"\nacl = "write"\nnode_prefix "" { policy = "write" }\nacl = "write"',
+      'acl = "write"\nkey "a" { policy = "read" Policy = "read" }',
+      '{"acl": "write", "acl": "write"}',
+    ]) {
+      const policy = makeCluster().call('ACL.PolicySet', { Policy: { ...POLICY, Rules } })
+      assert.equal(policy.Rules, Rules)
+      assert.ok(makeCompiler('deny', assert.fail)([policy], '').allowed('acl', 'write', ''))
+    }
   })
 
   test('stored or replicated rules that repeat a key keep working, with a warning', () => {
@@ -56,11 +69,38 @@ suite('tokens and policies', () => {
     )
   })
 
-  test('a comment does not swallow new rules whose lines end in CR, and stored ones grant no more than before', () => {
+  test('new rules are refused if a comment that ends in CR alone hides some of them', () => {
+    for (const Rules of [
+      '# secrets\rkey "a" { policy = "write" }\r',
+      'key_prefix "" { policy = "write" }\n// secrets\rkey "a" { policy = "deny" }\n',
+      'key "a" { # secrets\r policy = "deny"\r}\r',
+      '# one\r# two\racl = "read"',
+    ]) {
+      const set = () => makeCluster().call('ACL.PolicySet', { Policy: { ...POLICY, Rules } })
+      assert.throws(set, /At \d+:\d+: .*carriage return \(CR\)/, Rules)
+    }
+  })
+
+  test('a CR that hides nothing is accepted, and stored as it is', () => {
+    for (const Rules of [
+      '# one\r\nacl = "read"\r\n',
+      'acl = "read"\roperator = "read"\r# end\r',
+      '# one\r# two\r\r\nacl = "read"',
+      '/* one\r */ key "#a\rb" { policy = "read" }',
+      '{"acl": "read",\r"key": {"#": {"policy": "read"}}\r}',
+    ]) {
+      assert.equal(makeCluster().call('ACL.PolicySet', { Policy: { ...POLICY, Rules } }).Rules, Rules)
+    }
+  })
+
+  test('stored rules keep their meaning where a comment ends in CR alone, also when the policy is renamed', () => {
+    const { call, apply } = makeCluster()
     const Rules = '# secrets\rkey "a" { policy = "write" }\r'
-    const mayWrite = (policy: AclPolicy) => makeCompiler('deny')([policy], '').allowed('key', 'write', 'a')
-    assert.equal(mayWrite(makeCluster().call('ACL.PolicySet', { Policy: { ...POLICY, Rules } })), true)
-    assert.equal(mayWrite({ ...POLICY, Rules }), false)
+    const stored = { ...POLICY, ID: '10000000-0000-0000-0000-000000000000', Rules }
+    apply({ type: 'ACLPolicySet', body: { Policies: [stored] } })
+    const renamed: AclPolicy = call('ACL.PolicySet', { Policy: { ...stored, Name: 'renamed' } })
+    assert.equal(renamed.Rules, Rules)
+    assert.equal(makeCompiler('deny')([renamed], '').allowed('key', 'write', 'a'), false)
   })
 
   test('tokens that have expired are shown to nobody, though they are still there', () => {

@@ -7,7 +7,7 @@
 import { treeOfJson } from './json-tree.ts'
 import { literalText, literalValue, readFloat, readInteger } from './literals.ts'
 import { type Item, type Literal, type Node, parseTree } from './parse.ts'
-import { HclError, type Position, type Token } from './tokens.ts'
+import { HclError, type Position, type Token, Tokens } from './tokens.ts'
 
 export { HclError } from './tokens.ts'
 
@@ -24,31 +24,50 @@ export class HclBlocks extends Array<HclObject> {}
 /** No configuration is as large; what is, is a mistake or an attack. */
 const HCL_CHARS_MAX = 32 * 1024 * 1024
 
+const JSON_START = /^\s*\{/
+
 export interface HclOptions {
   /** CR alone does not end a comment: for texts that must mean here what they mean to Consul. */
   commentsEndAtLf?: boolean
-  /** Called with the first key that is assigned twice in one block, in any letter case. Its last value counts. */
+  /** Called with the first key that is assigned different values in one block, in any letter case. Its last value counts. */
   onRepeatedKey?(key: string, at: Position): void
 }
 
 /** @throws HclError, with line and column */
 export function parseHcl(text: string, { commentsEndAtLf, onRepeatedKey }: HclOptions = {}): HclObject {
   if (text.length > HCL_CHARS_MAX) throw new HclError({ line: 1, column: 1 }, `longer than ${HCL_CHARS_MAX} characters`)
-  const items = /^\s*\{/.test(text) ? treeOfJson(text) : parseTree(text, commentsEndAtLf)
+  const items = JSON_START.test(text) ? treeOfJson(text) : parseTree(text, commentsEndAtLf)
   const root = objectOf('root', items, emptyObject(), NOWHERE)
   const repeated = onRepeatedKey && repeatedKey(items)
   if (repeated !== undefined) onRepeatedKey?.(keyText(repeated), repeated)
   return root
 }
 
+/**
+ * The first token that `commentsEndAtLf` turns into part of a comment, if there is one.
+ * @throws HclError for characters that no HCL text may contain
+ */
+export function hiddenAfterCr(text: string): Position | undefined {
+  if (JSON_START.test(text) || !/\r(?!\n)/.test(text)) return undefined
+  const [toCr, toLf] = [new Tokens(text), new Tokens(text, true)]
+  for (;;) {
+    const [token, other] = [toCr.next(), toLf.next()]
+    if (token.line !== other.line || token.column !== other.column) return token
+    if (token.type === 'EOF' || token.type === 'ILLEGAL') return undefined
+  }
+}
+
 function repeatedKey(items: readonly Item[]): Token | undefined {
-  const assigned = new Set<string>()
+  const assigned = new Map<string, string>()
   for (const item of items) {
     if (item.value.kind !== 'literal') {
       const inner = repeatedKeyWithin(item.value)
       if (inner !== undefined) return inner
-    } else if (assigned.has(labelOf(item))) return item.keys[0]
-    else assigned.add(labelOf(item))
+      continue
+    }
+    const written = `${item.value.type} ${item.value.text}`
+    if ((assigned.get(labelOf(item)) ?? written) !== written) return item.keys[0]
+    assigned.set(labelOf(item), written)
   }
   return undefined
 }
