@@ -61,3 +61,8 @@ export function errorFromText(text: string, options?: ErrorOptions): ConsulError
   const code = KNOWN_TEXTS.find(([, known]) => text.includes(known.text))?.[0] ?? 'refused'
   return new ConsulError(code, text, options)
 }
+
+/** The token is unknown or lacks a permission. */
+export function isAclError(code: ErrorCode): boolean {
+  return code === 'permission-denied' || code === 'acl-not-found'
+}

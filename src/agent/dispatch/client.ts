@@ -8,7 +8,7 @@ import { messageOf } from '../../base/message-of.ts'
 import type { TokenBucket } from '../../base/token-bucket.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { ConsulError, isAclError } from '../../model/errors.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
 import type { SnapshotCaller } from '../../model/snapshot.ts'
@@ -79,7 +79,9 @@ export function clientDispatch(parts: ClientDispatchParts): ClientDispatch {
         if (context.signal?.aborted) throw forwarded(error)
         const failure = forwarded(error) as Error
         host.metrics.counter('client.rpc.failed', { server: server.name }).add(1)
-        log.error('RPC failed to server', { method, server: server.address, error: failure.message })
+        // An ACL denial is no failure of the server, and the caller reports it.
+        const level = error instanceof ConsulError && isAclError(error.code) ? 'debug' : 'error'
+        log[level]('RPC failed to server', { method, server: server.address, error: failure.message })
         if (error instanceof ConnectionLost || mayRetry(method, error, 'retry-elsewhere')) router.failed(server)
         // Gossip counts all of them as failed: each was tried in case that gossip is late, and none is waited for.
         if (server.failed && tries >= servers.length && error instanceof ConnectionLost && !error.sent) {

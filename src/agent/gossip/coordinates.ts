@@ -58,7 +58,7 @@ export function sendCoordinates(parts: CoordinatesParts): () => void {
     } catch (error) {
       if (stopped) return
       if (error instanceof ConsulError && error.code === 'permission-denied') {
-        log.warn('Coordinate update blocked by ACLs', { accessorID: await accessor(Token) })
+        log.warn('Coordinate update blocked by ACLs', { accessorID: await accessor(Token), error: error.message })
       } else log.error('Coordinate update error', { error: messageOf(error) })
     }
   }

@@ -15,7 +15,7 @@ import {
 } from '../../core/local/local.ts'
 import { drive } from '../../host/drive.ts'
 import type { Disk, Host } from '../../host/host.ts'
-import { ConsulError, type ErrorCode } from '../../model/errors.ts'
+import { ConsulError, isAclError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { Self } from '../../serve/backend.ts'
 import { accessorOf, type FindRights } from '../acl/rights.ts'
@@ -204,7 +204,7 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
       (reply) => driven.tell({ kind: 'reply', id, reply }),
       async (error: unknown) => {
         const code = error instanceof ConsulError ? error.code : 'refused'
-        if (isRefusal(code)) host.metrics.counter(`acl.blocked.${whatOf(method, args)}`).add(1)
+        if (isAclError(code)) host.metrics.counter(`acl.blocked.${whatOf(method, args)}`).add(1)
         const accessor = code === 'permission-denied' ? await accessorOf(parts.rights, args.Token ?? '') : ''
         driven.tell({ kind: 'failed', id, code, message: messageOf(error), accessor })
       },
@@ -248,7 +248,9 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
     for (const id of [...questions.keys()]) abandon(questions, id)
   })
   tokens.onChange((kind) => {
-    if (kind === 'agent' || kind === 'default') driven.tell({ kind: 'tokens-changed' })
+    if (kind === 'agent' || kind === 'default' || kind === 'config_file_service_registration') {
+      driven.tell({ kind: 'tokens-changed' })
+    }
   })
   const restored = await files.read()
   const loaded = load(config)
@@ -311,10 +313,6 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
     leaving: () => driven.tellNow({ kind: 'stop' }),
     flush: () => files.written(),
   }
-}
-
-function isRefusal(code: ErrorCode): boolean {
-  return code === 'permission-denied' || code === 'acl-not-found'
 }
 
 /** What a call tells the catalog, as Consul's figures name it. */

@@ -118,7 +118,7 @@ suite('local: failures', () => {
       accessor: 'of-weak',
     })
     assert.deepEqual(bench.read().slice(-1), [
-      'warn Service registration blocked by ACLs {"service":"web","accessorID":"of-weak"}',
+      'warn Service registration blocked by ACLs {"service":"web","accessorID":"of-weak","error":"Permission denied"}',
     ])
     assert.equal(bench.calls.length, 0)
     bench.wake().settle()

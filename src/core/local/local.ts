@@ -121,6 +121,7 @@ export function makeLocal(options: LocalOptions): Local {
       case 'leader-changed':
         return sync.leaderChanged(now)
       case 'tokens-changed':
+        registry.tokensChanged()
         return sync.tokensChanged(now)
       case 'cluster-size':
         return sync.clusterSize(input.nodes)

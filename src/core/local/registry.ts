@@ -43,6 +43,7 @@ import {
 } from './persisted.ts'
 import { sameData } from './same.ts'
 import type { LocalState } from './state.ts'
+import { registrationToken } from './tokens.ts'
 import type { Previous, UndoLog } from './undo.ts'
 
 /** How a check came to be: over the API, or from the configuration by itself or with its service. */
@@ -65,6 +66,8 @@ export interface Registry {
   load(now: Instant, definitions: LocalDefinitions): Refusal
   /** What configuration entries say of a service now. */
   centralDefaults(id: string, defaults: CentralDefaults): void
+  /** Central configuration is read with the agent's new tokens. */
+  tokensChanged(): void
   maintain(now: Instant, wish: { service: string; enable: boolean; reason: string; token: string }): Refusal
 }
 
@@ -129,7 +132,18 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     const merged = mergedService(service, defaults)
     state.setService(id, { service: merged, token, deleted: false, definition, registered: service, defaults })
     if (told !== undefined) persist('services/configs', id, persistedDefaults(id, told))
-    emit({ kind: 'follow-defaults', id, question: centralQuestion(service, token, settings.datacenter) })
+    follow(id)
+  }
+
+  function follow(id: string): void {
+    const entry = state.services.get(id)
+    if (entry?.registered === undefined || entry.deleted) return
+    const token = registrationToken(entry, settings.tokens)
+    emit({ kind: 'follow-defaults', id, question: centralQuestion(entry.registered, token, settings.datacenter) })
+  }
+
+  function tokensChanged(): void {
+    for (const id of state.services.keys()) follow(id)
   }
 
   function unfollow(id: string): void {
@@ -397,6 +411,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
   return {
     load,
     centralDefaults,
+    tokensChanged,
     maintain,
     addService: (now, registration) => addService(now, registration),
     removeService,

@@ -8,7 +8,7 @@
 import type { Random } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { IndexedNodeServiceList, NodeSpecificRequest, RegisterRequest } from '../../model/catalog.ts'
-import type { ErrorCode } from '../../model/errors.ts'
+import { isAclError } from '../../model/errors.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { IndexedHealthChecks } from '../../model/health-methods.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
@@ -17,6 +17,7 @@ import { compareChecks, compareServices } from './compare.ts'
 import type { LocalContext, LocalInput, SyncMethod } from './messages.ts'
 import { sameNodeInfo } from './same.ts'
 import type { CheckEntry, LocalState, ServiceEntry } from './state.ts'
+import { registrationToken } from './tokens.ts'
 
 const RETRY_MS = 15_000
 /** A leader that appears is not greeted by all nodes in the same moment. */
@@ -66,9 +67,6 @@ type Sent =
   | { kind: 'delete-service'; id: string; entry: ServiceEntry }
   | { kind: 'delete-check'; id: string; entry: CheckEntry }
   | { kind: 'evict'; id: string }
-
-/** What says by which token an entry reaches the catalog. */
-type Speaking = Pick<ServiceEntry, 'token' | 'definition'> & Pick<CheckEntry, 'configured'>
 
 export function makeSync(context: LocalContext, state: LocalState, checks: Checks, random: Random): Sync {
   const { settings, emit, log } = context
@@ -217,11 +215,7 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
   /** What is taken away, too, is so by the agent: the token that it came by may be gone. */
   const agentToken = (): string => settings.tokens?.agent() ?? ''
 
-  function writingToken({ token, definition, configured }: Speaking): string {
-    if (token !== '' || settings.tokens === undefined) return token
-    const isConfigured = definition !== undefined || configured === true
-    return (isConfigured && settings.tokens.configured()) || settings.tokens.user()
-  }
+  const writingToken = (entry: ServiceEntry | CheckEntry): string => registrationToken(entry, settings.tokens)
 
   function readArgs(): NodeSpecificRequest {
     return {
@@ -336,27 +330,27 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
   }
 
   /** To try again before the next full comparison would be refused again. */
-  function blocked(sent: Sent, accessorID: string): boolean {
+  function blocked(sent: Sent, accessorID: string, error: string): boolean {
     switch (sent.kind) {
       case 'node':
         state.nodeDirty = false
-        log('warn', 'Node info update blocked by ACLs', { node: settings.nodeId, accessorID })
+        log('warn', 'Node info update blocked by ACLs', { node: settings.nodeId, accessorID, error })
         return true
       case 'service':
         cleanService(sent.id, sent.entry, sent.checks)
-        log('warn', 'Service registration blocked by ACLs', { service: sent.id, accessorID })
+        log('warn', 'Service registration blocked by ACLs', { service: sent.id, accessorID, error })
         return true
       case 'check':
         cleanCheck(sent.id, sent.check)
-        log('warn', 'Check registration blocked by ACLs', { check: sent.id, accessorID })
+        log('warn', 'Check registration blocked by ACLs', { check: sent.id, accessorID, error })
         return true
       case 'delete-service':
         state.dirtyServices.delete(sent.id)
-        log('warn', 'Service deregistration blocked by ACLs', { service: sent.id, accessorID })
+        log('warn', 'Service deregistration blocked by ACLs', { service: sent.id, accessorID, error })
         return true
       case 'delete-check':
         state.dirtyChecks.delete(sent.id)
-        log('warn', 'Check deregistration blocked by ACLs', { check: sent.id, accessorID })
+        log('warn', 'Check deregistration blocked by ACLs', { check: sent.id, accessorID, error })
         return true
       default:
         return false
@@ -430,7 +424,7 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
       else if (sent.kind === 'delete-check' && message.includes('Unknown check')) forgetCheck(sent.id, sent.entry)
       else if (sent.kind === 'evict')
         log('warn', 'Deregistering outdated entry failed.', { id: sent.id, error: message })
-      else if (!(isAclError(code) && (evict(current, sent) || blocked(sent, accessor)))) {
+      else if (!(isAclError(code) && (evict(current, sent) || blocked(sent, accessor, message)))) {
         refuse(sent, message)
         current.failure ??= message
       }
@@ -451,8 +445,4 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
 export function scaleFactor(nodes: number): number {
   if (nodes <= SCALE_NODES) return 1
   return Math.ceil(Math.log2(nodes) - Math.log2(SCALE_NODES)) + 1
-}
-
-function isAclError(code: ErrorCode): boolean {
-  return code === 'permission-denied' || code === 'acl-not-found'
 }
