@@ -58,6 +58,8 @@ export interface HttpRequest {
   remote: Address
   /** Between two events of one answer, at least: set for requests that the agent makes of itself. */
   eventsApartMs?: number
+  /** Set when the agent retries a request of its own: the error of the last attempt, which is in the log already. */
+  previousError?: string | undefined
   /** Calls back once if the asker goes away before the answer. */
   onGone(run: () => void): void
 }

@@ -31,6 +31,7 @@ export interface Call {
 
 export interface TestDoor {
   handle: HttpHandler
+  readonly backend: Backend
   /** What was asked of the backend by `call`. */
   calls: Call[]
   /** Takes the place of an answer, for methods that it names. */
@@ -109,6 +110,9 @@ export function makeDoor(given: DoorOptions = {}): TestDoor {
   const measured = new Registry(naming, 0)
   const door: TestDoor = {
     handle: () => ({ status: 500, headers: [] }),
+    get backend() {
+      return backend
+    },
     calls,
     answers,
     mistakes,

@@ -4,8 +4,8 @@
  *
  * Each read is a request of its own, with the caller's token unless its URL has one, and is authorized and audited as such.
  * Reads that can block are followed by sse.ts and reported at most twice a second; the others are polled every second and
- * reported when their response differs. Each event names its read, so that one failure does not end the rest. The event's ID
- * holds the position of every read, from which a reconnecting client resumes.
+ * reported when their response differs. Each event names its read, so that one failure does not end the rest; a failed
+ * read is retried with backoff. The event's ID holds the position of every read, from which a reconnecting client resumes.
  */
 import type { HttpRequest, HttpResponse } from '../../host/host.ts'
 import { badRequest, failureOf } from './errors.ts'
@@ -19,8 +19,12 @@ import { openStream, type Stream } from './stream.ts'
 /** More than any page shows; each costs what a blocking query does. */
 const READS_MAX = 32
 const EVENTS_MAX = 256
-/** Between two looks at what cannot block, and before a read that has failed is tried again. */
+/** Polling interval of reads that cannot block, and the first backoff after a failure. */
 const PAUSE_MS = 1000
+/** Longest backoff after a refusal (4xx), which lasts until somebody changes something. */
+const REFUSED_BACKOFF_MS_MAX = 30_000
+/** Longest backoff after any other failure: the web UI must recover soon after an outage. */
+const OUTAGE_BACKOFF_MS_MAX = 4000
 /** Nobody sees more, and what changes all the time would keep the agent busy. */
 const EVENTS_APART_MS = 500
 /** So often something is sent, so that nobody between the two takes the connection for dead. */
@@ -30,6 +34,8 @@ interface Read {
   url: string
   /** What to go on from; "" for nothing yet. */
   mark: string
+  /** Set while the read keeps failing with the same error. */
+  failure?: { error: string; backoffMs: number; retryAt: number } | undefined
 }
 
 /** @throws HttpError */
@@ -56,10 +62,12 @@ export async function followMany(exchange: Exchange): Promise<HttpResponse> {
   void signLife(exchange, stream)
   // With a token that is invalid from the start the reads fail and the stream stays: ending it would make clients reconnect in a loop.
   let wasValid = false
-  const noteValid = () => {
+  const tokenResolved = () => {
+    // The token has changed, and may now be allowed what was refused.
+    if (wasValid) for (const { failure } of reads) if (failure !== undefined) failure.retryAt = 0
     wasValid = true
   }
-  onRevoked(exchange, noteValid, stream.gone, (error) => {
+  onRevoked(exchange, tokenResolved, stream.gone, (error) => {
     if (!wasValid) return
     for (const read of reads) read.mark = ''
     for (const at of reads.keys()) tell(at, 'failure', JSON.stringify(failureOf(error).text))
@@ -83,13 +91,23 @@ const NOT_FOLLOWABLE = ['/v1/follow', '/v1/agent/monitor', '/v1/agent/metrics/st
 type Kind = 'value' | 'not-found' | 'failure' | 'too-large'
 /** @param body JSON on one line */
 type Tell = (kind: Kind, body: string) => void
+type Fail = (status: number, error: string) => void
 
 async function followOne(exchange: Exchange, stream: Stream, read: Read, tell: Tell): Promise<void> {
-  const { self, stopping } = exchange.backend
+  const { backend } = exchange
+  const { self, stopping } = backend
   let last: [Kind, string] | undefined
   const tellChange: Tell = (kind, body) => {
     if (last?.[0] !== kind || last[1] !== body) tell(kind, body)
     last = [kind, body]
+  }
+  const fail: Fail = (status, error) => {
+    const maxMs = status >= 400 && status < 500 && status !== 429 ? REFUSED_BACKOFF_MS_MAX : OUTAGE_BACKOFF_MS_MAX
+    const backoffMs = read.failure?.error === error ? Math.min(2 * read.failure.backoffMs, maxMs) : PAUSE_MS
+    read.failure = { error, backoffMs, retryAt: backend.now() + backoffMs }
+    // The next success is reported even if the data is unchanged.
+    read.mark = ''
+    tellChange('failure', JSON.stringify(error))
   }
   while (!stream.gone.aborted) {
     const done = new AbortController()
@@ -99,24 +117,28 @@ async function followOne(exchange: Exchange, stream: Stream, read: Read, tell: T
       const response = await exchange.door.ask(subRequest(exchange, done.signal, read))
       if (response.headers.includes('text/event-stream')) {
         last = undefined
-        if (!(await passOn(response, read, tell))) return
+        if (!(await passOn(response, read, tell, fail))) return
       } else {
         const text = await textOf(response)
         if (response.status === 500 && text.trim() === TOO_LARGE) return tell('too-large', JSON.stringify(TOO_LARGE))
-        // The next success is reported even if the data is unchanged.
-        read.mark = ''
-        if (response.status === 200) tellChange('value', jsonOf(response, text))
-        else tellChange(response.status === 404 ? 'not-found' : 'failure', JSON.stringify(text))
+        if (response.status === 200 || response.status === 404) {
+          read.mark = ''
+          read.failure = undefined
+          if (response.status === 200) tellChange('value', jsonOf(response, text))
+          else tellChange('not-found', JSON.stringify(text))
+        } else fail(response.status, text)
       }
     } catch (error) {
-      const { text } = failureOf(error)
+      const { status, text } = failureOf(error)
       if (text === TOO_LARGE) return tell('too-large', JSON.stringify(TOO_LARGE))
-      tellChange('failure', JSON.stringify(text))
+      fail(status, text)
     } finally {
       stream.gone.removeEventListener('abort', abort)
       abort()
     }
-    await self.nextChange(PAUSE_MS, stream.gone)
+    // A change on this agent ends a polling interval early, but not a backoff.
+    do await self.nextChange(PAUSE_MS, stream.gone)
+    while (backend.now() < (read.failure?.retryAt ?? 0) && !stream.gone.aborted && !stopping.aborted)
     if (stopping.aborted) return stream.end()
   }
 }
@@ -125,7 +147,7 @@ async function followOne(exchange: Exchange, stream: Stream, read: Read, tell: T
  * Events of one read, as sse.ts writes them: whole ones, each of a few lines.
  * @returns whether to ask again
  */
-async function passOn({ body = '' }: HttpResponse, read: Read, tell: Tell): Promise<boolean> {
+async function passOn({ body = '' }: HttpResponse, read: Read, tell: Tell, fail: Fail): Promise<boolean> {
   const decoder = new TextDecoder()
   let text = ''
   for await (const chunk of typeof body === 'string' || body instanceof Uint8Array ? [body] : body) {
@@ -141,20 +163,25 @@ async function passOn({ body = '' }: HttpResponse, read: Read, tell: Tell): Prom
       const [kind = 'value'] = field('event')
       const [mark] = field('id')
       if (mark !== undefined) read.mark = mark
-      // Once it works again that is to be told, even if nothing has changed.
-      else if (kind === 'failure') read.mark = ''
       if (kind === 'failure' && data[0] === TOO_LARGE) {
         tell('too-large', JSON.stringify(TOO_LARGE))
         return false
       }
-      if (kind === 'value') tell('value', data.join('\n'))
-      else tell(kind === 'not-found' ? 'not-found' : 'failure', JSON.stringify(data.join('\n')))
+      const content = data.join('\n')
+      if (kind === 'failure') {
+        // An event has no status; if this is a refusal, the next attempt gets one.
+        fail(500, content)
+        continue
+      }
+      read.failure = undefined
+      if (kind === 'value') tell('value', content)
+      else tell('not-found', JSON.stringify(content))
     }
   }
   return true
 }
 
-function subRequest(exchange: Exchange, gone: AbortSignal, { url, mark }: Read): HttpRequest {
+function subRequest(exchange: Exchange, gone: AbortSignal, { url, mark, failure }: Read): HttpRequest {
   const { request } = exchange
   const headers: Record<string, string | undefined> = {
     accept: JSON_EVENTS,
@@ -170,6 +197,7 @@ function subRequest(exchange: Exchange, gone: AbortSignal, { url, mark }: Read):
     tooLarge: false,
     remote: request.remote,
     eventsApartMs: EVENTS_APART_MS,
+    previousError: failure?.error,
     onGone: (run) => (gone.aborted ? run() : gone.addEventListener('abort', run, { once: true })),
   }
 }

@@ -266,7 +266,8 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
   }
 
   function complain({ request, method }: Exchange, error: string): void {
-    log.error('Request error', { method, url: request.url, from: addressOf(request), error })
+    const level = error === request.previousError ? 'debug' : 'error'
+    log[level]('Request error', { method, url: request.url, from: addressOf(request), error })
   }
 
   /** Adds what is configured, and presses the body when the asker takes it so. */
