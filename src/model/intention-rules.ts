@@ -11,7 +11,7 @@ type Ends = Pick<Intention, 'SourceNS' | 'SourceName' | 'DestinationNS' | 'Desti
 
 export const NO_NAMESPACES = 'Namespaces is a Consul Enterprise feature'
 
-/** It is the only one, so a wildcard is refused too. */
+/** False for the wildcard too, which only writes by name accept. */
 export function isDefaultNamespace(namespace: string): boolean {
   return namespace === '' || namespace.toLowerCase() === 'default'
 }

@@ -204,9 +204,10 @@ function changeOf(txn: ReadTxn, args: IntentionRequest, can: Authorizer, env: En
     }
     case 'upsert':
       demandWrite(txn, can, asked)
-      return setByName(txn, finished({ ...asked, ID: '' }, true), env)
+      return setByName(txn, finished({ ...withoutWildcardNamespaces(asked), ID: '' }, true), env)
     case 'delete': {
-      const before = asked.ID !== '' ? existing(txn, asked.ID, 'delete') : between(txn, asked)
+      const before =
+        asked.ID !== '' ? existing(txn, asked.ID, 'delete') : between(txn, withoutWildcardNamespaces(asked))
       if (before === undefined) {
         demandWrite(txn, can, asked)
         return undefined
@@ -232,6 +233,12 @@ function withNamespaces<T extends { SourceNS: string; DestinationNS: string }>(e
   refuseNamespace('source', ends.SourceNS)
   refuseNamespace('destination', ends.DestinationNS)
   return { ...ends, SourceNS: DEFAULT_NAMESPACE, DestinationNS: DEFAULT_NAMESPACE }
+}
+
+/** Writes by name accept a wildcard, as in Consul: all namespaces are just the default one. */
+function withoutWildcardNamespaces(row: Intention): Intention {
+  const resolved = (namespace: string) => (namespace === WILDCARD ? DEFAULT_NAMESPACE : namespace)
+  return { ...row, SourceNS: resolved(row.SourceNS), DestinationNS: resolved(row.DestinationNS) }
 }
 
 function refuseNamespace(what: string, namespace: string): void {

@@ -125,6 +125,7 @@ export async function exactIntention(exchange: Exchange): Promise<HttpResponse> 
 }
 
 const PEER = /^peer:([^/]*)\//
+const OWN_PARTITION = /^(default|\*|)$/i
 
 function exactEnds(exchange: Exchange): IntentionQueryExact {
   const only = (name: string) => {
@@ -134,8 +135,8 @@ function exactEnds(exchange: Exchange): IntentionQueryExact {
   }
   const given = only('source')
   const SourcePeer = PEER.exec(given)?.[1] ?? ''
-  const source = readEnd(given.replace(PEER, ''), 'source')
-  const destination = readEnd(only('destination'), 'destination')
+  const source = readExactEnd(given.replace(PEER, ''), 'source')
+  const destination = readExactEnd(only('destination'), 'destination')
   return {
     SourceNS: source.Namespace,
     SourceName: source.Name,
@@ -143,6 +144,17 @@ function exactEnds(exchange: Exchange): IntentionQueryExact {
     DestinationNS: destination.Namespace,
     DestinationName: destination.Name,
   }
+}
+
+/** Also `partition/namespace/name`. Another partition is refused, since its intention would apply to the default one. */
+function readExactEnd(given: string, what: string): IntentionMatchEntry {
+  const [partition = '', ...rest] = given.split('/')
+  const invalid = (reason: string) => new HttpError(500, `${what} ${quoteGo(given)} is invalid: ${reason}`)
+  if (given.startsWith('peer:')) throw invalid('cannot specify a peer here')
+  if (rest.length < 2) return readEnd(given, what)
+  if (rest.length > 2) throw invalid("input can contain at most two '/'")
+  if (!OWN_PARTITION.test(partition)) throw invalid('Partitions is a Consul Enterprise feature')
+  return readEnd(rest.join('/'), what)
 }
 
 export function matchIntentions(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
