@@ -279,7 +279,7 @@ suite('failures', () => {
         peek: () => undefined,
         call: async () => {
           if (goes) leave()
-          throw new ConsulError('shutting-down')
+          throw new ConsulError('no-leader')
         },
       })
       const onGone = (run: () => void) => {
