@@ -352,6 +352,8 @@ suite('who may be in a pool', () => {
       [[candidate('x', { role: 'node', dc: 'dc1', id: 'c', build: '1.8.7:' })], undefined],
       [[candidate('x', server({ id: 'id-me' }))], /conflicting node ID 'id-me' with this agent's ID/],
       [[candidate('me', server({ id: 'id-me' }))], undefined],
+      [[candidate('Me', server({ id: 'id-me' }))], undefined],
+      [[candidate('x', server()), candidate('X', server())], undefined],
       [[candidate('x', server()), candidate('y', server())], /conflicting node ID 'id-x' with member 'x'/],
       [[candidate('x', server(old)), candidate('y', server(old))], undefined],
       [[candidate('x', server({ dc: 'dc2' }))], /Member 'x' part of wrong datacenter 'dc2'/],

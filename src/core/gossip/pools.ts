@@ -2,6 +2,7 @@
  * Who may be in Consul's pools: agents of one datacenter with ids of their own on the LAN, servers alone on the WAN. The
  * words are Consul's, since a peer that is turned away prints them (agent/consul/merge.go).
  */
+import { fold } from '../../base/text.ts'
 import type { Candidate, SerfMember } from './serf.ts'
 
 export interface LanRules {
@@ -24,11 +25,13 @@ export function lanRefusal(rules: LanRules): (candidates: readonly Candidate[]) 
       const { id = '' } = tags
       if (id !== '') {
         if (left) continue
-        if (id === rules.nodeId && name !== rules.nodeName) {
+        // Names that differ only in case are one node, whose agent has restarted under another spelling.
+        if (id === rules.nodeId && fold(name) !== fold(rules.nodeName)) {
           return `Member '${name}' has conflicting node ID '${id}' with this agent's ID`
         }
         const other = byId.get(id)
-        if (other !== undefined) return `Member '${name}' has conflicting node ID '${id}' with member '${other}'`
+        if (other !== undefined && fold(other) !== fold(name))
+          return `Member '${name}' has conflicting node ID '${id}' with member '${other}'`
         if (hasUniqueId(tags.build ?? '')) byId.set(id, name)
       }
       if ((tags.role === 'node' || isServer(tags)) && tags.dc !== rules.datacenter) {
