@@ -9,13 +9,13 @@ import type { SerfMember } from '../../core/gossip/serf.ts'
 import {
   type GossipMember,
   type Reconciliation,
-  reapMember,
-  reconcileMember,
+  reconcileNode,
   unknownMembers,
   wasOvertaken,
 } from '../../core/leader/reconcile.ts'
 import type { ReadTxn } from '../../core/store/rows.ts'
 import type { Store } from '../../core/store/store.ts'
+import { nodeKey } from '../../core/store/tables.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { Command, Result } from '../../model/command.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -59,21 +59,31 @@ export function reconcileDuty({ config, host, store, members, propose, log }: Re
     }
   }
 
-  /** As gossip knows it when it is looked at, not as it was when its turn began. */
-  async function settleMember(member: SerfMember): Promise<void> {
+  /** Reads the members anew for each attempt, as they may have changed during an earlier write. */
+  async function settleNode(name: string, event?: MemberEvent): Promise<void> {
     const began = host.now()
+    const key = nodeKey(name)
     await settle((txn) => {
-      const now = members().find(({ name }) => name === member.name) ?? member
-      return reconcileMember(txn, gossipMember(now), config)
+      const named = members().filter((member) => nodeKey(member.name) === key)
+      return reconcileNode(txn, name, named.map(gossipMember), config, event === 'join' ? name : undefined)
     })
     took.add(host.now() - began)
   }
 
   async function all(): Promise<void> {
-    for (const member of members()) await settleMember(member)
+    const byNode = new Map<string, GossipMember[]>()
+    for (const member of members()) {
+      const key = nodeKey(member.name)
+      byNode.set(key, [...(byNode.get(key) ?? []), gossipMember(member)])
+    }
+    for (const named of byNode.values()) {
+      const { name } = named[0]!
+      // Most nodes need nothing, and settleNode scans all members.
+      if (store.read((txn) => reconcileNode(txn, name, named, config)) !== undefined) await settleNode(name)
+    }
     const known = new Set(members().map(({ name }) => name))
     const unknown = store.read((txn) => unknownMembers(txn, known))
-    for (const name of unknown) await settle((txn) => reapMember(txn, name, config))
+    for (const name of unknown) await settleNode(name)
   }
 
   /** What fails is made up for by the next round. */
@@ -100,7 +110,7 @@ export function reconcileDuty({ config, host, store, members, propose, log }: Re
     },
     onMember(event, member) {
       if (!leading) return
-      orSay(event === 'reap' ? settle((txn) => reapMember(txn, member.name, config)) : settleMember(member))
+      orSay(settleNode(member.name, event))
     },
   }
 }

@@ -3,11 +3,13 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { aCheck, aRegistration, aService, makeCluster, type TestCluster } from '../../../test/support/cluster.ts'
 import type { RegisterRequest } from '../../model/catalog.ts'
+import { NO_SESSION } from '../../model/session.ts'
 import {
   type GossipMember,
   type Reconciliation,
   reapMember,
   reconcileMember,
+  reconcileNode,
   unknownMembers,
   wasOvertaken,
 } from './reconcile.ts'
@@ -201,6 +203,92 @@ suite('a member gone', () => {
     settle(cluster, server())
     const decided = settle(cluster, server({ status: 'left' }))
     assert.deepEqual([decided?.command, decided?.level], [undefined, 'warn'])
+  })
+})
+
+suite('members whose names differ only in case', () => {
+  const old = (status: GossipMember['status']) => client({ name: 'Web-01', status })
+  const renamed = (status: GossipMember['status'] = 'alive') => client({ name: 'web-01', status })
+
+  /** Node `Web-01` with a service and a session. */
+  function registered(): TestCluster {
+    const cluster = makeCluster()
+    settle(cluster, old('alive'))
+    const own = { Node: 'Web-01', ID, Address: '10.0.0.7', NodeMeta: { rack: '1' } }
+    cluster.call('Catalog.Register', aRegistration({ ...own, Service: aService({ Service: 'web' }) }))
+    const Session = { ...NO_SESSION, Node: 'Web-01', NodeChecks: ['serfHealth'] }
+    cluster.call('Session.Apply', { Op: 'create', Session })
+    return cluster
+  }
+
+  /** Reconciles each name as a periodic round does, after the join if there is one. @returns the number of writes */
+  function round(cluster: TestCluster, members: GossipMember[], joined?: string): number {
+    let writes = 0
+    for (const name of ['Web-01', 'web-01']) {
+      const command = cluster.store.read((txn) => reconcileNode(txn, name, members, SELF, joined))?.command
+      if (command === undefined) continue
+      assert.equal(wasOvertaken(cluster.apply(command).result), false)
+      writes++
+    }
+    return writes
+  }
+
+  function summary(cluster: TestCluster): string[] {
+    const sessions = cluster.call('Session.List', {}).Sessions?.length ?? 0
+    return (cluster.call('Health.ServiceNodes', { ServiceName: 'web' }).Nodes ?? []).map(
+      ({ Node, Checks }) =>
+        `${Node.Node} ${Node.Address} rack=${Node.Meta?.rack} ${Checks?.[0]?.Status} sessions=${sessions}`,
+    )
+  }
+
+  for (const status of ['failed', 'leaving', 'left', 'reap'] as const) {
+    test(`the live one names the node and keeps it healthy while the other is ${status}`, () => {
+      const cluster = registered()
+      assert.equal(round(cluster, [old(status), renamed()]), 1)
+      assert.equal(round(cluster, [renamed(), old(status)]), 0)
+      assert.deepEqual(summary(cluster), ['web-01 10.0.0.7 rack=1 passing sessions=1'])
+      assert.equal(cluster.call('Health.NodeChecks', { Node: 'web-01' }).HealthChecks?.[0]?.Node, 'web-01')
+    })
+  }
+
+  test("one that joins with the node's ID renames it at once, and later rounds do not undo that", () => {
+    const cluster = registered()
+    const members = [old('alive'), renamed()]
+    assert.equal(round(cluster, members, 'web-01'), 1)
+    assert.equal(round(cluster, members), 0)
+    assert.deepEqual(summary(cluster), ['web-01 10.0.0.7 rack=1 passing sessions=1'])
+  })
+
+  test('one with another ID gets the node only when its owner has failed, and without its sessions', () => {
+    const cluster = registered()
+    const other = { ...renamed(), addr: '10.0.0.8', tags: { ...client().tags, id: SERVER_ID } }
+    assert.equal(round(cluster, [other, old('alive')], 'web-01'), 0)
+    assert.equal(round(cluster, [other, old('failed')]), 1)
+    assert.deepEqual(summary(cluster), ['web-01 10.0.0.8 rack=1 passing sessions=0'])
+  })
+
+  test('without a live one, the member that the node is named after decides', () => {
+    const cluster = registered()
+    round(cluster, [renamed('left'), old('failed')])
+    assert.deepEqual(summary(cluster), ['Web-01 10.0.0.7 rack=1 critical sessions=0'])
+    round(cluster, [renamed('failed'), old('left')])
+    assert.deepEqual(summary(cluster), [])
+  })
+
+  test('a live member of another datacenter does not keep the node', () => {
+    const cluster = registered()
+    round(cluster, [{ ...renamed(), tags: { role: 'node', dc: 'dc2' } }, old('left')])
+    assert.deepEqual(summary(cluster), [])
+  })
+
+  test('the node is reaped only when gossip knows neither', () => {
+    const cluster = registered()
+    assert.deepEqual(
+      cluster.store.read((txn) => unknownMembers(txn, new Set(['web-01']))),
+      [],
+    )
+    assert.equal(round(cluster, []), 1)
+    assert.deepEqual(summary(cluster), [])
   })
 })
 

@@ -18,6 +18,7 @@ const SERF_HEALTH_NAME = 'Serf Health Status'
 const ALIVE_OUTPUT = 'Agent alive and reachable'
 const FAILED_OUTPUT = 'Agent not live or unreachable'
 const REPLACED_OUTPUT = 'Agent replaced by another of its name'
+const RENAMED_OUTPUT = 'Agent renamed'
 const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
 export interface GossipMember {
@@ -47,16 +48,41 @@ export interface Reconciliation {
   fields: { member: string; reason?: string }
 }
 
+/**
+ * Gossip tells names apart by case and the catalog does not, so several members can map to one node. One of them decides:
+ * a live member before any other, and among equals the one that the node is named after.
+ * @param members all members with this name, in any case and state
+ * @param joined the name of a member that has just joined. With the node's ID it is the node's agent restarted under another
+ * spelling, and takes precedence although gossip may not have noticed yet that the old one is dead.
+ */
+export function reconcileNode(
+  txn: ReadTxn,
+  name: string,
+  members: readonly GossipMember[],
+  self: ReconcileSelf,
+  joined?: string,
+): Reconciliation | undefined {
+  const node = txn.get('nodes', nodeKey(name))
+  const preferences: ((member: GossipMember) => boolean)[] = [
+    (member) => belongsInCatalog(member, self),
+    (member) => member.status === 'alive',
+    (member) => member.name === joined && member.tags.id === node?.ID,
+    (member) => member.name === node?.Node,
+  ]
+  const [owner] = preferences.reduce((rest, prefer) => (rest.some(prefer) ? rest.filter(prefer) : rest), members)
+  return owner === undefined ? reapMember(txn, name, self) : reconcileMember(txn, owner, self)
+}
+
+function belongsInCatalog(member: GossipMember, self: ReconcileSelf): boolean {
+  return member.tags.dc === self.datacenter && (member.tags.role === 'node' || serverTags(member)?.segment === '')
+}
+
 /** @returns undefined when there is nothing to do and nothing to say */
 export function reconcileMember(txn: ReadTxn, member: GossipMember, self: ReconcileSelf): Reconciliation | undefined {
-  const server = serverTags(member)
-  const ours = member.tags.dc === self.datacenter
-  if (!ours || !(member.tags.role === 'node' || (server !== undefined && server.segment === ''))) {
-    return say('warn', 'skipping reconcile of node', member.name)
-  }
+  if (!belongsInCatalog(member, self)) return say('warn', 'skipping reconcile of node', member.name)
   switch (member.status) {
     case 'alive':
-      return alive(txn, member, server, self)
+      return alive(txn, member, serverTags(member), self)
     case 'failed':
       return failed(txn, member, self)
     case 'left':
@@ -75,10 +101,11 @@ export function reconcileMember(txn: ReadTxn, member: GossipMember, self: Reconc
  * @param known names of all members, in any state
  */
 export function unknownMembers(txn: ReadTxn, known: ReadonlySet<string>): string[] {
+  const keys = new Set(Array.from(known, nodeKey))
   const names: string[] = []
   for (const node of txn.prefix('nodes', '')) {
     const check = txn.get('checks', checkKey(node.Node, SERF_HEALTH))
-    if (check !== undefined && !known.has(check.Node)) names.push(check.Node)
+    if (check !== undefined && !keys.has(nodeKey(check.Node))) names.push(check.Node)
   }
   return names
 }
@@ -96,14 +123,11 @@ function alive(
 ): Reconciliation | undefined {
   const node = txn.get('nodes', nodeKey(member.name))
   const service = server === undefined ? null : consulService(member, server)
-  const another = node !== undefined && isAnother(node, member)
-  const status = serfStatus(txn, member)
-  if (node?.Address === member.addr && !another && hasService(txn, member, service) && status === 'passing') {
-    return undefined
-  }
+  const current = node?.Node === member.name && node.Address === member.addr && !isAnother(node, member)
+  if (current && hasService(txn, member, service) && serfStatus(txn, member) === 'passing') return undefined
   const check = serfCheck(member.name, 'passing', ALIVE_OUTPUT)
   const command: Command =
-    node === undefined || (node.Address === member.addr && !another)
+    node === undefined || current
       ? {
           type: 'Register',
           // The agent registers its node itself, with addresses and metadata. It may have done so since this was read.
@@ -122,14 +146,31 @@ function isAnother(node: Node, member: GossipMember): boolean {
   return id !== '' && node.ID !== '' && id !== node.ID
 }
 
-/** Its new address and id, unless somebody has written the node since it was read: then none of it happens. */
+/** Its new address, ID and spelling, unless somebody has written the node since it was read: then none of it happens. */
 function moved(node: Node, member: GossipMember, service: NodeService | null, check: HealthCheck): TxnOp[] {
-  const Address = member.addr
+  const updated: Node = { ...node, Node: member.name, ID: member.tags.id || node.ID, Address: member.addr }
   // A name is its node's until that has failed.
   const ops = isAnother(node, member) ? [setCheck(serfCheck(member.name, 'critical', REPLACED_OUTPUT))] : []
-  ops.push({ ...NO_OP, Node: { Verb: 'cas', Node: { ...node, ID: member.tags.id || node.ID, Address } } })
+  if (node.Node === member.name) ops.push(writeNode('cas', updated))
+  else ops.push(...respelled(updated))
   if (service !== null) ops.push({ ...NO_OP, Service: { Verb: 'set', Node: member.name, Service: service } })
   return [...ops, setCheck(check)]
+}
+
+/**
+ * The state store of every version ignores a write that changes only the case of a name. So the node and its serfHealth check
+ * first get another value, which is overwritten in the same transaction. Services, checks and sessions stay.
+ */
+function respelled(node: Node): TxnOp[] {
+  return [
+    writeNode('cas', { ...node, Address: '' }),
+    writeNode('set', node),
+    setCheck(serfCheck(node.Node, 'passing', RENAMED_OUTPUT)),
+  ]
+}
+
+function writeNode(Verb: 'cas' | 'set', Node: Node): TxnOp {
+  return { ...NO_OP, Node: { Verb, Node } }
 }
 
 function setCheck(check: HealthCheck): TxnOp {

@@ -3,6 +3,7 @@
  * to every reader, and a difference that survives the journey would be sent again with each comparison.
  * Source: Consul's agent/structs, `IsSame` of NodeService and HealthCheck.
  */
+import { fold } from '../../base/text.ts'
 import type { Node, NodeService } from '../../model/catalog.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { LocalSettings } from './messages.ts'
@@ -34,6 +35,8 @@ function withoutVirtual(addresses: NodeService['TaggedAddresses']): NodeService[
 
 /** @param withOutput false while the output waits to be sent */
 export function sameCheck(a: HealthCheck, b: HealthCheck, withOutput: boolean): boolean {
+  // The catalog keeps a check's spelling of the node name, however often another is sent.
+  if (fold(a.Node) !== fold(b.Node)) return false
   return CHECK_FIELDS.every((field) => sameData(a[field], b[field])) && (!withOutput || a.Output === b.Output)
 }
 
@@ -54,7 +57,6 @@ const SERVICE_FIELDS = [
 ] as const satisfies (keyof NodeService)[]
 
 const CHECK_FIELDS = [
-  'Node',
   'CheckID',
   'Name',
   'Status',

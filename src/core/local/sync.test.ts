@@ -6,7 +6,9 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import type { RegisterRequest } from '../../model/catalog.ts'
+import { NO_CHECK } from '../../model/health.ts'
 import { asked, Bench, service, ttl, unnamed, web } from './local.testing.ts'
+import { sameCheck } from './same.ts'
 import { scaleFactor } from './sync.ts'
 
 suite('local: against a model of the catalog', () => {
@@ -161,4 +163,10 @@ test('when an ID moves to another service, the agent removes the old row that th
   register('web', 'shared', [])
   register('web', 'web1', ['moves'])
   assert.deepEqual(settle(), ['web', 'web1'])
+})
+
+test("a check that the catalog holds under another spelling of the node's name is in sync", () => {
+  const check = { ...NO_CHECK, Node: 'web-01', CheckID: 'disk' }
+  assert.equal(sameCheck(check, { ...check, Node: 'Web-01' }, true), true)
+  assert.equal(sameCheck(check, { ...check, Node: 'web-02' }, true), false)
 })
