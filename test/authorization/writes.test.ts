@@ -83,6 +83,39 @@ suite('a token for node mine and service web', () => {
     }
   })
 
+  test('is told which ID conflicts with a row that it may not read, and nothing of that row', async () => {
+    const node = { Node: 'mine', SkipNodeUpdate: true }
+    await succeeds(MANAGEMENT, '/v1/catalog/register', {
+      Node: 'other',
+      SkipNodeUpdate: true,
+      Check: { CheckID: 'ping' },
+    })
+    const check = (CheckID: string) => ({ ...node, Node: 'other', Service: web, Check: { CheckID, ServiceID: 'web1' } })
+    await succeeds(MANAGEMENT, '/v1/catalog/register', { Node: 'FRESH', Address })
+    const conflicts: [requested: string, path: string, body: unknown][] = [
+      ['service ID "DB1"', 'catalog/register', { ...node, Service: { ID: 'DB1', Service: 'web' } }],
+      ['check ID "DB-check"', 'catalog/register', check('DB-check')],
+      ['check ID "ping"', 'catalog/register', check('ping')],
+      [`node ID "${OTHER_ID}"`, 'catalog/register', { Node: 'mine', ID: OTHER_ID, Address }],
+      ['node name "fresh"', 'catalog/register', { Node: 'fresh', Address: '127.0.0.3' }],
+      ['service ID "db1"', 'txn', [{ Service: { Verb: 'set', Node: 'other', Service: { ...web, ID: 'db1' } } }]],
+    ]
+    const { AccessorID } = (await (await fetch(`${agent.http}/v1/acl/token/self?token=${TOKEN}`)).json()) as {
+      AccessorID: string
+    }
+    const messages: string[] = []
+    for (const [, path, body] of conflicts) {
+      const text = (await put(TOKEN, `/v1/${path}`, body)).replace(/^40[39] /, '')
+      messages.push(path === 'txn' ? JSON.parse(text).Errors[0].What : text)
+    }
+    await call(MANAGEMENT, 'Catalog.Deregister', { Node: 'FRESH' })
+    const rest = `conflicts with an existing entry that token with AccessorID '${AccessorID}' may not write`
+    assert.deepEqual(
+      messages,
+      conflicts.map(([requested]) => `Permission denied: ${requested} ${rest}`),
+    )
+  })
+
   test('cannot add serfHealth to another node, which the leader would then reap', async () => {
     const Check = { CheckID: 'serfHealth', ServiceID: 'web1' }
     await isDenied('/v1/catalog/register', { Node: 'other', SkipNodeUpdate: true, Service: web, Check })

@@ -9,10 +9,13 @@ export function denied(can: Authorizer, resource: Resource, access: Access, segm
   const { accessor } = can
   if (accessor === undefined) return new ConsulError('permission-denied')
   const anonymous = accessor === ANONYMOUS_TOKEN_ID
-  const who = anonymous ? 'anonymous token' : `token with AccessorID '${accessor}'`
   const what = `lacks permission '${resource}:${LEVELS[access] ?? access}'${segment === '' ? '' : ` on "${segment}"`}`
   const why = anonymous ? '. The anonymous token is used implicitly when a request does not specify a token.' : ''
-  return new ConsulError('permission-denied', `Permission denied: ${who} ${what}${why}`)
+  return new ConsulError('permission-denied', `Permission denied: ${tokenName(accessor)} ${what}${why}`)
+}
+
+function tokenName(accessor: string): string {
+  return accessor === ANONYMOUS_TOKEN_ID ? 'anonymous token' : `token with AccessorID '${accessor}'`
 }
 
 /** @throws ConsulError permission-denied */
@@ -22,11 +25,20 @@ export function demand(can: Authorizer, resource: Resource, access: Access, segm
 
 /**
  * `demand` for the name of a stored row that the request did not name. The error includes the name only if the token may
- * read it.
+ * read it. Otherwise it includes nothing of the row, not even `resource`, which would reveal whether a check has a service.
+ * @param requested the part of the request that found the row, such as `service ID "db1"`
  * @throws ConsulError permission-denied
  */
-export function demandStored(can: Authorizer, resource: Resource, access: Access, segment: string): void {
+export function demandStored(
+  can: Authorizer,
+  resource: Resource,
+  access: Access,
+  segment: string,
+  requested = 'the requested name',
+): void {
   if (can.all || can.allowed(resource, access, segment)) return
-  if (can.allowed(resource, 'read', segment)) throw denied(can, resource, access, segment)
-  throw new ConsulError('permission-denied')
+  const { accessor } = can
+  if (accessor === undefined || can.allowed(resource, 'read', segment)) throw denied(can, resource, access, segment)
+  const conflict = `${requested} conflicts with an existing entry that ${tokenName(accessor)} may not ${access}`
+  throw new ConsulError('permission-denied', `Permission denied: ${conflict}`)
 }

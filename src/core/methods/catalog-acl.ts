@@ -3,6 +3,7 @@
  * or deletes. Rows are looked up as the state store does (case-insensitive keys, nodes also by ID), while rules match the
  * exact names in those rows. docs/access-control.md lists the rules and the cascades.
  */
+import { quoteGo } from '../../base/go-quote.ts'
 import type { DeregisterRequest, Node, NodeService, RegisterRequest } from '../../model/catalog.ts'
 import { type HealthCheck, SERF_HEALTH } from '../../model/health.ts'
 import type { Imported } from '../../model/query.ts'
@@ -78,26 +79,28 @@ export function storedNodeName(txn: ReadTxn, name: string): string {
 /** Write permission on a node, as the request spells its name and as it is stored. */
 export function demandNode(txn: ReadTxn, can: Authorizer, name: string): void {
   demand(can, 'node', 'write', name)
-  demandStored(can, 'node', 'write', storedNodeName(txn, name))
+  demandStored(can, 'node', 'write', storedNodeName(txn, name), `node name ${quoteGo(name)}`)
 }
 
 /** A known ID under a new name is a rename, which deletes the node of the old name. */
 export function demandNodeSet(txn: ReadTxn, can: Authorizer, { Node, ID }: { Node: string; ID?: Node['ID'] }): void {
   demandNode(txn, can, Node)
   const renamed = ID ? nodeById(txn, ID) : undefined
-  if (renamed !== undefined) demandStored(can, 'node', 'write', renamed.Node)
+  if (renamed !== undefined) demandStored(can, 'node', 'write', renamed.Node, `node ID "${ID}"`)
 }
 
 /** Write permission on the service instance with this ID, if there is one. */
 export function demandStoredService(txn: ReadTxn, can: Authorizer, node: string, id: string): void {
   const stored = txn.get('services', serviceKey(node, id))
-  if (stored !== undefined) demandStored(can, 'service', 'write', stored.Service.Service)
+  if (stored === undefined || can.all) return
+  demandStored(can, 'service', 'write', stored.Service.Service, `service ID ${quoteGo(id)}`)
 }
 
 /** Write permission on the check with this ID, if there is one. */
 export function demandStoredCheck(txn: ReadTxn, can: Authorizer, node: string, id: string): void {
   const stored = txn.get('checks', checkKey(node, id))
-  if (stored !== undefined) demandStored(can, ...checkOwner(txn, stored))
+  if (stored === undefined || can.all) return
+  demandStored(can, ...checkOwner(txn, stored), `check ID ${quoteGo(id)}`)
 }
 
 /** A service that is not stored yet comes with the same request, and is authorized there. */

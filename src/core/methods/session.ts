@@ -2,7 +2,9 @@
  * The methods of sessions. Whatever chance or clock decides (the id) is decided here, before the log.
  * Source: Consul's agent/consul/session_endpoint.go.
  */
+
 import { formatGoDuration, goDurationFault, parseGoDuration } from '../../base/go-duration.ts'
+import { quoteGo } from '../../base/go-quote.ts'
 import { NANOS_PER_SECOND, type Nanos } from '../../base/units.ts'
 import type { Found } from '../../model/query.ts'
 import type { IndexedSessions, Session, SessionRequest, SessionSpecificRequest } from '../../model/session.ts'
@@ -66,7 +68,13 @@ export function renewal(txn: ReadTxn, args: SessionSpecificRequest, can: Authori
 function creation(txn: ReadTxn, args: SessionRequest, can: Authorizer, env: Env): SessionRequest {
   if (args.Session.Node === '') throw refused('Must provide Node')
   demand(can, 'session', 'write', args.Session.Node)
-  demandStored(can, 'session', 'write', storedNodeName(txn, args.Session.Node))
+  demandStored(
+    can,
+    'session',
+    'write',
+    storedNodeName(txn, args.Session.Node),
+    `node name ${quoteGo(args.Session.Node)}`,
+  )
   const session = withBehavior(args.Session)
   if (session.TTL !== '') checkTtl(session.TTL, env.sessionTtlMin || TTL_MIN_NANOS)
   let id = env.uuid()

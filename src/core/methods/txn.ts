@@ -134,7 +134,8 @@ function vetIntention(txn: ReadTxn, { Op, Intention, Mutation }: IntentionReques
   const { ID = '', DestinationName = '' } = Intention ?? {}
   if (Op !== 'delete' || DestinationName !== '') demandIntentions(txn, can, 'write', DestinationName)
   const stored = intentionById(txn, ID).Intention
-  if (stored !== undefined) demandStored(can, 'intention', 'write', stored.DestinationName)
+  if (stored !== undefined)
+    demandStored(can, 'intention', 'write', stored.DestinationName, `intention ID ${quoteGo(ID)}`)
 }
 
 function vetKey({ Verb, DirEnt: { Key } }: TxnKVOp, can: Authorizer, env: TxnEnv): void {
