@@ -26,7 +26,8 @@ export const OWN_EXPLANATIONS: readonly Explained[] = [
   },
   {
     request: /./,
-    reason: 'ours names the permission that is missing, also where the real one says only that there is one',
+    reason:
+      'ours names the missing permission or the conflicting ID, also where the real one says only "Permission denied"',
     holds: (ours, theirs) => refuses(ours, `${BARE}: `) && theirs.status === 403 && String(theirs.body) === BARE,
   },
   {
