@@ -69,6 +69,13 @@ for (const disk of [true, false]) {
       }
     })
 
+    test('a large damaged archive is refused through a follower too', async () => {
+      const leader = await cluster.leader()
+      const follower = cluster.members.find((member) => member !== leader)!
+      await put(follower, 'knows-the-leader', 'x')
+      await assert.rejects(restore(follower, Buffer.alloc(40 << 20, 1)), /failed to read snapshot|decompress/)
+    })
+
     test('what waits is answered, though the index fell', async () => {
       const leader = await cluster.leader()
       const { archive } = await save(leader)

@@ -20,8 +20,8 @@ const SNAPSHOT = new Uint8Array([5])
 const VALUE_BYTES_MAX = 64 << 10
 /** Received and not taken; past this the peer is held back. */
 const WAITING_BYTES_MAX = 256 << 10
-/** What is left of an archive that was refused is read and thrown away, so that the peer gets to the answer. */
-const LEFTOVER_BYTES_MAX = 64 << 20
+/** The peer reads the response only after it has sent its archive, so the rest of a refused one is discarded, for this long. */
+const DRAIN_MS: Millis = 60_000
 /** The peer must take bytes, or send them, within this. */
 const IDLE_MS: Millis = 60_000
 /** A server is silent while it takes or restores a snapshot, which can last minutes. */
@@ -132,9 +132,10 @@ async function readValue<T>(codec: Codec<T>, chunks: AsyncGenerator<Uint8Array>)
   }
 }
 
+/** Not `yield*`: a reader that stops early would close `rest`, and the remainder could not be drained. */
 async function* after(first: Uint8Array, rest: AsyncGenerator<Uint8Array>): AsyncGenerator<Uint8Array> {
   if (first.length > 0) yield first
-  yield* rest
+  for (let next = await rest.next(); next.done !== true; next = await rest.next()) yield next.value
 }
 
 /**
@@ -166,11 +167,8 @@ export function serveSnapshot(
       const { meta, archive: saved } = await perform({ ...request, Op }, archive)
       return { meta, archive: Op === 'save' ? saved : undefined, failure: '' }
     } catch (error) {
-      let left = 0
-      for await (const chunk of chunks) {
-        left += chunk.length
-        if (left > LEFTOVER_BYTES_MAX) break
-      }
+      const until = host.now() + DRAIN_MS
+      for await (const _ of chunks) if (host.now() > until) throw error
       return { meta: none, archive: undefined, failure: messageOf(error) }
     }
   }
