@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir, totalmem } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { type AgentProcess, type Answer, ROOT, startAgentProcess } from './support/process.ts'
+import { type AgentProcess, type Answer, freePorts, ROOT, startAgentProcess } from './support/process.ts'
 import { makeUntil } from './support/until.ts'
 
 const until = makeUntil(120_000)
@@ -22,9 +22,10 @@ async function gauge(agent: AgentProcess, name: string): Promise<number> {
   return Number(new RegExp(`^consul_runtime_${name} (.*)$`, 'm').exec(body)?.[1])
 }
 
+const TELEMETRY = '-hcl=telemetry { prometheus_retention_time = "1m", disable_hostname = true }'
 const SERVER = [
   ...['-server', '-bootstrap', '-bind=127.0.0.1', '-node=s1'],
-  '-hcl=performance { raft_multiplier = 1 } telemetry { prometheus_retention_time = "1m", disable_hostname = true }',
+  ...['-hcl=performance { raft_multiplier = 1 }', TELEMETRY],
 ]
 
 /** @returns the first response that is not 200 */
@@ -65,6 +66,7 @@ test('KV data near proconsul.memory_limit_mb', { timeout: 400_000 }, async (t) =
       assert.equal(refusal.status, 500)
       assert.match(refusal.body, REFUSED)
       await agent.printed(/memory is full.*limit_mb=250/)
+      await agent.printed(/limit=proconsul.memory_limit_mb/)
       assert.equal((await agent.http('GET', '/v1/kv/big/0?raw')).body, value)
     })
 
@@ -94,5 +96,37 @@ test("a catalog that would outgrow V8's heap does not abort the server", { timeo
     assert.equal((await agent.http('PUT', '/v1/catalog/deregister', '{"Node":"n0"}')).status, 200)
   } finally {
     await agent.kill()
+  }
+})
+
+test('the log that is kept for followers is dropped when memory is full', { timeout: 400_000 }, async (t) => {
+  const folder = tempFolder(t)
+  const ports = [await freePorts(), await freePorts()]
+  const agents = await Promise.all(
+    ports.map((own, n) =>
+      startAgentProcess(
+        [
+          ...['-server', '-bootstrap-expect=2', '-bind=127.0.0.1', `-node=s${n}`, `-data-dir=${folder}/${n}`],
+          ...[`-retry-join=127.0.0.1:${ports[1 - n]!.serfLan}`, '-retry-interval=500ms', TELEMETRY],
+          '-hcl=performance { raft_multiplier = 3 } proconsul { memory_limit_mb = 200 }',
+        ],
+        { ports: own },
+      ),
+    ),
+  )
+  const put = (key: string, value: string) => agents[0]!.http('PUT', `/v1/kv/${key}`, value)
+  try {
+    // One key, so that only the log grows.
+    const value = 'x'.repeat(400_000)
+    await until('memory is full', async () => {
+      await Promise.all(Array.from({ length: 8 }, () => put('same', value)))
+      return agents.every((agent) => agent.output().includes('memory is full'))
+    })
+    await until('the log is dropped', async () =>
+      (await Promise.all(agents.map((agent) => gauge(agent, 'memory_utilization')))).every((share) => share < 0.77),
+    )
+    await until('a new key is accepted', async () => (await put('new', 'x')).status === 200)
+  } finally {
+    await Promise.all(agents.map((agent) => agent.kill()))
   }
 })

@@ -2,6 +2,7 @@
  * Refuses proposals that grow the state while memory is full. Deletions, the cluster's own bookkeeping and updates of existing
  * rows, such as health changes and revoked permissions, still commit.
  */
+import type { Limit, ReportLimit } from '../../base/limits.ts'
 import type { ReadTxn, TableName, Tables } from '../../core/store/rows.ts'
 import type { Store } from '../../core/store/store.ts'
 import { checkKey, configKey, kvKey, nodeKey, serviceKey, TABLES } from '../../core/store/tables.ts'
@@ -31,7 +32,14 @@ const VALUE_GROWTH_BYTES_MAX = 64
 
 const REFUSAL = `${ERRORS['memory-full'].text} and refuses writes that grow the state: delete data, or give the servers more memory`
 
-export function limitGrowth(replica: Replica, store: Pick<Store, 'read'>, memory: MemoryWatch): Replica {
+const MEMORY_LIMIT: Limit = { name: 'proconsul.memory_limit_mb', message: REFUSAL }
+
+export function limitGrowth(
+  replica: Replica,
+  store: Pick<Store, 'read'>,
+  memory: MemoryWatch,
+  report: ReportLimit,
+): Replica {
   return {
     ...replica,
     propose(command, ...rest) {
@@ -39,6 +47,7 @@ export function limitGrowth(replica: Replica, store: Pick<Store, 'read'>, memory
       if (pressure === 'normal' || store.read((txn) => isAllowed(txn, command, pressure))) {
         return replica.propose(command, ...rest)
       }
+      report(MEMORY_LIMIT, { command: command.type })
       return Promise.reject(new ConsulError('memory-full', REFUSAL))
     },
   }

@@ -36,29 +36,37 @@ export interface SnapshotParts {
   snapshots: SnapshotDisk
   kept: KeptSnapshots
   chunks: ChunkAssembler
+  isMemoryFull?(): boolean
   log: Log
 }
 
 /** @returns what ends it; resolves when a snapshot that was under way is done */
 export function keepSnapshots(parts: SnapshotParts): () => Promise<void> {
-  const { config, host, replica, logDisk, log } = parts
+  const { config, host, replica, logDisk, log, isMemoryFull = () => false } = parts
   const meters = snapshotMeters(host.metrics)
   let running: Promise<void> = Promise.resolve()
   let cancel: Cancel = () => {}
   let stopped = false
   let restMs = 0
   let failed: { entries: number; retryAt: number } | undefined
+  /** A snapshot has dropped the trailing entries since memory became full; another would free nothing. */
+  let isTrimmed = false
 
   function due(): boolean {
+    if (!isMemoryFull()) isTrimmed = false
     const { entries, bytes } = replica.sinceSnapshot()
     if (failed?.entries === entries && host.now() < failed.retryAt) return false
-    if (failed !== undefined || replica.isDiskFull()) return entries > 0
+    if (failed !== undefined || replica.isDiskFull() || (isMemoryFull() && !isTrimmed)) return entries > 0
     return entries >= config.raftSnapshotThreshold || bytes >= LOG_BYTES_MAX
   }
 
   function snapshot(): Promise<void> {
     const isFull = replica.isDiskFull()
-    const take = () => takeSnapshot({ ...parts, meters }, isFull)
+    const trailingLogs = () => {
+      isTrimmed = isMemoryFull()
+      return isFull || isTrimmed ? 0 : config.raftTrailingLogs
+    }
+    const take = () => takeSnapshot({ ...parts, meters, trailingLogs }, isFull)
     return isFull && logDisk.withReserve !== undefined ? logDisk.withReserve(take) : take()
   }
 
@@ -92,9 +100,15 @@ export function keepSnapshots(parts: SnapshotParts): () => Promise<void> {
   }
 }
 
+interface TakeSnapshotDeps extends SnapshotParts {
+  meters: SnapshotMeters
+  /** Entries to keep for lagging followers, in memory and on disk. Called once the snapshot is saved. */
+  trailingLogs(): number | undefined
+}
+
 /** On a full disk nothing is retained that a restart can do without: no trailing entries, and no fallback snapshot. */
-async function takeSnapshot(parts: SnapshotParts & { meters: SnapshotMeters }, isFull: boolean): Promise<void> {
-  const { config, host, meters, store, replica, snapshots, kept, chunks, log } = parts
+async function takeSnapshot(parts: TakeSnapshotDeps, isFull: boolean): Promise<void> {
+  const { host, meters, store, replica, snapshots, kept, chunks, log } = parts
   const began = host.now()
   const meta = replica.snapshotMeta()
   const id = snapshotId(meta, host.date())
@@ -113,7 +127,7 @@ async function takeSnapshot(parts: SnapshotParts & { meters: SnapshotMeters }, i
     kept.before = isFull ? meta.index : kept.newest
     kept.newest = meta.index
   }
-  replica.snapshotTaken(meta, isFull ? 0 : config.raftTrailingLogs)
+  replica.snapshotTaken(meta, parts.trailingLogs())
   if (isFull) await snapshots.removeFallback?.(id)
   meters.written.add(host.now() - shown)
   meters.taken.add(host.now() - began)

@@ -5,6 +5,7 @@
 import { close, type Ends, stop } from '../../base/ends.ts'
 import { loadRegexpEngine } from '../../base/go-regexp.ts'
 import { joinHostPort } from '../../base/host-port.ts'
+import { limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import type { ServerId } from '../../base/units.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
@@ -17,7 +18,7 @@ import type { Disk, Host } from '../../host/host.ts'
 import { decodeConfiguration, decodePeers, encodeConfiguration } from '../../wire/raft/log.ts'
 import type { Reloads } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { watchMemory } from '../telemetry/memory.ts'
+import { isAtLeast, watchMemory } from '../telemetry/memory.ts'
 import { restoreMeter } from '../telemetry/raft-meters.ts'
 import { unreadableAmong } from './apply.ts'
 import { type OpenedState, openState } from './durable.ts'
@@ -134,10 +135,13 @@ export async function openRaft(parts: RaftParts): Promise<RaftState> {
   if (!config.dev) ends.defer(keepLastSeen(lastSeen))
   const snapshotSettings: SnapshotSettings = snapshotSettingsOf(config)
   reloads.onReload((fresh) => void Object.assign(snapshotSettings, snapshotSettingsOf(fresh)))
-  ends.defer(keepSnapshots({ ...state, logDisk, config: snapshotSettings, replica, log: log.named('snapshot') }))
+  const isMemoryFull = () => isAtLeast(memory.pressure(), 'full')
+  ends.defer(
+    keepSnapshots({ ...state, logDisk, isMemoryFull, config: snapshotSettings, replica, log: log.named('snapshot') }),
+  )
   return {
     ...{ id: self.id, store, snapshots, kept, chunks, accept: transport.accept },
-    replica: limitGrowth(replica, store, memory),
+    replica: limitGrowth(replica, store, memory, limitReporter(host)),
     meet(member) {
       const server = serverOf(member, config.datacenter)
       if (server !== undefined) addresses.set(server.id, server.address)

@@ -84,7 +84,8 @@ export function watchMemory({ host, config, onReload, rows, log }: MemoryWatchDe
     const advice = `${rows ? 'delete data, ' : ''}add memory or raise proconsul.memory_limit_mb`
     if (pressure === 'normal') log.info('memory use is back to normal', fields)
     else if (pressure === 'high' || rows === undefined) log.warn(`memory use is near the limit: ${advice}`, fields)
-    else log.error(`memory is full, and as leader this server refuses writes that grow the state: ${advice}`, fields)
+    else
+      log.error(`memory is full; whenever this server leads, it refuses writes that grow the state: ${advice}`, fields)
   }
 
   /** Deleted key trees are normally freed by later writes, which are now refused. @returns whether more remain */
