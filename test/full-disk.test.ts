@@ -89,8 +89,8 @@ for (const [kind, mount] of Object.entries(DISKS)) {
   })
 }
 
-/** Servers on data directories of 12 MB each. @returns undefined where tmpfs cannot be mounted */
-async function smallServers(t: TestContext, count: number) {
+/** Servers on data directories of that size each. @returns undefined where tmpfs cannot be mounted */
+async function smallServers(t: TestContext, count: number, megabytes = 12) {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-full-'))
   const disks: string[] = []
   const agents: AgentProcess[] = []
@@ -103,7 +103,7 @@ async function smallServers(t: TestContext, count: number) {
   for (let n = 0; n < count; n++) {
     const disk = join(folder, String(n))
     mkdirSync(disk)
-    if (!mountMemory(disk, 'size=12m')) return undefined
+    if (!mountMemory(disk, `size=${megabytes}m`)) return undefined
     disks.push(disk)
     ports.push(await freePorts())
   }
@@ -162,6 +162,27 @@ test('a single server that filled its disk with keys takes writes again once the
   assert.deepEqual(JSON.parse((await agent.http('GET', '/v1/kv/?keys')).body), ['kept', 'large/again'])
 })
 
+test('a log that fills its disk leaves space for a snapshot that exceeds the reserve', async (t) => {
+  const servers = await smallServers(t, 1, 40)
+  if (servers === undefined) return t.skip('only root may mount tmpfs')
+  const { start, until } = servers
+  const agent = await start(0)
+  for (let n = 0; n < 15; n++) assert.ok(await puts(agent, `kept/${n}`))
+  // Concurrent writes run past the end of a segment before the server begins to refuse them.
+  for (let n = 0, written = true; written; n++) {
+    written = (await Promise.all([0, 1, 2, 3, 4, 5].map((k) => puts(agent, `large/${n}/${k}`)))).includes(true)
+  }
+  const advice = /failed to take snapshot: .*no space left.*Free disk space, or delete more keys/
+  await until('it logs the remedy', async () => {
+    // A refused batch may have left more than half of the last segment unused.
+    await puts(agent, 'large/last')
+    return advice.test(agent.output())
+  })
+  assert.equal((await agent.http('DELETE', '/v1/kv/large/?recurse')).status, 200)
+  await until('it takes writes', () => puts(agent, 'again'))
+  assert.equal(JSON.parse((await agent.http('GET', '/v1/kv/kept/?keys')).body).length, 15)
+})
+
 test('a leader with a full disk hands over, is reported unhealthy, and recovers', async (t) => {
   const servers = await smallServers(t, 3)
   if (servers === undefined) return t.skip('only root may mount tmpfs')
@@ -175,6 +196,7 @@ test('a leader with a full disk hands over, is reported unhealthy, and recovers'
     full = Number(all.find(({ Leader }) => Leader)!.Name.slice(1))
     return all.filter(({ Healthy }) => Healthy).length === 3
   })
+  const began = Date.now()
   fillUp(ballast(full))
   // They fill the spare segment to more than half, and are too large for a snapshot in the reserve.
   for (let n = 0; n < 11; n++) await until(`key ${n} is written`, () => puts(agents[full]!, `large/${n}`))
@@ -182,8 +204,16 @@ test('a leader with a full disk hands over, is reported unhealthy, and recovers'
     const { Healthy, Leader } = (await health()).find(({ Name }) => Name === `s${full}`)!
     return !Healthy && !Leader && (await puts(agents[full]!, 'small', 'value'))
   })
+  // Now a follower, it fails to store these, and the leader sends them again and again.
+  for (let n = 0; n < 8; n++) await until(`key ${n} is written`, () => puts(agents[(full + 1) % 3]!, `more/${n}`))
+  const summary = /failed to write the raft log: .*Free disk space.* count=([2-9]|\d\d)/
+  await until('it logs several failures in one line', async () => summary.test(agents[full]!.output()))
   rmSync(ballast(full))
   await until('it is healthy again', async () => (await health()).every(({ Healthy }) => Healthy))
+  for (const message of ['failed to write the raft log: ', 'failed to append to logs: ']) {
+    const lines = agents[full]!.output().split(message).length - 1
+    assert.ok(lines <= 1 + (Date.now() - began) / 10_000, `${lines} lines of "${message}"`)
+  }
 })
 
 /** Writes until nothing fits any more. */

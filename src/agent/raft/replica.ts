@@ -31,6 +31,7 @@ import { Restores, type UserSnapshot } from './restores.ts'
 import { makesRoom } from './room.ts'
 import type { Transport } from './transport.ts'
 import { diskFull, type Outcome, Waiters } from './waiters.ts'
+import { writeErrorLogger } from './write-errors.ts'
 
 /** Applying never holds the event loop longer than this before others get their turn. */
 const APPLY_SLICE_MS = 4
@@ -123,6 +124,7 @@ export function makeReplica(parts: ReplicaParts): Replica {
   let trouble = ''
   /** Of the last write to the log, if that failed. */
   let writeError: unknown
+  const logWriteError = writeErrorLogger(log, host.now)
   let stopped = false
   let stall: UnreadableEntry | undefined
   let bytesInVain = 0
@@ -162,7 +164,7 @@ export function makeReplica(parts: ReplicaParts): Replica {
             const why = messageOf(error)
             trouble = why
             writeError = error
-            log.error('failed to write the raft log', { error: why })
+            logWriteError('failed to write the raft log', error)
             driven.tell({ kind: 'persist-failed', write: effect.write, why })
           },
         )
@@ -191,7 +193,9 @@ export function makeReplica(parts: ReplicaParts): Replica {
         for (const listener of listeners) listener(current)
         return
       case 'log':
-        log[effect.level](effect.message, effect.fields)
+        // The core reports each failed write too.
+        if (writeError !== undefined && effect.fields?.error === trouble) logWriteError(effect.message, writeError)
+        else log[effect.level](effect.message, effect.fields)
         return
       case 'send':
         transport.send(effect)

@@ -1,7 +1,7 @@
 /** The log's folder on a real disk. */
 import { randomBytes } from 'node:crypto'
 import { close, constants, fdatasync, open, write } from 'node:fs'
-import { readdir, readFile, rename, rm } from 'node:fs/promises'
+import { readdir, readFile, rename, rm, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { syncFolder, UNFINISHED, withFile } from '../disk-files.ts'
@@ -45,6 +45,12 @@ export function openLogFiles(path: string): LogFiles {
     // Node opens files so that no other program inherits them.
     open: async (name) => logFile(await promisify(open)(join(path, name), constants.O_WRONLY | WRITE_SYNCS)),
     remove: (name) => rm(join(path, name), { force: true }),
+    // Some file systems, such as FUSE ones, report no size at all.
+    freeBytes: () =>
+      statfs(path).then(
+        ({ blocks, bavail, bsize }) => (blocks > 0 ? bavail * bsize : undefined),
+        () => undefined,
+      ),
     random: randomBytes,
     wake(afterMs, run) {
       const timer = setTimeout(run, afterMs)

@@ -18,7 +18,7 @@ import { decodeSegmentHeader, encodeSegmentHeader, SEGMENT_HEADER_BYTES, type Se
 import { changed, clipped, endOf, type Ledger } from './ledger.ts'
 import type { LogFile, LogFiles } from './port.ts'
 import { type Recovered, readEntries, recover, segmentName } from './recover.ts'
-import { RESERVE, Reserve } from './reserve.ts'
+import { checkHeadroom, RESERVE, Reserve } from './reserve.ts'
 import { TAIL_MARKER, TailMarker } from './tail-marker.ts'
 
 /** Large enough for seconds of load, small enough that a short log takes little room. */
@@ -227,16 +227,16 @@ class SegmentedLog implements LogDisk {
   private async commit(changes: Change[]): Promise<void> {
     let bodies = changes.flatMap(pieces)
     let { ledger, current } = this
+    const appends = changes.some(({ entries }) => entries.length > 0)
     // What tells of votes and terms alone still fits when entries do not.
-    const kept =
-      this.trouble !== undefined && changes.some(({ entries }) => entries.length > 0) ? this.segmentBytes / 32 : 0
+    const kept = this.trouble !== undefined && appends ? this.segmentBytes / 32 : 0
     if (
       current === undefined ||
       current.over ||
       current.at + this.encoder.bytesOf(bodies) + kept > current.segment.bytes
     ) {
       bodies = [...this.opening(), ...bodies]
-      current = await this.nextSegment(this.encoder.bytesOf(bodies))
+      current = await this.nextSegment(this.encoder.bytesOf(bodies), appends && !current?.over)
     }
     for (const body of bodies) {
       const after = changed(ledger, body, current.segment.number)
@@ -342,14 +342,20 @@ class SegmentedLog implements LogDisk {
     }
   }
 
-  /** @param bytes of its first batch */
-  private async nextSegment(bytes: number): Promise<Current> {
+  /**
+   * @param bytes of its first batch
+   * @param keepsHeadroom false for votes, compaction and the retry of a failed write, which may use the headroom
+   */
+  private async nextSegment(bytes: number, keepsHeadroom: boolean): Promise<Current> {
     const needed = SEGMENT_HEADER_BYTES + bytes
     if (needed <= this.segmentBytes) await this.attempt?.catch(() => {})
     let segment = this.spare
     if (segment !== undefined && segment.bytes >= needed && segment.sealed === (this.seal !== undefined)) {
       this.spare = undefined
-    } else segment = await this.create(Math.max(needed, this.segmentBytes))
+    } else {
+      if (keepsHeadroom) await checkHeadroom(this.files, this.numbers.size, this.segmentBytes)
+      segment = await this.create(Math.max(needed, this.segmentBytes))
+    }
     try {
       const file = await this.files.open(segmentName(segment.number))
       return { segment, file, at: SEGMENT_HEADER_BYTES, batch: 0, recent: [], over: undefined }
@@ -396,6 +402,7 @@ class SegmentedLog implements LogDisk {
         continue
       }
       this.attempt = this.reserve.allocateWith(async () => {
+        await checkHeadroom(this.files, this.numbers.size, this.segmentBytes)
         this.spare = await this.create(this.segmentBytes)
         this.tidy()
       })

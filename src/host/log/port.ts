@@ -16,6 +16,8 @@ export interface LogFiles {
   open(name: string): Promise<LogFile>
   /** May come back after a power cut, until the next `list` or `create`. */
   remove(name: string): Promise<void>
+  /** Bytes available on the file system; undefined if it does not report them. */
+  freeBytes?(): Promise<number | undefined>
   random(bytes: number): Uint8Array
   wake(afterMs: number, run: () => void): Cancel
 }

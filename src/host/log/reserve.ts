@@ -1,10 +1,35 @@
 /**
  * Disk space set aside for a snapshot. A log that has filled its disk can only be compacted after a snapshot, which needs
  * space of its own. The log allocates the reserve before any spare segment, so it cannot grow into that space.
+ * A longer log also leaves headroom: free space in proportion to its size.
  */
+import { DiskError } from '../disk-error.ts'
 import type { LogFiles } from './port.ts'
 
 export const RESERVE = 'RESERVE'
+
+const HEADROOM_SHARE = 1 / 4
+const HEADROOM_BYTES_MAX = 256 << 20
+
+/**
+ * @param segments how many the log has
+ * @throws DiskError if one more would leave too little free space for a snapshot
+ */
+export async function checkHeadroom(files: LogFiles, segments: number, segmentBytes: number): Promise<void> {
+  const headroom = Math.min(segments * segmentBytes * HEADROOM_SHARE, HEADROOM_BYTES_MAX)
+  if (headroom <= segmentBytes) return
+  const free = await files.freeBytes?.()
+  if (free === undefined || free - segmentBytes >= headroom) return
+  const why = 'no space left on the disk, except what is kept free for a snapshot'
+  throw new DiskError('full', `raft log "${files.path}": ${why}`)
+}
+
+/** Adds the remedy to the error of a snapshot that did not fit even with the reserve. */
+function withRemedy(error: unknown): unknown {
+  if (!(error instanceof DiskError) || error.fault !== 'full') return error
+  const remedy = 'The raft log cannot be compacted until a snapshot fits. Free disk space, or delete more keys'
+  return new DiskError('full', `${error.message}. ${remedy}`, { cause: error })
+}
 
 export class Reserve {
   /** A snapshot is using the space: nothing else may be allocated meanwhile. */
@@ -41,6 +66,8 @@ export class Reserve {
       await this.release()
       await save()
       this.hasServed = true
+    } catch (error) {
+      throw withRemedy(error)
     } finally {
       this.inUse = false
     }
