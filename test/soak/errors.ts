@@ -20,8 +20,8 @@ export const OUTAGE_ERRORS = [
   /raft: failed to (appendEntries|heartbeat|install|send snapshot|make requestVote)|memberlist: Push\/Pull with/,
   /http2: (client conn|server sent GOAWAY|no cached connection)|use of closed network connection/,
   /TLS handshake failed.*timed out/,
-  // Exit codes of curl: failed to connect, HTTP/2 framing, TLS handshake, empty reply, send and receive failures.
-  /curl: \((7|16|35|52|55|56)\)/,
+  // Exit codes of curl: connect, HTTP/2 framing, partial response, TLS handshake, empty reply, send, receive, HTTP/2 stream.
+  /curl: \((7|16|18|35|52|55|56|92)\)/,
 ]
 
 /** How long before and after an election's log line its errors may appear. */
