@@ -1,5 +1,5 @@
 /** What surrounds every page: the menu, the datacenter, who looks, and whether the agent is heard. */
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect, useRef, useState } from 'preact/hooks'
 import { useConnected, useLive } from './live.ts'
 import { type Page, SECTIONS } from './pages/index.tsx'
 import { SessionMenu } from './parts/session-menu.tsx'
@@ -67,6 +67,7 @@ function Current({ place }: { place: Place }) {
   const [loaded, setLoaded] = useState<{ key: string; page: Page }>()
   const [unloadable, setUnloadable] = useState(false)
   const connected = useConnected()
+  const wasDisconnected = useRef(false)
   useEffect(() => {
     if (!(found instanceof Promise)) return
     found.then(
@@ -76,7 +77,8 @@ function Current({ place }: { place: Place }) {
   }, [key])
   useEffect(() => {
     // The agent was away, or has another version of this UI by now. If loading all of it has just failed too, it is neither.
-    if (unloadable && connected && performance.now() > JUST_LOADED_MS) location.reload()
+    wasDisconnected.current ||= !connected
+    if (unloadable && connected && (wasDisconnected.current || performance.now() > JUST_LOADED_MS)) location.reload()
   }, [unloadable, connected])
   if (found === undefined) return <p class="quiet">{texts.common.pageMissing}</p>
   const Page = found instanceof Promise ? (loaded?.key === key ? loaded.page : undefined) : found

@@ -48,7 +48,7 @@ suite('pages whose agent goes away', { skip, timeout: 240_000 }, () => {
     quorum.servers.find(({ up }) => !up)!.start()
     await quorum.leader()
     await own.kill()
-    for (const page of [editing, watching]) await page.getByText('The agent does not answer').waitFor()
+    for (const page of [editing, watching, reading]) await page.getByText('The agent does not answer').waitFor()
     await watching.getByRole('link', { name: 'app' }).waitFor()
     await editing.getByRole('button', { name: 'Save' }).click()
     await editing.getByRole('alert').waitFor()
