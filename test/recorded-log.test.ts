@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { memoryRows } from '../src/core/store/memory.ts'
+import { memoryRows } from '../src/core/store/engine/memory.ts'
 import { makeStore } from '../src/core/store/store.ts'
 import { encodeState, StateReader } from '../src/wire/archive/snapshot.ts'
 import { applyBytes } from './interop/log/apply.ts'

@@ -8,7 +8,7 @@
 import { type Limit, limitReporter } from '../base/limits.ts'
 import { type Instant, NANOS_PER_MS } from '../base/units.ts'
 import { ANYBODY, METHOD_NEEDS } from '../core/acl/needs.ts'
-import { deepEqual } from '../core/store/same.ts'
+import { deepEqual } from '../core/store/catalog/same.ts'
 import type { Host } from '../host/host.ts'
 import { ConsulError } from '../model/errors.ts'
 import type { IndexedCheckServiceNodes } from '../model/health-methods.ts'

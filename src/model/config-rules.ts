@@ -1,6 +1,6 @@
 /**
  * What a configuration entry may say by itself: the form in which it is kept, and what is wrong with it. Whether it
- * makes sense beside all others is decided in core/store/config-graph.ts. Source: Consul's agent/structs,
+ * makes sense beside all others is decided in core/store/mesh/config-graph.ts. Source: Consul's agent/structs,
  * `Normalize` and `Validate` of each kind.
  */
 import { type ConfigEntry, MESH_NAME, PROXY_CONFIG_GLOBAL, WILDCARD } from './config-entry.ts'

@@ -33,7 +33,7 @@ export const intention = struct('Intention', {
 })
 
 export type Intention = Of<typeof intention> & {
-  /** It follows from the entry of kind service-intentions of its destination, and is changed there (core/store/intention.ts). */
+  /** It follows from the entry of kind service-intentions of its destination, and is changed there (core/store/mesh/intention.ts). */
   fromEntry?: true
 }
 

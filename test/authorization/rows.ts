@@ -1,5 +1,5 @@
 /** The rows of a world as the management token sees them, each with the permission that writing it needs. */
-import { fold } from '../../src/core/store/tables.ts'
+import { fold } from '../../src/core/store/engine/tables.ts'
 import type { NodeService } from '../../src/model/catalog.ts'
 import type { HealthCheck } from '../../src/model/health.ts'
 import { LOCAL } from './inputs.ts'

@@ -1,7 +1,7 @@
 /** What a server's feed reports of ACL changes, and when. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { memoryRows } from '../../core/store/memory.ts'
+import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import type { AclPolicy } from '../../model/acl.ts'
 import { changeDigest, makeChangeFeed, WATCH_WAIT_MS } from './change-feed.ts'

@@ -7,7 +7,7 @@
  */
 import { createHash } from 'node:crypto'
 import type { Instant, Millis } from '../../base/units.ts'
-import type { Change } from '../../core/store/rows.ts'
+import type { Change } from '../../core/store/engine/rows.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../model/acl.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeCompiler } from '../../core/acl/compile.ts'
-import { memoryRows } from '../../core/store/memory.ts'
+import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../model/acl.ts'
 import type { Command } from '../../model/command.ts'

@@ -1,6 +1,6 @@
 /** What the authority reads and writes of the replicated state. */
 import { caCommand } from '../../core/leader/authority.ts'
-import { rootsAndConfig } from '../../core/store/connect-ca.ts'
+import { rootsAndConfig } from '../../core/store/mesh/connect-ca.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Command, Result } from '../../model/command.ts'
 import type { CaConfiguration, CaRequest, CaRoot } from '../../model/connect-ca.ts'

@@ -1,8 +1,8 @@
 /** Methods that are not answered where they are asked: by the leader alone, in the primary datacenter, or not from the state. */
 import { uuidFault } from '../../base/uuid.ts'
 import type { Env } from '../../core/methods/table.ts'
-import { tokenByAccessor } from '../../core/store/acl.ts'
-import type { ReadTxn } from '../../core/store/rows.ts'
+import { tokenByAccessor } from '../../core/store/acl/acl.ts'
+import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { ANONYMOUS_TOKEN_ID } from '../../model/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { ToDatacenter } from '../../model/query.ts'

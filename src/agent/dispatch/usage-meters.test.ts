@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Registry } from '../../base/metrics.ts'
-import { memoryRows } from '../../core/store/memory.ts'
+import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { measureUsage } from './usage-meters.ts'

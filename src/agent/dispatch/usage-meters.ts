@@ -3,8 +3,8 @@
  * changed, and in slices. Names: Consul's agent/consul/usagemetrics, each also under its older name, with `consul.` before it.
  */
 import type { SerfMember } from '../../core/gossip/serf.ts'
+import { INSTANCE_KINDS } from '../../core/store/catalog/usage.ts'
 import type { Store } from '../../core/store/store.ts'
-import { INSTANCE_KINDS } from '../../core/store/usage.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { CONFIG_KINDS } from '../../model/config-entry.ts'
 import type { CaRoot } from '../../model/connect-ca.ts'

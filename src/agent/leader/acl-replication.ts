@@ -6,7 +6,7 @@
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { HIDDEN } from '../../core/methods/acl-token.ts'
-import type { ReadTxn } from '../../core/store/rows.ts'
+import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../model/acl.ts'

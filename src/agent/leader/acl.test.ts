@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
-import { memoryRows } from '../../core/store/memory.ts'
+import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import { MANAGEMENT_POLICY_ID } from '../../model/acl.ts'
 import type { Command } from '../../model/command.ts'

@@ -6,7 +6,7 @@
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
-import { standingEntry } from '../../core/store/config-entry.ts'
+import { standingEntry } from '../../core/store/mesh/config-entry.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { type ConfigEntry, FIRST_KINDS } from '../../model/config-entry.ts'

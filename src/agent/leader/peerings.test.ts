@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { makeLog } from '../../base/log.ts'
-import { catalogOf } from '../../core/store/imported.ts'
-import { memoryRows } from '../../core/store/memory.ts'
-import { samplePeeringRows } from '../../core/store/peering-samples.ts'
+import { memoryRows } from '../../core/store/engine/memory.ts'
+import { catalogOf } from '../../core/store/peering/imported.ts'
 import { makeStore } from '../../core/store/store.ts'
+import { samplePeeringRows } from '../../core/store/testing/peering-samples.ts'
 import type { Command } from '../../model/command.ts'
 import { endedPeeringsDuty } from './peerings.ts'
 

@@ -13,9 +13,9 @@ import {
   unknownMembers,
   wasOvertaken,
 } from '../../core/leader/reconcile.ts'
-import type { ReadTxn } from '../../core/store/rows.ts'
+import type { ReadTxn } from '../../core/store/engine/rows.ts'
+import { nodeKey } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
-import { nodeKey } from '../../core/store/tables.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { Command, Result } from '../../model/command.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { memoryRows } from '../../core/store/memory.ts'
+import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import type { Command } from '../../model/command.ts'
 import { PRESSURES } from '../telemetry/memory.ts'

@@ -3,9 +3,9 @@
  * rows, such as health changes and revoked permissions, still commit.
  */
 import type { Limit, ReportLimit } from '../../base/limits.ts'
-import type { ReadTxn, TableName, Tables } from '../../core/store/rows.ts'
+import type { ReadTxn, TableName, Tables } from '../../core/store/engine/rows.ts'
+import { checkKey, configKey, kvKey, nodeKey, serviceKey, TABLES } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
-import { checkKey, configKey, kvKey, nodeKey, serviceKey, TABLES } from '../../core/store/tables.ts'
 import type { RegisterRequest } from '../../model/catalog.ts'
 import type { Command, CommandType } from '../../model/command.ts'
 import { ConsulError, ERRORS } from '../../model/errors.ts'

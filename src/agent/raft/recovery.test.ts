@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
-import { memoryRows } from '../../core/store/memory.ts'
+import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import { memoryDisk } from '../../host/disk-memory.ts'
 import type { LogDisk } from '../../host/host.ts'

@@ -13,7 +13,7 @@ import {
   healthSubject,
   healthUpdates,
   nodeUpdates,
-} from '../../core/store/health-updates.ts'
+} from '../../core/store/catalog/health-updates.ts'
 import type { Commit, Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { GrpcError } from '../../wire/grpc/frames.ts'

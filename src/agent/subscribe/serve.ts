@@ -6,7 +6,7 @@
 import { limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import type { Index, Millis } from '../../base/units.ts'
-import type { HealthSubject } from '../../core/store/health-updates.ts'
+import type { HealthSubject } from '../../core/store/catalog/health-updates.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Conn, ConnHandler, Host } from '../../host/host.ts'
 import { type Http2Call, serveHttp2 } from '../../host/http2.ts'

@@ -4,7 +4,7 @@
  * Source: Consul's agent/submatview (handler.go), agent/rpcclient/health (view.go).
  */
 import type { Index } from '../../base/units.ts'
-import { serviceKey } from '../../core/store/tables.ts'
+import { serviceKey } from '../../core/store/engine/tables.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { DEREGISTER, type ServiceHealthUpdate, type SubscribeEvent } from '../../model/subscribe.ts'
 

@@ -4,7 +4,7 @@
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { rootsAndConfig } from '../../core/store/connect-ca.ts'
+import { rootsAndConfig } from '../../core/store/mesh/connect-ca.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { AgentTls } from './tls.ts'
 

@@ -6,8 +6,8 @@
 import type { Command } from '../../model/command.ts'
 import type { FederationState } from '../../model/federation-state.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
-import { sameCheck, sameNode, sameService } from '../store/same.ts'
-import { fold } from '../store/tables.ts'
+import { sameCheck, sameNode, sameService } from '../store/catalog/same.ts'
+import { fold } from '../store/engine/tables.ts'
 
 /** Whether these gateways are what is told already, but for indexes. */
 export function sameGateways(told: readonly CheckServiceNode[], gateways: readonly CheckServiceNode[]): boolean {

@@ -6,7 +6,7 @@
 import type { Core, Tick } from '../../base/core.ts'
 import { Deadlines } from '../../base/deadlines.ts'
 import { type Instant, NANOS_PER_MS } from '../../base/units.ts'
-import { lockDelays } from '../store/session.ts'
+import { lockDelays } from '../store/kv/session.ts'
 import type { Change } from '../store/store.ts'
 
 export type LockDelayInput =

@@ -9,9 +9,9 @@ import { NO_SERVICE, type Node, type NodeService, type RegisterRequest } from '.
 import type { Command, Result } from '../../model/command.ts'
 import { type HealthCheck, NO_CHECK, SERF_HEALTH } from '../../model/health.ts'
 import type { TxnOp } from '../../model/txn.ts'
-import type { ReadTxn } from '../store/rows.ts'
-import { deepEqual } from '../store/same.ts'
-import { checkKey, nodeKey, serviceKey } from '../store/tables.ts'
+import { deepEqual } from '../store/catalog/same.ts'
+import type { ReadTxn } from '../store/engine/rows.ts'
+import { checkKey, nodeKey, serviceKey } from '../store/engine/tables.ts'
 
 const CONSUL_SERVICE = 'consul'
 const SERF_HEALTH_NAME = 'Serf Health Status'

@@ -8,12 +8,12 @@ import type { ServiceIntentions } from '../../model/config-entry.ts'
 import { withHash } from '../../model/content-hash.ts'
 import { CONFIG_ENTRIES, GATEWAY_VIRTUAL_IPS, INTENTION_FORMAT, VIRTUAL_IPS } from '../../model/system-metadata.ts'
 import type { TxnOp } from '../../model/txn.ts'
-import type { ReadTxn } from '../store/rows.ts'
-import { serviceIntentions, storedIntentions } from '../store/service-intentions.ts'
-import { SliceCounter, type Slices } from '../store/slices.ts'
+import type { ReadTxn } from '../store/engine/rows.ts'
+import { SliceCounter, type Slices } from '../store/engine/slices.ts'
+import { fold } from '../store/engine/tables.ts'
+import { serviceIntentions, storedIntentions } from '../store/mesh/service-intentions.ts'
+import { lacksVirtualIps } from '../store/mesh/virtual-ip.ts'
 import { systemMetadata } from '../store/system-metadata.ts'
-import { fold } from '../store/tables.ts'
-import { lacksVirtualIps } from '../store/virtual-ip.ts'
 
 const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 

@@ -2,7 +2,7 @@
  * Names with `${…}` in them, as binding rules have them: variables, numbers, quoted text with `${…}` of its own, arithmetic,
  * comparisons, and `condition ? one : other`. Read and worked out in one go, since names are short and logins rare. What
  * is taken, and the words for what is not, are those of hashicorp/hil of April 2020, which Consul 1.16 has. (Prepared
- * queries keep to an older version of the language: core/store/hil.ts.)
+ * queries keep to an older version of the language: core/hil/hil.ts.)
  */
 import { parseGoBool } from '../../base/go-flags.ts'
 import { quoteGo } from '../../base/go-quote.ts'

@@ -2,9 +2,9 @@
 import { quoteGo } from '../../base/go-quote.ts'
 import type { AclLink, AclNodeIdentity, AclServiceIdentity } from '../../model/acl.ts'
 import { IDENTITY_NAME } from '../acl/names.ts'
-import { policyNamed, roleNamed } from '../store/acl-reads.ts'
-import type { ReadTxn } from '../store/rows.ts'
-import { fold } from '../store/tables.ts'
+import { policyNamed, roleNamed } from '../store/acl/acl-reads.ts'
+import type { ReadTxn } from '../store/engine/rows.ts'
+import { fold } from '../store/engine/tables.ts'
 import { refused } from './refuse.ts'
 
 const NAME_RULE = "Only lowercase alphanumeric characters, '-' and '_' are allowed"

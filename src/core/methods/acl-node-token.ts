@@ -2,7 +2,7 @@
 import type { AclToken } from '../../model/acl.ts'
 import type { Command } from '../../model/command.ts'
 import { ZERO_TIME } from '../../model/time.ts'
-import type { ReadTxn } from '../store/rows.ts'
+import type { ReadTxn } from '../store/engine/rows.ts'
 import { newToken } from './acl-token.ts'
 import type { Env } from './table.ts'
 

@@ -30,10 +30,10 @@ import {
   satisfies,
   serviceNodes,
   services,
-} from '../store/catalog-reads.ts'
-import { connectNodes, gatewayServices } from '../store/connect-reads.ts'
-import type { ReadTxn } from '../store/rows.ts'
-import type { Slices } from '../store/slices.ts'
+} from '../store/catalog/catalog-reads.ts'
+import type { ReadTxn } from '../store/engine/rows.ts'
+import type { Slices } from '../store/engine/slices.ts'
+import { connectNodes, gatewayServices } from '../store/mesh/connect-reads.ts'
 import { demandProxyOverrides, vetDeregistration, vetRegistration } from './catalog-acl.ts'
 import { flagHidden, hasMeta, instanceRows, nodeReader, serviceRowReader } from './catalog-visibility.ts'
 import { wantedTags } from './health.ts'

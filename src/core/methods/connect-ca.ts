@@ -2,7 +2,7 @@
 
 import type { CaRoot } from '../../model/connect-ca.ts'
 import { ZERO_TIME } from '../../model/time.ts'
-import { rootsAndConfig } from '../store/connect-ca.ts'
+import { rootsAndConfig } from '../store/mesh/connect-ca.ts'
 import { demand, refused } from './refuse.ts'
 import type { MethodTable } from './table.ts'
 

@@ -1,10 +1,10 @@
 /** The method of discovery chains. Source: Consul's agent/consul/discovery_chain_endpoint.go. */
 
-import { chainEntries } from '../store/chain-entries.ts'
-import { CONFIG_COUNTER } from '../store/config-entry.ts'
-import { compileChain, DEFAULT_NAMESPACE } from '../store/discovery-chain.ts'
-import { CA_CONFIG_KEY } from '../store/tables.ts'
-import { addressOf, virtualIp } from '../store/virtual-ip.ts'
+import { compileChain, DEFAULT_NAMESPACE } from '../discovery-chain/discovery-chain.ts'
+import { CA_CONFIG_KEY } from '../store/engine/tables.ts'
+import { chainEntries } from '../store/mesh/chain-entries.ts'
+import { CONFIG_COUNTER } from '../store/mesh/config-entry.ts'
+import { addressOf, virtualIp } from '../store/mesh/virtual-ip.ts'
 import { refused } from './refuse.ts'
 import { demandServiceRead } from './stored-names.ts'
 import type { MethodTable } from './table.ts'

@@ -4,7 +4,7 @@
  */
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { isZeroTime, timeOf } from '../../model/time.ts'
-import { federationState, federationStates } from '../store/federation-state.ts'
+import { federationState, federationStates } from '../store/mesh/federation-state.ts'
 import { mayReadInstance } from './health.ts'
 import { demand, refused } from './refuse.ts'
 import type { MethodTable } from './table.ts'

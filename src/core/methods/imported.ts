@@ -6,7 +6,7 @@ import type { Imported } from '../../model/query.ts'
 import type { Args, Method } from '../../model/rpc.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { judged } from '../acl/noting.ts'
-import { catalogOf } from '../store/imported.ts'
+import { catalogOf } from '../store/peering/imported.ts'
 import type { MethodTable, Read } from './table.ts'
 
 /** Lets each read of a table be asked so. */

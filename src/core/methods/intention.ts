@@ -1,6 +1,6 @@
 /**
  * The methods of intentions. An intention is changed where it is kept: as a row of its own, or in the service-intentions
- * entry of its destination (core/store/service-intentions.ts says which, and why). Whoever asks need not know: IDs and names
+ * entry of its destination (core/store/mesh/service-intentions.ts says which, and why). Whoever asks need not know: IDs and names
  * lead to both. Source: Consul's agent/consul/intention_endpoint.go.
  */
 
@@ -25,6 +25,8 @@ import type { Authorizer } from '../acl/authorizer.ts'
 import { demandStored } from '../acl/denied.ts'
 import { judged, quietly } from '../acl/noting.ts'
 import { INTENTION_FIELDS, makeFilter } from '../filter/filter.ts'
+import { deepEqual } from '../store/catalog/same.ts'
+import type { ReadTxn } from '../store/engine/rows.ts'
 import {
   duplicateOf,
   intentionBetween,
@@ -32,16 +34,14 @@ import {
   intentions,
   intentionsCovering,
   matchingIntentions,
-} from '../store/intention.ts'
-import type { ReadTxn } from '../store/rows.ts'
-import { deepEqual } from '../store/same.ts'
+} from '../store/mesh/intention.ts'
 import {
   intentionsTo,
   isKeptInEntry,
   serviceIntentions,
   sourceOf,
   storedIntentions,
-} from '../store/service-intentions.ts'
+} from '../store/mesh/service-intentions.ts'
 import { demand, refused, refuseOlder } from './refuse.ts'
 import { demandIntentions } from './stored-names.ts'
 import type { Env, MethodTable } from './table.ts'

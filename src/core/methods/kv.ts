@@ -4,7 +4,7 @@
  */
 import type { KVOp } from '../../model/kv.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { kvGet, kvKeysSlices, kvListSlices } from '../store/kv.ts'
+import { kvGet, kvKeysSlices, kvListSlices } from '../store/kv/kv.ts'
 import { demand, refused } from './refuse.ts'
 import { type MethodTable, sliced } from './table.ts'
 

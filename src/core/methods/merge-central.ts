@@ -6,8 +6,8 @@ import { NO_SERVICE, type NodeService, type ServiceNode } from '../../model/cata
 import { centralQuestion, isCentral, mergedService } from '../../model/central-config.ts'
 import type { ServiceConfigResponse } from '../../model/config-entry.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
-import { CONFIG_COUNTER } from '../store/config-entry.ts'
-import type { ReadTxn } from '../store/rows.ts'
+import type { ReadTxn } from '../store/engine/rows.ts'
+import { CONFIG_COUNTER } from '../store/mesh/config-entry.ts'
 import { serviceConfig } from './service-config.ts'
 
 /** Rows are never changed in place: what was merged holds until a configuration entry changes. */

@@ -4,8 +4,8 @@
  */
 import type { Coordinate, NodeCoordinate } from '../../model/coordinate.ts'
 import type { QuerySource, ToDatacenter } from '../../model/query.ts'
-import type { ReadTxn } from '../store/rows.ts'
-import { nodePrefix } from '../store/tables.ts'
+import type { ReadTxn } from '../store/engine/rows.ts'
+import { nodePrefix } from '../store/engine/tables.ts'
 
 /** In place and stable, nearest first; what has no coordinates comes last. Untouched when the source has none. */
 export function sortByDistance<T>(

@@ -3,7 +3,7 @@
  * answers itself (agent/dispatch/operator.ts). Source: Consul's agent/consul/operator_*_endpoint.go.
  */
 
-import { serviceUsage } from '../store/usage.ts'
+import { serviceUsage } from '../store/catalog/usage.ts'
 import { demand } from './refuse.ts'
 import { type MethodTable, sliced } from './table.ts'
 

@@ -4,7 +4,7 @@
  */
 import type { Empty } from '../../model/catalog.ts'
 import { DELETING, type Peering, type StreamStatus } from '../../model/peering.ts'
-import { PEERING_COUNTER, peeringByName } from '../store/peering.ts'
+import { PEERING_COUNTER, peeringByName } from '../store/peering/peering.ts'
 import { demand } from './refuse.ts'
 import type { MethodTable } from './table.ts'
 

@@ -11,7 +11,7 @@ import {
 import { ConsulError } from '../../model/errors.ts'
 import type { PreparedQuery, ServiceQuery } from '../../model/prepared-query.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { sampleQuery } from '../store/samples.ts'
+import { sampleQuery } from '../store/testing/samples.ts'
 
 const NOBODY = '5e0ff3d2-0000-1111-2222-333344445555'
 

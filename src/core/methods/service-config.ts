@@ -18,9 +18,9 @@ import {
 import { accessLogs, type UpstreamConfig } from '../../model/config-proxy.ts'
 import { complete } from '../../model/fields.ts'
 import type { Found } from '../../model/query.ts'
-import { CONFIG_COUNTER } from '../store/config-entry.ts'
-import type { ReadTxn } from '../store/rows.ts'
-import { configKey } from '../store/tables.ts'
+import type { ReadTxn } from '../store/engine/rows.ts'
+import { configKey } from '../store/engine/tables.ts'
+import { CONFIG_COUNTER } from '../store/mesh/config-entry.ts'
 
 const TRANSPARENT = 'transparent'
 

@@ -4,10 +4,10 @@
  */
 import type { Authorizer } from '../acl/authorizer.ts'
 import { demand, demandStored } from '../acl/denied.ts'
-import { CHAIN_KINDS } from '../store/chain-entries.ts'
-import type { ReadTxn } from '../store/rows.ts'
-import { intentionsTo, storedIntentions } from '../store/service-intentions.ts'
-import { configKey } from '../store/tables.ts'
+import type { ReadTxn } from '../store/engine/rows.ts'
+import { configKey } from '../store/engine/tables.ts'
+import { CHAIN_KINDS } from '../store/mesh/chain-entries.ts'
+import { intentionsTo, storedIntentions } from '../store/mesh/service-intentions.ts'
 
 const SERVICE_KINDS = ['service-defaults', ...CHAIN_KINDS, 'ingress-gateway', 'terminating-gateway']
 

@@ -10,8 +10,8 @@ import type { Command, Result } from '../../model/command.ts'
 import type { Found, QueryMeta } from '../../model/query.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import type { ReadTxn } from '../store/rows.ts'
-import { drain, type Slices } from '../store/slices.ts'
+import type { ReadTxn } from '../store/engine/rows.ts'
+import { drain, type Slices } from '../store/engine/slices.ts'
 import type { Store } from '../store/store.ts'
 
 /** What only the leader knows at the moment of proposing. */

@@ -1,9 +1,9 @@
 /**
- * The methods of virtual addresses (core/store/virtual-ip.ts). Source: Consul's agent/consul/catalog_endpoint.go and
+ * The methods of virtual addresses (core/store/mesh/virtual-ip.ts). Source: Consul's agent/consul/catalog_endpoint.go and
  * internal_endpoint.go.
  */
 import { quoteGo } from '../../base/go-quote.ts'
-import { addressOf, manualVirtualIpLosers, virtualIp } from '../store/virtual-ip.ts'
+import { addressOf, manualVirtualIpLosers, virtualIp } from '../store/mesh/virtual-ip.ts'
 import { demand, refused } from './refuse.ts'
 import type { MethodTable } from './table.ts'
 

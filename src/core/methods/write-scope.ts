@@ -7,10 +7,10 @@ import type { Node, NodeService } from '../../model/catalog.ts'
 import type { Command } from '../../model/command.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { TxnCatalogVerb, TxnOp } from '../../model/txn.ts'
-import { nodeById } from '../store/catalog.ts'
-import type { ReadTxn } from '../store/rows.ts'
-import { changesNode } from '../store/same.ts'
-import { checkKey, fold, nodeKey, queryKey, serviceKey } from '../store/tables.ts'
+import { nodeById } from '../store/catalog/catalog.ts'
+import { changesNode } from '../store/catalog/same.ts'
+import type { ReadTxn } from '../store/engine/rows.ts'
+import { checkKey, fold, nodeKey, queryKey, serviceKey } from '../store/engine/tables.ts'
 
 /** Opaque keys of rows. */
 export interface WriteScope {

@@ -15,15 +15,19 @@ import {
   applyRoleSet,
   applyTokenDelete,
   applyTokenSet,
-} from './acl.ts'
+} from './acl/acl.ts'
 import { applyAutopilot } from './autopilot.ts'
-import { applyDeregister, applyRegister } from './catalog.ts'
-import { applyConfigEntry } from './config-entry.ts'
-import { applyConnectCA, applyConnectCALeaf } from './connect-ca.ts'
-import { applyCoordinates } from './coordinate.ts'
-import { applyFederationState } from './federation-state.ts'
-import { applyIntention } from './intention.ts'
-import { applyKVS, reapTombstones } from './kv.ts'
+import { applyDeregister, applyRegister } from './catalog/catalog.ts'
+import { applyCoordinates } from './catalog/coordinate.ts'
+import { applyPreparedQuery } from './catalog/prepared-query.ts'
+import type { WriteTxn } from './engine/rows.ts'
+import { applyKVS, reapTombstones } from './kv/kv.ts'
+import { applySession } from './kv/session.ts'
+import { applyConfigEntry } from './mesh/config-entry.ts'
+import { applyConnectCA, applyConnectCALeaf } from './mesh/connect-ca.ts'
+import { applyFederationState } from './mesh/federation-state.ts'
+import { applyIntention } from './mesh/intention.ts'
+import { applyManualVirtualIps } from './mesh/virtual-ip.ts'
 import {
   applyPeeringDelete,
   applyPeeringSecrets,
@@ -31,14 +35,10 @@ import {
   applyPeeringWrite,
   applyTrustBundleDelete,
   applyTrustBundleWrite,
-} from './peering.ts'
-import { applyPreparedQuery } from './prepared-query.ts'
-import { applyResource } from './resource.ts'
-import type { WriteTxn } from './rows.ts'
-import { applySession } from './session.ts'
+} from './peering/peering.ts'
+import { applyResource } from './peering/resource.ts'
 import { applySystemMetadata } from './system-metadata.ts'
 import { applyTxn } from './txn.ts'
-import { applyManualVirtualIps } from './virtual-ip.ts'
 
 /** A failed result means that whatever was written on the way must be undone; the store does that. */
 export function applyCommand(txn: WriteTxn, index: Index, command: Command): Result {

@@ -2,8 +2,8 @@
 import type { Index } from '../../base/units.ts'
 import type { AutopilotConfig, AutopilotSetConfigRequest } from '../../model/autopilot.ts'
 import type { Result } from '../../model/command.ts'
-import type { ReadTxn, WriteTxn } from './rows.ts'
-import { AUTOPILOT_KEY } from './tables.ts'
+import type { ReadTxn, WriteTxn } from './engine/rows.ts'
+import { AUTOPILOT_KEY } from './engine/tables.ts'
 
 /** With `CAS`, the row must exist and be as `Config.ModifyIndex` says; the answer then tells whether it was. */
 export function applyAutopilot(txn: WriteTxn, index: Index, body: AutopilotSetConfigRequest): Result {

@@ -7,11 +7,11 @@ import type { Index } from '../../base/units.ts'
 import type { Command, Result } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { applyCommand } from './apply.ts'
-import type { Change, ReadTxn, Rows, RowsSnapshot, TableName, WriteTxn } from './rows.ts'
-import { type Footprint, TracingTxn, Watches } from './watch.ts'
+import type { Change, ReadTxn, Rows, RowsSnapshot, TableName, WriteTxn } from './engine/rows.ts'
+import { type Footprint, TracingTxn, Watches } from './engine/watch.ts'
 
-export type { Change, RangeGone } from './rows.ts'
-export type { Footprint } from './watch.ts'
+export type { Change, RangeGone } from './engine/rows.ts'
+export type { Footprint } from './engine/watch.ts'
 
 export interface Commit {
   index: Index

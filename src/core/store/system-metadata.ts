@@ -2,9 +2,9 @@
 import type { Index } from '../../base/units.ts'
 import type { Result } from '../../model/command.ts'
 import type { SystemMetadata, SystemMetadataRequest } from '../../model/system-metadata.ts'
-import { raiseCounter } from './counters.ts'
-import type { ReadTxn, WriteTxn } from './rows.ts'
-import { exactKey } from './tables.ts'
+import { raiseCounter } from './engine/counters.ts'
+import type { ReadTxn, WriteTxn } from './engine/rows.ts'
+import { exactKey } from './engine/tables.ts'
 
 const COUNTER = 'system-metadata'
 

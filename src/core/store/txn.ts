@@ -24,14 +24,14 @@ import type {
   TxnServiceOp,
   TxnSessionOp,
 } from '../../model/txn.ts'
-import { deleteNode, deleteService, ensureNode, ensureService, hasMisspelt, nodeById } from './catalog.ts'
-import { setCounter } from './counters.ts'
-import { deleteCheck, ensureCheck } from './health.ts'
-import { catalogOf, writableCatalogOf } from './imported.ts'
-import { applyIntention } from './intention.ts'
-import { kvCas, kvDelete, kvDeleteCas, kvDeleteTree, kvLock, kvSet, kvUnlock } from './kv.ts'
-import type { ReadTxn, WriteTxn } from './rows.ts'
-import { checkKey, kvKey, nodeKey, serviceKey, sessionKey } from './tables.ts'
+import { deleteNode, deleteService, ensureNode, ensureService, hasMisspelt, nodeById } from './catalog/catalog.ts'
+import { deleteCheck, ensureCheck } from './catalog/health.ts'
+import { setCounter } from './engine/counters.ts'
+import type { ReadTxn, WriteTxn } from './engine/rows.ts'
+import { checkKey, kvKey, nodeKey, serviceKey, sessionKey } from './engine/tables.ts'
+import { kvCas, kvDelete, kvDeleteCas, kvDeleteTree, kvLock, kvSet, kvUnlock } from './kv/kv.ts'
+import { applyIntention } from './mesh/intention.ts'
+import { catalogOf, writableCatalogOf } from './peering/imported.ts'
 
 /** An operation that cannot be: its text is for whoever asked. */
 class OpFault {

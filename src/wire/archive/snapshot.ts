@@ -9,7 +9,7 @@
 
 import { Buffer } from 'node:buffer'
 import type { Index } from '../../base/units.ts'
-import type { ReadTxn, WriteTxn } from '../../core/store/rows.ts'
+import type { ReadTxn, WriteTxn } from '../../core/store/engine/rows.ts'
 import { MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
 import { ValueScanner } from '../msgpack/stream.ts'
 import type { PendingChunk } from '../raft/chunking.ts'

@@ -1,5 +1,5 @@
 /** Looks through a state for what is not known here, without keeping anything of it. */
-import type { ReadTxn, WriteTxn } from '../../core/store/rows.ts'
+import type { ReadTxn, WriteTxn } from '../../core/store/engine/rows.ts'
 import { SnapshotError, StateReader } from './snapshot.ts'
 import type { UnknownPart } from './unknown-parts.ts'
 

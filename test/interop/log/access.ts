@@ -1,5 +1,5 @@
 /** Commands by chance of access control: tokens, policies, roles, binding rules, auth methods. */
-import { policyHash, roleHash, tokenHash } from '../../../src/core/store/acl-hash.ts'
+import { policyHash, roleHash, tokenHash } from '../../../src/core/store/acl/acl-hash.ts'
 import {
   type AclLink,
   type AclPolicy,

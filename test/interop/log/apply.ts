@@ -1,6 +1,6 @@
 /** The same commands at our own store, without a server around it. */
 import type { Index } from '../../../src/base/units.ts'
-import { memoryRows } from '../../../src/core/store/memory.ts'
+import { memoryRows } from '../../../src/core/store/engine/memory.ts'
 import { makeStore } from '../../../src/core/store/store.ts'
 import type { Result } from '../../../src/model/command.ts'
 import { encodeState } from '../../../src/wire/archive/snapshot.ts'

@@ -1,6 +1,6 @@
 /** Commands by chance that leaders write of themselves or for the mesh: intentions, authority, metadata, addresses, federation. */
 
-import { sourceOf } from '../../../src/core/store/service-intentions.ts'
+import { sourceOf } from '../../../src/core/store/mesh/service-intentions.ts'
 import type { Command } from '../../../src/model/command.ts'
 import type { CaRoot } from '../../../src/model/connect-ca.ts'
 import { type Intention, NO_INTENTION } from '../../../src/model/intention.ts'

@@ -1,0 +1,30 @@
+/** Hashes over what users set of tokens, policies and roles: replication compares by them, in Consul's servers too. */
+import { blake2b256 } from '../../../base/blake2b.ts'
+import { bytesFromText } from '../../../base/text.ts'
+import type { AclPolicy, AclRole, AclToken } from '../../../model/acl.ts'
+
+const hashOf = (parts: readonly string[]): Uint8Array => blake2b256(parts.map(bytesFromText))
+
+type Granting = Pick<AclRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities'>
+
+function identityParts({ ServiceIdentities, NodeIdentities }: Granting): string[] {
+  return [
+    ...(ServiceIdentities ?? []).flatMap((each) => [each.ServiceName, ...(each.Datacenters ?? [])]),
+    ...(NodeIdentities ?? []).flatMap((each) => [each.NodeName, each.Datacenter]),
+  ]
+}
+
+const ids = (links: { ID: string }[] | null): string[] => (links ?? []).map(({ ID }) => ID)
+
+export function tokenHash(token: AclToken): Uint8Array {
+  const own = [token.Description, token.Type, token.Rules, token.Local ? 'local' : 'global']
+  return hashOf([...own, ...ids(token.Policies), ...ids(token.Roles), ...identityParts(token)])
+}
+
+export function policyHash({ Name, Description, Rules, Datacenters }: AclPolicy): Uint8Array {
+  return hashOf([Name, Description, Rules, ...(Datacenters ?? [])])
+}
+
+export function roleHash(role: AclRole): Uint8Array {
+  return hashOf([role.Name, role.Description, ...ids(role.Policies), ...identityParts(role)])
+}

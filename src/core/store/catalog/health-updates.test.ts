@@ -1,0 +1,175 @@
+/** Whoever begins with what there is and takes in every update has what the catalog has, whatever is written. */
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import fc from 'fast-check'
+import { aCheck, aRegistration, aService, makeCluster, type TestCluster } from '../../../../test/support/cluster.ts'
+import { type Random, seededRandom } from '../../../base/random.ts'
+import type { NodeService } from '../../../model/catalog.ts'
+import { completeEntry } from '../../../model/config-entry.ts'
+import { ConsulError } from '../../../model/errors.ts'
+import type { CheckServiceNode } from '../../../model/health-methods.ts'
+import {
+  DEREGISTER,
+  type HealthTopic,
+  SERVICE_HEALTH,
+  SERVICE_HEALTH_CONNECT,
+  type ServiceHealthUpdate,
+} from '../../../model/subscribe.ts'
+import type { Change, ReadTxn } from '../engine/rows.ts'
+import {
+  type CrowdedNode,
+  type HealthUpdates,
+  healthNow,
+  healthSubject,
+  healthUpdates,
+  nodeUpdates,
+} from './health-updates.ts'
+
+const SERVICES = ['web', 'db', 'gw']
+const SUBJECTS = SERVICES.flatMap((name) =>
+  ([SERVICE_HEALTH, SERVICE_HEALTH_CONNECT] as HealthTopic[]).map((topic) => ({ topic, name })),
+)
+type View = Map<string, CheckServiceNode>
+
+/** As client agents tell instances apart. */
+const identity = ({ Node, Service }: CheckServiceNode) => `${Node.Node}/${Service.ID}`
+
+/** With those of crowded nodes, which are looked through later. */
+function allUpdates(txn: ReadTxn, changes: readonly Change[], asked: { has(subject: string): boolean }): HealthUpdates {
+  const crowded: CrowdedNode[] = []
+  const updates = healthUpdates(txn, changes, asked, crowded)
+  for (const node of crowded) {
+    const looking = nodeUpdates(txn, node, asked)
+    let step = looking.next()
+    while (!step.done) step = looking.next()
+    for (const [subject, found] of step.value)
+      updates.set(subject, new Map([...(updates.get(subject) ?? []), ...found]))
+  }
+  return updates
+}
+
+function follow(cluster: TestCluster): {
+  views: Map<string, View>
+  told: Map<string, Map<string, ServiceHealthUpdate>>[]
+} {
+  const views = new Map<string, View>(
+    SUBJECTS.map(({ topic, name }) => [healthSubject({ topic, service: name }), new Map()]),
+  )
+  const told: Map<string, Map<string, ServiceHealthUpdate>>[] = []
+  cluster.store.onCommit(({ changes }) => {
+    const updates = cluster.store.read((txn) => allUpdates(txn, changes, views))
+    told.push(updates)
+    for (const [subject, list] of updates) {
+      const view = views.get(subject)!
+      for (const { Op, CheckServiceNode: instance } of list.values()) {
+        if (Op === DEREGISTER) assert.ok(view.delete(identity(instance)), `${identity(instance)} was never told`)
+        else view.set(identity(instance), instance)
+      }
+    }
+  })
+  return { views, told }
+}
+
+function aRandomService(random: Random): NodeService {
+  const pick = <T>(items: readonly T[]): T => items[random.int(items.length)]!
+  const name = pick(['web', 'db', 'WEB'])
+  const ID = pick(['1', '2', 'a', 'A'])
+  const plain = aService({})
+  switch (random.int(5)) {
+    case 0:
+      return aService({
+        ...{ ID, Service: 'proxy', Kind: 'connect-proxy' },
+        Proxy: { ...plain.Proxy, DestinationServiceName: name },
+      })
+    case 1:
+      return aService({ ID, Service: name, Connect: { ...plain.Connect, Native: true } })
+    case 2:
+      return aService({ ID, Service: 'gw', Kind: 'terminating-gateway' })
+    default:
+      return aService({ ID, Service: name, Port: random.int(3) })
+  }
+}
+
+function writeSomething(cluster: TestCluster, random: Random): void {
+  const pick = <T>(items: readonly T[]): T => items[random.int(items.length)]!
+  const Node = pick(['a', 'b', 'B'])
+  switch (random.int(8)) {
+    case 0:
+      cluster.call('Catalog.Deregister', { Node })
+      break
+    case 1:
+      cluster.call('Catalog.Deregister', { Node, ServiceID: pick(['1', '2', 'a']) })
+      break
+    case 2:
+      cluster.call('Catalog.Deregister', { Node, CheckID: pick(['c', 'd']) })
+      break
+    case 3: {
+      const check = { Node, CheckID: pick(['c', 'd']), Status: pick(['passing', 'critical']) }
+      const ServiceID = pick(['', '1', '2', 'a'])
+      cluster.call('Catalog.Register', aRegistration({ Node, Check: aCheck({ ...check, ServiceID }) }))
+      break
+    }
+    case 4: {
+      const Services = pick([[], ['web'], ['db', 'web'], ['*']])
+      const gateway = { Kind: 'terminating-gateway' as const, Name: 'gw' }
+      const Entry = completeEntry({ ...gateway, Services: Services.map((Name) => ({ Name })) })
+      cluster.call('ConfigEntry.Apply', { Op: 'upsert', Entry })
+      break
+    }
+    default: {
+      const Address = pick(['10.0.0.1', '10.0.0.2'])
+      cluster.call('Catalog.Register', aRegistration({ Node, Address, Service: aRandomService(random) }))
+    }
+  }
+}
+
+suite('updates of health', () => {
+  test('keep every follower at what the catalog says', () => {
+    fc.assert(
+      fc.property(fc.nat(), (seed) => {
+        const random = seededRandom(seed)
+        const cluster = makeCluster()
+        const { views } = follow(cluster)
+        for (let i = 0; i < 60; i++) {
+          try {
+            writeSomething(cluster, random)
+          } catch (error) {
+            if (!(error instanceof ConsulError)) throw error
+          }
+          cluster.store.read((txn) => {
+            for (const { topic, name } of SUBJECTS) {
+              const there = [...healthNow(txn, { topic, service: name }).instances].map(
+                (each) => [identity(each), each] as const,
+              )
+              const view = views.get(healthSubject({ topic, service: name }))!
+              assert.deepEqual(Object.fromEntries(view), Object.fromEntries(there), `${topic} ${name}`)
+            }
+          })
+        }
+      }),
+      { numRuns: 100 },
+    )
+  })
+
+  test('come of what changed alone', () => {
+    const cluster = makeCluster()
+    const register = (Node: string, Service: string) =>
+      cluster.call('Catalog.Register', aRegistration({ Node, Service: aService({ Service }) }))
+    const { told } = follow(cluster)
+    for (const Node of ['a', 'b']) for (const name of ['web', 'db', 'other']) register(Node, name)
+    const last = () => [...told.at(-1)!].map(([subject, updates]) => [subject, updates.size])
+    const web = healthSubject({ topic: SERVICE_HEALTH, service: 'web' })
+    cluster.call('Catalog.Deregister', { Node: 'a', ServiceID: 'web' })
+    assert.deepEqual(last(), [[web, 1]])
+    register('a', 'other')
+    assert.deepEqual(last(), [])
+    cluster.call('Catalog.Register', aRegistration({ Node: 'b', Address: '10.0.0.9' }))
+    assert.deepEqual(
+      last().sort(),
+      [
+        [web, 1],
+        [healthSubject({ topic: SERVICE_HEALTH, service: 'db' }), 1],
+      ].sort(),
+    )
+  })
+})

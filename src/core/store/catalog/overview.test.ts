@@ -1,0 +1,86 @@
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import { NO_SERVICE, type NodeService } from '../../../model/catalog.ts'
+import { NO_CHECK } from '../../../model/health.ts'
+import { memoryRows } from '../engine/memory.ts'
+import { drain } from '../engine/slices.ts'
+import { makeStore } from '../store.ts'
+import { catalogOverview } from './catalog-overview.ts'
+import { serviceUsage } from './usage.ts'
+
+function catalog() {
+  const store = makeStore(memoryRows())
+  let index = 10
+  const register = (Node: string, Service: Partial<NodeService>, checks: [id: string, status: string][] = []) =>
+    store.apply(++index, {
+      type: 'Register',
+      body: {
+        Datacenter: 'dc1',
+        Node,
+        Address: '10.0.0.1',
+        Service: { ...NO_SERVICE, ID: Service.Service ?? '', ...Service },
+        Checks: checks.map(([CheckID, Status]) => ({
+          ...NO_CHECK,
+          ...{
+            Node,
+            CheckID,
+            Name: CheckID,
+            Status,
+            ServiceID: Service.Service ?? '',
+            ServiceName: Service.Service ?? '',
+          },
+        })),
+      },
+    })
+  register('a', { Service: 'consul' })
+  register('a', { Service: 'web' }, [['web up', 'critical']])
+  register('b', { Service: 'web' }, [
+    ['web up', 'passing'],
+    ['web fast', 'warning'],
+  ])
+  register('b', { Service: 'Web', ID: 'second', Connect: { Native: true, SidecarService: null } })
+  register('b', {
+    ...{ Service: 'web-proxy', Kind: 'connect-proxy', Port: 1 },
+    Proxy: { ...NO_SERVICE.Proxy, DestinationServiceName: 'web' },
+  })
+  return store
+}
+
+suite('the catalog in numbers', () => {
+  test('usage counts names, instances by their kinds, and nodes', () => {
+    const { index, usage } = catalog().read((txn) => drain(serviceUsage(txn)))
+    assert.equal(index, 15)
+    assert.deepEqual(usage, {
+      Services: 3,
+      ServiceInstances: 5,
+      ConnectServiceInstances: {
+        ...{ 'connect-proxy': 1, 'connect-native': 1, 'api-gateway': 0 },
+        ...{ 'ingress-gateway': 0, 'mesh-gateway': 0, 'terminating-gateway': 0 },
+      },
+      BillableServiceInstances: 3,
+      Nodes: 2,
+    })
+  })
+
+  test('the overview counts each instance by the worst of its checks, and checks by their names', () => {
+    const { Nodes, Services, Checks } = catalog().read((txn) => drain(catalogOverview(txn)))
+    const numbers = (list: typeof Nodes) =>
+      list!.map(({ Name, Total, Passing, Warning, Critical }) => [Name, Total, Passing, Warning, Critical])
+    assert.deepEqual(numbers(Nodes), [['', 2, 2, 0, 0]])
+    assert.deepEqual(numbers(Services), [
+      ['Web', 1, 1, 0, 0],
+      ['consul', 1, 1, 0, 0],
+      ['web', 2, 0, 1, 1],
+      ['web-proxy', 1, 1, 0, 0],
+    ])
+    assert.deepEqual(numbers(Checks), [
+      ['web fast', 1, 0, 1, 0],
+      ['web up', 2, 1, 0, 1],
+    ])
+  })
+
+  test('an empty catalog has nothing to show', () => {
+    const nothing = makeStore(memoryRows()).read((txn) => drain(catalogOverview(txn)))
+    assert.deepEqual(nothing, { Nodes: null, Services: null, Checks: null })
+  })
+})

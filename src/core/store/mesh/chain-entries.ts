@@ -1,0 +1,169 @@
+/** Which entries the discovery chain of a service needs, with one that is proposed in place of the stored one. */
+import {
+  type ConfigEntry,
+  type ConfigKind,
+  type EntryOf,
+  PROXY_CONFIG_GLOBAL,
+  type ProxyDefaults,
+  type ServiceDefaults,
+  WILDCARD,
+} from '../../../model/config-entry.ts'
+import {
+  type ChainEntries,
+  type ChainQuestion,
+  compileChain,
+  DEFAULT_NAMESPACE,
+  DEFAULT_PROTOCOL,
+  globalProtocol,
+} from '../../discovery-chain/discovery-chain.ts'
+import type { ReadTxn } from '../engine/rows.ts'
+import { configKey, configPrefix } from '../engine/tables.ts'
+
+/** Neither shows in what is checked of a chain, so any will do. */
+const ANY_DATACENTER = 'dc1'
+const ANY_TRUST_DOMAIN = 'b6fc9da3-03d4-4b5a-9134-c045e9b20152.consul'
+
+/** Of which the discovery chain of a service is made. */
+export const CHAIN_KINDS = ['service-router', 'service-splitter', 'service-resolver'] as const
+
+/** An entry as it is to become, in place of the stored one; `next` undefined for a deletion. */
+export interface Proposal {
+  kind: ConfigKind
+  name: string
+  next: ConfigEntry | undefined
+  /** Whether the protocol in proposed proxy-defaults counts, as it does for Consul 1.8 and no later version. */
+  strict?: boolean
+}
+
+/** For who wants to know whether a chain can be, not where it leads. */
+export function questionFor(service: string): ChainQuestion {
+  return {
+    service,
+    namespace: DEFAULT_NAMESPACE,
+    datacenter: ANY_DATACENTER,
+    useInDatacenter: ANY_DATACENTER,
+    trustDomain: ANY_TRUST_DOMAIN,
+  }
+}
+
+/** The other services that an entry leads to; a router leads to itself as well. */
+export function relatedServices(entry: ConfigEntry): string[] {
+  const found = new Set<string>()
+  switch (entry.Kind) {
+    case 'service-router':
+      found.add(entry.Name)
+      for (const { Destination } of entry.Routes ?? [])
+        if (Destination !== null) found.add(Destination.Service || entry.Name)
+      break
+    case 'service-splitter':
+      for (const { Service } of entry.Splits ?? []) found.add(Service || entry.Name)
+      found.delete(entry.Name)
+      break
+    case 'service-resolver':
+      if (entry.Redirect !== null) found.add(entry.Redirect.Service || entry.Name)
+      for (const { Service, Targets } of Object.values(entry.Failover ?? {})) {
+        if (Targets === null || Targets.length === 0) found.add(Service || entry.Name)
+        // Of services in other clusters nothing is known here.
+        else for (const target of Targets) if (target.Peer === '') found.add(target.Service || entry.Name)
+      }
+      found.delete(entry.Name)
+      break
+    case 'ingress-gateway':
+      for (const { Services } of entry.Listeners ?? []) for (const { Name } of Services ?? []) found.add(Name)
+      found.delete(WILDCARD)
+      break
+    default:
+      break
+  }
+  return [...found].sort()
+}
+
+/** All entries of one kind, in the order of their names. */
+export function* entriesOf<K extends ConfigKind>(txn: ReadTxn, kind: K): Iterable<EntryOf<K>> {
+  for (const entry of txn.prefix('config-entries', configPrefix(kind))) yield entry as EntryOf<K>
+}
+
+/** The proposed entry as chains see it. */
+export function proposedEntry({ next, strict }: Proposal): ConfigEntry | undefined {
+  // What is proposed says its protocol only once it is stored, unless it comes from another datacenter.
+  return next?.Kind === 'proxy-defaults' && !strict ? { ...next, Config: { protocol: next.Protocol } } : next
+}
+
+/** The entries that the chain of a service may need, with the proposed one in place of the stored one. */
+export function chainEntries(txn: ReadTxn, service: string, proposal?: Proposal): ChainEntries {
+  function entry<K extends ConfigKind>(kind: K, name: string): EntryOf<K> | undefined {
+    const proposed = proposal !== undefined && proposal.kind === kind && proposal.name === name
+    return (proposed ? proposedEntry(proposal) : txn.get('config-entries', configKey(kind, name))) as
+      | EntryOf<K>
+      | undefined
+  }
+
+  const found: ChainEntries = {
+    routers: new Map(),
+    splitters: new Map(),
+    resolvers: new Map(),
+    services: new Map(),
+    globalProxy: entry('proxy-defaults', PROXY_CONFIG_GLOBAL),
+  }
+  const defaults = new Set([service])
+  const splitters = new Set([service])
+  const resolvers = new Set<string>()
+  const router = entry('service-router', service)
+  if (router !== undefined) {
+    found.routers.set(service, router)
+    splitters.clear()
+    for (const name of relatedServices(router)) splitters.add(name)
+  }
+  // A set that grows while it is walked gives what was added as well.
+  for (const name of splitters) {
+    defaults.add(name)
+    resolvers.add(name)
+    const splitter = entry('service-splitter', name)
+    if (splitter === undefined) continue
+    found.splitters.set(name, splitter)
+    for (const other of relatedServices(splitter)) splitters.add(other)
+  }
+  for (const name of resolvers) {
+    defaults.add(name)
+    const resolver = entry('service-resolver', name)
+    if (resolver === undefined) continue
+    found.resolvers.set(name, resolver)
+    for (const other of relatedServices(resolver)) resolvers.add(other)
+  }
+  for (const name of defaults) {
+    const own = entry('service-defaults', name)
+    if (own !== undefined) found.services.set(name, own)
+  }
+  return found
+}
+
+/** What validation needs of a chain: its protocol, and the type of its first node. */
+export interface ChainSummary {
+  protocol: string
+  top: string
+}
+
+/** Most services have no router, splitter or resolver: their chain is not compiled. @throws ConsulError refused */
+export function summarizeChain(service: string, entries: ChainEntries): ChainSummary {
+  const { routers, splitters, resolvers, services, globalProxy } = entries
+  if (service !== '' && routers.size + splitters.size + resolvers.size === 0) {
+    const protocol = services.get(service)?.Protocol ?? globalProtocol(globalProxy)
+    return { protocol: protocol.toLowerCase() || DEFAULT_PROTOCOL, top: 'resolver' }
+  }
+  const chain = compileChain(questionFor(service), entries)
+  return { protocol: chain.Protocol, top: chain.Nodes![chain.StartNode]!.Type }
+}
+
+/** The protocol of a service by its own defaults and those of all; nothing else is asked. */
+export function protocolOf(txn: ReadTxn, service: string): string {
+  const own = txn.get('config-entries', configKey('service-defaults', service)) as ServiceDefaults | undefined
+  const all = txn.get('config-entries', configKey('proxy-defaults', PROXY_CONFIG_GLOBAL)) as ProxyDefaults | undefined
+  const entries: ChainEntries = {
+    routers: new Map(),
+    splitters: new Map(),
+    resolvers: new Map(),
+    services: new Map(own === undefined ? [] : [[service, own]]),
+    globalProxy: all,
+  }
+  return compileChain(questionFor(service), entries).Protocol
+}

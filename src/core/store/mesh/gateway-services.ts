@@ -1,0 +1,236 @@
+/**
+ * Which services stand behind which gateways, derived from the gateways' configuration entries and, where those say
+ * "*", from the instances that there are. In no snapshot: whoever restores one derives them again.
+ * Source: Consul's agent/consul/state/catalog.go, from `updateGatewayServices` on.
+ */
+
+import type { Index } from '../../../base/units.ts'
+import type { NodeService } from '../../../model/catalog.ts'
+import {
+  type IngressGateway,
+  type ServiceDefaults,
+  type TerminatingGateway,
+  WILDCARD,
+} from '../../../model/config-entry.ts'
+import type { GatewayService } from '../../../model/gateway.ts'
+import { deepEqual } from '../catalog/same.ts'
+import { raiseCounter } from '../engine/counters.ts'
+import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
+import { configKey, configPrefix, gatewayServiceKey, serviceNamePrefix } from '../engine/tables.ts'
+
+export const GATEWAY_COUNTER = 'gateway-services'
+/** The servers' own service, which no "*" means. */
+const CONSUL_SERVICE = 'consul'
+
+/** To be called before the entry itself is put: an entry that lists what it listed before changes nothing. */
+export function updateGateway(txn: WriteTxn, index: Index, entry: IngressGateway | TerminatingGateway): void {
+  const before = txn.get('config-entries', configKey(entry.Kind, entry.Name))
+  if (before !== undefined && deepEqual(listed(before as typeof entry), listed(entry))) return
+  deleteGateway(txn, index, entry.Name)
+  for (const mapping of mappingsOf(txn, entry)) {
+    if (mapping.Service.Name === WILDCARD) addAllServices(txn, index, mapping)
+    putMapping(txn, index, mapping)
+  }
+  raiseCounter(txn, GATEWAY_COUNTER, index)
+}
+
+export function deleteGateway(txn: WriteTxn, index: Index, gateway: string): void {
+  for (const row of [...gatewayMappings(txn, gateway)]) txn.delete('gateway-services', keyOf(row))
+  raiseCounter(txn, GATEWAY_COUNTER, index)
+}
+
+/** An instance is about to be put: gateways that say "*" may have its service from now on. */
+export function meetInstance(txn: WriteTxn, index: Index, service: NodeService): void {
+  const isProxy = service.Kind === 'connect-proxy'
+  const now = isProxy || service.Connect.Native ? { inMesh: true } : { outOfMesh: true }
+  if (service.Kind === '' && service.Service !== CONSUL_SERVICE && !service.PeerName) {
+    meetByWildcards(txn, index, service.Service, 'service', now)
+    setServiceKind(txn, index, service.Service, 'service')
+  }
+  if (isProxy) meetByWildcards(txn, index, service.Proxy.DestinationServiceName, 'service', now)
+  else if (service.Connect.Native) meetByWildcards(txn, index, service.Service, 'service', now)
+}
+
+/** An instance went away: what was only met by "*" may go with it. */
+export function leaveInstance(txn: WriteTxn, index: Index, service: NodeService): void {
+  if (service.Kind === 'connect-proxy' || service.Connect.Native) {
+    const name = service.Kind === 'connect-proxy' ? service.Proxy.DestinationServiceName : service.Service
+    if (!isInMesh(txn, name)) dropFromWildcards(txn, index, name)
+  }
+  dropFromWildcards(txn, index, service.Service)
+}
+
+/** Defaults that say where a service outside the mesh is were put, or are about to go. */
+export function updateDestination(txn: WriteTxn, index: Index, name: string, change: 'put' | 'deleted'): void {
+  const found = serviceKindOf(txn, name)
+  if (change === 'put') {
+    const kind = found === '' ? 'destination' : found
+    meetByWildcards(txn, index, name, kind)
+    setServiceKind(txn, index, name, kind)
+    return
+  }
+  const kind = found === 'destination' ? '' : found
+  meetByWildcards(txn, index, name, kind)
+  dropFromWildcards(txn, index, name, true)
+  setServiceKind(txn, index, name, kind)
+}
+
+/** Ingress gateways lead into the mesh, terminating gateways out of it. */
+function suits({ GatewayKind }: GatewayService, inMesh: boolean, outOfMesh: boolean): boolean {
+  return GatewayKind === 'terminating-gateway' ? outOfMesh : inMesh
+}
+
+/** @param now what an instance shows that is not there yet */
+function meetByWildcards(
+  txn: WriteTxn,
+  index: Index,
+  name: string,
+  ServiceKind: string,
+  now: { inMesh?: boolean; outOfMesh?: boolean } = {},
+): void {
+  const wildcards = [...gatewaysOf(txn, WILDCARD)]
+  if (wildcards.length === 0) return
+  const inMesh = now.inMesh ?? isInMesh(txn, name)
+  const outOfMesh = now.outOfMesh ?? (ServiceKind === 'destination' || isOutOfMesh(txn, name))
+  for (const row of wildcards) {
+    if (!suits(row, inMesh, outOfMesh)) continue
+    putMapping(txn, index, { ...row, Service: { Name: name }, FromWildcard: true, ServiceKind })
+  }
+}
+
+function dropFromWildcards(txn: WriteTxn, index: Index, name: string, losesDestination = false): void {
+  const rows = [...gatewaysOf(txn, name)]
+  if (rows.length === 0) return
+  const inMesh = isInMesh(txn, name)
+  const outOfMesh = isOutOfMesh(txn, name) || (!losesDestination && destinationOf(txn, name) !== null)
+  for (const row of rows) {
+    if (!row.FromWildcard) setServiceKind(txn, index, row.Service.Name, serviceKindOf(txn, row.Service.Name))
+    else if (!suits(row, inMesh, outOfMesh)) {
+      txn.delete('gateway-services', keyOf(row))
+      raiseCounter(txn, GATEWAY_COUNTER, index)
+    }
+  }
+}
+
+/** Of the first gateway before the service alone: so it is in Consul. */
+function setServiceKind(txn: WriteTxn, index: Index, name: string, ServiceKind: string): void {
+  for (const row of gatewaysOf(txn, name)) {
+    putMapping(txn, index, { ...row, Service: { Name: name }, ServiceKind })
+    return
+  }
+}
+
+/** What the service is at the moment: instances, an address outside the mesh, or neither. */
+function serviceKindOf(txn: ReadTxn, name: string): string {
+  for (const _instance of txn.by('services-by-name', serviceNamePrefix(name))) return 'service'
+  return destinationOf(txn, name) === null ? '' : 'destination'
+}
+
+function destinationOf(txn: ReadTxn, name: string): ServiceDefaults['Destination'] {
+  const entry = txn.get('config-entries', configKey('service-defaults', name)) as ServiceDefaults | undefined
+  return entry?.Destination ?? null
+}
+
+/** Whether a proxy stands for the service, or it needs none. */
+function isInMesh(txn: ReadTxn, name: string): boolean {
+  for (const _instance of txn.by('services-by-destination', serviceNamePrefix(name))) return true
+  return false
+}
+
+function isOutOfMesh(txn: ReadTxn, name: string): boolean {
+  for (const { Service } of txn.by('services-by-name', serviceNamePrefix(name)))
+    if (!Service.Connect.Native) return true
+  return false
+}
+
+/** The services behind a gateway. */
+export function gatewayMappings(txn: ReadTxn, gateway: string): Iterable<GatewayService> {
+  return txn.prefix('gateway-services', serviceNamePrefix(gateway))
+}
+
+/** The gateways before a service. */
+export function gatewaysOf(txn: ReadTxn, service: string): Iterable<GatewayService> {
+  return txn.by('gateway-services-by-service', serviceNamePrefix(service))
+}
+
+function listed(entry: IngressGateway | TerminatingGateway): unknown {
+  return entry.Kind === 'ingress-gateway' ? entry.Listeners : entry.Services
+}
+
+const NO_MAPPING: Omit<GatewayService, 'Gateway' | 'Service' | 'GatewayKind'> = {
+  Port: 0,
+  Protocol: '',
+  Hosts: null,
+  CAFile: '',
+  CertFile: '',
+  KeyFile: '',
+  SNI: '',
+  FromWildcard: false,
+  ServiceKind: '',
+  CreateIndex: 0,
+  ModifyIndex: 0,
+}
+
+function mappingsOf(txn: ReadTxn, entry: IngressGateway | TerminatingGateway): GatewayService[] {
+  const Gateway = { Name: entry.Name }
+  if (entry.Kind === 'terminating-gateway') {
+    return (entry.Services ?? []).map(({ Name, CAFile, CertFile, KeyFile, SNI }) => ({
+      ...NO_MAPPING,
+      Gateway,
+      Service: { Name },
+      GatewayKind: 'terminating-gateway',
+      CAFile,
+      CertFile,
+      KeyFile,
+      SNI,
+      ServiceKind: serviceKindOf(txn, Name),
+    }))
+  }
+  return (entry.Listeners ?? []).flatMap(({ Port, Protocol, Services }) =>
+    (Services ?? []).map(
+      ({ Name, Hosts }): GatewayService => ({
+        ...NO_MAPPING,
+        Gateway,
+        Service: { Name },
+        GatewayKind: 'ingress-gateway',
+        Hosts,
+        Port,
+        Protocol,
+      }),
+    ),
+  )
+}
+
+/** What the entry names by itself stays as the entry says it. */
+function addAllServices(txn: WriteTxn, index: Index, wildcard: GatewayService): void {
+  const add = (Name: string, ServiceKind: string) => {
+    const mapping = { ...wildcard, Service: { Name }, ServiceKind, FromWildcard: true }
+    if (txn.get('gateway-services', keyOf(mapping)) === undefined) putMapping(txn, index, mapping)
+  }
+  const names = new Set<string>()
+  for (const { Service } of txn.prefix('services', '')) {
+    if (Service.Kind === '' && Service.Service !== CONSUL_SERVICE) names.add(Service.Service)
+  }
+  for (const name of names) {
+    if (suits(wildcard, isInMesh(txn, name), isOutOfMesh(txn, name))) add(name, wildcard.ServiceKind)
+  }
+  for (const entry of txn.prefix('config-entries', configPrefix('service-defaults'))) {
+    if ((entry as ServiceDefaults).Destination) add(entry.Name, 'destination')
+  }
+}
+
+function putMapping(txn: WriteTxn, index: Index, mapping: GatewayService): void {
+  const before = txn.get('gateway-services', keyOf(mapping))
+  if (before !== undefined && sameMapping(before, mapping)) return
+  txn.put('gateway-services', { ...mapping, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
+  raiseCounter(txn, GATEWAY_COUNTER, index)
+}
+
+function sameMapping(a: GatewayService, b: GatewayService): boolean {
+  const said = (row: GatewayService) => ({ ...row, Hosts: row.Hosts ?? [], CreateIndex: 0, ModifyIndex: 0 })
+  return deepEqual(said(a), said(b))
+}
+
+function keyOf({ Gateway, Service, Port }: GatewayService): string {
+  return gatewayServiceKey(Gateway.Name, Service.Name, Port)
+}

@@ -1,0 +1,81 @@
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import { NO_SERVICE, type NodeService, type ServiceKind } from '../../../model/catalog.ts'
+import { memoryRows } from '../engine/memory.ts'
+import { drain } from '../engine/slices.ts'
+import { makeStore, type Store } from '../store.ts'
+import { serviceTopology } from './topology.ts'
+
+function mesh() {
+  const store = makeStore(memoryRows())
+  let index = 10
+  const register = (Node: string, Service: Partial<NodeService>) =>
+    store.apply(++index, {
+      type: 'Register',
+      body: { Node, Address: '10.0.0.1', Service: { ...NO_SERVICE, ID: Service.Service ?? '', ...Service } },
+    })
+  const proxy = (name: string, ...upstreams: string[]) =>
+    register('a', {
+      ...{ Service: `${name}-proxy`, Kind: 'connect-proxy', Port: 1 },
+      Proxy: {
+        ...NO_SERVICE.Proxy,
+        DestinationServiceName: name,
+        Upstreams: upstreams.map((DestinationName) => ({ ...UPSTREAM, DestinationName })),
+      },
+    })
+  return { store, register, proxy }
+}
+
+const UPSTREAM = {
+  ...{ DestinationType: 'service', DestinationNamespace: '', DestinationName: '', Datacenter: '' },
+  ...{ LocalBindAddress: '', LocalBindPort: 0, Config: null, MeshGateway: { Mode: '' } },
+} as unknown as NonNullable<NodeService['Proxy']['Upstreams']>[number]
+
+function look(store: Store, service: string, kind: ServiceKind = '') {
+  const { value, footprint } = store.trace((txn) => {
+    const slices = serviceTopology(txn, service, kind, true)
+    const first = slices.next()
+    const whole = first.done !== true
+    return { value: first.done === true ? first.value : drain(slices), whole }
+  })
+  const names = (sources: Record<string, string> | null) => Object.keys(sources ?? {}).sort()
+  const { UpstreamSources, DownstreamSources } = value.value.ServiceTopology
+  return {
+    ...{ index: value.value.Index, inSlices: value.whole, footprint },
+    ...{ calls: names(UpstreamSources), callers: names(DownstreamSources) },
+  }
+}
+
+suite('who calls whom', () => {
+  test('a caller that comes or goes moves the index, and wakes who waits', () => {
+    const { store, register, proxy } = mesh()
+    register('a', { Service: 'web' })
+    register('a', { Service: 'db' })
+    proxy('web')
+    const before = look(store, 'db')
+    assert.deepEqual(before.callers, [])
+    let woken = 0
+    store.watch(before.footprint, () => woken++)
+    proxy('web', 'db', 'cache')
+    assert.equal(woken, 1)
+    const after = look(store, 'db')
+    assert.deepEqual(after.callers, ['web'])
+    assert.ok(after.index > before.index)
+    assert.deepEqual(look(store, 'web').calls, ['cache', 'db'])
+    store.watch(after.footprint, () => woken++)
+    store.apply(50, { type: 'Deregister', body: { Node: 'a', ServiceID: 'web-proxy' } })
+    assert.equal(woken, 2)
+    assert.deepEqual(look(store, 'db').callers, [])
+    assert.equal(look(store, 'db').index, 50)
+  })
+
+  test('a large catalog is gone through in slices, once for each state of it', () => {
+    const { store, register, proxy } = mesh()
+    for (let i = 0; i < 1100; i++) register(`n${i}`, { Service: 'other' })
+    proxy('web', 'db')
+    const first = look(store, 'db')
+    assert.equal(first.inSlices, true)
+    assert.deepEqual(first.callers, ['web'])
+    assert.equal(look(store, 'db').inSlices, false)
+  })
+})
