@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import { DESCRIPTIONS } from '../src/serve/http/descriptions.ts'
+import { DESCRIPTIONS } from '../src/serve/http/openapi/descriptions.ts'
 import { type AgentProcess, settled, startAgentProcess } from './support/process.ts'
 
 /** What stands in the place of a path's end. */

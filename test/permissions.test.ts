@@ -1,5 +1,5 @@
 /**
- * The rights that endpoints ask for, as their table says (src/serve/http/descriptions/needs.ts), each asked of a running
+ * The rights that endpoints ask for, as their table says (src/serve/http/openapi/descriptions/needs.ts), each asked of a running
  * agent where rules that say nothing deny: without them a request is refused, or its answer lacks what is there; with them
  * alone it is neither.
  */
@@ -7,8 +7,8 @@ import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Right } from '../src/core/acl/needs.ts'
-import { needsOf } from '../src/serve/http/descriptions/needs.ts'
-import { operationsOf } from '../src/serve/http/descriptions.ts'
+import { needsOf } from '../src/serve/http/openapi/descriptions/needs.ts'
+import { operationsOf } from '../src/serve/http/openapi/descriptions.ts'
 import { ROUTES } from '../src/serve/http/routes.ts'
 import { type AgentProcess, type Answer, startAgentProcess } from './support/process.ts'
 

@@ -4,7 +4,7 @@
  */
 import { formatGoDuration } from '../base/go-duration.ts'
 import type { CheckRun } from '../model/check-run.ts'
-import type { CheckDefinition, ServiceDefinition } from '../serve/http/definitions.ts'
+import type { CheckDefinition, ServiceDefinition } from '../serve/http/decode/definitions.ts'
 import type { ConfiguredCheck } from './config/definitions.ts'
 import { HIDDEN, shownValue } from './config/secrets.ts'
 

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { PARAMETERS } from '../serve/http/descriptions/parameters.ts'
-import { operationsOf } from '../serve/http/descriptions.ts'
-import { makeRouter } from '../serve/http/router.ts'
+import { makeRouter } from '../serve/http/framework/router.ts'
+import { PARAMETERS } from '../serve/http/openapi/descriptions/parameters.ts'
+import { operationsOf } from '../serve/http/openapi/descriptions.ts'
 import { ROUTES } from '../serve/http/routes.ts'
 import { type ApiRequest, type Consul, connect } from './index.ts'
 

@@ -1,8 +1,8 @@
 /**
  * Consul's structs told as data: one table a struct, its fields in the order in which their JSON has them. TypeScript's
  * types are inferred from the tables, and what goes between them and the world is made of them: bytes
- * (wire/structs/fields.ts), JSON (wire/json/fields.ts), what users write by hand (serve/http/weak-fields.ts), the
- * description of the API (serve/http/schemas) and the hash that tells contents apart (core/store/content-hash.ts).
+ * (wire/structs/fields.ts), JSON (wire/json/fields.ts), what users write by hand (serve/http/decode/weak-fields.ts), the
+ * description of the API (serve/http/openapi/schemas) and the hash that tells contents apart (core/store/content-hash.ts).
  */
 import type { Nanos } from '../base/units.ts'
 import { type GoTime, ZERO_TIME } from './time.ts'

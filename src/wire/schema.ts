@@ -21,7 +21,7 @@ export interface Codec<T> {
   readonly sparse?: boolean
 }
 
-/** What values a codec has, told: the description of the HTTP API is made of it (serve/http/schemas). */
+/** What values a codec has, told: the description of the HTTP API is made of it (serve/http/openapi/schemas). */
 export type Shape =
   /** `opaque`: not told. */
   | { kind: 'text' | 'bool' | 'int' | 'float' | 'bytes' | 'time' | 'untyped' | 'opaque' }

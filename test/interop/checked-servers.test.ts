@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { printable } from '../../src/base/text.ts'
 import { probeOf } from '../../src/core/local/probes.ts'
 import { tryProbe } from '../../src/host/probes.ts'
-import { checkDefinitionBody } from '../../src/serve/http/definitions.ts'
+import { checkDefinitionBody } from '../../src/serve/http/decode/definitions.ts'
 import { decodeJson } from '../../src/wire/json/decode.ts'
 import { CASES, type Definition, RECORDED, realVerdicts, serveCases, type Verdict } from './checked-servers.ts'
 

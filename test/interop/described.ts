@@ -2,7 +2,7 @@
  * Every answer of ours held against the description that it serves. Fields of bodies that were taken must be described too,
  * unless they say nothing. The real one need not answer as described: it leaves out some of what ours still says.
  */
-import { openApi } from '../../src/serve/http/openapi.ts'
+import { openApi } from '../../src/serve/http/openapi/openapi.ts'
 import { ROUTES } from '../../src/serve/http/routes.ts'
 import { saysNothing } from '../../src/wire/json/unset.ts'
 import { describedBy } from '../support/openapi-answers.ts'

@@ -9,8 +9,8 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { DESCRIPTIONS } from '../../src/serve/http/descriptions.ts'
-import { makeRouter } from '../../src/serve/http/router.ts'
+import { makeRouter } from '../../src/serve/http/framework/router.ts'
+import { DESCRIPTIONS } from '../../src/serve/http/openapi/descriptions.ts'
 import { ROUTES } from '../../src/serve/http/routes.ts'
 import type { Explained } from './explained.ts'
 import { EXPLAINED_PERMISSIONS, OWN_EXPLANATIONS } from './explained-permissions.ts'

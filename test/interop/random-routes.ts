@@ -4,7 +4,7 @@
  * methods that nobody means. What is not asked for says why, and everything else is asked for at least once.
  */
 import { type Random, seededRandom } from '../../src/base/random.ts'
-import { DESCRIPTIONS, type Operation, operationsOf } from '../../src/serve/http/descriptions.ts'
+import { DESCRIPTIONS, type Operation, operationsOf } from '../../src/serve/http/openapi/descriptions.ts'
 import { ROUTES } from '../../src/serve/http/routes.ts'
 import type { Request } from './requests.ts'
 

@@ -1,7 +1,7 @@
 /** Configuration entries that the first leader of a cluster shall write. Source: Consul's agent/config/builder.go. */
 import type { ConfigEntry } from '../../model/config-entry.ts'
 import { entryFault, normalizedEntry } from '../../model/config-rules.ts'
-import { readEntry } from '../../serve/http/config-bodies.ts'
+import { readEntry } from '../../serve/http/decode/config-bodies.ts'
 import { type Settings, settingAt } from './decode.ts'
 
 /** @returns what is wrong, with the place of the entry that is */

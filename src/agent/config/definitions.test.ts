@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type CheckRun, checkType, NO_RUN } from '../../model/check-run.ts'
 import { runFault } from '../../model/registration-rules.ts'
-import { checkDefinitionBody, serviceDefinitionBody } from '../../serve/http/definitions.ts'
+import { checkDefinitionBody, serviceDefinitionBody } from '../../serve/http/decode/definitions.ts'
 import { decodeJson } from '../../wire/json/decode.ts'
 import { load } from './build.testing.ts'
 

@@ -15,7 +15,7 @@ import type {
 import { type CheckRun, NO_RUN } from '../../model/check-run.ts'
 import { metaFault, weightsFault } from '../../model/registration-rules.ts'
 import { said } from '../../model/said.ts'
-import type { CheckDefinition, ServiceDefinition } from '../../serve/http/definitions.ts'
+import type { CheckDefinition, ServiceDefinition } from '../../serve/http/decode/definitions.ts'
 import type { Setting, Settings } from './decode.ts'
 import { readDuration } from './duration.ts'
 

@@ -6,7 +6,7 @@
 import { quoteGo } from '../../base/go-quote.ts'
 import { runFault } from '../../model/registration-rules.ts'
 import { serviceFault } from '../../model/service-rules.ts'
-import type { CheckDefinition } from '../../serve/http/definitions.ts'
+import type { CheckDefinition } from '../../serve/http/decode/definitions.ts'
 import { parseIp } from './addresses.ts'
 import { authorizationFault } from './automatic.ts'
 import { bootstrapEntries } from './bootstrap-entries.ts'

@@ -1,4 +1,4 @@
-/** Size limits of RPC arguments, checked before they are decoded. The HTTP API has its own (serve/http/body-limits.ts). */
+/** Size limits of RPC arguments, checked before they are decoded. The HTTP API has its own (serve/http/framework/body-limits.ts). */
 import type { Limit } from '../../base/limits.ts'
 import { ANYBODY, METHOD_NEEDS } from '../../core/acl/needs.ts'
 import type { Method } from '../../model/rpc.ts'

@@ -9,7 +9,7 @@ import type { NodeService } from '../../model/catalog.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { runFault, taggedAddressFault } from '../../model/registration-rules.ts'
 import type { ServiceRegistration } from '../../serve/backend.ts'
-import { checkRegistration, ownRegistration, sidecarRegistration } from '../../serve/http/definitions.ts'
+import { checkRegistration, ownRegistration, sidecarRegistration } from '../../serve/http/decode/definitions.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
 type Wanted = Pick<

@@ -1,6 +1,6 @@
 /** Every route of Consul with its methods (agent/http_register.go), and a few of its own. */
-import * as acl from './acl.ts'
-import * as logins from './acl-login.ts'
+import * as acl from './endpoints/acl/acl.ts'
+import * as logins from './endpoints/acl/login.ts'
 import {
   checkDeregister,
   checkFail,
@@ -19,13 +19,16 @@ import {
   serviceDeregister,
   serviceRegister,
   version,
-} from './agent.ts'
-import { serviceHealthById, serviceHealthByName } from './agent-health.ts'
-import { nodeMaintenance, reload, serviceMaintenance } from './agent-maintenance.ts'
-import { metrics, metricsStream } from './agent-metrics.ts'
-import { monitor } from './agent-monitor.ts'
-import { localService } from './agent-service.ts'
-import { autopilotConfiguration, autopilotState, serverHealth } from './autopilot.ts'
+} from './endpoints/agent/agent.ts'
+import { fireEvent, listEvents } from './endpoints/agent/event.ts'
+import { followMany } from './endpoints/agent/follow-many.ts'
+import { serviceHealthById, serviceHealthByName } from './endpoints/agent/health.ts'
+import { nodeMaintenance, reload, serviceMaintenance } from './endpoints/agent/maintenance.ts'
+import { metrics, metricsStream } from './endpoints/agent/metrics.ts'
+import { monitor } from './endpoints/agent/monitor.ts'
+import { openApiEndpoint } from './endpoints/agent/openapi.ts'
+import { profiler } from './endpoints/agent/profiler.ts'
+import { localService } from './endpoints/agent/service.ts'
 import {
   connectNodes,
   datacenters,
@@ -37,35 +40,57 @@ import {
   register,
   serviceNodes,
   services,
-} from './catalog.ts'
-import { applyConfig, config, discoveryChain } from './config.ts'
-import { agentRoots, configuration, roots } from './connect-ca.ts'
-import { coordinateDatacenters, coordinateNode, coordinateNodes, coordinateUpdate } from './coordinate.ts'
-import { counted } from './counted.ts'
-import { fireEvent, listEvents } from './event.ts'
-import type { Endpoint } from './exchange.ts'
-import { federationMeshGateways, federationState, federationStates } from './federation-state.ts'
-import { followMany } from './follow-many.ts'
-import { checksInState, connectHealth, ingressHealth, nodeChecks, serviceChecks, serviceHealth } from './health.ts'
-import { checkIntention, exactIntention, intentionEndpoint, intentionsEndpoint, matchIntentions } from './intention.ts'
-import { keyring } from './keyring.ts'
-import { kv } from './kv.ts'
-import { authorize, leaf } from './mesh-agent.ts'
-import { openApiEndpoint } from './openapi-endpoint.ts'
-import { raftConfiguration, raftPeer, transferLeader, usage } from './operator.ts'
-import { establish, generateToken, peering, peerings } from './peering.ts'
-import { profiler } from './profiler.ts'
-import { queries, query } from './query.ts'
-import type { Route } from './router.ts'
-import { createSession, destroySession, listSessions, nodeSessions, renewSession, sessionInfo } from './session.ts'
-import { snapshot } from './snapshot.ts'
-import { leader, peers } from './status.ts'
-import { txn } from './txn.ts'
-import { uiGatewayServices, uiNode, uiNodes, uiServices } from './ui.ts'
-import { uiCatalogOverview, uiExportedServices, uiGatewayIntentions } from './ui-mesh.ts'
-import { uiMetricsProxy } from './ui-metrics.ts'
-import { uiServiceTopology } from './ui-topology.ts'
-import { assignVirtualIps } from './virtual-ip.ts'
+} from './endpoints/catalog/catalog.ts'
+import {
+  coordinateDatacenters,
+  coordinateNode,
+  coordinateNodes,
+  coordinateUpdate,
+} from './endpoints/catalog/coordinate.ts'
+import {
+  checksInState,
+  connectHealth,
+  ingressHealth,
+  nodeChecks,
+  serviceChecks,
+  serviceHealth,
+} from './endpoints/catalog/health.ts'
+import { queries, query } from './endpoints/catalog/query.ts'
+import { kv } from './endpoints/kv/kv.ts'
+import {
+  createSession,
+  destroySession,
+  listSessions,
+  nodeSessions,
+  renewSession,
+  sessionInfo,
+} from './endpoints/kv/session.ts'
+import { txn } from './endpoints/kv/txn.ts'
+import { applyConfig, config, discoveryChain } from './endpoints/mesh/config.ts'
+import { agentRoots, configuration, roots } from './endpoints/mesh/connect-ca.ts'
+import { federationMeshGateways, federationState, federationStates } from './endpoints/mesh/federation-state.ts'
+import {
+  checkIntention,
+  exactIntention,
+  intentionEndpoint,
+  intentionsEndpoint,
+  matchIntentions,
+} from './endpoints/mesh/intention.ts'
+import { authorize, leaf } from './endpoints/mesh/mesh-agent.ts'
+import { establish, generateToken, peering, peerings } from './endpoints/mesh/peering.ts'
+import { assignVirtualIps } from './endpoints/mesh/virtual-ip.ts'
+import { autopilotConfiguration, autopilotState, serverHealth } from './endpoints/operator/autopilot.ts'
+import { keyring } from './endpoints/operator/keyring.ts'
+import { raftConfiguration, raftPeer, transferLeader, usage } from './endpoints/operator/operator.ts'
+import { snapshot } from './endpoints/operator/snapshot.ts'
+import { leader, peers } from './endpoints/operator/status.ts'
+import { uiCatalogOverview, uiExportedServices, uiGatewayIntentions } from './endpoints/ui/mesh.ts'
+import { uiMetricsProxy } from './endpoints/ui/metrics.ts'
+import { uiServiceTopology } from './endpoints/ui/topology.ts'
+import { uiGatewayServices, uiNode, uiNodes, uiServices } from './endpoints/ui/ui.ts'
+import { counted } from './framework/counted.ts'
+import type { Endpoint } from './framework/exchange.ts'
+import type { Route } from './framework/router.ts'
 
 const GET = ['GET']
 const PUT = ['PUT']

@@ -1,0 +1,71 @@
+/** Loose reading (weak-decode.ts) of structs that are told as data (model/fields.ts). */
+import { bytesFromText } from '../../../base/text.ts'
+import type { Field, Of, ScalarKind } from '../../../model/fields.ts'
+import { ZERO_TIME } from '../../../model/time.ts'
+import {
+  untypedValue,
+  type Weak,
+  weakBool,
+  weakDuration,
+  weakFloat,
+  weakInt,
+  weakList,
+  weakMap,
+  weakOptional,
+  weakStruct,
+  weakText,
+  weakUint32,
+  weakUint64,
+} from './weak-decode.ts'
+
+const SCALARS: { readonly [K in ScalarKind]: Weak<unknown> } = {
+  text: weakText,
+  flag: weakBool,
+  whole: weakInt,
+  uint32: weakUint32,
+  uint64: weakUint64,
+  float32: weakFloat,
+  nanos: weakDuration,
+  duration: weakDuration,
+  bytes: (value, at, found) => {
+    const text = weakText(value, at, found)
+    return text === '' ? null : bytesFromText(text)
+  },
+  // Times are the servers' to set: those that stand in what somebody read and sends back are passed over.
+  time: () => ZERO_TIME,
+  untyped: untypedValue,
+}
+
+/** @param own readers for fields that are read otherwise */
+export function weakOf<F extends Field>(field: F, own: Readonly<Record<string, Weak<unknown>>> = {}): Weak<Of<F>> {
+  return anyWeakOf(field, own) as Weak<Of<F>>
+}
+
+function anyWeakOf(field: Field, own: Readonly<Record<string, Weak<unknown>>> = {}): Weak<unknown> {
+  switch (field.kind) {
+    case 'list':
+      return weakList(anyWeakOf(field.of))
+    case 'map':
+    case 'services':
+      return weakMap(anyWeakOf(field.of))
+    case 'pointer':
+      return weakOptional(anyWeakOf(field.of))
+    case 'struct': {
+      // What stands neither in bytes nor in JSON is nobody's to say.
+      const fields = Object.entries(field.fields).filter(([, { unwired, hidden }]) => !(unwired && hidden))
+      const readers = fields.map(([name, each]) => [name, own[name] ?? anyWeakOf(each)])
+      const aliases = fields.map(([name, { alias }]) => [alias ?? snakeCase(name), name])
+      return weakStruct(Object.fromEntries(readers), Object.fromEntries(aliases))
+    }
+    default:
+      return SCALARS[field.kind]
+  }
+}
+
+/** `TLSMinVersion` is also `tls_min_version`, as people write it in HCL. */
+export function snakeCase(name: string): string {
+  return name
+    .replace(/([a-z])([A-Z0-9])/g, '$1_$2')
+    .replace(/([A-Z])([A-Z][a-z])/g, '$1_$2')
+    .toLowerCase()
+}

@@ -1,0 +1,383 @@
+/** `/v1/acl/…` (agent/acl_endpoint.go): all alike, so what differs from kind to kind stands in tables. */
+import { quoteGo } from '../../../../base/go-quote.ts'
+import { accessNamed } from '../../../../core/acl/authorizer.ts'
+import type { HttpResponse } from '../../../../host/host.ts'
+import { ConsulError } from '../../../../model/errors.ts'
+import type { QueryMeta } from '../../../../model/query.ts'
+import type { Args, Method, Reply } from '../../../../model/rpc.ts'
+import {
+  aclAuthMethodJson,
+  aclAuthMethodListedJson,
+  aclBindingRuleJson,
+  aclBootstrapJson,
+  aclExpandedTokenJson,
+  aclPermissionJson,
+  aclPolicyJson,
+  aclPolicyListedJson,
+  aclReplicationJson,
+  aclRoleJson,
+  aclTokenJson,
+  aclTokenListedJson,
+} from '../../../../wire/json/acl.ts'
+import { type Depth, indentJson } from '../../../../wire/json/json.ts'
+import {
+  readAgentToken,
+  readAuthMethod,
+  readBindingRule,
+  readBootstrap,
+  readPolicy,
+  readQuestions,
+  readRole,
+  readToken,
+} from '../../decode/acl-bodies.ts'
+import { badRequest, HttpError } from '../../framework/errors.ts'
+import {
+  done,
+  type Endpoint,
+  type Exchange,
+  jsonCompact,
+  jsonWithMeta,
+  refuseNamespace,
+} from '../../framework/exchange.ts'
+import { listWithMeta } from '../../framework/lists.ts'
+import { datacenter, readOptions, token } from '../../framework/options.ts'
+import { authorizer, permitAgent } from '../../framework/permit.ts'
+import { ask, type IndexedMethod } from '../../framework/read.ts'
+import { explainAccess } from './explain.ts'
+
+/** More questions at once are no one's. */
+const QUESTIONS_MAX = 64
+
+/** Where access control is off, nothing of it is read or checked. */
+export function guarded(endpoint: Endpoint): Endpoint {
+  return (exchange) => {
+    if (!exchange.door.acl.enabled) throw new ConsulError('acl-disabled')
+    refuseNamespace(exchange)
+    return endpoint(exchange)
+  }
+}
+
+const writing = (exchange: Exchange) => ({ Datacenter: datacenter(exchange), Token: token(exchange) })
+
+function withMeta(exchange: Exchange, meta: QueryMeta, body: string): HttpResponse {
+  return jsonWithMeta(exchange, meta, exchange.depth < 0 ? body : indentJson(body))
+}
+
+/** @param row what the reply is about; null where there is none */
+function reading<M extends IndexedMethod, Row>(
+  noun: string,
+  method: M,
+  argsOf: (exchange: Exchange) => Partial<Args<M>>,
+  rowOf: (reply: Reply<M>) => Row | null,
+  write: (row: Row) => string,
+): Endpoint {
+  return (exchange) => {
+    const args = { ...readOptions(exchange), ...argsOf(exchange) } as Args<M>
+    exchange.metaOnFailure = true
+    return ask(exchange, method, args, (_, reply) => {
+      const row = rowOf(reply)
+      if (row === null) {
+        exchange.metaOnFailure = false
+        throw new HttpError(404, `Requested ${noun} does not exist: ACL not found`)
+      }
+      return withMeta(exchange, reply as QueryMeta, write(row))
+    })
+  }
+}
+
+function listing<M extends IndexedMethod, Row>(
+  method: M,
+  rowsOf: (reply: Reply<M>) => Row[] | null,
+  write: (row: Row) => string,
+  argsOf: (exchange: Exchange) => Partial<Args<M>> = () => ({}),
+): Endpoint {
+  return guarded((exchange) => {
+    const args = { ...readOptions(exchange), ...argsOf(exchange) } as Args<M>
+    exchange.metaOnFailure = true
+    const encode = (row: Row, depth: Depth) => (depth < 0 ? write(row) : indentJson(write(row), depth))
+    return ask(exchange, method, args, (_, reply) =>
+      listWithMeta(exchange, reply as QueryMeta, rowsOf(reply) ?? [], encode),
+    )
+  })
+}
+
+function removal<M extends Method>(noun: string, method: M, argsOf: (id: string) => Partial<Args<M>>): Endpoint {
+  return async (exchange) => {
+    try {
+      await exchange.backend.call(method, { ...writing(exchange), ...argsOf(exchange.rest) } as Args<M>)
+    } catch (error) {
+      if (!(error instanceof ConsulError && error.code === 'acl-not-found')) throw error
+      throw new HttpError(404, `Cannot find ${noun} to delete`)
+    }
+    return jsonCompact(exchange, 'true')
+  }
+}
+
+/** One row by its id: read, written or deleted. */
+function one(missing: string, { GET, PUT, DELETE }: Record<'GET' | 'PUT' | 'DELETE', Endpoint>): Endpoint {
+  return guarded((exchange) => {
+    if (exchange.method === 'PUT') return PUT(exchange)
+    if (exchange.rest === '') throw badRequest(`Missing ${missing}`)
+    return exchange.method === 'DELETE' ? DELETE(exchange) : GET(exchange)
+  })
+}
+
+const named = (missing: string, endpoint: Endpoint): Endpoint =>
+  guarded((exchange) => {
+    if (exchange.rest === '') throw badRequest(`Missing ${missing}`)
+    return endpoint(exchange)
+  })
+
+/** @returns the id that the path and the body agree on */
+function agreed(inBody: string, inPath: string, complaint: string): string {
+  if (inBody !== '' && inBody !== inPath) throw badRequest(`${complaint} in URL and payload do not match`)
+  return inPath
+}
+
+export const bootstrap = guarded(async (exchange) => {
+  const { BootstrapSecret = '' } = exchange.request.body.byteLength === 0 ? {} : await readBootstrap(exchange)
+  const { datacenter: Datacenter } = exchange.backend.self
+  try {
+    const made = await exchange.backend.call('ACL.BootstrapTokens', { Datacenter, BootstrapSecret })
+    return jsonCompact(exchange, aclBootstrapJson({ ID: made.SecretID, ...made }))
+  } catch (error) {
+    if (!(error instanceof ConsulError && error.code === 'acl-bootstrapped')) throw error
+    throw new HttpError(403, `Permission denied: ${error.message}`)
+  }
+})
+
+export const replication = guarded((exchange) =>
+  ask(exchange, 'ACL.ReplicationStatus', readOptions(exchange), (_, reply) =>
+    jsonCompact(exchange, aclReplicationJson(reply)),
+  ),
+)
+
+const readTokenById: Endpoint = (exchange) => {
+  const Expanded = exchange.params.has('expanded')
+  return reading(
+    'token',
+    'ACL.TokenRead',
+    ({ rest }) => ({ TokenID: rest, TokenIDType: 'accessor' as const, Expanded }),
+    (reply) => (reply.Token === null ? null : { ...reply, ...reply.Token }),
+    Expanded ? aclExpandedTokenJson : aclTokenJson,
+  )(exchange)
+}
+
+const CLONE = '/clone'
+
+async function writeToken(exchange: Exchange, create: boolean): Promise<HttpResponse> {
+  const { rest } = exchange
+  const ACLToken = await readToken(exchange)
+  const args = writing(exchange)
+  if (!create && rest.endsWith(CLONE)) {
+    const AccessorID = rest.slice(0, -CLONE.length)
+    const clone = await exchange.backend.call('ACL.TokenClone', { ...args, ACLToken: { ...ACLToken, AccessorID } })
+    return jsonCompact(exchange, aclTokenJson(clone))
+  }
+  const AccessorID = create ? ACLToken.AccessorID : agreed(ACLToken.AccessorID, rest, 'Token Accessor ID')
+  const written = { ...args, Create: create, ACLToken: { ...ACLToken, AccessorID } }
+  return jsonCompact(exchange, aclTokenJson(await exchange.backend.call('ACL.TokenSet', written)))
+}
+
+export const createToken = guarded((exchange) => writeToken(exchange, true))
+export const tokenById = one('token AccessorID', {
+  GET: readTokenById,
+  PUT: (exchange) => writeToken(exchange, false),
+  DELETE: removal('token', 'ACL.TokenDelete', (TokenID) => ({ TokenID })),
+})
+export const ownToken = guarded((exchange) =>
+  reading(
+    'token',
+    'ACL.TokenRead',
+    // Whoever has a secret may read its token: who asks is not asked.
+    () => ({ TokenID: token(exchange), TokenIDType: 'secret' as const, Token: '' }),
+    ({ Token }) => Token,
+    aclTokenJson,
+  )(exchange),
+)
+export const tokens = listing(
+  'ACL.TokenList',
+  ({ Tokens }) => Tokens,
+  aclTokenListedJson,
+  ({ params }) => ({
+    ...{ IncludeLocal: true, IncludeGlobal: true, Policy: params.get('policy'), Role: params.get('role') },
+    ...{ AuthMethod: params.get('authmethod'), ServiceName: params.get('servicename') },
+  }),
+)
+
+async function writePolicy(exchange: Exchange, create: boolean): Promise<HttpResponse> {
+  const Policy = await readPolicy(exchange)
+  if (create && Policy.ID !== '') throw badRequest('Cannot specify the ID when creating a new policy')
+  const ID = create ? '' : agreed(Policy.ID, exchange.rest, 'Policy ID')
+  const args = { ...writing(exchange), Policy: { ...Policy, ID } }
+  return jsonCompact(exchange, aclPolicyJson(await exchange.backend.call('ACL.PolicySet', args)))
+}
+
+export const createPolicy = guarded((exchange) => writePolicy(exchange, true))
+export const policyById = one('policy ID', {
+  GET: reading(
+    'policy',
+    'ACL.PolicyRead',
+    ({ rest }) => ({ PolicyID: rest }),
+    ({ Policy }) => Policy,
+    aclPolicyJson,
+  ),
+  PUT: (exchange) => writePolicy(exchange, false),
+  DELETE: removal('policy', 'ACL.PolicyDelete', (PolicyID) => ({ PolicyID })),
+})
+export const policyByName = named(
+  'policy Name',
+  reading(
+    'policy',
+    'ACL.PolicyRead',
+    ({ rest }) => ({ PolicyName: rest }),
+    ({ Policy }) => Policy,
+    aclPolicyJson,
+  ),
+)
+export const policies = listing('ACL.PolicyList', ({ Policies }) => Policies, aclPolicyListedJson)
+
+async function writeRole(exchange: Exchange): Promise<HttpResponse> {
+  const Role = await readRole(exchange)
+  const ID = agreed(Role.ID, exchange.rest, 'Role ID')
+  const args = { ...writing(exchange), Role: { ...Role, ID } }
+  return jsonCompact(exchange, aclRoleJson(await exchange.backend.call('ACL.RoleSet', args)))
+}
+
+export const createRole = guarded(writeRole)
+export const roleById = one('role ID', {
+  GET: reading(
+    'role',
+    'ACL.RoleRead',
+    ({ rest }) => ({ RoleID: rest }),
+    ({ Role }) => Role,
+    aclRoleJson,
+  ),
+  PUT: writeRole,
+  DELETE: removal('role', 'ACL.RoleDelete', (RoleID) => ({ RoleID })),
+})
+export const roleByName = named(
+  'role Name',
+  reading(
+    'role',
+    'ACL.RoleRead',
+    ({ rest }) => ({ RoleName: rest }),
+    ({ Role }) => Role,
+    aclRoleJson,
+  ),
+)
+export const roles = listing(
+  'ACL.RoleList',
+  ({ Roles }) => Roles,
+  aclRoleJson,
+  ({ params }) => ({
+    Policy: params.get('policy'),
+  }),
+)
+
+async function writeBindingRule(exchange: Exchange): Promise<HttpResponse> {
+  const BindingRule = await readBindingRule(exchange)
+  const ID = agreed(BindingRule.ID, exchange.rest, 'BindingRule ID')
+  const args = { ...writing(exchange), BindingRule: { ...BindingRule, ID } }
+  return jsonCompact(exchange, aclBindingRuleJson(await exchange.backend.call('ACL.BindingRuleSet', args)))
+}
+
+export const createBindingRule = guarded(writeBindingRule)
+export const bindingRuleById = one('binding rule ID', {
+  GET: reading(
+    'binding rule',
+    'ACL.BindingRuleRead',
+    ({ rest }) => ({ BindingRuleID: rest }),
+    ({ BindingRule }) => BindingRule,
+    aclBindingRuleJson,
+  ),
+  PUT: writeBindingRule,
+  DELETE: removal('binding rule', 'ACL.BindingRuleDelete', (BindingRuleID) => ({ BindingRuleID })),
+})
+export const bindingRules = listing(
+  'ACL.BindingRuleList',
+  ({ BindingRules }) => BindingRules,
+  aclBindingRuleJson,
+  ({ params }) => ({ AuthMethod: params.get('authmethod') }),
+)
+
+async function writeAuthMethod(exchange: Exchange): Promise<HttpResponse> {
+  const AuthMethod = await readAuthMethod(exchange)
+  const { rest } = exchange
+  const Name = rest === '' ? AuthMethod.Name : agreed(AuthMethod.Name, rest, 'AuthMethod Name')
+  const args = { ...writing(exchange), AuthMethod: { ...AuthMethod, Name } }
+  return jsonCompact(exchange, aclAuthMethodJson(await exchange.backend.call('ACL.AuthMethodSet', args)))
+}
+
+export const createAuthMethod = guarded(writeAuthMethod)
+export const authMethodByName = one('auth method name', {
+  GET: reading(
+    'auth method',
+    'ACL.AuthMethodRead',
+    ({ rest }) => ({ AuthMethodName: rest }),
+    ({ AuthMethod }) => AuthMethod,
+    aclAuthMethodJson,
+  ),
+  PUT: writeAuthMethod,
+  DELETE: removal('auth method', 'ACL.AuthMethodDelete', (AuthMethodName) => ({ AuthMethodName })),
+})
+/** Servers of Consul 1.8 leave two fields out. */
+export const authMethods = listing(
+  'ACL.AuthMethodList',
+  ({ AuthMethods }) => AuthMethods?.map((each) => ({ MaxTokenTTL: 0, TokenLocality: '', ...each })) ?? null,
+  aclAuthMethodListedJson,
+)
+
+/** By this agent's own knowledge, unless another datacenter's is asked for, where a token may be local. */
+export const authorize = guarded(async (exchange) => {
+  const Requests = await readQuestions(exchange)
+  if (Requests !== null && Requests.length > QUESTIONS_MAX) {
+    throw badRequest(`Refusing to process more than ${QUESTIONS_MAX} authorizations at once`)
+  }
+  const args = { ...writing(exchange), AllowStale: true }
+  const answer = (rows: Reply<'ACL.Authorize'>) => jsonCompact(exchange, `[${rows.map(aclPermissionJson).join(',')}]`)
+  if (Requests === null || Requests.length === 0) return answer([])
+  if (args.Datacenter !== exchange.backend.self.datacenter) {
+    return answer(await exchange.backend.call('ACL.Authorize', { ...args, Requests }))
+  }
+  const can = await authorizer(exchange)
+  return answer(
+    Requests.map((asked) => {
+      const access = accessNamed(asked.Resource, asked.Access)
+      if (typeof access === 'string') throw badRequest(access)
+      return { ...asked, Allow: can.allowed(access.resource, access.access, asked.Segment) }
+    }),
+  )
+})
+
+export const explained = guarded(explainAccess)
+
+/** Of the system before Consul 1.4. */
+export const legacy = guarded(() => {
+  throw new HttpError(
+    404,
+    'The tokens and rules of before Consul 1.4 are gone: see /v1/acl/tokens and /v1/acl/policies',
+  )
+})
+
+/** What an agent calls its own tokens, by all names that they have had. */
+const AGENT_TOKENS: ReadonlyMap<string, string> = new Map([
+  ...['default', 'agent', 'agent_recovery', 'replication', 'config_file_service_registration', 'dns'].map(
+    (name): [string, string] => [name, name],
+  ),
+  ['acl_token', 'default'],
+  ['acl_agent_token', 'agent'],
+  ['acl_agent_master_token', 'agent_recovery'],
+  ['agent_master', 'agent_recovery'],
+  ['acl_replication_token', 'replication'],
+])
+
+export const setAgentToken = guarded(async (exchange) => {
+  await permitAgent(exchange, 'write')
+  const { Token = '' } = await readAgentToken(exchange)
+  const kind = AGENT_TOKENS.get(exchange.rest)
+  if (kind === undefined) throw new HttpError(404, `Token ${quoteGo(exchange.rest)} is unknown`)
+  await exchange.backend.tokens?.set(kind, Token)
+  exchange.backend.log.info("Updated agent's ACL token", { token: exchange.rest })
+  return done()
+})

@@ -1,0 +1,65 @@
+/**
+ * `/v1/acl/login`, `/v1/acl/logout` and `/v1/acl/oidc/…`: tokens for whoever an auth method vouches for. None of them asks for a
+ * token, since whoever logs in has none (agent/acl_endpoint.go; the shapes of OpenID Connect are those of api/acl.go).
+ */
+import type { AclLoginRequest, AclOidcAuthUrlRequest, AclOidcCallbackRequest } from '../../../../model/acl-methods.ts'
+import { aclTokenJson } from '../../../../wire/json/acl.ts'
+import { type Decode, struct, text, textMap } from '../../../../wire/json/decode.ts'
+import { jsonText } from '../../../../wire/json/json.ts'
+import { reader, whole } from '../../decode/acl-bodies.ts'
+import { HttpError } from '../../framework/errors.ts'
+import { jsonCompact } from '../../framework/exchange.ts'
+import { datacenter, token } from '../../framework/options.ts'
+import { guarded } from './acl.ts'
+
+type Login = NonNullable<AclLoginRequest['Auth']>
+type Begin = AclOidcAuthUrlRequest['Auth']
+type Finish = AclOidcCallbackRequest['Auth']
+
+function read<T extends object>(blank: T, decode: Decode<Partial<T>>) {
+  return reader(whole(blank, decode), blank, 'Failed to decode request body')
+}
+
+const readLogin = read<Login>(
+  { AuthMethod: '', BearerToken: '', Meta: null },
+  struct<Login>({ AuthMethod: text, BearerToken: text, Meta: textMap }, { type: 'structs.ACLLoginParams' }),
+)
+const readBegin = read<Begin>(
+  { AuthMethod: '', RedirectURI: '', ClientNonce: '', Meta: null },
+  struct<Begin>(
+    { AuthMethod: text, RedirectURI: text, ClientNonce: text, Meta: textMap },
+    { type: 'structs.ACLOIDCAuthURLParams' },
+  ),
+)
+const readFinish = read<Finish>(
+  { AuthMethod: '', State: '', Code: '', ClientNonce: '', Meta: null },
+  struct<Finish>(
+    { AuthMethod: text, State: text, Code: text, ClientNonce: text, Meta: textMap },
+    { type: 'structs.ACLOIDCCallbackParams' },
+  ),
+)
+
+export const login = guarded(async (exchange) => {
+  const Auth = await readLogin(exchange)
+  const made = await exchange.backend.call('ACL.Login', { Datacenter: datacenter(exchange), Auth })
+  return jsonCompact(exchange, aclTokenJson(made))
+})
+
+export const logout = guarded(async (exchange) => {
+  const args = { Datacenter: datacenter(exchange), Token: token(exchange) }
+  if (args.Token === '') throw new HttpError(401, 'Supplied token does not exist')
+  await exchange.backend.call('ACL.Logout', args)
+  return jsonCompact(exchange, 'true')
+})
+
+export const beginOidc = guarded(async (exchange) => {
+  const Auth = await readBegin(exchange)
+  const url = await exchange.backend.call('ACL.OIDCAuthURL', { Datacenter: datacenter(exchange), Auth })
+  return jsonCompact(exchange, `{"AuthURL":${jsonText(url)}}`)
+})
+
+export const finishOidc = guarded(async (exchange) => {
+  const Auth = await readFinish(exchange)
+  const made = await exchange.backend.call('ACL.OIDCCallback', { Datacenter: datacenter(exchange), Auth })
+  return jsonCompact(exchange, aclTokenJson(made))
+})

@@ -1,0 +1,212 @@
+/**
+ * Beyond Consul: `GET /v1/follow?url=…&url=…` follows several reads in one stream of server-sent events. Browsers open six
+ * connections to a host, and a page watches more than that.
+ *
+ * Each read is a request of its own, with the caller's token unless its URL has one, and is authorized and audited as such.
+ * Reads that can block are followed by sse.ts and reported at most twice a second; the others are polled every second and
+ * reported when their response differs. Each event names its read, so that one failure does not end the rest; a failed
+ * read is retried with backoff. The event's ID holds the position of every read, from which a reconnecting client resumes.
+ */
+import type { HttpRequest, HttpResponse } from '../../../../host/host.ts'
+import { badRequest, failureOf } from '../../framework/errors.ts'
+import type { Exchange } from '../../framework/exchange.ts'
+import { shownToken } from '../../framework/options.ts'
+import { cleanPath, decodePath } from '../../framework/params.ts'
+import { onRevoked } from '../../framework/revocation.ts'
+import { JSON_EVENTS, jsonOf, TOO_LARGE, textOf } from '../../framework/sse.ts'
+import { openStream, type Stream } from '../../framework/stream.ts'
+
+/** More than any page shows; each costs what a blocking query does. */
+const READS_MAX = 32
+const EVENTS_MAX = 256
+/** Polling interval of reads that cannot block, and the first backoff after a failure. */
+const PAUSE_MS = 1000
+/** Longest backoff after a refusal (4xx), which lasts until somebody changes something. */
+const REFUSED_BACKOFF_MS_MAX = 30_000
+/** Longest backoff after any other failure: the web UI must recover soon after an outage. */
+const OUTAGE_BACKOFF_MS_MAX = 4000
+/** Nobody sees more, and what changes all the time would keep the agent busy. */
+const EVENTS_APART_MS = 500
+/** So often something is sent, so that nobody between the two takes the connection for dead. */
+const SIGN_OF_LIFE_MS = 30_000
+
+interface Read {
+  url: string
+  /** What to go on from; "" for nothing yet. */
+  mark: string
+  /** Set while the read keeps failing with the same error. */
+  failure?: { error: string; backoffMs: number; retryAt: number } | undefined
+}
+
+/** @throws HttpError */
+export async function followMany(exchange: Exchange): Promise<HttpResponse> {
+  const urls = exchange.params.all('url')
+  if (urls.length === 0) throw badRequest('Missing "url": the path of a read, once for each that is to be followed')
+  if (urls.length > READS_MAX)
+    throw badRequest(`${urls.length} reads are too many for one stream: at most ${READS_MAX}`)
+  const wrong = urls.find((url) => !isFollowable(url))
+  if (wrong !== undefined)
+    throw badRequest(`Cannot follow ${JSON.stringify(wrong)}: it is no path of a read under /v1/`)
+  const marks = (exchange.request.header('last-event-id') ?? exchange.params.get('after')).split(',')
+  const usable = marks.length === urls.length && marks.every((mark) => /^\w*$/.test(mark))
+  const reads = urls.map((url, at): Read => ({ url, mark: usable ? marks[at]! : '' }))
+
+  const stream = openStream(exchange, EVENTS_MAX)
+  const tell = (at: number, kind: string, body: string): void => {
+    const id = reads.map(({ mark }) => mark).join(',')
+    const data = `{"Url":${JSON.stringify(reads[at]!.url)},"Kind":"${kind}","Body":${body}}`
+    // Who lags that far has to come back, and then is told what holds.
+    if (!stream.push(`id: ${id}\ndata: ${data}\n\n`)) stream.end()
+  }
+  for (const at of reads.keys()) void followOne(exchange, stream, reads[at]!, (kind, body) => tell(at, kind, body))
+  void signLife(exchange, stream)
+  // With a token that is invalid from the start the reads fail and the stream stays: ending it would make clients reconnect in a loop.
+  let wasValid = false
+  const tokenResolved = () => {
+    // The token has changed, and may now be allowed what was refused.
+    if (wasValid) for (const { failure } of reads) if (failure !== undefined) failure.retryAt = 0
+    wasValid = true
+  }
+  onRevoked(exchange, tokenResolved, stream.gone, (error) => {
+    if (!wasValid) return
+    for (const read of reads) read.mark = ''
+    for (const at of reads.keys()) tell(at, 'failure', JSON.stringify(failureOf(error).text))
+    stream.end()
+  })
+  const headers = ['Cache-Control', 'no-store', 'Content-Type', 'text/event-stream', 'Vary', 'Accept']
+  return { status: 200, headers, body: stream.body, live: true }
+}
+
+/** Judged by the path as the router sees it, so that escapes cannot nest one stream in another. */
+function isFollowable(url: string): boolean {
+  const decoded = decodePath(url.split('?', 1)[0]!, false)
+  if (!url.startsWith('/v1/') || !('path' in decoded)) return false
+  const path = cleanPath(decoded.path)
+  return path.startsWith('/v1/') && !NOT_FOLLOWABLE.some((prefix) => path.startsWith(prefix))
+}
+
+/** Their responses are streams or archives, not values. */
+const NOT_FOLLOWABLE = ['/v1/follow', '/v1/agent/monitor', '/v1/agent/metrics/stream', '/v1/snapshot']
+
+type Kind = 'value' | 'not-found' | 'failure' | 'too-large'
+/** @param body JSON on one line */
+type Tell = (kind: Kind, body: string) => void
+type Fail = (status: number, error: string) => void
+
+async function followOne(exchange: Exchange, stream: Stream, read: Read, tell: Tell): Promise<void> {
+  const { backend } = exchange
+  const { self, stopping } = backend
+  let last: [Kind, string] | undefined
+  const tellChange: Tell = (kind, body) => {
+    if (last?.[0] !== kind || last[1] !== body) tell(kind, body)
+    last = [kind, body]
+  }
+  const fail: Fail = (status, error) => {
+    const maxMs = status >= 400 && status < 500 && status !== 429 ? REFUSED_BACKOFF_MS_MAX : OUTAGE_BACKOFF_MS_MAX
+    const backoffMs = read.failure?.error === error ? Math.min(2 * read.failure.backoffMs, maxMs) : PAUSE_MS
+    read.failure = { error, backoffMs, retryAt: backend.now() + backoffMs }
+    // The next success is reported even if the data is unchanged.
+    read.mark = ''
+    tellChange('failure', JSON.stringify(error))
+  }
+  while (!stream.gone.aborted) {
+    const done = new AbortController()
+    const abort = () => done.abort()
+    stream.gone.addEventListener('abort', abort)
+    try {
+      const response = await exchange.door.ask(subRequest(exchange, done.signal, read))
+      if (response.headers.includes('text/event-stream')) {
+        last = undefined
+        if (!(await passOn(response, read, tell, fail))) return
+      } else {
+        const text = await textOf(response)
+        if (response.status === 500 && text.trim() === TOO_LARGE) return tell('too-large', JSON.stringify(TOO_LARGE))
+        if (response.status === 200 || response.status === 404) {
+          read.mark = ''
+          read.failure = undefined
+          if (response.status === 200) tellChange('value', jsonOf(response, text))
+          else tellChange('not-found', JSON.stringify(text))
+        } else fail(response.status, text)
+      }
+    } catch (error) {
+      const { status, text } = failureOf(error)
+      if (text === TOO_LARGE) return tell('too-large', JSON.stringify(TOO_LARGE))
+      fail(status, text)
+    } finally {
+      stream.gone.removeEventListener('abort', abort)
+      abort()
+    }
+    // A change on this agent ends a polling interval early, but not a backoff.
+    do await self.nextChange(PAUSE_MS, stream.gone)
+    while (backend.now() < (read.failure?.retryAt ?? 0) && !stream.gone.aborted && !stopping.aborted)
+    if (stopping.aborted) return stream.end()
+  }
+}
+
+/**
+ * Events of one read, as sse.ts writes them: whole ones, each of a few lines.
+ * @returns whether to ask again
+ */
+async function passOn({ body = '' }: HttpResponse, read: Read, tell: Tell, fail: Fail): Promise<boolean> {
+  const decoder = new TextDecoder()
+  let text = ''
+  for await (const chunk of typeof body === 'string' || body instanceof Uint8Array ? [body] : body) {
+    text += typeof chunk === 'string' ? chunk : decoder.decode(chunk, { stream: true })
+    const parts = text.split('\n\n')
+    text = parts.pop()!
+    for (const part of parts) {
+      const lines = part.split('\n')
+      const field = (name: string) =>
+        lines.filter((line) => line.startsWith(`${name}: `)).map((line) => line.slice(name.length + 2))
+      const data = field('data')
+      if (data.length === 0) continue
+      const [kind = 'value'] = field('event')
+      const [mark] = field('id')
+      if (mark !== undefined) read.mark = mark
+      if (kind === 'failure' && data[0] === TOO_LARGE) {
+        tell('too-large', JSON.stringify(TOO_LARGE))
+        return false
+      }
+      const content = data.join('\n')
+      if (kind === 'failure') {
+        // An event has no status; if this is a refusal, the next attempt gets one.
+        fail(500, content)
+        continue
+      }
+      read.failure = undefined
+      if (kind === 'value') tell('value', content)
+      else tell('not-found', JSON.stringify(content))
+    }
+  }
+  return true
+}
+
+function subRequest(exchange: Exchange, gone: AbortSignal, { url, mark, failure }: Read): HttpRequest {
+  const { request } = exchange
+  const headers: Record<string, string | undefined> = {
+    accept: JSON_EVENTS,
+    'x-consul-token': shownToken(exchange) || undefined,
+    'accept-encoding': undefined,
+    'last-event-id': mark === '' ? undefined : mark,
+  }
+  return {
+    method: 'GET',
+    url,
+    header: (name) => (name in headers ? headers[name] : request.header(name)),
+    body: new Uint8Array(),
+    tooLarge: false,
+    remote: request.remote,
+    eventsApartMs: EVENTS_APART_MS,
+    previousError: failure?.error,
+    onGone: (run) => (gone.aborted ? run() : gone.addEventListener('abort', run, { once: true })),
+  }
+}
+
+async function signLife({ backend }: Exchange, stream: Stream): Promise<void> {
+  for (let told = backend.now(); !stream.gone.aborted && !backend.stopping.aborted; ) {
+    await backend.self.nextChange(told + SIGN_OF_LIFE_MS - backend.now(), stream.gone)
+    if (backend.now() < told + SIGN_OF_LIFE_MS) continue
+    told = backend.now()
+    if (!stream.push(':\n\n')) return
+  }
+}

@@ -1,0 +1,69 @@
+/**
+ * `/v1/agent/metrics`: what the agent has measured, as JSON or for Prometheus (prometheus.ts); and
+ * `/v1/agent/metrics/stream`: each interval as it ends.
+ */
+import { type Aggregate, INTERVAL_MS, type Interval, type Series, standardDeviation } from '../../../../base/metrics.ts'
+import type { HttpResponse } from '../../../../host/host.ts'
+import { indentJson, jsonText, jsonTextMap, jsonValue } from '../../../../wire/json/json.ts'
+import { type Exchange, jsonCompact, plain } from '../../framework/exchange.ts'
+import { permitAgent } from '../../framework/permit.ts'
+import { openAgentStream } from '../../framework/stream.ts'
+
+export async function metrics(exchange: Exchange): Promise<HttpResponse> {
+  await permitAgent(exchange, 'read')
+  const { backend, door, params } = exchange
+  if (params.get('format') === 'prometheus' || prefersPrometheus(exchange)) {
+    if (!door.prometheus) return plain(415, 'Prometheus is not enabled since its retention time is not positive')
+    const { prometheusText } = await import('./prometheus.ts')
+    const body = prometheusText(backend.measured.series())
+    return { status: 200, headers: ['Content-Type', 'text/plain; version=0.0.4; charset=utf-8'], body }
+  }
+  return jsonCompact(exchange, intervalJson(backend.measured.latest()))
+}
+
+/** Intervals that wait for a slow reader; further ones are dropped. */
+const WAITING_INTERVALS_MAX = 6
+
+export async function metricsStream(exchange: Exchange): Promise<HttpResponse> {
+  await permitAgent(exchange, 'read')
+  const stream = openAgentStream(exchange, WAITING_INTERVALS_MAX)
+  const off = exchange.backend.measured.follow((interval) => {
+    stream.push(`${indentJson(intervalJson(interval))}\n`)
+  })
+  stream.gone.addEventListener('abort', off)
+  return {
+    status: 200,
+    headers: ['Content-Type', 'application/json', 'Vary', 'Accept-Encoding'],
+    body: stream.body,
+    live: true,
+  }
+}
+
+/** A scraper names the form by its version (agent/agent_endpoint.go, acceptsOpenMetricsMimeType and before). */
+function prefersPrometheus({ request, params }: Exchange): boolean {
+  return !params.has('format') && /application\/openmetrics-text/.test(request.header('accept') ?? '')
+}
+
+function intervalJson({ began, gauges, counters, samples }: Interval): string {
+  const at = new Date(began).toISOString()
+  const levels = gauges.map(
+    ({ series: { name, labels }, value }) =>
+      `{"Name":${jsonText(name)},"Value":${jsonValue(value)},"Labels":${jsonTextMap(labels)}}`,
+  )
+  const summaries = (list: Interval['samples']) => `[${list.map(summaryJson).join(',')}]`
+  return `{"Timestamp":"${at.slice(0, 10)} ${at.slice(11, 19)} +0000 UTC","Gauges":[${levels.join(',')}],"Points":[],"Counters":${summaries(counters)},"Samples":${summaries(samples)}}`
+}
+
+function summaryJson({ series: { name, labels }, aggregate }: { series: Series; aggregate: Aggregate }): string {
+  const { count, sum, min, max } = aggregate
+  const numbers = {
+    Count: count,
+    Rate: sum / (INTERVAL_MS / 1000),
+    Sum: sum,
+    Min: min,
+    Max: max,
+    Mean: sum / count,
+    Stddev: standardDeviation(aggregate),
+  }
+  return `{"Name":${jsonText(name)},${jsonValue(numbers, true).slice(1, -1)},"Labels":${jsonTextMap(labels)}}`
+}

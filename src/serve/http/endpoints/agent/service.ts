@@ -1,0 +1,73 @@
+/**
+ * `/v1/agent/service/:id`: one of this agent's own services with a hash of its content. Who knows a hash may wait until
+ * the content has another one: proxies follow their registration so (agent/agent.go, LocalBlockingQuery).
+ */
+import { NANOS_PER_MS } from '../../../../base/units.ts'
+import { demand } from '../../../../core/acl/denied.ts'
+import type { HttpResponse } from '../../../../host/host.ts'
+import type { NodeService } from '../../../../model/catalog.ts'
+import type { QueryOptions } from '../../../../model/query.ts'
+import { agentServiceJson } from '../../../../wire/json/rows.ts'
+import { HttpError } from '../../framework/errors.ts'
+import { type Exchange, jsonCompact, refuseNamespace } from '../../framework/exchange.ts'
+import { readWait } from '../../framework/options.ts'
+import { authorizer } from '../../framework/permit.ts'
+import { type AccessCheck, whileAuthorized } from '../../framework/revocation.ts'
+import { serviceHash } from './service-hash.ts'
+
+const WAIT_DEFAULT_MS = 300_000
+const WAIT_MS_MAX = 600_000
+/** A wait is stretched by a random part of it up to this, so that crowds spread. */
+const WAIT_JITTER_FRACTION = 1 / 16
+
+export function localService(exchange: Exchange): Promise<HttpResponse> {
+  if (exchange.params.get('hash') === '') return readService(exchange, undefined)
+  const check: AccessCheck = (can) => {
+    const found = findService(exchange)
+    if (found !== undefined) demand(can, 'service', 'read', found.Service)
+  }
+  return whileAuthorized(exchange, check, (signal) => readService(exchange, signal))
+}
+
+function findService({ backend, rest }: Exchange): NodeService | undefined {
+  return backend.self.services().find(({ service }) => service.ID === rest)?.service
+}
+
+/** @param gone undefined for a request that does not block */
+async function readService(exchange: Exchange, gone: AbortSignal | undefined): Promise<HttpResponse> {
+  const options: QueryOptions = {}
+  readWait(exchange, options)
+  refuseNamespace(exchange)
+  const { rest, params, backend } = exchange
+  const { self } = backend
+  const known = params.get('hash')
+  const asked = (options.MaxQueryTime ?? 0) / NANOS_PER_MS || WAIT_DEFAULT_MS
+  const wait = Math.min(asked, WAIT_MS_MAX) * (1 + backend.random.float() * WAIT_JITTER_FRACTION)
+  const until = backend.now() + wait
+  for (;;) {
+    // Who waits may have lost the right meanwhile.
+    const can = await authorizer(exchange)
+    const found = findService(exchange)
+    if (found === undefined) throw new HttpError(404, `unknown service ID: ${rest}`)
+    demand(can, 'service', 'read', found.Service)
+    const hash = hashOf(found)
+    const leftMs = until - backend.now()
+    if (known === hash && leftMs > 0 && gone?.aborted === false) {
+      if (await self.nextChange(leftMs, gone)) continue
+    }
+    const response = jsonCompact(exchange, agentServiceJson(found, exchange.backend.self.datacenter, hash))
+    response.headers.push('X-Consul-Contenthash', hash)
+    return response
+  }
+}
+
+/** Services are never changed in place, and every proxy that waits looks at its own with each change of any. */
+const hashes = new WeakMap<NodeService, string>()
+
+function hashOf(service: NodeService): string {
+  const known = hashes.get(service)
+  if (known !== undefined) return known
+  const hash = serviceHash(agentServiceJson(service, ''))
+  hashes.set(service, hash)
+  return hash
+}

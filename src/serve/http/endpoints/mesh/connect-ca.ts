@@ -1,0 +1,83 @@
+/**
+ * `/v1/connect/ca/…` and `/v1/agent/connect/ca/roots`: the root certificates that the mesh trusts
+ * (agent/connect_ca_endpoint.go), and what makes them.
+ */
+import { parseGoBool } from '../../../../base/go-flags.ts'
+import type { HttpResponse } from '../../../../host/host.ts'
+import type { CaConfiguration, IndexedCaRoots } from '../../../../model/connect-ca.ts'
+import { ConsulError } from '../../../../model/errors.ts'
+import { caConfigurationJson, caRootsJson } from '../../../../wire/json/connect-ca.ts'
+import { bool, map, struct, text, textMap, uint64, untyped } from '../../../../wire/json/decode.ts'
+import { readJson } from '../../decode/json-body.ts'
+import { badRequest } from '../../framework/errors.ts'
+import { done, type Exchange, jsonCompact, jsonWithMeta } from '../../framework/exchange.ts'
+import { datacenter, readOptions, token } from '../../framework/options.ts'
+import { ask, fromCache } from '../../framework/read.ts'
+
+export function roots(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+  const args = readOptions(exchange)
+  const wanted = exchange.params.get('pem')
+  const pem = wanted !== '' && parseGoBool(wanted)
+  if (pem === undefined) throw badRequest("The 'pem' query parameter must be a boolean value")
+  exchange.metaOnFailure = true
+  return ask(exchange, 'ConnectCA.Roots', args, pem ? chain : listed)
+}
+
+/** From the agent's cache, unless that is disabled: every proxy on the machine asks for them. */
+export function agentRoots(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+  // Roots are public. With the token in the cache key, anybody could add entries by inventing tokens.
+  const { Token: _token, ...args } = readOptions(exchange)
+  if (!exchange.door.useCache) return ask(exchange, 'ConnectCA.Roots', args, listed)
+  return fromCache(exchange, 'ConnectCA.Roots', args, listed)
+}
+
+export function configuration(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+  if (exchange.method === 'PUT') return configure(exchange)
+  const finish = (_: Exchange, reply: CaConfiguration) => jsonCompact(exchange, caConfigurationJson(reply))
+  return ask(exchange, 'ConnectCA.ConfigurationGet', readOptions(exchange), finish)
+}
+
+const configurationBody = struct<Given>(
+  {
+    ...{ ClusterID: text, Provider: text, Config: map(untyped, 'map[string]interface {}'), State: textMap },
+    ...{ ForceWithoutCrossSigning: bool, force_without_cross_signing: bool, CreateIndex: uint64, ModifyIndex: uint64 },
+  },
+  { type: 'structs.CAConfiguration', own: true },
+)
+
+type Given = CaConfiguration & { force_without_cross_signing: boolean }
+
+async function configure(exchange: Exchange): Promise<HttpResponse> {
+  const complaint = (why: string) => badRequest(`Request decode failed: ${why}`)
+  const given = (await readJson(exchange, configurationBody, complaint)) ?? {}
+  const { force_without_cross_signing: force = false, ...fields } = given
+  const Config: CaConfiguration = {
+    ...{ ClusterID: '', Provider: '', Config: null, State: null, CreateIndex: 0, ModifyIndex: 0 },
+    ...fields,
+    ForceWithoutCrossSigning: force || fields.ForceWithoutCrossSigning === true,
+  }
+  const asked = { Datacenter: datacenter(exchange), Token: token(exchange), Config }
+  const args = { ...asked, Op: 'set-config', Index: 0, Roots: null, ProviderState: null } as const
+  try {
+    await exchange.backend.call('ConnectCA.ConfigurationSet', args)
+  } catch (error) {
+    if (!(error instanceof ConsulError && error.message.includes(STATE_READ_ONLY))) throw error
+    throw badRequest('Provider State is read-only. It must be omitted or identical to the current value')
+  }
+  return done()
+}
+
+const STATE_READ_ONLY = 'CA Provider State is read-only'
+
+function listed(exchange: Exchange, reply: IndexedCaRoots): HttpResponse {
+  return jsonWithMeta(exchange, reply, caRootsJson(reply, exchange.depth))
+}
+
+function chain(_: Exchange, { Roots }: IndexedCaRoots): HttpResponse {
+  const body = (Roots ?? []).flatMap((root) => [root.RootCert, ...(root.IntermediateCerts ?? [])]).join('')
+  return {
+    status: 200,
+    headers: ['Content-Type', 'application/pem-certificate-chain', 'Vary', 'Accept-Encoding'],
+    body,
+  }
+}

@@ -1,0 +1,281 @@
+/** `/v1/connect/intentions…` (agent/intentions_endpoint.go). */
+
+import { quoteGo } from '../../../../base/go-quote.ts'
+import { bytesFromText } from '../../../../base/text.ts'
+import type { HttpResponse } from '../../../../host/host.ts'
+import { intentionPermission } from '../../../../model/config-intentions.ts'
+import { ConsulError } from '../../../../model/errors.ts'
+import { list } from '../../../../model/fields.ts'
+import {
+  type Intention,
+  type IntentionMatchEntry,
+  type IntentionQueryExact,
+  type IntentionQueryMatch,
+  type IntentionQueryRequest,
+  NO_INTENTION,
+} from '../../../../model/intention.ts'
+import { isDefaultNamespace, NO_NAMESPACES } from '../../../../model/intention-rules.ts'
+import {
+  type Decode,
+  int,
+  JsonError,
+  struct,
+  text,
+  textMap,
+  textOf,
+  uint64,
+  untyped,
+} from '../../../../wire/json/decode.ts'
+import { inside, jsonArray, jsonObject, jsonText } from '../../../../wire/json/json.ts'
+import { intentionJson } from '../../../../wire/json/mesh.ts'
+import { nothingFound } from '../../decode/config-bodies.ts'
+import { readJson } from '../../decode/json-body.ts'
+import { faultText } from '../../decode/weak-decode.ts'
+import { weakOf } from '../../decode/weak-fields.ts'
+import { badRequest, HttpError } from '../../framework/errors.ts'
+import { type Exchange, json, jsonCompact, jsonWithMeta, refuseOtherNamespace } from '../../framework/exchange.ts'
+import { listWithMeta } from '../../framework/lists.ts'
+import { consistencyOf, datacenter, readFilter, readOptions, token } from '../../framework/options.ts'
+import { ask } from '../../framework/read.ts'
+
+export function intentionsEndpoint(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+  refuseOtherNamespace(exchange)
+  return exchange.method === 'POST' ? createIntention(exchange) : listIntentions(exchange)
+}
+
+export function intentionEndpoint(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+  refuseOtherNamespace(exchange)
+  switch (exchange.method) {
+    case 'PUT':
+      return updateIntention(exchange)
+    case 'DELETE':
+      return deleteIntention(exchange)
+    default:
+      return readIntention(exchange)
+  }
+}
+
+function listIntentions(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+  const args = { ...readOptions(exchange), ...readFilter(exchange), Legacy: false }
+  exchange.metaOnFailure = true
+  return ask(exchange, 'Intention.List', args, (_, reply) =>
+    listWithMeta(exchange, reply, reply.Intentions ?? [], intentionJson),
+  )
+}
+
+async function createIntention(exchange: Exchange): Promise<HttpResponse> {
+  const asked = await readBody(exchange, (why) => new HttpError(500, `Failed to decode request body: ${why}`))
+  for (const field of ['SourceNS', 'DestinationNS'] as const) {
+    const namespace = asked?.[field] ?? ''
+    if (!isDefaultNamespace(namespace)) throw badRequest(`Invalid ${field}(${namespace}): ${NO_NAMESPACES}`)
+  }
+  return apply(exchange, 'create', asked)
+}
+
+async function updateIntention(exchange: Exchange): Promise<HttpResponse> {
+  const asked = await readBody(exchange, (why) => badRequest(`Request decode failed: ${why}`))
+  return apply(exchange, 'update', { ...(asked ?? NO_INTENTION), ID: exchange.rest })
+}
+
+async function deleteIntention(exchange: Exchange): Promise<HttpResponse> {
+  await exchange.backend.call('Intention.Apply', {
+    Datacenter: datacenter(exchange),
+    Token: token(exchange),
+    Op: 'delete',
+    Intention: { ...NO_INTENTION, ID: exchange.rest },
+  })
+  return json(exchange, 'true')
+}
+
+async function apply(exchange: Exchange, Op: 'create' | 'update', asked: Intention | null): Promise<HttpResponse> {
+  const id = await exchange.backend.call('Intention.Apply', {
+    Datacenter: datacenter(exchange),
+    Token: token(exchange),
+    Op,
+    Intention: asked,
+  })
+  return jsonCompact(exchange, `{"ID":${jsonText(id)}}`)
+}
+
+function readIntention(exchange: Exchange): Promise<HttpResponse> {
+  return askForOne(exchange, { ...readOptions(exchange), IntentionID: exchange.rest })
+}
+
+async function askForOne(exchange: Exchange, args: IntentionQueryRequest): Promise<HttpResponse> {
+  try {
+    return await ask(exchange, 'Intention.Get', args, (_, reply) => {
+      const found = reply.Intentions?.[0]
+      if (found === undefined) throw new HttpError(404, '')
+      // The index is not told, as Consul does not tell it; asking with one blocks all the same.
+      return json(exchange, intentionJson(found, exchange.depth))
+    })
+  } catch (error) {
+    if (!(error instanceof ConsulError)) throw error
+    if (error.message.endsWith('Intention not found')) throw new HttpError(404, error.message)
+    if (error.message.includes('UUID')) throw badRequest(error.message)
+    throw error
+  }
+}
+
+/** `/v1/connect/intentions/exact`: one intention by the names of both ends. */
+export async function exactIntention(exchange: Exchange): Promise<HttpResponse> {
+  refuseOtherNamespace(exchange)
+  const ends = exactEnds(exchange)
+  if (exchange.method === 'GET') return askForOne(exchange, { ...readOptions(exchange), Exact: ends })
+  if (ends.SourcePeer !== '') throw new HttpError(500, 'source is invalid: cannot specify a peer here')
+  const asked =
+    exchange.method === 'PUT' ? await readBody(exchange, (why) => badRequest(`Request decode failed: ${why}`)) : null
+  await exchange.backend.call('Intention.Apply', {
+    Datacenter: datacenter(exchange),
+    Token: token(exchange),
+    Op: exchange.method === 'PUT' ? 'upsert' : 'delete',
+    Intention: { ...NO_INTENTION, ...asked, ...ends, ID: '' },
+  })
+  return json(exchange, 'true')
+}
+
+const PEER = /^peer:([^/]*)\//
+const OWN_PARTITION = /^(default|\*|)$/i
+
+function exactEnds(exchange: Exchange): IntentionQueryExact {
+  const only = (name: string) => {
+    const values = exchange.params.all(name)
+    if (values.length !== 1 || values[0] === '') throw new HttpError(500, `required query parameter '${name}' not set`)
+    return values[0]!
+  }
+  const given = only('source')
+  const SourcePeer = PEER.exec(given)?.[1] ?? ''
+  const source = readExactEnd(given.replace(PEER, ''), 'source')
+  const destination = readExactEnd(only('destination'), 'destination')
+  return {
+    SourceNS: source.Namespace,
+    SourceName: source.Name,
+    SourcePeer,
+    DestinationNS: destination.Namespace,
+    DestinationName: destination.Name,
+  }
+}
+
+/** Also `partition/namespace/name`. Another partition is refused, since its intention would apply to the default one. */
+function readExactEnd(given: string, what: string): IntentionMatchEntry {
+  const [partition = '', ...rest] = given.split('/')
+  const invalid = (reason: string) => new HttpError(500, `${what} ${quoteGo(given)} is invalid: ${reason}`)
+  if (given.startsWith('peer:')) throw invalid('cannot specify a peer here')
+  if (rest.length < 2) return readEnd(given, what)
+  if (rest.length > 2) throw invalid("input can contain at most two '/'")
+  if (!OWN_PARTITION.test(partition)) throw invalid('Partitions is a Consul Enterprise feature')
+  return readEnd(rest.join('/'), what)
+}
+
+export function matchIntentions(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+  refuseOtherNamespace(exchange)
+  const options = readOptions(exchange)
+  const { params } = exchange
+  if (params.all('by').length !== 1) throw new HttpError(500, "required query parameter 'by' not set")
+  const by = params.get('by')
+  if (by !== 'source' && by !== 'destination') {
+    throw new HttpError(500, "'by' parameter must be one of 'source' or 'destination'")
+  }
+  const names = params.all('name')
+  if (names.length === 0) throw new HttpError(500, "required query parameter 'name' not set")
+  const Entries = names.map((name) => readEnd(name, 'name'))
+  const Match: IntentionQueryMatch = { Type: by, Entries }
+  return ask(exchange, 'Intention.Match', { ...options, Match }, (_, reply) => {
+    const { Matches } = reply
+    const { depth } = exchange
+    const found = new Map(names.map((name, i) => [name, Matches?.[i] ?? null]))
+    const fields = [...found.keys()].sort().flatMap((name) => {
+      const rows = found.get(name)
+      if (rows === null || rows === undefined) return [name, 'null']
+      const within = inside(depth)
+      return [
+        name,
+        jsonArray(
+          rows.map((row) => intentionJson(row, inside(within))),
+          within,
+        ),
+      ]
+    })
+    return jsonWithMeta(exchange, reply, jsonObject(fields, depth), consistencyOf(options))
+  })
+}
+
+export function checkIntention(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+  refuseOtherNamespace(exchange)
+  // It tells no index that could be waited for.
+  const { MinQueryIndex: _index, MaxQueryTime: _wait, ...options } = readOptions(exchange)
+  const { params } = exchange
+  const SourceType = params.has('source-type') ? params.get('source-type') : 'consul'
+  if (params.all('source').length !== 1) throw new HttpError(500, "required query parameter 'source' not set")
+  if (params.all('destination').length !== 1) {
+    throw new HttpError(500, "required query parameter 'destination' not set")
+  }
+  const given = params.get('source')
+  const source = SourceType === 'consul' ? readEnd(given, 'source') : { Namespace: '', Name: given }
+  const destination = readEnd(params.get('destination'), 'destination')
+  const Check = {
+    SourceNS: source.Namespace,
+    SourceName: source.Name,
+    DestinationNS: destination.Namespace,
+    DestinationName: destination.Name,
+    SourceType,
+  }
+  return ask(exchange, 'Intention.Check', { ...options, Check }, (_, { Allowed }) =>
+    jsonCompact(exchange, `{"Allowed":${Allowed}}`),
+  )
+}
+
+/** A name, or a namespace and a name with a slash between. */
+function readEnd(given: string, what: string): IntentionMatchEntry {
+  const slash = given.indexOf('/')
+  if (slash < 0) return { Namespace: 'default', Name: given }
+  const Name = given.slice(slash + 1)
+  if (Name.includes('/')) {
+    throw new HttpError(500, `${what} ${quoteGo(given)} is invalid: input can contain at most one '/'`)
+  }
+  return { Namespace: given.slice(0, slash), Name }
+}
+
+const weakPermissions = weakOf(list(intentionPermission))
+
+const permissions: Decode<Intention['Permissions']> = (value, at) => {
+  const found = nothingFound()
+  const read = weakPermissions(untyped(value, at), 'Permissions', found)
+  const fault = faultText(found) ?? found.unused.map((name) => `json: unknown field ${quoteGo(name)}`)[0]
+  if (fault !== undefined) throw new JsonError(fault)
+  return read
+}
+
+/** Times that are given are passed over; the hash is taken as the text that it is. */
+const intentionBody = struct<Omit<Intention, 'Hash' | 'fromEntry'> & { Hash: string }>(
+  {
+    ID: text,
+    Description: text,
+    SourceNS: text,
+    SourceName: text,
+    DestinationNS: text,
+    DestinationName: text,
+    SourcePeer: text,
+    SourceType: textOf('structs.IntentionSourceType'),
+    Action: textOf('structs.IntentionAction'),
+    Permissions: permissions,
+    JWT: () => null,
+    DefaultAddr: text,
+    DefaultPort: int,
+    Meta: textMap,
+    Precedence: int,
+    CreatedAt: text as Decode<unknown> as Decode<Intention['CreatedAt']>,
+    UpdatedAt: text as Decode<unknown> as Decode<Intention['UpdatedAt']>,
+    Hash: text,
+    CreateIndex: uint64,
+    ModifyIndex: uint64,
+  },
+  { type: 'structs.Intention', own: true },
+)
+
+async function readBody(exchange: Exchange, complaint: (why: string) => Error): Promise<Intention | null> {
+  const given = await readJson(exchange, intentionBody, complaint)
+  if (given === undefined) return null
+  const { Hash, CreatedAt: _created, UpdatedAt: _updated, ...fields } = given
+  return { ...NO_INTENTION, ...fields, Hash: Hash ? bytesFromText(Hash) : null }
+}

@@ -1,0 +1,109 @@
+/**
+ * What proxies ask of the agent beside them: a certificate for their service, and whether a connection is allowed.
+ * Source: Consul's agent/agent_endpoint.go (AgentConnectCALeafCert), agent/connect_auth.go.
+ */
+
+import { NANOS_PER_MS } from '../../../../base/units.ts'
+import { demand } from '../../../../core/acl/denied.ts'
+import { parseMeshId } from '../../../../core/mesh/ids.ts'
+import type { HttpResponse } from '../../../../host/host.ts'
+import { WILDCARD } from '../../../../model/config-entry.ts'
+import { type Intention, intentionText } from '../../../../model/intention.ts'
+import type { Reply } from '../../../../model/rpc.ts'
+import { issuedCertJson } from '../../../../wire/json/connect-ca.ts'
+import { struct, text } from '../../../../wire/json/decode.ts'
+import { jsonText } from '../../../../wire/json/json.ts'
+import { readJson } from '../../decode/json-body.ts'
+import { badRequest } from '../../framework/errors.ts'
+import { type Exchange, jsonCompact, refuseOtherNamespace } from '../../framework/exchange.ts'
+import { readOptions, token } from '../../framework/options.ts'
+import { authorizer } from '../../framework/permit.ts'
+import { contextOf } from '../../framework/read.ts'
+import { type AccessCheck, whileAuthorized } from '../../framework/revocation.ts'
+
+/** Asked for by the service's name, not by an instance's id. */
+export async function leaf(exchange: Exchange): Promise<HttpResponse> {
+  refuseOtherNamespace(exchange)
+  const { backend, rest: service } = exchange
+  const { MinQueryIndex: index = 0, MaxQueryTime = 0, Token = '' } = readOptions(exchange)
+  // What was signed for this token once is not handed out after it has lost its rights.
+  const check: AccessCheck = (can) => demand(can, 'service', 'write', service)
+  check(await authorizer(exchange))
+  const wish = { service, names: [], token: Token, index, waitMs: MaxQueryTime / NANOS_PER_MS }
+  const { issued, hit } = await whileAuthorized(exchange, check, (signal) => backend.leaf(wish, { signal }))
+  const response = jsonCompact(exchange, issuedCertJson(issued))
+  response.headers.push('X-Cache', hit ? 'HIT' : 'MISS', 'X-Consul-Index', String(issued.ModifyIndex))
+  return response
+}
+
+interface Asked {
+  Target: string
+  ClientCertURI: string
+  ClientCertSerial: string
+}
+
+const askedBody = struct<Asked>(
+  { Target: text, ClientCertURI: text, ClientCertSerial: text },
+  { type: 'structs.ConnectAuthorizeRequest' },
+)
+
+/** Intentions that decide about each request of a connection let no connection in as such. */
+export async function authorize(exchange: Exchange): Promise<HttpResponse> {
+  refuseOtherNamespace(exchange)
+  const asked = await readJson(exchange, askedBody, (why) => badRequest(`Request decode failed: ${why}`))
+  const { Target = '', ClientCertURI = '' } = asked ?? {}
+  if (Target === '') throw badRequest('Target service must be specified')
+  const source = serviceOf(ClientCertURI)
+  demand(await authorizer(exchange), 'service', 'write', Target)
+  if (source.partition !== 'default') {
+    return decided(exchange, false, `Mismatched partitions: "${source.partition}" != "default"`)
+  }
+  const Match = { Type: 'destination', Entries: [{ Namespace: 'default', Name: Target }] } as const
+  const { backend, door } = exchange
+  const args = {
+    Datacenter: backend.self.datacenter,
+    Match: { ...Match, Entries: [...Match.Entries] },
+    Token: token(exchange),
+  }
+  const judge = ({ Matches }: Reply<'Intention.Match'>) =>
+    judged(
+      exchange,
+      Matches?.[0]?.find((each) => isFrom(each, source)),
+    )
+  if (!door.useCache) return judge(await backend.call('Intention.Match', args, contextOf(exchange)))
+  const { reply, hit, ageMs } = await backend.cached('Intention.Match', args, contextOf(exchange))
+  const response = judge(reply)
+  if (hit) response.headers.unshift('Age', (ageMs / 1000).toFixed(0))
+  response.headers.push('X-Cache', hit ? 'HIT' : 'MISS')
+  return response
+}
+
+function serviceOf(uri: string) {
+  let id: ReturnType<typeof parseMeshId>
+  try {
+    id = parseMeshId(uri)
+  } catch {
+    throw badRequest('ClientCertURI not a valid Connect identifier')
+  }
+  if (id.kind !== 'service') throw badRequest('ClientCertURI not a valid Service identifier')
+  return id
+}
+
+function isFrom(intention: Intention, { namespace, service }: { namespace: string; service: string }): boolean {
+  const { SourceNS, SourceName, SourcePeer } = intention
+  const isOf = (wanted: string, name: string) => wanted === WILDCARD || wanted === name
+  return SourcePeer === '' && isOf(SourceNS, namespace) && isOf(SourceName, service)
+}
+
+function judged(exchange: Exchange, match: Intention | undefined): HttpResponse {
+  if (match === undefined) {
+    return decided(exchange, exchange.door.acl.defaultPolicy !== 'deny', 'Default behavior configured by ACLs')
+  }
+  const judgesRequests = (match.Permissions ?? []).length > 0
+  const reason = `Matched ${judgesRequests ? 'L7' : 'L4'} intention: ${intentionText(match)}`
+  return decided(exchange, !judgesRequests && match.Action === 'allow', reason)
+}
+
+function decided(exchange: Exchange, allowed: boolean, reason: string): HttpResponse {
+  return jsonCompact(exchange, `{"Authorized":${allowed},"Reason":${jsonText(reason)}}`)
+}

@@ -1,0 +1,24 @@
+/** `/v1/internal/service-virtual-ip` (agent/catalog_endpoint.go). */
+import type { HttpResponse } from '../../../../host/host.ts'
+import { type Decode, struct, text, texts } from '../../../../wire/json/decode.ts'
+import { decodeBody } from '../../decode/bodies.ts'
+import { type Exchange, json, refusePartition } from '../../framework/exchange.ts'
+import { datacenter, token } from '../../framework/options.ts'
+
+interface GivenAddresses {
+  Service: string
+  ManualVIPs: string[] | null
+  Datacenter: string
+}
+
+const givenAddresses: Decode<Partial<GivenAddresses>> = struct<GivenAddresses>(
+  { Service: text, ManualVIPs: texts, Datacenter: text },
+  { type: 'structs.AssignServiceManualVIPsRequest' },
+)
+
+export async function assignVirtualIps(exchange: Exchange): Promise<HttpResponse> {
+  refusePartition(exchange)
+  const { Service = '', ManualVIPs = null, Datacenter = '' } = (await decodeBody(exchange, givenAddresses)) ?? {}
+  const args = { Datacenter: Datacenter || datacenter(exchange), Token: token(exchange), Service, ManualVIPs }
+  return json(exchange, JSON.stringify(await exchange.backend.call('Internal.AssignManualServiceVIPs', args)))
+}

@@ -1,0 +1,95 @@
+/**
+ * `/v1/operator/…`: Raft's members and who leads them, and how much there is in the catalog (agent/operator_endpoint.go).
+ * Autopilot: autopilot.ts.
+ */
+import type { HttpResponse } from '../../../../host/host.ts'
+import type { RaftServer, ServiceUsage, Usage } from '../../../../model/operator.ts'
+import type { QueryOptions } from '../../../../model/query.ts'
+import { jsonMap, jsonText, jsonValue } from '../../../../wire/json/json.ts'
+import { badRequest } from '../../framework/errors.ts'
+import {
+  done,
+  type Exchange,
+  jsonCompact,
+  pushMeta,
+  refuseNamespace,
+  refusePartition,
+} from '../../framework/exchange.ts'
+import { consistencyOf, datacenter, readOptions, token } from '../../framework/options.ts'
+import { ask } from '../../framework/read.ts'
+
+export function raftConfiguration(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+  return ask(exchange, 'Operator.RaftGetConfiguration', readOptions(exchange), (_, { Servers, Index }) =>
+    jsonCompact(
+      exchange,
+      `{"Servers":${Servers === null ? 'null' : `[${Servers.map(raftServerJson).join(',')}]`},"Index":${Index}}`,
+    ),
+  )
+}
+
+export async function raftPeer(exchange: Exchange): Promise<HttpResponse> {
+  const { params, backend } = exchange
+  const byId = params.has('id')
+  const byAddress = params.has('address')
+  if (!byId && !byAddress) {
+    throw badRequest("Must specify either ?id with the server's ID or ?address with IP:port of peer to remove")
+  }
+  if (byId && byAddress) throw badRequest('Must specify only one of ?id or ?address')
+  await backend.call(byAddress ? 'Operator.RaftRemovePeerByAddress' : 'Operator.RaftRemovePeerByID', {
+    Datacenter: datacenter(exchange),
+    Token: token(exchange),
+    ID: params.get('id'),
+    Address: params.get('address'),
+  })
+  return done()
+}
+
+/** Answers once another server stands for election in this one's place; who wins shows a moment later. */
+export async function transferLeader(exchange: Exchange): Promise<HttpResponse> {
+  refusePartition(exchange)
+  const { Success } = await exchange.backend.call('Operator.TransferLeader', {
+    Datacenter: datacenter(exchange),
+    Token: token(exchange),
+    ID: exchange.params.get('id'),
+  })
+  return jsonCompact(exchange, `{"Success":${Success}}`)
+}
+
+/** With `global`, of every datacenter. */
+export function usage(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+  refuseNamespace(exchange)
+  const args = readOptions(exchange)
+  exchange.metaOnFailure = true
+  if (!exchange.params.has('global')) {
+    return ask(exchange, 'Operator.Usage', args, (_, reply) => usageAnswer(exchange, reply, args))
+  }
+  return exchange.backend
+    .call('Operator.Usage', { ...args, Global: true })
+    .then((reply) => usageAnswer(exchange, reply, args))
+}
+
+function usageAnswer(exchange: Exchange, reply: Usage, options: QueryOptions): HttpResponse {
+  const { Index, LastContact, KnownLeader } = reply
+  const response = jsonCompact(
+    exchange,
+    `{"Usage":${jsonMap(reply.Usage, usageJson)},"Index":${Index},"LastContact":${LastContact},"KnownLeader":${KnownLeader},` +
+      `"ConsistencyLevel":${jsonText(consistencyOf(options))},"NotModified":false,"Backend":0,"ResultsFilteredByACLs":false}`,
+  )
+  pushMeta(response.headers, reply, consistencyOf(options))
+  return response
+}
+
+function usageJson({ Services, ServiceInstances, ConnectServiceInstances, ...rest }: ServiceUsage): string {
+  return (
+    `{"Services":${Services},"ServiceInstances":${ServiceInstances},` +
+    `"ConnectServiceInstances":${jsonValue(ConnectServiceInstances)},` +
+    `"BillableServiceInstances":${rest.BillableServiceInstances},"Nodes":${rest.Nodes}}`
+  )
+}
+
+function raftServerJson({ ID, Node, Address, Leader, ProtocolVersion, Voter, LastIndex = 0 }: RaftServer): string {
+  return (
+    `{"ID":${jsonText(ID)},"Node":${jsonText(Node)},"Address":${jsonText(Address)},"Leader":${Leader},` +
+    `"ProtocolVersion":${jsonText(ProtocolVersion)},"Voter":${Voter},"LastIndex":${LastIndex}}`
+  )
+}

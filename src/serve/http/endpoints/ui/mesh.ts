@@ -1,0 +1,60 @@
+/**
+ * `/v1/internal/ui/…`: overviews that later versions of the web UI ask for (agent/ui_endpoint.go). What needs parts of
+ * Consul that are not built, such as peers, is answered as by an agent that has none.
+ */
+import type { HttpResponse } from '../../../../host/host.ts'
+import type { HealthSummary } from '../../../../model/internal.ts'
+import { jsonText } from '../../../../wire/json/json.ts'
+import { intentionJson } from '../../../../wire/json/mesh.ts'
+import { HttpError } from '../../framework/errors.ts'
+import { type Exchange, jsonCompact, refuseNamespace } from '../../framework/exchange.ts'
+import { listWithMeta } from '../../framework/lists.ts'
+import { readOptions } from '../../framework/options.ts'
+import { authorizer } from '../../framework/permit.ts'
+import { ask } from '../../framework/read.ts'
+import { nothingOfPeers } from '../mesh/peering.ts'
+
+export function uiCatalogOverview(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+  // It tells no index that could be waited for.
+  const { MinQueryIndex: _index, MaxQueryTime: _wait, ...args } = readOptions(exchange)
+  return ask(exchange, 'Internal.CatalogOverview', args, (_, { Nodes, Services, Checks }) =>
+    jsonCompact(
+      exchange,
+      `{"Nodes":${summariesJson(Nodes)},"Services":${summariesJson(Services)},"Checks":${summariesJson(Checks)}}`,
+    ),
+  )
+}
+
+function summariesJson(list: HealthSummary[] | null): string {
+  if (list === null) return 'null'
+  const items = list.map(
+    ({ Name, Total, Passing, Warning, Critical }) =>
+      `{${Name === '' ? '' : `"Name":${jsonText(Name)},`}"Total":${Total},"Passing":${Passing},"Warning":${Warning},"Critical":${Critical}}`,
+  )
+  return `[${items.join(',')}]`
+}
+
+/** Who may reach the services behind a gateway. */
+export function uiGatewayIntentions(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+  const options = readOptions(exchange)
+  refuseNamespace(exchange)
+  if (exchange.rest === '') throw new HttpError(400, 'Missing gateway name')
+  exchange.metaOnFailure = true
+  const Match = { Type: 'destination', Entries: [{ Namespace: 'default', Name: exchange.rest }] } as const
+  return ask(
+    exchange,
+    'Internal.GatewayIntentions',
+    { ...options, Match: { ...Match, Entries: [...Match.Entries] } },
+    (_, reply) => listWithMeta(exchange, reply, reply.Intentions ?? [], intentionJson),
+  )
+}
+
+/** To a peer; there are no peers. */
+export async function uiExportedServices(exchange: Exchange): Promise<HttpResponse> {
+  readOptions(exchange)
+  exchange.metaOnFailure = true
+  refuseNamespace(exchange)
+  await authorizer(exchange)
+  if (exchange.params.get('peer') === '') throw new HttpError(500, 'must provide PeerName')
+  return nothingOfPeers(exchange)
+}

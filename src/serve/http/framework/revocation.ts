@@ -1,0 +1,59 @@
+/** Keeps a long-lived response authorized: it ends when its token is deleted, expires or loses the permission. */
+import type { Authorizer } from '../../../core/acl/authorizer.ts'
+import type { Exchange } from './exchange.ts'
+import { token } from './options.ts'
+
+/** Throws unless the token may have the response. */
+export type AccessCheck = (can: Authorizer) => void
+
+/** For responses that need a valid token, but no particular permission. */
+export const ANY_TOKEN: AccessCheck = () => {}
+
+/**
+ * Runs `check` now and after each change of the token, until `done` aborts.
+ * @param revoked called at most once, with the error of the token's resolution or of `check`
+ */
+export function onRevoked(
+  exchange: Exchange,
+  check: AccessCheck,
+  done: AbortSignal,
+  revoked: (error: unknown) => void,
+): void {
+  let unsubscribe: (() => void) | undefined
+  async function recheck(): Promise<void> {
+    try {
+      const resolved = await exchange.backend.resolveToken?.(token(exchange))
+      if (resolved === undefined || done.aborted) return
+      check(resolved.can)
+      unsubscribe = resolved.onEnd(() => void recheck())
+    } catch (error) {
+      if (!done.aborted) revoked(error)
+    }
+  }
+  done.addEventListener('abort', () => unsubscribe?.(), { once: true })
+  void recheck()
+}
+
+/**
+ * Waits for `wait`, unless access is revoked first: then it rejects with the reason.
+ * @param wait its signal aborts on revocation, and when the client disconnects
+ */
+export function whileAuthorized<T>(
+  exchange: Exchange,
+  check: AccessCheck,
+  wait: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const cancelled = new AbortController()
+  const done = new AbortController()
+  exchange.request.onGone(() => {
+    exchange.left = true
+    cancelled.abort()
+  })
+  return new Promise<T>((resolve, reject) => {
+    onRevoked(exchange, check, done.signal, (error) => {
+      reject(error)
+      cancelled.abort()
+    })
+    wait(cancelled.signal).then(resolve, reject)
+  }).finally(() => done.abort())
+}

@@ -1,0 +1,138 @@
+/** Access control: tokens, policies, roles, auth methods, binding rules, and what remains of the old system. */
+import type { AclToken } from '../../../../model/acl.ts'
+import { aclAuthMethod, aclBindingRule, aclPolicy, aclRole, aclToken, legacyAcl } from '../../../../wire/structs/acl.ts'
+import {
+  anyOf,
+  body,
+  flag,
+  given,
+  givenDuration,
+  goDuration,
+  list,
+  listOrNull,
+  mapOrNull,
+  object,
+  ref,
+  row,
+  type Schema,
+  text,
+  time,
+  type View,
+  whole,
+} from './schema.ts'
+
+const links = list(ref('AclLink'))
+const identities = {
+  ServiceIdentities: list(object({ ServiceName: text, Datacenters: list(text) }, ['Datacenters'])),
+  NodeIdentities: list(object({ NodeName: text, Datacenter: text })),
+}
+const granted = { Policies: links, Roles: links, ...identities }
+const OPTIONAL: (keyof AclToken)[] = [
+  'Policies',
+  'Roles',
+  'ServiceIdentities',
+  'NodeIdentities',
+  'AuthMethod',
+  'ExpirationTime',
+]
+/** Of a link, either is enough in what is sent. */
+const givenGrants: Record<string, Schema> = {
+  Policies: listOrNull(body({ ID: text, Name: text })),
+  Roles: listOrNull(body({ ID: text, Name: text })),
+  ServiceIdentities: listOrNull(body({ ServiceName: text, Datacenters: listOrNull(text) })),
+  NodeIdentities: listOrNull(body({ NodeName: text, Datacenter: text })),
+}
+const { Roles: _, ...givenRoleGrants } = givenGrants
+const RESOURCE = { Resource: text, Segment: text, Access: text }
+
+const TOKEN: View<AclToken> = {
+  optional: [...OPTIONAL, 'Rules', 'ExpirationTTL'],
+  hidden: ['Type'],
+  as: { ...granted, ExpirationTTL: goDuration },
+}
+const EXPANDED = {
+  ...{ ExpandedPolicies: listOrNull(ref('AclPolicy')), ExpandedRoles: listOrNull(ref('AclRole')) },
+  ...{ NamespaceDefaultPolicyIDs: listOrNull(text), NamespaceDefaultRoleIDs: listOrNull(text) },
+  ...{ AgentACLDefaultPolicy: text, AgentACLDownPolicy: text, ResolvedByAgent: text },
+}
+
+export const ACL_SCHEMAS = {
+  AclLink: object({ ID: text, Name: text }),
+  AclToken: row(aclToken, TOKEN),
+  /** With the secret under a second name. */
+  AclFirstToken: row(aclToken, { ...TOKEN, more: { ID: text } }),
+  AclTokenExpanded: row(aclToken, { ...TOKEN, more: EXPANDED }),
+  AclTokenRead: anyOf(ref('AclToken'), ref('AclTokenExpanded')),
+  AclTokenListed: object(
+    {
+      ...{
+        AccessorID: text,
+        SecretID: text,
+        Description: text,
+        ...granted,
+        Local: flag,
+        AuthMethod: text,
+        ExpirationTime: time,
+      },
+      ...{ CreateTime: time, Hash: text, CreateIndex: whole, ModifyIndex: whole, Legacy: flag },
+    },
+    [...OPTIONAL, 'Legacy'],
+  ),
+  GivenAclToken: given(aclToken, {
+    hidden: ['Type'],
+    as: { ...givenGrants, ExpirationTTL: givenDuration },
+  }),
+  AclTokenCopy: body({ Description: text }),
+  AclPolicy: row(aclPolicy, { optional: ['Datacenters'], hidden: ['Syntax'] }),
+  AclPolicyListed: row(aclPolicy, { hidden: ['Syntax', 'Rules'] }),
+  GivenAclPolicy: given(aclPolicy, { hidden: ['Syntax'], required: ['Name'] }),
+  AclRole: row(aclRole, {
+    optional: ['Policies', 'ServiceIdentities', 'NodeIdentities'],
+    as: { Policies: links, ...identities },
+  }),
+  GivenAclRole: given(aclRole, {
+    as: givenRoleGrants,
+    required: ['Name'],
+  }),
+  AclBindingRule: row(aclBindingRule),
+  GivenAclBindingRule: given(aclBindingRule, { hidden: ['CreateIndex', 'ModifyIndex'] }),
+  AclAuthMethod: row(aclAuthMethod, {
+    optional: ['DisplayName', 'Description', 'MaxTokenTTL', 'TokenLocality'],
+    as: { MaxTokenTTL: goDuration },
+  }),
+  AclAuthMethodListed: row(aclAuthMethod, {
+    optional: ['DisplayName', 'Description', 'MaxTokenTTL', 'TokenLocality'],
+    as: { MaxTokenTTL: goDuration },
+    hidden: ['Config'],
+  }),
+  GivenAclAuthMethod: given(aclAuthMethod, {
+    hidden: ['CreateIndex', 'ModifyIndex'],
+    as: { MaxTokenTTL: givenDuration },
+    required: ['Name', 'Type'],
+  }),
+  AclLogin: body({ AuthMethod: text, BearerToken: text, Meta: mapOrNull(text) }, ['AuthMethod', 'BearerToken']),
+  AclOidcBegin: body({ AuthMethod: text, RedirectURI: text, ClientNonce: text, Meta: mapOrNull(text) }, [
+    'AuthMethod',
+    'RedirectURI',
+  ]),
+  AclOidcAuthUrl: object({ AuthURL: text }),
+  AclOidcFinish: body({ AuthMethod: text, State: text, Code: text, ClientNonce: text, Meta: mapOrNull(text) }, [
+    'AuthMethod',
+    'State',
+    'Code',
+  ]),
+  AclReplication: object({
+    ...{ Enabled: flag, Running: flag, SourceDatacenter: text, ReplicationType: text, ReplicatedIndex: whole },
+    ...{ ReplicatedRoleIndex: whole, ReplicatedTokenIndex: whole, LastSuccess: time, LastError: time },
+    LastErrorMessage: text,
+  }),
+  AclBootstrap: body({ BootstrapSecret: text }),
+  AclExplained: object({
+    ...{ ...RESOURCE, Allow: flag, AccessorID: text },
+    Reason: object({ Kind: text, ID: text, Name: text, Role: ref('AclLink'), Rule: text }, ['ID', 'Role', 'Rule']),
+  }),
+  AclQuestions: list(body(RESOURCE, ['Resource', 'Access'])),
+  AclPermission: object({ ...RESOURCE, Allow: flag }, ['Segment']),
+  LegacyAcl: row(legacyAcl),
+  GivenLegacyAcl: given(legacyAcl, { hidden: ['CreateIndex', 'ModifyIndex'] }),
+}

@@ -1,0 +1,94 @@
+/** Configuration entries, intentions, discovery chains, the certificate authority of the mesh, federation states. */
+import { meshGateway } from '../../../../model/config-common.ts'
+import { CONFIG_KINDS, type ConfigKind, ENTRY_FIELDS } from '../../../../model/config-entry.ts'
+import { httpMatch, resolverSubset, routeDestination, serviceRoute } from '../../../../model/config-routing.ts'
+import { discoveryChain, discoveryNode, discoveryTarget } from '../../../../model/discovery-chain.ts'
+import type { Field } from '../../../../model/fields.ts'
+import { intention } from '../../../../model/intention.ts'
+import { caConfiguration, caRoot } from '../../../../wire/structs/connect-ca.ts'
+import { federationState } from '../../../../wire/structs/federation-state.ts'
+import { answerOf, bodyOf } from './fields.ts'
+import {
+  body,
+  flag,
+  given,
+  givenDuration,
+  list,
+  listOrNull,
+  map,
+  object,
+  oneOf,
+  orNull,
+  ref,
+  row,
+  type Schema,
+  text,
+  time,
+  whole,
+} from './schema.ts'
+import { META } from './state.ts'
+
+/** Structures that stand under a name of their own. */
+const NAMED = new Map<Field, string>([
+  [serviceRoute, 'ServiceRoute'],
+  [httpMatch, 'HttpMatch'],
+  [routeDestination, 'RouteDestination'],
+  [resolverSubset, 'ResolverSubset'],
+  [discoveryNode, 'DiscoveryNode'],
+  [discoveryTarget, 'DiscoveryTarget'],
+])
+
+const nameOf = (kind: string) => kind.replace(/(^|-)(\w)/g, (_, __, letter: string) => letter.toUpperCase())
+const entries = (prefix: string, make: (kind: ConfigKind) => Schema) =>
+  Object.fromEntries(CONFIG_KINDS.map((kind) => [`${prefix}${nameOf(kind)}`, make(kind)]))
+const anyEntry = (prefix: string) => oneOf(...CONFIG_KINDS.map((kind) => ref(`${prefix}${nameOf(kind)}`)))
+const kindOf = (kind: ConfigKind) => ({ Kind: { const: kind } })
+
+export const MESH_SCHEMAS = {
+  ConfigEntry: anyEntry(''),
+  ...entries('', (kind) => answerOf(ENTRY_FIELDS[kind], NAMED, kindOf(kind))),
+  GivenConfigEntry: anyEntry('Given'),
+  /** Bodies are taken loosely: what stands here is meant, text for a number is taken too. */
+  ...entries('Given', (kind) =>
+    bodyOf(ENTRY_FIELDS[kind], kindOf(kind), kind === 'mesh' ? ['Kind'] : ['Kind', 'Name']),
+  ),
+  ...Object.fromEntries([...NAMED].map(([field, name]) => [name, answerOf(field, NAMED)])),
+  Intention: answerOf(intention),
+  GivenIntention: bodyOf(intention, { CreatedAt: text, UpdatedAt: text, Hash: text }),
+  IntentionMatches: map(listOrNull(ref('Intention'))),
+  IntentionCheck: object({ Allowed: flag }),
+  DiscoveryChainAnswer: object({ Chain: orNull(ref('DiscoveryChain')) }),
+  DiscoveryChain: answerOf(discoveryChain, NAMED),
+  DiscoveryChainOverrides: body({
+    OverrideMeshGateway: bodyOf(meshGateway),
+    OverrideProtocol: text,
+    OverrideConnectTimeout: givenDuration,
+  }),
+  CaRoots: object({ ActiveRootID: text, TrustDomain: text, Roots: listOrNull(ref('CaRoot')) }),
+  CaRoot: row(caRoot, { optional: ['SigningCert', 'SigningKey'], hidden: ['RotatedOutAt'] }),
+  CaConfiguration: row(caConfiguration, { hidden: ['ClusterID'] }),
+  GivenCaConfiguration: given(caConfiguration, { hidden: ['ClusterID'], required: ['Provider'] }),
+  LeafCertificate: object(
+    {
+      ...{ SerialNumber: text, CertPEM: text, PrivateKeyPEM: text, Service: text, ServiceURI: text, Agent: text },
+      ...{ AgentURI: text, ValidAfter: time, ValidBefore: time, CreateIndex: whole, ModifyIndex: whole },
+    },
+    ['Agent', 'AgentURI', 'Service', 'ServiceURI'],
+  ),
+  ConnectAuthorization: object({ Authorized: flag, Reason: text }),
+  ConnectAuthorizationRequest: body({ Target: text, ClientCertURI: text, ClientCertSerial: text }, ['Target']),
+  FederationState: row(federationState, {
+    optional: ['MeshGateways'],
+    as: { MeshGateways: list(ref('FoundInstance')) },
+  }),
+  FederationStateAnswer: object({ State: ref('FederationState'), ...META }),
+  MeshGatewaysByDatacenter: map(list(ref('FoundInstance'))),
+  GivenVirtualIps: body({ Service: text, ManualVIPs: list(text) }, ['Service']),
+  VirtualIpsGiven: object({
+    Found: flag,
+    UnassignedFrom: listOrNull(object({ ServiceName: object({ Name: text }), Peer: text })),
+  }),
+  /** With `cas` whether it was; else an empty object. */
+  Deleted: oneOf(flag, ref('Nothing')),
+  Nothing: { type: 'object', properties: {}, description: 'An empty object' },
+}
