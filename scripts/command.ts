@@ -51,7 +51,7 @@ const apart: Plugin = {
   },
 }
 
-/** What users install beside the package (src/host/libraries.ts). */
+/** What users install beside the package (src/host/process/libraries.ts). */
 const libraries: Plugin = {
   name: 'libraries',
   setup(context) {

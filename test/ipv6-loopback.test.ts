@@ -22,7 +22,7 @@ exec "$@"`
 const source = (path: string) => JSON.stringify(new URL(`../src/${path}`, import.meta.url).href)
 const PROGRAM = `
   const { createServer } = await import('node:http')
-  const { tryProbe } = await import(${source('host/probes.ts')})
+  const { tryProbe } = await import(${source('host/probes/probes.ts')})
   const { nodeTransport } = await import(${source('client/transport.ts')})
   const server = createServer((_, response) => response.end('ok'))
   await new Promise((done) => server.listen(0, '::1', done))

@@ -4,9 +4,9 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { codeOf, wordsOfCode } from '../base/system-words.ts'
-import { inBytes } from '../host/child-bytes.ts'
-import { childInput, writeInput } from '../host/child-input.ts'
-import { withUsualOpenFiles } from '../host/open-files.ts'
+import { inBytes } from '../host/process/child-bytes.ts'
+import { childInput, writeInput } from '../host/process/child-input.ts'
+import { withUsualOpenFiles } from '../host/process/open-files.ts'
 import type { Io } from './command.ts'
 
 export interface Child {

@@ -201,7 +201,8 @@ async function complete(io: Io, line: string, argv: readonly string[]): Promise<
 /** All that the process does. @returns its exit code */
 export async function start(argv: string[]): Promise<number> {
   restoreEnvironment(process.env)
-  if (process.env.PROCONSUL_ENVIRON !== undefined) (await import('../host/child-bytes.ts')).restoreNames(process.env)
+  if (process.env.PROCONSUL_ENVIRON !== undefined)
+    (await import('../host/process/child-bytes.ts')).restoreNames(process.env)
   if (process.platform !== 'linux' || !argv.some((text) => text.includes('\ufffd'))) {
     takeName(argv)
     const io = processIo()

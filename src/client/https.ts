@@ -1,7 +1,7 @@
-/** HTTPS requests of the API client: node:http over connections that host/tls.ts has verified before a request is written. */
+/** HTTPS requests of the API client: node:http over connections that host/tls/tls.ts has verified before a request is written. */
 import type { Agent, ClientRequest, RequestOptions } from 'node:http'
 import { connect, type Socket } from 'node:net'
-import { secured, type TlsWish } from '../host/tls.ts'
+import { secured, type TlsWish } from '../host/tls/tls.ts'
 
 export interface TlsOptions {
   /** PEM. Undefined: the system's. */

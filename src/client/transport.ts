@@ -8,7 +8,7 @@ import type { ApiRequest, ApiResponse, Transport } from '../api/client.ts'
 import { quoteGo } from '../base/go-flags.ts'
 import { joinHostPort } from '../base/host-port.ts'
 import { systemWords } from '../base/system-words.ts'
-import { alertOf } from '../host/tls-alerts.ts'
+import { alertOf } from '../host/tls/alerts.ts'
 import type { TlsOptions } from './https.ts'
 
 export type { TlsOptions }
@@ -98,7 +98,7 @@ const DIAL_MS = 30_000
 async function findWay({ url, signal }: ApiRequest, { host, port }: Target, env = process.env) {
   const gone = signal ?? new AbortController().signal
   if (host === 'localhost') {
-    const { dialTcp } = await import('../host/dial.ts')
+    const { dialTcp } = await import('../host/net/dial.ts')
     return {
       socket: await dialTcp({ host, port: Number(port) || (url.startsWith('https:') ? 443 : 80) }, DIAL_MS, gone),
     }

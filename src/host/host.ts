@@ -10,8 +10,8 @@ import type { Random } from '../base/random.ts'
 import type { Index, Instant, Millis, Term, WallMs } from '../base/units.ts'
 import type { Entry, HardState, LogEnd } from '../core/raft/messages.ts'
 import type { Probe, ProbePapers, ProbeResult } from '../model/check-run.ts'
-import type { Memory } from './memory.ts'
-import type { TlsServer } from './tls-terms.ts'
+import type { Memory } from './process/memory.ts'
+import type { TlsServer } from './tls/tls-terms.ts'
 
 export type Cancel = () => void
 

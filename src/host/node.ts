@@ -8,15 +8,15 @@ import type { Log } from '../base/log.ts'
 import { messageOf } from '../base/message-of.ts'
 import { NO_METRICS } from '../base/metrics.ts'
 import type { Random } from '../base/random.ts'
-import { lazyModule } from './descriptors.ts'
 import type { Host } from './host.ts'
-import { listenHttp } from './http.ts'
-import { interfaces } from './interfaces.ts'
-import { machineId } from './machine-id.ts'
-import { processMemory } from './memory.ts'
-import { listenMessages, listenUdp } from './net.ts'
-import { openProfiler } from './profiler.ts'
-import { dialStream, listenStream } from './stream.ts'
+import { listenHttp } from './http-server/http.ts'
+import { interfaces } from './net/interfaces.ts'
+import { listenMessages, listenUdp } from './net/net.ts'
+import { dialStream, listenStream } from './net/stream.ts'
+import { lazyModule } from './process/descriptors.ts'
+import { machineId } from './process/machine-id.ts'
+import { processMemory } from './process/memory.ts'
+import { openProfiler } from './process/profiler.ts'
 
 const systemRandom: Random = {
   float: () => Math.random(),
@@ -30,12 +30,12 @@ const TIMER_MS_MAX = 2 ** 31 - 1
 /** The exit code of a program that cannot be started. */
 const NOT_STARTED = 255
 
-const loadExchange = lazyModule(() => import('./exchange.ts'))
-const loadLookup = lazyModule(() => import('./lookup.ts'))
+const loadExchange = lazyModule(() => import('./net/exchange.ts'))
+const loadLookup = lazyModule(() => import('./net/lookup.ts'))
 const loadErrand = lazyModule(() => import('./http-client/errand.ts'))
 const loadRelay = lazyModule(() => import('./http-client/relay.ts'))
-const loadProbes = lazyModule(() => import('./probes.ts'))
-const loadPrograms = lazyModule(() => import('./programs.ts'))
+const loadProbes = lazyModule(() => import('./probes/probes.ts'))
+const loadPrograms = lazyModule(() => import('./process/programs.ts'))
 
 /** @param log where everything that runs on this host logs to */
 export function nodeHost(log: Log): Host {
@@ -68,11 +68,11 @@ export function nodeHost(log: Log): Host {
     relay: async (wish) => (await loadRelay()).passOn(wish),
     // The disk brings the embedded engine with it: dev mode never pays for loading that.
     disk: async (path, encryption) => {
-      if (path === '') return (await import('./disk-memory.ts')).memoryDisk()
-      return (await import('./disk.ts')).openDisk(path, log, encryption)
+      if (path === '') return (await import('./disk/memory.ts')).memoryDisk()
+      return (await import('./disk/disk.ts')).openDisk(path, log, encryption)
     },
     // Only agents with an audit log ask for it.
-    eventFile: async (options) => (await import('./event-file.ts')).openEventFile(options),
+    eventFile: async (options) => (await import('./disk/event-file.ts')).openEventFile(options),
     // Only agents that have checks to try pay for loading the clients.
     probe: (probe, gone) =>
       loadProbes().then(

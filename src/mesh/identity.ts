@@ -5,7 +5,7 @@
 import type { SecureContext } from 'node:tls'
 import { ApiError, type Consul, follow, type ReadOptions, type Reply } from '../api/index.ts'
 import type { Millis } from '../base/units.ts'
-import { type Credentials, meshContext } from '../host/tls-contexts.ts'
+import { type Credentials, meshContext } from '../host/tls/contexts.ts'
 
 const PAUSE_MS: Millis = 250
 const PAUSE_MS_MAX: Millis = 30_000

@@ -5,7 +5,7 @@
 import { type Random, seededRandom } from '../base/random.ts'
 import type { Server } from '../core/raft/messages.ts'
 import type { makeRaft } from '../core/raft/raft.ts'
-import { DiskError } from '../host/disk-error.ts'
+import { DiskError } from '../host/disk/error.ts'
 import { ConsulError } from '../model/errors.ts'
 import { Checkers, type Moment } from './checkers.ts'
 

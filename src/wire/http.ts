@@ -1,6 +1,6 @@
 /**
  * HTTP/1.1 as bytes: where the head of a request ends, what it says, how its body is told apart from what follows, and how
- * the head of an answer is written. What a server does about it is host/http-connection.ts's affair.
+ * the head of an answer is written. What a server does about it is host/http-server/connection.ts's affair.
  *
  * What is taken and what is refused, and in which words, follows Go's net/http as Consul 1.8.7 is built with it, for its
  * clients know that: any method that is a token, any byte above ASCII in paths and values, lines that end in a bare LF.

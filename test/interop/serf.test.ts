@@ -293,7 +293,7 @@ suite('one pool with Serf itself', { skip: SERF === undefined && 'no serf here, 
 
   test('what we write down for a restart is what Serf writes', async () => {
     const { openSerfSnapshot } = await import('../../src/agent/gossip/serf-snapshot.ts')
-    const { openDisk } = await import('../../src/host/disk.ts')
+    const { openDisk } = await import('../../src/host/disk/disk.ts')
     const log = makeLog(
       'agent',
       () => {},

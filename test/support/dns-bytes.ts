@@ -1,7 +1,7 @@
 /** Asks DNS servers with the bytes of a question as they are, and gives back the bytes of the answer. */
 import { createSocket } from 'node:dgram'
 import { connect } from 'node:net'
-import { makeFrames } from '../../src/host/net.ts'
+import { makeFrames } from '../../src/host/net/net.ts'
 import type { TableQuestion } from '../../src/serve/dns-questions.testing.ts'
 
 /** How long an answer may take before there is none. */

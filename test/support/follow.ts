@@ -4,7 +4,7 @@
  */
 
 import { makeLog } from '../../src/base/log.ts'
-import { openHttp2 } from '../../src/host/http2-client.ts'
+import { openHttp2 } from '../../src/host/http2/client.ts'
 import { nodeHost } from '../../src/host/node.ts'
 import { DEREGISTER, SERVICE_HEALTH, type SubscribeEvent, type SubscribeRequest } from '../../src/model/subscribe.ts'
 import { frame, GRPC_HEADERS, makeUnframe } from '../../src/wire/grpc/frames.ts'

@@ -1,7 +1,7 @@
 /** A socket as systemd has one for units of `Type=notify`: where services say that they are ready. */
 import assert from 'node:assert/strict'
 import { chmodSync } from 'node:fs'
-import { AF_UNIX, SOCK_DGRAM, systemLibrary, unixAddress } from '../../src/host/unix-datagram.ts'
+import { AF_UNIX, SOCK_DGRAM, systemLibrary, unixAddress } from '../../src/host/net/unix-datagram.ts'
 
 const MSG_DONTWAIT = 0x40
 const POLL_MS = 10

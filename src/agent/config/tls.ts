@@ -4,7 +4,7 @@
  * Source: agent/config/builder.go (buildTLSConfig), types/tls.go.
  */
 import { quoteGo } from '../../base/go-quote.ts'
-import type { TlsTerms, TlsVersion } from '../../host/tls-terms.ts'
+import type { TlsTerms, TlsVersion } from '../../host/tls/tls-terms.ts'
 import { type CertificateFiles, type CertificateReader, isFor, makeCertificateReader } from './certificates.ts'
 import { type Settings, settingAt } from './decode.ts'
 import type { ConfigDisk } from './files.ts'

@@ -2,8 +2,8 @@
 import { type Limit, limitReporter } from '../../base/limits.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { GossipAddress } from '../../core/gossip/serf.ts'
-import { bound } from '../../host/bound.ts'
 import type { Conn, Host, Listener, UdpPort } from '../../host/host.ts'
+import { bound } from '../../host/net/bound.ts'
 import type { PoolName } from './pool.ts'
 
 /** Streams that peers have opened; more are closed at once. As many push/pulls as memberlist takes at a time. */

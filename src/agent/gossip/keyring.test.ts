@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type LogRecord, makeLog } from '../../base/log.ts'
-import { memoryDisk } from '../../host/disk.ts'
+import { memoryDisk } from '../../host/disk/disk.ts'
 import type { Disk } from '../../host/host.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { loadKeyring } from './keyring.ts'

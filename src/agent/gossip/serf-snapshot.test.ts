@@ -4,7 +4,7 @@ import { suite, test } from 'node:test'
 import { type LogRecord, makeLog } from '../../base/log.ts'
 import { NO_METRICS } from '../../base/metrics.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
-import { memoryDisk } from '../../host/disk.ts'
+import { memoryDisk } from '../../host/disk/disk.ts'
 import type { Disk } from '../../host/host.ts'
 import { openSerfSnapshot } from './serf-snapshot.ts'
 

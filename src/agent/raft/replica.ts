@@ -17,7 +17,7 @@ import type {
 } from '../../core/raft/messages.ts'
 import type { Raft, RaftStatus } from '../../core/raft/raft.ts'
 import type { Store } from '../../core/store/store.ts'
-import { DiskError } from '../../host/disk-error.ts'
+import { DiskError } from '../../host/disk/error.ts'
 import { drive } from '../../host/drive.ts'
 import type { Host, LogDisk } from '../../host/host.ts'
 import type { Command } from '../../model/command.ts'

@@ -3,7 +3,7 @@ import { LIMIT_LOG_INTERVAL_MS } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Instant } from '../../base/units.ts'
-import { DiskError } from '../../host/disk-error.ts'
+import { DiskError } from '../../host/disk/error.ts'
 
 const FREE_SPACE =
   'Free disk space, but delete nothing in the data directory. The server then recovers without a restart'

@@ -1,6 +1,6 @@
 /** Calls to other servers of methods that are called by gRPC alone. They are rare, so each has a connection of its own. */
 import type { Host } from '../../host/host.ts'
-import { openHttp2 } from '../../host/http2-client.ts'
+import { openHttp2 } from '../../host/http2/client.ts'
 import { errorFromText } from '../../model/errors.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, Reply } from '../../model/rpc.ts'

@@ -4,8 +4,8 @@
  * retried is known where the call is made.
  */
 import type { Millis } from '../../base/units.ts'
-import { dialWords } from '../../host/dial-words.ts'
 import type { Address, Cancel, Host } from '../../host/host.ts'
+import { dialWords } from '../../host/net/dial-words.ts'
 import { ConsulError, errorFromText } from '../../model/errors.ts'
 import type { Args, Gone, Method, Reply } from '../../model/rpc.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'

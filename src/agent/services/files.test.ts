@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
-import { memoryDisk } from '../../host/disk-memory.ts'
+import { memoryDisk } from '../../host/disk/memory.ts'
 import { localFiles } from './files.ts'
 
 test('registrations under the names of older versions of Consul count, and do not return once they are taken back', async () => {

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { PersistFolder } from '../../core/local/local.ts'
-import { DiskError } from '../../host/disk-error.ts'
+import { DiskError } from '../../host/disk/error.ts'
 import type { Disk } from '../../host/host.ts'
 
 type Stored = Record<string, unknown>

@@ -3,7 +3,7 @@
  * here. Whoever does not keep up with the changes is told to begin anew rather than kept in memory.
  */
 import { IGNORE_LIMITS, type Limit, type ReportLimit } from '../../base/limits.ts'
-import type { Http2Call } from '../../host/http2.ts'
+import type { Http2Call } from '../../host/http2/http2.ts'
 import { GRPC, GrpcError, messageHeader } from '../../wire/grpc/frames.ts'
 import type { Begin } from './slices.ts'
 

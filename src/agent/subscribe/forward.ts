@@ -3,8 +3,8 @@
  * One connection to each server carries them all.
  */
 import type { Host } from '../../host/host.ts'
-import type { Http2Call } from '../../host/http2.ts'
-import type { Http2Answer, Http2Peer } from '../../host/http2-client.ts'
+import type { Http2Answer, Http2Peer } from '../../host/http2/client.ts'
+import type { Http2Call } from '../../host/http2/http2.ts'
 import { ERRORS } from '../../model/errors.ts'
 import { frame, GRPC, GRPC_HEADERS, GrpcError } from '../../wire/grpc/frames.ts'
 import type { Router } from '../dispatch/router.ts'

@@ -1,6 +1,6 @@
 /** Connections to servers that carry gRPC: one to each, for all calls there, opened with the first. */
 import type { Host } from '../../host/host.ts'
-import { type Http2Peer, openHttp2 } from '../../host/http2-client.ts'
+import { type Http2Peer, openHttp2 } from '../../host/http2/client.ts'
 import { parseHostPort } from '../rpc/pool.ts'
 
 /** First byte of such a connection. */

@@ -1,5 +1,5 @@
 /** Methods that Consul's agents call by gRPC, answered as any other call. */
-import type { Http2Call } from '../../host/http2.ts'
+import type { Http2Call } from '../../host/http2/http2.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import type { Caller, Gone } from '../../model/rpc.ts'
 import { frame, GRPC, GrpcError } from '../../wire/grpc/frames.ts'

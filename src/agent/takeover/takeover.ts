@@ -12,8 +12,8 @@ import {
   type ConsulSnapshot,
   openConsulData,
 } from '../../host/consul-data/consul-data.ts'
-import { DiskError } from '../../host/disk-error.ts'
-import { makeData, type NewData } from '../../host/new-data.ts'
+import { DiskError } from '../../host/disk/error.ts'
+import { makeData, type NewData } from '../../host/disk/new-data.ts'
 import { encodeMeta } from '../../wire/archive/snapshot-meta.ts'
 import { type Registrations, readRegistrations } from './registrations.ts'
 

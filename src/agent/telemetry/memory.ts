@@ -9,7 +9,7 @@ import type { Log } from '../../base/log.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Rows } from '../../core/store/engine/rows.ts'
 import type { Host } from '../../host/host.ts'
-import type { MemoryUsage } from '../../host/memory.ts'
+import type { MemoryUsage } from '../../host/process/memory.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 

@@ -6,7 +6,7 @@
 import type { Counter, Histogram, Meter } from '@opentelemetry/api'
 import { INTERVAL_MS, type Registry, type Series } from '../../base/metrics.ts'
 import type { Millis } from '../../base/units.ts'
-import { dependencyOf } from '../../host/libraries.ts'
+import { dependencyOf } from '../../host/process/libraries.ts'
 
 /** With all attempts: an agent that stops waits no longer for a collector that is down. */
 const EXPORT_TIMEOUT_MS = 2_000

@@ -8,7 +8,7 @@ import { type Limit, limitReporter } from '../../base/limits.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { INTERVAL_MS, type Registry, type Series } from '../../base/metrics.ts'
 import type { Address, Cancel, Host, UdpPort } from '../../host/host.ts'
-import { openDatagrams, systemLibrary, unixAddress } from '../../host/unix-datagram.ts'
+import { openDatagrams, systemLibrary, unixAddress } from '../../host/net/unix-datagram.ts'
 
 /** Lines are gathered into one datagram that any network carries whole, and sent this often. */
 const DATAGRAM_BYTES_MAX = 1400

@@ -1,13 +1,13 @@
 /**
  * What becomes of the agent's numbers: they are kept by intervals for `/v1/agent/metrics`, and sent as they come to
  * statsd, dogstatsd and statsite (statsd.ts), or to OpenTelemetry (otlp.ts), where those are configured. What the process
- * and its machine cost is in host/process-stats.ts and host/machine-stats.ts.
+ * and its machine cost is in host/process/process-stats.ts and host/process/machine-stats.ts.
  */
 import type { Ends } from '../../base/ends.ts'
 import { socketPath } from '../../base/host-port.ts'
 import { INTERVAL_MS, type MetricsNaming, Registry } from '../../base/metrics.ts'
 import type { Host } from '../../host/host.ts'
-import { measureProcess } from '../../host/process-stats.ts'
+import { measureProcess } from '../../host/process/process-stats.ts'
 import type { TelemetryConfig } from '../config/telemetry.ts'
 import { dogstatsdForm, sendDatagrams, sendStream, sendToSocket, statsdForm } from './statsd.ts'
 
@@ -41,7 +41,7 @@ export async function startTelemetry(
   ends.defer(measureProcess(registry))
   const { statsdAddress, dogstatsdAddress, dogstatsdTags, retryFailedConnection: patient } = config
   if (config.hostMetrics) {
-    const { measureMachine } = await import('../../host/machine-stats.ts')
+    const { measureMachine } = await import('../../host/process/machine-stats.ts')
     ends.defer(measureMachine(registry, host, dataDir))
   }
   if (statsdAddress !== '') {

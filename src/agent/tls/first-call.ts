@@ -4,8 +4,8 @@
  */
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
-import { dialWords } from '../../host/dial-words.ts'
 import type { Address, Host } from '../../host/host.ts'
+import { dialWords } from '../../host/net/dial-words.ts'
 import { errorFromText } from '../../model/errors.ts'
 import type { Args, Gone, Method, Reply } from '../../model/rpc.ts'
 import { isFirstMethod, METHOD_CODECS } from '../../wire/rpc/methods.ts'

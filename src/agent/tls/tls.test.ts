@@ -5,7 +5,7 @@ import { type Authority, makeAuthority, type Pair, serverNames } from '../../../
 import { silentLog } from '../../base/log.ts'
 import type { Conn, Listener } from '../../host/host.ts'
 import { nodeHost } from '../../host/node.ts'
-import { secureDialer } from '../../host/secure-conn.ts'
+import { secureDialer } from '../../host/tls/secure-conn.ts'
 import { type AgentTls, openTls } from './tls.ts'
 
 const LOOPBACK = { host: '127.87.60.1', port: 0 }

@@ -5,8 +5,8 @@
  */
 import { messageOf } from '../../base/message-of.ts'
 import type { Conn } from '../../host/host.ts'
-import type { SecureConn } from '../../host/secure-conn.ts'
-import type { FailureHandler, TlsServer } from '../../host/tls-terms.ts'
+import type { SecureConn } from '../../host/tls/secure-conn.ts'
+import type { FailureHandler, TlsServer } from '../../host/tls/tls-terms.ts'
 import type { ProbePapers } from '../../model/check-run.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -152,8 +152,8 @@ async function build({ tls, ports, automatic }: Configured, given: GivenPapers, 
     return { rpc, papers, made: undefined }
   }
   const [{ secureDoor, secureDialer }, { makeTlsServer }] = await Promise.all([
-    import('../../host/secure-conn.ts'),
-    import('../../host/tls-server.ts'),
+    import('../../host/tls/secure-conn.ts'),
+    import('../../host/tls/server.ts'),
   ])
   try {
     const { terms, verifyIncoming } = rpc

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, suite, test } from 'node:test'
-import { AF_UNIX, SOCK_DGRAM, systemLibrary, unixAddress } from '../../host/unix-datagram.ts'
+import { AF_UNIX, SOCK_DGRAM, systemLibrary, unixAddress } from '../../host/net/unix-datagram.ts'
 import { openSyslog } from './syslog.ts'
 
 const MSG_DONTWAIT = 0x40

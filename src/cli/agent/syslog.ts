@@ -4,7 +4,7 @@
  */
 import type { Level } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { openDatagrams, systemLibrary } from '../../host/unix-datagram.ts'
+import { openDatagrams, systemLibrary } from '../../host/net/unix-datagram.ts'
 import { openLogger } from './syslog-program.ts'
 
 const FACILITIES: Record<string, number> = Object.fromEntries(

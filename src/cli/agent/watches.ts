@@ -9,7 +9,7 @@ import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withoutPassword } from '../../base/without-password.ts'
 import { nodeTransport } from '../../client/transport.ts'
-import { runChild } from '../../host/run-child.ts'
+import { runChild } from '../../host/process/run-child.ts'
 import { childFault } from '../child.ts'
 
 type Handler =

@@ -84,7 +84,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
   // Also because Node would open its debugger at the first of them, and end at the other.
   process.on('SIGUSR1', () => void showMetrics(io, latest))
   process.on('SIGUSR2', () => {})
-  if (process.pid === 1) (await import('../../host/reap.ts')).reapAsFirst()
+  if (process.pid === 1) (await import('../../host/process/reap.ts')).reapAsFirst()
   return live({
     log: host.log,
     leaveOn: { SIGINT: !config.skipLeaveOnInterrupt, SIGTERM: config.leaveOnTerminate },
@@ -296,7 +296,7 @@ export const commands = { agent }
 
 /** Loaded by those alone whose service manager wants to know. */
 async function tellReady(socket: string | undefined, log: Log): Promise<void> {
-  const ready = await import('../../host/ready.ts')
+  const ready = await import('../../host/process/ready.ts')
   ready.tellReady(socket, (error) => log.debug('systemd notify failed', { error }))
 }
 

@@ -5,7 +5,7 @@ import { ConfigError } from '../../agent/config/error.ts'
 import { nodeConfigDisk } from '../../agent/config/files.ts'
 import { gatherSettings } from '../../agent/config/sources.ts'
 import { withoutEffect } from '../../agent/config/support.ts'
-import { interfaces } from '../../host/interfaces.ts'
+import { interfaces } from '../../host/net/interfaces.ts'
 import type { Finding } from './finding.ts'
 
 /** What agents are often told by a flag or the environment instead. */

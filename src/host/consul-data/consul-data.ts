@@ -1,8 +1,8 @@
 /** The data directory of an agent of HashiCorp Consul, to be read: nothing in it is changed. */
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DiskError, diskError, hasCode } from '../disk-error.ts'
-import { LAYOUT_FILE } from '../layout.ts'
+import { DiskError, diskError, hasCode } from '../disk/error.ts'
+import { LAYOUT_FILE } from '../disk/layout.ts'
 import { userOf } from './in-use.ts'
 import { type ConsulLog, openRaftDb } from './raft-db.ts'
 import { openRaftWal } from './raft-wal.ts'

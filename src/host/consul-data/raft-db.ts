@@ -6,7 +6,7 @@ import type { Index } from '../../base/units.ts'
 import type { Entry, HardState } from '../../core/raft/messages.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'
 import { decodeStoredEntry } from '../../wire/raft/raft.ts'
-import { DiskError, diskError } from '../disk-error.ts'
+import { DiskError, diskError } from '../disk/error.ts'
 import { BoltFault, type BoltFile, openBoltFile } from './bolt-file.ts'
 
 export interface ConsulLog {

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { messageOf } from '../../base/message-of.ts'
 import type { SnapshotMeta } from '../../core/raft/messages.ts'
 import { decodeMeta } from '../../wire/archive/snapshot-meta.ts'
-import { DiskError, diskError, hasCode } from '../disk-error.ts'
+import { DiskError, diskError, hasCode } from '../disk/error.ts'
 import { Crc64 } from './crc64.ts'
 
 const UNFINISHED = '.tmp'

@@ -3,7 +3,7 @@
  * operator's costs one small file, however much was written under the one before.
  */
 import { Buffer } from 'node:buffer'
-import { DiskError } from '../disk-error.ts'
+import { DiskError } from '../disk/error.ts'
 import type { MasterKey } from './key-file.ts'
 import { SECRET_BYTES, Vault } from './vault.ts'
 

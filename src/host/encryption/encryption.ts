@@ -4,9 +4,9 @@
  */
 import { randomBytes } from 'node:crypto'
 import type { Log } from '../../base/log.ts'
-import type { Files } from '../disk-files.ts'
+import type { Files } from '../disk/files.ts'
+import { LAYOUT, type Layout } from '../disk/layout.ts'
 import type { DiskEncryption } from '../host.ts'
-import { LAYOUT, type Layout } from '../layout.ts'
 import { lockKeys, unlockKeys } from './data-keys.ts'
 import { type MasterKey, readKeyFile } from './key-file.ts'
 import { type SealedFiles, type Sealing, sealFiles } from './sealed-files.ts'

@@ -2,8 +2,8 @@
 import { Buffer } from 'node:buffer'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { DiskError } from '../disk-error.ts'
-import type { Files } from '../disk-files.ts'
+import { DiskError } from '../disk/error.ts'
+import type { Files } from '../disk/files.ts'
 import type { Vault } from './vault.ts'
 
 /** What is encrypted begins so, and nothing else does. */

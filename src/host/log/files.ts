@@ -4,7 +4,7 @@ import { close, constants, fdatasync, open, write } from 'node:fs'
 import { readdir, readFile, rename, rm, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { syncFolder, UNFINISHED, withFile } from '../disk-files.ts'
+import { syncFolder, UNFINISHED, withFile } from '../disk/files.ts'
 import type { LogFile, LogFiles } from './port.ts'
 
 /** Of a new file that are written at once: little enough for a write of the log to slip in between. */

@@ -6,7 +6,7 @@
 import { messageOf } from '../../base/message-of.ts'
 import type { Index } from '../../base/units.ts'
 import { type Entry, UNKNOWN_INDEX } from '../../core/raft/messages.ts'
-import { DiskError, diskError, isEnvironmental } from '../disk-error.ts'
+import { DiskError, diskError, isEnvironmental } from '../disk/error.ts'
 import type { LostLog } from '../host.ts'
 import { decodeSegmentHeader, type Seal, type Segment } from './format.ts'
 import { changed, EMPTY_LEDGER, endOf, type Ledger } from './ledger.ts'

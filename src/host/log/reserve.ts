@@ -3,7 +3,7 @@
  * space of its own. The log allocates the reserve before any spare segment, so it cannot grow into that space.
  * A longer log also leaves headroom: free space in proportion to its size.
  */
-import { DiskError } from '../disk-error.ts'
+import { DiskError } from '../disk/error.ts'
 import type { LogFiles } from './port.ts'
 
 export const RESERVE = 'RESERVE'

@@ -10,7 +10,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { closeSync, openSync, readSync } from 'node:fs'
-import { openPageFile, wholeAt } from '../page-file.ts'
+import { openPageFile, wholeAt } from '../disk/page-file.ts'
 
 const PAGE_HEADER_BYTES = 24
 const TXN_AT = 8

@@ -5,7 +5,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { type Entry, type HardState, NO_HARD_STATE } from '../../core/raft/messages.ts'
 import { CorruptEntry, decodeEntry, decodeLogState, type LogState } from '../../wire/raft/log.ts'
-import { DiskError, diskError, REPLACE_DATA_DIR } from '../disk-error.ts'
+import { DiskError, diskError, REPLACE_DATA_DIR } from '../disk/error.ts'
 import { LmdbFault, type LmdbFile, openLmdbFile } from './lmdb-file.ts'
 
 const STATE_KEY = 0

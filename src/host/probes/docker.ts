@@ -5,8 +5,8 @@
 import { request } from 'node:http'
 import { messageOf } from '../../base/message-of.ts'
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
-import { dialTcp } from '../dial.ts'
 import { hostAndPort, parseUrl } from '../http-client/url.ts'
+import { dialTcp } from '../net/dial.ts'
 import { Tail } from './tail.ts'
 import { dialFault } from './words.ts'
 

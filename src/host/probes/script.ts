@@ -9,7 +9,7 @@ import { formatGoDuration } from '../../base/go-duration.ts'
 import { systemWords } from '../../base/system-words.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
-import { type RunningChild, runChild } from '../run-child.ts'
+import { type RunningChild, runChild } from '../process/run-child.ts'
 import { Tail } from './tail.ts'
 import { fieldsOf } from './words.ts'
 

@@ -8,8 +8,8 @@ import { isIP, type Socket } from 'node:net'
 import { messageOf } from '../../base/message-of.ts'
 import { systemWords } from '../../base/system-words.ts'
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
-import { addressesOf, type DialTarget, dialTcp } from '../dial.ts'
-import { dialTls } from '../tls.ts'
+import { addressesOf, type DialTarget, dialTcp } from '../net/dial.ts'
+import { dialTls } from '../tls/tls.ts'
 import { dialFault, dialTarget, fieldsOf, handshakeWords } from './words.ts'
 
 type TcpProbe = Probe & { kind: 'tcp' }

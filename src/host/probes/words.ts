@@ -1,8 +1,8 @@
 /** What goes wrong with a probe, in the words that users of Consul search for (Go's `net` package and its syscalls). */
 import { joinHostPort } from '../../base/host-port.ts'
 import { systemWords } from '../../base/system-words.ts'
-import type { DialTarget } from '../dial.ts'
-import { portOf } from '../ports.ts'
+import type { DialTarget } from '../net/dial.ts'
+import { portOf } from '../net/ports.ts'
 
 /** The system's own words. */
 export function dialFault(network: string, target: string, error: unknown): string {

@@ -1,7 +1,7 @@
 /**
  * The HTTP door: makes of a `Backend` the handler that `Host.http` wants. It decides what is common to all endpoints:
  * which one answers, methods, redirects, failures, compression, the log line of each request. What an endpoint means is
- * in the file of its noun. Read agent/http.go of Consul for the rules, host/http.ts for the sockets below.
+ * in the file of its noun. Read agent/http.go of Consul for the rules, host/http-server/http.ts for the sockets below.
  */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { joinHostPort } from '../../base/host-port.ts'

@@ -3,7 +3,7 @@
  * model/errors.ts; those that only HTTP knows (a parameter that cannot be read) are `HttpError`s.
  */
 import { messageOf } from '../../../base/message-of.ts'
-import { DiskError } from '../../../host/disk-error.ts'
+import { DiskError } from '../../../host/disk/error.ts'
 import { ConsulError, ERRORS } from '../../../model/errors.ts'
 
 /** An answer in plain text instead of the one asked for. */

@@ -1,0 +1,93 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, before, suite, test } from 'node:test'
+import type { EventFile, EventFileOptions } from '../host.ts'
+import { openEventFile } from './event-file.ts'
+
+suite('a file of events', () => {
+  let folder = ''
+  let now = 1_700_000_000_000
+  const told: string[] = []
+  before(() => {
+    folder = mkdtempSync(join(tmpdir(), 'proconsul-events-'))
+  })
+  after(() => rmSync(folder, { recursive: true, force: true }))
+
+  function open(path: string, options: Partial<EventFileOptions> = {}): Promise<EventFile> {
+    told.length = 0
+    return openEventFile({
+      ...{ path, mode: 0o600, rotateBytes: 0, rotateMs: 0, maxFiles: 0 },
+      clock: () => now,
+      failed: (why) => told.push(why),
+      recovered: (lost) => told.push(`${lost} lost`),
+      ...options,
+    })
+  }
+
+  /** Writes it, and waits until it has gone to the disk. */
+  async function write(file: EventFile, ...lines: string[]): Promise<void> {
+    for (const line of lines) file.write(line)
+    await file.flush()
+  }
+
+  test('that can be nowhere is refused, and soon', { timeout: 10_000 }, () =>
+    assert.rejects(open('/proc/new/events.json'), { code: /^E(NOENT|ACCES|ROFS)$/ }),
+  )
+
+  test('is the owner’s alone, and each start adds to it', async () => {
+    const path = join(folder, 'new/plain.json')
+    for (const line of ['one', 'two']) {
+      const file = await open(path)
+      file.write(line)
+      await file.close()
+    }
+    assert.equal(readFileSync(path, 'utf8'), 'one\ntwo\n')
+    assert.equal(statSync(path).mode & 0o777, 0o600)
+  })
+
+  test('begins anew when somebody has taken it away, and when it is told to', async () => {
+    const path = join(folder, 'moved.json')
+    const file = await open(path)
+    await write(file, 'one')
+    renameSync(path, `${path}.1`)
+    now += 2000
+    await write(file, 'two')
+    renameSync(path, `${path}.2`)
+    await file.reopen()
+    await write(file, 'three')
+    await file.close()
+    assert.deepEqual(
+      [`${path}.1`, `${path}.2`, path].map((each) => readFileSync(each, 'utf8')),
+      ['one\n', 'two\n', 'three\n'],
+    )
+  })
+
+  test('is followed by another once it is full or old, and the oldest go', async () => {
+    const own = join(folder, 'rotated')
+    const file = await open(join(own, 'audit.json'), { rotateBytes: 5, rotateMs: 1000, maxFiles: 2 })
+    await write(file, 'first')
+    await write(file, '2nd')
+    now += 1000
+    await write(file, '3rd')
+    now += 1000
+    await write(file, '4th')
+    await file.close()
+    const names = readdirSync(own).sort()
+    for (const name of names) assert.match(name, /^audit-\d{19}\.json$/)
+    assert.deepEqual(
+      names.map((name) => readFileSync(join(own, name), 'utf8')),
+      ['2nd\n', '3rd\n', '4th\n'],
+    )
+  })
+
+  test('tells once that a disk is full, and how much was lost when it is not any more', async () => {
+    const file = await open('/dev/full')
+    await write(file, 'one')
+    await write(file, 'two')
+    assert.equal(told.length, 1)
+    assert.match(told[0]!, /no space left/i)
+    await file.close()
+  })
+})

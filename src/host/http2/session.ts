@@ -1,0 +1,25 @@
+/** What every HTTP/2 session of the agent needs beyond Node's defaults. */
+import type { Duplex } from 'node:stream'
+import type { Millis } from '../../base/units.ts'
+
+/** How long the peer has to close its side after ours, so that it can still read the GOAWAY. */
+const LINGER_MS: Millis = 500
+
+/**
+ * nghttp2 closes a connection after a burst of 1,000 resets, but a reset is how clients cancel a watch or a subscription.
+ * Servers that use this must bound the work of reset streams themselves (CVE-2023-44487).
+ */
+export const NO_RESET_LIMIT = { streamResetBurst: 2 ** 31 - 1, streamResetRate: 2 ** 31 - 1 }
+
+/**
+ * Closes a session's socket once either side has ended. HTTP/2 has no half-close, but Node's sessions ignore a FIN on a
+ * half-open socket, and after a GOAWAY they wait for the peer's FIN without a timeout.
+ */
+export function closeWithPeer(socket: Duplex): void {
+  socket.once('end', () => socket.destroy())
+  socket.once('finish', () => {
+    if (socket.destroyed) return
+    const timer = setTimeout(() => socket.destroy(), LINGER_MS)
+    socket.once('close', () => clearTimeout(timer))
+  })
+}

@@ -1,0 +1,14 @@
+/** Why an address cannot be listened at, in the words that users of Consul look for. */
+import { joinHostPort, socketPath } from '../../base/host-port.ts'
+import { systemWords } from '../../base/system-words.ts'
+import type { Address } from '../host.ts'
+
+/** @throws an error that names the network, the address and the reason */
+export async function bound<T>(network: 'udp' | 'tcp' | 'unix', at: Address, opening: Promise<T>): Promise<T> {
+  try {
+    return await opening
+  } catch (error) {
+    const where = socketPath(at.host) ?? joinHostPort(at.host, at.port)
+    throw new Error(`listen ${network} ${where}: bind: ${systemWords(error)}`, { cause: error })
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * The process's limit on file descriptors. Inbound connections may not take the last ones: the Raft log, snapshots, health
+ * checks and outbound connections need them, and libuv drops connections without any event once none is left.
+ */
+import { closeSync, openSync, readFileSync } from 'node:fs'
+import type { Socket } from 'node:net'
+import { devNull } from 'node:os'
+import type { Limit, ReportLimit } from '../../base/limits.ts'
+import type { Millis } from '../../base/units.ts'
+
+const DESCRIPTORS: Limit = {
+  name: 'file_descriptors',
+  message: 'rejected connection: too many open files; raise the limit (ulimit -n, LimitNOFILE)',
+}
+
+/** The reserve is a sixteenth of the limit, within these bounds. */
+const RESERVE_MIN = 32
+const RESERVE_MAX = 256
+/** `prlimit` can change the limit of a running process. */
+const REREAD_MS: Millis = 1_000
+
+let limit = Number.POSITIVE_INFINITY
+let readAt = Number.NEGATIVE_INFINITY
+
+/**
+ * Closes and reports a connection that was just accepted if it took a reserved descriptor.
+ * @param kind other agents may use half of the reserve, so that API clients cannot lock them out
+ * @returns whether it was closed
+ */
+export function shedConnection(
+  socket: Socket,
+  kind: 'client' | 'agent',
+  reportLimit: ReportLimit | undefined,
+): boolean {
+  const max = descriptorLimit()
+  const reserve = Math.min(RESERVE_MAX, Math.max(RESERVE_MIN, max / 16)) / (kind === 'agent' ? 2 : 1)
+  // POSIX allocates the lowest free number, so all below this one are in use.
+  const fd = (socket as { _handle?: { fd?: number } })._handle?.fd ?? 0
+  if (fd < max - reserve) return false
+  reportLimit?.(DESCRIPTORS, { client: socket.remoteAddress, max })
+  socket.destroy()
+  return true
+}
+
+/** Infinite where it is unknown. */
+function descriptorLimit(): number {
+  if (performance.now() - readAt < REREAD_MS) return limit
+  readAt = performance.now()
+  try {
+    limit = parseDescriptorLimit(readFileSync('/proc/self/limits', 'latin1')) ?? limit
+  } catch {
+    // No /proc, or no descriptor to read it with: the last value stands.
+  }
+  return limit
+}
+
+/** @returns the soft limit in the content of /proc/PID/limits */
+export function parseDescriptorLimit(limits: string): number | undefined {
+  const soft = /^Max open files +(\d+|unlimited)/m.exec(limits)?.[1]
+  return soft === undefined ? undefined : soft === 'unlimited' ? Number.POSITIVE_INFINITY : Number(soft)
+}
+
+/** Such a failure is temporary: its result must not be cached, or taken for a missing file. */
+export function isOutOfDescriptors(error: unknown): boolean {
+  const code = (error as NodeJS.ErrnoException | undefined)?.code
+  return code === 'EMFILE' || code === 'ENFILE'
+}
+
+/**
+ * Wraps a dynamic import. Node caches a failed one for the life of the process, so it is only tried while a file can be
+ * opened; until then the wrapper rejects with EMFILE.
+ */
+export function lazyModule<T>(load: () => Promise<T>): () => Promise<T> {
+  let loaded: Promise<T> | undefined
+  return async () => {
+    if (loaded === undefined) {
+      try {
+        closeSync(openSync(devNull, 'r'))
+      } catch (error) {
+        if (isOutOfDescriptors(error)) throw error
+      }
+      loaded = load()
+    }
+    return loaded
+  }
+}

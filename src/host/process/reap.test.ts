@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { suite, test } from 'node:test'
+import { systemLibrary } from '../net/unix-datagram.ts'
+import { endedChildren, reapOrphans } from './reap.ts'
+
+suite('ended processes without a parent', () => {
+  test('are taken leave of at the second look, and Node’s own children never', async () => {
+    const looks = [
+      [7, 8],
+      [8, 9],
+      [9, 7],
+    ]
+    const reaped: number[] = []
+    await new Promise<void>((done) => {
+      reapOrphans({
+        ended: async () => new Map(looks.shift()!.map((pid) => [String(pid), pid])),
+        reap: (pid) => reaped.push(pid),
+        after: (_, run) => (looks.length === 0 ? done() : run()),
+      })
+    })
+    assert.deepEqual(reaped, [8, 9])
+  })
+
+  const alone = ['--pid', '--fork', '--mount-proc', '--kill-child']
+  const canBeFirst = process.platform === 'linux' && spawnSync('unshare', [...alone, 'true']).status === 0
+  const skip = (!canBeFirst || systemLibrary() === undefined) && 'no processes of its own can be had here'
+
+  test('do not stay with an agent that is process 1', { skip }, async () => {
+    const program = `
+      import { spawn } from 'node:child_process'
+      import { once } from 'node:events'
+      import { endedChildren, reapOrphans } from ${JSON.stringify(import.meta.resolve('./reap.ts'))}
+      import { systemLibrary } from ${JSON.stringify(import.meta.resolve('../net/unix-datagram.ts'))}
+      const { waitpid } = systemLibrary()
+      await once(spawn('sh', ['-c', 'sleep 0.05 & exit 0']), 'close')
+      let most = 0
+      reapOrphans({
+        async ended() {
+          const found = await endedChildren(1)
+          most = Math.max(most, found.size)
+          if (most > 0 && found.size === 0) {
+            const [code] = await once(spawn('sh', ['-c', 'exit 3']), 'exit')
+            console.log('process', process.pid, 'orphans', most, 'own', code)
+            process.exit()
+          }
+          return found
+        },
+        reap: (pid) => waitpid(pid, new Uint8Array(4), 1),
+        after: (ms, run) => setTimeout(run, 20),
+      })`
+    const child = spawn('unshare', [...alone, process.execPath, '--input-type=module', '-e', program])
+    let out = ''
+    child.stdout.on('data', (bytes) => {
+      out += bytes
+    })
+    await once(child, 'close')
+    assert.equal(out, 'process 1 orphans 1 own 3\n')
+    assert.deepEqual(await endedChildren(process.pid), new Map())
+  })
+})

@@ -1,0 +1,78 @@
+/**
+ * Creates all TLS contexts: own certificate, protocol versions and cipher suites. A context grants no trust; chains are verified
+ * after the handshake (handshake.ts). Its `ca` only completes the own chain and is advertised to clients as acceptable.
+ */
+import { constants } from 'node:crypto'
+import { createSecureContext, DEFAULT_CIPHERS, type SecureContext, type SecureContextOptions } from 'node:tls'
+import type { TlsTerms } from './tls-terms.ts'
+
+/** PEM; `cert` and `key` are "" for none. */
+export type Credentials = Pick<TlsTerms, 'ca' | 'cert' | 'key'>
+
+/** Not configurable, as in Go. AES-128 comes first: it is the fastest on common processors. */
+const TLS13_CIPHERS = 'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256'
+
+/** Those of Go 1.20, with which Consul 1.16.4 is built. */
+const GO_SIGNATURES =
+  'RSA-PSS+SHA256:ECDSA+SHA256:ed25519:RSA-PSS+SHA384:RSA-PSS+SHA512:RSA+SHA256:RSA+SHA384:RSA+SHA512:ECDSA+SHA384:ECDSA+SHA512:RSA+SHA1:ECDSA+SHA1'
+
+/** For the agent's listeners and its connections to servers. */
+export function agentContext(terms: TlsTerms): SecureContext {
+  const { minVersion, ciphers } = terms
+  const older = ciphers.length === 0 ? DEFAULT_CIPHERS : ciphers.map(opensslName).join(':')
+  // TLS 1.0 and 1.1 need SHA-1 in the handshake.
+  const outdated = minVersion === 'TLSv1' || minVersion === 'TLSv1.1' ? ':@SECLEVEL=0' : ''
+  return createSecureContext({
+    ...credentialOptions(terms),
+    minVersion,
+    ciphers: `${TLS13_CIPHERS}:${older}${outdated}`,
+    honorCipherOrder: true,
+    // Renegotiation could replace the certificate that was verified.
+    secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
+    // Without it, OpenSSL fails every attempt to resume a session with a client certificate.
+    sessionIdContext: 'proconsul',
+  })
+}
+
+/** For checks, outbound HTTP and the API client. Like Go, it accepts servers that lack RFC 5746. */
+export function outboundContext(credentials: Credentials, skipVerify = false): SecureContext {
+  return createSecureContext({
+    ...credentialOptions(credentials),
+    secureOptions: constants.SSL_OP_LEGACY_SERVER_CONNECT,
+    // Without verification, refusing short keys and old signatures protects nothing.
+    ...(skipVerify && { ciphers: `${DEFAULT_CIPHERS}:@SECLEVEL=0`, sigalgs: GO_SIGNATURES }),
+  })
+}
+
+/** For both ends of a mesh connection. @param own the program's options, which cannot replace the credentials */
+export function meshContextOptions(credentials: Credentials, own: SecureContextOptions = {}): SecureContextOptions {
+  return {
+    minVersion: 'TLSv1.2',
+    ciphers: `TLS_AES_128_GCM_SHA256:${DEFAULT_CIPHERS}`,
+    honorCipherOrder: true,
+    ...own,
+    ...credentialOptions(credentials),
+    // A resumed session lacks the client's intermediates, and the server may be one of several that share ticket keys.
+    secureOptions: (own.secureOptions ?? 0) | constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
+  }
+}
+
+export function meshContext(credentials: Credentials): SecureContext {
+  return createSecureContext(meshContextOptions(credentials))
+}
+
+function credentialOptions({ ca, cert, key }: Credentials): SecureContextOptions {
+  // Even an empty list keeps Node from loading its bundled roots.
+  return cert === '' ? { ca: [] } : { ca: [...ca], cert, key }
+}
+
+/** @param name from IANA, such as `TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256` */
+function opensslName(name: string): string {
+  return name
+    .replace('TLS_', '')
+    .replace('_WITH', '')
+    .replace(/AES_(\d+)/, 'AES$1')
+    .replace('_CBC', '')
+    .replace('POLY1305_SHA256', 'POLY1305')
+    .replaceAll('_', '-')
+}

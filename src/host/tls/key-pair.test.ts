@@ -1,0 +1,17 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { makeAuthority, selfSigned } from '../../../test/support/certificates.ts'
+import { keyPairFault } from './key-pair.ts'
+
+test('a certificate and its key go together, and speak for names that can exist', async () => {
+  const good = await selfSigned({ names: ['a.b', 'a.b.'], ips: ['127.0.0.1'] })
+  assert.equal(keyPairFault(good.cert, good.key), undefined)
+  const other = await selfSigned()
+  assert.equal(keyPairFault(good.cert, other.key), 'private key does not match public key')
+  const bad = await selfSigned({ names: ['a..b'] })
+  assert.equal(keyPairFault(bad.cert, bad.key), 'host "a..b" must be a valid DNS hostname')
+  const long = await selfSigned({ names: [`${'x'.repeat(64)}.b`] })
+  assert.match(keyPairFault(long.cert, long.key)!, /must be a valid DNS hostname/)
+  const nameless = await makeAuthority('')
+  assert.equal(keyPairFault(nameless.cert, nameless.key), 'host "" must be a valid DNS hostname')
+})

@@ -1,0 +1,84 @@
+/** Upgrades a `Conn` to TLS, as server or as client. */
+import type { TLSSocket } from 'node:tls'
+import type { Conn } from '../host.ts'
+import { makeConn, takeSocket } from '../net/stream.ts'
+import { CertificateError, trustStoreOf } from '../x509/trust-store.ts'
+import { alertOf } from './alerts.ts'
+import { agentContext } from './contexts.ts'
+import { connectTls } from './handshake.ts'
+import { clientChainOf, makeTlsServer, type ServerOptions } from './server.ts'
+import type { FailureHandler, TlsTerms } from './tls-terms.ts'
+
+export interface SecureConn extends Conn {
+  /** As negotiated by ALPN; "" for none. */
+  readonly protocol: string
+  /** Whether the client's certificate chains to one of these CAs (PEM), which may be fewer than the listener trusts, and has the name. */
+  isCertified(authorities: readonly string[], name: string): boolean
+}
+
+export interface SecureDoor {
+  /**
+   * @param first bytes of the handshake that were already read
+   * @returns after the handshake. Rejects if it fails, and closes the connection.
+   */
+  accept(conn: Conn, first: Uint8Array): Promise<SecureConn>
+}
+
+export interface SecureDialer {
+  /** The same as a client; the server's certificate must be valid for `name`, unless that is undefined. */
+  connect(conn: Conn, name: string | undefined): Promise<Conn>
+}
+
+export function secureDoor(terms: TlsTerms, options: ServerOptions): SecureDoor {
+  const server = makeTlsServer(terms, options)
+  return { accept: (conn, first) => server.accept(takeSocket(conn, first)).then(secureConn) }
+}
+
+/** @param verify false accepts any server */
+export function secureDialer(terms: TlsTerms, verify = true, failed?: FailureHandler): SecureDialer {
+  const context = agentContext(terms)
+  return {
+    async connect(conn, name) {
+      const report = (error: Error) => failed?.(error, conn.remote)
+      try {
+        const trust = verify ? trustStoreOf(terms.ca) : undefined
+        const { socket } = await connectTls(takeSocket(conn), { context, trust, name })
+        watchForRejection(socket, report)
+        return makeConn(socket)
+      } catch (error) {
+        report(error as Error)
+        throw error
+      }
+    },
+  }
+}
+
+const SERVER_CLOSED =
+  "EOF: the server closed the connection without a response; it may have rejected this agent's certificate: see its log"
+
+/** A client's handshake completes before the server has verified it: a rejection arrives in place of the first response. */
+function watchForRejection(socket: TLSSocket, report: (error: Error) => void): void {
+  const closed = (error?: NodeJS.ErrnoException) => {
+    socket.off('end', closed).off('error', closed)
+    if (socket.bytesRead > 0 || socket.writableEnded) return
+    const isHangUp = error === undefined || error.code === 'ECONNRESET' || error.code === 'EPIPE'
+    const reason = isHangUp ? new Error(SERVER_CLOSED) : alertOf(error)
+    if (reason !== undefined) report(reason)
+  }
+  socket.on('end', closed).on('error', closed)
+}
+
+function secureConn(socket: TLSSocket): SecureConn {
+  return Object.assign(makeConn(socket), {
+    protocol: socket.alpnProtocol || '',
+    isCertified(authorities: readonly string[], name: string) {
+      try {
+        trustStoreOf(authorities).verify(clientChainOf(socket), { usage: 'client', name })
+        return true
+      } catch (error) {
+        if (error instanceof CertificateError) return false
+        throw error
+      }
+    },
+  })
+}

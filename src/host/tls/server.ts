@@ -1,0 +1,103 @@
+/** The server side of a TLS handshake on a socket that is already open, with verification of client certificates. */
+import type { Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
+import { trustStoreOf } from '../x509/trust-store.ts'
+import { alertOf } from './alerts.ts'
+import { agentContext } from './contexts.ts'
+import { peerChain, verifyPeer } from './handshake.ts'
+import type { FailureHandler, TlsServer, TlsTerms } from './tls-terms.ts'
+
+export interface ServerOptions {
+  /** Clients must present a certificate that chains to one of the CAs. */
+  verify: boolean
+  /** For ALPN, in order of preference. */
+  protocols: readonly string[]
+  failed?: FailureHandler
+}
+
+/** Distinct intermediates remembered for resumed sessions. More invalidate all session tickets. */
+const INTERMEDIATES_MAX = 32
+
+const chains = new WeakMap<TLSSocket, readonly Buffer[]>()
+
+/** The chain by which the client was verified; empty if none was required. */
+export function clientChainOf(socket: TLSSocket): readonly Buffer[] {
+  return chains.get(socket) ?? []
+}
+
+/** The owner of a socket enforces the handshake timeout, by closing it. */
+export function makeTlsServer(terms: TlsTerms, { verify, protocols, failed }: ServerOptions): TlsServer {
+  /**
+   * A session ticket holds only the client's leaf. To verify resumed sessions like new ones, the intermediates of verified
+   * clients are kept for as long as the context, which owns the ticket keys.
+   */
+  const newSessions = () => ({ context: agentContext(terms), intermediates: [] as Buffer[] })
+  let sessions = newSessions()
+
+  function verifyClient(socket: TLSSocket, { intermediates }: typeof sessions): void {
+    const chain = [...peerChain(socket), ...(socket.isSessionReused() ? intermediates : [])]
+    const path = verifyPeer(trustStoreOf(terms.ca), chain, { usage: 'client' })
+    chains.set(socket, chain)
+    for (const { der } of path.slice(1, -1)) {
+      if (intermediates.some((known) => known.equals(der))) continue
+      if (intermediates.length < INTERMEDIATES_MAX) intermediates.push(der)
+      else if (intermediates === sessions.intermediates) sessions = newSessions()
+    }
+  }
+
+  return {
+    accept: (plain) =>
+      new Promise((resolve, reject) => {
+        const peer = { host: plain.remoteAddress ?? '', port: plain.remotePort ?? 0 }
+        if (plain.destroyed) throw new Error('EOF')
+        const issuing = sessions
+        const socket = serverSocket(plain, {
+          secureContext: issuing.context,
+          // Together they make OpenSSL send an alert to a client without a certificate. Only `tls.Server` acts on its verdict.
+          requestCert: verify,
+          rejectUnauthorized: verify,
+          ...(protocols.length > 0 && { ALPNProtocols: [...protocols] }),
+        })
+        let isPending = true
+        const fail = (error: Error) => {
+          if (!isPending) return
+          isPending = false
+          socket.destroy()
+          failed?.(error, peer)
+          reject(error)
+        }
+        socket.on('error', (error) => fail(alertOf(error) ?? reasonOf(error)))
+        socket.once('end', () => fail(new Error(CLIENT_CLOSED)))
+        socket.once('close', () => fail(new Error('the handshake timed out, or the listener was closed')))
+        socket.once('secure', () => {
+          try {
+            if (verify) verifyClient(socket, issuing)
+            isPending = false
+            resolve(socket)
+          } catch (error) {
+            fail(error as Error)
+          }
+        })
+      }),
+  }
+}
+
+const CLIENT_CLOSED = "EOF: the client closed the connection; it may not trust this agent's certificate: see its log"
+
+/** OpenSSL's reason, without its thread ID and source location. */
+function reasonOf(error: Error & { reason?: string; code?: string }): Error {
+  if (error.code === 'ECONNRESET') return new Error(CLIENT_CLOSED, { cause: error })
+  return error.reason === undefined ? error : new Error(`tls: ${error.reason}`, { cause: error })
+}
+
+/** Does what `tls.Server` does for its sockets, for which Node has no public API. */
+function serverSocket(plain: Socket, options: ConstructorParameters<typeof TLSSocket>[1]): TLSSocket {
+  const socket = new TLSSocket(plain, { ...options, isServer: true })
+  const internals = socket as unknown as { _releaseControl(): void; secureConnecting: boolean }
+  // Emit errors as 'error' events.
+  internals._releaseControl()
+  // HTTP/2 waits while this is set.
+  return socket.once('secure', () => {
+    internals.secureConnecting = false
+  })
+}
