@@ -1,6 +1,6 @@
 /** Configuration entries: what the servers keep for all services and proxies. Their fields are Consul's. */
 import type { Index } from '../base/units.ts'
-import type { ConfigKind } from '../model/config-entry.ts'
+import type { ConfigKind } from '../model/config-entries/config-entry.ts'
 import {
   bodyText,
   type Caller,

@@ -18,7 +18,7 @@ import type {
 } from './acl.ts'
 import type { AutopilotSetConfigRequest } from './autopilot.ts'
 import type { DeregisterRequest, RegisterRequest } from './catalog.ts'
-import type { ConfigEntryRequest } from './config-entry.ts'
+import type { ConfigEntryRequest } from './config-entries/config-entry.ts'
 import type { CaLeafRequest, CaRequest } from './connect-ca.ts'
 import type { NodeCoordinate } from './coordinate.ts'
 import type { FederationStateRequest } from './federation-state.ts'

@@ -1,8 +1,14 @@
 /** Compiled discovery chains: how a service's name leads to instances, by routers, splitters and resolvers. */
 import type { Nanos } from '../base/units.ts'
 import type { MeshGatewayConfig } from './catalog.ts'
-import { envoyExtension, failoverPolicy, meshGateway, prioritizeByLocality, transparentProxy } from './config-common.ts'
-import { loadBalancer, resolverSubset, serviceRoute, serviceSplit } from './config-routing.ts'
+import {
+  envoyExtension,
+  failoverPolicy,
+  meshGateway,
+  prioritizeByLocality,
+  transparentProxy,
+} from './config-entries/common.ts'
+import { loadBalancer, resolverSubset, serviceRoute, serviceSplit } from './config-entries/routing.ts'
 import {
   always,
   duration,

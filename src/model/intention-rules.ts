@@ -1,6 +1,6 @@
 /** What an intention may say. All faults are told at once. Source: Consul's agent/structs, `Intention.Validate`. */
 import { bytesFromText } from '../base/text.ts'
-import { WILDCARD } from './config-entry.ts'
+import { WILDCARD } from './config-entries/config-entry.ts'
 import type { Intention } from './intention.ts'
 import { allOf, META_VALUE_BYTES_MAX, metaFaults } from './meta-rules.ts'
 

@@ -1,6 +1,6 @@
 /** Intentions: which service may connect to which. Rows, commands, methods. */
 import type { DCSpecificRequest } from './catalog.ts'
-import { intentionPermission, jwtRequirement, type SourceIntention } from './config-intentions.ts'
+import { intentionPermission, jwtRequirement, type SourceIntention } from './config-entries/intentions.ts'
 import { always, bytes, later, list, map, type Of, optional, struct, text, time, whole } from './fields.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter, WriteRequest } from './query.ts'
 import { ZERO_TIME } from './time.ts'

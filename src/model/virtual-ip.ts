@@ -2,7 +2,7 @@
  * Virtual addresses of services of the mesh, as servers of Consul since 1.11 give them out while they apply the log. An
  * address is 240.0.0.0 and the number that stands in the last four bytes of `IP`.
  */
-import type { PeeredServiceName } from './config-entry.ts'
+import type { PeeredServiceName } from './config-entries/config-entry.ts'
 import type { QueryOptions, RaftIndex, ToDatacenter } from './query.ts'
 
 export interface ServiceVirtualIp extends RaftIndex {

@@ -1,7 +1,7 @@
 /** Random parts of requests. They draw on so few names and IDs, in varying case, that most requests collide with stored rows. */
 import type { Random } from '../../src/base/random.ts'
 import { NO_SERVICE, type NodeService, type RegisterRequest } from '../../src/model/catalog.ts'
-import { type ConfigEntry, completeEntry } from '../../src/model/config-entry.ts'
+import { type ConfigEntry, completeEntry } from '../../src/model/config-entries/config-entry.ts'
 import { type Intention, NO_INTENTION } from '../../src/model/intention.ts'
 import { NO_QUERY, type PreparedQuery } from '../../src/model/prepared-query.ts'
 import type { TxnOp } from '../../src/model/txn.ts'

@@ -1,6 +1,6 @@
 /** Configuration entries: what the servers keep for all services and proxies. */
 import type { ConfigEntry } from '../../src/api/index.ts'
-import { CONFIG_KINDS } from '../../src/model/config-entry.ts'
+import { CONFIG_KINDS } from '../../src/model/config-entries/config-entry.ts'
 import { agentOf } from '../agent.ts'
 import { useLive } from '../live.ts'
 import { useMay } from '../may.ts'

@@ -1,6 +1,6 @@
 /** Configuration entries that the first leader of a cluster shall write. Source: Consul's agent/config/builder.go. */
-import type { ConfigEntry } from '../../model/config-entry.ts'
-import { entryFault, normalizedEntry } from '../../model/config-rules.ts'
+import type { ConfigEntry } from '../../model/config-entries/config-entry.ts'
+import { entryFault, normalizedEntry } from '../../model/config-entries/rules.ts'
 import { readEntry } from '../../serve/http/decode/config-bodies.ts'
 import { type Settings, settingAt } from './decode.ts'
 

@@ -6,7 +6,7 @@ import { Registry } from '../../base/metrics.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import type { Command } from '../../model/command.ts'
-import type { ConfigEntry, ServiceDefaults } from '../../model/config-entry.ts'
+import type { ConfigEntry, ServiceDefaults } from '../../model/config-entries/config-entry.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { replicationDuty } from './replication.ts'
 

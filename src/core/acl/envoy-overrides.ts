@@ -5,7 +5,7 @@
 
 import { deepEqual } from '../../base/deep-equal.ts'
 import type { ConnectProxyConfig } from '../../model/catalog.ts'
-import type { ConfigEntry } from '../../model/config-entry.ts'
+import type { ConfigEntry } from '../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Authorizer } from './authorizer.ts'
 import { denied } from './denied.ts'

@@ -13,9 +13,9 @@ import {
   type ServiceResolver,
   type ServiceRouter,
   type ServiceSplitter,
-} from '../../model/config-entry.ts'
-import { type ServiceRoute, serviceRoute } from '../../model/config-routing.ts'
-import { isHashBased } from '../../model/config-rules-routing.ts'
+} from '../../model/config-entries/config-entry.ts'
+import { type ServiceRoute, serviceRoute } from '../../model/config-entries/routing.ts'
+import { isHashBased } from '../../model/config-entries/rules-routing.ts'
 import {
   type CompiledDiscoveryChain,
   type DiscoveryNode,

@@ -3,8 +3,8 @@
  * splitter behind a splitter is taken into it, and what nothing leads to any more goes.
  */
 import { assert } from '../../base/assert.ts'
-import type { HeaderModifiers } from '../../model/config-common.ts'
-import { splitWeight } from '../../model/config-rules-routing.ts'
+import type { HeaderModifiers } from '../../model/config-entries/common.ts'
+import { splitWeight } from '../../model/config-entries/rules-routing.ts'
 import type { DiscoveryNode, DiscoverySplit } from '../../model/discovery-chain.ts'
 import { ConsulError } from '../../model/errors.ts'
 

@@ -4,7 +4,7 @@
  * opaque configuration.
  */
 
-import { serviceDefaults } from '../../model/config-proxy.ts'
+import { serviceDefaults } from '../../model/config-entries/proxy.ts'
 import type { Field as StructField } from '../../model/fields.ts'
 
 export type Field =

@@ -1,7 +1,7 @@
 /** What another datacenter's entries and intentions make a secondary write. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { type ConfigEntry, completeEntry } from '../../model/config-entry.ts'
+import { type ConfigEntry, completeEntry } from '../../model/config-entries/config-entry.ts'
 import { type Intention, NO_INTENTION } from '../../model/intention.ts'
 import { configReplication, intentionReplication } from './replication.ts'
 

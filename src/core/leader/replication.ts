@@ -5,7 +5,7 @@
  */
 import type { Index } from '../../base/units.ts'
 import type { Command } from '../../model/command.ts'
-import type { ConfigEntry, ConfigEntryRequest } from '../../model/config-entry.ts'
+import type { ConfigEntry, ConfigEntryRequest } from '../../model/config-entries/config-entry.ts'
 import type { Intention } from '../../model/intention.ts'
 
 /**

@@ -4,8 +4,8 @@
  * any more. Source: Consul's agent/consul/leader_connect.go and leader_intentions.go.
  */
 import type { Command } from '../../model/command.ts'
-import type { ServiceIntentions } from '../../model/config-entry.ts'
-import { withHash } from '../../model/content-hash.ts'
+import type { ServiceIntentions } from '../../model/config-entries/config-entry.ts'
+import { withHash } from '../../model/config-entries/content-hash.ts'
 import { CONFIG_ENTRIES, GATEWAY_VIRTUAL_IPS, INTENTION_FORMAT, VIRTUAL_IPS } from '../../model/system-metadata.ts'
 import type { TxnOp } from '../../model/txn.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'

@@ -18,7 +18,12 @@ import { LocalState } from './state.ts'
 import { makeSync } from './sync.ts'
 import { UndoLog } from './undo.ts'
 
-export { type CentralDefaults, type CentralQuestion, centralQuestion, isCentral } from '../../model/central-config.ts'
+export {
+  type CentralDefaults,
+  type CentralQuestion,
+  centralQuestion,
+  isCentral,
+} from '../../model/config-entries/central-config.ts'
 export type {
   LocalCall,
   LocalCheckRegistration,

@@ -11,8 +11,8 @@ import type {
   TransparentProxyConfig,
   Upstream,
 } from '../../model/catalog.ts'
-import type { CentralDefaults } from '../../model/central-config.ts'
-import type { UntypedMap } from '../../model/config-entry.ts'
+import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
+import type { UntypedMap } from '../../model/config-entries/config-entry.ts'
 import { said } from '../../model/said.ts'
 import { readObject, readObjects, text, whole } from './untrusted.ts'
 

@@ -6,14 +6,14 @@
 import { quoteGo } from '../../base/go-flags.ts'
 import { type Instant, NANOS_PER_MS, type WallMs } from '../../base/units.ts'
 import type { NodeService } from '../../model/catalog.ts'
+import { type CheckRun, NO_RUN } from '../../model/check-run.ts'
 import {
   type CentralDefaults,
   centralQuestion,
   isCentral,
   mergedService,
   usedDefaults,
-} from '../../model/central-config.ts'
-import { type CheckRun, NO_RUN } from '../../model/check-run.ts'
+} from '../../model/config-entries/central-config.ts'
 import { type HealthCheck, NO_CHECK, NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/health.ts'
 import { sidecarId } from '../../model/sidecar.ts'
 import { type Checks, shownCheck } from './checks.ts'

@@ -5,8 +5,8 @@
  */
 import type { Instant, Millis } from '../../base/units.ts'
 import type { NodeService } from '../../model/catalog.ts'
-import type { CentralDefaults } from '../../model/central-config.ts'
 import type { CheckRun } from '../../model/check-run.ts'
+import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
 import type { HealthCheck } from '../../model/health.ts'
 
 export interface ServiceEntry {

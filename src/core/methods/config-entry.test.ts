@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeCluster } from '../../../test/support/cluster.ts'
-import { type ConfigEntry, completeEntry } from '../../model/config-entry.ts'
-import { contentHash } from '../../model/content-hash.ts'
+import { type ConfigEntry, completeEntry } from '../../model/config-entries/config-entry.ts'
+import { contentHash } from '../../model/config-entries/content-hash.ts'
 
 const web = completeEntry({ Kind: 'service-defaults', Name: 'web', Protocol: 'HTTP' })
 const mesh = completeEntry({ Kind: 'mesh', Name: 'mesh' })

@@ -6,9 +6,9 @@ import {
   isConfigKind,
   SAMENESS_GROUP,
   type ServiceIntentions,
-} from '../../model/config-entry.ts'
-import { entryFault, entryWarnings, normalizedEntry } from '../../model/config-rules.ts'
-import { withHash } from '../../model/content-hash.ts'
+} from '../../model/config-entries/config-entry.ts'
+import { withHash } from '../../model/config-entries/content-hash.ts'
+import { entryFault, entryWarnings, normalizedEntry } from '../../model/config-entries/rules.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { timeOf } from '../../model/time.ts'
 import type { Authorizer, Resource } from '../acl/authorizer.ts'

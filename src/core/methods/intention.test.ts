@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeCluster } from '../../../test/support/cluster.ts'
-import { completeEntry, type ServiceIntentions } from '../../model/config-entry.ts'
+import { completeEntry, type ServiceIntentions } from '../../model/config-entries/config-entry.ts'
 import { type Intention, type IntentionOp, NO_INTENTION } from '../../model/intention.ts'
 
 const ENDS = { SourceNS: 'default', SourceName: 'web', DestinationNS: 'default', DestinationName: 'db' }

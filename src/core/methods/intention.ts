@@ -8,9 +8,14 @@ import { blake2b256 } from '../../base/blake2b.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { byteKey, bytesFromText } from '../../base/text.ts'
 import { uuidFault } from '../../base/uuid.ts'
-import { completeEntry, type ServiceIntentions, type SourceIntention, WILDCARD } from '../../model/config-entry.ts'
-import { entryFault, normalizedEntry } from '../../model/config-rules.ts'
-import { withHash as withContentHash } from '../../model/content-hash.ts'
+import {
+  completeEntry,
+  type ServiceIntentions,
+  type SourceIntention,
+  WILDCARD,
+} from '../../model/config-entries/config-entry.ts'
+import { withHash as withContentHash } from '../../model/config-entries/content-hash.ts'
+import { entryFault, normalizedEntry } from '../../model/config-entries/rules.ts'
 import { ConsulError } from '../../model/errors.ts'
 import {
   type Intention,

@@ -3,8 +3,8 @@
  * the same for its own before it registers them (core/local/registry.ts). Source: Consul's agent/configentry/merge_service_config.go.
  */
 import { NO_SERVICE, type NodeService, type ServiceNode } from '../../model/catalog.ts'
-import { centralQuestion, isCentral, mergedService } from '../../model/central-config.ts'
-import type { ServiceConfigResponse } from '../../model/config-entry.ts'
+import { centralQuestion, isCentral, mergedService } from '../../model/config-entries/central-config.ts'
+import type { ServiceConfigResponse } from '../../model/config-entries/config-entry.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { CONFIG_COUNTER } from '../store/mesh/config-entry.ts'

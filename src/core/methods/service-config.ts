@@ -3,7 +3,7 @@
  * Source: Consul's agent/configentry/resolve.go.
  */
 import type { ExposeConfig, MeshGatewayConfig } from '../../model/catalog.ts'
-import { keyOf } from '../../model/central-config.ts'
+import { keyOf } from '../../model/config-entries/central-config.ts'
 import {
   type PeeredServiceName,
   PROXY_CONFIG_GLOBAL,
@@ -14,8 +14,8 @@ import {
   type UntypedMap,
   type UpstreamServiceConfig,
   WILDCARD,
-} from '../../model/config-entry.ts'
-import { accessLogs, type UpstreamConfig } from '../../model/config-proxy.ts'
+} from '../../model/config-entries/config-entry.ts'
+import { accessLogs, type UpstreamConfig } from '../../model/config-entries/proxy.ts'
 import { complete } from '../../model/fields.ts'
 import type { Found } from '../../model/query.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'

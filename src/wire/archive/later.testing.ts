@@ -3,7 +3,7 @@
  * a new kind of configuration entry, and records of new types.
  */
 import { textFromBytes } from '../../base/text.ts'
-import type { ConfigKind } from '../../model/config-entry.ts'
+import type { ConfigKind } from '../../model/config-entries/config-entry.ts'
 import { Reader, Writer } from '../msgpack/msgpack.ts'
 import { type Shape, untyped } from '../schema.ts'
 import { CONFIG_ENTRIES } from '../structs/config-entry.ts'

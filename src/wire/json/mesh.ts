@@ -2,7 +2,12 @@
  * Configuration entries, intentions, discovery chains and gateways as JSON: fields in the order in which Consul writes
  * them, with its omissions. Fields that its own encoders shadow (durations) come first, as Go has it.
  */
-import { CONFIG_KINDS, type ConfigEntry, ENTRY_FIELDS, type UnknownEntry } from '../../model/config-entry.ts'
+import {
+  CONFIG_KINDS,
+  type ConfigEntry,
+  ENTRY_FIELDS,
+  type UnknownEntry,
+} from '../../model/config-entries/config-entry.ts'
 import { type CompiledDiscoveryChain, discoveryChain } from '../../model/discovery-chain.ts'
 import { type GatewayService, gatewayService } from '../../model/gateway.ts'
 import { type Intention, intention } from '../../model/intention.ts'

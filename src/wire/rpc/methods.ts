@@ -18,7 +18,7 @@ import type {
   ServiceNode,
   ServiceSpecificRequest,
 } from '../../model/catalog.ts'
-import type { ConfigEntryListAllRequest } from '../../model/config-entry.ts'
+import type { ConfigEntryListAllRequest } from '../../model/config-entries/config-entry.ts'
 import type { IndexedCoordinates } from '../../model/coordinate.ts'
 import type { EventFireRequest } from '../../model/event.ts'
 import type { ChecksInStateRequest, IndexedCheckServiceNodes, IndexedHealthChecks } from '../../model/health-methods.ts'

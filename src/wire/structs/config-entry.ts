@@ -4,7 +4,7 @@
  * fields that this version does not know are read all the same, kept, and written again.
  */
 
-import { envoyExtension, expose, meshGateway, transparentProxy } from '../../model/config-common.ts'
+import { envoyExtension, expose, meshGateway, transparentProxy } from '../../model/config-entries/common.ts'
 import {
   CONFIG_KINDS,
   type ConfigEntry,
@@ -23,8 +23,8 @@ import {
   type UnknownEntry,
   type UntypedMap,
   type UpstreamServiceConfig,
-} from '../../model/config-entry.ts'
-import { accessLogs } from '../../model/config-proxy.ts'
+} from '../../model/config-entries/config-entry.ts'
+import { accessLogs } from '../../model/config-entries/proxy.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import { MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
 import {

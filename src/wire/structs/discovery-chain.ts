@@ -1,5 +1,5 @@
 /** Wire structs of discovery chains (protocol/rpc.md section 10). */
-import { meshGateway } from '../../model/config-common.ts'
+import { meshGateway } from '../../model/config-entries/common.ts'
 import { type DiscoveryChainRequest, type DiscoveryChainResponse, discoveryChain } from '../../model/discovery-chain.ts'
 import { int, pointer, struct, text } from '../schema.ts'
 import { codecOf } from './fields.ts'

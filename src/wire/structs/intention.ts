@@ -1,5 +1,5 @@
 /** Wire structs of intentions (protocol/rpc.md section 10). */
-import { sourceIntention } from '../../model/config-intentions.ts'
+import { sourceIntention } from '../../model/config-entries/intentions.ts'
 import {
   intention as fields,
   type IndexedIntentionMatches,

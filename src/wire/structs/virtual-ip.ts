@@ -1,5 +1,5 @@
 /** Wire structs of the virtual addresses of services. */
-import type { PeeredServiceName } from '../../model/config-entry.ts'
+import type { PeeredServiceName } from '../../model/config-entries/config-entry.ts'
 import type {
   AssignVirtualIpsRequest,
   AssignVirtualIpsResponse,

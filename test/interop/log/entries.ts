@@ -8,9 +8,9 @@ import {
   ENTRY_FIELDS,
   type EntryOf,
   FIRST_KINDS,
-} from '../../../src/model/config-entry.ts'
-import { entryFault, normalizedEntry } from '../../../src/model/config-rules.ts'
-import { withHash } from '../../../src/model/content-hash.ts'
+} from '../../../src/model/config-entries/config-entry.ts'
+import { withHash } from '../../../src/model/config-entries/content-hash.ts'
+import { entryFault, normalizedEntry } from '../../../src/model/config-entries/rules.ts'
 import { complete, type Field, type Partly } from '../../../src/model/fields.ts'
 import { GATEWAYS, SERVICES, type World } from './world.ts'
 

@@ -5,7 +5,7 @@ import fc from 'fast-check'
 import { aCheck, aRegistration, aService, makeCluster, type TestCluster } from '../../../../test/support/cluster.ts'
 import { type Random, seededRandom } from '../../../base/random.ts'
 import type { NodeService } from '../../../model/catalog.ts'
-import { completeEntry } from '../../../model/config-entry.ts'
+import { completeEntry } from '../../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { CheckServiceNode } from '../../../model/health-methods.ts'
 import {

@@ -9,7 +9,7 @@
 import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../../model/acl.ts'
 import type { AutopilotConfig } from '../../../model/autopilot.ts'
 import type { Node, ServiceRow } from '../../../model/catalog.ts'
-import type { ConfigEntry } from '../../../model/config-entry.ts'
+import type { ConfigEntry } from '../../../model/config-entries/config-entry.ts'
 import type { CaConfiguration, CaProviderState, CaRoot } from '../../../model/connect-ca.ts'
 import type { NodeCoordinate } from '../../../model/coordinate.ts'
 import type { FederationState } from '../../../model/federation-state.ts'

@@ -7,7 +7,7 @@ import {
   type ProxyDefaults,
   type ServiceDefaults,
   WILDCARD,
-} from '../../../model/config-entry.ts'
+} from '../../../model/config-entries/config-entry.ts'
 import {
   type ChainEntries,
   type ChainQuestion,

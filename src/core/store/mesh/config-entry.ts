@@ -2,7 +2,7 @@
 
 import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
-import { type ConfigEntry, type ConfigEntryRequest, isKnown } from '../../../model/config-entry.ts'
+import { type ConfigEntry, type ConfigEntryRequest, isKnown } from '../../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { globalProtocol } from '../../discovery-chain/discovery-chain.ts'
 import { raiseCounter, setCounter } from '../engine/counters.ts'

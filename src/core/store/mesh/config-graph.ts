@@ -12,7 +12,7 @@ import {
   type ServiceDefaults,
   type ServiceIntentions,
   WILDCARD,
-} from '../../../model/config-entry.ts'
+} from '../../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { DEFAULT_PROTOCOL, isHttpLike } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn } from '../engine/rows.ts'

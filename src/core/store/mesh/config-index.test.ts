@@ -2,7 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '../../../base/random.ts'
-import { type ConfigEntry, completeEntry, type ExportedServices, WILDCARD } from '../../../model/config-entry.ts'
+import {
+  type ConfigEntry,
+  completeEntry,
+  type ExportedServices,
+  WILDCARD,
+} from '../../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { type Intention, type IntentionMatchEntry, NO_INTENTION } from '../../../model/intention.ts'
 import { precedenceOf } from '../../../model/intention-rules.ts'

@@ -14,7 +14,7 @@ import {
   type ProxyDefaults,
   type ServiceIntentions,
   WILDCARD,
-} from '../../../model/config-entry.ts'
+} from '../../../model/config-entries/config-entry.ts'
 import { globalProtocol, isHttpLike } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn, Tables, WriteTxn } from '../engine/rows.ts'
 import { configKey, fold, serviceNamePrefix, TABLES } from '../engine/tables.ts'

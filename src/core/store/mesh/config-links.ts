@@ -10,7 +10,7 @@ import {
   type ServiceDefaults,
   type ServiceIntentions,
   WILDCARD,
-} from '../../../model/config-entry.ts'
+} from '../../../model/config-entries/config-entry.ts'
 import type { CompiledDiscoveryChain } from '../../../model/discovery-chain.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { type ChainEntries, compileChain } from '../../discovery-chain/discovery-chain.ts'

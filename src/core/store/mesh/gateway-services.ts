@@ -11,7 +11,7 @@ import {
   type ServiceDefaults,
   type TerminatingGateway,
   WILDCARD,
-} from '../../../model/config-entry.ts'
+} from '../../../model/config-entries/config-entry.ts'
 import type { GatewayService } from '../../../model/gateway.ts'
 import { deepEqual } from '../catalog/same.ts'
 import { raiseCounter } from '../engine/counters.ts'

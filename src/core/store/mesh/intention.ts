@@ -3,7 +3,7 @@
 import { byteKey } from '../../../base/text.ts'
 import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
-import { WILDCARD } from '../../../model/config-entry.ts'
+import { WILDCARD } from '../../../model/config-entries/config-entry.ts'
 import type {
   Intention,
   IntentionMatchEntry,

@@ -1,7 +1,7 @@
 /** Configuration entries, gateways, intentions and the certificate authority: what their log commands do to rows and counters. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { type ConfigEntry, type ConfigEntryRequest, completeEntry } from '../../../model/config-entry.ts'
+import { type ConfigEntry, type ConfigEntryRequest, completeEntry } from '../../../model/config-entries/config-entry.ts'
 import type { CaRequest } from '../../../model/connect-ca.ts'
 import type { IntentionOp } from '../../../model/intention.ts'
 import { customizationHash } from '../../discovery-chain/customization-hash.ts'

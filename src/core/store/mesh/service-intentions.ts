@@ -14,9 +14,14 @@ import { blake2b256 } from '../../../base/blake2b.ts'
 import { byteKey, bytesFromText } from '../../../base/text.ts'
 import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
-import { completeEntry, type ServiceIntentions, type SourceIntention, WILDCARD } from '../../../model/config-entry.ts'
-import { normalizedSources, serviceIntentionsFault } from '../../../model/config-rules-intentions.ts'
-import { withHash } from '../../../model/content-hash.ts'
+import {
+  completeEntry,
+  type ServiceIntentions,
+  type SourceIntention,
+  WILDCARD,
+} from '../../../model/config-entries/config-entry.ts'
+import { withHash } from '../../../model/config-entries/content-hash.ts'
+import { normalizedSources, serviceIntentionsFault } from '../../../model/config-entries/rules-intentions.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { type Intention, type IntentionMutation, type IntentionOp, NO_INTENTION } from '../../../model/intention.ts'
 import { CONFIG_ENTRIES, INTENTION_FORMAT } from '../../../model/system-metadata.ts'

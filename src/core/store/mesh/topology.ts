@@ -4,7 +4,12 @@
  */
 import type { Index } from '../../../base/units.ts'
 import type { NodeService, ServiceKind } from '../../../model/catalog.ts'
-import { type ApiGateway, type BoundApiGateway, type IngressGateway, WILDCARD } from '../../../model/config-entry.ts'
+import {
+  type ApiGateway,
+  type BoundApiGateway,
+  type IngressGateway,
+  WILDCARD,
+} from '../../../model/config-entries/config-entry.ts'
 import type { CheckServiceNode } from '../../../model/health-methods.ts'
 import type { Intention } from '../../../model/intention.ts'
 import type { IntentionDecision, ServiceTopology, TopologySource } from '../../../model/internal.ts'

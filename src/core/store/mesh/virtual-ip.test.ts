@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { aRegistration, aService, makeCluster } from '../../../../test/support/cluster.ts'
-import { completeEntry } from '../../../model/config-entry.ts'
+import { completeEntry } from '../../../model/config-entries/config-entry.ts'
 import { addressOf } from './virtual-ip.ts'
 
 function cluster(...enabled: string[]) {

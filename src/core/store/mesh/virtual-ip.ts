@@ -6,7 +6,7 @@
 import type { Index } from '../../../base/units.ts'
 import type { NodeService } from '../../../model/catalog.ts'
 import type { Result } from '../../../model/command.ts'
-import type { ConfigEntry, PeeredServiceName, TerminatingGateway } from '../../../model/config-entry.ts'
+import type { ConfigEntry, PeeredServiceName, TerminatingGateway } from '../../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { GATEWAY_VIRTUAL_IPS, VIRTUAL_IPS } from '../../../model/system-metadata.ts'
 import type { ServiceVirtualIp } from '../../../model/virtual-ip.ts'

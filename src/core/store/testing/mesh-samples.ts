@@ -1,6 +1,6 @@
 /** One row or two of each table of the mesh and of access control, for the tests that keep and restore every table. */
 import type { AclLink } from '../../../model/acl.ts'
-import { type ConfigEntry, completeEntry } from '../../../model/config-entry.ts'
+import { type ConfigEntry, completeEntry } from '../../../model/config-entries/config-entry.ts'
 import { complete } from '../../../model/fields.ts'
 import { gatewayService } from '../../../model/gateway.ts'
 import { NO_INTENTION } from '../../../model/intention.ts'

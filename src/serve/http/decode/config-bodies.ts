@@ -1,7 +1,12 @@
 /** Bodies of `/v1/config` and `/v1/discovery-chain`: from JSON, loosely typed, to configuration entries. */
 import type { MeshGatewayConfig } from '../../../model/catalog.ts'
-import { meshGateway } from '../../../model/config-common.ts'
-import { CONFIG_KINDS, type ConfigEntry, ENTRY_FIELDS, isConfigKind } from '../../../model/config-entry.ts'
+import { meshGateway } from '../../../model/config-entries/common.ts'
+import {
+  CONFIG_KINDS,
+  type ConfigEntry,
+  ENTRY_FIELDS,
+  isConfigKind,
+} from '../../../model/config-entries/config-entry.ts'
 import { listed } from '../../../model/service-rules.ts'
 import { badRequest } from '../framework/errors.ts'
 import { asMap, type Findings, faultText, type Weak, weakDuration, weakStruct, weakText } from './weak-decode.ts'

@@ -2,9 +2,9 @@
  * The hash of a service's content, as Consul takes it of the struct that it answers with: proxies that know it from one
  * agent need not follow their registration anew at another. Source: `AgentService` in github.com/hashicorp/consul/api.
  */
-import { envoyExtension, expose, meshGateway, transparentProxy } from '../../../../model/config-common.ts'
-import { accessLogs } from '../../../../model/config-proxy.ts'
-import { hashOf } from '../../../../model/content-hash.ts'
+import { envoyExtension, expose, meshGateway, transparentProxy } from '../../../../model/config-entries/common.ts'
+import { hashOf } from '../../../../model/config-entries/content-hash.ts'
+import { accessLogs } from '../../../../model/config-entries/proxy.ts'
 import { flag, list, map, optional, struct, text, untyped, whole } from '../../../../model/fields.ts'
 
 const upstream = struct('Upstream', {

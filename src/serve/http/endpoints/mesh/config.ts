@@ -2,7 +2,7 @@
 import { quoteGo } from '../../../../base/go-quote.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { MeshGatewayConfig } from '../../../../model/catalog.ts'
-import { type ConfigEntry, isConfigKind } from '../../../../model/config-entry.ts'
+import { type ConfigEntry, isConfigKind } from '../../../../model/config-entries/config-entry.ts'
 import type { DiscoveryChainResponse } from '../../../../model/discovery-chain.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import type { QueryOptions } from '../../../../model/query.ts'

@@ -3,7 +3,7 @@
 import { quoteGo } from '../../../../base/go-quote.ts'
 import { bytesFromText } from '../../../../base/text.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import { intentionPermission } from '../../../../model/config-intentions.ts'
+import { intentionPermission } from '../../../../model/config-entries/intentions.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import { list } from '../../../../model/fields.ts'
 import {

@@ -3,7 +3,7 @@
  * shown, and can be deleted; none can be made here.
  */
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { IndexedConfigEntries } from '../../../../model/config-entry.ts'
+import type { IndexedConfigEntries } from '../../../../model/config-entries/config-entry.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import { peeringJson } from '../../../../wire/json/peering.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'

@@ -1,7 +1,7 @@
 /** Configuration entries, intentions, discovery chains, the certificate authority of the mesh, federation states. */
-import { meshGateway } from '../../../../model/config-common.ts'
-import { CONFIG_KINDS, type ConfigKind, ENTRY_FIELDS } from '../../../../model/config-entry.ts'
-import { httpMatch, resolverSubset, routeDestination, serviceRoute } from '../../../../model/config-routing.ts'
+import { meshGateway } from '../../../../model/config-entries/common.ts'
+import { CONFIG_KINDS, type ConfigKind, ENTRY_FIELDS } from '../../../../model/config-entries/config-entry.ts'
+import { httpMatch, resolverSubset, routeDestination, serviceRoute } from '../../../../model/config-entries/routing.ts'
 import { discoveryChain, discoveryNode, discoveryTarget } from '../../../../model/discovery-chain.ts'
 import type { Field } from '../../../../model/fields.ts'
 import { intention } from '../../../../model/intention.ts'

@@ -2,17 +2,7 @@
  * Configuration entries of gateways and of what leads to and through them: `ingress-gateway`, `terminating-gateway`,
  * `api-gateway`, `bound-api-gateway`, `http-route`, `tcp-route`, `inline-certificate`, `exported-services`.
  */
-import {
-  HASH,
-  headerModifiers,
-  headOf,
-  INDEXES,
-  META,
-  passiveHealthCheck,
-  resourceReference,
-  TAIL,
-  TLS_VERSIONS,
-} from './config-common.ts'
+
 import {
   alias,
   always,
@@ -29,7 +19,18 @@ import {
   uint32,
   unwired,
   whole,
-} from './fields.ts'
+} from '../fields.ts'
+import {
+  HASH,
+  headerModifiers,
+  headOf,
+  INDEXES,
+  META,
+  passiveHealthCheck,
+  resourceReference,
+  TAIL,
+  TLS_VERSIONS,
+} from './common.ts'
 
 /** Where a proxy gets a certificate from, by Envoy's secret discovery. */
 const SDS = { SDS: optional(struct('GatewayTLSSDSConfig', { ClusterName: text, CertResource: text })) }

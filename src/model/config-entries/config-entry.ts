@@ -1,9 +1,11 @@
 /**
  * Configuration entries: their kinds, rows and commands, and the methods that read and write them. What each kind says is
- * in config-proxy.ts, config-routing.ts, config-gateways.ts and config-intentions.ts; what it may say in config-rules.ts.
+ * in proxy.ts, routing.ts, gateways.ts and intentions.ts; what it may say in rules.ts.
  */
-import type { DCSpecificRequest, ExposeConfig, MeshGatewayConfig, Untyped } from './catalog.ts'
-import type { EnvoyExtension } from './config-common.ts'
+import type { DCSpecificRequest, ExposeConfig, MeshGatewayConfig, Untyped } from '../catalog.ts'
+import { complete, type Field, type Of, type Partly, type WithOthers } from '../fields.ts'
+import type { QueryMeta, QueryOptions, RaftIndex, ToDatacenter, WriteRequest } from '../query.ts'
+import type { EnvoyExtension } from './common.ts'
 import {
   apiGateway,
   boundApiGateway,
@@ -13,12 +15,10 @@ import {
   inlineCertificate,
   tcpRoute,
   terminatingGateway,
-} from './config-gateways.ts'
-import { jwtProvider, serviceIntentions } from './config-intentions.ts'
-import { mesh, type ProxyDefaults, proxyDefaults, type ServiceDefaults, serviceDefaults } from './config-proxy.ts'
-import { serviceResolver, serviceRouter, serviceSplitter } from './config-routing.ts'
-import { complete, type Field, type Of, type Partly, type WithOthers } from './fields.ts'
-import type { QueryMeta, QueryOptions, RaftIndex, ToDatacenter, WriteRequest } from './query.ts'
+} from './gateways.ts'
+import { jwtProvider, serviceIntentions } from './intentions.ts'
+import { mesh, type ProxyDefaults, proxyDefaults, type ServiceDefaults, serviceDefaults } from './proxy.ts'
+import { serviceResolver, serviceRouter, serviceSplitter } from './routing.ts'
 
 export type {
   ApiGateway,
@@ -31,9 +31,9 @@ export type {
   InlineCertificate,
   TcpRoute,
   TerminatingGateway,
-} from './config-gateways.ts'
-export type { JwtProvider, ServiceIntentions, SourceIntention } from './config-intentions.ts'
-export type { Mesh, ProxyDefaults, ServiceDefaults } from './config-proxy.ts'
+} from './gateways.ts'
+export type { JwtProvider, ServiceIntentions, SourceIntention } from './intentions.ts'
+export type { Mesh, ProxyDefaults, ServiceDefaults } from './proxy.ts'
 export type {
   HttpMatch,
   ResolverFailover,
@@ -44,7 +44,7 @@ export type {
   ServiceRouter,
   ServiceSplit,
   ServiceSplitter,
-} from './config-routing.ts'
+} from './routing.ts'
 
 /** What an entry of each kind is made of, in the order in which Consul names the kinds. */
 export const ENTRY_FIELDS = {

@@ -1,6 +1,7 @@
 /** Configuration entries that say who may call whom: `service-intentions` and `jwt-provider`. */
-import { headOf, TAIL } from './config-common.ts'
-import { always, bytes, flag, list, map, nanos, type Of, optional, struct, text, time, whole } from './fields.ts'
+
+import { always, bytes, flag, list, map, nanos, type Of, optional, struct, text, time, whole } from '../fields.ts'
+import { headOf, TAIL } from './common.ts'
 
 /** What the token of a request must say. */
 export const jwtRequirement = struct('IntentionJWTRequirement', {

@@ -1,16 +1,5 @@
 /** Configuration entries that say how proxies behave: `service-defaults`, `proxy-defaults` and `mesh`. */
-import {
-  envoyExtension,
-  expose,
-  failoverPolicy,
-  headOf,
-  meshGateway,
-  passiveHealthCheck,
-  prioritizeByLocality,
-  TAIL,
-  TLS_VERSIONS,
-  transparentProxy,
-} from './config-common.ts'
+
 import {
   always,
   flag,
@@ -25,7 +14,19 @@ import {
   untyped,
   unwired,
   whole,
-} from './fields.ts'
+} from '../fields.ts'
+import {
+  envoyExtension,
+  expose,
+  failoverPolicy,
+  headOf,
+  meshGateway,
+  passiveHealthCheck,
+  prioritizeByLocality,
+  TAIL,
+  TLS_VERSIONS,
+  transparentProxy,
+} from './common.ts'
 
 export const upstreamLimits = struct('UpstreamLimits', {
   MaxConnections: optional(whole),

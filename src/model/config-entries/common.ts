@@ -15,7 +15,7 @@ import {
   uint64,
   untyped,
   whole,
-} from './fields.ts'
+} from '../fields.ts'
 
 /** The kind of an entry, and its name. */
 export const headOf = <K extends string>(_kind: K) => ({

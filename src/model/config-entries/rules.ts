@@ -3,6 +3,8 @@
  * makes sense beside all others is decided in core/store/mesh/config-graph.ts. Source: Consul's agent/structs,
  * `Normalize` and `Validate` of each kind.
  */
+
+import { metaFault } from '../meta-rules.ts'
 import { type ConfigEntry, MESH_NAME, PROXY_CONFIG_GLOBAL, WILDCARD } from './config-entry.ts'
 import {
   apiGatewayFault,
@@ -15,11 +17,10 @@ import {
   parentsFault,
   terminatingFault,
   withParentKinds,
-} from './config-rules-gateways.ts'
-import { jwtProviderFault, normalizedSources, serviceIntentionsFault } from './config-rules-intentions.ts'
-import { meshFault, normalizedUpstreams, proxyDefaultsFault, serviceDefaultsFault } from './config-rules-proxy.ts'
-import { normalizedRoute, resolverFault, routerFault, splitterFault, splitWeight } from './config-rules-routing.ts'
-import { metaFault } from './meta-rules.ts'
+} from './rules-gateways.ts'
+import { jwtProviderFault, normalizedSources, serviceIntentionsFault } from './rules-intentions.ts'
+import { meshFault, normalizedUpstreams, proxyDefaultsFault, serviceDefaultsFault } from './rules-proxy.ts'
+import { normalizedRoute, resolverFault, routerFault, splitterFault, splitWeight } from './rules-routing.ts'
 
 const CLOCK_SKEW_SECONDS = 30
 

@@ -1,6 +1,7 @@
 /** What service-router, service-splitter and service-resolver may say by themselves. */
-import { formatGoDuration } from '../base/go-duration.ts'
-import { bytesFromText } from '../base/text.ts'
+import { formatGoDuration } from '../../base/go-duration.ts'
+import { bytesFromText } from '../../base/text.ts'
+import { firstFault, given, metaFault, repeated, requestMatchFault } from '../meta-rules.ts'
 import type {
   LoadBalancer,
   ResolverFailover,
@@ -8,8 +9,7 @@ import type {
   ServiceRoute,
   ServiceRouter,
   ServiceSplitter,
-} from './config-routing.ts'
-import { firstFault, given, metaFault, repeated, requestMatchFault } from './meta-rules.ts'
+} from './routing.ts'
 
 const WILDCARD = '*'
 const SUBSET_CHARS_MAX = 63

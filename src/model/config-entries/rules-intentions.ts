@@ -1,15 +1,15 @@
 /** What service-intentions and jwt-provider may say by themselves. */
-import { decodeBase64 } from '../base/base64.ts'
-import { bytesFromText } from '../base/text.ts'
+import { decodeBase64 } from '../../base/base64.ts'
+import { bytesFromText } from '../../base/text.ts'
+import { precedenceOf } from '../intention-rules.ts'
+import { firstFault, given, META_VALUE_BYTES_MAX, repeated, requestMatchFault } from '../meta-rules.ts'
 import type {
   IntentionPermission,
   JwtProvider,
   JwtRequirement,
   ServiceIntentions,
   SourceIntention,
-} from './config-intentions.ts'
-import { precedenceOf } from './intention-rules.ts'
-import { firstFault, given, META_VALUE_BYTES_MAX, repeated, requestMatchFault } from './meta-rules.ts'
+} from './intentions.ts'
 
 const WILDCARD = '*'
 const NAMESPACE = 'default'

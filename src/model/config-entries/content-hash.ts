@@ -1,7 +1,7 @@
 /** The `Hash` of a configuration entry, by which servers and tools see whether its content differs from another's. */
-import { hashFloat, hashInt, hashList, hashMap, hashStruct, hashText } from '../base/struct-hash.ts'
+import { hashFloat, hashInt, hashList, hashMap, hashStruct, hashText } from '../../base/struct-hash.ts'
+import type { Field } from '../fields.ts'
 import { type ConfigEntry, ENTRY_FIELDS, isKnown } from './config-entry.ts'
-import type { Field } from './fields.ts'
 
 /** Besides the entries themselves, structs that have room for the namespace and partition of the other edition, by Go's names. */
 const WITH_TENANCY = new Set([

@@ -1,5 +1,5 @@
 /** Configuration entries that lead a service's requests: `service-router`, `service-splitter`, `service-resolver`. */
-import { failoverPolicy, headerModifiers, headOf, prioritizeByLocality, TAIL } from './config-common.ts'
+
 import {
   always,
   duration,
@@ -15,7 +15,8 @@ import {
   text,
   uint32,
   uint64,
-} from './fields.ts'
+} from '../fields.ts'
+import { failoverPolicy, headerModifiers, headOf, prioritizeByLocality, TAIL } from './common.ts'
 
 const VALUE_MATCH = { Exact: text, Prefix: text, Suffix: text, Regex: text, Invert: flag }
 

@@ -1,5 +1,7 @@
 /** What entries of gateways, of the routes to them, and exported-services may say by themselves. */
-import type { ResourceReference } from './config-common.ts'
+
+import { firstFault, given, isDomainName, isHttpMethod, repeated, tlsFault } from '../meta-rules.ts'
+import type { ResourceReference } from './common.ts'
 import type {
   ApiGateway,
   ExportedServices,
@@ -8,9 +10,8 @@ import type {
   IngressListener,
   IngressService,
   TerminatingGateway,
-} from './config-gateways.ts'
-import { passiveCheckFault } from './config-rules-proxy.ts'
-import { firstFault, given, isDomainName, isHttpMethod, repeated, tlsFault } from './meta-rules.ts'
+} from './gateways.ts'
+import { passiveCheckFault } from './rules-proxy.ts'
 
 const WILDCARD = '*'
 const PROTOCOLS = ['tcp', 'http', 'http2', 'grpc']

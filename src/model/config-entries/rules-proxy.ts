@@ -1,7 +1,8 @@
 /** What service-defaults, proxy-defaults and mesh may say by themselves. */
-import type { EnvoyExtension, PassiveHealthCheck } from './config-common.ts'
-import type { Mesh, ProxyDefaults, ServiceDefaults, UpstreamConfig } from './config-proxy.ts'
-import { allOf, firstFault, isDomainName, repeated, tlsFault } from './meta-rules.ts'
+
+import { allOf, firstFault, isDomainName, repeated, tlsFault } from '../meta-rules.ts'
+import type { EnvoyExtension, PassiveHealthCheck } from './common.ts'
+import type { Mesh, ProxyDefaults, ServiceDefaults, UpstreamConfig } from './proxy.ts'
 
 const WILDCARD = '*'
 const PORT_MAX = 65535

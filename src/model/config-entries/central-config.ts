@@ -4,7 +4,8 @@
  * Sources: Consul's agent/configentry/merge_service_config.go and agent/service_manager.go, which merge maps as
  * github.com/imdario/mergo does.
  */
-import type { ConnectProxyConfig, ExposeConfig, NodeService, Upstream } from './catalog.ts'
+import type { ConnectProxyConfig, ExposeConfig, NodeService, Upstream } from '../catalog.ts'
+import { said } from '../said.ts'
 import type {
   PeeredServiceName,
   ServiceConfigRequest,
@@ -12,7 +13,6 @@ import type {
   UntypedMap,
   UpstreamServiceConfig,
 } from './config-entry.ts'
-import { said } from './said.ts'
 
 /** Of an answer, what is used. */
 export type CentralDefaults = Pick<
