@@ -23,7 +23,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   'core/gossip': ['base', 'model'],
   'core/store': ['base', 'model'],
   /** Rules are written in HCL. */
-  'core/acl': ['base', 'model', 'wire/hcl'],
+  'core/acl': ['base', 'model', 'base/hcl'],
   'core/filter': ['base', 'model'],
   'core/dns': ['base', 'model'],
   'core/local': ['base', 'model'],
@@ -33,7 +33,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   'core/leader': ['base', 'model', 'core/store', 'core/gossip', 'core/mesh'],
   'wire/msgpack': ['base'],
   'wire/json': ['base', 'model'],
-  'wire/hcl': ['base', 'wire/json'],
+  'base/hcl': ['base', 'wire/json'],
   'wire/dns': ['base', 'core/dns'],
   wire: ['base', 'model', 'wire/msgpack'],
   'wire/structs': ['base', 'model', 'wire', 'wire/msgpack'],

@@ -1,10 +1,10 @@
 /** Inputs that are too slow to send through an agent in a test, given to the parsers directly. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { parseHcl } from '../src/base/hcl/hcl.ts'
 import { parseRules } from '../src/core/acl/rules.ts'
 import { readRequest } from '../src/host/x509/request.ts'
 import { repeated } from '../src/model/meta-rules.ts'
-import { parseHcl } from '../src/wire/hcl/hcl.ts'
 
 test('a 5 MB junk CSR is refused by its length', async () => {
   const junk = `-----BEGIN CERTIFICATE REQUEST-----\n${'A'.repeat(5 << 20)}\n-----END CERTIFICATE REQUEST-----\n`

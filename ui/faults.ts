@@ -1,6 +1,6 @@
 /** What is wrong with a text in a language that needs a parser of its own: loaded when such a text is first edited. */
 import { parseDocument } from 'yaml'
-import { parseHcl } from '../src/wire/hcl/hcl.ts'
+import { parseHcl } from '../src/base/hcl/hcl.ts'
 
 export function yamlFault(text: string): string | undefined {
   return parseDocument(text, { prettyErrors: true }).errors[0]?.message.split('\n')[0]

@@ -4,7 +4,7 @@
  * decoder does it (mapstructure, lib/decode/decode.go), and files in use rely on it.
  */
 import { quoteGo } from '../../base/go-flags.ts'
-import { HclBlocks, placeOf } from '../../wire/hcl/hcl.ts'
+import { HclBlocks, placeOf } from '../../base/hcl/hcl.ts'
 import { ConfigError, listProblems } from './error.ts'
 import { CONFIG_SHAPE } from './keys.ts'
 import type { Leaf, Shape, StructShape } from './shapes.ts'

@@ -5,8 +5,8 @@
 import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { getSystemErrorMap } from 'node:util'
 import { textOfFile } from '../../base/file-text.ts'
+import { HclBlocks, HclError, parseHcl, placeOf } from '../../base/hcl/hcl.ts'
 import { bytesFromText } from '../../base/text.ts'
-import { HclBlocks, HclError, parseHcl, placeOf } from '../../wire/hcl/hcl.ts'
 import { JsonError, parseWholeJson } from '../../wire/json/parse.ts'
 import { ConfigError } from './error.ts'
 

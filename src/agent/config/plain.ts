@@ -1,5 +1,5 @@
 /** A text in HCL or JSON as plain values that JSON can hold: for commands that only hand on what was written. */
-import { HclBlocks, type HclValue, parseHcl } from '../../wire/hcl/hcl.ts'
+import { HclBlocks, type HclValue, parseHcl } from '../../base/hcl/hcl.ts'
 
 /**
  * What begins with a brace is JSON and nothing else, where agents read their own files more generously.

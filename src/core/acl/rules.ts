@@ -4,8 +4,8 @@
  * Reference: https://developer.hashicorp.com/consul/docs/security/acl/acl-rules
  */
 import { quoteGo } from '../../base/go-quote.ts'
+import { HclError, type HclObject, type HclValue, hiddenAfterCr, parseHcl } from '../../base/hcl/hcl.ts'
 import { ConsulError } from '../../model/errors.ts'
-import { HclError, type HclObject, type HclValue, hiddenAfterCr, parseHcl } from '../../wire/hcl/hcl.ts'
 import type { Resource } from './authorizer.ts'
 
 export const LEVELS = ['read', 'list', 'write', 'deny'] as const

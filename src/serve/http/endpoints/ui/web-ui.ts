@@ -4,7 +4,7 @@
  * path that a proxy puts before it.
  */
 import type { HttpRequest, HttpResponse } from '../../../../host/host.ts'
-import type { UiFile, UiFiles } from '../../../../host/http-server/ui-files.ts'
+import type { UiFile, UiFiles } from '../../../../host/ui-files.ts'
 import { acceptsGzip } from '../../../../wire/archive/gzip.ts'
 import { plain } from '../../framework/exchange.ts'
 

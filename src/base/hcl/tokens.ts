@@ -1,7 +1,7 @@
 /**
  * HCL 1 from text to tokens: where each begins, what it is, and its text as written. Faults of single tokens are noted
  * and scanning goes on, since the newest fault is the one that is told (as hashicorp/hcl v1.0.0 does, hcl/scanner).
- * What order tokens may stand in is hcl/parse.ts's question, and what a token's text means hcl/literals.ts's.
+ * What order tokens may stand in is base/hcl/parse.ts's question, and what a token's text means base/hcl/literals.ts's.
  */
 
 export type TokenType =

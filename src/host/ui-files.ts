@@ -6,7 +6,7 @@ import { getAsset, isSea } from 'node:sea'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
-import { hasCode } from '../disk/error.ts'
+import { hasCode } from './disk/error.ts'
 
 export interface UiFile {
   type: string

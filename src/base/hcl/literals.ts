@@ -2,8 +2,8 @@
  * What an HCL literal's text stands for: escapes of strings (nothing is unescaped inside `${...}`), the indentation of
  * heredocs, numbers in Go's notations. Source: hashicorp/hcl v1.0.0 (hcl/strconv, hcl/token), Go's strconv.
  */
-import { quoteGo } from '../../base/go-flags.ts'
-import { bytesFromText, textFromBytes } from '../../base/text.ts'
+import { quoteGo } from '../go-flags.ts'
+import { bytesFromText, textFromBytes } from '../text.ts'
 import type { Literal } from './parse.ts'
 import { HclError } from './tokens.ts'
 
