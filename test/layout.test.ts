@@ -1,6 +1,5 @@
 /**
- * Holds every import of the source against the plan of the house (docs/architecture.md): rooms import only downwards,
- * and no files import each other in a circle. It is the one part of the plan that is enforced rather than read.
+ * Enforces the layers of docs/architecture.md: modules import only downwards, and there are no import cycles.
  */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -9,31 +8,40 @@ import { test } from 'node:test'
 
 const SRC = resolve(import.meta.dirname, '../src')
 
-/** What every room of the agent stands on. */
-const AGENT_GROUND = ['base', 'model', 'core/*', 'wire/*', 'host', 'agent/config', 'agent/telemetry']
+/** The modules that every module of the agent may import. */
+const AGENT_BASE = ['base', 'model', 'core/*', 'wire/*', 'host', 'agent/config', 'agent/telemetry']
 
 /**
- * Which rooms a room may import. A file's room is the longest of these names that its path starts with, so a file may be
- * a room of its own. `wire/*` stands for the room `wire` and all rooms inside it.
+ * The modules that each module may import. A file belongs to the longest name that prefixes its path, so a single file
+ * can be a module. `wire/*` means `wire` and every module inside it.
  */
 const MAY_IMPORT: Record<string, string[]> = {
   base: [],
   model: ['base'],
   'core/raft': ['base', 'model'],
   'core/gossip': ['base', 'model'],
-  'core/store': ['base', 'model'],
-  /** Rules are written in HCL. */
-  'core/acl': ['base', 'model', 'base/hcl'],
+  'core/hil': ['base', 'model'],
+  'core/discovery-chain': ['base', 'model'],
+  'core/store': ['base', 'model', 'core/hil', 'core/discovery-chain'],
+  'core/acl': ['base', 'model'],
   'core/filter': ['base', 'model'],
   'core/dns': ['base', 'model'],
   'core/local': ['base', 'model'],
   'core/login': ['base', 'model', 'core/acl', 'core/filter'],
-  'core/methods': ['base', 'model', 'core/store', 'core/acl', 'core/filter', 'core/login', 'core/gossip'],
+  'core/methods': [
+    'base',
+    'model',
+    'core/store',
+    'core/discovery-chain',
+    'core/acl',
+    'core/filter',
+    'core/login',
+    'core/gossip',
+  ],
   'core/mesh': ['base', 'model', 'core/acl'],
   'core/leader': ['base', 'model', 'core/store', 'core/gossip', 'core/mesh'],
   'wire/msgpack': ['base'],
   'wire/json': ['base', 'model'],
-  'base/hcl': ['base', 'wire/json'],
   'wire/dns': ['base', 'core/dns'],
   wire: ['base', 'model', 'wire/msgpack'],
   'wire/structs': ['base', 'model', 'wire', 'wire/msgpack'],
@@ -45,16 +53,16 @@ const MAY_IMPORT: Record<string, string[]> = {
   serve: ['base', 'model', 'core/acl', 'core/dns', 'core/filter', 'core/mesh', 'wire/*', 'host'],
   'agent/version.ts': [],
   'agent/config': ['base', 'model', 'core/*', 'wire/*', 'host', 'serve'],
-  'agent/telemetry': [...AGENT_GROUND, 'serve'],
-  'agent/rpc': AGENT_GROUND,
-  'agent/tls': [...AGENT_GROUND, 'agent/rpc'],
-  'agent/raft': [...AGENT_GROUND, 'agent/rpc'],
-  'agent/gossip': [...AGENT_GROUND, 'serve', 'agent/version.ts'],
-  'agent/services': [...AGENT_GROUND, 'serve', 'agent/rpc', 'agent/acl'],
-  'agent/acl': [...AGENT_GROUND, 'agent/raft'],
-  'agent/login': [...AGENT_GROUND, 'agent/raft'],
+  'agent/telemetry': [...AGENT_BASE, 'serve'],
+  'agent/rpc': AGENT_BASE,
+  'agent/tls': [...AGENT_BASE, 'agent/rpc'],
+  'agent/raft': [...AGENT_BASE, 'agent/rpc'],
+  'agent/gossip': [...AGENT_BASE, 'serve', 'agent/version.ts'],
+  'agent/services': [...AGENT_BASE, 'serve', 'agent/rpc', 'agent/acl'],
+  'agent/acl': [...AGENT_BASE, 'agent/raft'],
+  'agent/login': [...AGENT_BASE, 'agent/raft'],
   'agent/dispatch': [
-    ...AGENT_GROUND,
+    ...AGENT_BASE,
     'agent/rpc',
     'agent/tls',
     'agent/raft',
@@ -63,10 +71,10 @@ const MAY_IMPORT: Record<string, string[]> = {
     'agent/authority',
     'agent/login',
   ],
-  'agent/subscribe': [...AGENT_GROUND, 'agent/rpc', 'agent/raft', 'agent/dispatch', 'agent/acl'],
-  'agent/authority': [...AGENT_GROUND, 'agent/rpc', 'agent/acl'],
+  'agent/subscribe': [...AGENT_BASE, 'agent/rpc', 'agent/raft', 'agent/dispatch', 'agent/acl'],
+  'agent/authority': [...AGENT_BASE, 'agent/rpc', 'agent/acl'],
   'agent/leader': [
-    ...AGENT_GROUND,
+    ...AGENT_BASE,
     'agent/authority',
     'agent/rpc',
     'agent/raft',
@@ -79,19 +87,19 @@ const MAY_IMPORT: Record<string, string[]> = {
   api: ['model', 'base'],
   client: ['api', 'host', 'base'],
   mesh: ['client', 'api', 'core/mesh', 'host', 'base'],
-  /** What commands share. */
+  /** Code shared by the commands. */
   cli: ['api', 'client', 'agent/*', 'host', 'base', 'model', 'cli/table.ts'],
   'cli/agent': ['cli', 'client', 'api', 'host', 'base'],
   'cli/commands': ['mesh', 'cli', 'cli/agent', 'api', 'agent/*', 'host', 'base', 'model'],
-  /** Names the commands, and loads the one that is asked for. */
+  /** The command table, which loads commands on demand. */
   'cli/table.ts': ['cli', 'cli/commands', 'cli/large.ts'],
   'cli/large.ts': ['cli/commands'],
   '': ['agent/*', 'host', 'base', 'model', 'core/store', 'api'],
 }
 
-/** Rooms that may use Node's modules, with the rooms inside them. The others are pure, or run in browsers too. */
-const NODE_ROOMS: Record<string, RegExp> = {
-  /** A package that is loaded when it is first needed (go-regexp.ts). */
+/** The Node built-ins that each layer may import. Layers not listed are pure, or also run in browsers. */
+const NODE_IMPORTS: Record<string, RegExp> = {
+  /** go-regexp.ts loads its engine lazily. */
   base: /^node:module$/,
   wire: /^node:(crypto|zlib|buffer|util)$/,
   host: /^node:/,
@@ -113,7 +121,7 @@ const IMPORT = /^(?:import|export)\s[^;]*?from\s+'([^']+)'|^import\s+'([^']+)'|\
 function sources(folder: string): string[] {
   return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
     const path = join(folder, entry.name)
-    if (entry.isDirectory()) return entry.name === 'testdata' ? [] : sources(path)
+    if (entry.isDirectory()) return ['testdata', 'testing'].includes(entry.name) ? [] : sources(path)
     return /\.ts$/.test(entry.name) &&
       !/\.(test|suite)\.ts$/.test(entry.name) &&
       !/(^|[.-])testing\.ts$/.test(entry.name)
@@ -130,14 +138,14 @@ function imports(path: string): Import[] {
   }))
 }
 
-const ROOMS = Object.keys(MAY_IMPORT).sort((a, b) => b.length - a.length)
+const MODULES = Object.keys(MAY_IMPORT).sort((a, b) => b.length - a.length)
 
-function isWithin(path: string, room: string): boolean {
-  return room === '' || path === room || path.startsWith(`${room}/`)
+function isWithin(path: string, module: string): boolean {
+  return module === '' || path === module || path.startsWith(`${module}/`)
 }
 
-function roomOf(path: string): string {
-  return ROOMS.find((room) => isWithin(path, room))!
+function moduleOf(path: string): string {
+  return MODULES.find((module) => isWithin(path, module))!
 }
 
 const all = sources(SRC).flatMap(imports)
@@ -145,30 +153,30 @@ const inner = all
   .filter(({ to }) => to.startsWith('.'))
   .map(({ from, to }) => ({ from, to: relative(SRC, resolve(SRC, dirname(from), to)) }))
 
-function mayImport(room: string, target: string): boolean {
+function mayImport(module: string, target: string): boolean {
   return (
-    room === target ||
-    MAY_IMPORT[room]!.some((name) => (name.endsWith('/*') ? isWithin(target, name.slice(0, -2)) : name === target))
+    module === target ||
+    MAY_IMPORT[module]!.some((name) => (name.endsWith('/*') ? isWithin(target, name.slice(0, -2)) : name === target))
   )
 }
 
-test('rooms import only the rooms below them', () => {
+test('modules import only the modules below them', () => {
   const wrong = inner
-    .filter(({ from, to }) => !mayImport(roomOf(from), roomOf(to)))
+    .filter(({ from, to }) => !mayImport(moduleOf(from), moduleOf(to)))
     .map(({ from, to }) => `${from} imports ${to}`)
   assert.deepEqual(wrong, [])
 })
 
-/** The shortest way from the file back to itself. */
-function circleFrom(start: string, graph: ReadonlyMap<string, readonly string[]>): string[] | undefined {
+/** The shortest import cycle through the file. */
+function cycleFrom(start: string, graph: ReadonlyMap<string, readonly string[]>): string[] | undefined {
   const cameFrom = new Map<string, string>()
   const queue = [start]
   for (const file of queue) {
     for (const next of graph.get(file) ?? []) {
       if (next === start) {
-        const way = [start]
-        for (let at = file; at !== start; at = cameFrom.get(at)!) way.unshift(at)
-        return [start, ...way]
+        const path = [start]
+        for (let at = file; at !== start; at = cameFrom.get(at)!) path.unshift(at)
+        return [start, ...path]
       }
       if (cameFrom.has(next)) continue
       cameFrom.set(next, file)
@@ -178,29 +186,29 @@ function circleFrom(start: string, graph: ReadonlyMap<string, readonly string[]>
   return undefined
 }
 
-test('no files import each other in a circle, types included', () => {
+test('there are no import cycles, type imports included', () => {
   const graph = new Map(
     [...Map.groupBy(inner, ({ from }) => from)].map(([from, list]) => [from, list.map(({ to }) => to)]),
   )
-  const circles = new Map<string, string>()
+  const cycles = new Map<string, string>()
   for (const file of graph.keys()) {
-    const circle = circleFrom(file, graph)
-    if (circle === undefined) continue
-    // Each file of a circle finds it: told once.
-    circles.set([...new Set(circle)].sort().join(), circle.join(' -> '))
+    const cycle = cycleFrom(file, graph)
+    if (cycle === undefined) continue
+    // Every file of a cycle finds it: report it once.
+    cycles.set([...new Set(cycle)].sort().join(), cycle.join(' -> '))
   }
-  assert.deepEqual([...circles.values()], [], 'a type that both need belongs in a file below them')
+  assert.deepEqual([...cycles.values()], [], 'a type that both need belongs in a file below them')
 })
 
-test('only the edge touches Node', () => {
+test('each layer imports only the Node built-ins it is allowed', () => {
   const wrong = all
     .filter(({ to }) => to.startsWith('node:'))
-    .filter(({ from, to }) => !NODE_ROOMS[roomOf(from).split('/')[0]!]?.test(to))
+    .filter(({ from, to }) => !NODE_IMPORTS[moduleOf(from).split('/')[0]!]?.test(to))
     .map(({ from, to }) => `${from} imports ${to}`)
   assert.deepEqual(wrong, [])
 })
 
-test('the cores ask for no clock, chance or timer of their own', () => {
+test('cores use no clock, random source or timer', () => {
   const forbidden =
     /\b(Date\.now|new Date\(\)|Math\.random|setTimeout|setInterval|setImmediate|performance\.now|process\.)/
   const wrong = sources(join(SRC, 'core'))
@@ -209,9 +217,9 @@ test('the cores ask for no clock, chance or timer of their own', () => {
   assert.deepEqual(wrong, [])
 })
 
-test('every source file opens by saying what it is for', () => {
-  const silent = sources(SRC)
+test('every source file starts with a doc comment', () => {
+  const undocumented = sources(SRC)
     .filter((path) => !/^(#!.*\n)?\/\*\*/.test(readFileSync(path, 'utf8')))
     .map((path) => relative(SRC, path))
-  assert.deepEqual(silent, [])
+  assert.deepEqual(undocumented, [])
 })
