@@ -38,7 +38,7 @@ export type ServiceKind =
   | 'ingress-gateway'
   | 'api-gateway'
 
-/** Any JSON-like value; numbers that came in as JSON stay floating point on the wire (msgpack-dialect.md section 7). */
+/** Any JSON-like value; numbers that came in as JSON stay floating point on the wire (docs/internals/msgpack.md). */
 export type Untyped = unknown
 
 export interface MeshGatewayConfig {

@@ -1,5 +1,5 @@
 /**
- * What the Raft log says. The numbers and bodies are Consul's (protocol/fsm-and-snapshot.md section 1), and only
+ * What the Raft log says. The numbers and bodies are Consul's (docs/internals/fsm-and-snapshots.md), and only
  * those: a type that a real server does not know crashes it.
  */
 import type {

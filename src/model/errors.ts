@@ -1,6 +1,6 @@
 /**
  * Operating failures that callers tell apart. Old peers know them by text: this table is the only place that maps a
- * code to the exact text on the wire and to an HTTP status (protocol/rpc.md, "Error strings that carry meaning").
+ * code to the exact text on the wire and to an HTTP status (docs/internals/rpc.md).
  */
 export const ERRORS = {
   'no-leader': { text: 'No cluster leader', status: 500 },

@@ -1,4 +1,4 @@
-/** What every read and write carries besides its own arguments. Wire: protocol/rpc.md section 6. */
+/** What every read and write carries besides its own arguments. Wire: docs/internals/rpc.md. */
 import type { Index, Nanos } from '../base/units.ts'
 
 export interface QueryOptions {

@@ -1,6 +1,5 @@
 /**
- * Go's time value as it stands in msgpack: a raw string with the bytes of `Time.MarshalBinary` (msgpack-dialect.md
- * section 5). A version byte, seconds since the year 1, nanoseconds, the zone in minutes east of UTC.
+ * Go's time value as it stands in msgpack: a raw string with the bytes of `Time.MarshalBinary` (docs/internals/msgpack.md). A version byte, seconds since the year 1, nanoseconds, the zone in minutes east of UTC.
  */
 import { Buffer } from 'node:buffer'
 import { type GoTime, ZERO_TIME } from '../model/time.ts'

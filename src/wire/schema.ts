@@ -1,6 +1,6 @@
 /**
  * Structs as data: a descriptor names each field's codec, and from it come a writer and a reader that follow Go's
- * rules (protocol/msgpack-dialect.md sections 3 and 4): fields sorted by wire name, all of them always written; on
+ * rules (docs/internals/msgpack.md): fields sorted by wire name, all of them always written; on
  * reading any order, unknown keys skipped, missing and nil the zero value, the last of duplicates wins.
  *
  * Everything that can be decided from the descriptor (order, header, the bytes of each key) is decided once, when the

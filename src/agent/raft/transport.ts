@@ -1,5 +1,5 @@
 /**
- * Raft's messages between servers, over connections that begin with byte 1 (protocol/raft.md): what the core wants sent
+ * Raft's messages between servers, over connections that begin with byte 1 (docs/internals/raft.md): what the core wants sent
  * goes out (raft/channel.ts, send-snapshot.ts), and comes back as `reply` or `lost`; what peers ask goes in, and the
  * core's answers go back (raft/answers.ts). Heartbeats have a connection of their own, so that no append holds them up;
  * appends are pipelined; a snapshot has a connection for itself.

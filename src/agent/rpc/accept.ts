@@ -1,5 +1,5 @@
 /**
- * The servers' port (8300): the first byte of a connection says what it is for (protocol/rpc.md section 1). Here it is
+ * The servers' port (8300): the first byte of a connection says what it is for (docs/internals/rpc.md). Here it is
  * read, and the connection handed to whoever serves that; the rest are turned away with a line in the log.
  */
 

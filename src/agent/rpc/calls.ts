@@ -1,5 +1,5 @@
 /**
- * Serves the calls of one stream, one after the other, in order (protocol/rpc.md section 3): bytes to arguments, to the
+ * Serves the calls of one stream, one after the other, in order (docs/internals/rpc.md): bytes to arguments, to the
  * dispatcher, and its answer to bytes. A peer that closes the stream frees what its call holds.
  */
 

@@ -1,5 +1,5 @@
 /**
- * Calls to other servers (protocol/rpc.md section 4): one multiplexed connection for each, opened when first needed and
+ * Calls to other servers (docs/internals/rpc.md): one multiplexed connection for each, opened when first needed and
  * closed when idle for long; a stream for each call under way, kept and used again. It retries nothing: what may be
  * retried is known where the call is made.
  */

@@ -1,5 +1,5 @@
 /**
- * Snapshots between agents, on connections that begin with byte 5 (protocol/rpc.md section 7): a request, the archive for
+ * Snapshots between agents, on connections that begin with byte 5 (docs/internals/rpc.md): a request, the archive for
  * a restore, an end from the asker; then a response, the archive of a save, an end from the server. Nothing is gathered:
  * each end takes bytes as fast as it can use them, and the other is held back by TCP.
  */

@@ -1,6 +1,6 @@
 /**
  * Connections that begin with byte 8: gRPC, by which client agents since Consul 1.10 follow the health of services
- * (protocol/since-1.8.7.md section 3), and ask for peerings (unary.ts). Each server answers from its own state, once that
+ * (docs/internals/consul-versions.md), and ask for peerings (unary.ts). Each server answers from its own state, once that
  * is no older than what the asker has seen.
  */
 import { limitReporter } from '../../base/limits.ts'

@@ -1,7 +1,7 @@
 /**
  * What is to be told to everybody: each message rides on packets a bounded number of times, those told least go first,
  * among these the longest, among these the newest. A newer message about the same subject takes the older one's place.
- * Source: protocol/memberlist.md section 10.
+ * Source: docs/internals/memberlist.md.
  */
 
 export interface Broadcast {

@@ -2,7 +2,7 @@
  * What a node believes of the others, and what changes it: claims that somebody is alive, suspect or dead, weighed by
  * incarnations; suspicions that run out; and the defence against wrong claims about itself.
  *
- * Source: SWIM (Das, Gupta, Motivala 2002), Lifeguard (2018), protocol/memberlist.md section 8.
+ * Source: SWIM (Das, Gupta, Motivala 2002), Lifeguard (2018), docs/internals/memberlist.md.
  */
 import { joinHostPort } from '../../base/host-port.ts'
 import type { Delegate, MemberlistContext } from './memberlist-context.ts'

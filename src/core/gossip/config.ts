@@ -1,5 +1,5 @@
 /**
- * The constants of gossip, as Consul 1.8.7 sets them for its pools (protocol/memberlist.md section 11, serf.md section 4).
+ * The constants of gossip, as Consul 1.8.7 sets them for its pools (docs/internals/memberlist.md, docs/internals/serf.md).
  * All can be set otherwise; those of the LAN and the WAN by `gossip_lan` and `gossip_wan`.
  */
 import type { Millis } from '../../base/units.ts'

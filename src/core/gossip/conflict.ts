@@ -1,6 +1,6 @@
 /**
  * Two nodes with one name: tells of it, and when the name is ours asks the others whose it is. The minority gives way.
- * Source: protocol/serf.md section 5.
+ * Source: docs/internals/serf.md.
  */
 import type { Level } from '../../base/log.ts'
 import type { GossipCodec } from './messages.ts'

@@ -1,7 +1,7 @@
 /**
  * Network coordinates: this node's place in a space where distance is round-trip time, moved a little at each answered
  * probe (Vivaldi, Dabek et al. 2004; adjustment terms and gravity after Ledlie et al. 2007). Seconds throughout.
- * Source of the constants: protocol/serf.md section 8.
+ * Source of the constants: docs/internals/serf.md.
  */
 import type { Random } from '../../base/random.ts'
 import type { Coordinate } from '../../model/coordinate.ts'

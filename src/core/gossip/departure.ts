@@ -1,6 +1,6 @@
 /**
  * Leaving in good order, and making others count a failed member as one that left: an intent is told first, and each step
- * waits until it was told often enough, though not for ever. Source: protocol/serf.md section 3.
+ * waits until it was told often enough, though not for ever. Source: docs/internals/serf.md.
  */
 import type { Agenda } from './agenda.ts'
 import type { SerfConfig } from './config.ts'

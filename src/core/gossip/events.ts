@@ -1,6 +1,6 @@
 /**
  * User events: told to all, handed on once each. A ring of the last Lamport times tells what was seen; what is older than
- * the ring is dropped, since nobody could tell. Source: protocol/serf.md sections 4 and 6.
+ * the ring is dropped, since nobody could tell. Source: docs/internals/serf.md.
  */
 import { LamportClock } from './lamport.ts'
 import type { UserEvent, UserEvents } from './messages.ts'

@@ -1,7 +1,7 @@
 /**
  * Changes of the gossip keys on all members of a pool at once: asks each by one of Serf's key queries and puts the
  * answers together, in Serf's words. What a member does with its keys is queries.ts's and keyring.ts's affair.
- * Source: protocol/serf.md section 5.
+ * Source: docs/internals/serf.md.
  */
 import { decodeBase64 } from '../../base/base64.ts'
 import type { GossipCodec } from './messages.ts'

@@ -1,6 +1,6 @@
 /**
  * The gossip keys of one pool: the first seals, any of them opens. Installing, using and removing keys follow Serf's
- * rules and say what is wrong in its words. Saving them is the driver's affair. Source: protocol/memberlist.md section 5.
+ * rules and say what is wrong in its words. Saving them is the driver's affair. Source: docs/internals/memberlist.md.
  */
 import { sameBytes } from './nodes.ts'
 

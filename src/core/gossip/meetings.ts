@@ -1,7 +1,7 @@
 /**
  * Meeting others: at addresses that somebody names, at those that were known before a restart, and now and then at that
  * of a member that failed. What two nodes tell each other when they meet is push-pull.ts's.
- * Source: protocol/serf.md sections 4 and 10.
+ * Source: docs/internals/serf.md.
  */
 import type { Level } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'

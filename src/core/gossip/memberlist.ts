@@ -3,7 +3,7 @@
  * push-pull.ts: what is told over streams), hands them what comes in, and spreads news by gossip. It knows no socket and
  * no clock; Serf, above it, gives what rides along and hears what changes.
  *
- * Source: SWIM (Das, Gupta, Motivala 2002), Lifeguard (2018), protocol/memberlist.md sections 7 and 10.
+ * Source: SWIM (Das, Gupta, Motivala 2002), Lifeguard (2018), docs/internals/memberlist.md.
  */
 import type { Agenda, Plan } from './agenda.ts'
 import { Awareness } from './awareness.ts'

@@ -1,6 +1,6 @@
 /**
  * How an agent presents itself to its pools: the member entry and the tags that Consul 1.16.4's servers and client agents
- * carry (protocol/serf.md section 7). Gossip itself, which tells members of one another, is not here.
+ * carry (docs/internals/serf.md). Gossip itself, which tells members of one another, is not here.
  */
 
 import { LOG_LEVEL, LOG_TAG } from './log-level.ts'

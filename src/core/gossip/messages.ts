@@ -1,7 +1,7 @@
 /**
  * What gossip says: memberlist's messages, Serf's within them, and the codec that the cores are given, since packets
  * are filled by encoded size. Fields that cross the wire keep their wire names; addresses are IP text here, normalised
- * by the codec. Types alone. Source: protocol/memberlist.md section 1, serf.md section 1.
+ * by the codec. Types alone. Source: docs/internals/memberlist.md, docs/internals/serf.md.
  */
 import type { Coordinate } from '../../model/coordinate.ts'
 

@@ -1,6 +1,6 @@
 /**
  * Where this node stands in the network, and where the others said they stand: each answered ping moves it a little.
- * Keeps what is needed between pings; the arithmetic is coordinate.ts's. Source: protocol/serf.md section 8.
+ * Keeps what is needed between pings; the arithmetic is coordinate.ts's. Source: docs/internals/serf.md.
  */
 import type { Level } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'

@@ -1,7 +1,7 @@
 /**
  * Failure detection: one node at a time is pinged; if it does not answer, others are asked to ping it and a stream is
  * tried; only then is it suspected. Also the helper's side of that, and answering pings. Lifeguard's part: a node that
- * misses answers it should have had doubts itself first (awareness.ts). Source: protocol/memberlist.md section 9.
+ * misses answers it should have had doubts itself first (awareness.ts). Source: docs/internals/memberlist.md.
  */
 import type { Plan } from './agenda.ts'
 import type { Delegate, MemberlistContext } from './memberlist-context.ts'

@@ -1,7 +1,7 @@
 /**
  * Push/pull: now and then, and to join, two nodes tell each other all they know over a stream. Decides with whom and how
  * often, and what of another's state is merged. What a merged state changes is claims.ts's affair.
- * Source: protocol/memberlist.md section 7.
+ * Source: docs/internals/memberlist.md.
  */
 import type { Claims } from './claims.ts'
 import type { Delegate, MemberlistContext } from './memberlist-context.ts'

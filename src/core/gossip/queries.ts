@@ -1,7 +1,7 @@
 /**
  * Queries: a question to all members, or to those that filters name, whose answers come straight back to the asker, over
  * relays if wished. Serf's own questions (who holds this name, which keys) are answered here; others are the owner's.
- * Source: protocol/serf.md section 5.
+ * Source: docs/internals/serf.md.
  */
 import { compileGoRegexp } from '../../base/go-regexp.ts'
 import type { Level } from '../../base/log.ts'

@@ -1,7 +1,7 @@
 /**
  * Serf's members: their state apart from memberlist's, for a member may be leaving, have left or have failed, and stays
  * known for long after. Intents (join, leave) with Lamport times settle what the latest word is, in whatever order words
- * come. Source: protocol/serf.md sections 3 and 4.
+ * come. Source: docs/internals/serf.md.
  */
 import type { Instrument } from '../../base/metrics.ts'
 import type { Instant } from '../../base/units.ts'

@@ -1,6 +1,6 @@
 /**
  * What Serf has to tell everybody: intents, queries and events, each in a queue of its own, all bounded. They ride on
- * memberlist's packets after its own news. Source: protocol/memberlist.md section 10, serf.md section 4.
+ * memberlist's packets after its own news. Source: docs/internals/memberlist.md, docs/internals/serf.md.
  */
 import type { Instrument } from '../../base/metrics.ts'
 import { Broadcasts } from './broadcasts.ts'

@@ -1,6 +1,6 @@
 /**
  * Serf's machine, behind serf.ts: takes what comes in apart, asks the parts that decide, and puts what they say in order.
- * Source: protocol/serf.md.
+ * Source: docs/internals/serf.md.
  */
 import type { Tick } from '../../base/core.ts'
 import type { Level } from '../../base/log.ts'

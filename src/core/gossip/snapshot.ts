@@ -1,7 +1,7 @@
 /**
  * What a pool remembers across a restart, as the lines of Serf's snapshot file: who was alive and where, the Lamport
  * clocks, and whether this node has left. Makes lines and reads them; keeping the file, and when it is rewritten, are
- * agent/gossip/serf-snapshot.ts's affair. Source: protocol/serf.md section 10.
+ * agent/gossip/serf-snapshot.ts's affair. Source: docs/internals/serf.md.
  */
 
 /** A member that was alive when the file was last written; `address` as in `10.0.0.1:8301`, `[::1]:8301`. */

@@ -1,6 +1,6 @@
 /**
  * How long a suspect has to speak up (Lifeguard's LHA-Suspicion): long at first, shorter with each independent accuser,
- * logarithmically. Source: the Lifeguard paper; protocol/memberlist.md section 9.
+ * logarithmically. Source: the Lifeguard paper; docs/internals/memberlist.md.
  */
 import type { Instant, Millis } from '../../base/units.ts'
 

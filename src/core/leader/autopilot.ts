@@ -4,7 +4,7 @@
  * begins when as many servers as expected have met. Pure judgements; the agent asks for health and carries changes out.
  *
  * Source: Consul's agent/consul/leader.go (`joinConsulServer`, `removeConsulServer`), agent/consul/autopilot, and
- * `maybeBootstrap` of agent/consul/server_serf.go. See protocol/raft.md sections 7 and 9.
+ * `maybeBootstrap` of agent/consul/server_serf.go. See docs/internals/raft.md.
  */
 import { joinHostPort } from '../../base/host-port.ts'
 import { type Instant, NANOS_PER_MS, type WallMs } from '../../base/units.ts'

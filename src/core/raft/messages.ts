@@ -1,12 +1,12 @@
 /**
  * The words of the Raft core: its entries, the messages between servers, what it is told and what it asks for.
- * Bodies carry the fields of hashicorp/raft's structs (protocol/raft.md section 2) under our own names; wire/raft/raft.ts
+ * Bodies carry the fields of hashicorp/raft's structs (docs/internals/raft.md) under our own names; wire/raft/raft.ts
  * turns them into bytes. The core never looks into `data`.
  */
 import type { Tick } from '../../base/core.ts'
 import type { Index, ServerId, Term } from '../../base/units.ts'
 
-/** Numbers are the wire's (protocol/raft.md, "Log types"). */
+/** Numbers are the wire's (docs/internals/raft.md). */
 export const ENTRY_TYPES = {
   command: 0,
   noop: 1,

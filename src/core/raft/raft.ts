@@ -10,7 +10,7 @@
  * committed entry, on disk or in memory. And a success is only ever answered in the term that asked for it.
  *
  * Read: the Raft paper (Ongaro and Ousterhout, 2014) for the rules; Ongaro's thesis for pre-vote (9.6), transfer (3.10),
- * server changes (4) and reads (6.4); hashicorp/raft for the wire's habits, in protocol/raft.md.
+ * server changes (4) and reads (6.4); hashicorp/raft for the wire's habits, in docs/internals/raft.md.
  */
 import { assert, unreachable } from '../../base/assert.ts'
 import type { Core } from '../../base/core.ts'

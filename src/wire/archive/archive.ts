@@ -1,5 +1,5 @@
 /**
- * Consul's snapshot archives (protocol/fsm-and-snapshot.md section 5): gzip of a tar with meta.json, state.bin and their
+ * Consul's snapshot archives (docs/internals/fsm-and-snapshots.md): gzip of a tar with meta.json, state.bin and their
  * SHA-256 sums. Written and read as streams: an archive may be far larger than memory. What is read is untrusted until
  * its end: only then are all sums checked, and the state that came with it may be used.
  */

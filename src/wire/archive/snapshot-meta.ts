@@ -1,6 +1,6 @@
 /**
  * What a snapshot is of: its place in the log and the servers then. One line of JSON, as `meta.json` in Consul's archives
- * (protocol/fsm-and-snapshot.md section 5) and beside the state on our own disk.
+ * (docs/internals/fsm-and-snapshots.md) and beside the state on our own disk.
  */
 import { Buffer } from 'node:buffer'
 import type { WallMs } from '../../base/units.ts'

@@ -1,5 +1,5 @@
 /**
- * The state as bytes: the content of Consul's `state.bin` (protocol/fsm-and-snapshot.md section 6), which is also what
+ * The state as bytes: the content of Consul's `state.bin` (docs/internals/fsm-and-snapshots.md), which is also what
  * our own snapshots hold. A header, then records, each a type byte and a msgpack value, in the order in which 1.8.7
  * writes them.
  *

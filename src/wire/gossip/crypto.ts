@@ -1,6 +1,6 @@
 /**
  * Gossip's encryption: AES-GCM with a ring of keys, the first of which seals and any of which opens; both framing
- * versions (0 pads to 16 bytes, 1 does not). Source: protocol/memberlist.md section 5.
+ * versions (0 pads to 16 bytes, 1 does not). Source: docs/internals/memberlist.md.
  */
 import { createCipheriv, createDecipheriv } from 'node:crypto'
 import { GossipError } from './structs.ts'

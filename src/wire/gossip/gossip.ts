@@ -3,7 +3,7 @@
  * compound). Sans-IO and without state. Streams are gossip/stream.ts's, Serf's messages serf.ts's.
  *
  * A packet comes from anybody. What it may unpack to, how deep its layers go and how many messages it holds is bounded
- * here; a message that makes no sense is told of and passed over, as real agents do. Source: protocol/memberlist.md.
+ * here; a message that makes no sense is told of and passed over, as real agents do. Source: docs/internals/memberlist.md.
  */
 import { Buffer } from 'node:buffer'
 import { messageOf } from '../../base/message-of.ts'

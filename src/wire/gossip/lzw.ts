@@ -1,6 +1,6 @@
 /**
  * LZW as memberlist uses it: least significant bit first, literals of 8 bits, codes of 9 to 12 bits that widen when the
- * next free code reaches a power of two, a clear code when the table is full (protocol/memberlist.md section 4; the
+ * next free code reaches a power of two, a clear code when the table is full (docs/internals/memberlist.md; the
  * variant of GIF, Welch 1984). The encoder's output equals that of the Go library in real agents, so captured packets can be compared byte by byte.
  * Newer Go puts a clear code in front, which changes nothing for readers.
  */

@@ -1,5 +1,5 @@
 /**
- * Serf's messages, tags, query filters and ack payloads as bytes (protocol/serf.md), and with memberlist's messages the
+ * Serf's messages, tags, query filters and ack payloads as bytes (docs/internals/serf.md), and with memberlist's messages the
  * whole codec that the gossip cores are given.
  */
 import { Buffer } from 'node:buffer'

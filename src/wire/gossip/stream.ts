@@ -1,7 +1,7 @@
 /**
  * Gossip's streams: one exchange a connection, each direction one message (push/pull, fallback ping and its ack, user
  * message, error), nearly always compressed, encrypted when keys are set. A reader is fed chunks and says when the
- * message is whole; every length is held against a bound before anything is kept. Source: protocol/memberlist.md section 7.
+ * message is whole; every length is held against a bound before anything is kept. Source: docs/internals/memberlist.md.
  */
 import type { NodeState, StreamMessage } from '../../core/gossip/messages.ts'
 import { encodeWith, Reader } from '../msgpack/msgpack.ts'

@@ -1,5 +1,5 @@
 /**
- * Memberlist's structs in msgpack (protocol/memberlist.md section 1), and IP addresses as gossip writes them: four or
+ * Memberlist's structs in msgpack (docs/internals/memberlist.md), and IP addresses as gossip writes them: four or
  * sixteen bytes, IPv4 also in its mapped form, which is the same address.
  */
 import { formatIp, mappedIpv4, parseIp } from '../../core/dns/ip.ts'

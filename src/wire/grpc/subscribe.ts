@@ -1,5 +1,5 @@
 /**
- * The messages of `subscribe.StateChangeSubscription` (protocol/since-1.8.7.md section 3), with the fields that the state
+ * The messages of `subscribe.StateChangeSubscription` (docs/internals/consul-versions.md), with the fields that the state
  * has. Messages that real servers send without content are sent so too.
  */
 import type {

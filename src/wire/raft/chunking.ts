@@ -1,6 +1,6 @@
 /**
  * A command longer than `CHUNK_BYTES` travels the Raft log in pieces, one entry each; what belongs together is told by
- * a small protobuf in the entry's extensions (protocol/fsm-and-snapshot.md, "Chunking"). This file splits, reads the
+ * a small protobuf in the entry's extensions (docs/internals/fsm-and-snapshots.md). This file splits, reads the
  * notes, and puts the pieces together again.
  */
 import { assert } from '../../base/assert.ts'

@@ -1,5 +1,5 @@
 /**
- * Log commands as bytes: one byte for the type, then the body in msgpack (protocol/fsm-and-snapshot.md section 1), or in
+ * Log commands as bytes: one byte for the type, then the body in msgpack (docs/internals/fsm-and-snapshots.md), or in
  * protobuf, as those about peerings and resources are.
  * Types that we do not interpret are kept whole: a log may hold them when real servers share it.
  */

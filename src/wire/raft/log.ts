@@ -1,5 +1,5 @@
 /**
- * A Raft configuration as bytes in the log and on the wire, in the library's form (protocol/raft.md section 2). And the log's
+ * A Raft configuration as bytes in the log and on the wire, in the library's form (docs/internals/raft.md). And the log's
  * entries as formats 1 and 2 of a data directory have them, and simulated disks: a fixed header under a checksum, then
  * extensions and data. The checksum also covers index and term, so that an entry that lands in another's place is found out.
  */

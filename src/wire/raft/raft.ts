@@ -1,5 +1,5 @@
 /**
- * Raft's messages as bytes, on connections of their own (protocol/raft.md sections 1 to 3): one byte for the type, then
+ * Raft's messages as bytes, on connections of their own (docs/internals/raft.md): one byte for the type, then
  * a struct; the answer is an error text, then a struct. Names on the wire are hashicorp/raft's, ours are core/raft's.
  * Bytes of a snapshot follow its request as they are, and are handed on as they come.
  */

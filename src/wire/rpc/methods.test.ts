@@ -194,7 +194,7 @@ test('damaged calls of real agents are refused or read', { skip: noVectors }, ()
   )
 })
 
-/** A body that is one raw string with more inside (msgpack-dialect.md section 6). */
+/** A body that is one raw string with more inside (docs/internals/msgpack.md). */
 function isRaw(body: unknown): boolean {
   return typeof body === 'object' && body !== null && '$bytesOf' in body
 }

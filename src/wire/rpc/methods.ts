@@ -1,5 +1,5 @@
 /**
- * The arguments and replies of every RPC method as bytes (protocol/rpc.md sections 8 and 10). The table is complete by
+ * The arguments and replies of every RPC method as bytes (docs/internals/rpc.md). The table is complete by
  * its type: a method without its bytes does not compile, but for those that are called by gRPC (wire/rpc/grpc-methods.ts). What
  * methods mean is in core/methods.
  */

@@ -1,5 +1,5 @@
 /**
- * Go's net/rpc over Consul's msgpack dialect (protocol/rpc.md section 3): a call is two values, header and body, and so
+ * Go's net/rpc over Consul's msgpack dialect (docs/internals/rpc.md): a call is two values, header and body, and so
  * is its answer. Here are both ends as bytes; whose methods they are is methods.ts's affair, and streams are their
  * owner's. Calls of one stream are answered one after the other, in order.
  */

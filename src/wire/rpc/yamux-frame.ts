@@ -1,5 +1,5 @@
 /**
- * yamux's frames as bytes: a header of twelve, big-endian (protocol/rpc.md section 2), and the payload of data frames.
+ * yamux's frames as bytes: a header of twelve, big-endian (docs/internals/rpc.md), and the payload of data frames.
  * What frames mean is yamux.ts's affair.
  */
 import { Buffer } from 'node:buffer'

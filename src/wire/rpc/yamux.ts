@@ -1,6 +1,5 @@
 /**
- * yamux: many byte streams over one connection, as Consul's agents multiplex their calls to servers (protocol/rpc.md
- * section 2; hashicorp/yamux's spec.md). One object plays one side. It is handed bytes and says what they mean, is asked
+ * yamux: many byte streams over one connection, as Consul's agents multiplex their calls to servers (docs/internals/rpc.md; hashicorp/yamux's spec.md). One object plays one side. It is handed bytes and says what they mean, is asked
  * to send and collects the bytes to be sent; sockets, and the clock, are its owner's.
  *
  * A peer may send no more than the window of a stream allows, and open no more streams than `streamsMax`; a frame that

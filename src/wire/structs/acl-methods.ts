@@ -1,4 +1,4 @@
-/** What access control is asked by RPC, and what it answers (protocol/rpc.md section 10; later fields are Consul 1.16's). */
+/** What access control is asked by RPC, and what it answers (docs/internals/rpc.md; later fields are Consul 1.16's). */
 import type { AclToken } from '../../model/acl.ts'
 import type {
   AclAuthMethodListed,

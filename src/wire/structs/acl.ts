@@ -1,4 +1,4 @@
-/** Wire structs of access control (protocol/rpc.md section 10). */
+/** Wire structs of access control (docs/internals/rpc.md). */
 import type {
   AclAuthMethod,
   AclAuthMethodBatchDeleteRequest,

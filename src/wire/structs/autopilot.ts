@@ -1,4 +1,4 @@
-/** Wire structs of autopilot's configuration (protocol/rpc.md section 10). */
+/** Wire structs of autopilot's configuration (docs/internals/rpc.md). */
 import type { AutopilotConfig, AutopilotSetConfigRequest } from '../../model/autopilot.ts'
 import { bool, int, openStruct, RAFT_INDEX, struct, text, WRITE_REQUEST } from '../schema.ts'
 

@@ -1,4 +1,4 @@
-/** Wire structs of nodes and services (protocol/rpc.md section 10). */
+/** Wire structs of nodes and services (docs/internals/rpc.md). */
 import type {
   AccessLogsConfig,
   ConnectProxyConfig,

@@ -1,6 +1,6 @@
 /**
- * Wire structs of configuration entries (protocol/rpc.md section 10). Requests and replies that hold an entry of any
- * kind stand as one raw string, in which the kind goes before what depends on it (msgpack-dialect.md section 6). Kinds and
+ * Wire structs of configuration entries (docs/internals/rpc.md). Requests and replies that hold an entry of any
+ * kind stand as one raw string, in which the kind goes before what depends on it (docs/internals/msgpack.md). Kinds and
  * fields that this version does not know are read all the same, kept, and written again.
  */
 

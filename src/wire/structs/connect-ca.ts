@@ -1,4 +1,4 @@
-/** Wire structs of the mesh's certificate authority (protocol/rpc.md section 10). */
+/** Wire structs of the mesh's certificate authority (docs/internals/rpc.md). */
 import type {
   CaConfiguration,
   CaLeafRequest,

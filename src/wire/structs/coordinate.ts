@@ -1,4 +1,4 @@
-/** Wire structs of network coordinates (protocol/rpc.md section 10). */
+/** Wire structs of network coordinates (docs/internals/rpc.md). */
 import type { Coordinate, CoordinateUpdateRequest, DatacenterMap, NodeCoordinate } from '../../model/coordinate.ts'
 import { float64, list, openStruct, pointer, struct, text, WRITE_REQUEST } from '../schema.ts'
 import { TO_DATACENTER } from './query.ts'

@@ -1,4 +1,4 @@
-/** Wire structs of discovery chains (protocol/rpc.md section 10). */
+/** Wire structs of discovery chains (docs/internals/rpc.md). */
 import { meshGateway } from '../../model/config-entries/common.ts'
 import { type DiscoveryChainRequest, type DiscoveryChainResponse, discoveryChain } from '../../model/discovery-chain.ts'
 import { int, pointer, struct, text } from '../schema.ts'

@@ -1,4 +1,4 @@
-/** Wire structs of federation states (protocol/rpc.md section 10). */
+/** Wire structs of federation states (docs/internals/rpc.md). */
 import type {
   DatacenterIndexedCheckServiceNodes,
   FederationState,

@@ -1,4 +1,4 @@
-/** Wire structs of the services behind gateways (protocol/rpc.md section 10). */
+/** Wire structs of the services behind gateways (docs/internals/rpc.md). */
 import {
   gatewayService as fields,
   type GatewayService,

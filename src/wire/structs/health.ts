@@ -1,4 +1,4 @@
-/** Wire structs of health checks (protocol/rpc.md section 10). */
+/** Wire structs of health checks (docs/internals/rpc.md). */
 import type { HealthCheck, HealthCheckDefinition } from '../../model/health.ts'
 import { bool, filled, int, list, map, openStruct, RAFT_INDEX, sparse, text } from '../schema.ts'
 

@@ -1,4 +1,4 @@
-/** Wire struct of a service instance with its node and checks (protocol/rpc.md section 10). */
+/** Wire struct of a service instance with its node and checks (docs/internals/rpc.md). */
 import type { HealthCheck } from '../../model/health.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { type Codec, list, openStruct } from '../schema.ts'

@@ -1,4 +1,4 @@
-/** Wire structs of intentions (protocol/rpc.md section 10). */
+/** Wire structs of intentions (docs/internals/rpc.md). */
 import { sourceIntention } from '../../model/config-entries/intentions.ts'
 import {
   intention as fields,

@@ -1,4 +1,4 @@
-/** Wire structs of the gossip keys' method (protocol/rpc.md section 10). */
+/** Wire structs of the gossip keys' method (docs/internals/rpc.md). */
 import type { KeyringOperation, KeyringRequest, KeyringResponse, KeyringResponses } from '../../model/keyring.ts'
 import { bool, type Codec, int, list, map, pointer, struct, text, textOf } from '../schema.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, TO_DATACENTER } from './query.ts'

@@ -1,4 +1,4 @@
-/** Wire structs of the key/value store (protocol/rpc.md section 10). */
+/** Wire structs of the key/value store (docs/internals/rpc.md). */
 import type { DirEntry, KVOp, KVSRequest, TombstoneRequest } from '../../model/kv.ts'
 import type { Reader } from '../msgpack/msgpack.ts'
 import { bytes, type Codec, int, keyOf, RAFT_INDEX, struct, text, textOf, u64, WRITE_REQUEST } from '../schema.ts'

@@ -1,4 +1,4 @@
-/** Wire structs of the operators' methods (protocol/rpc.md section 10). */
+/** Wire structs of the operators' methods (docs/internals/rpc.md). */
 import type {
   AutopilotServer,
   AutopilotState,

@@ -1,4 +1,4 @@
-/** Wire structs of prepared queries (protocol/rpc.md section 10). */
+/** Wire structs of prepared queries (docs/internals/rpc.md). */
 import type {
   IndexedPreparedQueries,
   PreparedQuery,

@@ -1,4 +1,4 @@
-/** Fields that every read and its reply carry (protocol/rpc.md section 6). */
+/** Fields that every read and its reply carry (docs/internals/rpc.md). */
 import type { QuerySource } from '../../model/query.ts'
 import { bool, int, sparse, struct, text } from '../schema.ts'
 

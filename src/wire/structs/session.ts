@@ -1,4 +1,4 @@
-/** Wire structs of sessions (protocol/rpc.md section 10). */
+/** Wire structs of sessions (docs/internals/rpc.md). */
 import type { Session, SessionRequest } from '../../model/session.ts'
 import { int, list, openStruct, RAFT_INDEX, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
 

@@ -1,4 +1,4 @@
-/** The two values of a snapshot stream (protocol/rpc.md section 7). */
+/** The two values of a snapshot stream (docs/internals/rpc.md). */
 import type { QueryMeta } from '../../model/query.ts'
 import type { SnapshotRequest } from '../../model/snapshot.ts'
 import { bool, int, struct, text } from '../schema.ts'

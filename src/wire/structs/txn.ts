@@ -1,4 +1,4 @@
-/** Wire structs of transactions (protocol/rpc.md section 10). */
+/** Wire structs of transactions (docs/internals/rpc.md). */
 import type {
   TxnCatalogVerb,
   TxnCheckOp,

@@ -1,6 +1,6 @@
 /**
  * What the catalog answers, as pure reads: nodes, service names with their tags, the instances of a service, the
- * services of a node, each with the index of fsm-and-snapshot.md section 4. Rows are handed out as stored, so that
+ * services of a node, each with the index of docs/internals/fsm-and-snapshots.md. Rows are handed out as stored, so that
  * their identity says whether they changed; nothing here asks an authorizer.
  */
 import type { Index } from '../../../base/units.ts'

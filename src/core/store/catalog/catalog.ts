@@ -1,6 +1,6 @@
 /**
  * The rules of the log commands Register and Deregister: what they do to nodes, services and their counters
- * (fsm-and-snapshot.md sections 2 and 3). The rules of checks are in health.ts.
+ * (docs/internals/fsm-and-snapshots.md). The rules of checks are in health.ts.
  *
  * The body is trusted as far as the real servers trust it: whoever proposed it has validated it. What is refused here
  * is what every server of a cluster must refuse alike, and then nothing of the command is kept: a failed result undoes

@@ -1,6 +1,6 @@
 /**
  * What health answers, as pure reads: checks of a node, of a service, in a state, and a service's instances with all
- * checks that speak for them. Rows are handed out as stored; indexes follow fsm-and-snapshot.md section 4.
+ * checks that speak for them. Rows are handed out as stored; indexes follow docs/internals/fsm-and-snapshots.md.
  */
 import type { Node, ServiceRow } from '../../../model/catalog.ts'
 import type { HealthCheck } from '../../../model/health.ts'

@@ -1,6 +1,6 @@
 /**
  * The rules of checks inside Register and Deregister: what registering or removing one does to its row, to the counters
- * of the services it speaks for, and to the sessions it holds up (fsm-and-snapshot.md sections 2 and 3).
+ * of the services it speaks for, and to the sessions it holds up (docs/internals/fsm-and-snapshots.md).
  * Source: Consul's agent/consul/state/catalog.go, `ensureCheckTxn` and `deleteCheckTxn`.
  */
 

@@ -1,6 +1,6 @@
 /**
  * The counters that move with a service: `service.<name>`, `service_kind.<kind>` and `node.<name>`, and which of the counters answers
- * a read (fsm-and-snapshot.md sections 2 and 4). Source: Consul's agent/consul/state/catalog.go.
+ * a read (docs/internals/fsm-and-snapshots.md). Source: Consul's agent/consul/state/catalog.go.
  */
 
 import type { Index } from '../../../base/units.ts'

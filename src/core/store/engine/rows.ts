@@ -73,7 +73,7 @@ export interface Tables {
   'acl-auth-methods': AclAuthMethod
   /** What snapshots of later versions held besides. */
   'unknown-records': UnknownRecord
-  /** The named counters of the index table (protocol/fsm-and-snapshot.md section 2). */
+  /** The named counters of the index table (docs/internals/fsm-and-snapshots.md). */
   index: { Key: string; Value: number }
 }
 export type TableName = keyof Tables

@@ -8,7 +8,7 @@ import { counterKey } from './tables.ts'
 
 /**
  * What a read depended on. Only `kvs` and the counters of `index` are noted: every other row changes together with a
- * counter that the reads of it name (fsm-and-snapshot.md section 4). The counters `kvs` and `tombstones` are left out:
+ * counter that the reads of it name (docs/internals/fsm-and-snapshots.md). The counters `kvs` and `tombstones` are left out:
  * they move with every key, and whoever asks them has noted the very keys that he read.
  */
 export interface Footprint {

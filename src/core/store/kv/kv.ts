@@ -1,6 +1,6 @@
 /**
  * The rules and reads of the key/value store: what each KVS operation does to the rows, and the index each read answers.
- * Reads: protocol/fsm-and-snapshot.md sections 3 and 4; Consul's agent/consul/state/kvs.go and graveyard.go.
+ * Reads: docs/internals/fsm-and-snapshots.md; Consul's agent/consul/state/kvs.go and graveyard.go.
  */
 
 import { byteKey } from '../../../base/text.ts'

@@ -1,6 +1,6 @@
 /**
  * The rules and reads of sessions: creating one against the node's checks, and all that its end takes with it.
- * Reads: protocol/fsm-and-snapshot.md section 3; Consul's agent/consul/state/session.go.
+ * Reads: docs/internals/fsm-and-snapshots.md; Consul's agent/consul/state/session.go.
  *
  * Lock delays run on every server's own clock and are no part of the state: `lockDelays` reads them off a commit.
  */
