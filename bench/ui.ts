@@ -6,7 +6,7 @@
 import { parseArgs } from 'node:util'
 import { chromium, type Page } from 'playwright-core'
 import { startAgentProcess } from '../test/support/process.ts'
-import { BROWSER, QUIET } from '../test/ui/browser.ts'
+import { BROWSER, QUIET } from '../test/system/ui/browser.ts'
 
 const OPS_MAX = 128
 const AT_A_TIME = 16

@@ -6,7 +6,7 @@ import { mkdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { chromium } from 'playwright-core'
 import { settled, startAgentProcess } from '../test/support/process.ts'
-import { BROWSER, QUIET } from '../test/ui/browser.ts'
+import { BROWSER, QUIET } from '../test/system/ui/browser.ts'
 
 const OUT = resolve(import.meta.dirname, '../docs/images')
 

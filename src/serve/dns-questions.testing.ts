@@ -1,6 +1,6 @@
 /**
  * The table of DNS questions that our answers and the real Consul's are compared by, and how two answers are compared.
- * Used by the golden test beside this file, and by the side-by-side run (test/interop/dns.ts). Not part of the agent.
+ * Used by the golden test beside this file, and by the side-by-side run (test/interop/dns/compare.ts). Not part of the agent.
  *
  * A question is a line: `name TYPE`, then any of `tcp`, `edns=SIZE`, `ecs=ADDRESS/BITS`, `class=N`, and `random` where
  * chance decides which records are told; or `raw` and the packet's bytes in hexadecimal.

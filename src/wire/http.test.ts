@@ -78,7 +78,7 @@ suite('a head', () => {
     assert.equal(parsed(get('/', 'Expect: more')).expect, 'other')
   })
 
-  // As Consul 1.8.7 says it; test/interop/http-lines.test.ts asks the real one.
+  // As Consul 1.8.7 says it; test/interop/http/malformed-requests.test.ts asks the real one.
   const refusals: [string, string][] = [
     ['GARBAGE\r\n\r\n', '400 Bad Request'],
     ['GET /\r\n\r\n', '400 Bad Request'],

@@ -4,7 +4,7 @@
  * reaches beyond this machine, and what streams without an end.
  */
 import type { Random } from '../../src/base/random.ts'
-import type { RawRequest } from '../interop/raw-http.ts'
+import type { RawRequest } from '../interop/harness/raw-http.ts'
 
 /** Stops the agent or its membership, calls out, follows its log, or throws its state away. */
 const FORBIDDEN = /leave|join|monitor|pprof|profile|\/v1\/snapshot|raft\/peer/i

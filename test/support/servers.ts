@@ -18,10 +18,10 @@ import { type MetricsNaming, Registry } from '../../src/base/metrics.ts'
 import type { Server } from '../../src/core/raft/messages.ts'
 import { nodeHost } from '../../src/host/node.ts'
 import type { Args, Caller, Method, Reply } from '../../src/model/rpc.ts'
-import { certifierHere } from './certifier.ts'
 import { checkHost } from './checked-agent.ts'
 import type { LeakOptions } from './leaks.ts'
 import { freePorts, type Ports } from './process.ts'
+import { certifierHere } from './signer.ts'
 
 const NAMING: MetricsNaming = { prefix: 'consul', host: '', allow: [], block: [], otherwise: true }
 

@@ -10,8 +10,8 @@ import { rootsAndConfig } from '../../src/core/store/mesh/connect-ca.ts'
 import type { Errand } from '../../src/host/host.ts'
 import { runErrand } from '../../src/host/http-client/errand.ts'
 import type { Caller } from '../../src/model/rpc.ts'
-import { certifierHere } from './certifier.ts'
 import { makeCluster } from './cluster.ts'
+import { certifierHere } from './signer.ts'
 import { makeUntil } from './until.ts'
 
 export type CaConfig = Record<string, unknown>

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { after, before, suite, test } from 'node:test'
-import { certifierHere } from '../../../test/support/certifier.ts'
+import { certifierHere } from '../../../test/support/signer.ts'
 import { NO_VAULT, startVault, type VaultServer } from '../../../test/support/vault.ts'
 import { makeLog } from '../../base/log.ts'
 import { runErrand } from '../../host/http-client/errand.ts'

@@ -1,4 +1,4 @@
-/** Logins in unlucky moments and in other datacenters. What they are in peace is in test/logins.test.ts. */
+/** Logins in unlucky moments and in other datacenters. What they are in peace is in test/e2e/acl/login.test.ts. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeCluster } from '../../../test/support/cluster.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { selfSigned } from '../../../test/support/certificates.ts'
-import { newKey, publicJwk, type SigningKey, sign } from '../../../test/support/identity.ts'
+import { newKey, publicJwk, type SigningKey, sign } from '../../../test/support/identity-providers.ts'
 import { makeLog } from '../../base/log.ts'
 import type { Errand, ErrandAnswer } from '../../host/host.ts'
 import { makeVouchers } from './vouchers.ts'

@@ -1,7 +1,7 @@
 /**
  * Which rights each method asks a token for, and what becomes of whoever lacks them. Rights are named as in refusals:
  * `key:read`. Held against the methods by core/methods/authorized.test.ts, and against a running agent by
- * test/permissions.test.ts; the OpenAPI description tells them (serve/http/openapi/descriptions/needs.ts).
+ * test/e2e/acl/endpoint-permissions.test.ts; the OpenAPI description tells them (serve/http/openapi/descriptions/needs.ts).
  * Source: Consul's agent/consul/*_endpoint.go and agent/structs/aclfilter/filter.go.
  */
 import type { Method } from '../../model/rpc.ts'

@@ -1,4 +1,4 @@
-/** What tokens say, and what binding rules make of it. What Consul makes of them is compared in test/interop/logins.test.ts. */
+/** What tokens say, and what binding rules make of it. What Consul makes of them is compared in test/interop/acl/login.test.ts. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'

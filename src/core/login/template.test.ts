@@ -1,4 +1,4 @@
-/** Names with `${…}`: more than two hundred are held against the real Consul's verdict in test/interop/logins.test.ts. */
+/** Names with `${…}`: more than two hundred are held against the real Consul's verdict in test/interop/acl/login.test.ts. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'

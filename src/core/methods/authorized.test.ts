@@ -1,7 +1,7 @@
 /**
  * Every method asks for the rights that the table (core/acl/needs.ts) says, and for no others; and whoever lacks them is
  * refused, or sees nothing of what is there. What a server does outside of the state is asked of a running agent, in
- * test/permissions.test.ts.
+ * test/e2e/acl/endpoint-permissions.test.ts.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'

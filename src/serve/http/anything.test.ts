@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import { headerOf, makeDoor } from '../../../test/support/http-door.ts'
+import { headerOf, makeDoor } from '../../../test/support/http-api.ts'
 
 suite('whatever is asked', () => {
   const BODIES = ['/v1/catalog/register', '/v1/catalog/deregister', '/v1/session/create', '/v1/agent/service/register']

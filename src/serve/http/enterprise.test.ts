@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { makeDoor } from '../../../test/support/http-door.ts'
+import { makeDoor } from '../../../test/support/http-api.ts'
 
 const NODES_AND_PEERS = `GET /v1/agent/members
 GET /v1/catalog/nodes

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { makeDoor } from '../../../test/support/http-door.ts'
+import { makeDoor } from '../../../test/support/http-api.ts'
 
 const body = (value: object) => ({ body: JSON.stringify(value) })
 const CHECK = {

@@ -1,13 +1,13 @@
 /**
  * What a program reads in the answers of Consul 1.8.7 it finds here too: the same status, and every header and every field
  * with its value, though there may be more of them. What 1.16.4 answers otherwise stands in the table below; its own answers
- * are compared word for word in test/interop/side-by-side.test.ts.
+ * are compared word for word in test/interop/http/differential.test.ts.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { makeDoor } from '../../../test/support/http-door.ts'
-import { comparable, filledIn, HTTP_QUESTIONS, type HttpAnswer } from '../../../test/support/http-questions.ts'
+import { makeDoor } from '../../../test/support/http-api.ts'
+import { comparable, filledIn, HTTP_QUESTIONS, type HttpAnswer } from '../../../test/support/http-requests.ts'
 
 type Golden = HttpAnswer & { asked: [method: string, url: string, body: string | null] }
 

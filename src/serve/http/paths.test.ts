@@ -1,7 +1,7 @@
 /** Paths as people and proxies write them: with empty parts, escaped, absolute. Nothing that is written may be lost on the way. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { headerOf, makeDoor } from '../../../test/support/http-door.ts'
+import { headerOf, makeDoor } from '../../../test/support/http-api.ts'
 import { bodyBytesMax } from './index.ts'
 
 suite('paths that are not clean', () => {

@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import { after, before, suite, test } from 'node:test'
 import Consul from 'consul'
 import type { AgentProcess } from '../../support/process.ts'
-import { assertToldAlike, hider, type Pair, type Step, startPair } from './pair.ts'
+import { assertToldAlike, hider, type Pair, type Step, startPair } from './differential.ts'
 
 /** No step takes longer: a blocking query that nobody wakes ends in an error of the package. */
 const TIMEOUT_MS = 180_000

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { debianPackages } from '../../support/debian.ts'
 import { type AgentProcess, runCommand } from '../../support/process.ts'
-import { assertToldAlike, hider, type Step, startPair } from './pair.ts'
+import { assertToldAlike, hider, type Step, startPair } from './differential.ts'
 
 /** With what it stands on, so that nothing of Debian need be installed. */
 const PACKAGES = [

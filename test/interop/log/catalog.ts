@@ -11,7 +11,7 @@ import {
 import type { Command } from '../../../src/model/command.ts'
 import { type HealthCheck, NO_CHECK, NO_DEFINITION } from '../../../src/model/health.ts'
 import type { Imported } from '../../../src/model/query.ts'
-import { CHECKS, GATEWAYS, NODE_IDS, NODES, PEERS, SERVICES, type World } from './world.ts'
+import { CHECKS, GATEWAYS, NODE_IDS, NODES, PEERS, SERVICES, type World } from './fixture.ts'
 
 const GATEWAY_KINDS = ['mesh-gateway', 'terminating-gateway', 'ingress-gateway', 'api-gateway'] as const
 

@@ -4,10 +4,11 @@
  */
 import type { Index } from '../../../src/base/units.ts'
 import type { Command } from '../../../src/model/command.ts'
-import { access } from './access.ts'
+import { access } from './acl.ts'
 import { coordinates, deregister, register } from './catalog.ts'
-import { configEntry } from './entries.ts'
-import { keyCommand, query, reap, session, txn } from './keys.ts'
+import { configEntry } from './config-entries.ts'
+import { type Level, World } from './fixture.ts'
+import { keyCommand, query, reap, session, txn } from './kv.ts'
 import {
   authority,
   autopilot,
@@ -21,7 +22,6 @@ import {
   randomMetadata,
 } from './mesh.ts'
 import { peerings, resources } from './peering.ts'
-import { type Level, World } from './world.ts'
 
 export interface Step {
   index: Index

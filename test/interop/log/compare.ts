@@ -1,6 +1,7 @@
 /** Whether two states say the same, in the words of a failed test. What may differ between versions is passed over here. */
+
+import type { Level } from './fixture.ts'
 import { recordsOf } from './records.ts'
-import type { Level } from './world.ts'
 
 const COUNTERS = 16
 /** Servers of 1.8 write one of them, however many there are. */

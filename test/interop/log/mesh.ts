@@ -6,7 +6,7 @@ import type { CaRoot } from '../../../src/model/connect-ca.ts'
 import { type Intention, NO_INTENTION } from '../../../src/model/intention.ts'
 import { precedenceOf } from '../../../src/model/intention-rules.ts'
 import { ZERO_TIME } from '../../../src/model/time.ts'
-import { INTENTIONS, SERVICES, type World } from './world.ts'
+import { INTENTIONS, SERVICES, type World } from './fixture.ts'
 
 function intention(world: World): Intention {
   const at = world.now()

@@ -1,7 +1,7 @@
 /** Commands by chance about peerings, and about resources. */
 import type { Command } from '../../../src/model/command.ts'
 import { DELETING, type Peering, type PeeringSecretsRequest, type ProtoTime } from '../../../src/model/peering.ts'
-import { PEERS, type World } from './world.ts'
+import { PEERS, type World } from './fixture.ts'
 
 const id = (kind: string, n: number) => `${kind.repeat(8)}-0000-4000-8000-${String(n).padStart(12, '0')}`
 /** Names are one whatever their letter case; the data of a peer always comes under one spelling. */

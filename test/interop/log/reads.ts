@@ -1,8 +1,8 @@
 /** What users read of a state, asked of a follower itself: two that applied the same log must answer alike. */
 import { CONFIG_KINDS } from '../../../src/model/config-entries/config-entry.ts'
 import type { AgentProcess } from '../../support/process.ts'
+import { GATEWAYS, NODES, SERVICES } from './fixture.ts'
 import { said, textOf } from './records.ts'
-import { GATEWAYS, NODES, SERVICES } from './world.ts'
 
 const forEach = (names: readonly string[], ...paths: string[]) =>
   paths.flatMap((path) => names.map((name) => path.replace('{}', name)))

@@ -1,5 +1,5 @@
 /**
- * Records what state a real Consul 1.16.4 has after some sequences of commands, for test/recorded-log.test.ts.
+ * Records what state a real Consul 1.16.4 has after some sequences of commands, for test/e2e/storage/recorded-log.test.ts.
  *
  * REAL_CONSUL_1_16=... node test/interop/log/record.ts SEED...
  *

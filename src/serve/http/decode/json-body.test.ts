@@ -1,7 +1,7 @@
 /** Bodies too large to be decoded at once: whose turn it is, in which order, and what becomes of those that nobody waits for. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { makeDoor, type TestDoor } from '../../../../test/support/http-door.ts'
+import { makeDoor, type TestDoor } from '../../../../test/support/http-api.ts'
 
 const VALUES = 10_000
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { aRequest, makeDoor } from '../../../../test/support/http-door.ts'
+import { aRequest, makeDoor } from '../../../../test/support/http-api.ts'
 import { makeLog } from '../../../base/log.ts'
 import { Registry } from '../../../base/metrics.ts'
 import { ConsulError } from '../../../model/errors.ts'

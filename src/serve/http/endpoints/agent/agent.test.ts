@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { makeDoor } from '../../../../../test/support/http-door.ts'
+import { makeDoor } from '../../../../../test/support/http-api.ts'
 import type { Authorizer } from '../../../../core/acl/authorizer.ts'
 
 /** Says no to everything, and keeps what it was asked. */

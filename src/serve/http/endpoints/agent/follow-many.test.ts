@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { aRequest, makeDoor } from '../../../../../test/support/http-door.ts'
+import { aRequest, makeDoor } from '../../../../../test/support/http-api.ts'
 import { allowAll } from '../../../../core/acl/authorizer.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import type { Backend } from '../../../backend.ts'

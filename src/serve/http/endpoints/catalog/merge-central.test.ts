@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { makeDoor } from '../../../../../test/support/http-door.ts'
+import { makeDoor } from '../../../../../test/support/http-api.ts'
 
 const LUA = { ProxyType: 'connect-proxy', Listener: 'inbound', Script: 'x' }
 const ALL = {

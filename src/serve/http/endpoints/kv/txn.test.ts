@@ -1,7 +1,7 @@
 /** What the HTTP door itself decides of transactions and queries; all else is compared with the real one (test/interop). */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { makeDoor } from '../../../../../test/support/http-door.ts'
+import { makeDoor } from '../../../../../test/support/http-api.ts'
 import { bodyBytesMax } from '../../index.ts'
 
 const kv = (Verb: string, Key: string, more = {}) => ({ KV: { Verb, Key, ...more } })

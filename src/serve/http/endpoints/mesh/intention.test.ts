@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { makeDoor } from '../../../../../test/support/http-door.ts'
+import { makeDoor } from '../../../../../test/support/http-api.ts'
 
 suite('namespaces and partitions in /v1/connect/intentions/exact', () => {
   function setUp() {

@@ -1,7 +1,7 @@
 /** What operators ask for, as Consul 1.16.4 answers it. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { headerOf, makeDoor } from '../../../../../test/support/http-door.ts'
+import { headerOf, makeDoor } from '../../../../../test/support/http-api.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 
 suite('operators', () => {

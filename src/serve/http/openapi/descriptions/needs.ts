@@ -1,6 +1,6 @@
 /**
  * Which rights each endpoint asks a token for: those of the methods that it calls (core/acl/needs.ts), and those of the agent
- * itself. Held against a running agent by test/permissions.test.ts. Source: Consul's agent/*_endpoint.go and agent/acl.go.
+ * itself. Held against a running agent by test/e2e/acl/endpoint-permissions.test.ts. Source: Consul's agent/*_endpoint.go and agent/acl.go.
  */
 import { ANYBODY, METHOD_NEEDS, type Needs, type Right } from '../../../../core/acl/needs.ts'
 import type { Method } from '../../../../model/rpc.ts'

@@ -1,0 +1,48 @@
+/** The first token of a cluster, and how an operator who has lost all tokens gets another. */
+import assert from 'node:assert/strict'
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, before, suite, test } from 'node:test'
+import { run } from '../../../src/cli/canned.suite.ts'
+import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
+
+const SECRET = '11111111-2222-4333-8444-555555555555'
+
+suite('the first token of a cluster', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'proconsul-bootstrap-'))
+  const reset = join(folder, 'acl-bootstrap-reset')
+  let agent: AgentProcess
+
+  before(async () => {
+    const args = ['-server', '-bootstrap', '-bind=127.0.0.1', `-data-dir=${folder}`]
+    agent = await startAgentProcess([...args, '-hcl=acl { enabled = true }'])
+  })
+  after(async () => {
+    await agent?.kill()
+    rmSync(folder, { recursive: true, force: true })
+  })
+
+  const bootstrap = async (...args: string[]) =>
+    run(['acl', 'bootstrap', ...args], { env: { CONSUL_HTTP_ADDR: `127.0.0.1:${agent.ports.http}` } })
+
+  test('may have a secret of one’s own, from a file as any editor saves it', async () => {
+    const file = join(folder, 'secret')
+    writeFileSync(file, `\ufeff${SECRET}\r\n`)
+    const { code, out } = await bootstrap(file)
+    assert.equal(code, 0)
+    assert.match(out, new RegExp(`^SecretID: +${SECRET}$`, 'm'))
+  })
+
+  test('is made once, and again when the index that the refusal names is put into the data directory', async () => {
+    const refused = await bootstrap()
+    assert.equal(refused.code, 1)
+    const index = Number(/reset index: (\d+)/.exec(refused.err)![1])
+    writeFileSync(reset, String(index + 1))
+    assert.match((await bootstrap()).err, new RegExp(`specified ${index + 1}, reset index: ${index}`))
+    writeFileSync(reset, `${index}\n`)
+    assert.equal((await bootstrap()).code, 0)
+    assert.equal(existsSync(reset), false, 'it is good for one token')
+    assert.equal((await bootstrap()).code, 1)
+  })
+})

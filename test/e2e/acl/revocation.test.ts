@@ -1,0 +1,140 @@
+/** Open responses end, and new requests fail, when their token is revoked: on every kind of agent, long before any TTL. */
+import assert from 'node:assert/strict'
+import { after, before, suite, test } from 'node:test'
+import { MANAGEMENT, missing, type SecuredAgent, secured } from '../../support/secured.ts'
+
+const LONG_TTLS = { token_ttl: '1h', policy_ttl: '1h', role_ttl: '1h' }
+const RULES = `agent_prefix "" { policy = "read" }  service_prefix "" { policy = "write" }  node_prefix "" { policy = "read" }
+  key_prefix "" { policy = "read" }  event_prefix "" { policy = "read" }  operator = "read"`
+const FAR_INDEX = 'index=999999999&wait=10m'
+
+let policies = 0
+
+async function makeToken(server: SecuredAgent) {
+  const policy = { Name: `policy-${++policies}`, Rules: RULES }
+  const { ID } = await server.must<{ ID: string }>('PUT', '/v1/acl/policy', policy)
+  const { AccessorID, SecretID } = await server.must<{ AccessorID: string; SecretID: string }>('PUT', '/v1/acl/token', {
+    Policies: [{ ID }],
+  })
+  return {
+    secret: SecretID,
+    delete: () => server.must('DELETE', `/v1/acl/token/${AccessorID}`),
+    emptyPolicy: () => server.must('PUT', `/v1/acl/policy/${ID}`, { ...policy, Rules: '' }),
+  }
+}
+
+const get = ({ ports }: SecuredAgent, path: string, token: string, headers = {}) =>
+  fetch(`http://127.0.0.1:${ports.http}${path}`, { headers: { 'X-Consul-Token': token, ...headers } })
+
+suite('revocation', { timeout: 240_000 }, () => {
+  const all = secured()
+  const agents = new Map<string, SecuredAgent>()
+  let server: SecuredAgent
+
+  before(async () => {
+    const settings = { primary_datacenter: 'dc1', connect: { enabled: true } }
+    const acl = { ...LONG_TTLS, tokens: { agent: MANAGEMENT, replication: MANAGEMENT } }
+    server = await all.start({ kind: 'ours', name: 'server', server: true, settings, acl })
+    const common = { kind: 'ours', settings, acl } as const
+    const [client, secondary] = await Promise.all([
+      all.start({ ...common, name: 'client', lan: [server] }),
+      all.start({
+        ...{ ...common, name: 'secondary', server: true, datacenter: 'dc2', wan: [server] },
+        acl: { ...acl, tokens: { ...acl.tokens, master: '' } },
+      }),
+    ])
+    const far = await all.start({ ...common, name: 'secondary-client', datacenter: 'dc2', lan: [secondary] })
+    for (const agent of [server, client, secondary, far]) {
+      agents.set(agent.name, agent)
+      await all.until(`${agent.name} issues certificates`, async () => {
+        await agent.must('PUT', '/v1/agent/service/register', { Name: 'web' })
+        await agent.must('GET', '/v1/agent/connect/ca/leaf/web')
+        return true
+      })
+    }
+  })
+  after(() => all.stop())
+
+  for (const name of ['server', 'client', 'secondary', 'secondary-client']) {
+    for (const revoke of ['delete', 'emptyPolicy'] as const) {
+      test(`${name}: ${revoke === 'delete' ? 'the token is deleted' : 'its policy loses its rules'}`, async () => {
+        const agent = agents.get(name)!
+        const token = await makeToken(server)
+        const { secret } = token
+        // A secondary datacenter's client agent would cache the policy as missing if it asked before replication.
+        const replica = agents.get('secondary')!
+        await all.until('the policy is replicated', async () => {
+          return (await replica.ask('GET', `/v1/acl/policy/name/policy-${policies}`)).status === 200
+        })
+        const hash = (await agent.ask('GET', '/v1/agent/service/web', undefined, secret)).headers[
+          'x-consul-contenthash'
+        ]
+        const blocking = [
+          `/v1/agent/service/web?hash=${hash}&wait=10m`,
+          `/v1/agent/connect/ca/leaf/web?${FAR_INDEX}`,
+          `/v1/kv/a?${FAR_INDEX}`,
+          '/debug/pprof/allocs?seconds=3600',
+          // Lists are filtered, not refused, for a token without rules.
+          ...(revoke === 'delete'
+            ? [
+                '/v1/event/list?index=1&wait=10m',
+                `/v1/health/service/web?${FAR_INDEX}`,
+                `/v1/catalog/services?cached&${FAR_INDEX}`,
+              ]
+            : []),
+        ].map(async (path) => [path, (await get(agent, path, secret)).status])
+        const streams = await Promise.all([
+          get(agent, '/v1/agent/monitor', secret),
+          get(agent, '/v1/agent/metrics/stream', secret),
+          get(agent, '/v1/kv/a', secret, { Accept: 'text/event-stream' }),
+          ...(revoke === 'delete' ? [get(agent, '/v1/follow?url=/v1/agent/self&url=/v1/kv/a', secret)] : []),
+        ])
+        for (const { status, url } of streams) assert.equal(status, 200, url)
+
+        await token[revoke]()
+        const [, , events, follow] = await Promise.all(streams.map((stream) => stream.text()))
+        assert.match(events!, /event: failure\ndata: .*(ACL not found|Permission denied)/)
+        if (follow !== undefined) assert.match(follow, /"Kind":"failure","Body":".*ACL not found"}\n\n$/)
+        for (const [path, status] of await Promise.all(blocking)) assert.equal(status, 403, String(path))
+        assert.equal((await agent.ask('GET', '/v1/agent/self', undefined, secret)).status, 403)
+      })
+    }
+  }
+
+  test('a stream goes on while its token changes but keeps the permission', async () => {
+    const client = agents.get('client')!
+    const token = await server.must<{ AccessorID: string; SecretID: string }>('PUT', '/v1/acl/token', {
+      Policies: [{ Name: 'global-management' }],
+    })
+    const monitor = await get(client, '/v1/agent/monitor?loglevel=debug', token.SecretID)
+    const update = { Policies: [{ Name: 'builtin/global-read-only' }] }
+    await server.must('PUT', `/v1/acl/token/${token.AccessorID}`, update)
+    await all.until('the client has the change', async () => {
+      return (await client.ask('PUT', '/v1/agent/maintenance?enable=false', '', token.SecretID)).status === 403
+    })
+    await client.ask('GET', '/v1/kv/marker')
+    let text = ''
+    for await (const chunk of monitor.body!.pipeThrough(new TextDecoderStream())) {
+      text += chunk
+      if (text.includes('/v1/kv/marker')) return
+    }
+    assert.fail('the stream ended')
+  })
+})
+
+suite('revocation under servers of Consul', { skip: missing('1.8.7'), timeout: 120_000 }, () => {
+  const all = secured()
+  after(() => all.stop())
+
+  test('takes the TTL, and neither side logs the missing RPC', async () => {
+    const server = await all.start({ kind: '1.8.7', name: 'server', server: true })
+    const client = await all.start({ kind: 'ours', name: 'client', lan: [server], acl: { token_ttl: '1s' } })
+    await all.until('ACLs work', async () => (await client.ask('GET', '/v1/acl/tokens')).status === 200)
+    const token = await makeToken(server)
+    const monitor = await get(client, '/v1/agent/monitor', token.secret)
+    assert.equal(monitor.status, 200)
+    await token.delete()
+    await monitor.text()
+    assert.doesNotMatch(server.agent.output() + client.agent.output(), /WatchChanges|watch ACL changes/)
+  })
+})

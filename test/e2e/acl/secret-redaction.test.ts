@@ -1,0 +1,187 @@
+/**
+ * An agent is given secrets in every way that there is, and uses them on every path. None may then stand in anything that
+ * people read or pass on: its log at its finest, the streams of it, what it tells of itself, metrics, the archive of
+ * `consul debug`, the audit log.
+ */
+import assert from 'node:assert/strict'
+import { randomBytes, randomUUID } from 'node:crypto'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, before, suite, test } from 'node:test'
+import { gunzipSync } from 'node:zlib'
+import { type AgentProcess, runCommand, startAgentProcess } from '../../support/process.ts'
+
+const own = () => `s3cret-${randomBytes(6).toString('hex')}`
+const key = () => randomBytes(32).toString('base64')
+
+/** By where they are put. */
+const SECRETS = {
+  management: randomUUID(),
+  agent: randomUUID(),
+  recovery: own(),
+  byFlag: own(),
+  gossip: key(),
+  newGossip: key(),
+  ofService: randomUUID(),
+  ofWatch: randomUUID(),
+  inHeader: own(),
+  inUrl: own(),
+  inJoin: own(),
+  ofQuery: randomUUID(),
+  made: randomUUID(),
+  setLater: randomUUID(),
+  unknown: randomUUID(),
+  unknownWord: own(),
+}
+
+function settings(folder: string): object {
+  const check = {
+    name: 'c',
+    http: `http://me:${SECRETS.inUrl}@127.85.0.9:1/x`,
+    header: { Authorization: [`Bearer ${SECRETS.inHeader}`] },
+    interval: '200ms',
+  }
+  return {
+    acl: {
+      enabled: true,
+      default_policy: 'deny',
+      enable_token_persistence: true,
+      tokens: { initial_management: SECRETS.management, default: SECRETS.management, agent_recovery: SECRETS.recovery },
+    },
+    audit: { enabled: true, sink: { a: { path: join(folder, 'audit.json') } } },
+    encrypt: SECRETS.gossip,
+    enable_debug: true,
+    log_file: join(folder, 'agent.log'),
+    retry_join: [`provider=aws secret_access_key=${SECRETS.inJoin}`],
+    services: [{ name: 'web', token: SECRETS.ofService, check }],
+    telemetry: { prometheus_retention_time: '1m' },
+    watches: [{ type: 'key', key: 'a', token: SECRETS.ofWatch, handler_type: 'script', args: ['true'] }],
+  }
+}
+
+suite('secrets', { timeout: 120_000 }, () => {
+  let folder = ''
+  let agent: AgentProcess
+  const streams: string[] = []
+  before(async () => {
+    folder = mkdtempSync(join(tmpdir(), 'proconsul-secrets-'))
+    writeFileSync(join(folder, 'a.json'), JSON.stringify(settings(folder)))
+    agent = await startAgentProcess([
+      ...['-dev', '-node=x', '-log-level=trace', `-config-file=${join(folder, 'a.json')}`],
+      `-hcl=acl { tokens { agent = "${SECRETS.agent}" config_file_service_registration = "${SECRETS.byFlag}" } }`,
+    ])
+  })
+  after(async () => {
+    await agent.kill()
+    rmSync(folder, { recursive: true, force: true })
+  })
+
+  const as = (token: string) => ({ 'X-Consul-Token': token })
+  const ask = (method: string, path: string, body?: object | string, headers = as(SECRETS.management)) =>
+    agent.http(method, path, typeof body === 'object' ? JSON.stringify(body) : body, headers)
+
+  async function follow(path: string): Promise<void> {
+    const response = await fetch(`http://127.0.0.1:${agent.ports.http}${path}`, { headers: as(SECRETS.management) })
+    assert.equal(response.status, 200)
+    const at = streams.push('') - 1
+    void (async () => {
+      for await (const chunk of response.body!) streams[at] += Buffer.from(chunk).toString()
+    })().catch(() => {})
+  }
+
+  async function useThemAll(): Promise<void> {
+    const Policies = [{ Name: 'global-management' }]
+    for (const name of ['made', 'ofQuery', 'ofService', 'ofWatch', 'agent', 'setLater'] as const) {
+      const token = { SecretID: SECRETS[name], Policies }
+      assert.equal((await ask('PUT', '/v1/acl/token', token)).status, 200, name)
+    }
+    const { AccessorID } = JSON.parse((await ask('GET', '/v1/acl/token/self', undefined, as(SECRETS.made))).body)
+    await ask('GET', `/v1/acl/token/${AccessorID}?expanded`)
+    await ask('PUT', `/v1/acl/token/${AccessorID}`, { AccessorID, SecretID: SECRETS.made, Policies })
+    await ask('PUT', '/v1/acl/bootstrap', { BootstrapSecret: SECRETS.unknown })
+    await ask('PUT', '/v1/agent/token/agent', { Token: SECRETS.setLater })
+    const Service = { Name: 'api', Token: SECRETS.made, Check: { TTL: '1m' } }
+    const registered = await ask('PUT', `/v1/agent/service/register?token=${SECRETS.made}`, Service)
+    assert.equal(registered.status, 200, registered.body)
+    const query = { Name: 'q', Token: SECRETS.ofQuery, Service: { Service: 'web' } }
+    assert.equal((await ask('POST', '/v1/query', query)).status, 200)
+    await ask('GET', '/v1/query/q/execute')
+    for (const Key of [SECRETS.newGossip, SECRETS.gossip]) {
+      await ask('POST', '/v1/operator/keyring', { Key })
+      await ask('PUT', '/v1/operator/keyring', { Key })
+    }
+    await ask('DELETE', '/v1/operator/keyring', { Key: SECRETS.newGossip })
+    for (const token of Object.values(SECRETS)) {
+      for (const path of ['/v1/kv/a', '/v1/catalog/nodes', '/v1/health/service/web', '/v1/agent/self', '/v1/nothing']) {
+        const escaped = encodeURIComponent(token)
+        await ask('GET', `${path}?token=${escaped}`, undefined, {} as never)
+        await ask('GET', path, undefined, as(token))
+        await ask('GET', path, undefined, { Authorization: `Bearer ${token}` } as never)
+      }
+      for (const path of ['info', 'destroy', 'clone', 'update']) await ask('PUT', `/v1/acl/${path}/${token}`)
+      await ask('GET', `/v1/acl/info/${token}`)
+      if (token !== SECRETS.unknown && token !== SECRETS.unknownWord) {
+        await ask('GET', `/v1/acl/token/${token}`)
+        await ask('PUT', `/v1/kv/by/mistake/${token}`, 'v')
+      }
+    }
+    await ask('PUT', '/v1/txn', [{ KV: { Verb: 'set', Key: 'k', Value: 'dg==' } }])
+    await ask('PUT', '/v1/event/fire/e', 'x')
+    await ask('POST', '/v1/acl/login', { AuthMethod: 'none', BearerToken: SECRETS.unknownWord })
+    await ask('PUT', '/v1/agent/reload')
+    await ask('POST', '/v1/acl/logout', undefined, as(SECRETS.made))
+  }
+
+  test('are in nothing that an agent writes or tells', async () => {
+    await follow('/v1/agent/monitor?loglevel=trace')
+    await follow('/v1/agent/monitor?loglevel=trace&logjson')
+    await useThemAll()
+    const gathered = join(folder, 'gathered')
+    const debug = ['debug', '-archive=false', '-duration=10s', '-interval=5s', `-output=${gathered}`]
+    const env = {
+      CONSUL_HTTP_ADDR: `127.0.0.1:${agent.ports.http}`,
+      CONSUL_HTTP_TOKEN: SECRETS.management,
+    }
+    const { code, stdout, stderr } = await runCommand(debug, { env })
+    assert.equal(code, 0, stderr)
+    const told: [string, string][] = [
+      ['output', agent.output()],
+      ['debug', stdout + stderr],
+      ...streams.map((text): [string, string] => ['monitor', text]),
+      ...filesIn(gathered),
+      ...['agent.log', 'audit.json'].map((name): [string, string] => [name, textOf(join(folder, name))]),
+    ]
+    for (const path of [
+      '/v1/agent/self',
+      '/v1/agent/metrics',
+      '/v1/agent/metrics?format=prometheus',
+      '/v1/agent/host',
+    ]) {
+      told.push([path, (await ask('GET', path)).body])
+    }
+    const cmdline = await ask('GET', '/debug/pprof/cmdline')
+    assert.match(cmdline.body, /-log-level=trace/)
+    told.push(['cmdline', cmdline.body])
+    const found = told.flatMap(([where, text]) => {
+      assert.ok(text.length > 0, where)
+      return Object.entries(SECRETS).flatMap(([name, secret]) =>
+        [secret, encodeURIComponent(secret)].flatMap((form) => {
+          const at = text.indexOf(form)
+          return at < 0 ? [] : [`${name} in ${where}: ${text.slice(Math.max(0, at - 200), at + 80)}`]
+        }),
+      )
+    })
+    assert.equal(found.length, 0, `${found.length} found:\n${[...new Set(found)].slice(0, 20).join('\n\n')}`)
+  })
+})
+
+function filesIn(path: string): [string, string][] {
+  if (!statSync(path).isDirectory()) return [[path, textOf(path)]]
+  return readdirSync(path).flatMap((name) => filesIn(join(path, name)))
+}
+
+function textOf(path: string): string {
+  const bytes = readFileSync(path)
+  return (bytes[0] === 0x1f && bytes[1] === 0x8b ? gunzipSync(bytes) : bytes).toString('latin1')
+}

@@ -1,0 +1,145 @@
+/** A client agent's answers about health that come of a stream of changes: the same as its server's, and told as such. */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, before, suite, test } from 'node:test'
+import type { Agent } from '../../../src/index.ts'
+import { startAgent } from '../../support/checked-agent.ts'
+import { freePorts, httpRequest } from '../../support/process.ts'
+
+suite('health of services through a client agent', { timeout: 120_000 }, () => {
+  const folder = mkdtempSync(join(tmpdir(), 'proconsul-client-streams-'))
+  let server: Agent
+  let client: Agent
+  let lan = ''
+
+  async function startClient(more: Record<string, unknown> = {}): Promise<Agent> {
+    const name = `client-${Object.keys(more).join('')}`
+    const ports = { http: 0, dns: -1, serf_lan: 0 }
+    const own = { node_name: name, bind_addr: '127.0.0.1', data_dir: join(folder, name), ports, start_join: [lan] }
+    const agent = await startAgent({ config: { ...own, ...more } })
+    await agent.ready
+    return agent
+  }
+
+  before(async () => {
+    const { serfLan } = await freePorts()
+    lan = `127.0.0.1:${serfLan}`
+    const ports = { http: 0, dns: -1, server: 0, serf_lan: serfLan, serf_wan: -1 }
+    server = await startAgent({ config: { node_name: 'server', ports } })
+    await server.ready
+    client = await startClient()
+  })
+  after(async () => {
+    await client?.stop()
+    await server?.stop()
+    rmSync(folder, { recursive: true, force: true })
+  })
+
+  const ask = (agent: Agent, path: string) => httpRequest(Number(new URL(agent.http).port), 'GET', `/v1/${path}`)
+  const put = async (path: string, body: unknown) => {
+    const { status, body: text } = await httpRequest(
+      Number(new URL(server.http).port),
+      'PUT',
+      `/v1/${path}`,
+      JSON.stringify(body),
+    )
+    assert.equal(status, 200, text)
+  }
+  const backend = ({ headers }: Awaited<ReturnType<typeof ask>>) => headers['x-consul-query-backend']
+
+  test('is what the server says, whatever of it is asked for', async () => {
+    const full = {
+      ...{ Node: 'Full', Address: '10.0.0.1', NodeMeta: { rack: '1' }, TaggedAddresses: { wan: '1.2.3.4' } },
+      Service: {
+        ...{ ID: 'w1', Service: 'web', Tags: ['A', 'b'], Port: 80, Address: '10.1.0.1', Meta: { version: '2' } },
+        TaggedAddresses: { lan: { Address: '10.0.0.9', Port: 81 } },
+        Weights: { Passing: 3, Warning: 2 },
+      },
+      Checks: [
+        {
+          Node: 'Full',
+          CheckID: 'c',
+          Name: 'c',
+          Status: 'passing',
+          ServiceID: 'w1',
+          Definition: { TCP: 'x:1', Interval: '5s' },
+        },
+        { Node: 'Full', CheckID: 'n', Name: 'n', Status: 'warning' },
+      ],
+    }
+    const bare = { Node: 'bare', Address: '10.0.0.2', Service: { Service: 'web' } }
+    const proxy = {
+      ID: 'p',
+      Service: 'web-proxy',
+      Kind: 'connect-proxy',
+      Port: 1,
+      Proxy: { DestinationServiceName: 'web', Config: { a: 1 } },
+    }
+    for (const body of [full, bare, { ...bare, Service: proxy }]) await put('catalog/register', body)
+    const questions = [
+      'service/web',
+      'service/WEB',
+      'service/web?tag=a',
+      'service/web?tag=x',
+      'connect/web',
+      'service/none',
+    ]
+    questions.push(
+      'service/web?passing',
+      'service/web?node-meta=rack:1',
+      `service/web?filter=${encodeURIComponent('Service.Port == 80')}`,
+    )
+    for (const question of questions) {
+      const path = `health/${question}${question.includes('?') ? '&' : '?'}`
+      const plain = await ask(server, path)
+      const streamed = await ask(client, `${path}index=1&wait=1ms`)
+      assert.deepEqual(JSON.parse(streamed.body), JSON.parse(plain.body), question)
+      assert.equal(streamed.headers['x-consul-index'], plain.headers['x-consul-index'], question)
+      assert.equal(backend(streamed), 'streaming', question)
+      assert.equal(backend(await ask(client, path)), 'blocking-query')
+      await ask(client, `${path}cached`)
+      const hit = await ask(client, `${path}cached`)
+      assert.deepEqual([hit.headers['x-cache'], hit.headers.age], ['HIT', '0'])
+      assert.equal(backend(hit), 'streaming')
+      assert.equal(hit.body, streamed.body)
+    }
+  })
+
+  test('wakes whoever waits, each of many by one stream', async () => {
+    const { headers } = await ask(client, 'health/service/many?index=1&wait=1ms')
+    const watching = Array.from({ length: 50 }, () =>
+      ask(client, `health/service/many?index=${headers['x-consul-index']}&wait=60s`),
+    )
+    await put('catalog/register', { Node: 'm', Address: '10.0.0.3', Service: { Service: 'many' } })
+    for (const { body } of await Promise.all(watching)) assert.equal((JSON.parse(body) as unknown[]).length, 1)
+  })
+
+  test('is asked for by blocking queries where use_streaming_backend is off, and where the servers order it', async () => {
+    for (const path of ['health/service/web?near=_agent', 'health/ingress/web?', 'health/service/web?consistent']) {
+      assert.equal(backend(await ask(client, `${path}&index=1&wait=1ms`)), 'blocking-query', path)
+    }
+    const other = await startClient({ use_streaming_backend: false })
+    const { body } = await ask(server, 'health/service/web')
+    const answer = await ask(other, 'health/service/web?index=1')
+    assert.deepEqual(JSON.parse(answer.body), JSON.parse(body))
+    assert.equal(backend(answer), 'blocking-query')
+    await other.stop()
+  })
+
+  test('is told on from the cache once the server is gone, with its age; who waits for news is told that there is none', async () => {
+    const path = 'health/service/web'
+    const { body, headers } = await ask(client, `${path}?cached`)
+    const waiting = ask(client, `${path}?index=${headers['x-consul-index']}&wait=60s`)
+    await server.stop()
+    assert.equal((await waiting).status, 500)
+    for (;;) {
+      const kept = await ask(client, `${path}?cached`)
+      assert.equal(kept.body, body)
+      assert.equal(kept.headers['x-cache'], 'HIT')
+      if (Number(kept.headers.age) > 0) break
+      await new Promise((done) => setTimeout(done, 100))
+    }
+  })
+})

@@ -1,0 +1,191 @@
+/** A generator for each method of the method table. */
+import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../../src/model/acl.ts'
+import type { Args, Method } from '../../../src/model/rpc.ts'
+import { ZERO_TIME } from '../../../src/model/time.ts'
+import type { TxnOp } from '../../../src/model/txn.ts'
+import { anEntry, aSession } from '../../support/cluster.ts'
+import { COORDINATE, EVENTS, fixedUuid, type Inputs, NO_OP, OTHER_ACCESSOR } from './inputs.ts'
+
+const none = () => ({})
+const byNode = (i: Inputs) => ({ Node: i.node() })
+const nodeServices = (i: Inputs) => ({ Node: i.node(), Filter: i.filter('Meta.k') })
+const byGateway = (i: Inputs) => ({ ServiceName: i.gateway() })
+const bySession = (i: Inputs) => ({ SessionID: i.recased(i.id('sessions')) })
+const byQueryName = (i: Inputs) => ({ QueryIDOrName: i.queryName() })
+const token = () => ({ ACLToken: { AccessorID: OTHER_ACCESSOR, Description: 'changed' } as AclToken })
+const policies = (i: Inputs) => ({ PolicyIDs: [i.id('policies')] })
+const roles = (i: Inputs) => ({ RoleIDs: [i.id('roles')] })
+const login = { AuthMethod: 'other', Meta: null, ClientNonce: '' }
+const csr = () => ({ CSR: 'none' })
+const match = (i: Inputs, Name: string) => ({
+  Match: { Type: i.pick(['source', 'destination'] as const), Entries: [{ Namespace: 'default', Name }] },
+})
+
+function intentionRequest(i: Inputs) {
+  const Op = i.pick(['create', 'update', 'upsert', 'delete'] as const)
+  const ID = Op === 'update' || (Op === 'delete' && i.chance(0.5)) ? i.id('intentions') : ''
+  return { Op, Intention: { ...i.intention(), ID } }
+}
+
+/** Also the operations that only RPC offers. */
+function operation(i: Inputs): TxnOp {
+  if (i.chance(0.75)) return i.operation()
+  if (i.chance(0.3)) return { ...NO_OP, Session: { Verb: 'delete', Session: aSession({ ID: i.id('sessions') }) } }
+  const { Op, Intention } = intentionRequest(i)
+  return { ...NO_OP, Intention: { Op, Intention: { ...Intention, ID: Intention.ID || fixedUuid(4) } } }
+}
+
+export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
+  'ACL.BootstrapTokens': none,
+  'ACL.TokenRead': (i) => ({ TokenID: OTHER_ACCESSOR, TokenIDType: 'accessor', Expanded: i.chance(0.5) }),
+  'ACL.TokenSet': token,
+  'ACL.TokenClone': token,
+  'ACL.TokenDelete': () => ({ TokenID: OTHER_ACCESSOR }),
+  'ACL.TokenList': () => ({ IncludeGlobal: true, IncludeLocal: true }),
+  'ACL.TokenBatchRead': () => ({ AccessorIDs: [OTHER_ACCESSOR] }),
+  'ACL.PolicyRead': (i) => ({ PolicyID: i.id('policies') }),
+  'ACL.PolicySet': (i) => ({ Policy: { ID: i.id('policies'), Name: 'other', Rules: '' } as AclPolicy }),
+  'ACL.PolicyDelete': (i) => ({ PolicyID: i.id('policies') }),
+  'ACL.PolicyList': none,
+  'ACL.PolicyBatchRead': policies,
+  'ACL.PolicyResolve': policies,
+  'ACL.RoleRead': (i) => ({ RoleID: i.id('roles') }),
+  'ACL.RoleSet': (i) => ({ Role: { ID: i.id('roles'), Name: 'changed' } as AclRole }),
+  'ACL.RoleDelete': (i) => ({ RoleID: i.id('roles') }),
+  'ACL.RoleList': none,
+  'ACL.RoleBatchRead': roles,
+  'ACL.RoleResolve': roles,
+  'ACL.BindingRuleRead': () => ({ BindingRuleID: fixedUuid(3) }),
+  'ACL.BindingRuleSet': () => ({ BindingRule: { AuthMethod: 'other' } as AclBindingRule }),
+  'ACL.BindingRuleDelete': () => ({ BindingRuleID: fixedUuid(3) }),
+  'ACL.BindingRuleList': none,
+  'ACL.AuthMethodRead': () => ({ AuthMethodName: 'other' }),
+  'ACL.AuthMethodSet': () => ({ AuthMethod: { Name: 'other', Type: 'jwt' } as AclAuthMethod }),
+  'ACL.AuthMethodDelete': () => ({ AuthMethodName: 'other' }),
+  'ACL.AuthMethodList': none,
+  'ACL.Authorize': (i) => ({ Requests: [{ Resource: 'node', Segment: i.node(), Access: 'write' }] }),
+  'ACL.Login': () => ({ Auth: { ...login, BearerToken: 'none' } }),
+  'ACL.Logout': none,
+  'ACL.OIDCAuthURL': () => ({ Auth: { ...login, RedirectURI: '' } }),
+  'ACL.OIDCCallback': () => ({ Auth: { ...login, State: 'none', Code: 'none' } }),
+  'ACL.ReplicationStatus': none,
+  'ACL.WatchChanges': () => ({ After: -1 }),
+
+  'KVS.Apply': (i) => {
+    const Op = i.pick(['set', 'cas', 'delete', 'delete-tree', 'lock', 'unlock'] as const)
+    return { Op, DirEnt: anEntry({ Key: Op === 'delete-tree' ? i.prefix() : i.key(), Session: i.id('sessions') }) }
+  },
+  'KVS.Get': (i) => ({ Key: i.key() }),
+  'KVS.List': (i) => ({ Key: i.prefix() }),
+  'KVS.ListKeys': (i) => ({ Prefix: i.prefix(), Seperator: i.pick(['', '/']) }),
+
+  'Catalog.Register': (i) => i.registration(),
+  'Catalog.Deregister': (i) => i.deregistration(),
+  'Catalog.ListDatacenters': none,
+  'Catalog.ListNodes': (i) => i.selection('Meta.k'),
+  'Catalog.ListServices': (i) => i.selection('ServiceMeta.k', 'NodeMeta.k'),
+  'Catalog.ServiceNodes': (i) => ({
+    ...{ ServiceName: i.service(), ...i.selection('ServiceMeta.k', 'NodeMeta.k'), ...i.tags() },
+    ...i.pick([{}, { Connect: true }, { ServiceAddress: i.content() }]),
+  }),
+  'Catalog.NodeServices': nodeServices,
+  'Catalog.NodeServiceList': nodeServices,
+  'Catalog.VirtualIPForService': (i) => ({ ServiceName: i.service() }),
+  'Catalog.GatewayServices': byGateway,
+
+  'Health.ChecksInState': (i) => ({ State: i.pick(['any', i.status()]), ...i.selection('Output') }),
+  'Health.NodeChecks': (i) => ({ Node: i.node(), Filter: i.filter('Output') }),
+  'Health.ServiceChecks': (i) => ({ ServiceName: i.service(), ...i.selection('Output') }),
+  'Health.ServiceNodes': (i) => ({
+    ...{ ServiceName: i.service(), ...i.selection('Service.Meta.k', 'Node.Meta.k', 'Checks.Output'), ...i.tags() },
+    ...i.pick([{}, { Connect: true }, { Ingress: true }]),
+  }),
+
+  'Session.Apply': (i) =>
+    i.chance(0.7)
+      ? { Op: 'create', Session: i.session() }
+      : { Op: 'destroy', Session: { ...i.session(), ID: i.id('sessions') } },
+  'Session.Get': bySession,
+  'Session.List': none,
+  'Session.NodeSessions': byNode,
+  'Session.Renew': bySession,
+
+  'Status.Ping': none,
+  'Status.Leader': none,
+  'Status.Peers': none,
+  'Status.RaftStats': none,
+
+  'ConfigEntry.Apply': (i) => ({ Op: 'upsert', Entry: i.entry() }),
+  'ConfigEntry.Delete': (i) => ({ Op: 'delete', Entry: i.entry() }),
+  'ConfigEntry.Get': (i) => ({ Kind: i.entryKind(), Name: i.service() }),
+  'ConfigEntry.List': (i) => ({ Kind: i.entryKind(), Filter: i.filter('Meta.k') }),
+  'ConfigEntry.ListAll': (i) => ({ Kinds: [i.entryKind(), 'terminating-gateway'] }),
+  'ConfigEntry.ResolveServiceConfig': (i) => ({ Name: i.service() }),
+  'DiscoveryChain.Get': (i) => ({ Name: i.service() }),
+
+  'Intention.Apply': intentionRequest,
+  'Intention.Get': (i) => (i.chance(0.5) ? { IntentionID: i.id('intentions') } : { Exact: i.intention() }),
+  'Intention.List': (i) => ({ Filter: i.filter('Description'), Legacy: i.chance(0.3) }),
+  'Intention.Match': (i) => match(i, i.service()),
+  'Intention.Check': (i) => ({ Check: { ...i.intention(), SourceType: 'consul' } }),
+
+  'ConnectCA.Roots': none,
+  'ConnectCA.ConfigurationGet': none,
+  'ConnectCA.ConfigurationSet': () => ({ Op: 'set-config', Config: null }) as Args<'ConnectCA.ConfigurationSet'>,
+  'ConnectCA.Sign': csr,
+  'ConnectCA.SignIntermediate': csr,
+  'AutoEncrypt.Sign': csr,
+  'AutoConfig.InitialConfiguration': (i) => byNode(i) as Args<'AutoConfig.InitialConfiguration'>,
+
+  'Peering.List': none,
+  'Peering.Read': () => ({ Name: 'other' }),
+  'Peering.Delete': () => ({ Name: 'other' }),
+
+  'FederationState.Apply': () => {
+    const indexes = { PrimaryModifyIndex: 0, CreateIndex: 0, ModifyIndex: 0 }
+    return { Op: 'upsert', State: { Datacenter: 'dc2', MeshGateways: null, UpdatedAt: ZERO_TIME, ...indexes } }
+  },
+  'FederationState.Get': () => ({ Datacenter: 'dc1' }),
+  'FederationState.List': none,
+  'FederationState.ListMeshGateways': none,
+
+  'Coordinate.ListDatacenters': none,
+  'Coordinate.Update': (i) => ({ Node: i.node(), Coord: COORDINATE }),
+  'Coordinate.ListNodes': none,
+  'Coordinate.Node': byNode,
+
+  'Operator.RaftGetConfiguration': none,
+  'Operator.RaftRemovePeerByAddress': () => ({ Address: 'none', ID: '' }),
+  'Operator.RaftRemovePeerByID': () => ({ Address: '', ID: 'none' }),
+  'Operator.AutopilotGetConfiguration': none,
+  'Operator.AutopilotSetConfiguration': () =>
+    ({ Config: {}, CAS: false }) as Args<'Operator.AutopilotSetConfiguration'>,
+  'Operator.ServerHealth': none,
+  'Operator.AutopilotState': none,
+  'Operator.TransferLeader': () => ({ ID: 'none' }),
+  'Operator.Usage': none,
+
+  'Txn.Apply': (i) => ({ Ops: i.some(3, () => operation(i)) }),
+  'Txn.Read': (i) => ({ Ops: i.some(2, () => i.operation('get')) }),
+
+  'PreparedQuery.Apply': (i) => {
+    const Op = i.pick(['create', 'update', 'delete'] as const)
+    return { Op, Query: { ...i.query(), ID: Op === 'create' ? '' : i.id('queries') } }
+  },
+  'PreparedQuery.Get': (i) => ({ QueryID: i.id('queries') }),
+  'PreparedQuery.List': none,
+  'PreparedQuery.Explain': byQueryName,
+  'PreparedQuery.Execute': byQueryName,
+  'PreparedQuery.ExecuteRemote': (i) => ({ Query: i.query() }),
+
+  'Internal.AssignManualServiceVIPs': (i) => ({ Service: i.service(), ManualVIPs: ['127.0.0.7'] }),
+  'Internal.EventFire': (i) => ({ Name: i.recased(i.pick(EVENTS)), Payload: null }),
+  'Internal.KeyringOperation': () => ({ Operation: 'list' }) as Args<'Internal.KeyringOperation'>,
+  'Internal.NodeInfo': byNode,
+  'Internal.NodeDump': (i) => ({ Filter: i.filter('Meta.k', 'Services.Meta.k', 'Checks.Output') }),
+  'Internal.ServiceDump': (i) => ({ Filter: i.filter('Service.Meta.k', 'Node.Meta.k') }),
+  'Internal.CatalogOverview': none,
+  'Internal.GatewayIntentions': (i) => match(i, i.gateway()),
+  'Internal.ServiceTopology': (i) => ({ ServiceName: i.service(), ServiceKind: '' }),
+  'Internal.GatewayServiceDump': byGateway,
+}

@@ -1,0 +1,111 @@
+/** What operators ask of a cluster, answered by the leader whichever server is asked. */
+import assert from 'node:assert/strict'
+import { connect as connectHttp2 } from 'node:http2'
+import { connect } from 'node:net'
+import { buffer } from 'node:stream/consumers'
+import { after, before, suite, test } from 'node:test'
+import { alsoByGrpc } from '../../../src/agent/rpc/grpc-calls.ts'
+import { UnknownMethod } from '../../../src/agent/rpc/pool.ts'
+import { makeLog } from '../../../src/base/log.ts'
+import { nodeHost } from '../../../src/host/node.ts'
+import { type Cluster, startCluster } from '../../support/servers.ts'
+
+suite('operators of a cluster', { timeout: 200_000 }, () => {
+  let cluster: Cluster
+  before(async () => {
+    cluster = await startCluster(3, { disk: false })
+    const [first, ...others] = cluster.members
+    const address = first!.running!.backend.self.members('lan')[0]!
+    for (const other of others) await other.running!.backend.self.join(`127.0.0.1:${address.Port}`, 'lan')
+    await cluster.leader()
+  })
+  after(() => cluster.stop())
+
+  const follower = async () => {
+    const leader = await cluster.leader()
+    return cluster.members.find((member) => member !== leader)!
+  }
+
+  test('the state of autopilot names every server, and Raft`s members how far they are', async () => {
+    const asked = await follower()
+    await cluster.until('all servers are healthy', async () => {
+      const state = await asked.call('Operator.AutopilotState', {}).catch(() => undefined)
+      return state?.Healthy === true && Object.keys(state.Servers ?? {}).length === 3
+    })
+    const { Leader, Voters, Servers } = await asked.call('Operator.AutopilotState', {})
+    const leader = await cluster.leader()
+    assert.deepEqual([Leader, Voters![0], Voters!.length], [leader.id, leader.id, 3])
+    assert.deepEqual(
+      Object.values(Servers!)
+        .map(({ Server }) => Server.Name)
+        .sort(),
+      ['server-1', 'server-2', 'server-3'],
+    )
+    const { Servers: peers } = await asked.call('Operator.RaftGetConfiguration', {})
+    assert.equal(peers!.length, 3)
+    for (const { LastIndex } of peers!) assert.ok(LastIndex! > 0)
+  })
+
+  test('usage counts what is in the catalog', async () => {
+    const { Usage, Index } = await (await follower()).call('Operator.Usage', { Datacenter: 'dc1', Global: true })
+    assert.deepEqual(Object.keys(Usage), ['dc1'])
+    assert.ok(Index > 0)
+    assert.ok(Usage.dc1!.Nodes >= 1)
+  })
+
+  test('leadership goes to the server that is named, asked of any', async () => {
+    const asked = await follower()
+    const before = await cluster.leader()
+    const next = cluster.members.find((member) => member !== before && member !== asked)!
+    await assert.rejects(
+      asked.call('Operator.TransferLeader', { ID: 'nobody' }),
+      /Could not find address for server id nobody/,
+    )
+    await assert.rejects(
+      asked.call('Operator.TransferLeader', { ID: before.id }),
+      /cannot transfer leadership to itself/,
+    )
+    assert.deepEqual(await asked.call('Operator.TransferLeader', { ID: next.id }), { Success: true })
+    await cluster.until('the named server leads', () => next.leads())
+  })
+
+  test("OperatorService.TransferLeader, as Consul's agents call it, is forwarded to the leader", async () => {
+    const target = await follower()
+    const session = connectHttp2('http://consul', {
+      createConnection() {
+        const socket = connect(Number(target.address.split(':')[1]), '127.0.0.1')
+        socket.write(Uint8Array.of(8))
+        return socket
+      },
+    })
+    try {
+      const stream = session.request({
+        ...{ ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' },
+        ':path': '/hashicorp.consul.internal.operator.OperatorService/TransferLeader',
+      })
+      stream.end(Buffer.concat([Buffer.of(0, 0, 0, 0, 38, 0x0a, 36), Buffer.from(target.id)]))
+      assert.deepEqual([...(await buffer(stream))], [0, 0, 0, 0, 2, 0x08, 1])
+    } finally {
+      session.destroy()
+    }
+    await cluster.until('the named server leads', () => target.leads())
+  })
+
+  test('a server without the RPC method, as Consul is, is called by gRPC', async () => {
+    const target = await follower()
+    const withoutMethod = { call: () => Promise.reject(new UnknownMethod('refused')), drop() {}, stop() {} }
+    const pool = alsoByGrpc(
+      withoutMethod,
+      nodeHost(
+        makeLog(
+          'test',
+          () => {},
+          () => 'error',
+        ),
+      ),
+    )
+    const reply = await pool.call(target.address, 'Operator.TransferLeader', { ID: target.id })
+    assert.equal(reply.Success, true)
+    await cluster.until('the named server leads', () => target.leads())
+  })
+})

@@ -1,0 +1,85 @@
+/**
+ * Data directories as each format has them (testdata/data-layout-*.json.br: files by name, in base64) open whole. They hold
+ * a snapshot and log entries behind it; from format 2 on also a service that was registered with the agent. Formats 1 and 2
+ * have the state's rows in a file of their own, which goes.
+ */
+import assert from 'node:assert/strict'
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { test } from 'node:test'
+import { brotliDecompressSync } from 'node:zlib'
+import { startAgentProcess } from '../../support/process.ts'
+
+function unpack(format: string, folder: string): void {
+  const packed = readFileSync(new URL(`testdata/data-layout-${format}.json.br`, import.meta.url))
+  const files = JSON.parse(brotliDecompressSync(packed).toString()) as Record<string, string>
+  for (const [name, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(folder, name)), { recursive: true })
+    const bytes = Buffer.from(content, 'base64')
+    const isReport = name.startsWith('checks/state/') && bytes[0] === '{'.charCodeAt(0)
+    writeFileSync(join(folder, name), isReport ? inTime(bytes) : bytes)
+  }
+}
+
+/** The last report of a TTL check counts for a while only: here it came in just now. */
+function inTime(report: Buffer): string {
+  return JSON.stringify({ ...JSON.parse(report.toString()), Expires: Math.floor(Date.now() / 1000) + 3600 })
+}
+
+/** Of the directory that is encrypted. */
+const KEY = Buffer.alloc(32, 3).toString('base64')
+
+for (const format of ['1', '2', '3', '3-encrypted']) {
+  test(`entries, intentions and all else of format ${format} are there again`, async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'proconsul-stored-'))
+    unpack(format, folder)
+    const keyFile = join(folder, 'key')
+    writeFileSync(keyFile, KEY)
+    const agent = await startAgentProcess([
+      ...['-server', '-bootstrap', '-bind=127.0.0.1', '-node=stored', `-data-dir=${folder}`, '-log-level=err'],
+      ...(format === '3-encrypted' ? [`-hcl=proconsul { encryption { key_file = "${keyFile}" } }`] : []),
+    ])
+    try {
+      const get = async (path: string) => JSON.parse((await agent.http('GET', path)).body)
+      assert.deepEqual(
+        (await get('/v1/kv/?recurse')).map(({ Key }: { Key: string }) => Key),
+        ['a', 'b'],
+      )
+      const defaults = await get('/v1/config/service-defaults/web')
+      assert.deepEqual([defaults.Protocol, defaults.Meta, defaults.TransparentProxy], ['http', { a: 'b' }, {}])
+      const { Chain } = await get('/v1/discovery-chain/web')
+      assert.equal(Chain.StartNode, 'router:web.default.default')
+      const behind = await get('/v1/catalog/gateway-services/in')
+      assert.deepEqual(
+        behind.map(({ Service }: { Service: { Name: string } }) => Service.Name),
+        // There the gateway leads to "*": to what is in the mesh, and nothing is.
+        format === '1' ? [] : ['web'],
+      )
+      assert.equal((await get('/v1/config/ingress-gateway/in')).Listeners.length, 1)
+      const intentions = await get('/v1/connect/intentions')
+      assert.deepEqual(
+        intentions.map(({ SourceName, DestinationName }: Record<string, string>) => [SourceName, DestinationName]),
+        [['api', 'web'], ...(format === '1' ? [] : [['web', 'cache']]), ['web', 'db'], ['*', 'web']],
+      )
+      // By their names and IDs, and changed by both.
+      const { ID, Meta } = await get('/v1/connect/intentions/exact?source=api&destination=web')
+      assert.deepEqual([ID, Meta], [intentions[0].ID, { k: 'v' }])
+      const path = '/v1/connect/intentions/exact?source=api&destination=web'
+      assert.equal((await agent.http('PUT', path, '{"Action":"allow"}')).body.trim(), 'true')
+      assert.equal((await get(`/v1/connect/intentions/${ID}`)).Action, 'allow')
+      const checks = Object.values(await get('/v1/agent/checks')) as { Status: string; Output: string }[]
+      assert.deepEqual(
+        checks.map(({ Status, Output }) => [Status, Output]),
+        format === '1' ? [] : [['passing', 'fine']],
+      )
+      assert.deepEqual(
+        readdirSync(join(folder, 'raft')).filter((name) => name.startsWith('state')),
+        [],
+      )
+    } finally {
+      await agent.kill()
+      rmSync(folder, { recursive: true })
+    }
+  })
+}

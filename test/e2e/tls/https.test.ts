@@ -1,0 +1,234 @@
+/**
+ * One agent that speaks TLS, as a process: HTTPS with both versions of HTTP and client certificates, what plain clients and
+ * those that hang are told, certificates that are renewed while it runs, and the servers' port when it refuses what is plain.
+ */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { X509Certificate } from 'node:crypto'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { connect as connectHttp2 } from 'node:http2'
+import { createServer, request } from 'node:https'
+import { type AddressInfo, connect, type Socket } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { after, before, suite, test } from 'node:test'
+import { type ConnectionOptions, connect as connectTls, type TLSSocket } from 'node:tls'
+import { promisify } from 'node:util'
+import { type Authority, makeAuthority, type Pair, serverNames, writeAll } from '../../support/certificates.ts'
+import { type AgentProcess, freePorts, runCommand, startAgentProcess } from '../../support/process.ts'
+
+const HOST = '127.0.0.1'
+
+suite('an agent that speaks TLS', { timeout: 120_000 }, () => {
+  const folder = mkdtempSync(join(tmpdir(), 'proconsul-tls-'))
+  let authority: Authority
+  let own: Pair
+  let agent: AgentProcess
+  let https = 0
+  before(async () => {
+    authority = await makeAuthority()
+    own = await authority.issue(serverNames())
+    const { ca, cert, key } = writeAll(folder, { ca: authority.cert, cert: own.cert, key: own.key })
+    https = (await freePorts()).http
+    const settings = {
+      data_dir: folder,
+      addresses: { https: `127.0.0.1 unix://${join(folder, 'https.sock')}` },
+      ports: { https, grpc_tls: -1 },
+      limits: { https_handshake_timeout: '300ms', rpc_handshake_timeout: '300ms' },
+      tls: {
+        defaults: { ca_file: ca, cert_file: cert, key_file: key, verify_incoming: true, verify_outgoing: true },
+        https: { verify_incoming: false },
+        internal_rpc: { verify_server_hostname: true },
+      },
+      enable_agent_tls_for_checks: true,
+      server_name: 'checked.example',
+    }
+    writeFileSync(join(folder, 'agent.json'), JSON.stringify(settings))
+    agent = await startAgentProcess(['-dev', '-node=x', `-config-file=${join(folder, 'agent.json')}`])
+  })
+  after(async () => {
+    await agent?.kill()
+    rmSync(folder, { recursive: true })
+  })
+
+  const trusting = (more: object = {}) => ({ host: HOST, port: https, ca: authority.cert, ...more })
+
+  /** Over HTTP/1.1, on a connection of its own. */
+  function ask(method: string, path: string, body?: Uint8Array): Promise<{ status: number; body: string }> {
+    return new Promise((done, fail) => {
+      const call = request({ ...trusting(), method, path, agent: false }, (response) => {
+        text(response).then((body) => done({ status: response.statusCode!, body }), fail)
+      })
+      call.on('error', fail).end(body)
+    })
+  }
+
+  test('answers over HTTP/2 and HTTP/1.1 alike', async () => {
+    const big = Buffer.alloc(500_000, 'x')
+    const session = connectHttp2(`https://${HOST}:${https}`, { ca: authority.cert })
+    const call = async (method: string, path: string, body?: Uint8Array) => {
+      const stream = session.request({ ':method': method, ':path': path })
+      let status = 0
+      stream.on('response', (headers) => {
+        status = Number(headers[':status'])
+      })
+      stream.end(body)
+      const answer = await text(stream)
+      return { status, body: answer }
+    }
+    try {
+      assert.deepEqual(await call('PUT', '/v1/kv/a', big), { status: 200, body: 'true\n' })
+      assert.equal((await ask('GET', '/v1/kv/a?raw')).body, String(big))
+      assert.deepEqual(await ask('PUT', '/v1/kv/b', Buffer.from('b')), { status: 200, body: 'true\n' })
+      const answers = await Promise.all(Array.from({ length: 100 }, () => call('GET', '/v1/kv/b?raw')))
+      assert.ok(answers.every(({ status, body }) => status === 200 && body === 'b'))
+      assert.equal((await call('PUT', '/v1/kv/c', Buffer.alloc(600_000))).status, 413)
+      assert.equal((await call('GET', '/v1/kv/c')).status, 404)
+      // A query that waits holds up none of the others on the connection.
+      const { ModifyIndex } = (JSON.parse((await call('GET', '/v1/kv/b')).body) as [{ ModifyIndex: number }])[0]
+      const waiting = call('GET', `/v1/kv/b?raw&index=${ModifyIndex}`)
+      await call('PUT', '/v1/kv/b', Buffer.from('changed'))
+      assert.equal((await waiting).body, 'changed')
+    } finally {
+      session.destroy()
+    }
+  })
+
+  test('answers on a unix socket, too', async () => {
+    const plain = connect(join(folder, 'https.sock'))
+    const socket = connectTls({ socket: plain, ca: authority.cert, servername: 'localhost' })
+    socket.write('GET /v1/status/leader HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n')
+    assert.match(await text(socket), /^HTTP\/1\.1 200 OK[\s\S]*"127\.0\.0\.1:\d+"/)
+  })
+
+  test('tells plain clients what they meet, and closes those that hang', async () => {
+    const heard = async (port: number, said: string) => {
+      const socket = connect(port, HOST).on('error', () => {})
+      socket.write(said)
+      return text(socket).catch(() => '')
+    }
+    assert.match(
+      await heard(https, 'GET /v1/status/leader HTTP/1.1\r\nHost: a\r\n\r\n'),
+      /^HTTP\/1\.0 400 .*HTTPS server\.\n$/s,
+    )
+    const [nothing, half] = [await heard(https, ''), await heard(https, '\x16\x03\x01')]
+    assert.deepEqual([nothing, half], ['', ''])
+    assert.equal(await heard(agent.ports.server, '\x03\x16\x03\x01'), '')
+    // The handshake alone is not enough either.
+    const idle = connectTls(trusting()).on('error', () => {})
+    assert.equal(await text(idle), '')
+    assert.equal((await ask('GET', '/v1/status/leader')).status, 200)
+  })
+
+  /** What the servers' port says to a ping, after these bytes; '' when it hangs up. */
+  async function pinged(first: number[], tls?: ConnectionOptions): Promise<string> {
+    const plain = connect(agent.ports.server, HOST).on('error', () => {})
+    let socket: Socket = plain
+    if (tls !== undefined) {
+      if (first.length > 0) plain.write(Uint8Array.from(first))
+      socket = connectTls({ ca: authority.cert, servername: 'server.dc1.consul', ...tls, socket: plain })
+      socket.on('error', () => {})
+      plain.on('close', () => socket.destroy())
+    }
+    const ping = Buffer.from('\x00\x82\xadServiceMethod\xabStatus.Ping\xa3Seq\x01\x80', 'latin1')
+    socket.write(tls?.ALPNProtocols === undefined ? ping : ping.subarray(1))
+    return new Promise((done) => {
+      socket.once('data', (data) => {
+        plain.destroy()
+        done(String(data))
+      })
+      socket.once('close', () => done(''))
+    })
+  }
+
+  test('lets onto the port of the servers whom the authority has certified, by either way into TLS', async () => {
+    const { cert, key } = await authority.issue({ names: ['client.dc1.consul'] })
+    assert.equal(await pinged([]), '')
+    assert.match(agent.output(), /Non-TLS connection attempted with VerifyIncoming set/)
+    assert.match(await pinged([3], { cert, key }), /Status\.Ping/)
+    assert.match(await pinged([], { cert, key, ALPNProtocols: ['consul/rpc-single'] }), /Status\.Ping/)
+    assert.equal(await pinged([3], {}), '')
+    const stranger = await (await makeAuthority()).issue()
+    assert.equal(await pinged([3], stranger), '')
+    await agent.printed(/TLS handshake failed: protocol=RPC conn=.*peer did not return a certificate/)
+    await agent.printed(/TLS handshake failed: protocol=RPC conn=.*unknown authority.* subject=somebody issuer=/)
+  })
+
+  test('logs why an HTTPS client gave up', async () => {
+    const socket = connectTls(trusting({ ALPNProtocols: ['unknown'] }))
+    await assert.rejects(text(socket))
+    await agent.printed(/TLS handshake failed: protocol=HTTPS conn=.*from=127\.0\.0\.1.*no application protocol/)
+  })
+
+  test('shows its certificate to what it checks, and trusts its own authorities', async () => {
+    const checked = await authority.issue({ names: ['checked.example'], uses: ['server'] })
+    const server = createServer({ ...checked, ca: authority.cert, requestCert: true }, (call, answer) => {
+      answer.end((call.socket as TLSSocket).getPeerX509Certificate()?.serialNumber ?? 'nobody')
+    })
+    await new Promise<void>((done) => server.listen(0, HOST, done))
+    const { port } = server.address() as AddressInfo
+    try {
+      const check = { ID: 'tls', Name: 'tls', HTTP: `https://${HOST}:${port}/`, Interval: '50ms' }
+      assert.equal((await agent.http('PUT', '/v1/agent/check/register', JSON.stringify(check))).status, 200)
+      const output = async () => {
+        const checks = JSON.parse((await agent.http('GET', '/v1/agent/checks')).body) as Record<
+          string,
+          { Output: string }
+        >
+        return checks.tls!.Output
+      }
+      while ((await output()) === '') await new Promise((done) => setTimeout(done, 20))
+      assert.match(await output(), new RegExp(`200 OK Output: ${new X509Certificate(own.cert).serialNumber}$`))
+    } finally {
+      server.close()
+    }
+  })
+
+  test('tells a certificate of openssl and curl, where they are', async (t) => {
+    const run = promisify(execFile)
+    const ca = join(folder, 'ca.pem')
+    const { stdout } = await run('curl', ['-sS', '--cacert', ca, `https://${HOST}:${https}/v1/status/leader`]).catch(
+      (error: NodeJS.ErrnoException) => {
+        if (error.code !== 'ENOENT') throw error
+        t.skip('there is no curl')
+        return { stdout: '' }
+      },
+    )
+    if (stdout === '') return
+    assert.equal(JSON.parse(stdout), `${HOST}:${agent.ports.server}`)
+    const args = ['s_client', '-connect', `${HOST}:${https}`, '-CAfile', ca, '-verify_return_error', '-alpn', 'h2']
+    const shown = run('openssl', args)
+    shown.child.stdin?.end()
+    assert.match((await shown).stdout, /ALPN protocol: h2[\s\S]*Verify(?: return code|cation): (?:0 )?\(?[oO][kK]/)
+  })
+
+  test('takes up a renewed certificate at a reload, for new connections alone, and none that is broken', async () => {
+    const serial = async () => {
+      const socket = connectTls(trusting())
+      await new Promise((done, fail) => socket.once('secureConnect', done).once('error', fail))
+      const { serialNumber } = socket.getPeerX509Certificate()!
+      return { socket, serialNumber }
+    }
+    const session = connectHttp2(`https://${HOST}:${https}`, { ca: authority.cert })
+    const leader = () => text(session.request({ ':path': '/v1/status/leader' }))
+    await leader()
+    const before = await serial()
+    const renewed = await authority.issue(serverNames())
+    writeAll(folder, { cert: renewed.cert })
+    const refused = await agent.http('PUT', '/v1/agent/reload')
+    const { code, stderr } = await runCommand(['validate', join(folder, 'agent.json')])
+    assert.equal(code, 1)
+    assert.match(stderr, /key\.pem: this is not the key of the certificate in /)
+    assert.match(`${refused.status} ${refused.body}`, /^500 .*key\.pem: this is not the key of the certificate in /s)
+    const same = await serial()
+    assert.equal(same.serialNumber, before.serialNumber)
+    writeAll(folder, { key: renewed.key })
+    assert.equal((await agent.http('PUT', '/v1/agent/reload')).status, 200)
+    const after = await serial()
+    assert.notEqual(after.serialNumber, before.serialNumber)
+    assert.match(await leader(), /127/)
+    session.destroy()
+    for (const { socket } of [before, same, after]) socket.destroy()
+  })
+})

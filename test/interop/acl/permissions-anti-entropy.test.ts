@@ -1,0 +1,85 @@
+/**
+ * What an agent brings into the catalog of a secured datacenter, ours beside the real Consul 1.16.4: each service and check
+ * by the token that whoever registered it has shown, or else by the agent's own.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
+import type { AgentProcess } from '../../support/process.ts'
+import { MANAGEMENT } from './random-permissions.ts'
+import { startSecured } from './secured-agents.ts'
+
+const real = process.env.REAL_CONSUL_1_16
+const skip = real === undefined && 'it needs a real Consul 1.16.4, named by REAL_CONSUL_1_16'
+const SETTLE_MS = 20_000
+/** For what is not to happen. */
+const LATER_MS = 1_000
+
+const RULES: Record<string, string> = {
+  mine: 'service "mine" { policy = "write" }',
+  reads: 'service_prefix "" { policy = "read" }',
+  node: 'node "x" { policy = "write" }',
+}
+const secretOf = (name: string) => `55555555-5555-4555-8555-00000000000${Object.keys(RULES).indexOf(name)}`
+
+const accessorOf = (name: string) => secretOf(name).replaceAll('5', '7')
+
+/** By a token that may do everything. One that is named in the body counts for nothing. */
+const REGISTERED = [
+  { Name: 'mine', ID: 'by-its-own', Token: secretOf('mine'), Check: { TTL: '1h' } },
+  { Name: 'mine', ID: 'by-the-agent', Check: { TTL: '1h' } },
+  { Name: 'mine', ID: 'by-who-reads', Token: secretOf('reads') },
+  { Name: 'other', ID: 'by-anothers', Token: secretOf('mine') },
+  { Name: 'other', ID: 'by-none', Token: '66666666-6666-4666-8666-666666666666' },
+]
+
+async function inCatalog(agent: AgentProcess): Promise<string[]> {
+  const { body } = await agent.http('GET', '/v1/catalog/node/x', undefined, { 'X-Consul-Token': MANAGEMENT })
+  return Object.keys((JSON.parse(body) as { Services: Record<string, unknown> }).Services).sort()
+}
+
+async function run(agent: AgentProcess): Promise<unknown[]> {
+  const told: unknown[] = []
+  const ask = async (method: string, path: string, body?: unknown, token = MANAGEMENT) => {
+    const answer = await agent.http(method, path, body === undefined ? body : JSON.stringify(body), {
+      'X-Consul-Token': token,
+    })
+    told.push([method, path, answer.status, answer.status === 200 ? '' : answer.body])
+  }
+  for (const [Name, Rules] of Object.entries(RULES)) {
+    await ask('PUT', '/v1/acl/policy', { Name, Rules })
+    await ask('PUT', '/v1/acl/token', { AccessorID: accessorOf(Name), SecretID: secretOf(Name), Policies: [{ Name }] })
+  }
+  for (const each of REGISTERED) await ask('PUT', '/v1/agent/service/register', each)
+  // By the token of the request, where the body names none.
+  await ask('PUT', '/v1/agent/service/register', { Name: 'mine', ID: 'by-the-asker' }, secretOf('mine'))
+  await ask('PUT', '/v1/agent/check/register', { Name: 'of the node', TTL: '1h' }, secretOf('node'))
+  await ask('PUT', '/v1/agent/check/register', { Name: 'not allowed', TTL: '1h' }, secretOf('mine'))
+  const wanted = ['by-the-asker', 'consul', ...REGISTERED.map(({ ID }) => ID)].sort()
+  const until = Date.now() + SETTLE_MS
+  while ((await inCatalog(agent)).join() !== wanted.join() && Date.now() < until) await delay(50)
+  told.push(await inCatalog(agent))
+  // Taken away by whom it belongs to, and by one who may not.
+  await ask('PUT', '/v1/agent/service/deregister/by-its-own', undefined, secretOf('reads'))
+  await ask('PUT', '/v1/agent/service/deregister/by-its-own', undefined, secretOf('mine'))
+  while ((await inCatalog(agent)).includes('by-its-own') && Date.now() < until) await delay(50)
+  told.push(await inCatalog(agent))
+  // The token that it came by is gone when it shall go.
+  await ask('DELETE', `/v1/acl/token/${accessorOf('mine')}`)
+  await ask('PUT', '/v1/agent/service/deregister/by-the-asker')
+  await ask('PUT', '/v1/agent/service/deregister/by-the-agent')
+  while ((await inCatalog(agent)).includes('by-the-agent') && Date.now() < until) await delay(50)
+  await delay(LATER_MS)
+  told.push(await inCatalog(agent))
+  return told
+}
+
+test('services and checks reach the catalog by their tokens', { skip }, async () => {
+  const agents = await startSecured('deny', real)
+  try {
+    const [ours, theirs] = await Promise.all(agents.map(run))
+    assert.deepEqual(ours, theirs)
+  } finally {
+    await Promise.all(agents.map((agent) => agent.kill()))
+  }
+})

@@ -1,0 +1,77 @@
+/**
+ * What DNS tells in a secured datacenter, ours beside the real Consul 1.16.4: whoever asks shows no token, so that the agent's
+ * own counts. It is given one generated token after the other, and asked the same each time.
+ *
+ * Recorded and compared as permissions.test.ts says.
+ */
+import assert from 'node:assert/strict'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { suite, test } from 'node:test'
+import { brotliCompressSync, brotliDecompressSync } from 'node:zlib'
+import { describeAnswer, parseQuestion } from '../../../src/serve/dns-questions.testing.ts'
+import { askOver } from '../../support/dns-bytes.ts'
+import { put } from '../harness/request-table.ts'
+import { Live } from '../harness/targets.ts'
+import { MANAGEMENT, randomPermissions, SECRETS } from './random-permissions.ts'
+import { startSecured } from './secured-agents.ts'
+
+const real = process.env.REAL_CONSUL_1_16
+const records = process.env.INTEROP_RECORD === 'permissions'
+const SEED = 1
+
+const NAMES = [
+  ...['api', 'api-db', 'web', 'gate', 'consul', 'none'].map((name) => `${name}.service.consul.`),
+  ...['web.connect.consul.', 'api.connect.consul.', 'door.ingress.consul.'],
+  ...['x', 'n-a', 'n-b', 'n-ab'].map((name) => `${name}.node.consul.`),
+  ...['q-a', 'q-b', 'qq', 'tpl-web'].map((name) => `${name}.query.consul.`),
+]
+const QUESTIONS = [
+  ...NAMES.flatMap((name) => ['A', 'SRV'].map((type) => parseQuestion(`${name} ${type} edns=4096`))),
+  parseQuestion('3.0.0.10.in-addr.arpa. PTR'),
+  parseQuestion('9.0.0.10.in-addr.arpa. PTR'),
+]
+
+/** What there is, or that there is nothing: who speaks for that, and with what besides, is compared elsewhere. */
+function told(answer: Uint8Array | undefined, port: number): string {
+  const lines = describeAnswer(answer, false).filter((line) => /^(answers|id|no answer|unreadable)/.test(line))
+  return lines.join(', ').replaceAll(` ${port} `, ' <server> ')
+}
+
+suite('DNS by the rights of the agent', () => {
+  for (const otherwise of ['allow', 'deny'] as const) {
+    const path = join(import.meta.dirname, '../testdata/consul-1.16.4', `permissions-dns-${otherwise}.json.br`)
+    const skip = real === undefined && !existsSync(path) && 'not recorded: it needs the real Consul'
+    test(`answers alike where the default is to ${otherwise}`, { skip }, async () => {
+      const agents = await startSecured(otherwise, real)
+      try {
+        const [ours, live] = await Promise.all(
+          agents.map(async (agent) => {
+            const side = new Live(agent, 'server', MANAGEMENT)
+            await side.settle()
+            for (const request of randomPermissions(SEED, 0)) await side.ask(request)
+            const answers: string[] = []
+            for (const token of ['', MANAGEMENT, ...SECRETS]) {
+              const headers = { 'X-Consul-Token': MANAGEMENT }
+              await side.ask(put('/v1/agent/token/default', { Token: token }, { headers }))
+              for (const question of QUESTIONS) {
+                const answer = await askOver(`127.0.0.1:${agent.ports.dns}`, question)
+                answers.push(`${question.line} by ${token}: ${told(answer, agent.ports.server)}`)
+              }
+            }
+            side.close()
+            return answers
+          }),
+        )
+        const theirs = live ?? (JSON.parse(brotliDecompressSync(readFileSync(path)).toString()) as string[])
+        if (records) writeFileSync(path, brotliCompressSync(JSON.stringify(theirs)))
+        const different = ours!.flatMap((answer, i) =>
+          answer === theirs[i] ? [] : [`${answer}\n-- theirs\n${theirs[i]}`],
+        )
+        assert.equal(different.length, 0, `${different.length} of ${ours!.length} differ:\n${different.join('\n')}`)
+      } finally {
+        await Promise.all(agents.map((agent) => agent.kill()))
+      }
+    })
+  }
+})

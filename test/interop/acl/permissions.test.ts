@@ -1,0 +1,74 @@
+/**
+ * What tokens may see and do, ours beside the real Consul 1.16.4: a datacenter with generated policies is asked thousands
+ * of things by generated tokens, once where rules that say nothing allow, and once where they deny.
+ *
+ * REAL_CONSUL_1_16 names the real one's binary; without it, ours is held against answers that were recorded. Record them
+ * anew when the requests change:
+ *
+ *     REAL_CONSUL_1_16=/path/to/consul INTEROP_RECORD=permissions node --conditions=proconsul-source --test test/interop/acl/permissions.test.ts
+ */
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import { makeRouter } from '../../../src/serve/http/framework/router.ts'
+import { DESCRIPTIONS } from '../../../src/serve/http/openapi/descriptions.ts'
+import { ROUTES } from '../../../src/serve/http/routes.ts'
+import { SideBySide } from '../harness/differential.ts'
+import type { Explained } from '../harness/known-differences.ts'
+import { Recording } from '../harness/recording.ts'
+import { EXPLAINED_PERMISSIONS, OWN_EXPLANATIONS } from './known-permission-differences.ts'
+import { MANAGEMENT, NOT_ASKED, NOT_THERE, randomPermissions } from './random-permissions.ts'
+import { startSecured } from './secured-agents.ts'
+
+const real = process.env.REAL_CONSUL_1_16
+const records = process.env.INTEROP_RECORD === 'permissions'
+/** INTEROP_SEED asks other random requests, INTEROP_COUNT another number of them. */
+const SEED = Number(process.env.INTEROP_SEED ?? 1)
+const COUNT = Number(process.env.INTEROP_COUNT ?? 3000)
+
+test('every endpoint is asked for, with rights and without', () => {
+  const router = makeRouter(ROUTES)
+  const asked = new Set(
+    randomPermissions(1, 3000)
+      .filter(({ headers }) => headers?.['X-Consul-Token'] !== MANAGEMENT)
+      .map(({ method, url }) => `${method} ${router.find(url.split('?')[0]!)?.pattern}`),
+  )
+  const all = ROUTES.flatMap(({ pattern }) =>
+    Object.keys(DESCRIPTIONS[pattern] ?? {}).map((method) => `${method} ${pattern}`),
+  )
+  const missing = all.filter((title) => !asked.has(title) && !NOT_THERE.test(title))
+  assert.deepEqual(missing.sort(), Object.keys(NOT_ASKED).sort())
+})
+
+suite('permissions side by side with the real Consul', () => {
+  const used = new Set<Explained>()
+  for (const otherwise of ['allow', 'deny'] as const) {
+    const table = `permissions-${otherwise}`
+    const requests = randomPermissions(SEED, COUNT)
+    const isRecorded = Recording.exists(table) && SEED === 1
+    const skip = real === undefined && !isRecorded && 'not recorded: it needs the real Consul'
+    test(`${requests.length} requests are answered alike where the default is to ${otherwise}`, { skip }, async () => {
+      const agents = await startSecured(otherwise, real)
+      try {
+        const [ours, live] = agents
+        const both = new SideBySide(ours!, live ?? Recording.of(table)!, EXPLAINED_PERMISSIONS, 'server', MANAGEMENT)
+        await both.begin()
+        const found = await both.differences(requests)
+        both.close()
+        for (const each of both.used) used.add(each)
+        if (records) both.record(table, requests)
+        assert.equal(found.length, 0, `${found.length} differ:\n${found.join('\n')}`)
+      } finally {
+        await Promise.all(agents.map((agent) => agent.kill()))
+      }
+    })
+  }
+
+  const whole = SEED === 1 && COUNT >= 3000 && (real !== undefined || Recording.exists('permissions-deny'))
+  test('every explanation explains something', { skip: !whole && 'not all was asked' }, () => {
+    const idle = OWN_EXPLANATIONS.filter((each) => !used.has(each))
+    assert.deepEqual(
+      idle.map(({ reason }) => reason),
+      [],
+    )
+  })
+})

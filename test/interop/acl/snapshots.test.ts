@@ -1,0 +1,126 @@
+/**
+ * Snapshots of secured datacenters, exchanged both ways: whoever had a right has it afterwards, at the other kind of server.
+ */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, suite, test } from 'node:test'
+import { runCommand } from '../../support/process.ts'
+import { type Kind, MANAGEMENT, missing, type SecuredAgent, secured } from '../../support/secured.ts'
+
+const PAIRS: [from: Kind, to: Kind][] = [
+  ['1.8.7', 'ours'],
+  ['ours', '1.8.7'],
+  ['1.16.4', 'ours'],
+  ['ours', '1.16.4'],
+]
+
+interface Token {
+  AccessorID: string
+  SecretID: string
+}
+
+for (const [from, to] of PAIRS) {
+  suite(`a secured state of ${from}, restored by ${to}`, { skip: missing(from, to), timeout: 200_000 }, () => {
+    const all = secured()
+    after(() => all.stop())
+
+    async function begin(kind: Kind, name: string): Promise<SecuredAgent> {
+      // With the mesh on, a state has addresses of services in it, which 1.8 cannot read.
+      const settings = to === '1.8.7' ? { connect: { enabled: false } } : {}
+      const server = await all.start({ kind, name, server: true, settings })
+      await all.until(
+        `${name} takes the first token`,
+        async () => (await server.ask('GET', '/v1/acl/tokens')).status === 200,
+      )
+      return server
+    }
+
+    async function snapshot(command: 'save' | 'restore', at: SecuredAgent): Promise<void> {
+      const args = [`-http-addr=127.0.0.1:${at.ports.http}`, `-token=${MANAGEMENT}`, join(all.folder, 'state.snap')]
+      const { code, stderr } = await runCommand(['snapshot', command, ...args])
+      assert.equal(code, 0, stderr)
+    }
+
+    test('keeps tokens, policies, roles, and what they allow', async () => {
+      const [first, second] = await Promise.all([begin(from, 'first'), begin(to, 'second')])
+      const policy = await first.must<{ ID: string }>('PUT', '/v1/acl/policy', {
+        Name: 'keys',
+        Rules: 'key_prefix "a/" { policy = "write" }',
+      })
+      const role = await first.must<{ ID: string }>('PUT', '/v1/acl/role', {
+        Name: 'role',
+        Policies: [{ ID: policy.ID }],
+        ServiceIdentities: [{ ServiceName: 'web' }],
+      })
+      const make = (wish: object) => first.must<Token>('PUT', '/v1/acl/token', wish)
+      const tokens = [
+        await make({ Description: 'by policy', Policies: [{ ID: policy.ID }] }),
+        await make({ Description: 'by role, local', Roles: [{ ID: role.ID }], Local: true }),
+        await make({ Description: 'for an hour', Policies: [{ ID: policy.ID }], ExpirationTTL: '1h' }),
+        await make({ Description: 'of a node', NodeIdentities: [{ NodeName: 'n', Datacenter: 'dc1' }] }),
+      ]
+      const legacy =
+        from === '1.8.7'
+          ? await first.must<{ ID: string }>('PUT', '/v1/acl/create', {
+              Name: 'old',
+              Type: 'client',
+              Rules: 'key "" { policy = "write" }',
+            })
+          : undefined
+      await first.must('PUT', '/v1/kv/a/1', 'x')
+      await snapshot('save', first)
+      await snapshot('restore', second)
+      await all.until('the state is there', async () => (await second.ask('GET', '/v1/kv/a/1')).status === 200)
+      for (const { AccessorID, SecretID } of tokens) {
+        const shown = (at: SecuredAgent) => at.must<Record<string, unknown>>('GET', `/v1/acl/token/${AccessorID}`)
+        const [before, now] = [await shown(first), await shown(second)]
+        for (const name of [
+          'Description',
+          'Policies',
+          'Roles',
+          'Local',
+          'ExpirationTime',
+          'CreateTime',
+          'NodeIdentities',
+          'Hash',
+        ]) {
+          assert.deepEqual(now[name], before[name], `${before.Description}: ${name}`)
+        }
+        for (const path of ['/v1/kv/a/1', '/v1/kv/b']) {
+          const put = async (at: SecuredAgent) => (await at.ask('PUT', path, 'x', SecretID)).status
+          assert.equal(await put(second), await put(first), `${before.Description}: ${path}`)
+        }
+      }
+      if (legacy !== undefined) {
+        assert.equal((await second.ask('PUT', '/v1/kv/a/1', 'x', legacy.ID)).status, 403)
+        await second.agent.printed(/tokens of the ACL system before Consul 1.4 grant nothing any more/)
+        assert.ok(!second.agent.output().includes(legacy.ID))
+      }
+      const made = await second.must<Token>('PUT', '/v1/acl/token', { Roles: [{ Name: 'role' }] })
+      assert.equal((await second.ask('PUT', '/v1/kv/a/1', 'x', made.SecretID)).status, 200)
+    })
+  })
+}
+
+suite('tokens that a client agent has kept', { skip: missing('1.16.4') }, () => {
+  const all = secured()
+  after(() => all.stop())
+
+  test('are in the same file for both kinds', async () => {
+    const server = await all.start({ kind: 'ours', name: 'server', server: true })
+    const acl = { enable_token_persistence: true, tokens: { agent_master: 'recovery' } }
+    const kinds: Kind[] = ['1.16.4', 'ours', '1.16.4']
+    for (const [n, kind] of kinds.entries()) {
+      const client = await all.start({ kind, name: 'kept', lan: [server], home: 'kept', acl })
+      const see = async (token: string) => (await client.ask('GET', '/v1/agent/self', undefined, token)).status
+      // What was kept counts more than what the configuration says.
+      const known = n === 0 ? 'recovery' : `kept-${n - 1}`
+      await all.until(`the recovery token counts, ${kind}`, async () => (await see(known)) === 200)
+      await client.must('PUT', '/v1/agent/token/agent_recovery', { Token: `kept-${n}` }, known)
+      const file = JSON.parse(readFileSync(join(all.folder, 'kept/acl-tokens.json'), 'utf8'))
+      assert.deepEqual(file, { agent_recovery: `kept-${n}` })
+      await client.agent.kill('SIGTERM')
+    }
+  })
+})

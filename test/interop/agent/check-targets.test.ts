@@ -1,0 +1,36 @@
+/** What our checks make of servers as they are is what the real agent's make of them, word for word. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { printable } from '../../../src/base/text.ts'
+import { probeOf } from '../../../src/core/local/probes.ts'
+import { tryProbe } from '../../../src/host/probes/probes.ts'
+import { checkDefinitionBody } from '../../../src/serve/http/decode/definitions.ts'
+import { decodeJson } from '../../../src/wire/json/decode.ts'
+import { CASES, type Definition, RECORDED, realVerdicts, serveCases, type Verdict } from './check-targets.ts'
+
+const recorded = JSON.parse(readFileSync(RECORDED, 'utf8')) as Record<string, Verdict>
+const real = process.env.REAL_CONSUL_1_16
+const NEVER = new AbortController().signal
+const OUTPUT_BYTES_MAX = 4096
+
+async function tried(definition: Definition): Promise<Verdict> {
+  const bytes = new TextEncoder().encode(JSON.stringify({ Interval: '1s', Timeout: '30s', ...definition }))
+  const probe = probeOf(decodeJson(bytes, checkDefinitionBody)!.run, OUTPUT_BYTES_MAX)!
+  const { status, output } = await tryProbe(probe, NEVER)
+  return { status, output: printable(output) }
+}
+
+test('every server is judged as the real agent judges it', async (t) => {
+  const { checks, comparable, stop } = await serveCases(CASES)
+  t.after(stop)
+  const names = Object.keys(CASES)
+  const verdicts = await Promise.all(names.map(async (name) => [name, comparable(name, await tried(checks[name]!))]))
+  assert.deepEqual(Object.fromEntries(verdicts), recorded)
+})
+
+test('the real agent still says what was written down', {
+  skip: real === undefined && 'REAL_CONSUL_1_16 names none',
+}, async () => {
+  assert.deepEqual(await realVerdicts(real!, CASES), recorded)
+})

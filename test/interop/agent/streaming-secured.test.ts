@@ -1,0 +1,184 @@
+/**
+ * Client agents that follow services in a datacenter where all goes inside TLS and nobody may see anything but by a token,
+ * while its real servers are replaced by ours: at no time is a healthy service shown empty, or an instance again that was
+ * gone. Before servers of 1.8.7, which serve no streams, our client agent asks by calls, and follows once ours are there.
+ */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { after, suite, test } from 'node:test'
+import { makeAuthority, serverNames, writeAll } from '../../support/certificates.ts'
+import { type Kind, missing, type SecuredAgent, secured } from '../../support/secured.ts'
+
+const LONG = process.env.PROCONSUL_LONG_TESTS !== undefined
+const RULES = 'service_prefix "web" { policy = "read" } node_prefix "" { policy = "read" }'
+
+interface Token {
+  AccessorID: string
+  SecretID: string
+}
+
+/** A program that watches a service by a client agent. */
+interface Watching {
+  shown: number[]
+  faults: string[]
+  stop(): Promise<void>
+}
+
+function watch(client: SecuredAgent, secret: string): Watching {
+  let running = true
+  let last = 0
+  const watching = { shown: [] as number[], faults: [] as string[] }
+  const done = (async () => {
+    for (let index = 1; running; ) {
+      const answer = await client.ask('GET', `/v1/health/service/web?index=${index}&wait=1s`, undefined, secret)
+      if (answer.status !== 200) {
+        // Between two leaders a call may fail; a wrong answer is worse.
+        index = 1
+        continue
+      }
+      index = Math.max(1, Number(answer.headers['x-consul-index']))
+      const shown = (JSON.parse(answer.body) as { Service: { ID: string } }[]).map(({ Service }) => Number(Service.ID))
+      if (shown.length === 0) watching.faults.push(`empty after ${last}`)
+      if (Math.min(...shown) < last) watching.faults.push(`${shown} after ${last}`)
+      last = Math.max(last, Math.min(...shown))
+      watching.shown = shown
+    }
+  })()
+  return Object.assign(watching, {
+    stop() {
+      running = false
+      return done
+    },
+  })
+}
+
+for (const [before, clientKinds] of [
+  ['1.16.4', ['ours', '1.16.4']],
+  ['1.8.7', ['ours']],
+] as [Kind, Kind[]][]) {
+  const skip =
+    before === '1.8.7' && !LONG ? 'it is gone only with PROCONSUL_LONG_TESTS' : missing(before, ...clientKinds)
+  suite(`client agents of ${clientKinds.join(' and ')} in a secured datacenter of ${before}`, {
+    skip,
+    timeout: 500_000,
+  }, () => {
+    const all = secured()
+    after(() => all.stop())
+    const servers: SecuredAgent[] = []
+    const clients: SecuredAgent[] = []
+    const watches: Watching[] = []
+    let settings: (who: string, names: object) => Promise<Record<string, unknown>>
+    let token: Token
+    let policy: string
+    let newest = 0
+
+    const backend = async (client: SecuredAgent) => {
+      const { headers } = await client.ask('GET', '/v1/health/service/web?index=1', undefined, token.SecretID)
+      return headers['x-consul-query-backend']
+    }
+    /** The next instance takes the place of the last. */
+    async function replace(at: SecuredAgent): Promise<void> {
+      const write = (path: string, body: unknown) =>
+        all.until(`${path} is done`, async () => (await at.ask('PUT', path, body)).status === 200)
+      newest += 1
+      const Service = { ID: String(newest), Service: 'web' }
+      await write('/v1/catalog/register', { Node: 'n', Address: '10.0.0.1', Service })
+      if (newest > 1) await write('/v1/catalog/deregister', { Node: 'n', ServiceID: String(newest - 1) })
+      for (const [i, watching] of watches.entries()) {
+        await all.until(`client ${i} shows ${newest}`, async () => watching.shown.join() === String(newest))
+      }
+    }
+
+    test('show what their token may see', async () => {
+      const authority = await makeAuthority()
+      settings = async (who, names) => {
+        const pair = await authority.issue(names)
+        const files = writeAll(join(all.folder, `tls-${who}`), { ca: authority.cert, cert: pair.cert, key: pair.key })
+        const verify = { verify_incoming: true, verify_outgoing: true, verify_server_hostname: true }
+        return { ca_file: files.ca, cert_file: files.cert, key_file: files.key, ...verify }
+      }
+      const own = await settings('servers', serverNames())
+      for (const name of ['s0', 's1', 's2']) {
+        servers.push(await all.start({ kind: before, name, server: true, expect: 3, lan: servers, settings: own }))
+      }
+      const [first] = servers as [SecuredAgent]
+      await all.until('the first token counts', async () => (await first.ask('GET', '/v1/acl/tokens')).status === 200)
+      await all.until('writes are taken', async () => (await first.ask('PUT', '/v1/kv/x', 'x')).status === 200)
+      policy = (await first.must<{ ID: string }>('PUT', '/v1/acl/policy', { Name: 'web', Rules: RULES })).ID
+      token = await first.must<Token>('PUT', '/v1/acl/token', { Policies: [{ ID: policy }] })
+      for (const kind of clientKinds) {
+        const names = { names: ['client.dc1.consul'] }
+        const more = { settings: await settings(`client-${kind}`, names), acl: { token_ttl: '1s', policy_ttl: '1s' } }
+        clients.push(await all.start({ kind, name: `client-${kind}`, lan: servers, ...more }))
+      }
+      await replace(first)
+      await first.must('PUT', '/v1/catalog/register', { Node: 'n', Address: '10.0.0.1', Service: { Service: 'db' } })
+      for (const client of clients) {
+        const see = async (service: string) => {
+          const path = `/v1/health/service/${service}?index=1&wait=1s`
+          const { status, body } = await client.ask('GET', path, undefined, token.SecretID)
+          return status === 200 && (JSON.parse(body) as unknown[]).length
+        }
+        await all.until(`${client.name} shows the service`, async () => (await see('web')) === 1)
+        assert.equal(await see('db'), 0)
+        assert.equal(await backend(client), before === '1.8.7' ? 'blocking-query' : 'streaming')
+      }
+    })
+
+    test('show more once the token may see more', async () => {
+      const [first] = servers as [SecuredAgent]
+      const Rules = `${RULES} service "db" { policy = "read" }`
+      await first.must('PUT', `/v1/acl/policy/${policy}`, { Name: 'web', Rules })
+      for (const client of clients) {
+        await all.until(`${client.name} shows the other service`, async () => {
+          const { body } = await client.ask('GET', '/v1/health/service/db?index=1&wait=1s', undefined, token.SecretID)
+          return (JSON.parse(body) as unknown[]).length === 1
+        })
+      }
+    })
+
+    test('show nothing else than there is while the servers are replaced by ours', async () => {
+      for (const client of clients) watches.push(watch(client, token.SecretID))
+      const ours: SecuredAgent[] = []
+      const own = await settings('ours', serverNames())
+      for (const name of ['t0', 't1', 't2']) {
+        ours.push(await all.start({ kind: 'ours', name, server: true, expect: 0, lan: servers, settings: own }))
+        await replace(servers[0]!)
+      }
+      const voters = async () => {
+        const path = '/v1/operator/raft/configuration?stale'
+        const { Servers } = await ours[0]!.must<{ Servers: { Voter: boolean }[] }>('GET', path)
+        return Servers.filter(({ Voter }) => Voter).length
+      }
+      await all.until('ours vote, too', async () => (await voters()) === 6)
+      for (const [n, old] of servers.entries()) {
+        await old.ask('PUT', '/v1/agent/leave').catch(() => {})
+        await old.agent.exited
+        await replace(ours[0]!)
+        await all.until(`${old.name} is let go`, async () => (await voters()) === 5 - n)
+      }
+      await replace(ours[1]!)
+      for (const client of clients) {
+        await all.until(`${client.name} follows`, async () => (await backend(client)) === 'streaming')
+      }
+      await Promise.all(watches.map((watching) => watching.stop()))
+      for (const [i, { faults }] of watches.entries()) assert.deepEqual(faults, [], clients[i]!.name)
+    })
+
+    test('show nothing to a token that is gone', async () => {
+      const [server] = clients as [SecuredAgent]
+      await server.must('DELETE', `/v1/acl/token/${token.AccessorID}`)
+      for (const client of clients) {
+        await all.until(`${client.name} refuses`, async () => {
+          const { status } = await client.ask(
+            'GET',
+            '/v1/health/service/web?index=1&wait=1s',
+            undefined,
+            token.SecretID,
+          )
+          return status === 403 || status === 500
+        })
+      }
+    })
+  })
+}

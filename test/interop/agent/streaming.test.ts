@@ -1,0 +1,138 @@
+/**
+ * Client agents of 1.16.4 with default settings answer blocking and cached health from a stream of changes that they ask of
+ * one server. Before ours they must show what the catalog holds, whatever happens to the servers: an instance that is gone
+ * and still shown sends a load balancer's traffic nowhere.
+ */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, before, suite, test } from 'node:test'
+import { askDns } from '../../support/dns-client.ts'
+import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
+import { LAN_PORT, type Quorum, startQuorum } from '../../support/quorum.ts'
+
+const newer = process.env.REAL_CONSUL_1_16
+const skip = newer === undefined && 'REAL_CONSUL_1_16 names no binary of Consul 1.16.4'
+
+/** Between a change that is acknowledged and its being shown; a busy machine's share is most of it. */
+const SHOWN_MS = 15_000
+
+suite('a 1.16.4 client agent before our servers', { skip, timeout: 580_000 }, () => {
+  const folder = mkdtempSync(join(tmpdir(), 'proconsul-streams-'))
+  let quorum: Quorum
+  let client: AgentProcess
+  before(async () => {
+    quorum = await startQuorum(['ours', 'ours', 'ours'])
+    const network = quorum.servers[0]!.host.replace(/\.\d+$/, '')
+    client = await startAgentProcess(
+      [
+        '-node=client',
+        `-data-dir=${join(folder, 'client')}`,
+        `-bind=${network}.100`,
+        '-client=127.0.0.1',
+        '-log-level=debug',
+        `-config-file=${settings()}`,
+        ...quorum.servers.map(({ host }) => `-retry-join=${host}:${LAN_PORT}`),
+      ],
+      { command: newer! },
+    )
+  })
+  after(async () => {
+    await client?.kill()
+    await quorum?.stop()
+    rmSync(folder, { recursive: true, force: true })
+  })
+
+  function settings(): string {
+    const path = join(folder, 'client.json')
+    writeFileSync(path, JSON.stringify({ dns_config: { use_cache: true } }))
+    return path
+  }
+
+  async function ok(method: string, path: string, body?: unknown): Promise<string> {
+    const answer = await client.http(method, path, body === undefined ? undefined : JSON.stringify(body))
+    assert.equal(answer.status, 200, `${method} ${path}: ${answer.status} ${answer.body}`)
+    return answer.body
+  }
+
+  /** Until it is done: a write is not tried again by the client when the server that it asked has died. */
+  const write = (path: string, body: unknown) =>
+    quorum.until(`${path} is done`, async () => (await client.http('PUT', path, JSON.stringify(body))).status === 200)
+  const register = (id: string, name = 'web') =>
+    write('/v1/catalog/register', { Node: `n-${id}`, Address: '10.0.0.1', Service: { ID: id, Service: name } })
+  const deregister = (id: string) => write('/v1/catalog/deregister', { Node: `n-${id}` })
+
+  /** A program that watches a service, and what it was told last. */
+  function watch(name = 'web') {
+    const watching = { shown: [] as string[], failures: [] as string[], running: true, done: Promise.resolve() }
+    watching.done = (async () => {
+      for (let index = 1; watching.running; ) {
+        const answer = await client.http('GET', `/v1/health/service/${name}?index=${index}&wait=2s`)
+        if (answer.status !== 200) {
+          watching.failures.push(`${answer.status} ${answer.body}`)
+          index = 1
+          await new Promise((done) => setTimeout(done, 100))
+          continue
+        }
+        watching.shown = ids(answer.body)
+        index = Math.max(1, Number(answer.headers['x-consul-index']))
+      }
+    })()
+    return watching
+  }
+
+  const ids = (body: string) =>
+    (JSON.parse(body) as { Service: { ID: string } }[]).map(({ Service }) => Service.ID).sort()
+
+  async function shows(watching: { shown: string[] }, wanted: string[]): Promise<void> {
+    await quorum.until(
+      `the watch shows ${wanted}`,
+      () => JSON.stringify(watching.shown) === JSON.stringify(wanted),
+      SHOWN_MS,
+    )
+  }
+
+  test('shows who comes and who goes', async () => {
+    const watching = watch()
+    await register('a')
+    await register('b')
+    await shows(watching, ['a', 'b'])
+    await deregister('a')
+    await shows(watching, ['b'])
+    assert.deepEqual(ids(await ok('GET', '/v1/health/service/web?cached')), ['b'])
+    const { answers } = await askDns(client.ports.dns, 'web.service.consul')
+    assert.equal(answers?.length, 1)
+    watching.running = false
+    await watching.done
+    assert.deepEqual(watching.failures, [])
+  })
+
+  test('shows what there is also when each server in turn dies and comes back', async () => {
+    await register('0')
+    await deregister('b')
+    const watching = watch()
+    await shows(watching, ['0'])
+    for (const [at, server] of quorum.servers.entries()) {
+      await server.kill()
+      await quorum.leader()
+      await register(String(at + 1))
+      await deregister(String(at))
+      await shows(watching, [String(at + 1)])
+      server.start()
+      await quorum.leader()
+    }
+    watching.running = false
+    await watching.done
+  })
+
+  test('shows the proxies that stand for a service', async () => {
+    const named = { ID: 'db-proxy', Service: 'db-proxy', Kind: 'connect-proxy', Port: 1 }
+    const Service = { ...named, Proxy: { DestinationServiceName: 'db' } }
+    const ask = async () => ids(await ok('GET', '/v1/health/connect/db?index=1&wait=1s'))
+    await write('/v1/catalog/register', { Node: 'n-db', Address: '10.0.0.1', Service })
+    await quorum.until('the proxy is shown', async () => (await ask()).join() === 'db-proxy', SHOWN_MS)
+    await write('/v1/catalog/deregister', { Node: 'n-db' })
+    await quorum.until('the proxy is gone', async () => (await ask()).length === 0, SHOWN_MS)
+  })
+})

@@ -1,0 +1,69 @@
+/**
+ * What is asked of ours and of the real one: tables of requests, each for a pair of agents that nothing was asked before.
+ * A table is recorded under its name (recording.ts).
+ */
+import { HTTP_QUESTIONS } from '../../support/http-requests.ts'
+import type { Request } from '../harness/request-table.ts'
+import { randomRequests } from './random-requests.ts'
+import { randomRoutes } from './random-routes.ts'
+import { randomNewer } from './random-writes.ts'
+import { AGENT_REQUESTS } from './requests/agent.ts'
+import { CACHE_REQUESTS } from './requests/cache.ts'
+import { CATALOG_REQUESTS } from './requests/catalog.ts'
+import { CONFIG_REQUESTS } from './requests/config.ts'
+import { FILTER_REQUESTS, randomFilters } from './requests/filter.ts'
+import { HEALTH_REQUESTS } from './requests/health.ts'
+import { INTENTION_REQUESTS } from './requests/intention.ts'
+import { KV_REQUESTS } from './requests/kv.ts'
+import { LARGE_REQUESTS } from './requests/large.ts'
+import { MALFORMED_REQUESTS } from './requests/malformed.ts'
+import { OPERATOR_REQUESTS } from './requests/operator.ts'
+import { OVERVIEW_REQUESTS } from './requests/overview.ts'
+import { PROTOCOL_REQUESTS } from './requests/protocol.ts'
+import { QUERY_REQUESTS } from './requests/query.ts'
+import { SESSION_REQUESTS } from './requests/session.ts'
+import { TXN_REQUESTS } from './requests/txn.ts'
+
+/** INTEROP_SEED asks other random requests. */
+export const SEED = Number(process.env.INTEROP_SEED ?? 1)
+const RANDOM_REQUESTS = 600
+const RANDOM_FILTERS = 600
+/** Beyond those that ask for everything once; INTEROP_COUNT asks for more. */
+const RANDOM_ROUTES = Number(process.env.INTEROP_COUNT ?? 1500)
+export const ROUTE_REQUESTS: readonly Request[] = randomRoutes(SEED, RANDOM_ROUTES)
+
+/** The real one redirects writes to such keys, so that they are lost. */
+const LOST = '/v1/kv/a//b'
+
+export const TABLES: Readonly<Record<string, readonly Request[]>> = {
+  // What needs no proxy must have a port since 1.16, and ours still takes it without one.
+  golden: HTTP_QUESTIONS.filter(({ url }) => url !== LOST).map(({ save, body, ...rest }) => ({
+    ...rest,
+    saveId: save,
+    body: body?.replace('"Connect":{"Native":true}', '"Port":4,$&'),
+  })),
+  kv: KV_REQUESTS,
+  catalog: CATALOG_REQUESTS,
+  health: HEALTH_REQUESTS,
+  filter: FILTER_REQUESTS,
+  session: SESSION_REQUESTS,
+  config: CONFIG_REQUESTS,
+  intention: INTENTION_REQUESTS,
+  txn: TXN_REQUESTS,
+  query: QUERY_REQUESTS,
+  overview: OVERVIEW_REQUESTS,
+  operator: OPERATOR_REQUESTS,
+  cache: CACHE_REQUESTS,
+  agent: AGENT_REQUESTS,
+  malformed: MALFORMED_REQUESTS,
+  large: LARGE_REQUESTS,
+  protocol: PROTOCOL_REQUESTS,
+}
+
+/** Made of the seed; those of the first are recorded. */
+export const RANDOM_TABLES: Readonly<Record<string, readonly Request[]>> = {
+  'random-filter': randomFilters(SEED, RANDOM_FILTERS),
+  'random-newer': randomNewer(SEED, RANDOM_REQUESTS),
+  'random-requests': randomRequests(SEED, RANDOM_REQUESTS),
+  'random-routes': ROUTE_REQUESTS,
+}

@@ -1,0 +1,73 @@
+/**
+ * The root certificate that our leader makes is the mesh's also for real servers of the same cluster: one that leads after
+ * ours goes on with it, and signs certificates of services with its key.
+ */
+import assert from 'node:assert/strict'
+import { X509Certificate } from 'node:crypto'
+import { after, before, suite, test } from 'node:test'
+import { ANSWER_MS, type Quorum, type QuorumServer, startQuorum } from '../../support/quorum.ts'
+
+/** One of 1.8 cannot join: it does not know what a leader of ours writes for the mesh. */
+const real = process.env.REAL_CONSUL_1_16
+const skip = real === undefined && 'there is no Consul 1.16.4 here: REAL_CONSUL_1_16 names it'
+
+interface Roots {
+  ActiveRootID: string
+  Roots: { ID: string; RootCert: string }[]
+}
+
+suite('one root certificate for all servers', { skip, timeout: 400_000 }, () => {
+  let quorum: Quorum
+  before(async () => {
+    const settings = { connect: { enabled: true }, autopilot: { server_stabilization_time: '0s' } }
+    quorum = await startQuorum(['ours', 'ours', 'ours'], { settings, real })
+  })
+  after(() => quorum?.stop())
+
+  const rootsAt = async (server: QuorumServer) => {
+    const { status, body } = await server.ask('GET', '/v1/connect/ca/roots?stale', undefined, ANSWER_MS)
+    return status === 200 ? (JSON.parse(body) as Roots) : undefined
+  }
+
+  async function sameRoot(): Promise<Roots> {
+    let found: (Roots | undefined)[] = []
+    await quorum.until('all name one root', async () => {
+      found = await Promise.all(quorum.servers.filter(({ up }) => up).map(rootsAt))
+      return found.every((each) => each?.ActiveRootID && each.ActiveRootID === found[0]?.ActiveRootID)
+    })
+    return found[0]!
+  }
+
+  /** A real server that is told to stand forgets it at a heartbeat that comes just then; another wins, and is asked anew. */
+  async function handTo(name: string): Promise<void> {
+    await quorum.until(`${name} leads`, async () => {
+      const leader = await quorum.leader()
+      if (leader.name === name) return true
+      const { body } = await leader.ask('GET', '/v1/operator/raft/configuration')
+      const { Servers } = JSON.parse(body) as { Servers: { ID: string; Node: string }[] }
+      const id = Servers.find(({ Node }) => Node === name)!.ID
+      const answer = await leader.ask('POST', `/v1/operator/raft/transfer-leader?id=${id}`)
+      assert.equal(answer.status, 200, answer.body)
+      return false
+    })
+  }
+
+  test('a real leader goes on with ours', async () => {
+    const { ActiveRootID, Roots } = await sameRoot()
+    const real = quorum.add('real', 'real')
+    real.start()
+    await quorum.until('it may vote', async () => {
+      const { body } = await quorum.servers[0]!.ask('GET', '/v1/operator/raft/configuration')
+      return (JSON.parse(body) as { Servers: { Voter: boolean }[] }).Servers.filter(({ Voter }) => Voter).length === 4
+    })
+    await handTo('real')
+    assert.equal((await sameRoot()).ActiveRootID, ActiveRootID)
+    const { status, body } = await real.ask('GET', '/v1/agent/connect/ca/leaf/web')
+    assert.equal(status, 200, body)
+    const leaf = new X509Certificate((JSON.parse(body) as { CertPEM: string }).CertPEM)
+    assert.ok(leaf.verify(new X509Certificate(Roots[0]!.RootCert).publicKey))
+    await real.kill()
+    assert.equal((await quorum.leader()).kind, 'ours')
+    assert.equal((await sameRoot()).ActiveRootID, ActiveRootID)
+  })
+})

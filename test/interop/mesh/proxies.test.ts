@@ -1,0 +1,72 @@
+/**
+ * The built-in proxy together with the real one, at agents of both kinds: a service that knows nothing of the mesh reaches
+ * another through any pair of them, and does not where an intention forbids it.
+ */
+import assert from 'node:assert/strict'
+import { after, before, suite, test } from 'node:test'
+import { type AgentProcess, freePorts, startAgentProcess } from '../../support/process.ts'
+import { ARGS, COMMANDS, exchange, pause, REAL, SAID, startEcho, startProxy } from './proxy-processes.ts'
+
+const skip =
+  REAL === undefined && 'the real Consul is not here: ../shared/tools/consul-peer finds it, or REAL_CONSUL names it'
+
+suite('proxies of the mesh', { skip, timeout: 300_000 }, () => {
+  let service: Awaited<ReturnType<typeof startEcho>>
+  before(async () => {
+    service = await startEcho()
+  })
+  after(() => service.close())
+
+  for (const agentKind of ['ours', 'real'] as const) {
+    suite(`at an agent of the ${agentKind} kind`, () => {
+      let agent: AgentProcess
+      before(async () => {
+        const command = COMMANDS[agentKind]
+        const args = ['-dev', '-bind=127.0.0.1', '-hcl=connect { enabled = true }', ...ARGS[agentKind]]
+        agent = await startAgentProcess(args, { command })
+        while ((await agent.http('GET', '/v1/connect/ca/roots')).status !== 200) await pause()
+      })
+      after(() => agent?.kill())
+
+      for (const [from, to] of [
+        ['ours', 'real'],
+        ['real', 'ours'],
+        ['ours', 'ours'],
+      ] as const) {
+        if (agentKind === 'real' && from !== to) continue
+        test(`${from} to ${to}`, async () => {
+          const { http: inner, dns: outer } = await freePorts()
+          const env = { CONSUL_HTTP_ADDR: `127.0.0.1:${agent.ports.http}` }
+          const target = `127.0.0.1:${service.port}`
+          const listen = ['-listen', `127.0.0.1:${outer}`, '-service-addr', target, '-register']
+          const proxies = [
+            startProxy(to, ['-service', 'db', ...listen], env),
+            startProxy(from, ['-service', 'web', '-upstream', `db:${inner}`], env),
+          ]
+          try {
+            // The proxies of the mesh know each other a moment after they are registered.
+            while (!SAID.equals(await exchange(inner))) await pause()
+            if (from === to) assert.ok(SAID.equals(await exchange(inner, true)))
+            await allow(agent, false)
+            assert.equal((await exchange(inner)).length, 0)
+            await allow(agent, true)
+            while (!SAID.equals(await exchange(inner))) await pause()
+          } finally {
+            await Promise.all(proxies.map((proxy) => proxy.stop()))
+          }
+        })
+      }
+    })
+  }
+})
+
+/** One intention between the two, or none. */
+async function allow(agent: AgentProcess, allowed: boolean): Promise<void> {
+  const { body } = await agent.http('GET', '/v1/connect/intentions')
+  for (const { ID } of (JSON.parse(body) as { ID: string }[] | null) ?? []) {
+    assert.equal((await agent.http('DELETE', `/v1/connect/intentions/${ID}`)).status, 200)
+  }
+  if (allowed) return
+  const intention = { SourceName: 'web', DestinationName: 'db', SourceType: 'consul', Action: 'deny' }
+  assert.equal((await agent.http('POST', '/v1/connect/intentions', JSON.stringify(intention))).status, 200)
+}

@@ -1,0 +1,245 @@
+/**
+ * Three servers of Consul become ours by their data directories and by a snapshot, while an application writes and reads:
+ * one after the other, and all at once; and back. No acknowledged write may be lost on the way.
+ */
+import assert from 'node:assert/strict'
+import { mkdtempSync, renameSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, afterEach, before, suite, test } from 'node:test'
+import {
+  type AgentProcess,
+  CONSUL,
+  freePorts,
+  type Ports,
+  realConsul,
+  runCommand,
+  startAgentProcess,
+} from '../../support/process.ts'
+import { makeUntil } from '../../support/until.ts'
+
+/** A server of 1.8 ends at what the mesh of ours writes; one of 1.16 has a port more by itself. */
+const VERSIONS = {
+  '1.8.7': { real: realConsul(), settings: 'connect { enabled = false }' },
+  '1.16.4': { real: process.env.REAL_CONSUL_1_16, settings: 'ports { grpc_tls = -1 }' },
+}
+const WAIT_MS = 90_000
+const LOOK_MS = 50
+const WRITES_EACH = 30
+const SAID_CHARS = 6000
+/** So that snapshots are taken on the way, and whoever was away for seconds still has the log to follow. */
+const SETTINGS = 'raft_snapshot_threshold = 50 raft_snapshot_interval = "1s" raft_trailing_logs = 10000'
+const FAST = 'performance { raft_multiplier = 1 }'
+
+interface Server {
+  name: string
+  ports: Ports
+  folder: string
+  agent: AgentProcess
+}
+
+const until = makeUntil(WAIT_MS)
+
+/** Writes and reads at whatever server answers, until it is told to stop. */
+function startApplication(servers: readonly Server[]) {
+  const acknowledged: string[] = []
+  let running = true
+  async function write(worker: number): Promise<void> {
+    for (let n = 0; running; n++) {
+      const key = `app/${worker}-${n}`
+      const { agent } = servers[(worker + n) % servers.length]!
+      const answer = await agent.http('PUT', `/v1/kv/${key}`, key).catch(() => undefined)
+      if (answer?.body.trim() !== 'true') {
+        await new Promise((done) => setTimeout(done, LOOK_MS))
+        continue
+      }
+      acknowledged.push(key)
+      const read = await agent.http('GET', `/v1/kv/${key}?raw&consistent`).catch(() => undefined)
+      if (read?.status === 200) assert.equal(read.body, key)
+      // Plain reads can be a little old where a real server has just come to lead.
+      assert.notEqual(read?.status, 404, `${key} was acknowledged, and is not there`)
+    }
+  }
+  const work = Promise.all([write(0), write(1)])
+  work.catch(() => {})
+  return {
+    acknowledged,
+    /** Whatever has become of it. */
+    end: () => {
+      running = false
+    },
+    async goesOn() {
+      const before = acknowledged.length
+      await until('writes are acknowledged', async () => acknowledged.length >= before + WRITES_EACH)
+    },
+    async stop() {
+      running = false
+      await work
+    },
+  }
+}
+
+for (const [version, { real, settings }] of Object.entries(VERSIONS)) {
+  const skip = real === undefined && `the binary of Consul ${version} is not here`
+  suite(`servers of Consul ${version} become ours`, { skip, timeout: 500_000 }, () => {
+    let root = ''
+    before(() => {
+      root = mkdtempSync(join(tmpdir(), 'proconsul-takeover-'))
+    })
+    after(() => rmSync(root, { recursive: true, force: true }))
+    let servers: Server[] = []
+    let clusters = 0
+    const applications: ReturnType<typeof startApplication>[] = []
+    afterEach(async () => {
+      for (const each of applications) each.end()
+      await Promise.all(servers.map(({ agent }) => agent.kill()))
+      servers = []
+    })
+
+    const start = ({ name, ports, folder }: Omit<Server, 'agent'>, command: string, all: readonly Ports[]) =>
+      startAgentProcess(
+        [
+          ...['-server', '-bootstrap-expect=3', '-bind=127.0.0.1', `-node=${name}`, `-data-dir=${folder}`],
+          ...all.map(({ serfLan }) => `-retry-join=127.0.0.1:${serfLan}`),
+          ...['-retry-interval=1s', `-hcl=${SETTINGS}`, `-hcl=${FAST}`, `-hcl=${settings}`],
+        ],
+        { ports, command, wait: false },
+      )
+
+    const settles = makeUntil(WAIT_MS, () =>
+      servers.map(({ name, agent }) => `${name}:\n${agent.output().slice(-SAID_CHARS)}`).join('\n'),
+    )
+
+    async function startCluster(command: string): Promise<void> {
+      const kind = `${clusters++}`
+      const places = await Promise.all([freePorts(), freePorts(), freePorts()])
+      servers = await Promise.all(
+        places.map(async (ports, n) => {
+          const server = { name: `s${n}`, ports, folder: join(root, `${kind}-${n}`) }
+          return { ...server, agent: await start(server, command, places) }
+        }),
+      )
+      await until('the cluster takes writes', async () =>
+        (await servers[0]!.agent.http('PUT', '/v1/kv/first', 'x')).body.includes('true'),
+      )
+    }
+
+    function run() {
+      const application = startApplication(servers)
+      applications.push(application)
+      return application
+    }
+
+    const places = () => servers.map(({ ports }) => ports)
+
+    /** As an operator does: stop the program, move its directory aside, take that over. */
+    async function takeOver(server: Server): Promise<string> {
+      await server.agent.kill('SIGTERM')
+      renameSync(server.folder, `${server.folder}.before`)
+      const { code, stdout, stderr } = await runCommand(['migrate', 'data', `${server.folder}.before`, server.folder])
+      assert.equal(code, 0, stderr)
+      server.agent = await start(server, CONSUL, places())
+      return stdout
+    }
+
+    async function holdsAll(keys: readonly string[]): Promise<void> {
+      for (const { name, agent } of servers) {
+        let missing: string[] = []
+        await until(`${name} has all that was acknowledged`, async () => {
+          const there = new Set(JSON.parse((await agent.http('GET', '/v1/kv/app/?keys&stale')).body) as string[])
+          missing = keys.filter((key) => !there.has(key))
+          return missing.length === 0
+        }).catch((error: Error) => assert.fail(`${error.message}: ${missing.length} of ${keys.length}, ${missing[0]}`))
+      }
+    }
+
+    const voters = async ({ agent }: Server) => {
+      const { body } = await agent.http('GET', '/v1/operator/raft/configuration')
+      return (JSON.parse(body).Servers as { Node: string; Voter: boolean }[])
+        .filter(({ Voter }) => Voter)
+        .map(({ Node }) => Node)
+        .sort()
+    }
+
+    test('one after the other, each with its data directory, under load', async () => {
+      await startCluster(real!)
+      const application = run()
+      await application.goesOn()
+      for (const server of servers) {
+        const had = application.acknowledged.length
+        const said = await takeOver(server)
+        const last = Number(/up to index (\d+)/.exec(said)?.[1])
+        assert.ok(last > had, `it has ${last} entries, and ${had} writes had been acknowledged`)
+        await settles(`${server.name} follows`, async () => {
+          const { body } = await server.agent.http('GET', '/v1/agent/self')
+          const { applied_index, num_peers } = JSON.parse(body).Stats.raft
+          return Number(applied_index) > last && num_peers === '2'
+        })
+        assert.doesNotMatch(server.agent.output(), /Installed remote snapshot/)
+        await application.goesOn()
+      }
+      // Whoever was away for long is let go, and votes again a little later.
+      await settles('all vote', async () => (await voters(servers[0]!)).join() === 's0,s1,s2')
+
+      // And one of them back: it leaves, and Consul joins with an empty directory.
+      const server = servers[0]!
+      await server.agent.http('PUT', '/v1/agent/leave').catch(() => {})
+      await server.agent.exited
+      server.folder += '.again'
+      server.agent = await start(server, real!, places())
+      await settles('it votes again', async () => (await voters(servers[1]!)).join() === 's0,s1,s2')
+      await application.goesOn()
+      await application.stop()
+      await holdsAll(application.acknowledged)
+    })
+
+    test('all at once, with their data directories, and back', async () => {
+      await startCluster(real!)
+      const before = run()
+      await before.goesOn()
+      await Promise.all(servers.map(({ agent }) => agent.kill('SIGTERM')))
+      await before.stop()
+      await Promise.all(servers.map(takeOver))
+      const here = run()
+      await here.goesOn()
+      await here.stop()
+      await holdsAll([...before.acknowledged, ...here.acknowledged])
+
+      await Promise.all(servers.map(({ agent }) => agent.kill('SIGTERM')))
+      for (const server of servers) {
+        server.folder += '.before'
+        server.agent = await start(server, real!, places())
+      }
+      await settles('Consul takes writes again', async () =>
+        (await servers[0]!.agent.http('PUT', '/v1/kv/last', 'x')).body.includes('true'),
+      )
+      await holdsAll(before.acknowledged)
+    })
+
+    test('by a snapshot that is taken under load, and back', async () => {
+      for (const [from, to] of [
+        [real!, CONSUL],
+        [CONSUL, real!],
+      ] as const) {
+        await startCluster(from)
+        const old = servers
+        const application = run()
+        await application.goesOn()
+        const known = [...application.acknowledged]
+        const file = join(root, `${clusters}.snap`)
+        const snapshot = async (what: string, command: string, { ports }: Server) => {
+          const args = ['snapshot', what, `-http-addr=127.0.0.1:${ports.http}`, file]
+          const { code, stderr } = await runCommand(args, { command })
+          assert.equal(code, 0, stderr)
+        }
+        await snapshot('save', from, old[0]!)
+        await application.stop()
+        await Promise.all(old.map(({ agent }) => agent.kill()))
+        await startCluster(to)
+        await snapshot('restore', to, servers[0]!)
+        await holdsAll(known)
+        await Promise.all(servers.map(({ agent }) => agent.kill()))
+      }
+    })
+  })
+}

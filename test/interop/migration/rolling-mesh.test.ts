@@ -1,0 +1,80 @@
+/**
+ * A secured datacenter of Consul 1.16 with the mesh on becomes ours, server by server, and again one of Consul, while an
+ * application writes, has certificates signed and watches through real client agents as they are by default: nothing
+ * acknowledged is lost, nobody is refused, and no watch is left behind. With PROCONSUL_LONG_TESTS also the way back.
+ */
+import assert from 'node:assert/strict'
+import { after, suite, test } from 'node:test'
+import { RULES, startMeshLoad } from '../../support/mesh-load.ts'
+import { type Kind, missing, type SecuredAgent, secured } from '../../support/secured.ts'
+
+const LONG = process.env.PROCONSUL_LONG_TESTS !== undefined
+/** An election takes a second or two; a busy machine takes its time. */
+const PAUSE_MS_MAX = 10_000
+
+suite('a mesh of Consul 1.16 becomes ours', { skip: missing('1.16.4'), timeout: LONG ? 900_000 : 400_000 }, () => {
+  const all = secured()
+  after(() => all.stop())
+  let servers: SecuredAgent[] = []
+
+  async function voters(): Promise<string[]> {
+    const path = '/v1/operator/raft/configuration?stale'
+    const { Servers } = await servers[0]!.must<{ Servers: { Node: string; Voter: boolean }[] }>('GET', path)
+    return Servers.filter(({ Voter }) => Voter).map(({ Node }) => Node)
+  }
+
+  /** As operators do it: the new server votes before the old one leaves. */
+  async function replace(old: SecuredAgent, kind: Kind, name: string): Promise<void> {
+    const fresh = await all.start({ kind, name, server: true, expect: 0, lan: servers })
+    await all.until(`${name} votes`, async () => (await voters()).includes(name))
+    servers = [...servers.filter((each) => each !== old), fresh]
+    let isGone = false
+    void old.agent.exited.then(() => {
+      isGone = true
+    })
+    // On a busy machine a real one may give up to tell that it leaves, and stay.
+    await all.until(`${old.name} ends`, async () => {
+      if (!isGone) await old.ask('PUT', '/v1/agent/leave').catch(() => {})
+      return isGone
+    })
+    await all.until(`${old.name} is let go`, async () => !(await voters()).includes(old.name))
+  }
+
+  test(`server by server${LONG ? ', and back again' : ''}, under load`, async (context) => {
+    for (const name of ['a0', 'a1', 'a2']) {
+      servers.push(await all.start({ kind: '1.16.4', name, server: true, expect: 3, lan: servers }))
+    }
+    await all.until('there is a certificate authority', async () =>
+      (await servers[0]!.ask('GET', '/v1/connect/ca/roots')).body.includes('BEGIN CERTIFICATE'),
+    )
+    const { ID } = await servers[0]!.must<{ ID: string }>('PUT', '/v1/acl/policy', { Name: 'app', Rules: RULES })
+    const { SecretID } = await servers[0]!.must<{ SecretID: string }>('PUT', '/v1/acl/token', { Policies: [{ ID }] })
+    const clients = [
+      await all.start({ kind: '1.16.4', name: 'client-0', lan: servers }),
+      await all.start({ kind: '1.16.4', name: 'client-1', lan: servers }),
+    ]
+    for (const client of clients) {
+      await all.until(`${client.name} knows the token`, async () => {
+        const { status } = await client.ask('PUT', '/v1/kv/app/first', 'x', SecretID)
+        return status === 200
+      })
+    }
+
+    const load = startMeshLoad(clients, SecretID)
+    try {
+      await load.goesOn()
+      for (const kind of LONG ? (['ours', '1.16.4'] as const) : (['ours'] as const)) {
+        for (const [n, old] of [...servers].entries()) {
+          await replace(old, kind, `${kind === 'ours' ? 'b' : 'c'}${n}`)
+          await load.goesOn()
+          context.diagnostic(`${old.name} is replaced: ${JSON.stringify(load.longest)}`)
+        }
+      }
+      await load.judge(servers)
+    } finally {
+      await load.stop()
+    }
+    context.diagnostic(JSON.stringify(load.counts()))
+    assert.ok(Math.max(...Object.values(load.longest)) < PAUSE_MS_MAX, JSON.stringify(load.longest))
+  })
+})

@@ -1,0 +1,58 @@
+/** Every link in the README, the changelog and the pages under docs/ leads to a file that is there, and to a heading in it. */
+import assert from 'node:assert/strict'
+import { existsSync, globSync, readFileSync } from 'node:fs'
+import { dirname, join, relative, resolve } from 'node:path'
+import { test } from 'node:test'
+
+const ROOT = resolve(import.meta.dirname, '../..')
+const LINK = /\]\(([^)\s]+)\)/g
+
+/** Fenced code has neither links nor headings. */
+const prose = (path: string) => readFileSync(path, 'utf8').replace(/^ *```[\s\S]*?^ *```$/gm, '')
+
+/** The names that GitHub gives headings: lower case, without punctuation, with dashes for spaces, numbered when repeated. */
+function anchors(path: string): Set<string> {
+  const seen = new Map<string, number>()
+  const names = [...prose(path).matchAll(/^#+ (.+)$/gm)].map(([, heading]) => {
+    const name = heading!
+      .toLowerCase()
+      .replace(/[^\p{L}\p{N}\p{M}_ -]/gu, '')
+      .replaceAll(' ', '-')
+    const times = seen.get(name) ?? 0
+    seen.set(name, times + 1)
+    return times === 0 ? name : `${name}-${times}`
+  })
+  return new Set(names)
+}
+
+const pages = [...globSync('*.md', { cwd: ROOT }), ...globSync('docs/**/*.md', { cwd: ROOT })]
+
+for (const page of pages) {
+  test(`links of ${page}`, () => {
+    const path = join(ROOT, page)
+    const broken = [...prose(path).matchAll(LINK)]
+      .map(([, link]) => link!)
+      .filter((link) => !/^[a-z]+:/.test(link))
+      .filter((link) => {
+        const [file, anchor] = link.split('#')
+        const target = file === '' ? path : resolve(dirname(path), decodeURI(file!))
+        if (!existsSync(target) || relative(ROOT, target).startsWith('..')) return true
+        return anchor !== undefined && !anchors(target).has(decodeURI(anchor))
+      })
+    assert.deepEqual(broken, [])
+  })
+}
+
+test('every page can be reached from the README', () => {
+  const reached = new Set(['README.md'])
+  for (const page of reached) {
+    for (const [, link] of prose(join(ROOT, page)).matchAll(LINK)) {
+      const target = relative(ROOT, resolve(ROOT, dirname(page), link!.split('#')[0]!))
+      if (pages.includes(target)) reached.add(target)
+    }
+  }
+  assert.deepEqual(
+    pages.filter((page) => !reached.has(page)),
+    [],
+  )
+})

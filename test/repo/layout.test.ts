@@ -1,0 +1,225 @@
+/**
+ * Enforces the layers of docs/architecture.md: modules import only downwards, and there are no import cycles.
+ */
+import assert from 'node:assert/strict'
+import { readdirSync, readFileSync } from 'node:fs'
+import { dirname, join, relative, resolve } from 'node:path'
+import { test } from 'node:test'
+
+const SRC = resolve(import.meta.dirname, '../../src')
+
+/** The modules that every module of the agent may import. */
+const AGENT_BASE = ['base', 'model', 'core/*', 'wire/*', 'host', 'agent/config', 'agent/telemetry']
+
+/**
+ * The modules that each module may import. A file belongs to the longest name that prefixes its path, so a single file
+ * can be a module. `wire/*` means `wire` and every module inside it.
+ */
+const MAY_IMPORT: Record<string, string[]> = {
+  base: [],
+  model: ['base'],
+  'core/raft': ['base', 'model'],
+  'core/gossip': ['base', 'model'],
+  'core/hil': ['base', 'model'],
+  'core/discovery-chain': ['base', 'model'],
+  'core/store': ['base', 'model', 'core/hil', 'core/discovery-chain'],
+  'core/acl': ['base', 'model'],
+  'core/filter': ['base', 'model'],
+  'core/dns': ['base', 'model'],
+  'core/local': ['base', 'model'],
+  'core/login': ['base', 'model', 'core/acl', 'core/filter'],
+  'core/methods': [
+    'base',
+    'model',
+    'core/store',
+    'core/discovery-chain',
+    'core/acl',
+    'core/filter',
+    'core/login',
+    'core/gossip',
+  ],
+  'core/mesh': ['base', 'model', 'core/acl'],
+  'core/leader': ['base', 'model', 'core/store', 'core/gossip', 'core/mesh'],
+  'wire/msgpack': ['base'],
+  'wire/json': ['base', 'model'],
+  'wire/dns': ['base', 'core/dns'],
+  wire: ['base', 'model', 'wire/msgpack'],
+  'wire/structs': ['base', 'model', 'wire', 'wire/msgpack'],
+  'wire/rpc': ['base', 'model', 'wire', 'wire/msgpack', 'wire/structs'],
+  'wire/gossip': ['base', 'model', 'core/gossip', 'core/dns', 'wire', 'wire/msgpack', 'wire/structs'],
+  'wire/raft': ['base', 'model', 'core/raft', 'wire', 'wire/msgpack', 'wire/structs'],
+  'wire/archive': ['base', 'model', 'core/raft', 'core/store', 'wire', 'wire/msgpack', 'wire/structs', 'wire/raft'],
+  host: ['base', 'model', 'core/raft', 'core/store', 'wire/*'],
+  serve: ['base', 'model', 'core/acl', 'core/dns', 'core/filter', 'core/mesh', 'wire/*', 'host'],
+  'agent/version.ts': [],
+  'agent/config': ['base', 'model', 'core/*', 'wire/*', 'host', 'serve'],
+  'agent/telemetry': [...AGENT_BASE, 'serve'],
+  'agent/rpc': AGENT_BASE,
+  'agent/tls': [...AGENT_BASE, 'agent/rpc'],
+  'agent/raft': [...AGENT_BASE, 'agent/rpc'],
+  'agent/gossip': [...AGENT_BASE, 'serve', 'agent/version.ts'],
+  'agent/services': [...AGENT_BASE, 'serve', 'agent/rpc', 'agent/acl'],
+  'agent/acl': [...AGENT_BASE, 'agent/raft'],
+  'agent/login': [...AGENT_BASE, 'agent/raft'],
+  'agent/dispatch': [
+    ...AGENT_BASE,
+    'agent/rpc',
+    'agent/tls',
+    'agent/raft',
+    'agent/gossip',
+    'agent/acl',
+    'agent/authority',
+    'agent/login',
+  ],
+  'agent/subscribe': [...AGENT_BASE, 'agent/rpc', 'agent/raft', 'agent/dispatch', 'agent/acl'],
+  'agent/authority': [...AGENT_BASE, 'agent/rpc', 'agent/acl'],
+  'agent/leader': [
+    ...AGENT_BASE,
+    'agent/authority',
+    'agent/rpc',
+    'agent/raft',
+    'agent/gossip',
+    'agent/acl',
+    'agent/dispatch',
+  ],
+  agent: ['base', 'model', 'core/*', 'wire/*', 'host', 'serve', 'agent/*'],
+  sim: ['base', 'model', 'core/*', 'wire/*', 'host', 'agent/*'],
+  api: ['model', 'base'],
+  client: ['api', 'host', 'base'],
+  mesh: ['client', 'api', 'core/mesh', 'host', 'base'],
+  /** Code shared by the commands. */
+  cli: ['api', 'client', 'agent/*', 'host', 'base', 'model', 'cli/table.ts'],
+  'cli/agent': ['cli', 'client', 'api', 'host', 'base'],
+  'cli/commands': ['mesh', 'cli', 'cli/agent', 'api', 'agent/*', 'host', 'base', 'model'],
+  /** The command table, which loads commands on demand. */
+  'cli/table.ts': ['cli', 'cli/commands', 'cli/large.ts'],
+  'cli/large.ts': ['cli/commands'],
+  '': ['agent/*', 'host', 'base', 'model', 'core/store', 'api'],
+}
+
+/** The Node built-ins that each layer may import. Layers not listed are pure, or also run in browsers. */
+const NODE_IMPORTS: Record<string, RegExp> = {
+  /** go-regexp.ts loads its engine lazily. */
+  base: /^node:module$/,
+  wire: /^node:(crypto|zlib|buffer|util)$/,
+  host: /^node:/,
+  agent: /^node:(crypto|path|fs|net|os|util)$/,
+  serve: /^node:(zlib|buffer)$/,
+  client: /^node:/,
+  mesh: /^node:/,
+  cli: /^node:/,
+  '': /^node:/,
+}
+
+interface Import {
+  from: string
+  to: string
+}
+
+const IMPORT = /^(?:import|export)\s[^;]*?from\s+'([^']+)'|^import\s+'([^']+)'|\bimport\('([^']+)'\)/gm
+
+function sources(folder: string): string[] {
+  return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
+    const path = join(folder, entry.name)
+    if (entry.isDirectory()) return ['testdata', 'testing'].includes(entry.name) ? [] : sources(path)
+    return /\.ts$/.test(entry.name) &&
+      !/\.(test|suite)\.ts$/.test(entry.name) &&
+      !/(^|[.-])testing\.ts$/.test(entry.name)
+      ? [path]
+      : []
+  })
+}
+
+function imports(path: string): Import[] {
+  const text = readFileSync(path, 'utf8')
+  return [...text.matchAll(IMPORT)].map((match) => ({
+    from: relative(SRC, path),
+    to: match[1] ?? match[2] ?? match[3]!,
+  }))
+}
+
+const MODULES = Object.keys(MAY_IMPORT).sort((a, b) => b.length - a.length)
+
+function isWithin(path: string, module: string): boolean {
+  return module === '' || path === module || path.startsWith(`${module}/`)
+}
+
+function moduleOf(path: string): string {
+  return MODULES.find((module) => isWithin(path, module))!
+}
+
+const all = sources(SRC).flatMap(imports)
+const inner = all
+  .filter(({ to }) => to.startsWith('.'))
+  .map(({ from, to }) => ({ from, to: relative(SRC, resolve(SRC, dirname(from), to)) }))
+
+function mayImport(module: string, target: string): boolean {
+  return (
+    module === target ||
+    MAY_IMPORT[module]!.some((name) => (name.endsWith('/*') ? isWithin(target, name.slice(0, -2)) : name === target))
+  )
+}
+
+test('modules import only the modules below them', () => {
+  const wrong = inner
+    .filter(({ from, to }) => !mayImport(moduleOf(from), moduleOf(to)))
+    .map(({ from, to }) => `${from} imports ${to}`)
+  assert.deepEqual(wrong, [])
+})
+
+/** The shortest import cycle through the file. */
+function cycleFrom(start: string, graph: ReadonlyMap<string, readonly string[]>): string[] | undefined {
+  const cameFrom = new Map<string, string>()
+  const queue = [start]
+  for (const file of queue) {
+    for (const next of graph.get(file) ?? []) {
+      if (next === start) {
+        const path = [start]
+        for (let at = file; at !== start; at = cameFrom.get(at)!) path.unshift(at)
+        return [start, ...path]
+      }
+      if (cameFrom.has(next)) continue
+      cameFrom.set(next, file)
+      queue.push(next)
+    }
+  }
+  return undefined
+}
+
+test('there are no import cycles, type imports included', () => {
+  const graph = new Map(
+    [...Map.groupBy(inner, ({ from }) => from)].map(([from, list]) => [from, list.map(({ to }) => to)]),
+  )
+  const cycles = new Map<string, string>()
+  for (const file of graph.keys()) {
+    const cycle = cycleFrom(file, graph)
+    if (cycle === undefined) continue
+    // Every file of a cycle finds it: report it once.
+    cycles.set([...new Set(cycle)].sort().join(), cycle.join(' -> '))
+  }
+  assert.deepEqual([...cycles.values()], [], 'a type that both need belongs in a file below them')
+})
+
+test('each layer imports only the Node built-ins it is allowed', () => {
+  const wrong = all
+    .filter(({ to }) => to.startsWith('node:'))
+    .filter(({ from, to }) => !NODE_IMPORTS[moduleOf(from).split('/')[0]!]?.test(to))
+    .map(({ from, to }) => `${from} imports ${to}`)
+  assert.deepEqual(wrong, [])
+})
+
+test('cores use no clock, random source or timer', () => {
+  const forbidden =
+    /\b(Date\.now|new Date\(\)|Math\.random|setTimeout|setInterval|setImmediate|performance\.now|process\.)/
+  const wrong = sources(join(SRC, 'core'))
+    .filter((path) => forbidden.test(readFileSync(path, 'utf8').replace(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '')))
+    .map((path) => relative(SRC, path))
+  assert.deepEqual(wrong, [])
+})
+
+test('every source file starts with a doc comment', () => {
+  const undocumented = sources(SRC)
+    .filter((path) => !/^(#!.*\n)?\/\*\*/.test(readFileSync(path, 'utf8')))
+    .map((path) => relative(SRC, path))
+  assert.deepEqual(undocumented, [])
+})

@@ -1,0 +1,45 @@
+/**
+ * The executable for arm64 on another processor, by QEMU: `qemu-aarch64-static` on the PATH, and in ARM64_ROOT the folder with Debian's
+ * libc6, libstdc++6, libgcc-s1 and libatomic1 for arm64, unpacked. Only the agent itself is tried: programs that it starts cannot run.
+ */
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, before, test } from 'node:test'
+import { ROOT, runCommand, startAgentProcess } from '../../support/process.ts'
+
+export const whyNoArm64 = () =>
+  process.env.PROCONSUL_LONG_TESTS === undefined || process.env.ARM64_ROOT === undefined
+    ? 'takes PROCONSUL_LONG_TESTS, and ARM64_ROOT with libraries'
+    : false
+
+/** @param packages is emptied for it */
+export function arm64(packages: string): void {
+  const folder = mkdtempSync(join(tmpdir(), 'proconsul-arm64-'))
+  const command = join(folder, 'run')
+
+  before(() => {
+    execFileSync('npm', ['run', 'package', '--', 'linux_arm64', 'zip'], { cwd: ROOT, stdio: 'pipe' })
+    const archive = readdirSync(packages).find((name) => name.endsWith('.zip'))
+    execFileSync('python3', ['-m', 'zipfile', '-e', join(packages, archive!), folder])
+    // This unpacker does not heed what may be run.
+    execFileSync('chmod', ['755', join(folder, 'consul')])
+    const emulated = `exec qemu-aarch64-static -L '${process.env.ARM64_ROOT}' '${folder}/consul' "$@"`
+    writeFileSync(command, `#!/bin/sh\n${emulated}\n`, { mode: 0o755 })
+  })
+  after(() => rmSync(folder, { recursive: true, force: true }))
+
+  test('tells its version, and keeps a key', async () => {
+    assert.match((await runCommand(['version'], { command })).stdout, /^Consul v1\.16\.4\n/)
+    const agent = await startAgentProcess(['-dev', '-node=arm'], { command })
+    try {
+      const at = `-http-addr=127.0.0.1:${agent.ports.http}`
+      assert.equal((await runCommand(['kv', 'put', at, 'colour', 'green'], { command })).code, 0)
+      assert.equal((await runCommand(['kv', 'get', at, 'colour'], { command })).stdout, 'green\n')
+    } finally {
+      await agent.kill()
+    }
+  })
+}

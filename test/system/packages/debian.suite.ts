@@ -1,0 +1,211 @@
+/**
+ * The package for Debian, installed into a root folder of its own: this machine's, without Node.js, and with all changes in memory
+ * (overlayfs in a mount namespace). No systemd runs there: the agent is started by what its unit says.
+ */
+import assert from 'node:assert/strict'
+import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, before, suite, test } from 'node:test'
+import { gunzipSync, gzipSync } from 'node:zlib'
+import { debianArchive } from '../../../scripts/package/debian/archive.ts'
+import { STORED, unpackConsulData } from '../../../src/host/consul-data/consul-data.testing.ts'
+import { askDns } from '../../support/dns-client.ts'
+import { listenForNotices } from '../../support/notify-socket.ts'
+import { type AgentProcess, freePorts, startAgentProcess } from '../../support/process.ts'
+
+/** The root folder is there until standard input ends. What is in the second folder is in its /mnt. */
+const ROOT = `set -e
+mount -t tmpfs none "$0"
+cd "$0"
+mkdir changes work root
+mount -t overlay overlay -o lowerdir=/,upperdir=changes,workdir=work root
+mount -t proc proc root/proc
+mount --rbind /dev root/dev
+mount --bind "$1" root/mnt
+echo ready
+exec cat`
+const namespace = (...folders: string[]) => ['--mount', '--propagation', 'private', 'sh', '-c', ROOT, ...folders]
+
+const SERVICE = `unit=/usr/lib/systemd/system/consul.service
+eval "$(sed -n 's/^Environment=//p' $unit)"
+for file in $(sed -n 's/^EnvironmentFile=-//p' $unit); do
+  if [ -e $file ]; then . $file; fi
+done
+shift
+eval "exec $(sed -n 's/^ExecStart=//p' $unit) \\"\\$@\\""
+`
+const SERVER = 'server = true\nbootstrap_expect = 1\nbind_addr = "127.0.0.1"\n'
+
+/** What HashiCorp's package has, as far as it meets ours. */
+const CONSUL = debianArchive({
+  fields: { Package: 'consul', Version: '1.16.4-1', Architecture: 'all', Maintainer: 'Nobody', Description: 'Consul' },
+  files: {
+    '/usr/bin/consul': '#!/bin/sh\necho the other\n',
+    '/lib/systemd/system/consul.service': '[Service]\nExecStart=/usr/bin/consul\n',
+    '/etc/consul.d/consul.hcl': 'data_dir = "/opt/consul"\n',
+  },
+  control: {
+    postinst: '#!/bin/sh\nuseradd --system --user-group consul\nmkdir -p /opt/consul\nchown -R consul: /opt/consul\n',
+    postrm: '#!/bin/sh\nif [ "$1" = purge ]; then userdel consul; fi\n',
+  },
+})
+
+/** @param packages the folder that `npm run package` has filled */
+export function debian(packages: string): void {
+  const folders = [mkdtempSync(join(tmpdir(), 'proconsul-root-')), mkdtempSync(join(tmpdir(), 'proconsul-shared-'))]
+  const [root, shared] = folders as [string, string]
+  const tried = spawnSync('unshare', namespace(root, shared), { input: '', encoding: 'utf8' })
+  const skip = !tried.stdout?.startsWith('ready') && 'this user cannot mount an overlay'
+  const tidyUp = () => {
+    for (const folder of folders) rmSync(folder, { recursive: true, force: true })
+  }
+  if (skip) tidyUp()
+  const running: AgentProcess[] = []
+  let holder: ChildProcess
+  let enter: string[]
+  let deb: string
+
+  const sh = (script: string) =>
+    execFileSync('nsenter', [...enter, 'sh', '-ec', `exec 2>&1\n${script}`], { encoding: 'utf8' }).trim()
+  const start = async (options: Parameters<typeof startAgentProcess>[1] = {}) => {
+    const agent = await startAgentProcess(['-node=box'], { command: join(shared, 'start'), ...options })
+    running.push(agent)
+    return agent
+  }
+  const valueAt = async (agent: AgentProcess, key: string) => (await agent.http('GET', `/v1/kv/${key}?raw`)).body
+
+  suite('in a root folder of its own', { skip }, () => {
+    before(async () => {
+      holder = spawn('unshare', namespace(root, shared), { stdio: ['pipe', 'pipe', 'inherit'] })
+      await once(holder.stdout!, 'readable')
+      enter = ['--target', String(holder.pid), '--mount', 'chroot', join(root, 'root')]
+      // Manual pages would be indexed after each step.
+      sh('while node=$(command -v node); do rm "$node"; done; rm -f /var/lib/man-db/auto-update')
+      chmodSync(shared, 0o755)
+      writeFileSync(join(shared, 'service'), SERVICE)
+      const asUser = 'setpriv --reuid=consul --regid=consul --clear-groups'
+      writeFileSync(
+        join(shared, 'start'),
+        `#!/bin/sh\nexec nsenter ${enter.join(' ')} ${asUser} sh /mnt/service "$@"\n`,
+      )
+      chmodSync(join(shared, 'start'), 0o755)
+      deb = join(packages, readdirSync(packages).find((name) => name.endsWith('.deb'))!)
+      writeFileSync(join(shared, 'newer.deb'), newer(readFileSync(deb)))
+      writeFileSync(join(shared, 'consul.deb'), CONSUL)
+    })
+    after(async () => {
+      await Promise.all(running.map((agent) => agent.kill()))
+      holder?.kill()
+      tidyUp()
+    })
+
+    test('is installed whole, and starts nothing', () => {
+      sh(`dpkg --install ${deb}`)
+      assert.equal(sh('dpkg --verify proconsul'), '')
+      assert.match(sh('consul version'), /^Consul v/)
+      assert.match(sh('man --where consul-kv proconsul-take-over'), /consul-kv\.1\.gz\n.*take-over\.8\.gz/)
+      assert.match(sh('COMP_LINE="consul memb" consul'), /^members/)
+      assert.equal(sh('systemctl is-enabled consul || true'), 'disabled')
+      assert.equal(sh('systemd-analyze verify consul.service'), '')
+    })
+
+    test('serves as a unit of type notify, and has its data again after it was killed', async () => {
+      sh(`printf '${SERVER.replaceAll('\n', '\\n')}' > /etc/consul.d/server.hcl; consul validate /etc/consul.d`)
+      const notices = listenForNotices(join(shared, 'notify'))
+      const ports = await freePorts()
+      const agent = await start({ ports, env: { NOTIFY_SOCKET: '/mnt/notify' } })
+      assert.equal(await notices.next(), 'READY=1')
+      notices.close()
+      const at = `-http-addr=127.0.0.1:${ports.http}`
+      assert.match(sh(`consul members ${at}`), /^box +127\.0\.0\.1:\d+ +alive +server/m)
+      sh(`consul kv put ${at} colour green`)
+      assert.ok((await askDns(ports.dns, 'consul.service.consul')).answers?.length)
+      await agent.kill()
+      assert.equal(await valueAt(await start(), 'colour'), 'green')
+    })
+
+    test('an upgrade keeps what was changed, and the agent that runs', async () => {
+      sh('echo "# mine" >> /etc/consul.d/consul.hcl')
+      const agent = running.at(-1)!
+      sh('dpkg --install /mnt/newer.deb')
+      assert.match(sh('dpkg --status proconsul'), new RegExp(`^Version: ${NEWER}`, 'm'))
+      assert.match(sh('tail -n 1 /etc/consul.d/consul.hcl'), /^# mine/)
+      assert.equal(await valueAt(agent, 'colour'), 'green')
+      // A second process makes the authority's certificates: from the file that runs, not from what has its place now.
+      sh('mv /usr/bin/consul /usr/bin/later; echo exit 1 > /usr/bin/consul; chmod 755 /usr/bin/consul')
+      const wish = { Provider: 'consul', Config: { PrivateKeyType: 'ec', PrivateKeyBits: 384 } }
+      const { status, body } = await agent.http('PUT', '/v1/connect/ca/configuration', JSON.stringify(wish))
+      assert.equal(status, 200, body)
+      sh('mv /usr/bin/later /usr/bin/consul')
+      await agent.kill('SIGTERM')
+      const next = await start()
+      assert.equal(await valueAt(next, 'colour'), 'green')
+      await next.kill()
+    })
+
+    test('a removal keeps the configuration; a purge deletes only the packaged one, and no data', () => {
+      const sums = () => sh('cd /opt/consul; find . -type f | sort | xargs sha256sum')
+      sh('mkdir /opt/consul/backups; echo mine > /opt/consul/backups/monday.snap')
+      const before = sums()
+      sh('dpkg --remove proconsul')
+      assert.equal(sh('ls /etc/consul.d; test -e /opt/consul/proconsul.json'), 'consul.hcl\nserver.hcl')
+      assert.match(sh('dpkg --purge proconsul'), /The data in \/opt\/consul is kept/)
+      assert.equal(sh('ls /etc/consul.d'), 'server.hcl')
+      assert.equal(sums(), before)
+      sh('rm -r /opt/consul')
+    })
+
+    test("takes over Consul's data when it is told to, and lets it have that again", async () => {
+      const sums = () => sh('cd /opt/consul; find . -type f | sort | xargs sha256sum')
+      unpackConsulData(join(shared, 'data'))
+      sh('dpkg --install /mnt/consul.deb; cp -r /mnt/data/. /opt/consul; chown -R consul: /opt/consul')
+      const old = sums()
+
+      assert.match(sh(`dpkg --install ${deb}`), /the data of Consul in \/opt\/consul: sudo proconsul-take-over\n/)
+      const refusing = await start({ wait: false })
+      assert.equal(await refusing.exited, 1)
+      assert.match(refusing.output(), /"\/opt\/consul" belongs to a HashiCorp Consul server/)
+
+      sh('proconsul-take-over')
+      const agent = await start()
+      assert.equal(JSON.parse((await agent.http('GET', '/v1/agent/self')).body).Config.NodeID, STORED.nodeId)
+      assert.equal(JSON.parse((await agent.http('GET', '/v1/kv/?keys')).body).length, 51)
+      await agent.kill()
+      assert.match(sh('proconsul-take-over --find || proconsul-take-over /opt/consul || true'), /taken over already/)
+      assert.match(sh('proconsul-take-over 2>&1 || true'), /taken over already: the service runs on/)
+
+      // Its configuration and its user are in use here.
+      sh('dpkg --purge consul; getent passwd consul; dpkg --remove proconsul; dpkg --install /mnt/consul.deb')
+      assert.equal(sh('ls /etc/consul.d'), 'consul.hcl\nserver.hcl')
+      assert.equal(sh('consul; dpkg-divert --list "/etc/consul.d/*"'), 'the other')
+      assert.equal(sums(), old)
+
+      // What it had before is out of date once Consul has run again.
+      assert.match(sh(`touch /opt/consul/raft/raft.db; dpkg --install ${deb}`), /sudo proconsul-take-over\n/)
+      assert.equal(
+        sh('ls /etc/default/proconsul || true; proconsul-take-over --find').split('\n').at(-1),
+        '/opt/consul',
+      )
+    })
+  })
+}
+
+const NEWER = '9.9.9'
+
+/** @returns the package, which takes itself for a later version */
+function newer(archive: Buffer): Buffer {
+  const header = archive.indexOf('control.tar.gz')
+  const start = header + 60
+  const size = Number(archive.toString('latin1', header + 48, header + 58))
+  const control = gunzipSync(archive.subarray(start, start + size)).toString('latin1')
+  const version = /^Version: (.*)$/m.exec(control)![1]!
+  const changed = gzipSync(
+    Buffer.from(control.replace(`Version: ${version}`, `Version: ${NEWER.padEnd(version.length)}`), 'latin1'),
+  )
+  const [head, rest] = [Buffer.from(archive.subarray(0, start)), archive.subarray(start + size + (size % 2))]
+  head.write(String(changed.length).padEnd(10), header + 48)
+  return Buffer.concat([head, changed, Buffer.alloc(changed.length % 2, '\n'), rest])
+}

@@ -1,0 +1,81 @@
+/**
+ * The command as one file, where there is nothing else: no Node.js, no shell, no home; only the system's
+ * libraries that it is linked to. Root may change the root folder; others try it without, and with an empty environment.
+ */
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { after, before, test } from 'node:test'
+import { askDns } from '../../support/dns-client.ts'
+import { type AgentProcess, freePorts, runCommand, startAgentProcess } from '../../support/process.ts'
+
+/** @param packages the folder that `npm run package` has filled */
+export function executable(packages: string): void {
+  const root = mkdtempSync(join(tmpdir(), 'proconsul-alone-'))
+  const program = join(root, 'consul')
+  const isRoot = process.getuid?.() === 0
+  const entrance = `${root}-enter`
+  const command = isRoot ? entrance : program
+  const env = { PATH: process.env.PATH!, HOME: '', NODE_OPTIONS: '--no-such-flag' }
+  const running: AgentProcess[] = []
+
+  before(() => {
+    const [archive] = readdirSync(packages).filter((name) => name.endsWith('.zip'))
+    execFileSync('python3', ['-m', 'zipfile', '-e', join(packages, archive!), root])
+    assert.deepEqual(readdirSync(root), ['consul'])
+    // This unpacker does not heed what may be run.
+    execFileSync('chmod', ['755', program])
+    if (!isRoot) return
+    const linked = execFileSync('ldd', [program], { encoding: 'utf8' })
+    for (const [library] of linked.matchAll(/\/\S+/g)) {
+      mkdirSync(join(root, dirname(library)), { recursive: true })
+      copyFileSync(library, join(root, library))
+    }
+    mkdirSync(join(root, 'data'))
+    // Processes are started with it in place of what they do not get.
+    mkdirSync(join(root, 'dev'))
+    writeFileSync(join(root, 'dev/null'), '')
+    writeFileSync(entrance, `#!/bin/sh\nexec chroot '${root}' /consul "$@"\n`, { mode: 0o755 })
+  })
+  after(async () => {
+    await Promise.all(running.map((agent) => agent.kill()))
+    for (const path of [root, entrance]) rmSync(path, { recursive: true, force: true })
+  })
+
+  const run = (...args: string[]) => runCommand(args, { command, env })
+
+  test('tells its version, and explains its commands', async () => {
+    assert.match((await run('version')).stdout, /^Consul v1\.16\.4\n/)
+    assert.match((await run('kv', 'get', '-help')).stdout, /^Usage: consul kv get/)
+    const found = execFileSync('consul', ['version'], { cwd: '/', env: { PATH: root }, encoding: 'utf8' })
+    assert.match(found, /^Consul v/, 'where the shell finds it on the PATH')
+  })
+
+  test('serves keys, names and certificates, and has its data again after it was killed', async () => {
+    const ports = await freePorts()
+    const data = isRoot ? '/data' : join(root, 'data')
+    const start = async () => {
+      const args = ['-server', '-bootstrap', '-bind=127.0.0.1', '-node=alone', '-ui', `-data-dir=${data}`]
+      const agent = await startAgentProcess(args, { ports, command, env })
+      running.push(agent)
+      return agent
+    }
+    const first = await start()
+    assert.match(first.output(), /Starting Consul agent/)
+    assert.match((await first.http('GET', '/ui/dc1/kv')).body, /<script type="module"/)
+    const at = `-http-addr=127.0.0.1:${ports.http}`
+    assert.match((await run('members', at)).stdout, /^alone +127\.0\.0\.1:\d+ +alive +server/m)
+    assert.equal((await run('kv', 'put', at, 'colour', 'green')).code, 0)
+    assert.ok((await askDns(ports.dns, 'consul.service.consul')).answers?.length)
+    const filter = encodeURIComponent('ServiceName matches "^con.ul$"')
+    assert.match((await first.http('GET', `/v1/catalog/service/consul?filter=${filter}`)).body, /"Node": *"alone"/)
+    // The authority makes its first certificate after the start.
+    const leaf = () => first.http('GET', '/v1/agent/connect/ca/leaf/web')
+    while ((await leaf()).status !== 200) await new Promise((done) => setTimeout(done, 50))
+    await first.kill()
+    await start()
+    assert.equal((await run('kv', 'get', at, 'colour')).stdout, 'green\n')
+  })
+}

@@ -1,0 +1,35 @@
+/** Each kind of package that `npm run package` makes, installed where there is nothing else, above all no Node.js. */
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { before, suite, test } from 'node:test'
+import { ROOT } from '../../support/process.ts'
+import { arm64, whyNoArm64 } from './arm64.suite.ts'
+import { debian } from './debian.suite.ts'
+import { executable } from './executable.suite.ts'
+import { image, whyNoContainers } from './image.suite.ts'
+
+const SKIP = process.platform !== 'linux' && 'tried on Linux'
+const PACKAGES = join(ROOT, 'packages')
+const NO_CONTAINERS = SKIP || whyNoContainers()
+
+suite('the packages', { skip: SKIP, timeout: 600_000 }, () => {
+  before(() => {
+    const kinds = ['zip', 'deb', ...(NO_CONTAINERS ? [] : ['image'])]
+    execFileSync('npm', ['run', 'package', '--', ...kinds], { cwd: ROOT, stdio: 'pipe' })
+  })
+
+  test('their sums are beside them', () => {
+    const sums = readdirSync(PACKAGES).find((name) => name.endsWith('SHA256SUMS'))
+    const checked = execFileSync('sha256sum', ['--check', '--strict', sums!], { cwd: PACKAGES, encoding: 'utf8' })
+    const others = readdirSync(PACKAGES).filter((name) => name !== sums)
+    assert.ok(others.some((name) => name.endsWith('LICENCES.txt')))
+    assert.deepEqual(checked.trim().split('\n').sort(), others.map((name) => `${name}: OK`).sort())
+  })
+
+  suite('the single executable', () => executable(PACKAGES))
+  suite('the package for Debian', () => debian(PACKAGES))
+  suite('the container image', { skip: NO_CONTAINERS }, () => image(PACKAGES))
+  suite('the executable for arm64', { skip: whyNoArm64() }, () => arm64(PACKAGES))
+})

@@ -1,0 +1,67 @@
+/** Pages stay open for days: over elections, and over restarts of the agent that serves them. Nothing that somebody types is lost. */
+import assert from 'node:assert/strict'
+import { after, before, suite, test } from 'node:test'
+import type { Page } from 'playwright-core'
+import { type Quorum, type QuorumServer, startQuorum } from '../../support/quorum.ts'
+import { browsing, skip } from './browser.ts'
+
+suite('pages whose agent goes away', { skip, timeout: 240_000 }, () => {
+  const { open, faults } = browsing()
+  let quorum: Quorum
+  let own: QuorumServer
+  let editing: Page
+  let watching: Page
+  /** Of something that does not change. */
+  let reading: Page
+  before(async () => {
+    quorum = await startQuorum(['ours', 'ours', 'ours'], { settings: { ui_config: { enabled: true } } })
+    const leader = await quorum.leader()
+    own = quorum.servers.find((server) => server !== leader)!
+    await own.ask('PUT', '/v1/kv/app', 'old')
+    const root = `http://${own.host}:24000/ui/dc1/`
+    editing = await open(`${root}kv/app?edit=1`)
+    await editing.getByLabel('Value').fill('typed by hand')
+    watching = await open(`${root}kv/`)
+    await watching.getByRole('link', { name: 'app' }).waitFor()
+    reading = await open(`${root}kv/started/${own.name}`)
+    await reading.getByText('yes').waitFor()
+  })
+  after(() => quorum?.stop())
+
+  /** Once it lists a key that was written after all that happened, and complains of nothing. */
+  const isAlive = async (key: string) => {
+    await quorum.until('writes work', async () => (await own.ask('PUT', `/v1/kv/${key}`, 'x')).body.trim() === 'true')
+    await watching.getByRole('link', { name: key }).waitFor()
+    for (const page of [editing, watching, reading]) {
+      await page.getByText('The agent does not answer').waitFor({ state: 'detached' })
+      await page.getByRole('alert').waitFor({ state: 'detached' })
+    }
+    assert.equal(await editing.getByLabel('Value').textContent(), 'typed by hand')
+  }
+
+  test('the leader dies', async () => {
+    await (await quorum.leader()).kill()
+    await isAlive('after-election')
+  })
+
+  test('the agent itself is restarted, and what was typed meanwhile is saved', async () => {
+    quorum.servers.find(({ up }) => !up)!.start()
+    await quorum.leader()
+    await own.kill()
+    for (const page of [editing, watching, reading]) await page.getByText('The agent does not answer').waitFor()
+    await watching.getByRole('link', { name: 'app' }).waitFor()
+    await editing.getByRole('button', { name: 'Save' }).click()
+    await editing.getByRole('alert').waitFor()
+    // A page whose program is not loaded yet.
+    await reading.getByRole('link', { name: 'Nodes' }).click()
+    own.start()
+    await editing.getByText('The agent does not answer').waitFor({ state: 'detached' })
+    await quorum.until('writes work', async () => (await own.ask('PUT', '/v1/kv/x', 'x')).body.trim() === 'true')
+    await editing.getByRole('button', { name: 'Save' }).click()
+    await editing.getByText('Saved').waitFor()
+    await quorum.until('it is stored', async () => (await own.ask('GET', '/v1/kv/app?raw')).body === 'typed by hand')
+    await reading.getByRole('link', { name: own.name }).waitFor()
+    await isAlive('after-restart')
+    assert.deepEqual(faults, [])
+  })
+})

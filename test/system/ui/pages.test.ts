@@ -1,0 +1,96 @@
+/** Every page: there with a real agent behind it, to be read by everybody, in both languages and on a phone. */
+import assert from 'node:assert/strict'
+import { after, before, suite, test } from 'node:test'
+import type { Page } from 'playwright-core'
+import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
+import { checkAccessible } from './accessibility.ts'
+import { browsing, skip } from './browser.ts'
+
+const ROOT_TOKEN = '11111111-1111-1111-1111-111111111111'
+const ACL = `acl { enabled = true default_policy = "deny" tokens { initial_management = "${ROOT_TOKEN}" agent = "${ROOT_TOKEN}" } }`
+
+suite('the pages of the web UI', { skip, timeout: 240_000 }, () => {
+  const { open, faults } = browsing()
+  let agent: AgentProcess
+  let root = ''
+  const put = async (path: string, body: object, method = 'PUT') => {
+    const answer = await agent.http(method, path, JSON.stringify(body), { 'X-Consul-Token': ROOT_TOKEN })
+    assert.equal(answer.status, 200, `${path}: ${answer.body}`)
+    return JSON.parse(answer.body || 'null')
+  }
+  before(async () => {
+    agent = await startAgentProcess(['-dev', '-node=x', `-hcl=${ACL}`], { token: ROOT_TOKEN })
+    root = `http://127.0.0.1:${agent.ports.http}/ui/dc1/`
+    await put('/v1/agent/service/register', { Name: 'web', Port: 80, Meta: { version: '3' } })
+    await put('/v1/config', { Kind: 'service-defaults', Name: 'web', Protocol: 'http' })
+    await put('/v1/connect/intentions/exact?source=shop&destination=web', { Action: 'allow' })
+    await put('/v1/query', { Name: 'nearest-web', Service: { Service: 'web' } }, 'POST')
+  })
+  after(() => agent?.kill())
+
+  const logIn = async (path: string, options = {}) => {
+    const page = await open(root, options)
+    await page.evaluate((secret) => localStorage.setItem('proconsul.token', secret), ROOT_TOKEN)
+    await page.goto(`${root}${path}`)
+    return page
+  }
+
+  /** One for all: most of the time goes into new ones. */
+  let shared: Page | undefined
+  for (const [path, shown, chinese] of [
+    ['services', 'web', '服务'],
+    ['services/web', '1 instance', 'web'],
+    ['nodes', 'Leader', '领导者'],
+    ['nodes/x', 'Sessions', '会话'],
+    ['kv', 'There is nothing here yet.', '这里还没有内容。'],
+    ['intentions', 'shop', '来源'],
+    ['queries', 'nearest-web', '预定义查询'],
+    ['config', 'service-defaults', '配置项'],
+    ['config/service-defaults/web', 'Save', '保存'],
+    ['acls/tokens', 'Policies', '策略'],
+    ['acls/policies', 'global-management', '策略'],
+    ['cluster', 'All is well', '一切正常'],
+  ] as const) {
+    test(`${path}`, async () => {
+      const page = shared ?? (await logIn(path))
+      if (page === shared) {
+        await page.evaluate(() => localStorage.removeItem('proconsul.language'))
+        await page.setViewportSize({ width: 1280, height: 720 })
+        await page.goto(`${root}${path}`)
+      }
+      shared = page
+      await page.locator('main').getByText(shown).first().waitFor()
+      await checkAccessible(page)
+      await page.getByLabel('Language').selectOption('zh-CN')
+      await page.locator('main').getByText(chinese).first().waitFor()
+      await page.setViewportSize({ width: 360, height: 700 })
+      const overflow = await page.evaluate<number>('document.documentElement.scrollWidth - innerWidth')
+      assert.ok(overflow <= 0, `${overflow} pixels too wide for a phone`)
+      assert.deepEqual(faults, [])
+    })
+  }
+
+  test('what a token may not do is not offered, and a refusal names what is missing', async () => {
+    const { ID } = await put('/v1/acl/policy', { Name: 'reader', Rules: 'key_prefix "app/" { policy = "read" }' })
+    const { SecretID } = await put('/v1/acl/token', { Policies: [{ ID }] })
+    await agent.http('PUT', '/v1/kv/app/a', 'told', { 'X-Consul-Token': ROOT_TOKEN })
+    const page = await open(`${root}kv/app/a`)
+    await page.getByText(/Permission denied/).waitFor()
+    await page.getByLabel('Token').fill(SecretID)
+    await page.getByRole('button', { name: 'Log in' }).click()
+    await page.getByText('told').waitFor()
+    assert.equal(await page.getByRole('button', { name: 'Delete' }).count(), 0)
+    await page.goto(`${root}acls/tokens`)
+    await page.getByText('This needs a token with acl').waitFor()
+  })
+
+  test('a policy is made', async () => {
+    const page = await logIn('acls/policies/new')
+    await page.getByLabel('Name').fill('made-here')
+    await page.getByLabel('Rules').fill('node "x" { policy = "read" }')
+    await page.getByRole('button', { name: 'Save' }).click()
+    await page.waitForURL(/policies\/[0-9a-f-]{36}$/)
+    const policy = await agent.http('GET', '/v1/acl/policy/name/made-here', '', { 'X-Consul-Token': ROOT_TOKEN })
+    assert.equal(JSON.parse(policy.body).Rules, 'node "x" { policy = "read" }')
+  })
+})

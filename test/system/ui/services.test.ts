@@ -1,0 +1,46 @@
+/** The list of services: live, searchable, quick with thousands, and to be read by everybody. */
+import assert from 'node:assert/strict'
+import { after, before, suite, test } from 'node:test'
+import { type AgentProcess, settled, startAgentProcess } from '../../support/process.ts'
+import { checkAccessible } from './accessibility.ts'
+import { browsing, skip } from './browser.ts'
+
+suite('the page of services', { skip, timeout: 120_000 }, () => {
+  const { open, faults } = browsing()
+  let agent: AgentProcess
+  let root = ''
+  const register = (name: string, status: string) =>
+    agent.http(
+      'PUT',
+      '/v1/agent/service/register',
+      JSON.stringify({ Name: name, Tags: [`<b>${name}</b>`], Check: { TTL: '1h', Status: status } }),
+    )
+  before(async () => {
+    agent = await startAgentProcess(['-dev', '-node=x'])
+    await settled(agent)
+    root = `http://127.0.0.1:${agent.ports.http}/`
+    await register('web', 'passing')
+  })
+  after(() => agent?.kill())
+
+  test('shows a change as it happens, and text as text', async () => {
+    const page = await open(root)
+    assert.match(page.url(), /\/ui\/$/)
+    await page.getByRole('link', { name: /web/ }).getByRole('img', { name: '2 passing' }).waitFor()
+    await page.getByText('<b>web</b>').waitFor()
+    await agent.http('PUT', '/v1/agent/check/fail/service:web')
+    await page.getByRole('img', { name: '1 critical, 1 passing' }).waitFor()
+    await checkAccessible(page)
+    assert.deepEqual(faults, [])
+  })
+
+  test('keeps the search in the address, in two languages', async () => {
+    await register('other', 'passing')
+    const page = await open(`${root}ui/dc1/services?filter=oth`, { locale: 'zh-CN', colorScheme: 'dark' })
+    await page.getByText('1 / 3').waitFor()
+    await page.getByRole('searchbox').fill('')
+    await page.getByRole('link', { name: /web/ }).waitFor()
+    assert.match(page.url(), /services$/)
+    await checkAccessible(page)
+  })
+})

@@ -1,0 +1,161 @@
+/** The page of a service in the mesh: who calls whom, whether they may, and the figures of their proxies. */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, before, suite, test } from 'node:test'
+import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
+import { checkAccessible } from './accessibility.ts'
+import { browsing, skip } from './browser.ts'
+import { type Prometheus, startPrometheus } from './prometheus.ts'
+
+const ROOT_TOKEN = '11111111-1111-1111-1111-111111111111'
+const ACL = `acl { enabled = true default_policy = "deny" tokens { initial_management = "${ROOT_TOKEN}" agent = "${ROOT_TOKEN}" } }`
+
+/** As operators write them for Consul's UI. */
+const OWN_PROVIDER = `(function () {
+  var provider = {
+    options: {},
+    init: function (options) {
+      if (!options.metrics_proxy_enabled) throw new Error('no proxy')
+      this.options = options
+    },
+    serviceRecentSummarySeries: function (service, dc, nspace, protocol, options) {
+      return Promise.resolve({ unitSuffix: ' ' + this.options.unit, labels: { Total: 'All', Sold: 'Sold <b>there</b>' },
+        data: [{ time: 1000, Sold: 1 }, { time: 2000, Sold: 7 }] })
+    },
+    serviceRecentSummaryStats: function (service, dc, nspace, protocol) {
+      return this.options.fetch('/own/path?of=' + service, { headers: { 'X-Own': 'mine' } }).then(function (response) {
+        return { stats: [{ label: 'HTTP', desc: '<b>' + service + '</b> &rarr; ' + nspace, value: response.status + '!' }] }
+      })
+    },
+    upstreamRecentSummaryStats: function () {
+      return Promise.resolve({ stats: { 'api.default.dc1': [{ label: 'UP', desc: 'up', value: '17' }] } })
+    },
+    downstreamRecentSummaryStats: function () { return Promise.resolve({ stats: {} }) }
+  }
+  window.consul.registerMetricsProvider('own', provider)
+})()`
+
+suite('the page of a service in the mesh', { skip, timeout: 240_000 }, () => {
+  const { open, faults } = browsing()
+  let agent: AgentProcess
+  let prometheus: Prometheus
+  let folder = ''
+  let root = ''
+  const headers = { 'X-Consul-Token': ROOT_TOKEN }
+  const put = async (path: string, body: object) => {
+    const answer = await agent.http('PUT', path, JSON.stringify(body), headers)
+    assert.equal(answer.status, 200, `${path}: ${answer.body}`)
+    return JSON.parse(answer.body || 'null')
+  }
+  const configure = (uiConfig: object) =>
+    writeFileSync(join(folder, 'ui.json'), JSON.stringify({ ui_config: { enabled: true, ...uiConfig } }))
+  const register = (Name: string, Port: number, calls: string[]) => {
+    const Upstreams = calls.map((DestinationName, i) => ({ DestinationName, LocalBindPort: Port + 1 + i }))
+    return put('/v1/agent/service/register', { Name, Port, Connect: { SidecarService: { Proxy: { Upstreams } } } })
+  }
+
+  before(async () => {
+    prometheus = await startPrometheus()
+    folder = mkdtempSync(join(tmpdir(), 'proconsul-ui-'))
+    const metrics_proxy = { base_url: `http://127.0.0.1:${prometheus.port}` }
+    configure({ metrics_provider: 'prometheus', metrics_proxy })
+    agent = await startAgentProcess(['-dev', '-node=x', `-hcl=${ACL}`, `-config-dir=${folder}`], { token: ROOT_TOKEN })
+    root = `http://127.0.0.1:${agent.ports.http}/ui/dc1/`
+    await put('/v1/config', { Kind: 'service-defaults', Name: 'web', Protocol: 'http' })
+    await register('web', 4000, ['api', 'db'])
+    await register('shop', 4100, ['web'])
+    for (const name of ['api', 'db']) await register(name, name === 'api' ? 4200 : 4300, [])
+    await put('/v1/agent/service/register', { Name: 'plain' })
+    await put('/v1/connect/intentions/exact?source=web&destination=db', { Action: 'deny' })
+    await put('/v1/connect/intentions/exact?source=shop&destination=web', { Action: 'allow' })
+  })
+  after(async () => {
+    await agent?.kill()
+    prometheus?.close()
+    rmSync(folder, { recursive: true, force: true })
+  })
+
+  const openAs = async (token: string, path: string, options = {}) => {
+    const page = await open(root, options)
+    await page.evaluate((secret) => localStorage.setItem('proconsul.token', secret), token)
+    await page.goto(`${root}${path}`)
+    return page
+  }
+
+  test('shows callers and called with their figures, and lets a missing intention be made', async () => {
+    const page = await openAs(ROOT_TOKEN, 'services/web')
+    const [callers, self, called] = ['.callers', '.self', '.called'].map((part) => page.locator(part))
+    await callers!.getByRole('link', { name: /shop/ }).waitFor()
+    await callers!.getByText('✓ Allowed').waitFor()
+    await called!.getByRole('listitem').filter({ hasText: 'db' }).getByText('✕ Denied').waitFor()
+    // Somebody has denied that very call.
+    assert.equal(await page.getByRole('button', { name: 'Allow web → db' }).count(), 0)
+
+    await self!.getByText('1.23K/s').waitFor()
+    await self!.getByRole('img', { name: /^The last 15 minutes: Successes .+\/s, Errors .+\/s$/ }).waitFor()
+    await called!.getByRole('listitem').filter({ hasText: 'api' }).getByText('12.4 ms').waitFor()
+    await called!.getByRole('listitem').filter({ hasText: 'db' }).getByText('80Kb/s').waitFor()
+    await callers!.getByText('2.5%').waitFor()
+    assert.ok(prometheus.queries.some((promql) => promql.includes('consul_source_service="web"')))
+    await checkAccessible(page)
+
+    const allow = page.getByRole('button', { name: 'Allow web → api' })
+    await allow.focus()
+    await page.keyboard.press('Enter')
+    await called!.getByRole('listitem').filter({ hasText: 'api' }).getByText('✓ Allowed').waitFor()
+    await called!.getByRole('link', { name: /api/ }).click()
+    await page.getByRole('heading', { name: 'api', level: 1 }).waitFor()
+    await page.locator('.callers').getByRole('link', { name: /web/ }).waitFor()
+    assert.deepEqual(faults, [])
+  })
+
+  test('on a phone, in the dark and in Chinese', async () => {
+    const viewport = { width: 360, height: 700 }
+    const page = await openAs(ROOT_TOKEN, 'services/db', { viewport, colorScheme: 'dark', locale: 'zh-CN' })
+    await page.locator('.callers').getByText('已拒绝').waitFor()
+    await page.locator('.self').getByText('连接', { exact: true }).waitFor()
+    await checkAccessible(page)
+    const overflow = await page.evaluate<number>('document.documentElement.scrollWidth - innerWidth')
+    assert.ok(overflow <= 0, `${overflow} pixels too wide`)
+  })
+
+  test('offers no intention to who may not make it, and says what is hidden or missing', async () => {
+    const rules =
+      'service "web" { policy = "read" } service "api" { policy = "read" } node_prefix "" { policy = "read" }'
+    const proxies = 'service "web-sidecar-proxy" { policy = "read" } service "plain" { policy = "read" }'
+    const { ID } = await put('/v1/acl/policy', { Name: 'looks', Rules: `${rules} ${proxies}` })
+    const { SecretID } = await put('/v1/acl/token', { Policies: [{ ID }] })
+    const made = await agent.http('DELETE', '/v1/connect/intentions/exact?source=web&destination=api', '', headers)
+    assert.equal(made.status, 200)
+    const page = await openAs(SecretID, 'services/web')
+    await page.locator('.called').getByText('✕ Denied').waitFor()
+    await page.getByText('There are more, which your token may not see.').waitFor()
+    // Metrics tell of all services.
+    await page.getByText(/could not be read: Permission denied/).waitFor()
+    assert.equal(await page.getByRole('button', { name: /^Allow/ }).count(), 0)
+    await page.goto(`${root}services/plain`)
+    await page.getByText(/This service has no proxy/).waitFor()
+    await checkAccessible(page)
+  })
+
+  test("an operator's own provider works as in Consul's UI", async () => {
+    writeFileSync(join(folder, 'own.js'), OWN_PROVIDER)
+    configure({
+      metrics_provider: 'own',
+      metrics_provider_files: [join(folder, 'own.js')],
+      metrics_provider_options_json: '{ "unit": "pieces" }',
+      metrics_proxy: { base_url: `http://127.0.0.1:${prometheus.port}`, path_allowlist: ['/own/path'] },
+    })
+    await put('/v1/agent/reload', {})
+    const page = await openAs(ROOT_TOKEN, 'services/web')
+    await page.locator('.self').getByText('200!').waitFor()
+    await page.getByTitle('web → default').waitFor()
+    await page.getByText('7 pieces').waitFor()
+    await page.locator('.called').getByText('17').waitFor()
+    const script = await page.evaluate<string>('document.head.querySelector("script[src*=metrics-]").src')
+    assert.match(script, /\/ui\/metrics-[0-9A-F]{8}\.js$/)
+    assert.deepEqual(faults, [])
+  })
+})
