@@ -11,99 +11,99 @@ import {
 import { loadBalancer, resolverSubset, serviceRoute, serviceSplit } from './config-entries/routing.ts'
 import {
   always,
+  boolean,
   duration,
   type Field,
-  flag,
   float32,
-  later,
+  type Infer,
   list,
   map,
   nanos,
-  type Of,
-  optional,
+  pointer,
+  string,
   struct,
-  text,
+  wireOmitEmpty,
 } from './fields.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter } from './query.ts'
 
-const discoveryRoute = struct('DiscoveryRoute', { Definition: optional(serviceRoute), NextNode: text })
-export type DiscoveryRoute = Of<typeof discoveryRoute>
+const discoveryRoute = struct('DiscoveryRoute', { Definition: pointer(serviceRoute), NextNode: string })
+export type DiscoveryRoute = Infer<typeof discoveryRoute>
 
 const discoverySplit = struct('DiscoverySplit', {
-  ...later({ Definition: optional(serviceSplit) }),
+  ...wireOmitEmpty({ Definition: pointer(serviceSplit) }),
   /** Percent, of all requests: another one than the definition's where a splitter stands behind a splitter. */
   Weight: float32,
-  NextNode: text,
+  NextNode: string,
 })
-export type DiscoverySplit = Of<typeof discoverySplit>
+export type DiscoverySplit = Infer<typeof discoverySplit>
 
 export const discoveryNode = struct('DiscoveryGraphNode', {
-  Type: always(text as Field<string> as Field<'router' | 'splitter' | 'resolver'>),
-  Name: always(text),
+  Type: always(string as Field<string> as Field<'router' | 'splitter' | 'resolver'>),
+  Name: always(string),
   Routes: list(discoveryRoute),
   Splits: list(discoverySplit),
-  Resolver: optional(
+  Resolver: pointer(
     struct('DiscoveryResolver', {
       ConnectTimeout: duration,
-      Default: flag,
-      ...later({ RequestTimeout: nanos }),
-      Target: text,
-      Failover: optional(
+      Default: boolean,
+      ...wireOmitEmpty({ RequestTimeout: nanos }),
+      Target: string,
+      Failover: pointer(
         struct('DiscoveryFailover', {
-          Targets: list(text),
-          ...later({ Policy: optional(failoverPolicy), Regions: list(text) }),
+          Targets: list(string),
+          ...wireOmitEmpty({ Policy: pointer(failoverPolicy), Regions: list(string) }),
         }),
       ),
     }),
   ),
-  ...later({ LoadBalancer: optional(loadBalancer) }),
+  ...wireOmitEmpty({ LoadBalancer: pointer(loadBalancer) }),
 })
-export type DiscoveryNode = Of<typeof discoveryNode>
+export type DiscoveryNode = Infer<typeof discoveryNode>
 
 export const discoveryTarget = struct('DiscoveryTarget', {
-  ...later({ ConnectTimeout: duration }),
-  ID: text,
-  Service: text,
-  ServiceSubset: text,
-  Namespace: text,
-  ...later({ Partition: text }),
-  Datacenter: text,
-  ...later({
+  ...wireOmitEmpty({ ConnectTimeout: duration }),
+  ID: string,
+  Service: string,
+  ServiceSubset: string,
+  Namespace: string,
+  ...wireOmitEmpty({ Partition: string }),
+  Datacenter: string,
+  ...wireOmitEmpty({
     /** Another cluster, which is asked in place of a datacenter. */
-    Peer: text,
-    Locality: optional(struct('Locality', { Region: text, Zone: text })),
+    Peer: string,
+    Locality: pointer(struct('Locality', { Region: string, Zone: string })),
   }),
   MeshGateway: meshGateway,
   Subset: resolverSubset,
-  ...later({ TransparentProxy: transparentProxy }),
-  External: flag,
-  SNI: text,
-  Name: text,
-  ...later({ PrioritizeByLocality: optional(prioritizeByLocality) }),
+  ...wireOmitEmpty({ TransparentProxy: transparentProxy }),
+  External: boolean,
+  SNI: string,
+  Name: string,
+  ...wireOmitEmpty({ PrioritizeByLocality: pointer(prioritizeByLocality) }),
 })
-export type DiscoveryTarget = Of<typeof discoveryTarget>
+export type DiscoveryTarget = Infer<typeof discoveryTarget>
 
 export const discoveryChain = struct('CompiledDiscoveryChain', {
-  ServiceName: always(text),
-  Namespace: always(text),
-  ...later({ Partition: always(text) }),
-  Datacenter: always(text),
+  ServiceName: always(string),
+  Namespace: always(string),
+  ...wireOmitEmpty({ Partition: always(string) }),
+  Datacenter: always(string),
   /** Tells chains apart that were compiled with overrides; "" without any that mattered. */
-  CustomizationHash: text,
-  ...later({
+  CustomizationHash: string,
+  ...wireOmitEmpty({
     /** No router, splitter or resolver had a say. */
-    Default: flag,
+    Default: boolean,
   }),
-  Protocol: text,
-  ...later({ ServiceMeta: map(text), EnvoyExtensions: list(envoyExtension) }),
+  Protocol: string,
+  ...wireOmitEmpty({ ServiceMeta: map(string), EnvoyExtensions: list(envoyExtension) }),
   /** Key in `Nodes`: type and name, with a colon between. */
-  StartNode: text,
+  StartNode: string,
   Nodes: map(discoveryNode),
   /** By id. */
   Targets: map(discoveryTarget),
-  ...later({ AutoVirtualIPs: always(list(text)), ManualVirtualIPs: always(list(text)) }),
+  ...wireOmitEmpty({ AutoVirtualIPs: always(list(string)), ManualVirtualIPs: always(list(string)) }),
 })
-export type CompiledDiscoveryChain = Of<typeof discoveryChain>
+export type CompiledDiscoveryChain = Infer<typeof discoveryChain>
 
 export interface DiscoveryChainRequest extends QueryOptions, ToDatacenter {
   Name: string

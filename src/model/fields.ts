@@ -8,9 +8,9 @@ import type { Nanos } from '../base/units.ts'
 import { type GoTime, ZERO_TIME } from './time.ts'
 
 export type ScalarKind =
-  | 'text'
-  | 'flag'
-  | 'whole'
+  | 'string'
+  | 'boolean'
+  | 'integer'
   | 'uint32'
   /** All 64 bits of it. */
   | 'uint64'
@@ -31,29 +31,29 @@ export type FieldShape =
   | { readonly kind: 'struct'; readonly name: string; readonly fields: Readonly<Record<string, Field>> }
 
 /** Exists for the compiler alone. */
-declare const held: unique symbol
+declare const valueType: unique symbol
 
 export type Field<T = unknown> = FieldShape & {
-  readonly [held]?: T
+  readonly [valueType]?: T
   /** Its JSON is there even where it says nothing. */
   readonly always?: boolean
   /** No part of the struct on the wire; the reader knows it from what stands around. */
-  readonly unwired?: boolean
+  readonly skipWire?: boolean
   /** Came after Consul 1.8: on the wire only where it says something, as servers of that version write the struct. */
-  readonly later?: boolean
+  readonly wireOmitEmpty?: boolean
   /** No part of the JSON. */
-  readonly hidden?: boolean
+  readonly skipJson?: boolean
   /** Another name that users may write, where it is not the usual one (`max_connections`). */
   readonly alias?: string
 }
 
-export type Of<F> = F extends Field<infer T> ? T : never
+export type Infer<F> = F extends Field<infer T> ? T : never
 
 const scalar = <T>(kind: ScalarKind): Field<T> => ({ kind })
 
-export const text = scalar<string>('text')
-export const flag = scalar<boolean>('flag')
-export const whole = scalar<number>('whole')
+export const string = scalar<string>('string')
+export const boolean = scalar<boolean>('boolean')
+export const integer = scalar<number>('integer')
 export const uint32 = scalar<number>('uint32')
 export const uint64 = scalar<bigint>('uint64')
 export const float32 = scalar<number>('float32')
@@ -66,13 +66,15 @@ export const untyped = scalar<unknown>('untyped')
 export const list = <T>(of: Field<T>): Field<T[] | null> => ({ kind: 'list', of })
 export const map = <T>(of: Field<T>): Field<Record<string, T> | null> => ({ kind: 'map', of })
 export const byServiceName = <T>(of: Field<T>): Field<Record<string, T> | null> => ({ kind: 'services', of })
-export const optional = <T>(of: Field<T>): Field<T | null> => ({ kind: 'pointer', of })
+export const pointer = <T>(of: Field<T>): Field<T | null> => ({ kind: 'pointer', of })
 
 export const always = <T>(field: Field<T>): Field<T> => ({ ...field, always: true })
-export const hidden = <T>(field: Field<T>): Field<T> => ({ ...field, hidden: true })
-export const unwired = <T>(field: Field<T>): Field<T> => ({ ...field, unwired: true })
-export function later<F extends Readonly<Record<string, Field>>>(fields: F): F {
-  return Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, { ...field, later: true }])) as F
+export const skipJson = <T>(field: Field<T>): Field<T> => ({ ...field, skipJson: true })
+export const skipWire = <T>(field: Field<T>): Field<T> => ({ ...field, skipWire: true })
+export function wireOmitEmpty<F extends Readonly<Record<string, Field>>>(fields: F): F {
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, field]) => [name, { ...field, wireOmitEmpty: true }]),
+  ) as F
 }
 
 export const alias = <T>(name: string, field: Field<T>): Field<T> => ({ ...field, alias: name })
@@ -87,7 +89,7 @@ export interface WithUnknown {
   unknown?: Uint8Array
 }
 
-type Struct<F> = { [K in keyof F]: Of<F[K]> } & WithOthers
+type Struct<F> = { [K in keyof F]: Infer<F[K]> } & WithOthers
 
 export function struct<F extends Readonly<Record<string, Field>>>(
   name: string,
@@ -97,9 +99,9 @@ export function struct<F extends Readonly<Record<string, Field>>>(
 }
 
 const ZEROS: Record<ScalarKind, unknown> = {
-  text: '',
-  flag: false,
-  whole: 0,
+  string: '',
+  boolean: false,
+  integer: 0,
   uint32: 0,
   uint64: 0n,
   float32: 0,
@@ -111,33 +113,33 @@ const ZEROS: Record<ScalarKind, unknown> = {
 }
 
 /** Of a struct, some fields; so also of those in it. */
-export type Partly<T> = T extends string | number | bigint | boolean | Uint8Array | GoTime
+export type DeepPartial<T> = T extends string | number | bigint | boolean | Uint8Array | GoTime
   ? T
   : T extends readonly (infer I)[]
-    ? Partly<I>[]
+    ? DeepPartial<I>[]
     : T extends object
-      ? { [K in keyof T]?: Partly<T[K]> }
+      ? { [K in keyof T]?: DeepPartial<T[K]> }
       : T
 
 /** The whole value that a part of it stands for: what is not said says nothing. */
-export function complete<T>(field: Field<T>, part?: Partly<NoInfer<T>>): T {
-  return completed(field, part) as T
+export function withDefaults<T>(field: Field<T>, part?: DeepPartial<NoInfer<T>>): T {
+  return fillDefaults(field, part) as T
 }
 
-function completed(field: Field, part: unknown): unknown {
+function fillDefaults(field: Field, part: unknown): unknown {
   switch (field.kind) {
     case 'list':
-      return (part as unknown[] | null | undefined)?.map((each) => completed(field.of, each)) ?? null
+      return (part as unknown[] | null | undefined)?.map((each) => fillDefaults(field.of, each)) ?? null
     case 'map':
     case 'services':
       if (part === undefined || part === null) return null
-      return Object.fromEntries(Object.entries(part).map(([key, each]) => [key, completed(field.of, each)]))
+      return Object.fromEntries(Object.entries(part).map(([key, each]) => [key, fillDefaults(field.of, each)]))
     case 'pointer':
-      return part === undefined || part === null ? null : completed(field.of, part)
+      return part === undefined || part === null ? null : fillDefaults(field.of, part)
     case 'struct': {
       const given = (part ?? {}) as Record<string, unknown>
-      const whole = Object.entries(field.fields).map(([name, each]) => [name, completed(each, given[name])])
-      return { ...given, ...Object.fromEntries(whole) }
+      const entries = Object.entries(field.fields).map(([name, each]) => [name, fillDefaults(each, given[name])])
+      return { ...given, ...Object.fromEntries(entries) }
     }
     default:
       return part ?? ZEROS[field.kind]

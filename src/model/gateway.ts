@@ -1,30 +1,30 @@
 /** Which services stand behind which gateways: rows that the store derives from configuration entries and instances. */
 import type { Node, NodeService, ServiceKind, ServiceSpecificRequest } from './catalog.ts'
-import { always, type Field, flag, later, list, type Of, struct, text, whole } from './fields.ts'
+import { always, boolean, type Field, type Infer, integer, list, string, struct, wireOmitEmpty } from './fields.ts'
 import type { HealthCheck } from './health.ts'
 import type { QueryMeta } from './query.ts'
 
-const serviceName = struct('ServiceName', { Name: always(text) })
+const serviceName = struct('ServiceName', { Name: always(string) })
 
 export const gatewayService = struct('GatewayService', {
   Gateway: serviceName,
   Service: serviceName,
-  GatewayKind: always(text as Field<string> as Field<ServiceKind>),
-  Port: whole,
-  Protocol: text,
-  Hosts: list(text),
-  CAFile: text,
-  CertFile: text,
-  KeyFile: text,
-  SNI: text,
+  GatewayKind: always(string as Field<string> as Field<ServiceKind>),
+  Port: integer,
+  Protocol: string,
+  Hosts: list(string),
+  CAFile: string,
+  CertFile: string,
+  KeyFile: string,
+  SNI: string,
   /** Not named by the gateway's entry, but met by its "*". */
-  FromWildcard: flag,
+  FromWildcard: boolean,
   /** "service", or "destination" for one outside the mesh; "" while there is neither. */
-  ...later({ ServiceKind: text }),
-  CreateIndex: always(whole),
-  ModifyIndex: always(whole),
+  ...wireOmitEmpty({ ServiceKind: string }),
+  CreateIndex: always(integer),
+  ModifyIndex: always(integer),
 })
-export type GatewayService = Of<typeof gatewayService>
+export type GatewayService = Infer<typeof gatewayService>
 
 export interface IndexedGatewayServices extends QueryMeta {
   Services: GatewayService[] | null

@@ -1,7 +1,19 @@
 /** Intentions: which service may connect to which. Rows, commands, methods. */
 import type { DCSpecificRequest } from './catalog.ts'
 import { intentionPermission, jwtRequirement, type SourceIntention } from './config-entries/intentions.ts'
-import { always, bytes, later, list, map, type Of, optional, struct, text, time, whole } from './fields.ts'
+import {
+  always,
+  bytes,
+  type Infer,
+  integer,
+  list,
+  map,
+  pointer,
+  string,
+  struct,
+  time,
+  wireOmitEmpty,
+} from './fields.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter, WriteRequest } from './query.ts'
 import { ZERO_TIME } from './time.ts'
 
@@ -9,30 +21,30 @@ export const intention = struct('Intention', {
   CreatedAt: time,
   UpdatedAt: time,
   /** A UUID, or "" where an entry of kind service-intentions names the source without one. */
-  ID: text,
-  Description: always(text),
+  ID: string,
+  Description: always(string),
   /** Always "default" or "*" in this edition, but kept as sent. */
-  SourceNS: always(text),
-  SourceName: always(text),
-  DestinationNS: always(text),
-  DestinationName: always(text),
+  SourceNS: always(string),
+  SourceName: always(string),
+  DestinationNS: always(string),
+  DestinationName: always(string),
   /** The cluster that the source is in, if it is another. */
-  ...later({ SourcePeer: text }),
-  SourceType: always(text),
+  ...wireOmitEmpty({ SourcePeer: string }),
+  SourceType: always(string),
   /** "" where permissions decide. */
-  Action: text,
-  ...later({ Permissions: list(intentionPermission), JWT: optional(jwtRequirement) }),
-  DefaultAddr: always(text),
-  DefaultPort: always(whole),
-  Meta: always(map(text)),
+  Action: string,
+  ...wireOmitEmpty({ Permissions: list(intentionPermission), JWT: pointer(jwtRequirement) }),
+  DefaultAddr: always(string),
+  DefaultPort: always(integer),
+  Meta: always(map(string)),
   /** 1 to 9, from how exact both ends are; the higher one decides. */
-  Precedence: always(whole),
+  Precedence: always(integer),
   Hash: bytes,
-  CreateIndex: always(whole),
-  ModifyIndex: always(whole),
+  CreateIndex: always(integer),
+  ModifyIndex: always(integer),
 })
 
-export type Intention = Of<typeof intention> & {
+export type Intention = Infer<typeof intention> & {
   /** It follows from the entry of kind service-intentions of its destination, and is changed there (core/store/mesh/intention.ts). */
   fromEntry?: true
 }

@@ -13,8 +13,8 @@ import type {
   Upstream,
 } from '../../model/catalog.ts'
 import { type CheckRun, NO_RUN } from '../../model/check-run.ts'
+import { omitEmpty } from '../../model/omit-empty.ts'
 import { metaFault, weightsFault } from '../../model/registration-rules.ts'
-import { said } from '../../model/said.ts'
 import type { CheckDefinition, ServiceDefinition } from '../../serve/http/decode/definitions.ts'
 import type { Setting, Settings } from './decode.ts'
 import { readDuration } from './duration.ts'
@@ -122,7 +122,7 @@ function buildService(given: Settings, problems: string[]): ServiceDefinition {
     LocallyRegisteredAsSidecar: false,
     CreateIndex: 0,
     ModifyIndex: 0,
-    ...said({ SocketPath: text(given.socket_path) }),
+    ...omitEmpty({ SocketPath: text(given.socket_path) }),
   }
   return { service, checks: built, token: text(given.token), sidecar }
 }
@@ -157,7 +157,10 @@ function buildProxy(given: Settings, problems: string[]): ConnectProxyConfig {
       Checks: expose.checks === true,
       Paths: expose.paths === undefined ? null : listOf(expose.paths).map(buildPath),
     },
-    ...said({ Mode: proxyMode(given.mode, problems), LocalServiceSocketPath: text(given.local_service_socket_path) }),
+    ...omitEmpty({
+      Mode: proxyMode(given.mode, problems),
+      LocalServiceSocketPath: text(given.local_service_socket_path),
+    }),
     ...(redirected !== undefined && {
       TransparentProxy: {
         OutboundListenerPort: whole(redirected.outbound_listener_port),
@@ -178,7 +181,7 @@ function buildUpstream(given: Settings, problems: string[]): Upstream {
     Config: (given.config as Record<string, unknown> | undefined) ?? null,
     MeshGateway: { Mode: meshGatewayMode(given.mesh_gateway, problems) },
     IngressHosts: null,
-    ...said({
+    ...omitEmpty({
       DestinationPartition: text(given.destination_partition),
       DestinationPeer: text(given.destination_peer),
       LocalBindSocketPath: text(given.local_bind_socket_path),

@@ -26,7 +26,7 @@ import {
   discoveryTarget,
 } from '../../model/discovery-chain.ts'
 import { ConsulError } from '../../model/errors.ts'
-import { complete, type Partly } from '../../model/fields.ts'
+import { type DeepPartial, withDefaults } from '../../model/fields.ts'
 import { customizationHash } from './customization-hash.ts'
 import { dropUnused, flattenSplitters, type Graph, refuseCircles } from './discovery-graph.ts'
 
@@ -183,7 +183,7 @@ class Compiler {
     }
     if (router === undefined) return nodeKeyOf(this.splitterOrResolver(this.target(service, '', '', '')))
     const Routes: DiscoveryRoute[] = []
-    const node = complete(discoveryNode, { Type: 'router', Name: nodeName(router.Name) })
+    const node = withDefaults(discoveryNode, { Type: 'router', Name: nodeName(router.Name) })
     node.Routes = Routes
     this.advanced = true
     this.recordServiceProtocol(router.Name)
@@ -242,10 +242,10 @@ class Compiler {
     return this.recordTarget(`${service}.${Namespace}.${PARTITION}.external.${peer}`, said)
   }
 
-  private recordTarget(ID: string, said: Partly<DiscoveryTarget>): DiscoveryTarget {
+  private recordTarget(ID: string, said: DeepPartial<DiscoveryTarget>): DiscoveryTarget {
     const known = this.targets.get(ID)
     if (known !== undefined) return known
-    const target = complete(discoveryTarget, { ...said, ID, Partition: PARTITION })
+    const target = withDefaults(discoveryTarget, { ...said, ID, Partition: PARTITION })
     this.targets.set(ID, target)
     return target
   }
@@ -277,7 +277,7 @@ class Compiler {
       throw graphFault(`discovery chain "${this.question.service}" has more than ${SPLITTERS_MAX} splitters`)
     }
     const Splits: DiscoverySplit[] = []
-    const node = complete(discoveryNode, { Type: 'splitter', Name: name })
+    const node = withDefaults(discoveryNode, { Type: 'splitter', Name: name })
     node.Splits = Splits
     // Known from here on, so that a circle ends here rather than never.
     this.record(node)
@@ -337,7 +337,7 @@ class Compiler {
     }
     const ConnectTimeout = this.connectTimeout(entry)
     target.ConnectTimeout = ConnectTimeout
-    const node = complete(discoveryNode, {
+    const node = withDefaults(discoveryNode, {
       Type: 'resolver',
       Name: target.ID,
       Resolver: { Default: isDefault(entry), ConnectTimeout, RequestTimeout: entry.RequestTimeout, Target: target.ID },
@@ -433,7 +433,7 @@ function defaultResolver(Name: string): ServiceResolver {
 
 /** What no route matched goes to the service itself. */
 function defaultRoute(Service: string): ServiceRoute {
-  return complete(serviceRoute, {
+  return withDefaults(serviceRoute, {
     Match: { HTTP: { PathPrefix: '/' } },
     Destination: { Service, Namespace: DEFAULT_NAMESPACE, Partition: PARTITION },
   })

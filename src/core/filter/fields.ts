@@ -196,11 +196,11 @@ function fieldFrom(field: StructField): Field | undefined {
       const of = fieldFrom(field.of)
       return of && (field.kind === 'list' ? list : map)(of)
     }
-    case 'flag':
+    case 'boolean':
       return bool
-    case 'text':
+    case 'string':
       return text
-    case 'whole':
+    case 'integer':
     case 'uint32':
     case 'nanos':
     case 'duration':

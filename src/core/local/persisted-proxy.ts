@@ -13,7 +13,7 @@ import type {
 } from '../../model/catalog.ts'
 import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
 import type { UntypedMap } from '../../model/config-entries/config-entry.ts'
-import { said } from '../../model/said.ts'
+import { omitEmpty } from '../../model/omit-empty.ts'
 import { readObject, readObjects, text, whole } from './untrusted.ts'
 
 export function readProxy(raw: unknown): ConnectProxyConfig {
@@ -28,7 +28,7 @@ export function readProxy(raw: unknown): ConnectProxyConfig {
     Upstreams: upstreams.length === 0 ? null : upstreams.map(readUpstream),
     MeshGateway: readMeshGateway(given.MeshGateway),
     Expose: readExpose(given.Expose),
-    ...said({
+    ...omitEmpty({
       Mode: text(given.Mode),
       TransparentProxy: readTransparentProxy(given.TransparentProxy),
       LocalServiceSocketPath: text(given.LocalServiceSocketPath),
@@ -77,7 +77,7 @@ function readUpstream(given: Record<string, unknown>): Upstream {
     Config: readConfig(given.Config),
     MeshGateway: readMeshGateway(given.MeshGateway),
     IngressHosts: null,
-    ...said({
+    ...omitEmpty({
       DestinationPartition: text(given.DestinationPartition),
       DestinationPeer: text(given.DestinationPeer),
       LocalBindSocketPath: text(given.LocalBindSocketPath),

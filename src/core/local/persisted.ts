@@ -9,7 +9,7 @@ import type { NodeService, ServiceAddress, ServiceKind, Weights } from '../../mo
 import type { CheckRun } from '../../model/check-run.ts'
 import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
 import { type HealthCheck, NO_DEFINITION } from '../../model/health.ts'
-import { said } from '../../model/said.ts'
+import { omitEmpty } from '../../model/omit-empty.ts'
 import { readCentralDefaults, readProxy } from './persisted-proxy.ts'
 import { readObject, readStrings, readTexts, text, whole } from './untrusted.ts'
 
@@ -74,7 +74,7 @@ export function readService(raw: unknown): { service: NodeService; token: string
       LocallyRegisteredAsSidecar: file.LocallyRegisteredAsSidecar === true,
       CreateIndex: 0,
       ModifyIndex: 0,
-      ...said({
+      ...omitEmpty({
         SocketPath: text(given.SocketPath),
         Locality: { Region: text(locality?.Region), Zone: text(locality?.Zone) },
       }),

@@ -16,7 +16,7 @@ import {
   WILDCARD,
 } from '../../model/config-entries/config-entry.ts'
 import { accessLogs, type UpstreamConfig } from '../../model/config-entries/proxy.ts'
-import { complete } from '../../model/fields.ts'
+import { withDefaults } from '../../model/fields.ts'
 import type { Found } from '../../model/query.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { configKey } from '../store/engine/tables.ts'
@@ -41,7 +41,7 @@ export function serviceConfig(txn: ReadTxn, args: ServiceConfigRequest): Found<S
     MutualTLSMode: own?.MutualTLSMode || (all?.MutualTLSMode ?? ''),
     Mode: own?.Mode || (all?.Mode ?? ''),
     Destination: own?.Destination ?? { Addresses: null, Port: 0 },
-    AccessLogs: all?.AccessLogs ?? complete(accessLogs),
+    AccessLogs: all?.AccessLogs ?? withDefaults(accessLogs),
     Meta: own?.Meta ?? null,
     EnvoyExtensions: extensions.length === 0 ? null : extensions,
   }

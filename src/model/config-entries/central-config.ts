@@ -5,7 +5,7 @@
  * github.com/imdario/mergo does.
  */
 import type { ConnectProxyConfig, ExposeConfig, NodeService, Upstream } from '../catalog.ts'
-import { said } from '../said.ts'
+import { omitEmpty } from '../omit-empty.ts'
 import type {
   PeeredServiceName,
   ServiceConfigRequest,
@@ -115,7 +115,7 @@ export function mergedService(service: NodeService, defaults: CentralDefaults | 
       // Gateways have no upstreams: the catalog refuses those that do, and so what agents of Consul 1.16 make of them.
       Mode === TRANSPARENT && isSidecar(service),
     ),
-    ...said({
+    ...omitEmpty({
       Mode,
       TransparentProxy: filled(TransparentProxy, defaults.TransparentProxy),
       MutualTLSMode: MutualTLSMode || defaults.MutualTLSMode,
@@ -189,7 +189,7 @@ function centralUpstream({ Upstream, Config }: UpstreamServiceConfig): Upstream 
     Config: isEmpty(Config) ? null : Config,
     MeshGateway: { Mode: gatewayMode(Config) },
     IngressHosts: null,
-    ...said({ DestinationPeer: Upstream.Peer }),
+    ...omitEmpty({ DestinationPeer: Upstream.Peer }),
     CentrallyConfigured: true,
   }
 }
@@ -202,7 +202,7 @@ function gatewayMode(config: UntypedMap | null | undefined): string {
 
 /** Field by field. */
 function filled<T extends object>(own: T | undefined, under: T): T {
-  return { ...under, ...said(own ?? {}) }
+  return { ...under, ...omitEmpty(own ?? {}) }
 }
 
 /** Maps are merged at every depth; of lists, and of all else, the first that is not empty stays. */

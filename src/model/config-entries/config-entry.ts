@@ -3,7 +3,7 @@
  * in proxy.ts, routing.ts, gateways.ts and intentions.ts; what it may say in rules.ts.
  */
 import type { DCSpecificRequest, ExposeConfig, MeshGatewayConfig, Untyped } from '../catalog.ts'
-import { complete, type Field, type Of, type Partly, type WithOthers } from '../fields.ts'
+import { type DeepPartial, type Field, type Infer, type WithOthers, withDefaults } from '../fields.ts'
 import type { QueryMeta, QueryOptions, RaftIndex, ToDatacenter, WriteRequest } from '../query.ts'
 import type { EnvoyExtension } from './common.ts'
 import {
@@ -71,7 +71,7 @@ export const CONFIG_KINDS = Object.keys(ENTRY_FIELDS) as ConfigKind[]
 /** Those that Consul 1.8 knows: a server of that version ends at any other. */
 export const FIRST_KINDS: readonly string[] = CONFIG_KINDS.slice(0, 7)
 
-export type EntryOf<K extends ConfigKind> = Of<(typeof ENTRY_FIELDS)[K]>
+export type EntryOf<K extends ConfigKind> = Infer<(typeof ENTRY_FIELDS)[K]>
 
 /** Name of the one entry of kind `proxy-defaults`. */
 export const PROXY_CONFIG_GLOBAL = 'global'
@@ -105,8 +105,8 @@ export function isKnown(entry: ConfigEntry): entry is KnownEntry {
 }
 
 /** The whole entry that a part of it stands for: what is not said says nothing. */
-export function completeEntry<K extends ConfigKind>(part: { Kind: K } & Partly<EntryOf<K>>): EntryOf<K> {
-  return complete(ENTRY_FIELDS[part.Kind] as Field<EntryOf<K>>, part)
+export function completeEntry<K extends ConfigKind>(part: { Kind: K } & DeepPartial<EntryOf<K>>): EntryOf<K> {
+  return withDefaults(ENTRY_FIELDS[part.Kind] as Field<EntryOf<K>>, part)
 }
 
 export interface ConfigEntryRequest extends WriteRequest, ToDatacenter {

@@ -35,9 +35,9 @@ export function hashOf(field: Field, value: unknown): bigint {
       return hashMap(Object.entries(value ?? {}).map(([key, each]) => [hashText(key), hashOf(field.of, each)]))
     case 'services':
       return hashMap(Object.entries(value ?? {}).map(([key, each]) => [serviceName(key), hashOf(field.of, each)]))
-    case 'text':
+    case 'string':
       return hashText((value ?? '') as string)
-    case 'flag':
+    case 'boolean':
       return hashInt(value === true ? 1 : 0, 1)
     case 'uint32':
       return hashInt((value ?? 0) as number, 4)
@@ -60,7 +60,7 @@ function* fieldHashes(
 ): Generator<readonly [string, bigint]> {
   const isEntry = 'Hash' in struct.fields
   for (const [name, field] of Object.entries(struct.fields)) {
-    if (field.unwired !== true && !(isEntry && LEFT_OUT.has(name))) yield [name, hashOf(field, value[name])]
+    if (field.skipWire !== true && !(isEntry && LEFT_OUT.has(name))) yield [name, hashOf(field, value[name])]
   }
   if (isEntry || WITH_TENANCY.has(struct.name)) {
     yield [TENANCY, hashText(TENANCY)]

@@ -6,19 +6,19 @@
 import {
   alias,
   always,
+  boolean,
   byServiceName,
-  flag,
-  later,
+  type Infer,
+  integer,
   list,
   map,
-  type Of,
-  optional,
+  pointer,
+  skipWire,
+  string,
   struct,
-  text,
   time,
   uint32,
-  unwired,
-  whole,
+  wireOmitEmpty,
 } from '../fields.ts'
 import {
   HASH,
@@ -33,59 +33,62 @@ import {
 } from './common.ts'
 
 /** Where a proxy gets a certificate from, by Envoy's secret discovery. */
-const SDS = { SDS: optional(struct('GatewayTLSSDSConfig', { ClusterName: text, CertResource: text })) }
-export const gatewayTls = struct('GatewayTLSConfig', { Enabled: always(flag), ...later({ ...SDS, ...TLS_VERSIONS }) })
+const SDS = { SDS: pointer(struct('GatewayTLSSDSConfig', { ClusterName: string, CertResource: string })) }
+export const gatewayTls = struct('GatewayTLSConfig', {
+  Enabled: always(boolean),
+  ...wireOmitEmpty({ ...SDS, ...TLS_VERSIONS }),
+})
 
 export const ingressService = struct('IngressService', {
-  Name: always(text),
-  Hosts: always(list(text)),
-  ...later({
-    TLS: optional(struct('GatewayServiceTLSConfig', SDS)),
-    RequestHeaders: optional(headerModifiers),
-    ResponseHeaders: optional(headerModifiers),
+  Name: always(string),
+  Hosts: always(list(string)),
+  ...wireOmitEmpty({
+    TLS: pointer(struct('GatewayServiceTLSConfig', SDS)),
+    RequestHeaders: pointer(headerModifiers),
+    ResponseHeaders: pointer(headerModifiers),
     MaxConnections: uint32,
     MaxPendingRequests: uint32,
     MaxConcurrentRequests: uint32,
-    PassiveHealthCheck: optional(passiveHealthCheck),
+    PassiveHealthCheck: pointer(passiveHealthCheck),
   }),
   ...META,
 })
-export type IngressService = Of<typeof ingressService>
+export type IngressService = Infer<typeof ingressService>
 
 export const ingressListener = struct('IngressListener', {
-  Port: always(whole),
-  Protocol: always(text),
-  ...later({ TLS: optional(gatewayTls) }),
+  Port: always(integer),
+  Protocol: always(string),
+  ...wireOmitEmpty({ TLS: pointer(gatewayTls) }),
   Services: always(list(ingressService)),
 })
-export type IngressListener = Of<typeof ingressListener>
+export type IngressListener = Infer<typeof ingressListener>
 
 export const ingressGateway = struct('IngressGatewayConfigEntry', {
   ...headOf('ingress-gateway'),
   TLS: gatewayTls,
   Listeners: always(list(ingressListener)),
-  ...later({
-    Defaults: optional(
+  ...wireOmitEmpty({
+    Defaults: pointer(
       struct('IngressServiceConfig', {
         MaxConnections: always(uint32),
         MaxPendingRequests: always(uint32),
         MaxConcurrentRequests: always(uint32),
-        PassiveHealthCheck: optional(passiveHealthCheck),
+        PassiveHealthCheck: pointer(passiveHealthCheck),
       }),
     ),
   }),
   ...TAIL,
 })
-export type IngressGateway = Of<typeof ingressGateway>
+export type IngressGateway = Infer<typeof ingressGateway>
 
 export const terminatingGateway = struct('TerminatingGatewayConfigEntry', {
   ...headOf('terminating-gateway'),
   Services: always(
-    list(struct('LinkedService', { Name: text, CAFile: text, CertFile: text, KeyFile: text, SNI: text })),
+    list(struct('LinkedService', { Name: string, CAFile: string, CertFile: string, KeyFile: string, SNI: string })),
   ),
   ...TAIL,
 })
-export type TerminatingGateway = Of<typeof terminatingGateway>
+export type TerminatingGateway = Infer<typeof terminatingGateway>
 
 /** What became of an entry, as Consul's own controllers write it. */
 const STATUS = {
@@ -93,12 +96,12 @@ const STATUS = {
     Conditions: always(
       list(
         struct('Condition', {
-          Type: always(text),
-          Status: always(text),
-          Reason: always(text),
-          Message: always(text),
-          Resource: always(optional(resourceReference)),
-          LastTransitionTime: always(optional(time)),
+          Type: always(string),
+          Status: always(string),
+          Reason: always(string),
+          Message: always(string),
+          Resource: always(pointer(resourceReference)),
+          LastTransitionTime: always(pointer(time)),
         }),
       ),
     ),
@@ -110,15 +113,15 @@ export const apiGateway = struct('APIGatewayConfigEntry', {
   Listeners: always(
     list(
       struct('APIGatewayListener', {
-        Name: always(text),
-        Hostname: always(text),
-        Port: always(whole),
-        Protocol: always(text),
+        Name: always(string),
+        Hostname: always(string),
+        Port: always(integer),
+        Protocol: always(string),
         TLS: struct('APIGatewayTLSConfiguration', {
           Certificates: always(list(resourceReference)),
-          MaxVersion: always(text),
-          MinVersion: always(text),
-          CipherSuites: always(list(text)),
+          MaxVersion: always(string),
+          MinVersion: always(string),
+          CipherSuites: always(list(string)),
         }),
       }),
     ),
@@ -126,7 +129,7 @@ export const apiGateway = struct('APIGatewayConfigEntry', {
   ...STATUS,
   ...TAIL,
 })
-export type ApiGateway = Of<typeof apiGateway>
+export type ApiGateway = Infer<typeof apiGateway>
 
 /** Which routes and certificates are in force at an API gateway. Written by Consul's own controllers alone. */
 export const boundApiGateway = struct('BoundAPIGatewayConfigEntry', {
@@ -134,7 +137,7 @@ export const boundApiGateway = struct('BoundAPIGatewayConfigEntry', {
   Listeners: always(
     list(
       struct('BoundAPIGatewayListener', {
-        Name: always(text),
+        Name: always(string),
         Routes: always(list(resourceReference)),
         Certificates: always(list(resourceReference)),
       }),
@@ -143,18 +146,20 @@ export const boundApiGateway = struct('BoundAPIGatewayConfigEntry', {
   Services: always(byServiceName(list(resourceReference))),
   ...TAIL,
 })
-export type BoundApiGateway = Of<typeof boundApiGateway>
+export type BoundApiGateway = Infer<typeof boundApiGateway>
 
 const ROUTE_TAIL = { ...META, ...STATUS, ...HASH, ...INDEXES }
 
 const httpFilters = struct('HTTPFilters', {
   Headers: always(
-    list(struct('HTTPHeaderFilter', { Add: always(map(text)), Remove: always(list(text)), Set: always(map(text)) })),
+    list(
+      struct('HTTPHeaderFilter', { Add: always(map(string)), Remove: always(list(string)), Set: always(map(string)) }),
+    ),
   ),
-  URLRewrite: always(optional(struct('URLRewrite', { Path: always(text) }))),
+  URLRewrite: always(pointer(struct('URLRewrite', { Path: always(string) }))),
 })
 
-const MATCH = { Match: always(text), Name: always(text), Value: always(text) }
+const MATCH = { Match: always(string), Name: always(string), Value: always(string) }
 
 export const httpRoute = struct('HTTPRouteConfigEntry', {
   ...headOf('http-route'),
@@ -167,52 +172,52 @@ export const httpRoute = struct('HTTPRouteConfigEntry', {
           list(
             struct('HTTPMatch', {
               Headers: always(list(struct('HTTPHeaderMatch', MATCH))),
-              Method: always(text),
-              Path: struct('HTTPPathMatch', { Match: always(text), Value: always(text) }),
+              Method: always(string),
+              Path: struct('HTTPPathMatch', { Match: always(string), Value: always(string) }),
               Query: always(list(struct('HTTPQueryMatch', MATCH))),
             }),
           ),
         ),
         Services: always(
-          list(struct('HTTPService', { Name: always(text), Weight: always(whole), Filters: httpFilters })),
+          list(struct('HTTPService', { Name: always(string), Weight: always(integer), Filters: httpFilters })),
         ),
       }),
     ),
   ),
-  Hostnames: always(list(text)),
+  Hostnames: always(list(string)),
   ...ROUTE_TAIL,
 })
-export type HttpRoute = Of<typeof httpRoute>
+export type HttpRoute = Infer<typeof httpRoute>
 
 export const tcpRoute = struct('TCPRouteConfigEntry', {
   ...headOf('tcp-route'),
   Parents: always(list(resourceReference)),
-  Services: always(list(struct('TCPService', { Name: always(text) }))),
+  Services: always(list(struct('TCPService', { Name: always(string) }))),
   ...ROUTE_TAIL,
 })
-export type TcpRoute = Of<typeof tcpRoute>
+export type TcpRoute = Infer<typeof tcpRoute>
 
 export const inlineCertificate = struct('InlineCertificateConfigEntry', {
   ...headOf('inline-certificate'),
-  Certificate: always(text),
-  PrivateKey: always(text),
+  Certificate: always(string),
+  PrivateKey: always(string),
   ...TAIL,
 })
-export type InlineCertificate = Of<typeof inlineCertificate>
+export type InlineCertificate = Infer<typeof inlineCertificate>
 
 /** Which services the clusters that this one is peered with may see. The wire does not tell its kind. */
 export const exportedServices = struct('ExportedServicesConfigEntry', {
-  Kind: unwired(headOf('exported-services').Kind),
-  Name: always(text),
+  Kind: skipWire(headOf('exported-services').Kind),
+  Name: always(string),
   Services: list(
     struct('ExportedService', {
-      Name: always(text),
-      Namespace: text,
+      Name: always(string),
+      Namespace: string,
       Consumers: list(
-        struct('ServiceConsumer', { Partition: text, Peer: alias('peer_name', text), SamenessGroup: text }),
+        struct('ServiceConsumer', { Partition: string, Peer: alias('peer_name', string), SamenessGroup: string }),
       ),
     }),
   ),
   ...TAIL,
 })
-export type ExportedServices = Of<typeof exportedServices>
+export type ExportedServices = Infer<typeof exportedServices>

@@ -1,100 +1,113 @@
 /** Configuration entries that say who may call whom: `service-intentions` and `jwt-provider`. */
 
-import { always, bytes, flag, list, map, nanos, type Of, optional, struct, text, time, whole } from '../fields.ts'
+import {
+  always,
+  boolean,
+  bytes,
+  type Infer,
+  integer,
+  list,
+  map,
+  nanos,
+  pointer,
+  string,
+  struct,
+  time,
+} from '../fields.ts'
 import { headOf, TAIL } from './common.ts'
 
 /** What the token of a request must say. */
 export const jwtRequirement = struct('IntentionJWTRequirement', {
   Providers: list(
     struct('IntentionJWTProvider', {
-      Name: text,
-      VerifyClaims: list(struct('IntentionJWTClaimVerification', { Path: list(text), Value: text })),
+      Name: string,
+      VerifyClaims: list(struct('IntentionJWTClaimVerification', { Path: list(string), Value: string })),
     }),
   ),
 })
-export type JwtRequirement = Of<typeof jwtRequirement>
+export type JwtRequirement = Infer<typeof jwtRequirement>
 
 export const intentionPermission = struct('IntentionPermission', {
-  Action: always(text),
-  HTTP: optional(
+  Action: always(string),
+  HTTP: pointer(
     struct('IntentionHTTPPermission', {
-      PathExact: text,
-      PathPrefix: text,
-      PathRegex: text,
+      PathExact: string,
+      PathPrefix: string,
+      PathRegex: string,
       Header: list(
         struct('IntentionHTTPHeaderPermission', {
-          Name: always(text),
-          Present: flag,
-          Exact: text,
-          Prefix: text,
-          Suffix: text,
-          Regex: text,
-          Invert: flag,
+          Name: always(string),
+          Present: boolean,
+          Exact: string,
+          Prefix: string,
+          Suffix: string,
+          Regex: string,
+          Invert: boolean,
         }),
       ),
-      Methods: list(text),
+      Methods: list(string),
     }),
   ),
-  JWT: optional(jwtRequirement),
+  JWT: pointer(jwtRequirement),
 })
-export type IntentionPermission = Of<typeof intentionPermission>
+export type IntentionPermission = Infer<typeof intentionPermission>
 
 /** The intention for calls from one service. What is called legacy is there for intentions that have an ID. */
 export const sourceIntention = struct('SourceIntention', {
-  Name: always(text),
-  Action: text,
+  Name: always(string),
+  Action: string,
   Permissions: list(intentionPermission),
-  Precedence: always(whole),
-  LegacyID: text,
-  Type: always(text),
-  Description: text,
-  LegacyMeta: map(text),
-  LegacyCreateTime: optional(time),
-  LegacyUpdateTime: optional(time),
-  Peer: text,
-  SamenessGroup: text,
+  Precedence: always(integer),
+  LegacyID: string,
+  Type: always(string),
+  Description: string,
+  LegacyMeta: map(string),
+  LegacyCreateTime: pointer(time),
+  LegacyUpdateTime: pointer(time),
+  Peer: string,
+  SamenessGroup: string,
 })
-export type SourceIntention = Of<typeof sourceIntention>
+export type SourceIntention = Infer<typeof sourceIntention>
 
 /** Named as the service that is called; the source that decides first stands first. */
 export const serviceIntentions = struct('ServiceIntentionsConfigEntry', {
   ...headOf('service-intentions'),
   Sources: always(list(sourceIntention)),
-  JWT: optional(jwtRequirement),
+  JWT: pointer(jwtRequirement),
   ...TAIL,
 })
-export type ServiceIntentions = Of<typeof serviceIntentions>
+export type ServiceIntentions = Infer<typeof serviceIntentions>
 
 export const jwtProvider = struct('JWTProviderConfigEntry', {
   ...headOf('jwt-provider'),
-  JSONWebKeySet: optional(
+  JSONWebKeySet: pointer(
     struct('JSONWebKeySet', {
-      Local: optional(struct('LocalJWKS', { JWKS: text, Filename: text })),
-      Remote: optional(
+      Local: pointer(struct('LocalJWKS', { JWKS: string, Filename: string })),
+      Remote: pointer(
         struct('RemoteJWKS', {
-          URI: text,
-          RequestTimeoutMs: whole,
+          URI: string,
+          RequestTimeoutMs: integer,
           CacheDuration: nanos,
-          FetchAsynchronously: flag,
-          RetryPolicy: optional(
+          FetchAsynchronously: boolean,
+          RetryPolicy: pointer(
             struct('JWKSRetryPolicy', {
-              NumRetries: whole,
-              RetryPolicyBackOff: optional(struct('RetryPolicyBackOff', { BaseInterval: nanos, MaxInterval: nanos })),
+              NumRetries: integer,
+              RetryPolicyBackOff: pointer(struct('RetryPolicyBackOff', { BaseInterval: nanos, MaxInterval: nanos })),
             }),
           ),
-          JWKSCluster: optional(
+          JWKSCluster: pointer(
             struct('JWKSCluster', {
-              DiscoveryType: text,
-              TLSCertificates: optional(
+              DiscoveryType: string,
+              TLSCertificates: pointer(
                 struct('JWKSTLSCertificate', {
-                  CaCertificateProviderInstance: optional(
-                    struct('JWKSTLSCertProviderInstance', { InstanceName: text, CertificateName: text }),
+                  CaCertificateProviderInstance: pointer(
+                    struct('JWKSTLSCertProviderInstance', { InstanceName: string, CertificateName: string }),
                   ),
-                  TrustedCA: optional(
+                  TrustedCA: pointer(
                     struct('JWKSTLSCertTrustedCA', {
-                      Filename: text,
-                      EnvironmentVariable: text,
-                      InlineString: text,
+                      Filename: string,
+                      EnvironmentVariable: string,
+                      InlineString: string,
                       InlineBytes: bytes,
                     }),
                   ),
@@ -107,18 +120,18 @@ export const jwtProvider = struct('JWTProviderConfigEntry', {
       ),
     }),
   ),
-  Issuer: text,
-  Audiences: list(text),
+  Issuer: string,
+  Audiences: list(string),
   Locations: list(
     struct('JWTLocation', {
-      Header: optional(struct('JWTLocationHeader', { Name: text, ValuePrefix: text, Forward: flag })),
-      QueryParam: optional(struct('JWTLocationQueryParam', { Name: text })),
-      Cookie: optional(struct('JWTLocationCookie', { Name: text })),
+      Header: pointer(struct('JWTLocationHeader', { Name: string, ValuePrefix: string, Forward: boolean })),
+      QueryParam: pointer(struct('JWTLocationQueryParam', { Name: string })),
+      Cookie: pointer(struct('JWTLocationCookie', { Name: string })),
     }),
   ),
-  Forwarding: optional(struct('JWTForwardingConfig', { HeaderName: text, PadForwardPayloadHeader: always(flag) })),
-  ClockSkewSeconds: whole,
-  CacheConfig: optional(struct('JWTCacheConfig', { Size: whole })),
+  Forwarding: pointer(struct('JWTForwardingConfig', { HeaderName: string, PadForwardPayloadHeader: always(boolean) })),
+  ClockSkewSeconds: integer,
+  CacheConfig: pointer(struct('JWTCacheConfig', { Size: integer })),
   ...TAIL,
 })
-export type JwtProvider = Of<typeof jwtProvider>
+export type JwtProvider = Infer<typeof jwtProvider>

@@ -2,18 +2,18 @@
 
 import {
   always,
-  flag,
-  hidden,
-  later,
+  boolean,
+  type Infer,
+  integer,
   list,
   map,
-  type Of,
-  optional,
+  pointer,
+  skipJson,
+  skipWire,
+  string,
   struct,
-  text,
   untyped,
-  unwired,
-  whole,
+  wireOmitEmpty,
 } from '../fields.ts'
 import {
   envoyExtension,
@@ -29,94 +29,94 @@ import {
 } from './common.ts'
 
 export const upstreamLimits = struct('UpstreamLimits', {
-  MaxConnections: optional(whole),
-  MaxPendingRequests: optional(whole),
-  MaxConcurrentRequests: optional(whole),
+  MaxConnections: pointer(integer),
+  MaxPendingRequests: pointer(integer),
+  MaxConcurrentRequests: pointer(integer),
 })
 
 /** How the proxies of one service call another. */
 export const upstreamConfig = struct('UpstreamConfig', {
-  Name: text,
-  Peer: always(text),
-  EnvoyListenerJSON: text,
-  EnvoyClusterJSON: text,
-  Protocol: text,
-  ConnectTimeoutMs: whole,
-  Limits: optional(upstreamLimits),
-  PassiveHealthCheck: optional(passiveHealthCheck),
+  Name: string,
+  Peer: always(string),
+  EnvoyListenerJSON: string,
+  EnvoyClusterJSON: string,
+  Protocol: string,
+  ConnectTimeoutMs: integer,
+  Limits: pointer(upstreamLimits),
+  PassiveHealthCheck: pointer(passiveHealthCheck),
   MeshGateway: meshGateway,
-  BalanceOutboundConnections: text,
+  BalanceOutboundConnections: string,
 })
-export type UpstreamConfig = Of<typeof upstreamConfig>
+export type UpstreamConfig = Infer<typeof upstreamConfig>
 
 /** What both kinds of defaults say. */
 const PROXY = {
-  ...later({ Mode: text, TransparentProxy: transparentProxy, MutualTLSMode: text }),
+  ...wireOmitEmpty({ Mode: string, TransparentProxy: transparentProxy, MutualTLSMode: string }),
   MeshGateway: meshGateway,
   Expose: expose,
 }
 
 export const serviceDefaults = struct('ServiceConfigEntry', {
   ...headOf('service-defaults'),
-  Protocol: always(text),
+  Protocol: always(string),
   ...PROXY,
-  ExternalSNI: text,
-  ...later({
-    UpstreamConfig: optional(
+  ExternalSNI: string,
+  ...wireOmitEmpty({
+    UpstreamConfig: pointer(
       struct('UpstreamConfiguration', {
         Overrides: list(upstreamConfig),
         /** Without a name. */
-        Defaults: optional(upstreamConfig),
+        Defaults: pointer(upstreamConfig),
       }),
     ),
     /** Of a service outside the mesh. */
-    Destination: optional(struct('DestinationConfig', { Addresses: list(text), Port: whole })),
-    MaxInboundConnections: whole,
-    LocalConnectTimeoutMs: whole,
-    LocalRequestTimeoutMs: whole,
-    BalanceInboundConnections: text,
+    Destination: pointer(struct('DestinationConfig', { Addresses: list(string), Port: integer })),
+    MaxInboundConnections: integer,
+    LocalConnectTimeoutMs: integer,
+    LocalRequestTimeoutMs: integer,
+    BalanceInboundConnections: string,
     EnvoyExtensions: list(envoyExtension),
   }),
   ...TAIL,
 })
-export type ServiceDefaults = Of<typeof serviceDefaults>
+export type ServiceDefaults = Infer<typeof serviceDefaults>
 
 export const accessLogs = struct('AccessLogsConfig', {
-  Enabled: flag,
-  DisableListenerLogs: flag,
-  Type: text,
-  Path: text,
-  JSONFormat: text,
-  TextFormat: text,
+  Enabled: boolean,
+  DisableListenerLogs: boolean,
+  Type: string,
+  Path: string,
+  JSONFormat: string,
+  TextFormat: string,
 })
 
 export const proxyDefaults = struct('ProxyConfigEntry', {
   ...headOf('proxy-defaults'),
   Config: always(map(untyped)),
   /** What `Config` says of it, read once. */
-  ...later({ Protocol: hidden(text) }),
+  ...wireOmitEmpty({ Protocol: skipJson(string) }),
   ...PROXY,
-  ...later({
+  ...wireOmitEmpty({
     AccessLogs: accessLogs,
     EnvoyExtensions: list(envoyExtension),
-    FailoverPolicy: optional(failoverPolicy),
-    PrioritizeByLocality: optional(prioritizeByLocality),
+    FailoverPolicy: pointer(failoverPolicy),
+    PrioritizeByLocality: pointer(prioritizeByLocality),
   }),
   ...TAIL,
 })
-export type ProxyDefaults = Of<typeof proxyDefaults>
+export type ProxyDefaults = Infer<typeof proxyDefaults>
 
 const tlsOfDirection = struct('MeshDirectionalTLSConfig', TLS_VERSIONS)
 
 /** For all proxies of the mesh. The wire tells neither its kind nor a name. */
 export const mesh = struct('MeshConfigEntry', {
-  Kind: unwired(headOf('mesh').Kind),
-  Name: unwired(hidden(text)),
-  TransparentProxy: struct('TransparentProxyMeshConfig', { MeshDestinationsOnly: always(flag) }),
-  AllowEnablingPermissiveMutualTLS: flag,
-  TLS: optional(struct('MeshTLSConfig', { Incoming: optional(tlsOfDirection), Outgoing: optional(tlsOfDirection) })),
-  HTTP: optional(struct('MeshHTTPConfig', { SanitizeXForwardedClientCert: always(flag) })),
-  Peering: optional(struct('PeeringMeshConfig', { PeerThroughMeshGateways: always(flag) })),
+  Kind: skipWire(headOf('mesh').Kind),
+  Name: skipWire(skipJson(string)),
+  TransparentProxy: struct('TransparentProxyMeshConfig', { MeshDestinationsOnly: always(boolean) }),
+  AllowEnablingPermissiveMutualTLS: boolean,
+  TLS: pointer(struct('MeshTLSConfig', { Incoming: pointer(tlsOfDirection), Outgoing: pointer(tlsOfDirection) })),
+  HTTP: pointer(struct('MeshHTTPConfig', { SanitizeXForwardedClientCert: always(boolean) })),
+  Peering: pointer(struct('PeeringMeshConfig', { PeerThroughMeshGateways: always(boolean) })),
   ...TAIL,
 })
-export type Mesh = Of<typeof mesh>
+export type Mesh = Infer<typeof mesh>

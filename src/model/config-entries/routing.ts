@@ -2,144 +2,144 @@
 
 import {
   always,
+  boolean,
   duration,
-  flag,
   float32,
-  later,
+  type Infer,
   list,
   map,
   nanos,
-  type Of,
-  optional,
+  pointer,
+  string,
   struct,
-  text,
   uint32,
   uint64,
+  wireOmitEmpty,
 } from '../fields.ts'
 import { failoverPolicy, headerModifiers, headOf, prioritizeByLocality, TAIL } from './common.ts'
 
-const VALUE_MATCH = { Exact: text, Prefix: text, Suffix: text, Regex: text, Invert: flag }
+const VALUE_MATCH = { Exact: string, Prefix: string, Suffix: string, Regex: string, Invert: boolean }
 
 export const httpMatch = struct('ServiceRouteHTTPMatch', {
-  PathExact: text,
-  PathPrefix: text,
-  PathRegex: text,
-  Header: list(struct('ServiceRouteHTTPMatchHeader', { Name: always(text), Present: flag, ...VALUE_MATCH })),
+  PathExact: string,
+  PathPrefix: string,
+  PathRegex: string,
+  Header: list(struct('ServiceRouteHTTPMatchHeader', { Name: always(string), Present: boolean, ...VALUE_MATCH })),
   QueryParam: list(
-    struct('ServiceRouteHTTPMatchQueryParam', { Name: always(text), Present: flag, Exact: text, Regex: text }),
+    struct('ServiceRouteHTTPMatchQueryParam', { Name: always(string), Present: boolean, Exact: string, Regex: string }),
   ),
-  Methods: list(text),
+  Methods: list(string),
 })
-export type HttpMatch = Of<typeof httpMatch>
+export type HttpMatch = Infer<typeof httpMatch>
 
-const HEADERS = later({ RequestHeaders: optional(headerModifiers), ResponseHeaders: optional(headerModifiers) })
+const HEADERS = wireOmitEmpty({ RequestHeaders: pointer(headerModifiers), ResponseHeaders: pointer(headerModifiers) })
 
 export const routeDestination = struct('ServiceRouteDestination', {
   RequestTimeout: duration,
-  ...later({ IdleTimeout: duration }),
-  Service: text,
-  ServiceSubset: text,
-  Namespace: text,
-  ...later({ Partition: text }),
-  PrefixRewrite: text,
+  ...wireOmitEmpty({ IdleTimeout: duration }),
+  Service: string,
+  ServiceSubset: string,
+  Namespace: string,
+  ...wireOmitEmpty({ Partition: string }),
+  PrefixRewrite: string,
   NumRetries: uint32,
-  RetryOnConnectFailure: flag,
-  ...later({ RetryOn: list(text) }),
+  RetryOnConnectFailure: boolean,
+  ...wireOmitEmpty({ RetryOn: list(string) }),
   RetryOnStatusCodes: list(uint32),
   ...HEADERS,
 })
-export type RouteDestination = Of<typeof routeDestination>
+export type RouteDestination = Infer<typeof routeDestination>
 
 export const serviceRoute = struct('ServiceRoute', {
-  Match: optional(struct('ServiceRouteMatch', { HTTP: optional(httpMatch) })),
-  Destination: optional(routeDestination),
+  Match: pointer(struct('ServiceRouteMatch', { HTTP: pointer(httpMatch) })),
+  Destination: pointer(routeDestination),
 })
-export type ServiceRoute = Of<typeof serviceRoute>
+export type ServiceRoute = Infer<typeof serviceRoute>
 
 export const serviceRouter = struct('ServiceRouterConfigEntry', {
   ...headOf('service-router'),
   Routes: always(list(serviceRoute)),
   ...TAIL,
 })
-export type ServiceRouter = Of<typeof serviceRouter>
+export type ServiceRouter = Infer<typeof serviceRouter>
 
 export const serviceSplit = struct('ServiceSplit', {
   /** Percent, with two digits behind the point. */
   Weight: always(float32),
-  Service: text,
-  ServiceSubset: text,
-  Namespace: text,
-  ...later({ Partition: text }),
+  Service: string,
+  ServiceSubset: string,
+  Namespace: string,
+  ...wireOmitEmpty({ Partition: string }),
   ...HEADERS,
 })
-export type ServiceSplit = Of<typeof serviceSplit>
+export type ServiceSplit = Infer<typeof serviceSplit>
 
 export const serviceSplitter = struct('ServiceSplitterConfigEntry', {
   ...headOf('service-splitter'),
   Splits: always(list(serviceSplit)),
   ...TAIL,
 })
-export type ServiceSplitter = Of<typeof serviceSplitter>
+export type ServiceSplitter = Infer<typeof serviceSplitter>
 
-export const resolverSubset = struct('ServiceResolverSubset', { Filter: text, OnlyPassing: flag })
-export type ResolverSubset = Of<typeof resolverSubset>
+export const resolverSubset = struct('ServiceResolverSubset', { Filter: string, OnlyPassing: boolean })
+export type ResolverSubset = Infer<typeof resolverSubset>
 
-const PLACE = { Service: text, ServiceSubset: text }
+const PLACE = { Service: string, ServiceSubset: string }
 
 export const resolverFailover = struct('ServiceResolverFailover', {
   ...PLACE,
-  Namespace: text,
-  Datacenters: list(text),
-  ...later({
+  Namespace: string,
+  Datacenters: list(string),
+  ...wireOmitEmpty({
     Targets: list(
       struct('ServiceResolverFailoverTarget', {
         ...PLACE,
-        Partition: text,
-        Namespace: text,
-        Datacenter: text,
-        Peer: text,
+        Partition: string,
+        Namespace: string,
+        Datacenter: string,
+        Peer: string,
       }),
     ),
-    Policy: optional(failoverPolicy),
-    SamenessGroup: text,
+    Policy: pointer(failoverPolicy),
+    SamenessGroup: string,
   }),
 })
-export type ResolverFailover = Of<typeof resolverFailover>
+export type ResolverFailover = Infer<typeof resolverFailover>
 
 export const loadBalancer = struct('LoadBalancer', {
-  Policy: text,
-  RingHashConfig: optional(struct('RingHashConfig', { MinimumRingSize: uint64, MaximumRingSize: uint64 })),
-  LeastRequestConfig: optional(struct('LeastRequestConfig', { ChoiceCount: uint32 })),
+  Policy: string,
+  RingHashConfig: pointer(struct('RingHashConfig', { MinimumRingSize: uint64, MaximumRingSize: uint64 })),
+  LeastRequestConfig: pointer(struct('LeastRequestConfig', { ChoiceCount: uint32 })),
   HashPolicies: list(
     struct('HashPolicy', {
-      Field: text,
-      FieldValue: text,
-      CookieConfig: optional(struct('CookieConfig', { Session: flag, TTL: nanos, Path: text })),
-      SourceIP: flag,
-      Terminal: flag,
+      Field: string,
+      FieldValue: string,
+      CookieConfig: pointer(struct('CookieConfig', { Session: boolean, TTL: nanos, Path: string })),
+      SourceIP: boolean,
+      Terminal: boolean,
     }),
   ),
 })
-export type LoadBalancer = Of<typeof loadBalancer>
+export type LoadBalancer = Infer<typeof loadBalancer>
 
 export const serviceResolver = struct('ServiceResolverConfigEntry', {
   ConnectTimeout: duration,
-  ...later({ RequestTimeout: duration }),
+  ...wireOmitEmpty({ RequestTimeout: duration }),
   ...headOf('service-resolver'),
-  DefaultSubset: text,
+  DefaultSubset: string,
   Subsets: map(resolverSubset),
-  Redirect: optional(
+  Redirect: pointer(
     struct('ServiceResolverRedirect', {
       ...PLACE,
-      Namespace: text,
-      ...later({ Partition: text }),
-      Datacenter: text,
-      ...later({ Peer: text, SamenessGroup: text }),
+      Namespace: string,
+      ...wireOmitEmpty({ Partition: string }),
+      Datacenter: string,
+      ...wireOmitEmpty({ Peer: string, SamenessGroup: string }),
     }),
   ),
   /** By subset, or "*" for all that have none of their own. */
   Failover: map(resolverFailover),
-  ...later({ PrioritizeByLocality: optional(prioritizeByLocality), LoadBalancer: optional(loadBalancer) }),
+  ...wireOmitEmpty({ PrioritizeByLocality: pointer(prioritizeByLocality), LoadBalancer: pointer(loadBalancer) }),
   ...TAIL,
 })
-export type ServiceResolver = Of<typeof serviceResolver>
+export type ServiceResolver = Infer<typeof serviceResolver>

@@ -1,15 +1,15 @@
 /** The JSON of structs that are told as data (model/fields.ts): their fields in order, without those that say nothing. */
 import { formatGoDuration } from '../../base/go-duration.ts'
-import type { Field, Of, ScalarKind } from '../../model/fields.ts'
+import type { Field, Infer, ScalarKind } from '../../model/fields.ts'
 import { type GoTime, isZeroTime } from '../../model/time.ts'
 import { jsonBytes, jsonMap, jsonText, jsonValue } from './json.ts'
 
 type Write<T> = (value: T) => string
 
 const SCALARS: { [K in ScalarKind]: Write<never> } = {
-  text: jsonText,
-  flag: String,
-  whole: String,
+  string: jsonText,
+  boolean: String,
+  integer: String,
   uint32: String,
   uint64: String,
   float32: float32Text,
@@ -21,7 +21,7 @@ const SCALARS: { [K in ScalarKind]: Write<never> } = {
 }
 
 /** Writes compact JSON. Made once for each struct, when the module loads. */
-export function jsonOf<F extends Field>(field: F): Write<Of<F>> {
+export function jsonOf<F extends Field>(field: F): Write<Infer<F>> {
   return anyJsonOf(field) as Write<unknown>
 }
 
@@ -53,7 +53,7 @@ function anyJsonOf(field: Field): Write<never> {
 
 function structJson(fields: Readonly<Record<string, Field>>): Write<never> {
   const slots = Object.entries(fields)
-    .filter(([, { hidden }]) => hidden !== true)
+    .filter(([, { skipJson }]) => skipJson !== true)
     .map(([name, field]) => ({
       name,
       key: `${jsonText(name)}:`,

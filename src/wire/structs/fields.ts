@@ -1,5 +1,5 @@
 /** The bytes of structs that are told as data (model/fields.ts). They keep what later versions wrote into them. */
-import type { Field, Of, ScalarKind } from '../../model/fields.ts'
+import type { Field, Infer, ScalarKind } from '../../model/fields.ts'
 import { type GoTime, isZeroTime } from '../../model/time.ts'
 import { time } from '../go-time.ts'
 import type { Reader, Writer } from '../msgpack/msgpack.ts'
@@ -22,9 +22,9 @@ import {
 } from '../schema.ts'
 
 const SCALARS: Record<ScalarKind, Codec<unknown>> = {
-  text,
-  flag: bool,
-  whole: int,
+  string: text,
+  boolean: bool,
+  integer: int,
   uint32: int,
   uint64: u64,
   float32,
@@ -35,8 +35,8 @@ const SCALARS: Record<ScalarKind, Codec<unknown>> = {
   untyped,
 } as Record<ScalarKind, Codec<unknown>>
 
-export function codecOf<F extends Field>(field: F): Codec<Of<F>> {
-  return anyCodecOf(field) as Codec<Of<F>>
+export function codecOf<F extends Field>(field: F): Codec<Infer<F>> {
+  return anyCodecOf(field) as Codec<Infer<F>>
 }
 
 function anyCodecOf(field: Field): Codec<unknown> {
@@ -50,11 +50,11 @@ function anyCodecOf(field: Field): Codec<unknown> {
     case 'pointer':
       return pointer(anyCodecOf(field.of))
     case 'struct': {
-      const wired = Object.entries(field.fields).filter(([, { unwired }]) => unwired !== true)
+      const wired = Object.entries(field.fields).filter(([, { skipWire }]) => skipWire !== true)
       const codecs = Object.fromEntries(wired.map(([name, each]) => [name, anyCodecOf(each)])) as Fields<
         Record<string, unknown>
       >
-      const late = wired.filter(([, each]) => each.later === true)
+      const late = wired.filter(([, each]) => each.wireOmitEmpty === true)
       const areSet = Object.fromEntries(late.map(([name, each]) => [name, (value: unknown) => isSet(each, value)]))
       return grown(codecs, areSet, openStruct) as Codec<unknown>
     }

@@ -11,7 +11,7 @@ import {
 } from '../../../src/model/config-entries/config-entry.ts'
 import { withHash } from '../../../src/model/config-entries/content-hash.ts'
 import { entryFault, normalizedEntry } from '../../../src/model/config-entries/rules.ts'
-import { complete, type Field, type Partly } from '../../../src/model/fields.ts'
+import { type DeepPartial, type Field, withDefaults } from '../../../src/model/fields.ts'
 import { GATEWAYS, SERVICES, type World } from './fixture.ts'
 
 const PROTOCOLS = ['http', 'http', 'tcp', 'grpc', '']
@@ -20,11 +20,11 @@ const SUBSETS = ['v1', 'v2']
 const CERTIFICATES = ['cert', 'cert2']
 const ROUTES = ['r1', 'r2']
 
-type Part<K extends ConfigKind> = Partly<Omit<EntryOf<K>, 'Kind'>>
+type Part<K extends ConfigKind> = DeepPartial<Omit<EntryOf<K>, 'Kind'>>
 
 const subset = (world: World) => world.mostly('', SUBSETS, 0.7)
 
-function failover(world: World): Partly<NonNullable<EntryOf<'service-resolver'>['Failover']>[string]> {
+function failover(world: World): DeepPartial<NonNullable<EntryOf<'service-resolver'>['Failover']>[string]> {
   if (world.chance(0.5)) return { Service: world.one(SERVICES), ServiceSubset: subset(world) }
   if (world.chance(0.5)) return { Datacenters: ['dc2'] }
   return { Targets: [{ Service: world.one(SERVICES) }, { Datacenter: 'dc2' }] }
@@ -224,10 +224,10 @@ function withoutLater(field: Field, value: unknown): unknown {
   if (value === null || value === undefined) return value
   switch (field.kind) {
     case 'struct': {
-      const fields = Object.entries(field.fields).filter(([, { later }]) => later !== true)
+      const fields = Object.entries(field.fields).filter(([, { wireOmitEmpty }]) => wireOmitEmpty !== true)
       const given = value as Record<string, unknown>
       const part = Object.fromEntries(fields.map(([name, each]) => [name, withoutLater(each, given[name])]))
-      return complete(field, part)
+      return withDefaults(field, part)
     }
     case 'list':
       return (value as unknown[]).map((each) => withoutLater(field.of, each))

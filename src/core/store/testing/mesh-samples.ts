@@ -1,7 +1,7 @@
 /** One row or two of each table of the mesh and of access control, for the tests that keep and restore every table. */
 import type { AclLink } from '../../../model/acl.ts'
 import { type ConfigEntry, completeEntry } from '../../../model/config-entries/config-entry.ts'
-import { complete } from '../../../model/fields.ts'
+import { withDefaults } from '../../../model/fields.ts'
 import { gatewayService } from '../../../model/gateway.ts'
 import { NO_INTENTION } from '../../../model/intention.ts'
 import { ZERO_TIME } from '../../../model/time.ts'
@@ -130,7 +130,7 @@ export function sampleMeshRows(): { [T in MeshTable]: Tables[T][] } {
   return {
     'config-entries': sampleConfigEntries(),
     'gateway-services': [
-      complete(gatewayService, {
+      withDefaults(gatewayService, {
         Gateway: { Name: 'in' },
         Service: { Name: 'web' },
         GatewayKind: 'ingress-gateway',

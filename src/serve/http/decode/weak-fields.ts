@@ -1,6 +1,6 @@
 /** Loose reading (weak-decode.ts) of structs that are told as data (model/fields.ts). */
 import { bytesFromText } from '../../../base/text.ts'
-import type { Field, Of, ScalarKind } from '../../../model/fields.ts'
+import type { Field, Infer, ScalarKind } from '../../../model/fields.ts'
 import { ZERO_TIME } from '../../../model/time.ts'
 import {
   untypedValue,
@@ -19,9 +19,9 @@ import {
 } from './weak-decode.ts'
 
 const SCALARS: { readonly [K in ScalarKind]: Weak<unknown> } = {
-  text: weakText,
-  flag: weakBool,
-  whole: weakInt,
+  string: weakText,
+  boolean: weakBool,
+  integer: weakInt,
   uint32: weakUint32,
   uint64: weakUint64,
   float32: weakFloat,
@@ -37,8 +37,8 @@ const SCALARS: { readonly [K in ScalarKind]: Weak<unknown> } = {
 }
 
 /** @param own readers for fields that are read otherwise */
-export function weakOf<F extends Field>(field: F, own: Readonly<Record<string, Weak<unknown>>> = {}): Weak<Of<F>> {
-  return anyWeakOf(field, own) as Weak<Of<F>>
+export function weakOf<F extends Field>(field: F, own: Readonly<Record<string, Weak<unknown>>> = {}): Weak<Infer<F>> {
+  return anyWeakOf(field, own) as Weak<Infer<F>>
 }
 
 function anyWeakOf(field: Field, own: Readonly<Record<string, Weak<unknown>>> = {}): Weak<unknown> {
@@ -52,7 +52,7 @@ function anyWeakOf(field: Field, own: Readonly<Record<string, Weak<unknown>>> = 
       return weakOptional(anyWeakOf(field.of))
     case 'struct': {
       // What stands neither in bytes nor in JSON is nobody's to say.
-      const fields = Object.entries(field.fields).filter(([, { unwired, hidden }]) => !(unwired && hidden))
+      const fields = Object.entries(field.fields).filter(([, { skipWire, skipJson }]) => !(skipWire && skipJson))
       const readers = fields.map(([name, each]) => [name, own[name] ?? anyWeakOf(each)])
       const aliases = fields.map(([name, { alias }]) => [alias ?? snakeCase(name), name])
       return weakStruct(Object.fromEntries(readers), Object.fromEntries(aliases))

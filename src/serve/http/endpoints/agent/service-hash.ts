@@ -5,28 +5,36 @@
 import { envoyExtension, expose, meshGateway, transparentProxy } from '../../../../model/config-entries/common.ts'
 import { hashOf } from '../../../../model/config-entries/content-hash.ts'
 import { accessLogs } from '../../../../model/config-entries/proxy.ts'
-import { flag, list, map, optional, struct, text, untyped, whole } from '../../../../model/fields.ts'
+import { boolean, integer, list, map, pointer, string, struct, untyped } from '../../../../model/fields.ts'
 
 const upstream = struct('Upstream', {
-  ...{ DestinationType: text, DestinationPartition: text, DestinationNamespace: text, DestinationPeer: text },
-  ...{ DestinationName: text, Datacenter: text, LocalBindAddress: text, LocalBindPort: whole },
-  ...{ LocalBindSocketPath: text, LocalBindSocketMode: text, Config: map(untyped), MeshGateway: meshGateway },
-  CentrallyConfigured: flag,
+  ...{ DestinationType: string, DestinationPartition: string, DestinationNamespace: string, DestinationPeer: string },
+  ...{ DestinationName: string, Datacenter: string, LocalBindAddress: string, LocalBindPort: integer },
+  ...{ LocalBindSocketPath: string, LocalBindSocketMode: string, Config: map(untyped), MeshGateway: meshGateway },
+  CentrallyConfigured: boolean,
 })
 const proxy = struct('AgentServiceConnectProxyConfig', {
-  ...{ EnvoyExtensions: list(envoyExtension), DestinationServiceName: text, DestinationServiceID: text },
-  ...{ LocalServiceAddress: text, LocalServicePort: whole, LocalServiceSocketPath: text, Mode: text },
-  TransparentProxy: optional(transparentProxy),
+  ...{ EnvoyExtensions: list(envoyExtension), DestinationServiceName: string, DestinationServiceID: string },
+  ...{ LocalServiceAddress: string, LocalServicePort: integer, LocalServiceSocketPath: string, Mode: string },
+  TransparentProxy: pointer(transparentProxy),
   ...{ Config: map(untyped), Upstreams: list(upstream), MeshGateway: meshGateway },
-  ...{ Expose: expose, AccessLogs: optional(accessLogs) },
+  ...{ Expose: expose, AccessLogs: pointer(accessLogs) },
 })
 const agentService = struct('AgentService', {
-  ...{ Kind: text, ID: text, Service: text, Tags: list(text), Meta: map(text), Port: whole, Address: text },
-  ...{ SocketPath: text, TaggedAddresses: map(struct('ServiceAddress', { Address: text, Port: whole })) },
-  ...{ Weights: struct('AgentWeights', { Passing: whole, Warning: whole }), EnableTagOverride: flag },
-  ...{ CreateIndex: whole, ModifyIndex: whole, ContentHash: text, Proxy: optional(proxy) },
-  Connect: optional(struct('AgentServiceConnect', { Native: flag, SidecarService: optional(text) })),
-  PeerName: text,
+  ...{
+    Kind: string,
+    ID: string,
+    Service: string,
+    Tags: list(string),
+    Meta: map(string),
+    Port: integer,
+    Address: string,
+  },
+  ...{ SocketPath: string, TaggedAddresses: map(struct('ServiceAddress', { Address: string, Port: integer })) },
+  ...{ Weights: struct('AgentWeights', { Passing: integer, Warning: integer }), EnableTagOverride: boolean },
+  ...{ CreateIndex: integer, ModifyIndex: integer, ContentHash: string, Proxy: pointer(proxy) },
+  Connect: pointer(struct('AgentServiceConnect', { Native: boolean, SidecarService: pointer(string) })),
+  PeerName: string,
 })
 
 /** @param json the answer without its hash. A field that is not there is unset. */

@@ -23,9 +23,9 @@ import {
 } from './schema.ts'
 
 const SHOWN: Record<ScalarKind, Schema> = {
-  text,
-  flag,
-  whole,
+  string: text,
+  boolean: flag,
+  integer: whole,
   uint32: whole,
   uint64: whole,
   float32: number,
@@ -46,7 +46,7 @@ type Own = Readonly<Record<string, Schema>>
 export function answerOf(field: Field, named: ReadonlyMap<Field, string> = new Map(), own: Own = {}): Schema {
   switch (field.kind) {
     case 'struct': {
-      const fields = Object.entries(field.fields).filter(([, { hidden }]) => hidden !== true)
+      const fields = Object.entries(field.fields).filter(([, { skipJson }]) => skipJson !== true)
       const mayMiss = (each: Field) => each.always !== true && each.kind !== 'struct'
       return object(
         Object.fromEntries(fields.map(([name, each]) => [name, own[name] ?? fieldOf(each, named, !mayMiss(each))])),
@@ -93,7 +93,7 @@ export function bodyOf(field: Field, own: Own = {}, required: readonly string[] 
     case 'pointer':
       return orNull(bodyOf(field.of))
     case 'struct': {
-      const fields = Object.entries(field.fields).filter(([, { unwired, hidden }]) => !(unwired && hidden))
+      const fields = Object.entries(field.fields).filter(([, { skipWire, skipJson }]) => !(skipWire && skipJson))
       return body(Object.fromEntries(fields.map(([name, each]) => [name, own[name] ?? bodyOf(each)])), required)
     }
     default:

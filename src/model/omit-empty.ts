@@ -4,7 +4,7 @@
  */
 
 /** The fields that say something. */
-export function said<T extends object>(fields: T): Partial<T> {
+export function omitEmpty<T extends object>(fields: T): Partial<T> {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => !saysNothing(value))) as Partial<T>
 }
 
