@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { after, before, suite, test } from 'node:test'
-import { certifierHere } from '../../../test/support/signer.ts'
-import { NO_VAULT, startVault, type VaultServer } from '../../../test/support/vault.ts'
-import { makeLog } from '../../base/log.ts'
-import { runErrand } from '../../host/http-client/errand.ts'
-import type { CaConfiguration } from '../../model/connect-ca.ts'
-import { vaultProvider } from './vault.ts'
+import { vaultProvider } from '../../../src/agent/authority/vault.ts'
+import { makeLog } from '../../../src/base/log.ts'
+import { runErrand } from '../../../src/host/http-client/errand.ts'
+import type { CaConfiguration } from '../../../src/model/connect-ca.ts'
+import { certifierHere } from '../../support/signer.ts'
+import { NO_VAULT, startVault, type VaultServer } from '../../support/vault.ts'
 
 const CLUSTER = '11111111-2222-3333-4444-555555555555'
 const ID = { type: 'url', value: `spiffe://${CLUSTER}.consul/ns/default/dc/dc1/svc/web` } as const
