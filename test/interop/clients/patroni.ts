@@ -21,9 +21,9 @@ import { tmpdir, userInfo } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { debianPackages } from '../../support/debian.ts'
 import { askDns } from '../../support/dns-client.ts'
 import { type AgentProcess, freePorts, runCommand, startAgentProcess } from '../../support/process.ts'
+import { debianPackages } from '../../support/programs.ts'
 
 const PACKAGES = [
   ...['patroni', 'python3-consul', 'python3-requests', 'python3-six', 'python3-urllib3', 'python3-certifi'],

@@ -9,8 +9,8 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { debianPackage } from '../../support/debian.ts'
 import { type AgentProcess, freePorts, httpRequest, startAgentProcess } from '../../support/process.ts'
+import { debianPackage } from '../../support/programs.ts'
 
 const run = promisify(execFile)
 const POLL_MS = 100

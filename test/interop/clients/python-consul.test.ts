@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { debianPackages } from '../../support/debian.ts'
 import { type AgentProcess, runCommand } from '../../support/process.ts'
+import { debianPackages } from '../../support/programs.ts'
 import { assertToldAlike, hider, type Step, startPair } from './differential.ts'
 
 /** With what it stands on, so that nothing of Debian need be installed. */
