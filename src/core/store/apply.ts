@@ -1,4 +1,4 @@
-/** What each command of the log does: the switch that hands it to its noun. */
+/** Dispatches each Raft log command to the function that applies it. */
 import { unreachable } from '../../base/assert.ts'
 import type { Index } from '../../base/units.ts'
 import type { Command, Result } from '../../model/command.ts'
@@ -40,7 +40,7 @@ import { applyResource } from './peering/resource.ts'
 import { applySystemMetadata } from './system-metadata.ts'
 import { applyTxn } from './txn.ts'
 
-/** A failed result means that whatever was written on the way must be undone; the store does that. */
+/** If the result is a failure, the store rolls back whatever the command has written. */
 export function applyCommand(txn: WriteTxn, index: Index, command: Command): Result {
   switch (command.type) {
     case 'KVS':

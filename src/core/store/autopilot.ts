@@ -1,11 +1,13 @@
-/** Autopilot's one row. It has no counter of its own. Source: Consul's agent/consul/state/autopilot.go. */
+/**
+ * The autopilot configuration: a single row, without a table index. Source: Consul's agent/consul/state/autopilot.go.
+ */
 import type { Index } from '../../base/units.ts'
 import type { AutopilotConfig, AutopilotSetConfigRequest } from '../../model/autopilot.ts'
 import type { Result } from '../../model/command.ts'
 import type { ReadTxn, WriteTxn } from './engine/rows.ts'
 import { AUTOPILOT_KEY } from './engine/tables.ts'
 
-/** With `CAS`, the row must exist and be as `Config.ModifyIndex` says; the answer then tells whether it was. */
+/** With `CAS`, writes only if the row exists and has `Config.ModifyIndex`, and returns whether it wrote. */
 export function applyAutopilot(txn: WriteTxn, index: Index, body: AutopilotSetConfigRequest): Result {
   const existing = autopilotConfig(txn)
   if (body.CAS && existing?.ModifyIndex !== body.Config.ModifyIndex) return { kind: 'bool', value: false }

@@ -21,7 +21,7 @@ function remove(store: Store, key: string, op: 'delete' | 'delete-tree' = 'delet
   return store.apply(store.applied + 1, { type: 'KVS', body: { Op: op, DirEnt: sampleEntry(key) } })
 }
 
-/** Counts how often a read's footprint was touched. */
+/** Watches a query and counts how often the watch fires. */
 function watch(store: Store, query: (txn: ReadTxn) => unknown) {
   const state = { woken: 0, stop: () => {} }
   state.stop = store.watch(store.trace(query).footprint, () => {
@@ -31,7 +31,7 @@ function watch(store: Store, query: (txn: ReadTxn) => unknown) {
 }
 
 suite('store', () => {
-  test('commits carry index, changes and result, and reach listeners after their rows are readable', () => {
+  test('a commit has index, changes and result, and reaches listeners once its rows are readable', () => {
     const store = newStore()
     const seen: [number, boolean][] = []
     const stop = store.onCommit((commit) => {
@@ -76,7 +76,7 @@ suite('store', () => {
     assert.throws(() => store.advance(4))
   })
 
-  test('restoring replaces everything; a load that throws replaces nothing', () => {
+  test('a restore replaces the whole state, or nothing if loading throws', () => {
     const store = newStore()
     set(store, 'a')
     assert.throws(() =>
@@ -94,7 +94,7 @@ suite('store', () => {
     )
   })
 
-  test('a snapshot knows its index', () => {
+  test('a snapshot records the applied index', () => {
     const store = newStore()
     set(store, 'a')
     store.advance(4)
@@ -107,7 +107,7 @@ suite('store', () => {
 })
 
 suite('watches', () => {
-  test('a key wakes who read it, present or not, once', () => {
+  test('a key watch fires once, whether or not the key existed', () => {
     const store = newStore()
     set(store, 'a')
     const a = watch(store, (txn) => kvGet(txn, 'a'))
@@ -124,7 +124,7 @@ suite('watches', () => {
     assert.deepEqual([a.woken, b.woken], [1, 1])
   })
 
-  test('a command that changes nothing wakes nobody', () => {
+  test('a command that changes nothing fires no watch', () => {
     const store = newStore()
     set(store, 'a')
     const a = watch(store, (txn) => kvGet(txn, 'a'))
@@ -132,7 +132,7 @@ suite('watches', () => {
     assert.equal(a.woken, 0)
   })
 
-  test('a prefix wakes who listed it', () => {
+  test('a prefix watch fires for keys under the prefix', () => {
     const store = newStore()
     for (const key of ['a/b', 'a/bb', 'b']) set(store, key)
     const all = watch(store, (txn) => kvList(txn, ''))
@@ -146,7 +146,7 @@ suite('watches', () => {
     assert.deepEqual([all.woken, ab.woken, a.woken], [1, 1, 1])
   })
 
-  test('a prefix without keys is woken from beside it, as far as any key shares its beginning', () => {
+  test('a watch on an empty prefix covers the longest prefix that it shares with an existing key', () => {
     const woken = (keys: string[], prefix: string, written: string) => {
       const store = newStore()
       for (const key of keys) set(store, key)
@@ -158,7 +158,7 @@ suite('watches', () => {
       set(store, written)
       return count === 1
     }
-    // The settings of a program in Spring's order; only some of them exist.
+    // Spring looks up an application's settings under several prefixes, only some of which exist.
     assert.ok(woken(['config/application/a'], 'config/shop,default/', 'config/shop/greeting'))
     assert.ok(woken(['config/application/a'], 'config/shop/', 'config/b'))
     assert.ok(woken([], 'config/shop/', 'x'))
@@ -168,7 +168,7 @@ suite('watches', () => {
     assert.ok(!woken(['config/shop/a'], 'config/shop/', 'config/shop'))
   })
 
-  test('a deleted tree wakes who read in it; reaping its tombstone does not', () => {
+  test('deleting a tree fires the watches inside it, reaping its tombstone does not', () => {
     const store = newStore()
     set(store, 'a/b/c')
     const key = watch(store, (txn) => kvGet(txn, 'a/b/c'))
@@ -180,7 +180,7 @@ suite('watches', () => {
     assert.equal(again.woken, 0)
   })
 
-  test('a counter wakes who asked it', () => {
+  test('a watch on a table index ignores unrelated commits and fires on a restore', () => {
     const store = newStore()
     store.restore(1, (txn) => txn.put('nodes', sampleNode('n')))
     const sessions = watch(store, sessionList)
@@ -194,7 +194,7 @@ suite('watches', () => {
     assert.deepEqual([sessions.woken, web.woken, webb.woken], [1, 1, 1], 'a restore wakes all')
   })
 
-  test('stopping forgets everything, also when woken meanwhile', () => {
+  test('stopping a watch cancels it, and is safe twice or after it fired', () => {
     const store = newStore()
     const first = watch(store, (txn) => kvList(txn, 'a/'))
     const second = watch(store, (txn) => kvList(txn, 'a/'))
@@ -205,7 +205,7 @@ suite('watches', () => {
     assert.deepEqual([first.woken, second.woken], [0, 1])
   })
 
-  test('who is woken may stop another that is due in the same commit', () => {
+  test('a watch callback can cancel another watch fired by the same commit', () => {
     const store = newStore()
     const { footprint } = store.trace((txn) => kvGet(txn, 'a'))
     const woken: string[] = []
@@ -223,7 +223,7 @@ suite('watches', () => {
     assert.deepEqual(woken, ['one'])
   })
 
-  test('watching again while being woken waits for the next commit', () => {
+  test('a watch added from a callback waits for the next commit', () => {
     const store = newStore()
     let woken = 0
     const again = () => {
@@ -238,7 +238,7 @@ suite('watches', () => {
     assert.equal(woken, 2)
   })
 
-  test('a batch wakes at its end, each watch once', () => {
+  test('a batch fires each watch once, at its end', () => {
     const store = newStore()
     const seen: number[] = []
     const commits: number[] = []
@@ -253,7 +253,7 @@ suite('watches', () => {
     assert.deepEqual(seen, [2])
   })
 
-  test('a commit wakes exactly those of many whose key it is', () => {
+  test('a commit fires only the matching watches among thousands', () => {
     const store = newStore()
     const states = Array.from({ length: 3000 }, (_, i) => watch(store, (txn) => kvGet(txn, `k/${i}`)))
     for (let i = 0; i < 300; i++) set(store, `k/${i}`)
@@ -270,8 +270,8 @@ suite('watches', () => {
   })
 })
 
-suite('the small nouns', () => {
-  test('coordinates: unknown nodes and numbers that are none are passed over', () => {
+suite('coordinates and autopilot', () => {
+  test('coordinates: skips unknown nodes and non-finite values', () => {
     const store = newStore()
     store.restore(1, (txn) => txn.put('nodes', sampleNode('N1')))
     const coord = (height: number) => ({ Vec: [1, 2], Error: 1, Adjustment: 0, Height: height })
@@ -293,7 +293,7 @@ suite('the small nouns', () => {
     )
   })
 
-  test('autopilot: the first index is kept, and cas needs a row', () => {
+  test('autopilot: keeps CreateIndex, and CAS requires an existing row', () => {
     const rows = memoryRows()
     const config = {
       CleanupDeadServers: true,

@@ -1,6 +1,7 @@
 /**
- * The state: commands in, commits out. Applying is a pure function of the rows and the command: no clock, no chance, no
- * ACLs. Everyone who must know of a change (waiting callers, blocking reads, leader duties) feeds on the commits.
+ * The state store: applies commands and publishes commits. Applying is a pure function of the rows and the command,
+ * without clock, randomness or ACL checks. Pending writes, blocking queries and the leader's duties all learn of
+ * changes from the commits.
  */
 import { assert } from '../../base/assert.ts'
 import type { Index } from '../../base/units.ts'
@@ -22,33 +23,33 @@ export interface Commit {
 export interface Store {
   /** Index of the last command applied. */
   readonly applied: Index
-  /** The latest replacement of the whole state: a new object each time, undefined before the first. */
+  /** The latest restore of the whole state: a new object for each restore, undefined before the first. */
   readonly replaced: { readonly at: Index } | undefined
-  /** Never throws for what a command says: failures are results, and change nothing but `applied`. */
+  /** Does not throw on an invalid command: it returns a failed result and changes only `applied`. */
   apply(index: Index, command: Command): Commit
-  /** For log entries without a command (noop, configuration): only moves `applied`. */
+  /** Advances `applied` past log entries that have no command (no-op, configuration). */
   advance(index: Index): void
   /**
-   * Applies inside `run` wake the watches together at the end. For the many entries that Raft commits at once; commits are
-   * given to listeners one by one all the same.
+   * Defers watch notifications until `run` returns, for entries that Raft commits together. Commit listeners are still
+   * called once per commit.
    */
   batch<T>(run: () => T): T
-  /** A plain read; leaves no footprint. */
+  /** Runs a read without recording a watch set. */
   read<T>(query: (txn: ReadTxn) => T): T
-  /** How many rows a table has. */
+  /** Returns the number of rows in a table. */
   count(table: TableName): number
-  /** A read that notes its footprint, for a blocking query. */
+  /** Runs a read and records its watch set, for a blocking query. */
   trace<T>(query: (txn: ReadTxn) => T): { value: T; footprint: Footprint }
-  /** Calls `wake` once, at the first commit that touches the footprint, or when the state is replaced. */
+  /** Calls `wake` once, on the first commit that matches the watch set or when the state is replaced. */
   watch(footprint: Footprint, wake: (replaced: boolean) => void): () => void
-  /** Every commit, in order, after its rows are readable. */
+  /** Calls the listener for every commit, in order, once its rows are readable. */
   onCommit(listener: (commit: Commit) => void): () => void
-  /** Every replacement of the whole state, which is no commit; called before the watches wake. */
+  /** Calls the listener when the whole state is replaced, before the watches fire. A restore produces no commit. */
   onReplace(listener: () => void): () => void
   snapshot(): { applied: Index; rows: RowsSnapshot }
-  /** Replaces the whole state by these rows; all watches wake. */
+  /** Replaces the whole state with the loaded rows and fires all watches. */
   restore(applied: Index, load: (put: WriteTxn) => void): void
-  /** The same in slices: put rows at leisure; they replace the state, and wake all watches, at `commit`. */
+  /** Incremental `restore`: rows can be loaded over several ticks. `commit` swaps them in and fires all watches. */
   replace(): StateReplacement
   close(): void
 }
@@ -58,16 +59,16 @@ export interface StateReplacement {
   commit(applied: Index): void
 }
 
-/** Thrown within a write to undo it. No `Error`: it tells nothing, so it need not gather a stack. */
-class Refusal {
+/** Thrown inside a write transaction to roll it back. Not an `Error`, to avoid the cost of capturing a stack trace. */
+class Rollback {
   readonly result: Result
   constructor(result: Result) {
     this.result = result
   }
 }
 
-/** Whether nothing of the command may stay. */
-function undoes(result: Result): boolean {
+/** Whether the command must be rolled back. */
+function needsRollback(result: Result): boolean {
   return result.kind === 'failed' || (result.kind === 'txn' && result.response.Errors !== null)
 }
 
@@ -106,18 +107,18 @@ class RowsStore implements Store {
     try {
       return this.rows.write((txn) => {
         const result = applyCommand(txn, index, command)
-        if (undoes(result) && changes.length > 0) throw new Refusal(result)
+        if (needsRollback(result) && changes.length > 0) throw new Rollback(result)
         return result
       }, changes)
     } catch (error) {
-      if (error instanceof Refusal) return error.result
+      if (error instanceof Rollback) return error.result
       if (error instanceof ConsulError) return { kind: 'failed', message: error.message }
       throw error
     }
   }
 
   advance(index: Index): void {
-    assert(index >= this.position, 'the log only goes on')
+    assert(index >= this.position, 'the applied index must not decrease')
     this.position = index
   }
 

@@ -1,4 +1,4 @@
-/** The rules of the log command SystemMetadata. Source: Consul's agent/consul/state/system_metadata.go. */
+/** Applies the SystemMetadata command. Source: Consul's agent/consul/state/system_metadata.go. */
 import type { Index } from '../../base/units.ts'
 import type { Result } from '../../model/command.ts'
 import type { SystemMetadata, SystemMetadataRequest } from '../../model/system-metadata.ts'
@@ -6,7 +6,7 @@ import { raiseCounter } from './engine/counters.ts'
 import type { ReadTxn, WriteTxn } from './engine/rows.ts'
 import { exactKey } from './engine/tables.ts'
 
-const COUNTER = 'system-metadata'
+const INDEX_KEY = 'system-metadata'
 
 export function applySystemMetadata(txn: WriteTxn, index: Index, { Op, Entry }: SystemMetadataRequest): Result {
   if (Entry === null || Entry.Key === '') return { kind: 'failed', message: 'missing key on system metadata' }
@@ -17,7 +17,7 @@ export function applySystemMetadata(txn: WriteTxn, index: Index, { Op, Entry }: 
     case 'delete':
       if (txn.get('system-metadata', exactKey(Entry.Key)) !== undefined) {
         txn.delete('system-metadata', exactKey(Entry.Key))
-        raiseCounter(txn, COUNTER, index)
+        raiseCounter(txn, INDEX_KEY, index)
       }
       return { kind: 'done' }
     default:
@@ -32,7 +32,7 @@ export function setSystemMetadata(txn: WriteTxn, index: Index, Key: string, Valu
 function putSystemMetadata(txn: WriteTxn, index: Index, entry: SystemMetadata): void {
   const before = txn.get('system-metadata', exactKey(entry.Key))
   txn.put('system-metadata', { ...entry, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
-  raiseCounter(txn, COUNTER, index)
+  raiseCounter(txn, INDEX_KEY, index)
 }
 
 export function systemMetadata(txn: ReadTxn, key: string): string | undefined {

@@ -12,21 +12,21 @@ const SESSION = '5e0ff3d2-0000-1111-2222-333344445555'
 const NONE: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 const bytes = (text: string) => new TextEncoder().encode(text)
 
-const kv = (Verb: string, key: string, more: Parameters<typeof sampleEntry>[1] = {}): TxnOp => ({
+const kv = (Verb: string, key: string, overrides: Parameters<typeof sampleEntry>[1] = {}): TxnOp => ({
   ...NONE,
-  KV: { Verb: Verb as TxnKVVerb, DirEnt: sampleEntry(key, more) },
+  KV: { Verb: Verb as TxnKVVerb, DirEnt: sampleEntry(key, overrides) },
 })
-const node = (Verb: string, name: string, more: Parameters<typeof sampleNode>[1] = {}): TxnOp => ({
+const node = (Verb: string, name: string, overrides: Parameters<typeof sampleNode>[1] = {}): TxnOp => ({
   ...NONE,
-  Node: { Verb: Verb as TxnCatalogVerb, Node: sampleNode(name, { ModifyIndex: 0, ...more }) },
+  Node: { Verb: Verb as TxnCatalogVerb, Node: sampleNode(name, { ModifyIndex: 0, ...overrides }) },
 })
 const service = (Verb: string, on: string, name: string, ModifyIndex = 0): TxnOp => ({
   ...NONE,
   Service: { Verb: Verb as TxnCatalogVerb, Node: on, Service: { ...sampleService(on, name).Service, ModifyIndex } },
 })
-const check = (Verb: string, on: string, id: string, more: Parameters<typeof sampleCheck>[2] = {}): TxnOp => ({
+const check = (Verb: string, on: string, id: string, overrides: Parameters<typeof sampleCheck>[2] = {}): TxnOp => ({
   ...NONE,
-  Check: { Verb: Verb as TxnCatalogVerb, Check: sampleCheck(on, id, { ModifyIndex: 0, ...more }) },
+  Check: { Verb: Verb as TxnCatalogVerb, Check: sampleCheck(on, id, { ModifyIndex: 0, ...overrides }) },
 })
 
 function emptyStore(): Store {
@@ -41,8 +41,8 @@ function run(store: Store, ...Ops: TxnOp[]): TxnResponse {
   return (result as { response: TxnResponse }).response
 }
 
-/** What went wrong, by operation. */
-function faults({ Results, Errors }: TxnResponse): string[] {
+/** Returns the errors as "operation index: message". */
+function errorsOf({ Results, Errors }: TxnResponse): string[] {
   assert.equal(Results, null)
   return Errors!.map(({ OpIndex, What }) => `${OpIndex}: ${What}`)
 }
@@ -52,7 +52,7 @@ function dump(store: Store): Record<string, unknown[]> {
 }
 
 suite('transactions', () => {
-  test('an operation sees what those before it did, and all carry one index', () => {
+  test('operations see the effects of earlier ones and share one index', () => {
     const { Results, Errors } = run(
       emptyStore(),
       kv('set', 'a', { Value: bytes('1'), Flags: 3n }),
@@ -65,15 +65,15 @@ suite('transactions', () => {
       check('get', 'N', 'C'),
     )
     assert.equal(Errors, null)
-    const [set, get, tree, registered, web, checked, looked] = Results!
+    const [set, get, tree, registered, web, checked, fetched] = Results!
     assert.equal(Results!.length, 7)
     assert.deepEqual([set!.KV!.Value, get!.KV!.Value, tree!.KV!.Value], [null, bytes('1'), bytes('1')])
     assert.deepEqual([set!.KV!.CreateIndex, registered!.Node!.ModifyIndex, web!.Service!.CreateIndex], [10, 10, 10])
     assert.equal(checked!.Check!.ServiceName, 'web')
-    assert.deepEqual(looked!.Check, checked!.Check)
+    assert.deepEqual(fetched!.Check, checked!.Check)
   })
 
-  test('one that fails undoes all, and all that fail are told', () => {
+  test('a failing operation rolls back all, and every failure is reported', () => {
     const store = emptyStore()
     run(store, kv('set', 'kept', { Value: bytes('old') }), node('set', 'n'))
     const before = dump(store)
@@ -86,7 +86,7 @@ suite('transactions', () => {
       kv('check-index', 'kept', { ModifyIndex: 7 }),
       { ...NONE },
     )
-    assert.deepEqual(faults(found), [
+    assert.deepEqual(errorsOf(found), [
       `1: key "none" doesn't exist`,
       '3: Missing node registration',
       '4: failed index check for key "kept", current modify index 11 != 7',
@@ -96,7 +96,7 @@ suite('transactions', () => {
     assert.equal(store.applied, 11)
   })
 
-  test('the verbs of keys compare, lock and refuse', () => {
+  test('KV verbs check indexes, sessions and locks', () => {
     const store = emptyStore()
     store.apply(10, {
       type: 'Register',
@@ -105,7 +105,7 @@ suite('transactions', () => {
     store.apply(11, { type: 'Session', body: { Op: 'create', Session: sampleSession(SESSION, 'n') } })
     assert.deepEqual(run(store, kv('cas', 'a'), kv('lock', 'l', { Session: SESSION })).Errors, null)
     assert.deepEqual(
-      faults(
+      errorsOf(
         run(
           store,
           kv('cas', 'a'),
@@ -141,7 +141,7 @@ suite('transactions', () => {
     )
   })
 
-  test('a check that cannot be is forgotten by cas, and refused by set', () => {
+  test('cas ignores an invalid check, set rejects it', () => {
     const store = emptyStore()
     const done = run(store, check('cas', 'none', 'c'), kv('set', 'a'))
     assert.equal(done.Errors, null)
@@ -149,10 +149,10 @@ suite('transactions', () => {
       done.Results?.map(({ KV }) => KV?.Key),
       ['a'],
     )
-    assert.deepEqual(faults(run(store, check('set', 'none', 'c'))), ['0: Missing node registration'])
+    assert.deepEqual(errorsOf(run(store, check('set', 'none', 'c'))), ['0: Missing node registration'])
   })
 
-  test('rows of the catalog change only from the index that was seen', () => {
+  test('catalog cas verbs require the current ModifyIndex', () => {
     const store = emptyStore()
     run(store, node('cas', 'n'), service('cas', 'n', 'web'), check('cas', 'n', 'c'))
     const stale = [
@@ -161,7 +161,7 @@ suite('transactions', () => {
       ...[service('cas', 'n', 'web'), service('delete-cas', 'n', 'web', 3), service('delete-cas', 'n', 'x')],
       ...[check('cas', 'n', 'c'), check('delete-cas', 'n', 'c', { ModifyIndex: 3 }), check('delete-cas', 'n', 'x')],
     ]
-    for (const op of stale) assert.match(faults(run(store, op))[0]!, /^0: failed to (set|delete) .*, index is stale$/)
+    for (const op of stale) assert.match(errorsOf(run(store, op))[0]!, /^0: failed to (set|delete) .*, index is stale$/)
     const right = { ModifyIndex: 10 }
     const changed = run(
       store,
@@ -171,14 +171,14 @@ suite('transactions', () => {
     )
     assert.equal(changed.Errors, null)
     assert.equal(run(store, node('delete-cas', 'n', { ModifyIndex: store.applied })).Errors, null)
-    assert.deepEqual(faults(run(store, node('get', 'n'), service('get', 'n', 'web'), check('get', 'n', 'c'))), [
+    assert.deepEqual(errorsOf(run(store, node('get', 'n'), service('get', 'n', 'web'), check('get', 'n', 'c'))), [
       `0: node "n" doesn't exist`,
       `1: service "web" on node "n" doesn't exist`,
       `2: check "c" on node "n" doesn't exist`,
     ])
   })
 
-  test('a read-only one writes nothing', () => {
+  test('a read-only transaction rejects writes', () => {
     const store = emptyStore()
     run(store, kv('set', 'a', { Value: bytes('1') }))
     const found = store.read((txn) => readTxn(txn, [kv('get', 'a'), kv('check-index', 'a', { ModifyIndex: 10 })]))
@@ -187,7 +187,7 @@ suite('transactions', () => {
       [bytes('1'), null],
     )
     const refused = store.read((txn) => readTxn(txn, [kv('set', 'a'), kv('delete', 'a'), kv('get', 'b')]))
-    assert.deepEqual(faults(refused), [
+    assert.deepEqual(errorsOf(refused), [
       '0: cannot insert in read-only transaction',
       '1: cannot insert in read-only transaction',
       `2: key "b" doesn't exist`,
@@ -217,8 +217,8 @@ const anyOp: fc.Arbitrary<TxnOp> = fc.oneof(
     .map(([verb, on, Status]) => check(verb, on, 'c', { Status })),
 )
 
-test('any transaction happens wholly, or not at all', () => {
-  let refusedOnes = 0
+test('any transaction is atomic', () => {
+  let rejected = 0
   fc.assert(
     fc.property(fc.array(fc.array(anyOp, { maxLength: 5 }), { maxLength: 6 }), (transactions) => {
       const store = emptyStore()
@@ -229,17 +229,17 @@ test('any transaction happens wholly, or not at all', () => {
         const response = run(store, ...Ops)
         assert.ok((response.Results === null) !== (response.Errors === null))
         if (response.Errors === null) continue
-        refusedOnes += 1
+        rejected += 1
         assert.deepEqual(dump(store), before)
         assert.equal(commits.at(-1), 0)
       }
     }),
     { numRuns: 150, seed: 1 },
   )
-  assert.ok(refusedOnes > 50, `only ${refusedOnes} were refused`)
+  assert.ok(rejected > 50, `only ${rejected} were refused`)
 })
 
-test('a transaction of one write does what the plain command does, indexes and all', () => {
+test('a single-write transaction has the same effect as the plain command, including indexes', () => {
   fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.constantFrom('set', 'delete', 'delete-tree', 'cas'), keys, fc.nat(14)), { maxLength: 8 }),
@@ -247,9 +247,12 @@ test('a transaction of one write does what the plain command does, indexes and a
         const plain = emptyStore()
         const within = emptyStore()
         for (const [Op, key, ModifyIndex] of writes) {
-          const more = { ModifyIndex, Value: bytes(`${ModifyIndex % 3}`) }
-          plain.apply(plain.applied + 1, { type: 'KVS', body: { Op: Op as 'set', DirEnt: sampleEntry(key, more) } })
-          run(within, kv(Op, key, more))
+          const overrides = { ModifyIndex, Value: bytes(`${ModifyIndex % 3}`) }
+          plain.apply(plain.applied + 1, {
+            type: 'KVS',
+            body: { Op: Op as 'set', DirEnt: sampleEntry(key, overrides) },
+          })
+          run(within, kv(Op, key, overrides))
         }
         assert.deepEqual(dump(within), dump(plain))
       },

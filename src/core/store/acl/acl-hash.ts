@@ -1,13 +1,16 @@
-/** Hashes over what users set of tokens, policies and roles: replication compares by them, in Consul's servers too. */
+/**
+ * Hashes of the user-settable fields of tokens, policies and roles. Replication compares these hashes, so they must
+ * match Consul's.
+ */
 import { blake2b256 } from '../../../base/blake2b.ts'
 import { bytesFromText } from '../../../base/text.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../../model/acl.ts'
 
 const hashOf = (parts: readonly string[]): Uint8Array => blake2b256(parts.map(bytesFromText))
 
-type Granting = Pick<AclRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities'>
+type Grants = Pick<AclRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities'>
 
-function identityParts({ ServiceIdentities, NodeIdentities }: Granting): string[] {
+function identityParts({ ServiceIdentities, NodeIdentities }: Grants): string[] {
   return [
     ...(ServiceIdentities ?? []).flatMap((each) => [each.ServiceName, ...(each.Datacenters ?? [])]),
     ...(NodeIdentities ?? []).flatMap((each) => [each.NodeName, each.Datacenter]),

@@ -1,25 +1,25 @@
-/** Tokens, policies and roles as they are shown: links with the names that they have now, without those that lead nowhere. */
+/** Reads tokens, policies and roles for responses: links get their current names, and dangling links are dropped. */
 import type { AclLink, AclPolicy, AclRole, AclToken } from '../../../model/acl.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { aclNamePrefix, exactKey, fold } from '../engine/tables.ts'
 
-function linksNow(txn: ReadTxn, table: 'acl-policies' | 'acl-roles', links: AclLink[] | null): AclLink[] | null {
+function currentLinks(txn: ReadTxn, table: 'acl-policies' | 'acl-roles', links: AclLink[] | null): AclLink[] | null {
   if (links === null) return null
-  const now = links.flatMap(({ ID }) => {
+  const current = links.flatMap(({ ID }) => {
     const row = txn.get(table, fold(ID))
     return row === undefined ? [] : [{ ID, Name: row.Name }]
   })
-  return now.length === links.length && now.every(({ Name }, i) => Name === links[i]!.Name) ? links : now
+  return current.length === links.length && current.every(({ Name }, i) => Name === links[i]!.Name) ? links : current
 }
 
 export function shownToken(txn: ReadTxn, token: AclToken): AclToken {
-  const Policies = linksNow(txn, 'acl-policies', token.Policies)
-  const Roles = linksNow(txn, 'acl-roles', token.Roles)
+  const Policies = currentLinks(txn, 'acl-policies', token.Policies)
+  const Roles = currentLinks(txn, 'acl-roles', token.Roles)
   return Policies === token.Policies && Roles === token.Roles ? token : { ...token, Policies, Roles }
 }
 
 export function shownRole(txn: ReadTxn, role: AclRole): AclRole {
-  const Policies = linksNow(txn, 'acl-policies', role.Policies)
+  const Policies = currentLinks(txn, 'acl-policies', role.Policies)
   return Policies === role.Policies ? role : { ...role, Policies }
 }
 

@@ -1,6 +1,6 @@
 /**
- * The rules of the log commands of access control: what they do to tokens, policies, roles, binding rules and auth
- * methods. What a token may do is decided in core/acl. Source: Consul's agent/consul/state/acl.go.
+ * Applies the ACL commands to tokens, policies, roles, binding rules and auth methods. Authorization itself is in
+ * core/acl. Source: Consul's agent/consul/state/acl.go.
  */
 
 import type { Index } from '../../../base/units.ts'
@@ -31,17 +31,17 @@ import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { aclNamePrefix, authMethodTokensPrefix, exactKey, fold } from '../engine/tables.ts'
 import { tokenHash } from './acl-hash.ts'
 
-const TOKEN_COUNTER = 'acl-tokens'
-const POLICY_COUNTER = 'acl-policies'
-const ROLE_COUNTER = 'acl-roles'
-const BINDING_RULE_COUNTER = 'acl-binding-rules'
-const AUTH_METHOD_COUNTER = 'acl-auth-methods'
-/** Index at which the first token was made; while it is 0 one may still be. */
+const TOKENS_INDEX_KEY = 'acl-tokens'
+const POLICIES_INDEX_KEY = 'acl-policies'
+const ROLES_INDEX_KEY = 'acl-roles'
+const BINDING_RULES_INDEX_KEY = 'acl-binding-rules'
+const AUTH_METHODS_INDEX_KEY = 'acl-auth-methods'
+/** Holds the index of the ACL bootstrap. Bootstrapping is allowed while it is 0. */
 export const BOOTSTRAP_COUNTER = 'acl-token-bootstrap'
 
 const DONE: Result = { kind: 'done' }
 
-/** What the built-in policies may say, word for word: as servers of Consul 1.8 write them, and as later ones do. */
+/** The exact rule texts allowed for built-in policies: those written by Consul 1.8 and by later versions. */
 const BUILTIN_RULES = new Map(
   BUILTIN_POLICIES.map(({ ID, Name, Rules }) => {
     return [ID, { name: Name, texts: ID === MANAGEMENT_POLICY_ID ? [Rules, OLDER_MANAGEMENT_RULES] : [Rules] }]
@@ -60,7 +60,7 @@ interface TokenOptions {
   fromReplication?: boolean
 }
 
-/** @throws ConsulError refused, like all here: then nothing of the command is kept */
+/** @throws ConsulError `refused`, like every function in this file; the command is then rolled back */
 export function applyTokenSet(txn: WriteTxn, index: Index, body: AclTokenBatchSetRequest): Result {
   const options: TokenOptions = {
     cas: body.CAS,
@@ -85,9 +85,9 @@ export function applyBootstrap(txn: WriteTxn, index: Index, body: AclTokenBootst
 }
 
 function bootstrap(txn: WriteTxn, index: Index, token: AclToken, reset: Index, options: TokenOptions): Result {
-  const done = txn.counter(BOOTSTRAP_COUNTER)
-  if (done > 0 && reset === 0) throw refused(ERRORS['acl-bootstrapped'].text)
-  if (done > 0 && reset !== done) throw refused('Invalid ACL bootstrap reset index')
+  const bootstrapIndex = txn.counter(BOOTSTRAP_COUNTER)
+  if (bootstrapIndex > 0 && reset === 0) throw refused(ERRORS['acl-bootstrapped'].text)
+  if (bootstrapIndex > 0 && reset !== bootstrapIndex) throw refused('Invalid ACL bootstrap reset index')
   try {
     setToken(txn, index, token, options)
   } catch (error) {
@@ -98,7 +98,7 @@ function bootstrap(txn: WriteTxn, index: Index, token: AclToken, reset: Index, o
   return DONE
 }
 
-/** Commands of the system before 1.4, which tokens that still use it are written with. */
+/** Applies a command of the legacy (pre-1.4) ACL system, which legacy tokens are still written with. */
 export function applyLegacyAcl(txn: WriteTxn, index: Index, { Op, ACL }: LegacyAclRequest): Result {
   switch (Op) {
     case 'set':
@@ -141,13 +141,13 @@ export function tokenOfLegacy({ ID, Name, Type, Rules, CreateIndex, ModifyIndex 
   })
 }
 
-function setToken(txn: WriteTxn, index: Index, asked: AclToken, options: TokenOptions): void {
-  if (asked.SecretID === '') throw refused('Missing ACL Token SecretID')
-  if (!options.legacy && asked.AccessorID === '') throw refused('Missing ACL Token AccessorID')
-  if (options.fromReplication && asked.Local) throw refused('Cannot replicate local tokens')
-  const before = standingToken(txn, asked)
-  if (options.cas && (before?.ModifyIndex ?? 0) !== asked.ModifyIndex) return
-  let token = asked
+function setToken(txn: WriteTxn, index: Index, requested: AclToken, options: TokenOptions): void {
+  if (requested.SecretID === '') throw refused('Missing ACL Token SecretID')
+  if (!options.legacy && requested.AccessorID === '') throw refused('Missing ACL Token AccessorID')
+  if (options.fromReplication && requested.Local) throw refused('Cannot replicate local tokens')
+  const before = existingToken(txn, requested)
+  if (options.cas && (before?.ModifyIndex ?? 0) !== requested.ModifyIndex) return
+  let token = requested
   if (options.legacy && before !== undefined) {
     if (usesNewFields(before)) {
       throw refused('failed inserting acl token: cannot use legacy endpoint to modify a non-legacy token')
@@ -182,18 +182,17 @@ function setToken(txn: WriteTxn, index: Index, asked: AclToken, options: TokenOp
   )
 }
 
-/** The token that is changed: by its accessor id, or by its secret if it has none yet. */
-function standingToken(txn: ReadTxn, { AccessorID, SecretID }: AclToken): AclToken | undefined {
-  const named = tokenByAccessor(txn, AccessorID)
-  if (named !== undefined) return named
+/** Finds the token to update by accessor ID, or by secret if it has no accessor yet. */
+function existingToken(txn: ReadTxn, { AccessorID, SecretID }: AclToken): AclToken | undefined {
+  const byAccessor = tokenByAccessor(txn, AccessorID)
+  if (byAccessor !== undefined) return byAccessor
   const secret = txn.get('acl-tokens', exactKey(SecretID))
   return AccessorID === '' || secret?.AccessorID === '' ? secret : undefined
 }
 
-/** Also for tokens of a snapshot. */
 function putToken(txn: WriteTxn, token: AclToken): void {
   txn.put('acl-tokens', token)
-  raiseCounter(txn, TOKEN_COUNTER, token.ModifyIndex)
+  raiseCounter(txn, TOKENS_INDEX_KEY, token.ModifyIndex)
 }
 
 function deleteToken(txn: WriteTxn, index: Index, token: AclToken): void {
@@ -201,7 +200,7 @@ function deleteToken(txn: WriteTxn, index: Index, token: AclToken): void {
     throw refused('Deletion of the builtin anonymous token is not permitted')
   }
   txn.delete('acl-tokens', exactKey(token.SecretID))
-  raiseCounter(txn, TOKEN_COUNTER, index)
+  raiseCounter(txn, TOKENS_INDEX_KEY, index)
 }
 
 function usesNewFields(token: AclToken): boolean {
@@ -216,7 +215,7 @@ function usesNewFields(token: AclToken): boolean {
   )
 }
 
-/** Links with the names that they have now, and how many of them lead somewhere. */
+/** Returns the links with their current names, and the number of links whose target exists. */
 function resolvedLinks(
   links: AclLink[] | null,
   noun: string,
@@ -249,16 +248,16 @@ function checkIdentities(
   owner: string,
   row: { ServiceIdentities: AclServiceIdentity[] | null; NodeIdentities: AclNodeIdentity[] | null },
 ): void {
-  const lacks = (what: string): ConsulError =>
+  const missing = (what: string): ConsulError =>
     refused(`Encountered a ${owner} with an empty ${what} in the state store`)
-  if (row.ServiceIdentities?.some(({ ServiceName }) => ServiceName === '')) throw lacks('service identity name')
+  if (row.ServiceIdentities?.some(({ ServiceName }) => ServiceName === '')) throw missing('service identity name')
   for (const { NodeName, Datacenter } of row.NodeIdentities ?? []) {
-    if (NodeName === '') throw lacks('node identity name')
-    if (Datacenter === '') throw lacks('node identity datacenter')
+    if (NodeName === '') throw missing('node identity name')
+    if (Datacenter === '') throw missing('node identity datacenter')
   }
 }
 
-/** For tokens that came without. */
+/** Computes the hash of a token that has none. */
 export function withHash(token: AclToken): AclToken {
   return token.Hash === null ? { ...token, Hash: tokenHash(token) } : token
 }
@@ -291,7 +290,7 @@ function setPolicy(txn: WriteTxn, index: Index, policy: AclPolicy): void {
     if (other.ID !== policy.ID) throw refused(`A policy with name "${policy.Name}" already exists`)
   }
   txn.put('acl-policies', { ...policy, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
-  raiseCounter(txn, POLICY_COUNTER, index)
+  raiseCounter(txn, POLICIES_INDEX_KEY, index)
 }
 
 export function applyPolicyDelete(txn: WriteTxn, index: Index, ids: string[] | null): Result {
@@ -301,7 +300,7 @@ export function applyPolicyDelete(txn: WriteTxn, index: Index, ids: string[] | n
     const builtin = BUILTIN_RULES.get(policy.ID)
     if (builtin !== undefined) throw refused(`Deletion of the builtin ${builtin.name} policy is not permitted`)
     txn.delete('acl-policies', fold(id))
-    raiseCounter(txn, POLICY_COUNTER, index)
+    raiseCounter(txn, POLICIES_INDEX_KEY, index)
   }
   return DONE
 }
@@ -321,14 +320,14 @@ function setRole(txn: WriteTxn, index: Index, role: AclRole, allowMissingLinks: 
   const { links } = resolvedLinks(role.Policies, 'policy', 'policies', 'Role', { allowMissingLinks }, policyName(txn))
   checkIdentities('Role', role)
   txn.put('acl-roles', { ...role, Policies: links, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
-  raiseCounter(txn, ROLE_COUNTER, index)
+  raiseCounter(txn, ROLES_INDEX_KEY, index)
 }
 
 export function applyRoleDelete(txn: WriteTxn, index: Index, ids: string[] | null): Result {
   for (const id of ids ?? []) {
     if (txn.get('acl-roles', fold(id)) === undefined) continue
     txn.delete('acl-roles', fold(id))
-    raiseCounter(txn, ROLE_COUNTER, index)
+    raiseCounter(txn, ROLES_INDEX_KEY, index)
   }
   return DONE
 }
@@ -343,7 +342,7 @@ export function applyBindingRuleSet(txn: WriteTxn, index: Index, rules: (AclBind
     }
     const before = txn.get('acl-binding-rules', fold(rule.ID))
     txn.put('acl-binding-rules', { ...rule, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
-    raiseCounter(txn, BINDING_RULE_COUNTER, index)
+    raiseCounter(txn, BINDING_RULES_INDEX_KEY, index)
   }
   return DONE
 }
@@ -357,7 +356,7 @@ export function applyBindingRuleDelete(txn: WriteTxn, index: Index, ids: string[
 
 function deleteBindingRule(txn: WriteTxn, index: Index, id: string): void {
   txn.delete('acl-binding-rules', fold(id))
-  raiseCounter(txn, BINDING_RULE_COUNTER, index)
+  raiseCounter(txn, BINDING_RULES_INDEX_KEY, index)
 }
 
 export function applyAuthMethodSet(txn: WriteTxn, index: Index, methods: (AclAuthMethod | null)[] | null): Result {
@@ -367,26 +366,29 @@ export function applyAuthMethodSet(txn: WriteTxn, index: Index, methods: (AclAut
     if (method.Type === '') throw refused('Missing ACL Auth Method Type')
     const before = authMethod(txn, method.Name)
     txn.put('acl-auth-methods', { ...method, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
-    raiseCounter(txn, AUTH_METHOD_COUNTER, index)
+    raiseCounter(txn, AUTH_METHODS_INDEX_KEY, index)
   }
   return DONE
 }
 
-/** With its rules, and the tokens that were given by it here: where they are global, only the primary gives them. */
+/**
+ * Also deletes the method's binding rules and the tokens that it issued in this datacenter. Only the primary issues
+ * global tokens.
+ */
 export function applyAuthMethodDelete(txn: WriteTxn, index: Index, names: string[] | null): Result {
   for (const name of names ?? []) {
     const method = authMethod(txn, name)
     if (method === undefined) continue
-    const ruled = [...txn.prefix('acl-binding-rules', '')].filter((rule) => fold(rule.AuthMethod) === fold(name))
-    for (const rule of ruled) deleteBindingRule(txn, index, rule.ID)
+    const rules = [...txn.prefix('acl-binding-rules', '')].filter((rule) => fold(rule.AuthMethod) === fold(name))
+    for (const rule of rules) deleteBindingRule(txn, index, rule.ID)
     const global = method.TokenLocality === 'global'
     for (const token of [...txn.by('acl-tokens-by-auth-method', authMethodTokensPrefix(method.Name))]) {
       if (token.Local === global) continue
       txn.delete('acl-tokens', exactKey(token.SecretID))
-      raiseCounter(txn, TOKEN_COUNTER, index)
+      raiseCounter(txn, TOKENS_INDEX_KEY, index)
     }
     txn.delete('acl-auth-methods', fold(name))
-    raiseCounter(txn, AUTH_METHOD_COUNTER, index)
+    raiseCounter(txn, AUTH_METHODS_INDEX_KEY, index)
   }
   return DONE
 }

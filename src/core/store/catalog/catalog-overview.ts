@@ -1,4 +1,4 @@
-/** How all nodes, services and checks fare, in numbers. Source: Consul's agent/consul/server_overview.go. */
+/** Counts all nodes, services and checks by health status. Source: Consul's agent/consul/server_overview.go. */
 import type { CatalogSummary, HealthSummary } from '../../../model/internal.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
@@ -10,9 +10,9 @@ export function* catalogOverview(txn: ReadTxn): Slices<CatalogSummary> {
   const [nodes, services, checks]: Tally[] = [new Map(), new Map(), new Map()]
   const slice = new SliceCounter()
   for (const { Node } of txn.prefix('nodes', '')) {
-    count(nodes!, '', worstOf(txn, Node, ''))
+    count(nodes!, '', worstStatus(txn, Node, ''))
     for (const { Service } of txn.prefix('services', nodePrefix(Node))) {
-      count(services!, Service.Service, worstOf(txn, Node, Service.ID))
+      count(services!, Service.Service, worstStatus(txn, Node, Service.ID))
       if (slice.full()) yield
     }
     if (slice.full()) yield
@@ -21,11 +21,11 @@ export function* catalogOverview(txn: ReadTxn): Slices<CatalogSummary> {
     count(checks!, Name, Status)
     if (slice.full()) yield
   }
-  return { Nodes: inOrder(nodes!), Services: inOrder(services!), Checks: inOrder(checks!) }
+  return { Nodes: sortedByName(nodes!), Services: sortedByName(services!), Checks: sortedByName(checks!) }
 }
 
 /** @param service the id of one of the node's services, or "" for the node itself */
-function worstOf(txn: ReadTxn, node: string, service: string): string {
+function worstStatus(txn: ReadTxn, node: string, service: string): string {
   let worst = 'passing'
   for (const { Status } of txn.by('checks-by-node-service', nodeServicePrefix(node, service))) {
     if (Status === 'critical') return Status
@@ -46,6 +46,6 @@ function count(tally: Tally, name: string, status: string): void {
   else if (status === 'critical') summary.Critical += 1
 }
 
-function inOrder(tally: Tally): HealthSummary[] | null {
+function sortedByName(tally: Tally): HealthSummary[] | null {
   return tally.size === 0 ? null : [...tally.values()].sort((a, b) => (a.Name < b.Name ? -1 : 1))
 }

@@ -1,7 +1,7 @@
 /**
- * What the catalog answers, as pure reads: nodes, service names with their tags, the instances of a service, the
- * services of a node, each with the index of docs/internals/fsm-and-snapshots.md. Rows are handed out as stored, so that
- * their identity says whether they changed; nothing here asks an authorizer.
+ * Catalog queries as pure reads: nodes, service names with tags, a service's instances and a node's services. Each
+ * returns the index specified in docs/internals/fsm-and-snapshots.md. Rows are returned as stored, so callers can
+ * detect changes by identity. No ACL filtering happens here.
  */
 import type { Index } from '../../../base/units.ts'
 import type {
@@ -23,7 +23,7 @@ import { LAST_NODE_EXTINCTION, nodeCounter, serviceIndex } from './service-count
 
 export type MetaFilters = Record<string, string> | null | undefined
 
-/** All nodes in the order of their names, or those whose metadata holds every pair of `filters`. */
+/** Lists nodes by name, optionally only those whose metadata contains every pair in `filters`. */
 export function* nodes(txn: ReadTxn, filters?: MetaFilters): Slices<Found<IndexedNodes>> {
   const wanted = pairs(filters)
   const index = txn.counter('nodes')
@@ -32,27 +32,27 @@ export function* nodes(txn: ReadTxn, filters?: MetaFilters): Slices<Found<Indexe
 }
 
 /**
- * Service names with the union of their instances' tags, both in the order of first sight. Frozen: the answer without
- * filters is shared between calls for as long as no service changes.
+ * Lists service names with the union of their instances' tags, both in order of first occurrence. The result is frozen,
+ * because the unfiltered one is cached until a service changes.
  */
 export function* services(
   txn: ReadTxn,
   filters?: MetaFilters,
-  suits?: (instance: ServiceNode) => boolean,
+  predicate?: (instance: ServiceNode) => boolean,
 ): Slices<Found<IndexedServices>> {
   const wanted = pairs(filters)
   const index = txn.counter('services')
-  if (suits !== undefined) {
+  if (predicate !== undefined) {
     const rows = wanted.length === 0 ? txn.by('services-by-name', '') : servicesOnNodes(txn, wanted)
-    const Services = yield* tagsByName(rows, (row) => suits(joined(row, nodeOfService(txn, row))))
+    const Services = yield* tagsByName(rows, (row) => predicate(joined(row, nodeOfService(txn, row))))
     return { Index: Math.max(index, txn.counter('nodes')), Services }
   }
   if (wanted.length === 0) {
     const version = txn.get('index', SERVICES)
-    let all = version && servicesBefore.get(version)
+    let all = version && servicesCache.get(version)
     if (all === undefined) {
       all = yield* tagsByName(txn.by('services-by-name', ''))
-      if (version !== undefined) servicesBefore.set(version, all)
+      if (version !== undefined) servicesCache.set(version, all)
     }
     return { Index: index, Services: all }
   }
@@ -60,8 +60,8 @@ export function* services(
   return { Index: filtered, Services: yield* tagsByName(servicesOnNodes(txn, wanted)) }
 }
 
-/** By the row of the counter `services`, which every change of a service replaces. */
-const servicesBefore = new WeakMap<object, Record<string, string[]>>()
+/** Cache keyed by the `services` row of the index table, which every service change replaces. */
+const servicesCache = new WeakMap<object, Record<string, string[]>>()
 const SERVICES = counterKey('services')
 
 function* servicesOnNodes(txn: ReadTxn, wanted: Pairs): Iterable<ServiceRow> {
@@ -72,15 +72,15 @@ function* servicesOnNodes(txn: ReadTxn, wanted: Pairs): Iterable<ServiceRow> {
 
 function* tagsByName(
   rows: Iterable<ServiceRow>,
-  suits: (row: ServiceRow) => boolean = () => true,
+  predicate: (row: ServiceRow) => boolean = () => true,
 ): Slices<Record<string, string[]>> {
   const tags = new Map<string, Set<string>>()
   const slice = new SliceCounter()
   for (const row of rows) {
-    if (suits(row)) addTags(tags, row.Service)
+    if (predicate(row)) addTags(tags, row.Service)
     if (slice.full()) yield
   }
-  // Without a prototype: a service may be called `__proto__`.
+  // No prototype, because a service may be named `__proto__`.
   const found: Record<string, string[]> = Object.create(null)
   for (const [name, set] of tags) {
     const list = [...set]
@@ -100,12 +100,12 @@ function addTags(tags: Map<string, Set<string>>, service: NodeService): void {
 }
 
 export interface InstanceFilter {
-  /** An instance must carry all of these, whatever their letter case. Absent: no tag is asked for. */
+  /** Tags that an instance must all have, compared case-insensitively. */
   tags?: readonly string[]
   meta?: MetaFilters
 }
 
-/** The instances of a service with their nodes, in the order of node names. */
+/** Lists a service's instances joined with their nodes, ordered by node name. */
 export function* serviceNodes(
   txn: ReadTxn,
   name: string,
@@ -126,7 +126,9 @@ export function* serviceNodes(
   return { Index: index ?? serviceIndex(txn, name, false, false), ServiceNodes: orNull(found) }
 }
 
-/** Instances that can be reached at an address: their own or one of their tagged ones. Never blocks: its index is 0. */
+/**
+ * Lists instances whose address or one of whose tagged addresses matches. The index is 0, so the query never blocks.
+ */
 export function addressNodes(txn: ReadTxn, address: string, filter: InstanceFilter = {}): Found<IndexedServiceNodes> {
   const found: ServiceNode[] = []
   const wanted = pairs(filter.meta)
@@ -144,7 +146,7 @@ function reachableAt(service: NodeService, address: string): boolean {
   return false
 }
 
-/** The services of one node by id. The node may be named by its UUID, or by the beginning of it if that is clear. */
+/** Returns a node's services by ID. The node is given by name, UUID or unique UUID prefix. */
 export function nodeServices(txn: ReadTxn, nameOrId: string): Found<IndexedNodeServices> {
   const node = findNode(txn, nameOrId)
   if (node === undefined) return { Index: missingNodeIndex(txn, nameOrId), NodeServices: null }
@@ -153,7 +155,7 @@ export function nodeServices(txn: ReadTxn, nameOrId: string): Found<IndexedNodeS
   return { Index: nodeIndex(txn, node), NodeServices: { Node: node, Services: found } }
 }
 
-/** As `nodeServices`, as a list. */
+/** Like `nodeServices`, but returns a list. */
 export function nodeServiceList(txn: ReadTxn, nameOrId: string): Found<IndexedNodeServiceList> {
   const node = findNode(txn, nameOrId)
   if (node === undefined) {
@@ -169,13 +171,13 @@ const UUID_CHARS = 36
 const UUID_HYPHENS = 4
 const WHOLE_BYTES = /^(?:[0-9a-f]{2})+$/i
 
-/** States of earlier versions do not have the node's own counter. */
+/** Falls back to the table indexes, since state written by earlier versions has no per-node index. */
 function nodeIndex(txn: ReadTxn, { Node }: Node): Index {
   return txn.counter(nodeCounter(Node)) || Math.max(txn.counter('nodes'), txn.counter('services'))
 }
 
 function missingNodeIndex(txn: ReadTxn, nameOrId: string): Index {
-  // Wakes who waits for the node to come.
+  // Adds the table index to the watch set, so that the query wakes when the node is registered.
   txn.counter('nodes')
   return nameOrId.length < ID_PREFIX_MIN ? 0 : txn.counter(LAST_NODE_EXTINCTION)
 }
@@ -186,14 +188,14 @@ function findNode(txn: ReadTxn, nameOrId: string): Node | undefined {
   const digits = idDigits(nameOrId)
   if (digits === undefined) return undefined
   let found: Node | undefined
-  for (const node of txn.by('nodes-by-id', hyphened(digits))) {
+  for (const node of txn.by('nodes-by-id', withHyphens(digits))) {
     if (found !== undefined) return undefined
     found = node
   }
   return found
 }
 
-/** Hexadecimal digits of a UUID's beginning; the last character is dropped when their number is odd, as Consul does. */
+/** Returns the hex digits of a UUID prefix. Like Consul, drops the last character of an odd-length prefix. */
 function idDigits(text: string): string | undefined {
   const even = text.length % 2 === 0 ? text : text.slice(0, -1)
   if (even.length > UUID_CHARS) return undefined
@@ -201,20 +203,20 @@ function idDigits(text: string): string | undefined {
   return even.length - digits.length <= UUID_HYPHENS && WHOLE_BYTES.test(digits) ? digits.toLowerCase() : undefined
 }
 
-/** The digits as the beginning of a UUID's usual text form, 8-4-4-4-12. */
-function hyphened(digits: string): string {
+/** Formats the digits as a prefix of the canonical 8-4-4-4-12 form. */
+function withHyphens(digits: string): string {
   const groups = [digits.slice(0, 8), digits.slice(8, 12), digits.slice(12, 16), digits.slice(16, 20), digits.slice(20)]
   return groups.filter((group) => group !== '').join('-')
 }
 
-// What other reads of this room share.
+// Helpers shared with the other catalog reads.
 
-/** An instance together with its node. */
+/** Joins a service instance with its node. */
 export function serviceNodeOf(txn: ReadTxn, row: ServiceRow): ServiceNode {
   return joined(row, nodeOfService(txn, row))
 }
 
-/** A service's node. It exists: a node takes its services with it. */
+/** Returns a service's node. It always exists, because deleting a node deletes its services. */
 export function nodeOfService(txn: ReadTxn, row: ServiceRow): Node {
   return txn.get('nodes', nodeKey(row.Node))!
 }
@@ -238,7 +240,7 @@ export function foldTag(tag: string): string {
   return tag.toLowerCase()
 }
 
-/** @param wanted folded tags */
+/** @param wanted tags in lower case */
 export function hasTags(service: NodeService, wanted: readonly string[]): boolean {
   const tags = service.Tags
   for (const tag of wanted) {
@@ -247,19 +249,19 @@ export function hasTags(service: NodeService, wanted: readonly string[]): boolea
   return true
 }
 
-/** An empty list is nil on the wire. */
+/** Consul encodes an empty list as nil. */
 export function orNull<T>(list: T[]): T[] | null {
   return list.length === 0 ? null : list
 }
 
 const NO_TAGS: string[] = []
 const NO_META: Record<string, string> = {}
-/** One joined object for one pair of rows, so that it can be known again by whoever turns it into JSON. */
-const joinedBefore = new WeakMap<NodeService, { node: Node; joined: ServiceNode }>()
+/** Caches the joined object per pair of rows, so that the JSON encoder's cache recognizes it by identity. */
+const joinCache = new WeakMap<NodeService, { node: Node; joined: ServiceNode }>()
 
 function joined(row: ServiceRow, node: Node): ServiceNode {
-  const known = joinedBefore.get(row.Service)
-  if (known !== undefined && known.node === node) return known.joined
+  const cached = joinCache.get(row.Service)
+  if (cached !== undefined && cached.node === node) return cached.joined
   const service = row.Service
   const tagged = service.TaggedAddresses
   const fresh: ServiceNode = {
@@ -287,6 +289,6 @@ function joined(row: ServiceRow, node: Node): ServiceNode {
     CreateIndex: service.CreateIndex,
     ModifyIndex: service.ModifyIndex,
   }
-  joinedBefore.set(service, { node, joined: fresh })
+  joinCache.set(service, { node, joined: fresh })
   return fresh
 }

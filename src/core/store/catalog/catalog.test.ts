@@ -1,4 +1,4 @@
-/** The rules of Register and Deregister, one by one and by invariant; transcript.test.ts holds them against Consul's. */
+/** Tests Register and Deregister by example and by invariant. transcript.test.ts compares them with Consul. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -26,13 +26,13 @@ function register(cluster: TestCluster, fields: Partial<RegisterRequest> & { Nod
   cluster.call('Catalog.Register', aRegistration(fields))
 }
 
-function counters(cluster: TestCluster): Record<string, number> {
+function tableIndexes(cluster: TestCluster): Record<string, number> {
   return cluster.store.read((txn) =>
     Object.fromEntries([...txn.prefix('index', '')].map((row) => [row.Key, row.Value])),
   )
 }
 
-suite('who may take a node name', () => {
+suite('taking over a node name', () => {
   const taken = 'Node name web is reserved by node'
   const cases: { what: string; holder: Partial<RegisterRequest>; taker: Partial<RegisterRequest>; refused: boolean }[] =
     [
@@ -72,7 +72,7 @@ suite('who may take a node name', () => {
     assert.throws(() => register(cluster, { Node: 'web', ID: ID[0] }), /Error while renaming Node ID/)
   })
 
-  test('a rename keeps the CreateIndex and drops all that was on the node', () => {
+  test("a rename keeps CreateIndex and drops the node's services and checks", () => {
     const cluster = makeCluster()
     register(cluster, { Node: 'old', ID: ID[0], Service: aService({ Service: 'web' }), Check: PASSING })
     register(cluster, { Node: 'new', ID: ID[0] })
@@ -89,19 +89,19 @@ suite('who may take a node name', () => {
 })
 
 suite('registering', () => {
-  test('is all or nothing', () => {
+  test('is atomic', () => {
     const cluster = makeCluster()
     register(cluster, { Node: 'a' })
-    const before = counters(cluster)
+    const before = tableIndexes(cluster)
     const Checks = [PASSING, aCheck({ CheckID: 'c', ServiceID: 'nowhere' })].map((each) => ({ ...each, Node: 'b' }))
     const body = aRegistration({ Node: 'b', Service: aService({ Service: 'web', ID: 'web' }), Checks })
     const { result } = cluster.store.apply(cluster.store.applied + 1, { type: 'Register', body })
     assert.match(JSON.stringify(result), /Missing service registration on node/)
-    assert.deepEqual(counters(cluster), before)
+    assert.deepEqual(tableIndexes(cluster), before)
     cluster.store.read((txn) => assert.equal(txn.get('nodes', nodeKey('b')), undefined))
   })
 
-  test('the same again moves nothing, and keeps every row object', () => {
+  test('an identical registration changes no index and keeps every row object', () => {
     const cluster = makeCluster()
     const body = { Node: 'a', Service: aService({ Service: 'web', Tags: ['x'] }), Check: PASSING }
     register(cluster, body)
@@ -111,13 +111,13 @@ suite('registering', () => {
       txn.get('checks', checkKey('a', 'serfHealth')),
     ]
     const first = cluster.store.read(rows)
-    const before = counters(cluster)
+    const before = tableIndexes(cluster)
     register(cluster, structuredClone(body))
     for (const [i, row] of cluster.store.read(rows).entries()) assert.equal(row, first[i])
-    assert.deepEqual(counters(cluster), before)
+    assert.deepEqual(tableIndexes(cluster), before)
   })
 
-  test('how a check is run is no change of it', () => {
+  test('a different check type alone is not a change', () => {
     const cluster = makeCluster()
     register(cluster, { Node: 'a', Service: aService({ Service: 'web' }), Check: { ...PASSING, Type: 'ttl' } })
     register(cluster, { Node: 'a', Check: { ...PASSING, Type: 'http' } })
@@ -126,7 +126,7 @@ suite('registering', () => {
     assert.equal(found.Nodes?.[0]?.Checks[0]?.Type, 'ttl')
   })
 
-  test('null and empty differ, the order of tags counts', () => {
+  test('distinguishes null from empty, and the order of tags', () => {
     const services: Partial<NodeService>[] = [
       { Tags: null },
       { Tags: [] },
@@ -140,23 +140,23 @@ suite('registering', () => {
     const cluster = makeCluster()
     for (const [i, fields] of services.entries()) {
       register(cluster, { Node: 'a', Service: aService({ Service: 'web', ...fields }) })
-      assert.equal(counters(cluster)['service.web'], i + 1, JSON.stringify(fields))
+      assert.equal(tableIndexes(cluster)['service.web'], i + 1, JSON.stringify(fields))
     }
   })
 
-  test('weights that DNS could not carry become 1 and 1', () => {
+  test('invalid weights default to 1 and 1', () => {
     const cluster = makeCluster()
-    const kept = (weights: NodeService['Weights']) => {
+    const storedWeights = (weights: NodeService['Weights']) => {
       register(cluster, { Node: 'a', Service: aService({ Service: 'web', Weights: weights }) })
       return cluster.store.read((txn) => txn.get('services', serviceKey('a', 'web'))?.Service.Weights)
     }
-    assert.deepEqual(kept(null), { Passing: 1, Warning: 1 })
-    assert.deepEqual(kept({ Passing: 10, Warning: 0 }), { Passing: 10, Warning: 0 })
-    assert.deepEqual(kept({ Passing: 0, Warning: 1 }), { Passing: 1, Warning: 1 })
-    assert.deepEqual(kept({ Passing: 65536, Warning: 1 }), { Passing: 1, Warning: 1 })
+    assert.deepEqual(storedWeights(null), { Passing: 1, Warning: 1 })
+    assert.deepEqual(storedWeights({ Passing: 10, Warning: 0 }), { Passing: 10, Warning: 0 })
+    assert.deepEqual(storedWeights({ Passing: 0, Warning: 1 }), { Passing: 1, Warning: 1 })
+    assert.deepEqual(storedWeights({ Passing: 65536, Warning: 1 }), { Passing: 1, Warning: 1 })
   })
 
-  test('service metadata is judged as every server judges it', () => {
+  test('validates service metadata as Consul does', () => {
     const many = Object.fromEntries(Array.from({ length: 65 }, (_, i) => [`k${i}`, '']))
     const cases: [Record<string, string>, RegExp | null][] = [
       [{ 'a-b_C9': 'x'.repeat(512) }, null],
@@ -169,17 +169,17 @@ suite('registering', () => {
       [{ 'consul-x': 'x' }, /Key prefix 'consul-' is reserved for internal use/],
       [many, /Node metadata cannot contain more than 64 key\/value pairs/],
     ]
-    for (const [Meta, fault] of cases) {
+    for (const [Meta, expectedError] of cases) {
       const attempt = () => register(makeCluster(), { Node: 'a', Service: aService({ Service: 'web', Meta }) })
-      if (fault === null) attempt()
-      else assert.throws(attempt, fault)
+      if (expectedError === null) attempt()
+      else assert.throws(attempt, expectedError)
     }
     const gateway = { Service: 'gw', Port: 443, Meta: { 'consul-wan-federation': '1' } }
     register(makeCluster(), { Node: 'a', Service: aService({ ...gateway, Kind: 'mesh-gateway' }) })
     assert.throws(() => register(makeCluster(), { Node: 'a', Service: aService(gateway) }), /reserved/)
   })
 
-  test('a critical check ends the sessions that stand on it, and they let go of their locks', () => {
+  test('a critical check invalidates its sessions, which release their locks', () => {
     const cluster = makeCluster()
     register(cluster, { Node: 'a', Check: PASSING })
     const id = cluster.call('Session.Apply', {
@@ -195,42 +195,42 @@ suite('registering', () => {
 })
 
 suite('deregistering', () => {
-  test('the last instance of a service takes its counter along and marks the extinction', () => {
+  test("removing the last instance deletes the service's index and sets the extinction index", () => {
     const cluster = makeCluster()
     for (const Node of ['a', 'b']) register(cluster, { Node, Service: aService({ Service: 'web' }) })
     cluster.call('Catalog.Deregister', { Node: 'a', ServiceID: 'web' })
-    assert.equal(counters(cluster)['service.web'], 3)
-    assert.equal(counters(cluster).service_last_extinction, undefined)
+    assert.equal(tableIndexes(cluster)['service.web'], 3)
+    assert.equal(tableIndexes(cluster).service_last_extinction, undefined)
     cluster.call('Catalog.Deregister', { Node: 'b' })
-    assert.equal(counters(cluster)['service.web'], undefined)
-    assert.equal(counters(cluster).service_last_extinction, 4)
+    assert.equal(tableIndexes(cluster)['service.web'], undefined)
+    assert.equal(tableIndexes(cluster).service_last_extinction, 4)
     const found = cluster.call('Health.ServiceNodes', { ServiceName: 'web' })
     assert.deepEqual(found, { Index: 4, Nodes: null })
   })
 
-  test('what is not there moves nothing', () => {
+  test('a missing target changes no index', () => {
     const cluster = makeCluster()
     register(cluster, { Node: 'a' })
-    const before = counters(cluster)
+    const before = tableIndexes(cluster)
     for (const fields of [{ Node: 'b' }, { Node: 'a', ServiceID: 'x' }, { Node: 'a', CheckID: 'x' }]) {
       cluster.call('Catalog.Deregister', fields)
     }
-    assert.deepEqual(counters(cluster), before)
+    assert.deepEqual(tableIndexes(cluster), before)
   })
 
-  test('a node takes its coordinates with it', () => {
+  test('deleting a node deletes its coordinates', () => {
     const cluster = makeCluster()
     register(cluster, { Node: 'a' })
     const Coord = { Vec: [0], Error: 1, Adjustment: 0, Height: 0 }
     cluster.apply({ type: 'CoordinateBatchUpdate', body: [{ Node: 'a', Segment: '', Coord }] })
     cluster.call('Catalog.Deregister', { Node: 'a' })
-    assert.equal(counters(cluster).coordinates, 3)
+    assert.equal(tableIndexes(cluster).coordinates, 3)
     cluster.store.read((txn) => assert.deepEqual([...txn.prefix('coordinates', '')], []))
   })
 })
 
-suite('whatever happens', () => {
-  /** Every row hangs on rows that exist, and no counter is ahead of the log. */
+suite('invariants', () => {
+  /** Asserts referential integrity, and that no table index exceeds the applied index. */
   function checkRows(txn: ReadTxn, applied: number): void {
     for (const row of txn.prefix('services', '')) {
       assert.ok(txn.get('nodes', nodeKey(row.Node)), `node of service ${row.Service.ID}`)
@@ -242,9 +242,9 @@ suite('whatever happens', () => {
       assert.ok(txn.get('services', serviceKey(check.Node, check.ServiceID)), `service of check ${check.CheckID}`)
     }
     for (const session of txn.prefix('sessions', '')) assert.ok(txn.get('nodes', nodeKey(session.Node)))
-    for (const tie of txn.prefix('session-checks', '')) {
-      assert.ok(txn.get('sessions', sessionKey(tie.Session)))
-      assert.notEqual(txn.get('checks', checkKey(tie.Node, tie.CheckID))?.Status ?? 'critical', 'critical')
+    for (const binding of txn.prefix('session-checks', '')) {
+      assert.ok(txn.get('sessions', sessionKey(binding.Session)))
+      assert.notEqual(txn.get('checks', checkKey(binding.Node, binding.CheckID))?.Status ?? 'critical', 'critical')
     }
     for (const entry of txn.prefix('kvs', '')) {
       if (entry.Session !== '') assert.ok(txn.get('sessions', sessionKey(entry.Session)))
@@ -252,29 +252,33 @@ suite('whatever happens', () => {
     for (const counter of txn.prefix('index', '')) assert.ok(counter.Value <= applied)
   }
 
-  /** The health list as a scan of all tables would have it. */
+  /** Reference implementation of the health query, by full table scans. */
   function slowInstances(txn: ReadTxn, name: string): unknown[] {
     const checks = [...txn.prefix('checks', '')]
     return [...txn.prefix('services', '')]
       .filter(({ Service }) => Service.Service.toLowerCase() === name)
       .map((row) => {
         const node = txn.get('nodes', nodeKey(row.Node))!
-        const near = checks.filter((check) => nodeKey(check.Node) === nodeKey(row.Node))
-        const own = near.filter((check) => check.ServiceID.toLowerCase() === row.Service.ID.toLowerCase())
-        return { Node: node, Service: row.Service, Checks: [...near.filter((check) => check.ServiceID === ''), ...own] }
+        const nodeChecks = checks.filter((check) => nodeKey(check.Node) === nodeKey(row.Node))
+        const own = nodeChecks.filter((check) => check.ServiceID.toLowerCase() === row.Service.ID.toLowerCase())
+        return {
+          Node: node,
+          Service: row.Service,
+          Checks: [...nodeChecks.filter((check) => check.ServiceID === ''), ...own],
+        }
       })
   }
 
-  test('rows hold together, counters only grow, and remembered lists are true', () => {
+  test('references stay valid, indexes only grow, and cached lists are correct', () => {
     fc.assert(
       fc.property(fc.nat(), (seed) => {
         const replay = new Replay()
         const { cluster } = replay
-        let before = counters(cluster)
+        let before = tableIndexes(cluster)
         for (const [at, operation] of script(seed, 60).entries()) {
           const outcome = replay.perform(at, operation)
-          const after = counters(cluster)
-          if (outcome !== '') assert.deepEqual(after, before, 'what was refused changed nothing')
+          const after = tableIndexes(cluster)
+          if (outcome !== '') assert.deepEqual(after, before, 'a rejected command must change nothing')
           cluster.store.read((txn) => {
             checkRows(txn, cluster.store.applied)
             for (const name of ['web', 'db']) {

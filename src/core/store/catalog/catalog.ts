@@ -1,10 +1,9 @@
 /**
- * The rules of the log commands Register and Deregister: what they do to nodes, services and their counters
- * (docs/internals/fsm-and-snapshots.md). The rules of checks are in health.ts.
+ * Applies Register and Deregister to nodes, services and their table indexes (docs/internals/fsm-and-snapshots.md).
+ * Checks are handled in health.ts.
  *
- * The body is trusted as far as the real servers trust it: whoever proposed it has validated it. What is refused here
- * is what every server of a cluster must refuse alike, and then nothing of the command is kept: a failed result undoes
- * the transaction. Source: Consul's agent/consul/state/catalog.go.
+ * As in Consul, the proposer has already validated the request. This file rejects only what every server of a cluster
+ * must reject identically; a failed result rolls the command back. Source: Consul's agent/consul/state/catalog.go.
  */
 
 import type { Index } from '../../../base/units.ts'
@@ -42,15 +41,15 @@ import {
   serviceCounter,
 } from './service-counters.ts'
 
-/** Node, then service, then `Check`, then `Checks`; all or nothing. */
+/** Atomically registers the node, the service, `Check` and `Checks`, in that order. */
 export function applyRegister(txn: WriteTxn, index: Index, body: RegisterRequest): Result {
-  const message = isMixed(body)
+  const message = hasMixedPeers(body)
     ? 'Cannot register services and checks for multiple peer names in one registration request'
     : register(writableCatalogOf(txn, body.PeerName), index, labelled(body))
   return message === undefined ? { kind: 'done' } : { kind: 'failed', message }
 }
 
-/** A service with its checks, or a check, or a node with all on it. What is not there is passed over. */
+/** Removes a service with its checks, a single check, or a node with everything on it. A missing target is ignored. */
 export function applyDeregister(all: WriteTxn, index: Index, body: DeregisterRequest): Result {
   const txn = writableCatalogOf(all, body.PeerName)
   if (body.ServiceID) {
@@ -61,13 +60,13 @@ export function applyDeregister(all: WriteTxn, index: Index, body: DeregisterReq
   return { kind: 'done' }
 }
 
-/** Whether a part says that it belongs to another cluster than the node. */
-function isMixed({ PeerName, Service, Check, Checks }: RegisterRequest): boolean {
+/** Whether the service or a check has a different peer name than the node. */
+function hasMixedPeers({ PeerName, Service, Check, Checks }: RegisterRequest): boolean {
   const isOther = (part: Imported | null | undefined) => Boolean(part?.PeerName) && part?.PeerName !== PeerName
   return isOther(Service) || isOther(Check) || (Checks?.some(isOther) ?? false)
 }
 
-/** With the name of the peer on every part, if it is a peer's. */
+/** Copies the request's peer name, if any, to its service and checks. */
 export function labelled(body: RegisterRequest): RegisterRequest {
   const { PeerName, Service, Check, Checks } = body
   if (!PeerName) return body
@@ -80,42 +79,42 @@ export function labelled(body: RegisterRequest): RegisterRequest {
   }
 }
 
-/** @returns why it cannot be */
+/** @returns an error message, or undefined on success */
 function register(txn: WriteTxn, index: Index, body: RegisterRequest): string | undefined {
   const before = txn.get('nodes', nodeKey(body.Node))
   if (changesNode(body, before)) {
-    const fault = ensureNode(txn, index, nodeOf(body, undefined))
-    if (fault !== undefined) return `failed inserting node: ${fault}`
+    const error = ensureNode(txn, index, nodeOf(body, undefined))
+    if (error !== undefined) return `failed inserting node: ${error}`
   }
-  const standing = body.Service && txn.get('services', serviceKey(body.Node, body.Service.ID))
-  if (body.Service && !(standing && isAsAsked(standing.Service, body.Service))) {
-    const fault = ensureService(txn, index, body.Node, body.Service)
-    if (fault !== undefined) return `failed inserting service: ${fault}`
+  const existing = body.Service && txn.get('services', serviceKey(body.Node, body.Service.ID))
+  if (body.Service && !(existing && isAsAsked(existing.Service, body.Service))) {
+    const error = ensureService(txn, index, body.Node, body.Service)
+    if (error !== undefined) return `failed inserting service: ${error}`
   }
   const checks = body.Checks ?? []
   for (const check of body.Check ? [body.Check, ...checks] : checks) {
     if (nodeKey(check.Node) !== nodeKey(body.Node))
       return `check node "${check.Node}" does not match node "${body.Node}"`
-    const fault = ensureCheck(txn, index, check)
-    if (fault !== undefined) return `failed inserting check: ${fault} on node "${check.Node}"`
+    const error = ensureCheck(txn, index, check)
+    if (error !== undefined) return `failed inserting check: ${error} on node "${check.Node}"`
   }
   return undefined
 }
 
-/** Inserts or changes a node; a known id under a new name renames the node, which loses all that was on it. */
+/** Inserts or updates a node. A known ID with a new name renames the node and removes its services and checks. */
 export function ensureNode(txn: WriteTxn, index: Index, wanted: Node): string | undefined {
   if (wanted.Node === '') return 'object missing primary index'
   let before: Node | undefined
   if (wanted.ID !== '') {
-    const fault = uuidFault(wanted.ID)
-    if (fault !== undefined) return `node lookup by ID failed, wrong UUID: ${fault} for '${wanted.ID}'`
+    const error = uuidFault(wanted.ID)
+    if (error !== undefined) return `node lookup by ID failed, wrong UUID: ${error} for '${wanted.ID}'`
     before = nodeById(txn, wanted.ID)
     const renames = before !== undefined && nodeKey(before.Node) !== nodeKey(wanted.Node)
     if (before === undefined || renames) {
       const conflict = nameConflict(txn, wanted, !renames)
       if (conflict !== undefined) {
-        const whose = renames ? `"${wanted.ID}" (${wanted.Address})` : `"${wanted.ID}"`
-        return `Error while renaming Node ID: ${whose}: ${conflict}`
+        const subject = renames ? `"${wanted.ID}" (${wanted.Address})` : `"${wanted.ID}"`
+        return `Error while renaming Node ID: ${subject}: ${conflict}`
       }
     }
     if (before !== undefined && renames) deleteNode(txn, index, before.Node)
@@ -134,26 +133,31 @@ export function nodeById(txn: ReadTxn, id: string): Node | undefined {
 }
 
 /**
- * A name belongs to its node as long as gossip has not given that node up: unknown to gossip, or failed, it may be
- * taken over by another id.
- * @param fromNamesake a node without an id may always be given one
+ * Returns an error message if another node holds the name. A different ID may take the name over only if the holder's
+ * Serf health check is missing or critical.
+ * @param allowWithoutId lets a holder that has no ID be given one
  */
-function nameConflict(txn: WriteTxn, wanted: Node, fromNamesake: boolean): string | undefined {
+function nameConflict(txn: WriteTxn, wanted: Node, allowWithoutId: boolean): string | undefined {
   const holder = txn.get('nodes', nodeKey(wanted.Node))
   if (holder === undefined || holder.ID === wanted.ID) return undefined
-  if (holder.ID === '' && fromNamesake) return undefined
+  if (holder.ID === '' && allowWithoutId) return undefined
   const health = txn.get('checks', checkKey(holder.Node, SERF_HEALTH))
   if (health === undefined || health.Status === 'critical') return undefined
   return `Node name ${wanted.Node} is reserved by node ${holder.ID} with name ${holder.Node} (${holder.Address})`
 }
 
-export function ensureService(txn: WriteTxn, index: Index, nodeName: string, asked: NodeService): string | undefined {
-  const fault = metadataFault(asked.Kind, asked.Meta)
-  if (fault !== undefined) return `Invalid Service Meta for node ${nodeName} and serviceID ${asked.ID}: ${fault}`
-  // Gateways and addresses come first: what they get stays, even if the row turns out to be the same.
-  // Gateways stand before services of this cluster: whether there are any is looked up among those.
-  meetInstance(homeOf(txn), index, asked)
-  const wanted = withVirtualIps(txn, index, asked)
+export function ensureService(
+  txn: WriteTxn,
+  index: Index,
+  nodeName: string,
+  requested: NodeService,
+): string | undefined {
+  const error = metadataFault(requested.Kind, requested.Meta)
+  if (error !== undefined) return `Invalid Service Meta for node ${nodeName} and serviceID ${requested.ID}: ${error}`
+  // Gateway mappings and virtual IPs are updated first, even if the row turns out unchanged. Gateways front local
+  // services, so they are looked up in the local catalog.
+  meetInstance(homeOf(txn), index, requested)
+  const wanted = withVirtualIps(txn, index, requested)
   if (txn.get('nodes', nodeKey(nodeName)) === undefined) return 'Missing node registration'
   if (wanted.ID === '') return 'failed inserting service: object missing primary index'
   const row = txn.get('services', serviceKey(nodeName, wanted.ID))
@@ -173,8 +177,8 @@ export function ensureService(txn: WriteTxn, index: Index, nodeName: string, ask
 }
 
 /**
- * Whether a check names the service in other letters than its registration does. Consul's servers, who tell of each change,
- * then look for a service that is gone, and refuse to delete it alone.
+ * Whether a check refers to the service ID in a different letter case. Consul's servers refuse to deregister such a
+ * service on its own: publishing the change event looks up the service after it is deleted.
  */
 export function hasMisspelt(txn: ReadTxn, nodeName: string, id: string): boolean {
   const service = txn.get('services', serviceKey(nodeName, id))?.Service
@@ -212,7 +216,7 @@ function hasInstances(txn: WriteTxn, name: string): boolean {
   return false
 }
 
-/** With its services, checks and coordinates; its sessions end last, as none may outlive the node. */
+/** Deletes a node with its services, checks and coordinates, and then destroys its sessions. */
 export function deleteNode(txn: WriteTxn, index: Index, name: string): void {
   const key = nodeKey(name)
   if (txn.get('nodes', key) === undefined) return

@@ -1,6 +1,6 @@
 /**
- * What health answers, as pure reads: checks of a node, of a service, in a state, and a service's instances with all
- * checks that speak for them. Rows are handed out as stored; indexes follow docs/internals/fsm-and-snapshots.md.
+ * Health queries as pure reads: checks by node, service or state, and a service's instances with their node and service
+ * checks. Rows are returned as stored; indexes follow docs/internals/fsm-and-snapshots.md.
  */
 import type { Node, ServiceRow } from '../../../model/catalog.ts'
 import type { HealthCheck } from '../../../model/health.ts'
@@ -32,7 +32,7 @@ export function nodeChecks(txn: ReadTxn, nodeName: string): Found<IndexedHealthC
   return { Index: txn.counter('checks'), HealthChecks: orNull([...txn.prefix('checks', nodePrefix(nodeName))]) }
 }
 
-/** The checks of a service's instances, by service name; not those of their nodes. */
+/** Lists the checks of a service's instances, without node-level checks. */
 export function* serviceChecks(txn: ReadTxn, name: string, filters?: MetaFilters): Slices<Found<IndexedHealthChecks>> {
   const rows = txn.by('checks-by-service', serviceNamePrefix(name))
   const index = pairs(filters).length === 0 ? txn.counter('checks') : serviceIndex(txn, name, true, true)
@@ -53,8 +53,8 @@ function onNodes(txn: ReadTxn, filters: MetaFilters): ((check: HealthCheck) => b
 }
 
 /**
- * A service's instances in the order of node names, each with its node's checks and then its own. The list is the
- * caller's; its items are shared between calls for as long as nothing in the catalog changes, and never changed.
+ * Lists a service's instances by node name, each with its node checks followed by its service checks. The caller owns
+ * the array. Its items are cached until the catalog changes and must not be modified.
  */
 export function checkServiceNodes(
   txn: ReadTxn,
@@ -70,7 +70,7 @@ export function checkServiceNodes(
   return { Index: index, Nodes: orNull(found) }
 }
 
-/** One instance with its node and the checks that speak for it. */
+/** Joins one instance with its node, node checks and service checks. */
 export function instanceOf(txn: ReadTxn, row: ServiceRow): CheckServiceNode {
   const Checks = [
     ...txn.by('checks-by-node-service', nodeServicePrefix(row.Node, '')),
@@ -79,43 +79,46 @@ export function instanceOf(txn: ReadTxn, row: ServiceRow): CheckServiceNode {
   return { Node: nodeOfService(txn, row), Service: row.Service, Checks }
 }
 
-/** The state of the catalog as the rows of its counters: every change of a node, service or check replaces one. */
+/**
+ * Identifies a catalog version by rows of the index table: every change of a node, service or check replaces one of
+ * them.
+ */
 interface Version {
   nodes: object | undefined
   services: object | undefined
 }
 
-interface Remembered extends Version {
+interface CacheEntry extends Version {
   instances: CheckServiceNode[]
 }
 
-/** By the row of the counter `checks`, which moves most: what was put together since, by folded service name. */
-const remembered = new WeakMap<object, Map<string, Remembered>>()
+/** Cached instance lists by lower-case service name, keyed by the `checks` index row, which changes most often. */
+const cache = new WeakMap<object, Map<string, CacheEntry>>()
 const NODES = counterKey('nodes')
 const SERVICES = counterKey('services')
 const CHECKS = counterKey('checks')
 
-/** All of a service, shared between calls for as long as nothing in the catalog changes. */
+/** Returns all instances of a service, cached until the catalog changes. */
 export function instancesOf(txn: ReadTxn, name: string): readonly CheckServiceNode[] {
   const prefix = serviceNamePrefix(name)
   const checks = txn.get('index', CHECKS)
-  if (checks === undefined) return gather(txn, prefix)
+  if (checks === undefined) return collectInstances(txn, prefix)
   const nodes = txn.get('index', NODES)
   const services = txn.get('index', SERVICES)
-  let byName = remembered.get(checks)
-  const known = byName?.get(prefix)
-  if (known !== undefined && known.nodes === nodes && known.services === services) return known.instances
-  const found = gather(txn, prefix)
+  let byName = cache.get(checks)
+  const cached = byName?.get(prefix)
+  if (cached !== undefined && cached.nodes === nodes && cached.services === services) return cached.instances
+  const found = collectInstances(txn, prefix)
   if (found.length === 0) return found
   if (byName === undefined) {
     byName = new Map()
-    remembered.set(checks, byName)
+    cache.set(checks, byName)
   }
   byName.set(prefix, { nodes, services, instances: found })
   return found
 }
 
-function gather(txn: ReadTxn, prefix: string): CheckServiceNode[] {
+function collectInstances(txn: ReadTxn, prefix: string): CheckServiceNode[] {
   const found: CheckServiceNode[] = []
   let node: Node | undefined
   let checksOfNode: HealthCheck[] = []

@@ -1,7 +1,7 @@
 /**
- * The rules of checks inside Register and Deregister: what registering or removing one does to its row, to the counters
- * of the services it speaks for, and to the sessions it holds up (docs/internals/fsm-and-snapshots.md).
- * Source: Consul's agent/consul/state/catalog.go, `ensureCheckTxn` and `deleteCheckTxn`.
+ * Registers and deregisters health checks: updates the row and the indexes of the affected services, and invalidates
+ * dependent sessions (docs/internals/fsm-and-snapshots.md). Source: Consul's agent/consul/state/catalog.go,
+ * `ensureCheckTxn` and `deleteCheckTxn`.
  */
 
 import type { Index } from '../../../base/units.ts'
@@ -14,8 +14,9 @@ import { sameCheck } from './same.ts'
 import { kindCounter, raiseServiceCounters, serviceCounter } from './service-counters.ts'
 
 /**
- * Inserts or changes a check. An equal one is left as it is and disturbs no service; yet a critical one ends the sessions bound to it even if it was critical before.
- * @returns why it cannot be
+ * Inserts or updates a check. An unchanged check raises no index, but a critical one invalidates its sessions even if
+ * it was already critical.
+ * @returns an error message, or undefined on success
  */
 export function ensureCheck(txn: WriteTxn, index: Index, wanted: HealthCheck): string | undefined {
   const key = checkKey(wanted.Node, wanted.CheckID)
@@ -44,7 +45,7 @@ export function ensureCheck(txn: WriteTxn, index: Index, wanted: HealthCheck): s
   return undefined
 }
 
-/** Removes a check, if it is there, and ends the sessions bound to it. */
+/** Removes a check, if it exists, and invalidates its sessions. */
 export function deleteCheck(txn: WriteTxn, index: Index, nodeName: string, checkId: string): void {
   const key = checkKey(nodeName, checkId)
   const check = txn.get('checks', key)
@@ -62,7 +63,7 @@ export function deleteCheck(txn: WriteTxn, index: Index, nodeName: string, check
   destroySessions(txn, index, check)
 }
 
-/** A node's own check speaks for every service on it. */
+/** Raises the index of every service on a node, since node-level changes affect them all. */
 export function raiseServicesOfNode(txn: WriteTxn, index: Index, nodeName: string): void {
   for (const row of txn.prefix('services', nodePrefix(nodeName))) raiseServiceCounters(txn, index, row.Service)
 }
