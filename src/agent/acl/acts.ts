@@ -1,6 +1,6 @@
 /**
- * What servers answer of access control beside the state: the first token of a cluster, and what a token that is shown stands
- * for. Source: Consul's agent/consul/acl_endpoint.go.
+ * ACL RPC handlers that need more than the state store: bootstrap, resolution of a token's policies and roles,
+ * authorization and replication status. Source: Consul's agent/consul/acl_endpoint.go.
  */
 import type { Log } from '../../base/log.ts'
 import { uuid } from '../../base/random.ts'
@@ -22,10 +22,10 @@ import type { Replica } from '../raft/replica.ts'
 import type { ChangeFeed } from './change-feed.ts'
 import type { FindRights } from './rights.ts'
 
-/** In the data directory; holds the index that allows the first token to be made anew. */
+/** File in the data directory with the reset index that allows another ACL bootstrap. */
 const RESET_FILE = 'acl-bootstrap-reset'
 
-type ActMethod =
+type HandlerMethod =
   | 'ACL.BootstrapTokens'
   | 'ACL.PolicyResolve'
   | 'ACL.RoleResolve'
@@ -34,7 +34,7 @@ type ActMethod =
   | 'ACL.WatchChanges'
 
 export type AclActs = {
-  [M in ActMethod]: (args: AclMethods[M]['args'], context?: CallContext) => Promise<AclMethods[M]['reply']>
+  [M in HandlerMethod]: (args: AclMethods[M]['args'], context?: CallContext) => Promise<AclMethods[M]['reply']>
 }
 
 export interface AclActsParts {
@@ -45,7 +45,7 @@ export interface AclActsParts {
   replica: Pick<Replica, 'propose'>
   find: FindRights
   feed: Pick<ChangeFeed, 'watch'>
-  /** How far this server, which leads, has taken over what the primary datacenter has. */
+  /** Status of ACL replication from the primary datacenter. Only called on the leader. */
   replication(): AclReplicationStatus
   log: Log
 }
@@ -54,7 +54,7 @@ const refused = (message: string) => new ConsulError('refused', message)
 const NO_META = { Index: 0, LastContact: 0, KnownLeader: true }
 
 export function aclActs({ config, host, disk, store, replica, find, feed, replication, log }: AclActsParts): AclActs {
-  /** @returns the index that an operator has put into the file; 0 for none */
+  /** @returns the index that an operator wrote to the reset file, or 0 if there is none */
   async function resetIndex(): Promise<number> {
     const bytes = await disk.readFile(RESET_FILE)
     if (bytes === undefined) return 0
@@ -63,33 +63,37 @@ export function aclActs({ config, host, disk, store, replica, find, feed, replic
     return Number(digits ?? 0)
   }
 
-  /** Whatever comes of it: after a snapshot is restored, the file must not allow another one. */
-  async function allowedAgain(done: number): Promise<number> {
-    if (done === 0) return 0
-    const given = await resetIndex()
-    if (given === 0) {
-      throw new ConsulError('acl-bootstrapped', `${ERRORS['acl-bootstrapped'].text} (reset index: ${done})`)
+  /**
+   * Checks that a repeated bootstrap is allowed. The reset file is removed even if the bootstrap then fails, so that it
+   * cannot allow another one after a snapshot restore.
+   */
+  async function checkBootstrapAllowed(bootstrapIndex: number): Promise<number> {
+    if (bootstrapIndex === 0) return 0
+    const specified = await resetIndex()
+    if (specified === 0) {
+      throw new ConsulError('acl-bootstrapped', `${ERRORS['acl-bootstrapped'].text} (reset index: ${bootstrapIndex})`)
     }
-    if (given !== done) throw refused(`Invalid bootstrap reset index (specified ${given}, reset index: ${done})`)
+    if (specified !== bootstrapIndex)
+      throw refused(`Invalid bootstrap reset index (specified ${specified}, reset index: ${bootstrapIndex})`)
     await disk.removeFile(RESET_FILE)
-    return given
+    return specified
   }
 
-  function freshId(): string {
+  function newId(): string {
     return uuid(host.random)
   }
 
   return {
     async 'ACL.BootstrapTokens'({ BootstrapSecret: secret = '' }) {
       if (config.datacenter !== config.primaryDatacenter) throw new ConsulError('acl-disabled')
-      const ResetIndex = await allowedAgain(store.read((txn) => txn.counter(BOOTSTRAP_COUNTER)))
-      const fault = secret === '' ? undefined : uuidFault(secret)
-      if (fault !== undefined) throw refused(fault)
+      const ResetIndex = await checkBootstrapAllowed(store.read((txn) => txn.counter(BOOTSTRAP_COUNTER)))
+      const problem = secret === '' ? undefined : uuidFault(secret)
+      if (problem !== undefined) throw refused(problem)
       if (store.read((txn) => tokenBySecret(txn, secret) ?? tokenByAccessor(txn, secret)) !== undefined) {
         throw refused('Provided token cannot be used because a token with that secret already exists.')
       }
       const blank: AclToken = {
-        ...{ AccessorID: freshId(), SecretID: secret === '' ? freshId() : secret },
+        ...{ AccessorID: newId(), SecretID: secret === '' ? newId() : secret },
         Description: 'Bootstrap Token (Global Management)',
         Policies: [{ ID: MANAGEMENT_POLICY_ID, Name: '' }],
         ...{ Roles: null, ServiceIdentities: null, NodeIdentities: null, Type: '', Rules: '', Local: false },
@@ -103,17 +107,17 @@ export function aclActs({ config, host, disk, store, replica, find, feed, replic
       return store.read((txn) => shownToken(txn, tokenBySecret(txn, Token.SecretID) ?? Token))
     },
 
-    /** A client agent may know of more than the token has by now. */
+    /** A client agent may request policies that are no longer linked to the token. */
     async 'ACL.PolicyResolve'({ Token = '', PolicyIDs }) {
       const { token } = await find(Token)
       const roles = (token?.Roles ?? []).flatMap(({ ID }) => store.read((txn) => txn.get('acl-roles', fold(ID))) ?? [])
-      const own = [token, ...roles].flatMap((each) => each?.Policies ?? [])
-      return { ...NO_META, Policies: resolved('acl-policies', own, PolicyIDs) }
+      const linked = [token, ...roles].flatMap((each) => each?.Policies ?? [])
+      return { ...NO_META, Policies: linkedRows('acl-policies', linked, PolicyIDs) }
     },
 
     async 'ACL.RoleResolve'({ Token = '', RoleIDs }) {
       const { token } = await find(Token)
-      return { ...NO_META, Roles: resolved('acl-roles', token?.Roles ?? [], RoleIDs) }
+      return { ...NO_META, Roles: linkedRows('acl-roles', token?.Roles ?? [], RoleIDs) }
     },
 
     'ACL.ReplicationStatus': async () => replication(),
@@ -121,20 +125,24 @@ export function aclActs({ config, host, disk, store, replica, find, feed, replic
     'ACL.WatchChanges': ({ After }, context) => feed.watch(After, context?.signal),
 
     async 'ACL.Authorize'({ Token = '', Requests }) {
-      const { can } = await find(Token)
-      return (Requests ?? []).map((asked) => {
-        const { Resource, Access, Segment } = asked
+      const { can: authorizer } = await find(Token)
+      return (Requests ?? []).map((request) => {
+        const { Resource, Access, Segment } = request
         const named = accessNamed(Resource, Access)
         if (typeof named === 'string') throw refused(named)
-        return { ...asked, Allow: can.allowed(named.resource, named.access, Segment) }
+        return { ...request, Allow: authorizer.allowed(named.resource, named.access, Segment) }
       })
     },
   }
 
-  function resolved<T extends 'acl-policies' | 'acl-roles'>(table: T, own: { ID: string }[], asked: string[] | null) {
-    const ids = new Set(own.map(({ ID }) => fold(ID)))
+  function linkedRows<T extends 'acl-policies' | 'acl-roles'>(
+    table: T,
+    linked: { ID: string }[],
+    requested: string[] | null,
+  ) {
+    const ids = new Set(linked.map(({ ID }) => fold(ID)))
     return store.read((txn) =>
-      (asked ?? []).flatMap((id) => {
+      (requested ?? []).flatMap((id) => {
         if (!ids.has(fold(id))) throw new ConsulError('permission-denied')
         return txn.get(table, fold(id)) ?? []
       }),

@@ -1,4 +1,4 @@
-/** What a server's feed reports of ACL changes, and when. */
+/** Tests which ACL changes a server's feed reports, and when. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { memoryRows } from '../../core/store/engine/memory.ts'
@@ -8,7 +8,7 @@ import { changeDigest, makeChangeFeed, WATCH_WAIT_MS } from './change-feed.ts'
 
 const ID = '10000000-0000-0000-0000-000000000000'
 
-function stage() {
+function setup() {
   const store = makeStore(memoryRows())
   const timers = new Set<{ at: number; run(): void }>()
   let now = 0
@@ -37,7 +37,7 @@ function stage() {
 
 suite('ACL change feed', () => {
   test('starts with a reset, skips new rows, and reports an update by its digest', async () => {
-    const { feed, setPolicy, advance } = stage()
+    const { feed, setPolicy, advance } = setup()
     const { Index, Reset } = await feed.watch(0)
     assert.equal(Reset, true)
     const quiet = feed.watch(Index)
@@ -51,7 +51,7 @@ suite('ACL change feed', () => {
   })
 
   test('resets after a restore, and for a watcher that is too far behind or ahead', async () => {
-    const { store, feed, setPolicy, advance } = stage()
+    const { store, feed, setPolicy, advance } = setup()
     for (let restores = 0; restores < 2; restores++) {
       const waiting = feed.watch((await feed.watch(0)).Index)
       store.restore(store.applied + 1, () => {})
@@ -69,7 +69,7 @@ suite('ACL change feed', () => {
   })
 
   test('pauses between batches in proportion to the number of watchers', async () => {
-    const { feed, setPolicy, advance } = stage()
+    const { feed, setPolicy, advance } = setup()
     setPolicy()
     const watchers = Array.from({ length: 200 }, () => feed.watch(1))
     setPolicy()
@@ -87,11 +87,11 @@ suite('ACL change feed', () => {
     assert.equal(changed, 2)
   })
 
-  test('keeps nothing of a watcher that has disconnected', async () => {
-    const { feed, timers } = stage()
-    const gone = new AbortController()
-    const waiting = feed.watch(1, gone.signal)
-    gone.abort()
+  test('releases the timer of a watcher that has disconnected', async () => {
+    const { feed, timers } = setup()
+    const controller = new AbortController()
+    const waiting = feed.watch(1, controller.signal)
+    controller.abort()
     await assert.rejects(waiting)
     assert.equal(timers.size, 0)
   })

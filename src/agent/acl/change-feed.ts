@@ -25,7 +25,7 @@ const PAUSE_MS_MAX: Millis = 5_000
 /** Watchers woken in one event loop tick. */
 const WAKE_SLICE = 64
 
-/** How the feed names a token (by its accessor ID), policy or role. */
+/** The digest that identifies a token (by its accessor ID), policy or role in the feed. */
 export function changeDigest(id: string): string {
   return createHash('sha256').update(id.toLowerCase()).digest('base64url').slice(0, 16)
 }
@@ -84,7 +84,7 @@ export function makeChangeFeed(host: Pick<Host, 'now' | 'wake' | 'soon'>, store:
     }
   })
 
-  /** A restored snapshot is no commit, but it fires every watch, also this one of a row that does not exist. */
+  /** A snapshot restore produces no commit but fires every watch, so a watch on a nonexistent row detects it. */
   const watchRestore = (): Cancel =>
     store.watch({ keys: new Set(['acl-policies\0']), prefixes: new Set() }, (replaced) => {
       pending.reset ||= replaced

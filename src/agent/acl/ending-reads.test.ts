@@ -6,54 +6,58 @@ import type { Caller } from '../../model/rpc.ts'
 import { endingReads } from './ending-reads.ts'
 import { PassingRights } from './rights.ts'
 
-/** A server that lets everybody wait until they leave. */
-function stage(needed = true) {
-  const rights = new PassingRights(allowAll, undefined)
-  const asked: { index: number; signal: AbortSignal | undefined }[] = []
+/** Fakes a server that blocks every blocking query until it is aborted. */
+function setup(needed = true) {
+  const resolved = new PassingRights(allowAll, undefined)
+  const requests: { index: number; signal: AbortSignal | undefined }[] = []
   const call = (_: string, args: { MinQueryIndex?: number }, context: { signal?: AbortSignal } = {}) => {
     const { MinQueryIndex: index = 0 } = args
     const { signal } = context
-    asked.push({ index, signal })
+    requests.push({ index, signal })
     if (index === 0) return Promise.resolve({ Index: 7 })
     return new Promise((_done, fail) => signal?.addEventListener('abort', () => fail(new ConsulError('refused'))))
   }
   const caller = { call, peek: () => undefined } as unknown as Caller
-  return { rights, asked, reads: endingReads({ caller, rights: () => rights, needed: () => needed }) }
+  return {
+    rights: resolved,
+    asked: requests,
+    reads: endingReads({ caller, rights: () => resolved, needed: () => needed }),
+  }
 }
 
-const WAITING = { Key: 'a', MinQueryIndex: 5 }
+const BLOCKING = { Key: 'a', MinQueryIndex: 5 }
 const settle = () => new Promise<void>((done) => setImmediate(done))
 
-suite('blocking reads before servers that let them wait', () => {
-  test('look again at once when the rights of the token end', async () => {
-    const { rights, asked, reads } = stage()
-    const answer = reads.call('KVS.Get', WAITING)
+suite('blocking queries against servers that ignore token changes', () => {
+  test('are repeated without blocking when the token is revoked', async () => {
+    const { rights: resolved, asked: requests, reads } = setup()
+    const response = reads.call('KVS.Get', BLOCKING)
     await settle()
-    assert.equal(rights.watched, true)
-    rights.end()
-    assert.equal((await answer).Index, 7)
+    assert.equal(resolved.watched, true)
+    resolved.end()
+    assert.equal((await response).Index, 7)
     assert.deepEqual(
-      asked.map(({ index }) => index),
+      requests.map(({ index }) => index),
       [5, 0],
     )
   })
 
-  test('end with their asker, and leave nothing behind', async () => {
-    const { rights, asked, reads } = stage()
-    const gone = new AbortController()
-    const answer = reads.call('KVS.Get', WAITING, { signal: gone.signal })
+  test('stop and unsubscribe when the caller aborts', async () => {
+    const { rights: resolved, asked: requests, reads } = setup()
+    const controller = new AbortController()
+    const response = reads.call('KVS.Get', BLOCKING, { signal: controller.signal })
     await settle()
-    gone.abort()
-    await assert.rejects(answer)
-    assert.equal(asked.length, 1)
-    assert.equal(rights.watched, false)
+    controller.abort()
+    await assert.rejects(response)
+    assert.equal(requests.length, 1)
+    assert.equal(resolved.watched, false)
   })
 
-  test('are left alone where the servers see to it, and so is what does not wait', async () => {
-    const { rights, reads } = stage(false)
-    void reads.call('KVS.Get', WAITING)
+  test('are passed through if the servers handle revocation or the query does not block', async () => {
+    const { rights: resolved, reads } = setup(false)
+    void reads.call('KVS.Get', BLOCKING)
     await settle()
-    assert.equal(rights.watched, false)
-    assert.equal((await stage().reads.call('KVS.Get', { Key: 'a' })).Index, 7)
+    assert.equal(resolved.watched, false)
+    assert.equal((await setup().reads.call('KVS.Get', { Key: 'a' })).Index, 7)
   })
 })

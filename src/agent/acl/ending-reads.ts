@@ -1,6 +1,6 @@
 /**
- * Blocking reads of a client agent that end with the rights of their token. Our servers see to that themselves; those of
- * Consul's own let them wait on, and answer with what the token could see before.
+ * Makes a client agent's blocking queries return when the permissions of their token change. Proconsul servers do this
+ * themselves; Consul servers keep blocking and then respond with the token's old permissions.
  */
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
@@ -9,36 +9,36 @@ import type { FindRights, Rights } from './rights.ts'
 export interface EndingReadsParts {
   caller: Caller
   rights: FindRights
-  /** Whether some server may let them wait. */
+  /** Whether any server may be a Consul server, which does not interrupt such queries. */
   needed(): boolean
 }
 
 export function endingReads({ caller, rights, needed }: EndingReadsParts): Caller {
   async function read<M extends Method>(method: M, args: Args<M>, context: CallContext): Promise<Reply<M>> {
-    let mine: Rights
+    let resolved: Rights
     try {
-      mine = await rights((args as QueryOptions).Token ?? '')
+      resolved = await rights((args as QueryOptions).Token ?? '')
     } catch {
-      // The server says what is wrong with the token.
+      // Let the server report the token error.
       return caller.call(method, args, context)
     }
     const { signal } = context
-    const gone = new AbortController()
-    const leave = () => gone.abort()
-    signal?.addEventListener('abort', leave)
-    if (signal?.aborted) leave()
-    let ended = false
-    const stay = mine.onEnd(() => {
-      ended = true
-      leave()
+    const controller = new AbortController()
+    const abort = () => controller.abort()
+    signal?.addEventListener('abort', abort)
+    if (signal?.aborted) abort()
+    let revoked = false
+    const unsubscribe = resolved.onEnd(() => {
+      revoked = true
+      abort()
     })
     try {
-      return await caller.call(method, args, { ...context, signal: gone.signal })
+      return await caller.call(method, args, { ...context, signal: controller.signal })
     } catch (error) {
-      if (!ended || signal?.aborted) throw error
+      if (!revoked || signal?.aborted) throw error
     } finally {
-      stay()
-      signal?.removeEventListener('abort', leave)
+      unsubscribe()
+      signal?.removeEventListener('abort', abort)
     }
     return caller.call(method, { ...args, MinQueryIndex: 0 }, context)
   }

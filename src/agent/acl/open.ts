@@ -1,4 +1,7 @@
-/** What the bearer of a token may do, wherever that is known: by the agent itself, in its own state, or to other servers. */
+/**
+ * Builds an agent's token resolver, which resolves a secret from the agent's own tokens, the local state store, or
+ * other servers.
+ */
 import type { Log } from '../../base/log.ts'
 import { type Compile, makeCompiler } from '../../core/acl/compile.ts'
 import { makeAuthorizer, Permissions } from '../../core/acl/permissions.ts'
@@ -27,49 +30,52 @@ export interface RightsParts {
   watchChanges?: WatchChanges | undefined
 }
 
-/** What is known to be secret is not written any more. The anonymous token's is a word that everybody knows. */
-function hideIn({ secrets }: Log): (secret: string) => void {
+/** Registers a secret for redaction in logs. The anonymous token's secret is public and is not redacted. */
+function redactor({ secrets }: Log): (secret: string) => void {
   return (secret) => {
     if (secret !== ANONYMOUS_SECRET) secrets.hide(secret)
   }
 }
 
-/** Of a client agent. */
-export function clientRights(parts: RightsParts): FindRights {
-  const { acl, datacenter } = parts.config
+/** Token resolver of a client agent. */
+export function clientRights(deps: RightsParts): FindRights {
+  const { acl, datacenter } = deps.config
   if (!acl.enabled) return () => UNRESTRICTED
-  const compile = makeCompiler(acl.defaultPolicy, (message) => parts.log.warn(message))
-  const hide = hideIn(parts.log)
-  return withOwnTokens(parts, remoteRights({ ...parts, acl, datacenter, askedDatacenter: datacenter, compile, hide }))
+  const compile = makeCompiler(acl.defaultPolicy, (message) => deps.log.warn(message))
+  const hide = redactor(deps.log)
+  return withAgentTokens(deps, remoteRights({ ...deps, acl, datacenter, askedDatacenter: datacenter, compile, hide }))
 }
 
-/** @param own the secret that this server shows when it asks itself; nobody else knows it */
-export function serverRights(parts: RightsParts & { store: Store; own: string }): FindRights {
-  const { config, host, store } = parts
+/**
+ * Token resolver of a server.
+ * @param serverSecret the secret that this server uses for its internal requests; it never leaves the process
+ */
+export function serverRights(deps: RightsParts & { store: Store; own: string }): FindRights {
+  const { config, host, store } = deps
   const { acl, datacenter, primaryDatacenter } = config
   if (!acl.enabled) return () => UNRESTRICTED
-  const compile = makeCompiler(acl.defaultPolicy, (message) => parts.log.warn(message))
-  const hide = hideIn(parts.log)
-  const here = stateRights({ store, datacenter, compile, host, hide })
+  const compile = makeCompiler(acl.defaultPolicy, (message) => deps.log.warn(message))
+  const hide = redactor(deps.log)
+  const resolveLocal = stateRights({ store, datacenter, compile, host, hide })
   const isPrimary = datacenter === primaryDatacenter
-  /** Without that nobody takes away here what the primary has taken away. */
-  const keepsTokens = isPrimary || acl.tokenReplication
-  const asked = { ...parts, acl, datacenter, askedDatacenter: primaryDatacenter, compile, hide }
-  const watchChanges = keepsTokens ? undefined : parts.watchChanges
-  const elsewhere = isPrimary ? undefined : remoteRights({ ...asked, watchChanges, known: knownHere(store) })
-  /** A datacenter that keeps the primary's tokens, and has some, knows all there are. */
-  const knowsAll = () => keepsTokens && store.read((txn) => txn.counter('acl-tokens')) > 0
-  return withOwnTokens(parts, (secret) => {
-    const rights = keepsTokens ? here(secret) : undefined
-    if (rights !== undefined) return rights
-    if (isSame(parts.own, secret) || isSame(leadersToken(store), secret)) return OWN
-    if (elsewhere !== undefined && !knowsAll()) return elsewhere(secret)
+  /** Without token replication, local copies of tokens are not deleted when the primary deletes them. */
+  const storesTokens = isPrimary || acl.tokenReplication
+  const remoteDeps = { ...deps, acl, datacenter, askedDatacenter: primaryDatacenter, compile, hide }
+  const watchChanges = storesTokens ? undefined : deps.watchChanges
+  const resolveRemote = isPrimary ? undefined : remoteRights({ ...remoteDeps, watchChanges, known: localAcls(store) })
+  /** Once a datacenter that stores the primary's tokens has any, its state is authoritative. */
+  const isAuthoritative = () => storesTokens && store.read((txn) => txn.counter('acl-tokens')) > 0
+  return withAgentTokens(deps, (secret) => {
+    const resolved = storesTokens ? resolveLocal(secret) : undefined
+    if (resolved !== undefined) return resolved
+    if (secretsEqual(deps.own, secret) || secretsEqual(serverManagementToken(store), secret)) return SERVER_ACCESS
+    if (resolveRemote !== undefined && !isAuthoritative()) return resolveRemote(secret)
     if (secret === ANONYMOUS_SECRET) return lasting(compile([], ANONYMOUS_TOKEN_ID))
     throw unknownToken(store)
   })
 }
 
-function knownHere(store: Store): KnownHere {
+function localAcls(store: Store): KnownHere {
   return {
     policy: (id) => store.read((txn) => txn.get('acl-policies', fold(id))),
     role: (id) => store.read((txn) => txn.get('acl-roles', fold(id))),
@@ -82,27 +88,33 @@ function knownHere(store: Store): KnownHere {
   }
 }
 
-const OWN = lasting({ allowed: () => true, all: true, accessor: SERVER_TOKEN })
+const SERVER_ACCESS = lasting({ allowed: () => true, all: true, accessor: SERVER_TOKEN })
 
-/** Real servers show one that their leader made, when they ask themselves. "" where there is none. */
-function leadersToken(store: Store): string {
+/**
+ * The server management token that the leader created, which Consul servers use for internal requests; "" if there is
+ * none.
+ */
+function serverManagementToken(store: Store): string {
   return store.read((txn) => txn.get('system-metadata', exactKey(SERVER_TOKEN)))?.Value ?? ''
 }
 
 function unknownToken(store: Store): ConsulError {
-  const first = store.read((txn) => txn.counter(BOOTSTRAP_COUNTER)) === 0
-  if (!first) return new ConsulError('acl-not-found')
+  const notBootstrapped = store.read((txn) => txn.counter(BOOTSTRAP_COUNTER)) === 0
+  if (!notBootstrapped) return new ConsulError('acl-not-found')
   const hint = 'ACL system must be bootstrapped before making any requests that require authorization'
   return new ConsulError('acl-not-found', `${hint}: ACL not found`)
 }
 
-/** Those that no server has to be asked for: an agent that is cut off can still be managed by its recovery token. */
-function withOwnTokens({ config, tokens }: RightsParts, find: FindRights): FindRights {
+/**
+ * Resolves the tokens that need no server first, so that a partitioned agent can still be managed with its recovery
+ * token.
+ */
+function withAgentTokens({ config, tokens }: RightsParts, resolveToken: FindRights): FindRights {
   const recovery = lasting(recoveryAuthorizer(config.nodeName))
   return (secret) => {
     if (ROOT_SECRETS.has(secret)) throw new ConsulError('refused', 'Cannot resolve root ACL')
-    if (secret === '') return find(ANONYMOUS_SECRET)
-    return isSame(tokens.get('agent_recovery'), secret) ? recovery : find(secret)
+    if (secret === '') return resolveToken(ANONYMOUS_SECRET)
+    return secretsEqual(tokens.get('agent_recovery'), secret) ? recovery : resolveToken(secret)
   }
 }
 
@@ -114,11 +126,12 @@ function recoveryAuthorizer(nodeName: string): ReturnType<Compile> {
   return makeAuthorizer(rules, 'deny', `agent-recovery:${nodeName}`)
 }
 
-/** In a time that tells nothing of where they differ. @param kept "" is nobody's */
-function isSame(kept: string, shown: string): boolean {
-  if (kept === '' || kept.length !== shown.length) return false
-  // Each request comes by here: two buffers for the system's comparison would cost more than all else that is asked of it.
+/** Constant-time comparison. @param expected "" matches nothing */
+function secretsEqual(expected: string, presented: string): boolean {
+  if (expected === '' || expected.length !== presented.length) return false
+  // Runs on every request: allocating two buffers for `timingSafeEqual` would cost more than the rest of the
+  // resolution.
   let differs = 0
-  for (let i = 0; i < kept.length; i++) differs |= kept.charCodeAt(i) ^ shown.charCodeAt(i)
+  for (let i = 0; i < expected.length; i++) differs |= expected.charCodeAt(i) ^ presented.charCodeAt(i)
   return differs === 0
 }

@@ -1,4 +1,4 @@
-/** What an agent without tokens of its own goes by: what servers told it, for its time, and the down policy after that. */
+/** Tests token resolution through servers: caching, TTLs, the down policy and change reports. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
@@ -27,22 +27,22 @@ const token = (policies: string[]): AclToken => ({
   ...{ CreateIndex: 1, ModifyIndex: 1 },
 })
 
-/** Servers that the test fills and cuts off, and a clock that it turns. */
-function stage(acl: Partial<AclConfig> = {}, known?: Partial<KnownHere>) {
+/** Sets up a resolver with fake servers and a manual clock. */
+function setup(acl: Partial<AclConfig> = {}, known?: Partial<KnownHere>) {
   const servers = {
     token: token(['reader']) as AclToken | undefined,
     policies: [policy('reader', 'key_prefix "" { policy = "read" }'), policy('writer', 'key "k" { policy = "write" }')],
     failure: undefined as Error | undefined,
     datacenter: 'dc1',
   }
-  /** What a lagging follower still answers, where the test sets it. */
+  /** The stale response of a lagging follower, if the test sets one. */
   const follower = { token: undefined as AclToken | undefined }
   let report: (changes: AclChanges) => void = () => {}
-  const asked: string[] = []
+  const requests: string[] = []
   const hidden: string[] = []
   let now = 1
-  const alarms = new Set<{ at: number; run: () => void }>()
-  const answers = {
+  const timers = new Set<{ at: number; run: () => void }>()
+  const handlers = {
     'ACL.TokenRead': ({ AllowStale }: { AllowStale: boolean }) => {
       if (AllowStale && follower.token !== undefined) return { Token: follower.token, SourceDatacenter: 'dc1' }
       if (servers.token === undefined) throw new ConsulError('acl-not-found')
@@ -54,10 +54,10 @@ function stage(acl: Partial<AclConfig> = {}, known?: Partial<KnownHere>) {
       return { Policies: servers.policies.filter(({ ID }) => PolicyIDs.includes(ID)) }
     },
   }
-  const call = async (method: keyof typeof answers, args: never) => {
-    asked.push(method)
+  const call = async (method: keyof typeof handlers, args: never) => {
+    requests.push(method)
     if (servers.failure !== undefined) throw servers.failure
-    return answers[method](args)
+    return handlers[method](args)
   }
   const defaults = { downPolicy: 'extend-cache', defaultPolicy: 'deny' } as const
   const settings = { ...defaults, tokenTtl: TTL, policyTtl: TTL, roleTtl: TTL, ...acl }
@@ -74,9 +74,9 @@ function stage(acl: Partial<AclConfig> = {}, known?: Partial<KnownHere>) {
       now: () => now,
       date: () => now,
       wake(at, run) {
-        const alarm = { at, run }
-        alarms.add(alarm)
-        return () => alarms.delete(alarm)
+        const timer = { at, run }
+        timers.add(timer)
+        return () => timers.delete(timer)
       },
     },
     ...(known && { known: { policy: () => undefined, role: () => undefined, onChange: () => {}, ...known } }),
@@ -87,65 +87,68 @@ function stage(acl: Partial<AclConfig> = {}, known?: Partial<KnownHere>) {
     follower,
     report: (...ids: string[]) => report({ Index: 0, Reset: ids.length === 0, Changed: ids.map(changeDigest) }),
     hidden,
-    asked: () => asked.splice(0),
-    alarms,
+    asked: () => requests.splice(0),
+    alarms: timers,
     find: async (secret = SECRET): Promise<Rights> => find(secret),
     settle,
     async turn(ms: number) {
       now += ms
-      for (const alarm of alarms) {
-        if (alarm.at > now) continue
-        alarms.delete(alarm)
-        alarm.run()
+      for (const timer of timers) {
+        if (timer.at > now) continue
+        timers.delete(timer)
+        timer.run()
       }
       await settle()
     },
   }
 }
 
-const may = ({ can }: Rights) => [can.allowed('key', 'read', 'k'), can.allowed('key', 'write', 'k')]
+const keyAccess = ({ can: authorizer }: Rights) => [
+  authorizer.allowed('key', 'read', 'k'),
+  authorizer.allowed('key', 'write', 'k'),
+]
 const DOWN = new ConsulError('no-servers')
 
-suite('rights that servers tell', () => {
-  test('count for their time, and are asked for anew after it', async () => {
-    const { servers, asked, hidden, find, turn } = stage()
-    assert.deepEqual(may(await find()), [true, false])
+suite('remote token resolver', () => {
+  test('caches a token for its TTL and then resolves it again', async () => {
+    const { servers, asked: requests, hidden, find, turn } = setup()
+    assert.deepEqual(keyAccess(await find()), [true, false])
     assert.deepEqual(hidden, [SECRET])
-    assert.deepEqual(asked(), ['ACL.TokenRead', 'ACL.PolicyResolve'])
+    assert.deepEqual(requests(), ['ACL.TokenRead', 'ACL.PolicyResolve'])
     servers.token = { ...token(['writer']), ModifyIndex: 2 }
     await turn(TTL - 1)
-    assert.deepEqual(may(await find()), [true, false])
-    assert.deepEqual(asked(), [])
+    assert.deepEqual(keyAccess(await find()), [true, false])
+    assert.deepEqual(requests(), [])
     await turn(1)
-    assert.deepEqual(may(await find()), [true, true])
+    assert.deepEqual(keyAccess(await find()), [true, true])
   })
 
-  test('end with the shortest of the times: a policy may count for less than its token', async () => {
-    const { servers, find, turn } = stage({ policyTtl: 1_000 })
+  test('uses the shortest TTL of the token and its policies', async () => {
+    const { servers, find, turn } = setup({ policyTtl: 1_000 })
     await find()
     servers.policies[0] = policy('reader', 'key "k" { policy = "deny" }')
     await turn(1_000)
-    assert.deepEqual(may(await find()), [false, false])
+    assert.deepEqual(keyAccess(await find()), [false, false])
   })
 
-  test('are asked for once by all who come at the same time', async () => {
-    const { asked, find } = stage()
+  test('shares one resolution among concurrent requests', async () => {
+    const { asked: requests, find } = setup()
     await Promise.all([find(), find(), find()])
-    assert.equal(asked().length, 2)
+    assert.equal(requests().length, 2)
   })
 
-  test('go when the token is deleted, though the cache may be extended', async () => {
-    const { servers, find, turn } = stage()
+  test('evicts a deleted token, so that extend-cache cannot serve it', async () => {
+    const { servers, find, turn } = setup()
     await find()
     servers.token = undefined
     await turn(TTL)
     await assert.rejects(find(), { code: 'acl-not-found' })
     servers.failure = DOWN
-    assert.deepEqual(may(await find()), [false, false])
+    assert.deepEqual(keyAccess(await find()), [false, false])
   })
 
-  test('go when the token expires, whatever time is left, and whoever is there to say so', async () => {
-    const { servers, find, turn } = stage({ downPolicy: 'async-cache' })
+  test('rejects an expired token within its TTL, even with the servers down', async () => {
+    const { servers, find, turn } = setup({ downPolicy: 'async-cache' })
     servers.token = { ...token(['reader']), ExpirationTime: timeOf(1_000) }
     await find()
     servers.failure = DOWN
@@ -161,107 +164,107 @@ suite('rights that servers tell', () => {
     { downPolicy: 'async-cache', defaultPolicy: 'deny', known: [true, false], unknown: [false, false] },
   ] as const) {
     test(`without servers: down policy ${downPolicy}, default ${defaultPolicy}`, async () => {
-      const { servers, find, turn } = stage({ downPolicy, defaultPolicy })
+      const { servers, find, turn } = setup({ downPolicy, defaultPolicy })
       await find()
       servers.failure = DOWN
-      assert.deepEqual(may(await find('another')), unknown)
+      assert.deepEqual(keyAccess(await find('another')), unknown)
       await turn(TTL)
-      assert.deepEqual(may(await find()), known)
+      assert.deepEqual(keyAccess(await find()), known)
       await turn(TTL)
-      assert.deepEqual(may(await find()), known)
+      assert.deepEqual(keyAccess(await find()), known)
       servers.failure = undefined
       await turn(TTL)
       await find()
       await turn(0)
-      assert.deepEqual(may(await find()), [true, false])
+      assert.deepEqual(keyAccess(await find()), [true, false])
     })
   }
 
-  test('are given at once by async-cache, and asked for meanwhile', async () => {
-    const { servers, find, turn, settle } = stage({ downPolicy: 'async-cache' })
+  test('with async-cache, serves the cached token and refreshes it in the background', async () => {
+    const { servers, find, turn, settle } = setup({ downPolicy: 'async-cache' })
     await find()
     servers.token = { ...token(['writer']), ModifyIndex: 2 }
     await turn(TTL)
-    assert.deepEqual(may(await find()), [true, false])
+    assert.deepEqual(keyAccess(await find()), [true, false])
     await settle()
-    assert.deepEqual(may(await find()), [true, true])
+    assert.deepEqual(keyAccess(await find()), [true, true])
   })
 
-  test('of a local token of another datacenter are those of nobody', async () => {
-    const { servers, find } = stage({ downPolicy: 'allow' })
+  test('denies everything to a local token of another datacenter', async () => {
+    const { servers, find } = setup({ downPolicy: 'allow' })
     servers.token = { ...token(['reader']), Local: true }
     servers.datacenter = 'dc2'
-    assert.deepEqual(may(await find()), [false, false])
+    assert.deepEqual(keyAccess(await find()), [false, false])
   })
 
-  test('are everybody’s for a while where servers have no access control', async () => {
-    const { servers, asked, find, turn } = stage()
+  test('allows everything for a while when the servers have ACLs disabled', async () => {
+    const { servers, asked: requests, find, turn } = setup()
     servers.failure = new ConsulError('acl-disabled')
-    assert.deepEqual(may(await find()), [true, true])
-    asked()
-    assert.deepEqual(may(await find()), [true, true])
-    assert.deepEqual(asked(), [])
+    assert.deepEqual(keyAccess(await find()), [true, true])
+    requests()
+    assert.deepEqual(keyAccess(await find()), [true, true])
+    assert.deepEqual(requests(), [])
     servers.failure = undefined
     await turn(30_000)
-    assert.deepEqual(may(await find()), [true, false])
+    assert.deepEqual(keyAccess(await find()), [true, false])
   })
 
-  test('are watched for whoever waits for their end, and for nobody else', async () => {
-    const { servers, alarms, find, turn } = stage()
-    const rights = await find()
-    assert.equal(alarms.size, 0)
+  test('refreshes a token in the background only while it has subscribers', async () => {
+    const { servers, alarms: timers, find, turn } = setup()
+    const resolved = await find()
+    assert.equal(timers.size, 0)
     let ended = 0
-    const leave = rights.onEnd(() => ended++)
+    const unsubscribe = resolved.onEnd(() => ended++)
     await turn(TTL)
-    assert.equal(await find(), rights)
+    assert.equal(await find(), resolved)
     servers.token = { ...token(['writer']), ModifyIndex: 2 }
     await turn(TTL)
     assert.equal(ended, 1)
-    leave()
+    unsubscribe()
     const next = await find()
     next.onEnd(() => ended++)
     servers.token = undefined
     await turn(TTL)
     assert.equal(ended, 2)
-    assert.equal(alarms.size, 0)
+    assert.equal(timers.size, 0)
   })
 
-  test('change with a policy that a server has itself, without a question', async () => {
+  test('applies a change of a locally stored policy without an RPC', async () => {
     let own = policy('reader', 'key_prefix "" { policy = "read" }')
     let change = () => {}
-    const here = { policy: () => own, onChange: (run: () => void) => (change = run) }
-    const { asked, find } = stage({}, here)
-    assert.deepEqual(may(await find()), [true, false])
-    assert.deepEqual(asked(), ['ACL.TokenRead'])
+    const localAcls = { policy: () => own, onChange: (run: () => void) => (change = run) }
+    const { asked: requests, find } = setup({}, localAcls)
+    assert.deepEqual(keyAccess(await find()), [true, false])
+    assert.deepEqual(requests(), ['ACL.TokenRead'])
     own = policy('reader', 'key_prefix "" { policy = "write" }')
     change()
-    assert.deepEqual(may(await find()), [true, true])
-    assert.deepEqual(asked(), [])
+    assert.deepEqual(keyAccess(await find()), [true, true])
+    assert.deepEqual(requests(), [])
   })
 })
 
-suite('changes that a server reports', () => {
+suite('ACL change reports', () => {
   for (const downPolicy of ['extend-cache', 'async-cache'] as const) {
     test(`a changed policy applies to the next request, with ${downPolicy}`, async () => {
-      const { servers, find, report } = stage({ downPolicy })
+      const { servers, find, report } = setup({ downPolicy })
       await find()
       servers.policies[0] = policy('reader', '')
       report('reader')
-      assert.deepEqual(may(await find()), [false, false])
+      assert.deepEqual(keyAccess(await find()), [false, false])
     })
   }
 
-  test('changes of other rows cost no call', async () => {
-    const { asked, find, report } = stage()
+  test('changes of other rows cause no RPC', async () => {
+    const { asked: requests, find, report } = setup()
     await find()
-    asked()
+    requests()
     report('writer', 'another-accessor')
     await find()
-    assert.deepEqual(asked(), [])
+    assert.deepEqual(requests(), [])
   })
 
   test('a lagging follower does not bring a deleted token back', async () => {
-    const { servers, follower, find, report } = stage()
+    const { servers, follower, find, report } = setup()
     await find()
     follower.token = servers.token
     servers.token = undefined
@@ -269,8 +272,8 @@ suite('changes that a server reports', () => {
     for (let i = 0; i < 2; i++) await assert.rejects(find(), /ACL not found/)
   })
 
-  test('a resolution that was under way is repeated', async () => {
-    const { servers, find, report } = stage()
+  test('an in-flight resolution is repeated', async () => {
+    const { servers, find, report } = setup()
     const pending = find()
     servers.token = undefined
     servers.policies = []
@@ -279,27 +282,27 @@ suite('changes that a server reports', () => {
   })
 
   test('extend-cache does not revive a deleted token in a later outage', async () => {
-    const { servers, find, report, settle } = stage()
+    const { servers, find, report, settle } = setup()
     await find()
     servers.token = undefined
     report('an-accessor')
     await settle()
     servers.failure = DOWN
-    assert.deepEqual(may(await find()), [false, false])
+    assert.deepEqual(keyAccess(await find()), [false, false])
   })
 
   test('a reset expires the cache, and leaves it to the down policy', async () => {
-    const { servers, asked, find, report } = stage()
+    const { servers, asked: requests, find, report } = setup()
     await find()
-    asked()
+    requests()
     report()
     servers.failure = DOWN
-    assert.deepEqual(may(await find()), [true, false])
-    assert.deepEqual(asked(), ['ACL.TokenRead'])
+    assert.deepEqual(keyAccess(await find()), [true, false])
+    assert.deepEqual(requests(), ['ACL.TokenRead'])
   })
 
   test('a waiting response is notified at the expiration time, before the TTL is over', async () => {
-    const { servers, find, turn } = stage()
+    const { servers, find, turn } = setup()
     servers.token = { ...token(['reader']), ExpirationTime: timeOf(500) }
     let ended = 0
     ;(await find()).onEnd(() => ended++)

@@ -1,6 +1,7 @@
 /**
- * Rights as servers tell them, for agents that hold no tokens themselves. A result is cached until its TTL runs out or
- * a server reports a change (dispatch/acl-watcher.ts); while no server answers, the down policy applies. Source: Consul's agent/consul/acl.go.
+ * Resolves tokens through servers, for agents that do not store tokens. A result is cached until its TTL expires or a
+ * server reports a change (dispatch/acl-watcher.ts). While no server is reachable, the down policy applies. Source:
+ * Consul's agent/consul/acl.go.
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -18,14 +19,14 @@ import { changeDigest } from './change-feed.ts'
 import { expiryOf, type FindRights, onExpiry, PassingRights, type Rights, UNRESTRICTED } from './rights.ts'
 import { type CacheEntry, TtlCache } from './ttl-cache.ts'
 
-/** So many tokens are remembered, and as many policies and roles. */
-const REMEMBERED_MAX = 10_240
-/** When servers say that access control is off there, a client agent does not ask them for so long. */
+/** Maximum number of entries in each cache (tokens, policies, roles). */
+const CACHE_SIZE_MAX = 10_240
+/** How long a client agent skips token resolution after a server reports that ACLs are disabled. */
 const DISABLED_MS: Millis = 30_000
-/** A token may change between the questions for it and for what it has. */
+/** Maximum number of attempts: a token may change between the request for it and those for its roles and policies. */
 const TRIES_MAX = 5
-/** For those who wait for news of a token, it is asked for at most so often. */
-const LOOK_MS_MIN: Millis = 1_000
+/** Minimum interval between two refreshes of a watched token. */
+const REFRESH_MS_MIN: Millis = 1_000
 /** For this long after a row has changed it is read from the leader: a follower may still have the old one. */
 const FOLLOWER_LAG_MS: Millis = 10_000
 
@@ -35,15 +36,15 @@ export type WatchChanges = (onChanges: (changes: AclChanges) => void) => void
 export interface RemoteRightsParts {
   acl: Pick<AclConfig, 'downPolicy' | 'defaultPolicy' | 'tokenTtl' | 'policyTtl' | 'roleTtl'>
   datacenter: string
-  /** Whose servers are asked. */
+  /** The datacenter whose servers resolve the tokens. */
   askedDatacenter: string
   compile: Compile
   caller: Pick<Caller, 'call'>
   host: Pick<Host, 'now' | 'date' | 'wake' | 'metrics'>
   log: Log
-  /** Called with each secret that a token is found for. */
+  /** Registers the secret of each resolved token for log redaction. */
   hide(secret: string): void
-  /** What a server knows itself of policies and roles. A client agent knows nothing. */
+  /** Policies and roles in a server's own state. Absent on client agents. */
   known?: KnownHere
   watchChanges?: WatchChanges | undefined
 }
@@ -51,23 +52,23 @@ export interface RemoteRightsParts {
 export interface KnownHere {
   policy(id: string): AclPolicy | undefined
   role(id: string): AclRole | undefined
-  /** Called whenever one of them has changed. */
+  /** Subscribes to changes of policies and roles. */
   onChange(run: () => void): void
 }
 
-interface Remembered {
+interface CachedToken {
   rights: PassingRights
-  /** Until then nobody is asked. */
+  /** The entry is served without an RPC until this time. */
   until: Instant
   expires: WallMs
   /** Digests of the token, its roles and its policies. */
   sources: readonly string[]
-  /** One of them is known to have changed: not even `async-cache` answers from this entry. */
+  /** One of the sources is known to have changed, so not even `async-cache` may serve this entry. */
   outdated: boolean
 }
 
-/** What servers told of a secret, and how long it counts. */
-interface Told {
+/** A token as resolved by the servers, with the time until which it may be cached. */
+interface Resolution {
   token: AclToken
   can: Authorizer
   until: Instant
@@ -81,22 +82,22 @@ interface Attempt {
   generation: number
 }
 
-export function remoteRights(parts: RemoteRightsParts): FindRights {
-  const { acl, datacenter, askedDatacenter: Datacenter, compile, caller, host, log, hide, known } = parts
-  const remembered = new Map<string, Remembered>()
-  const tokens = new TtlCache<{ token: AclToken; digest: string }>(host, REMEMBERED_MAX)
+export function remoteRights(deps: RemoteRightsParts): FindRights {
+  const { acl, datacenter, askedDatacenter: Datacenter, compile, caller, host, log, hide, known } = deps
+  const resolvedTokens = new Map<string, CachedToken>()
+  const tokens = new TtlCache<{ token: AclToken; digest: string }>(host, CACHE_SIZE_MAX)
   /** By digest, like `roles`. */
-  const policies = new TtlCache<AclPolicy | undefined>(host, REMEMBERED_MAX)
-  const roles = new TtlCache<AclRole | undefined>(host, REMEMBERED_MAX)
-  /** Counts the reports of changes. */
+  const policies = new TtlCache<AclPolicy | undefined>(host, CACHE_SIZE_MAX)
+  const roles = new TtlCache<AclRole | undefined>(host, CACHE_SIZE_MAX)
+  /** Number of change reports received. */
   let generation = 0
   let resetGeneration = 0
   /** The generation in which each recently changed row was reported, by digest. */
-  const recentChanges = new TtlCache<number>(host, REMEMBERED_MAX)
-  const asking = new Map<string, Promise<Rights>>()
+  const recentChanges = new TtlCache<number>(host, CACHE_SIZE_MAX)
+  const inFlight = new Map<string, Promise<Rights>>()
   const hits = host.metrics.counter('acl.token.cache_hit')
   const misses = host.metrics.counter('acl.token.cache_miss')
-  const took = host.metrics.sample('acl.ResolveToken')
+  const resolveTime = host.metrics.sample('acl.ResolveToken')
   let disabledUntil: Instant = 0
 
   /** Whether the attempt may have read the row as it was before a reported change. */
@@ -107,64 +108,64 @@ export function remoteRights(parts: RemoteRightsParts): FindRights {
   }
 
   async function tokenOf(secret: string, attempt: Attempt): Promise<CacheEntry<{ token: AclToken; digest: string }>> {
-    const recent = tokens.get(secret)
-    if (recent !== undefined) return recent
-    const asked = { Datacenter, TokenID: secret, TokenIDType: 'secret', Token: secret } as const
+    const cached = tokens.get(secret)
+    if (cached !== undefined) return cached
+    const request = { Datacenter, TokenID: secret, TokenIDType: 'secret', Token: secret } as const
     const { Token, SourceDatacenter } = await caller.call('ACL.TokenRead', {
-      ...asked,
+      ...request,
       AllowStale: !attempt.fromLeader,
     })
     if (Token === null) throw new ConsulError('acl-not-found')
-    if (Token.Local && SourceDatacenter !== datacenter) throw new ForeignToken(SourceDatacenter)
+    if (Token.Local && SourceDatacenter !== datacenter) throw new ForeignTokenError(SourceDatacenter)
     const digest = changeDigest(Token.AccessorID)
     return tokens.set(secret, { token: Token, digest }, maybeStale(digest, attempt) ? 0 : acl.tokenTtl)
   }
 
-  /** Those that nothing recent is known of are asked for together. */
+  /** Looks up roles or policies, and fetches all cache misses in one RPC. */
   async function rows<Row extends { ID: string }>(
     ids: readonly string[],
     attempt: Attempt,
-    recent: TtlCache<Row | undefined>,
+    cache: TtlCache<Row | undefined>,
     ttl: Millis,
-    own: ((id: string) => Row | undefined) | undefined,
-    ask: (ids: string[]) => Promise<Row[] | null>,
+    lookupLocal: ((id: string) => Row | undefined) | undefined,
+    fetchRows: (ids: string[]) => Promise<Row[] | null>,
   ): Promise<{ all: Map<string, Row>; until: Instant }> {
     const all = new Map<string, Row>()
     const missing: string[] = []
     let until = Number.POSITIVE_INFINITY
-    const take = (id: string, row: Row | undefined, end: Instant) => {
+    const collect = (id: string, row: Row | undefined, end: Instant) => {
       if (row !== undefined) all.set(id, row)
       until = Math.min(until, end)
     }
     for (const id of new Set(ids)) {
-      const mine = own?.(id)
-      const entry = mine === undefined ? recent.get(changeDigest(id)) : undefined
-      if (mine !== undefined) all.set(id, mine)
-      else if (entry !== undefined) take(id, entry.value, entry.until)
+      const localRow = lookupLocal?.(id)
+      const entry = localRow === undefined ? cache.get(changeDigest(id)) : undefined
+      if (localRow !== undefined) all.set(id, localRow)
+      else if (entry !== undefined) collect(id, entry.value, entry.until)
       else missing.push(id)
     }
     if (missing.length > 0) {
-      const told = new Map((await ask(missing))?.map((row) => [row.ID, row]))
+      const fetched = new Map((await fetchRows(missing))?.map((row) => [row.ID, row]))
       for (const id of missing) {
         const digest = changeDigest(id)
-        take(id, told.get(id), recent.set(digest, told.get(id), maybeStale(digest, attempt) ? 0 : ttl).until)
+        collect(id, fetched.get(id), cache.set(digest, fetched.get(id), maybeStale(digest, attempt) ? 0 : ttl).until)
       }
     }
     return { all, until }
   }
 
-  /** Any server answers first; the leader only where that answer may predate a reported change. */
+  /** Tries any server first, and the leader only if that response may predate a reported change. */
   async function resolve(secret: string): Promise<Rights> {
     for (let tries = 1, fromLeader = false; ; tries++) {
       const attempt: Attempt = { fromLeader, generation }
-      const told = await ask(secret, attempt)
-      if (!told.sources.some((digest) => maybeStale(digest, attempt))) return remember(secret, told)
-      if (tries === TRIES_MAX) return remember(secret, { ...told, until: 0 })
-      fromLeader = told.sources.some((digest) => recentChanges.get(digest) !== undefined)
+      const resolution = await fetchResolution(secret, attempt)
+      if (!resolution.sources.some((digest) => maybeStale(digest, attempt))) return cacheResolution(secret, resolution)
+      if (tries === TRIES_MAX) return cacheResolution(secret, { ...resolution, until: 0 })
+      fromLeader = resolution.sources.some((digest) => recentChanges.get(digest) !== undefined)
     }
   }
 
-  async function ask(secret: string, attempt: Attempt): Promise<Told> {
+  async function fetchResolution(secret: string, attempt: Attempt): Promise<Resolution> {
     const from = { Datacenter, Token: secret, AllowStale: !attempt.fromLeader }
     for (let tries = 1; ; tries++) {
       const { value, until } = await tokenOf(secret, attempt)
@@ -181,9 +182,9 @@ export function remoteRights(parts: RemoteRightsParts): FindRights {
           return (await caller.call('ACL.PolicyResolve', { ...from, PolicyIDs })).Policies
         })
         const directory = { policy: (id: string) => policy.all.get(id), role: (id: string) => role.all.get(id) }
-        const can = compile(policiesOf(token, directory, datacenter), token.AccessorID)
+        const authorizer = compile(policiesOf(token, directory, datacenter), token.AccessorID)
         const sources = [digest, ...[...roleIds, ...policyIds].map(changeDigest)]
-        return { token, can, until: Math.min(until, role.until, policy.until), sources }
+        return { token, can: authorizer, until: Math.min(until, role.until, policy.until), sources }
       } catch (error) {
         if (isCode(error, 'acl-not-found') || isCode(error, 'permission-denied')) tokens.delete(secret)
         if (!isCode(error, 'permission-denied') || tries === TRIES_MAX) throw error
@@ -191,36 +192,36 @@ export function remoteRights(parts: RemoteRightsParts): FindRights {
     }
   }
 
-  /** What was known stays the same object while it holds: whoever waits for its end goes on waiting. */
-  function remember(secret: string, { token, can, until, sources }: Told): Rights {
-    const before = remembered.get(secret)
-    if (before !== undefined && isSame(before.rights, token, can)) {
+  /** Caches a resolution. An unchanged token keeps its object, so that its subscribers are not woken. */
+  function cacheResolution(secret: string, { token, can: authorizer, until, sources }: Resolution): Rights {
+    const before = resolvedTokens.get(secret)
+    if (before !== undefined && isUnchanged(before.rights, token, authorizer)) {
       Object.assign(before, { until, sources, outdated: false })
       return before.rights
     }
     const expires = expiryOf(token)
-    const rights = new PassingRights(can, token, whileWatched(secret, expires))
-    remembered.delete(secret)
-    remembered.set(secret, { rights, until, expires, sources, outdated: false })
-    if (remembered.size > REMEMBERED_MAX) forget(remembered.keys().next().value!)
+    const resolved = new PassingRights(authorizer, token, whileWatched(secret, expires))
+    resolvedTokens.delete(secret)
+    resolvedTokens.set(secret, { rights: resolved, until, expires, sources, outdated: false })
+    if (resolvedTokens.size > CACHE_SIZE_MAX) evict(resolvedTokens.keys().next().value!)
     before?.rights.end()
-    return rights
+    return resolved
   }
 
-  function forget(secret: string): void {
-    const before = remembered.get(secret)
-    remembered.delete(secret)
+  function evict(secret: string): void {
+    const before = resolvedTokens.get(secret)
+    resolvedTokens.delete(secret)
     before?.rights.end()
   }
 
-  /** Asks again for as long as somebody waits for news of the token. */
+  /** Refreshes the token periodically while it has subscribers. */
   function whileWatched(secret: string, expires: WallMs): (watched: boolean) => void {
     let cancel: Cancel | undefined
     let cancelExpiry: Cancel | undefined
-    const plan = () => {
-      cancel = host.wake(Math.max(remembered.get(secret)?.until ?? 0, host.now() + LOOK_MS_MIN), () => {
-        const go = () => cancel !== undefined && plan()
-        renewOnce(secret).then(go, go)
+    const schedule = () => {
+      cancel = host.wake(Math.max(resolvedTokens.get(secret)?.until ?? 0, host.now() + REFRESH_MS_MIN), () => {
+        const reschedule = () => cancel !== undefined && schedule()
+        refreshShared(secret).then(reschedule, reschedule)
       })
     }
     return (watched) => {
@@ -228,18 +229,18 @@ export function remoteRights(parts: RemoteRightsParts): FindRights {
       cancelExpiry?.()
       cancel = undefined
       if (!watched) return
-      plan()
-      cancelExpiry = onExpiry(host, expires, () => forget(secret))
+      schedule()
+      cancelExpiry = onExpiry(host, expires, () => evict(secret))
     }
   }
 
-  async function renew(secret: string): Promise<Rights> {
-    const began = host.now()
+  async function refresh(secret: string): Promise<Rights> {
+    const start = host.now()
     try {
-      const rights = await resolve(secret)
-      took.add(host.now() - began)
+      const resolved = await resolve(secret)
+      resolveTime.add(host.now() - start)
       hide(secret)
-      return rights
+      return resolved
     } catch (error) {
       if (isCode(error, 'acl-disabled') && known === undefined) {
         log.debug('ACLs disabled on servers, will retry', { retry_interval: `${DISABLED_MS / 1000}s` })
@@ -247,64 +248,70 @@ export function remoteRights(parts: RemoteRightsParts): FindRights {
         return UNRESTRICTED
       }
       if (isCode(error, 'acl-not-found') || isCode(error, 'permission-denied')) {
-        forget(secret)
+        evict(secret)
         throw error
       }
       log.error('Error resolving token', { error: messageOf(error) })
-      const before = remembered.get(secret)
-      const goesOn = acl.downPolicy === 'extend-cache' || acl.downPolicy === 'async-cache'
-      if (before !== undefined && goesOn && !(error instanceof ForeignToken)) {
+      const before = resolvedTokens.get(secret)
+      const extendsCache = acl.downPolicy === 'extend-cache' || acl.downPolicy === 'async-cache'
+      if (before !== undefined && extendsCache && !(error instanceof ForeignTokenError)) {
         if (host.date() >= before.expires) {
-          forget(secret)
+          evict(secret)
           throw new ConsulError('acl-not-found')
         }
         before.until = host.now() + acl.tokenTtl
         before.outdated = false
         return before.rights
       }
-      forget(secret)
-      return unresolved(error instanceof ForeignToken)
+      evict(secret)
+      return unresolved(error instanceof ForeignTokenError)
     }
   }
 
-  /** Who waits with these looks again soon. @param foreign it is known that the token does not count here */
+  /**
+   * The down policy's result for a token that could not be resolved. It is revoked after the token TTL, so that
+   * blocking queries retry.
+   * @param foreign the token is known to be local to another datacenter
+   */
   function unresolved(foreign: boolean): Rights {
-    let can = compile([], DOWN)
-    if (acl.downPolicy === 'deny') can = DENY_ALL
-    else if (acl.downPolicy === 'allow' && !foreign) can = allowAll
+    let authorizer = compile([], DOWN_ACCESSOR)
+    if (acl.downPolicy === 'deny') authorizer = DENY_ALL
+    else if (acl.downPolicy === 'allow' && !foreign) authorizer = allowAll
     let cancel: Cancel | undefined
-    const rights: PassingRights = new PassingRights(can, undefined, (watched) => {
+    const resolved: PassingRights = new PassingRights(authorizer, undefined, (watched) => {
       cancel?.()
-      cancel = watched ? host.wake(host.now() + Math.max(acl.tokenTtl, LOOK_MS_MIN), () => rights.end()) : undefined
+      cancel = watched
+        ? host.wake(host.now() + Math.max(acl.tokenTtl, REFRESH_MS_MIN), () => resolved.end())
+        : undefined
     })
-    return rights
+    return resolved
   }
 
-  /** All who ask at the same time are answered together. */
-  function renewOnce(secret: string): Promise<Rights> {
-    let answer = asking.get(secret)
-    if (answer === undefined) {
-      answer = renew(secret).finally(() => asking.delete(secret))
-      asking.set(secret, answer)
+  /** Concurrent refreshes of one token share a single resolution. */
+  function refreshShared(secret: string): Promise<Rights> {
+    let pending = inFlight.get(secret)
+    if (pending === undefined) {
+      pending = refresh(secret).finally(() => inFlight.delete(secret))
+      inFlight.set(secret, pending)
     }
-    return answer
+    return pending
   }
 
-  function expire(secret: string, entry: Remembered): void {
+  function expire(secret: string, entry: CachedToken): void {
     entry.until = 0
-    if (entry.rights.watched) renewOnce(secret).catch(() => {})
+    if (entry.rights.watched) refreshShared(secret).catch(() => {})
   }
 
   known?.onChange(() => {
-    for (const [secret, entry] of remembered) expire(secret, entry)
+    for (const [secret, entry] of resolvedTokens) expire(secret, entry)
   })
 
-  parts.watchChanges?.(({ Reset, Changed }) => {
+  deps.watchChanges?.(({ Reset, Changed }) => {
     generation += 1
     if (Reset) {
       resetGeneration = generation
       for (const cache of [tokens, policies, roles]) cache.deleteIf(() => true)
-      for (const [secret, entry] of remembered) expire(secret, entry)
+      for (const [secret, entry] of resolvedTokens) expire(secret, entry)
       return
     }
     const changed = new Set(Changed)
@@ -314,37 +321,37 @@ export function remoteRights(parts: RemoteRightsParts): FindRights {
       roles.delete(digest)
     }
     tokens.deleteIf(({ digest }) => changed.has(digest))
-    for (const [secret, entry] of remembered) {
+    for (const [secret, entry] of resolvedTokens) {
       if (!entry.sources.some((digest) => changed.has(digest))) continue
       entry.outdated = true
       // A changed token is resolved now even if idle, so that `extend-cache` cannot revive a deleted one in a later outage.
-      if (changed.has(entry.sources[0]!)) renewOnce(secret).catch(() => {})
+      if (changed.has(entry.sources[0]!)) refreshShared(secret).catch(() => {})
       expire(secret, entry)
     }
   })
 
   return (secret) => {
     if (host.now() < disabledUntil) return UNRESTRICTED
-    const before = remembered.get(secret)
-    const holds = before !== undefined && host.date() < before.expires
-    if (holds && host.now() < before.until) {
+    const before = resolvedTokens.get(secret)
+    const unexpired = before !== undefined && host.date() < before.expires
+    if (unexpired && host.now() < before.until) {
       hits.add(1)
       return before.rights
     }
     misses.add(1)
-    const answer = renewOnce(secret)
-    if (!holds || before.outdated || acl.downPolicy !== 'async-cache') return answer
-    answer.catch(() => {})
+    const pending = refreshShared(secret)
+    if (!unexpired || before.outdated || acl.downPolicy !== 'async-cache') return pending
+    pending.catch(() => {})
     return before.rights
   }
 }
 
-/** Stands in refusals where it could not be learnt whose token it is. */
-const DOWN = 'primary-dc-down'
-const DENY_ALL: Authorizer = { allowed: () => false, all: false, accessor: DOWN }
+/** Accessor ID shown in permission errors when the token could not be resolved. */
+const DOWN_ACCESSOR = 'primary-dc-down'
+const DENY_ALL: Authorizer = { allowed: () => false, all: false, accessor: DOWN_ACCESSOR }
 
-/** One that counts only where it was made. */
-class ForeignToken extends Error {
+/** The token is local to another datacenter. */
+class ForeignTokenError extends Error {
   constructor(datacenter: string) {
     super(`Permission denied: This is a local token in datacenter "${datacenter}"`)
   }
@@ -354,6 +361,10 @@ function isCode(error: unknown, code: ConsulError['code']): boolean {
   return error instanceof ConsulError && error.code === code
 }
 
-function isSame({ can, token: before }: Rights, token: AclToken, now: Authorizer): boolean {
-  return can.rules === now.rules && before?.AccessorID === token.AccessorID && before.ModifyIndex === token.ModifyIndex
+function isUnchanged({ can: authorizer, token: before }: Rights, token: AclToken, now: Authorizer): boolean {
+  return (
+    authorizer.rules === now.rules &&
+    before?.AccessorID === token.AccessorID &&
+    before.ModifyIndex === token.ModifyIndex
+  )
 }

@@ -1,4 +1,4 @@
-/** What the bearer of a secret may do, for as long as nothing changes that. */
+/** A resolved token: the permissions of a secret, valid until the token, its roles or its policies change. */
 import type { WallMs } from '../../base/units.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
 import type { Cancel, Host } from '../../host/host.ts'
@@ -7,73 +7,73 @@ import { msOf } from '../../model/time.ts'
 
 export interface Rights {
   readonly can: Authorizer
-  /** Undefined where the secret stands for no stored token. */
+  /** Undefined if the secret has no stored token. */
   readonly token: AclToken | undefined
-  /** Calls once, when this does not hold any more: then the secret is to be looked up anew. */
+  /** Calls back once when this resolution is revoked. The secret must then be resolved again. */
   onEnd(run: () => void): Cancel
 }
 
 /**
- * At once where nobody else must be asked.
+ * Resolves a secret, synchronously if no RPC is needed.
  * @throws ConsulError acl-not-found, or rejects with it
  */
 export type FindRights = (secret: string) => Rights | Promise<Rights>
 
-const never: Cancel = () => {}
+const noop: Cancel = () => {}
 
-/** The stored tokens for which authorizers speak. */
-const bearers = new WeakMap<Authorizer, AclToken>()
+/** The stored token behind each authorizer. */
+const tokensByAuthorizer = new WeakMap<Authorizer, AclToken>()
 
-/** @returns undefined where the secret stood for no stored token */
-export function bearerOf(can: Authorizer): AclToken | undefined {
-  return bearers.get(can)
+/** @returns undefined if the authorizer belongs to no stored token */
+export function bearerOf(authorizer: Authorizer): AclToken | undefined {
+  return tokensByAuthorizer.get(authorizer)
 }
 
-export function lasting(can: Authorizer, token?: AclToken): Rights {
-  if (token !== undefined) bearers.set(can, token)
-  return { can, token, onEnd: () => never }
+export function lasting(authorizer: Authorizer, token?: AclToken): Rights {
+  if (token !== undefined) tokensByAuthorizer.set(authorizer, token)
+  return { can: authorizer, token, onEnd: () => noop }
 }
 
-/** Of everybody, where access control is off. */
+/** The result for every secret when ACLs are disabled. */
 export const UNRESTRICTED = lasting(allowAll)
 
-/** Rights that end when they are told to. */
+/** A resolved token that can be revoked. */
 export class PassingRights implements Rights {
   readonly can: Authorizer
   readonly token: AclToken | undefined
   readonly #listeners = new Set<() => void>()
-  readonly #watched: (watched: boolean) => void
-  #ended = false
+  readonly #onWatched: (watched: boolean) => void
+  #revoked = false
 
-  /** @param watched told whenever somebody begins to wait for the end, and when nobody does any more */
-  constructor(can: Authorizer, token: AclToken | undefined, watched: (watched: boolean) => void = () => {}) {
-    this.can = can
+  /** @param onWatched called with true when the first listener subscribes, and with false when the last one is gone */
+  constructor(authorizer: Authorizer, token: AclToken | undefined, onWatched: (watched: boolean) => void = () => {}) {
+    this.can = authorizer
     this.token = token
-    if (token !== undefined) bearers.set(can, token)
-    this.#watched = watched
+    if (token !== undefined) tokensByAuthorizer.set(authorizer, token)
+    this.#onWatched = onWatched
   }
 
-  /** Somebody waits for the end. */
+  /** Whether any listener is subscribed. */
   get watched(): boolean {
     return this.#listeners.size > 0
   }
 
   onEnd(run: () => void): Cancel {
     this.#listeners.add(run)
-    // They may have ended while the caller awaited them.
-    if (this.#ended) queueMicrotask(() => this.end())
-    else if (this.#listeners.size === 1) this.#watched(true)
+    // The token may have been revoked while the caller awaited it.
+    if (this.#revoked) queueMicrotask(() => this.end())
+    else if (this.#listeners.size === 1) this.#onWatched(true)
     return () => {
-      if (this.#listeners.delete(run) && this.#listeners.size === 0) this.#watched(false)
+      if (this.#listeners.delete(run) && this.#listeners.size === 0) this.#onWatched(false)
     }
   }
 
   end(): void {
-    this.#ended = true
+    this.#revoked = true
     if (this.#listeners.size === 0) return
     const listeners = [...this.#listeners]
     this.#listeners.clear()
-    this.#watched(false)
+    this.#onWatched(false)
     for (const run of listeners) run()
   }
 }
@@ -83,7 +83,7 @@ export class PassingRights implements Rights {
  * @param expires infinite for a token that never expires
  */
 export function onExpiry(host: Pick<Host, 'now' | 'date' | 'wake'>, expires: WallMs, run: () => void): Cancel {
-  if (expires === Number.POSITIVE_INFINITY) return never
+  if (expires === Number.POSITIVE_INFINITY) return noop
   const arm = (): Cancel =>
     host.wake(host.now() + expires - host.date(), () => {
       if (host.date() >= expires) run()
@@ -97,22 +97,22 @@ export function expiryOf({ ExpirationTime: expires }: AclToken): WallMs {
   return expires === null ? Number.POSITIVE_INFINITY : msOf(expires)
 }
 
-/** By what a token is named in the log; "" where that cannot be learnt. */
-export async function accessorOf(find: FindRights, secret: string): Promise<string> {
+/** The accessor ID of a secret, for logging; "" if it cannot be resolved. */
+export async function accessorOf(resolveToken: FindRights, secret: string): Promise<string> {
   try {
-    const { can } = await find(secret)
-    return can.accessor ?? ''
+    const { can: authorizer } = await resolveToken(secret)
+    return authorizer.accessor ?? ''
   } catch {
     return ''
   }
 }
 
-/** What the token may do, for those who ask once. @param token absent for whoever shows none */
+/** Resolves a secret to its authorizer, for one-time checks. @param token absent for anonymous requests */
 export type Authorize = (token?: string) => Authorizer | Promise<Authorizer>
 
-export function authorizeBy(find: FindRights): Authorize {
+export function authorizeBy(resolveToken: FindRights): Authorize {
   return (token = '') => {
-    const rights = find(token)
-    return rights instanceof Promise ? rights.then(({ can }) => can) : rights.can
+    const resolved = resolveToken(token)
+    return resolved instanceof Promise ? resolved.then(({ can: authorizer }) => authorizer) : resolved.can
   }
 }

@@ -1,4 +1,4 @@
-/** Rights as a server's state gives them: they hold until a row changes that they rest on, and not a commit longer. */
+/** Tests that a token resolved from the state store is cached exactly until a row that it depends on changes. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeCompiler } from '../../core/acl/compile.ts'
@@ -13,7 +13,7 @@ const POLICY = '10000000-0000-0000-0000-000000000000'
 const ROLE = '20000000-0000-0000-0000-000000000000'
 const INDEXES = { Hash: null, CreateIndex: 0, ModifyIndex: 0 }
 
-function stage() {
+function setup() {
   const store = makeStore(memoryRows())
   const clock = { now: 0 }
   const timers = new Set<{ at: number; run(): void }>()
@@ -43,11 +43,11 @@ function stage() {
     const role: AclRole = { ID: ROLE, Name: 'r', Description: '', Policies, ...identities, ...INDEXES }
     write({ type: 'ACLRoleSet', body: { Roles: [role], AllowMissingLinks: true } })
   }
-  const setToken = (more: Partial<AclToken>) => {
+  const setToken = (overrides: Partial<AclToken>) => {
     const token: AclToken = {
       ...{ AccessorID: 'accessor', SecretID: 'secret', Description: '', Policies: null, Roles: null },
       ...{ ServiceIdentities: null, NodeIdentities: null, Type: '', Rules: '', Local: false, AuthMethod: '' },
-      ...{ ExpirationTime: null, ExpirationTTL: 0, CreateTime: timeOf(0), ...INDEXES, ...more },
+      ...{ ExpirationTime: null, ExpirationTTL: 0, CreateTime: timeOf(0), ...INDEXES, ...overrides },
     }
     write({ type: 'ACLTokenSet', body: { ...options, Tokens: [token] } })
   }
@@ -55,9 +55,9 @@ function stage() {
   return { clock, timers, write, find, setPolicy, setRole, setToken, mayWrite }
 }
 
-suite('rights of the state', () => {
-  test('change with the token, its roles and their policies, also those that come later', () => {
-    const { write, find, setPolicy, setRole, setToken, mayWrite } = stage()
+suite('state token resolver', () => {
+  test('follows changes of the token, its roles and their policies, including ones created later', () => {
+    const { write, find, setPolicy, setRole, setToken, mayWrite } = setup()
     assert.equal(find('secret'), undefined)
     setToken({ Roles: [{ ID: ROLE, Name: '' }] })
     assert.equal(mayWrite(), false)
@@ -76,49 +76,49 @@ suite('rights of the state', () => {
     assert.equal(find('secret'), undefined)
   })
 
-  test('are the same object until then, and tell who waits for their end', () => {
-    const { find, setPolicy, setToken } = stage()
+  test('returns the same object until a change, and then notifies its listeners', () => {
+    const { find, setPolicy, setToken } = setup()
     setPolicy('read')
     setToken({ Policies: [{ ID: POLICY, Name: '' }] })
-    const rights = find('secret')!
-    let ended = 0
-    rights.onEnd(() => ended++)
+    const resolved = find('secret')!
+    let revoked = 0
+    resolved.onEnd(() => revoked++)
     setToken({ AccessorID: 'another', SecretID: 'another' })
-    assert.equal(find('secret'), rights)
-    assert.equal(ended, 0)
+    assert.equal(find('secret'), resolved)
+    assert.equal(revoked, 0)
     setPolicy('write')
-    assert.equal(ended, 1)
-    assert.notEqual(find('secret'), rights)
+    assert.equal(revoked, 1)
+    assert.notEqual(find('secret'), resolved)
   })
 
-  test('notify a waiting response at the expiration time, with a timer only while one waits', () => {
-    const { clock, timers, find, setToken } = stage()
+  test('notifies a listener at the expiration time, with a timer only while one is subscribed', () => {
+    const { clock, timers, find, setToken } = setup()
     setToken({ ExpirationTime: timeOf(1_000) })
-    const rights = find('secret')!
-    rights.onEnd(() => assert.fail('unsubscribed'))()
+    const resolved = find('secret')!
+    resolved.onEnd(() => assert.fail('unsubscribed'))()
     assert.equal(timers.size, 0)
-    let ended = 0
-    rights.onEnd(() => ended++)
+    let revoked = 0
+    resolved.onEnd(() => revoked++)
     const [timer] = timers
     assert.equal(timer?.at, 1_000)
     clock.now = 1_000
     timer.run()
-    assert.equal(ended, 1)
+    assert.equal(revoked, 1)
   })
 
-  test('notify a response that subscribes after they have ended', async () => {
-    const { write, find, setToken } = stage()
+  test('notifies a listener that subscribes after the revocation', async () => {
+    const { write, find, setToken } = setup()
     setToken({})
-    const rights = find('secret')!
+    const resolved = find('secret')!
     write({ type: 'ACLTokenDelete', body: { TokenIDs: ['accessor'] } })
-    let ended = 0
-    rights.onEnd(() => ended++)
+    let revoked = 0
+    resolved.onEnd(() => revoked++)
     await Promise.resolve()
-    assert.equal(ended, 1)
+    assert.equal(revoked, 1)
   })
 
-  test('end when the token expires, though it is still there', () => {
-    const { clock, find, setToken } = stage()
+  test('rejects an expired token that is still stored', () => {
+    const { clock, find, setToken } = setup()
     setToken({ ExpirationTime: timeOf(1_000) })
     assert.ok(find('secret'))
     clock.now = 1_000

@@ -1,6 +1,6 @@
 /**
- * Rights as a server's own state gives them. A secret is looked up once; what was found holds until one of the rows that it
- * rests on changes, so that a request costs one look into a map, and a right that is taken away is gone with the commit.
+ * Resolves tokens against the server's own state store. Each result is cached until a row that it depends on changes,
+ * so a request costs one map lookup and a revocation takes effect with its commit.
  */
 import type { WallMs } from '../../base/units.ts'
 import type { Compile } from '../../core/acl/compile.ts'
@@ -12,63 +12,63 @@ import type { Cancel, Host } from '../../host/host.ts'
 import type { AclPolicy, AclToken } from '../../model/acl.ts'
 import { expiryOf, onExpiry, PassingRights } from './rights.ts'
 
-/** Of so many secrets the rights are remembered. */
-const REMEMBERED_MAX = 65_536
+/** Maximum number of cached tokens. */
+const CACHE_SIZE_MAX = 65_536
 
 export interface StateRightsParts {
   store: Store
   datacenter: string
   compile: Compile
   host: Pick<Host, 'now' | 'date' | 'wake'>
-  /** Called with each secret that a token is found for. */
+  /** Registers the secret of each resolved token for log redaction. */
   hide(secret: string): void
 }
 
-interface Remembered {
+interface CachedToken {
   rights: PassingRights
   expires: WallMs
   unwatch: Cancel
 }
 
-/** @returns undefined for a secret that no token of the state has, or one that has expired */
+/** The resolver returns undefined if the secret matches no stored token, or the token has expired. */
 export function stateRights({ store, datacenter, compile, host, hide }: StateRightsParts) {
-  const remembered = new Map<string, Remembered>()
+  const cache = new Map<string, CachedToken>()
 
-  function forget(secret: string): void {
-    const known = remembered.get(secret)
-    if (known === undefined) return
-    remembered.delete(secret)
-    known.unwatch()
-    known.rights.end()
+  function evict(secret: string): void {
+    const cached = cache.get(secret)
+    if (cached === undefined) return
+    cache.delete(secret)
+    cached.unwatch()
+    cached.rights.end()
   }
 
   return (secret: string): PassingRights | undefined => {
-    const known = remembered.get(secret)
-    if (known !== undefined) {
-      if (known.expires === Number.POSITIVE_INFINITY || host.date() < known.expires) return known.rights
-      forget(secret)
+    const cached = cache.get(secret)
+    if (cached !== undefined) {
+      if (cached.expires === Number.POSITIVE_INFINITY || host.date() < cached.expires) return cached.rights
+      evict(secret)
       return undefined
     }
-    const found = store.read((txn) => lookUp(txn, secret, datacenter))
+    const found = store.read((txn) => readToken(txn, secret, datacenter))
     if (found === undefined) return undefined
     const { token, policies, rows } = found
     hide(secret)
     const expires = expiryOf(token)
     if (host.date() >= expires) return undefined
     let cancelExpiry: Cancel | undefined
-    const rights = new PassingRights(compile(policies, token.AccessorID), token, (watched) => {
+    const resolved = new PassingRights(compile(policies, token.AccessorID), token, (watched) => {
       cancelExpiry?.()
-      cancelExpiry = watched ? onExpiry(host, expires, () => forget(secret)) : undefined
+      cancelExpiry = watched ? onExpiry(host, expires, () => evict(secret)) : undefined
     })
-    const unwatch = store.watch({ keys: rows, prefixes: new Set() }, () => forget(secret))
-    remembered.set(secret, { rights, expires, unwatch })
-    if (remembered.size > REMEMBERED_MAX) forget(remembered.keys().next().value!)
-    return rights
+    const unwatch = store.watch({ keys: rows, prefixes: new Set() }, () => evict(secret))
+    cache.set(secret, { rights: resolved, expires, unwatch })
+    if (cache.size > CACHE_SIZE_MAX) evict(cache.keys().next().value!)
+    return resolved
   }
 }
 
-/** The rows as `Footprint` names them: a policy that is missing may come. */
-function lookUp(txn: ReadTxn, secret: string, datacenter: string) {
+/** Also returns the `WatchSet` keys of all rows read, including missing ones, which may be created later. */
+function readToken(txn: ReadTxn, secret: string, datacenter: string) {
   const key = exactKey(secret)
   const token: AclToken | undefined = txn.get('acl-tokens', key)
   if (token === undefined) return undefined

@@ -21,8 +21,8 @@ function memoryDisk(files: Record<string, string> = {}) {
   }
 }
 
-suite("an agent's own tokens", () => {
-  test('a reload takes what the configuration says, and tells of what has changed', async () => {
+suite('agent tokens', () => {
+  test('a reload applies the configured tokens and reports those that changed', async () => {
     const tokens = await openTokens(configured({ agent: 'a1', default: 'd' }), memoryDisk(), silentLog)
     const changed: TokenKind[] = []
     tokens.onChange((kind) => changed.push(kind))
@@ -30,7 +30,7 @@ suite("an agent's own tokens", () => {
     assert.deepEqual([tokens.get('agent'), tokens.get('default'), changed], ['a2', 'd', ['agent']])
   })
 
-  test('one that was set while the agent ran is over at a reload, unless it is kept', async () => {
+  test('a reload drops a token set at runtime unless it is persisted', async () => {
     const tokens = await openTokens(configured({ agent: 'file' }), memoryDisk(), silentLog)
     await tokens.set('agent', 'api')
     assert.equal(tokens.get('agent'), 'api')
@@ -38,7 +38,7 @@ suite("an agent's own tokens", () => {
     assert.equal(tokens.get('agent'), 'file')
   })
 
-  test('one that is kept counts more than the configuration, after a reload and a restart', async () => {
+  test('a persisted token overrides the configuration, after a reload and a restart', async () => {
     const disk = memoryDisk()
     const config = configured({ agent: 'file', default: 'file' }, true)
     const tokens = await openTokens(config, disk, silentLog)
@@ -47,12 +47,12 @@ suite("an agent's own tokens", () => {
     assert.deepEqual([tokens.get('agent'), tokens.get('default')], ['api', ''])
     await tokens.configure(config)
     assert.deepEqual([tokens.get('agent'), tokens.get('default')], ['api', 'file'])
-    const again = await openTokens(config, disk, silentLog)
-    assert.deepEqual([again.get('agent'), again.get('default')], ['api', 'file'])
+    const reopened = await openTokens(config, disk, silentLog)
+    assert.deepEqual([reopened.get('agent'), reopened.get('default')], ['api', 'file'])
     assert.deepEqual(JSON.parse(disk.files['acl-tokens.json']!), { agent: 'api' })
   })
 
-  test('the file of an older Consul is understood', async () => {
+  test('reads the token file of an older Consul', async () => {
     const disk = memoryDisk({ 'acl-tokens.json': '{"agent_master":"m"}' })
     assert.equal((await openTokens(configured({}, true), disk, silentLog)).get('agent_recovery'), 'm')
   })

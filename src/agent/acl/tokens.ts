@@ -1,6 +1,6 @@
 /**
- * The tokens that an agent has itself, by what they are for. They come from the configuration, or are set while it runs and
- * then count more; those are kept in the data directory where the configuration wants it, in Consul's own form.
+ * The agent's own tokens, by kind. They come from the configuration or are set at runtime, which takes precedence. With
+ * token persistence, runtime tokens are saved in the data directory, in Consul's format.
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -8,19 +8,19 @@ import type { Disk } from '../../host/host.ts'
 import { type AclConfig, TOKEN_KINDS, type TokenKind } from '../config/acl.ts'
 
 const FILE = 'acl-tokens.json'
-/** As files of Consul before 1.11 call it. */
-const OLDER_RECOVERY = 'agent_master'
+/** The key of the recovery token in files written by Consul before 1.11. */
+const LEGACY_RECOVERY_KEY = 'agent_master'
 
 export interface AgentTokens {
-  /** "" where there is none. */
+  /** "" if the token is not set. */
   get(kind: TokenKind): string
-  /** For what the agent does by itself. */
+  /** The token for the agent's internal operations. */
   forAgent(): string
-  /** @throws Error when it cannot be kept; it counts all the same until the agent ends */
+  /** @throws Error if the token cannot be persisted; it still applies until the agent exits */
   set(kind: TokenKind, secret: string): Promise<void>
-  /** Takes up what the configuration says now. Of those that were set while the agent ran, only what is kept still counts. */
+  /** Applies a reloaded configuration. Tokens set at runtime survive only if they are persisted. */
   configure(acl: AclConfig): Promise<void>
-  /** Called whenever one has changed. */
+  /** Subscribes to token changes. */
   onChange(run: (kind: TokenKind) => void): void
 }
 
@@ -31,11 +31,11 @@ export async function openTokens(
 ): Promise<AgentTokens> {
   let configured = acl
   const listeners: ((kind: TokenKind) => void)[] = []
-  let given = await keptUnder(acl)
-  const get = (kind: TokenKind) => given.get(kind) ?? configured.tokens[kind]
+  let overrides = await loadOverrides(acl)
+  const get = (kind: TokenKind) => overrides.get(kind) ?? configured.tokens[kind]
 
-  async function keptUnder({ tokenPersistence, tokens }: AclConfig): Promise<Map<TokenKind, string>> {
-    const found = new Map<TokenKind, string>(tokenPersistence ? await kept(disk, log) : [])
+  async function loadOverrides({ tokenPersistence, tokens }: AclConfig): Promise<Map<TokenKind, string>> {
+    const found = new Map<TokenKind, string>(tokenPersistence ? await readPersisted(disk, log) : [])
     for (const secret of found.values()) log.secrets.hide(secret)
     for (const kind of found.keys()) {
       if (tokens[kind] === '') continue
@@ -44,8 +44,8 @@ export async function openTokens(
     return found
   }
 
-  /** Tells of those that differ afterwards. */
-  function change(run: () => void): void {
+  /** Runs the update and notifies the listeners of each token that it changed. */
+  function update(run: () => void): void {
     const before = TOKEN_KINDS.map(get)
     run()
     TOKEN_KINDS.forEach((kind, i) => {
@@ -58,30 +58,30 @@ export async function openTokens(
     forAgent: () => get('agent') || get('default'),
     async set(kind, secret) {
       log.secrets.hide(secret)
-      change(() => given.set(kind, secret))
+      update(() => overrides.set(kind, secret))
       if (!configured.tokenPersistence) return
-      const all = Object.fromEntries([...given].filter(([, value]) => value !== ''))
+      const all = Object.fromEntries([...overrides].filter(([, value]) => value !== ''))
       await disk.writeFile(FILE, Buffer.from(JSON.stringify(all)))
     },
-    async configure(fresh) {
-      const found = await keptUnder(fresh)
-      change(() => {
-        configured = fresh
-        given = found
+    async configure(reloaded) {
+      const found = await loadOverrides(reloaded)
+      update(() => {
+        configured = reloaded
+        overrides = found
       })
     },
     onChange: (run) => listeners.push(run),
   }
 }
 
-async function kept(disk: Pick<Disk, 'readFile'>, log: Log): Promise<[TokenKind, string][]> {
+async function readPersisted(disk: Pick<Disk, 'readFile'>, log: Log): Promise<[TokenKind, string][]> {
   const bytes = await disk.readFile(FILE)
   if (bytes === undefined) return []
   try {
     const all = JSON.parse(Buffer.from(bytes).toString()) as Record<string, unknown>
-    const said: Record<string, unknown> = { agent_recovery: all[OLDER_RECOVERY], ...all }
+    const persisted: Record<string, unknown> = { agent_recovery: all[LEGACY_RECOVERY_KEY], ...all }
     return TOKEN_KINDS.flatMap((kind) => {
-      const secret: unknown = said[kind]
+      const secret: unknown = persisted[kind]
       return typeof secret === 'string' && secret !== '' ? [[kind, secret] as [TokenKind, string]] : []
     })
   } catch (error) {

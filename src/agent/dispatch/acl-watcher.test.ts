@@ -1,4 +1,4 @@
-/** Which server an agent watches for ACL changes, and what it does when one cannot be watched. */
+/** Tests which server an agent watches for ACL changes, and the fallback when a watch fails. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { makeLog } from '../../base/log.ts'

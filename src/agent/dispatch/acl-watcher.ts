@@ -17,11 +17,11 @@ import type { Router } from './router.ts'
 const TIMEOUT_MS: Millis = WATCH_WAIT_MS + 15_000
 /** A server whose call failed is skipped for this long, or until gossip reports a change of it. */
 const RETRY_MS: Millis = 1_000
-/** The same for one that lacks the method or has ACLs disabled. */
+/** How long to skip a server that lacks the method or has ACLs disabled. */
 const UNSUPPORTED_MS: Millis = 300_000
 
 export interface ChangeWatcherDeps {
-  /** Whose servers are watched. */
+  /** The datacenter whose servers are watched. */
   datacenter: string
   host: Pick<Host, 'now' | 'wake'>
   pool: Pick<Pool, 'call'>
@@ -71,7 +71,7 @@ export function watchAclChanges(deps: ChangeWatcherDeps, onChanges: (changes: Ac
         if (changes.Reset || changes.Changed?.length) onChanges(changes)
       } catch (error) {
         if (signal.aborted) return
-        // The server may restart, and its index with it.
+        // The server may have restarted, which resets its index.
         position = undefined
         skippedUntil.set(name, host.now() + (isUnsupported(error) ? UNSUPPORTED_MS : RETRY_MS))
         log.debug('cannot watch ACL changes on this server', { server: name, error: messageOf(error) })

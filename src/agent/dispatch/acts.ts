@@ -1,6 +1,6 @@
 /**
- * What a server answers from itself rather than from the replicated state: who leads, which servers there are, where they
- * stand, and what only runs on the leader. What is an operator's business is in operator.ts.
+ * RPC handlers that use the server's runtime state instead of only the state store: Raft status, datacenters,
+ * coordinates, events, keyring and session renewal. Operator handlers are in operator.ts.
  */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { type Instant, NANOS_PER_MS } from '../../base/units.ts'
@@ -35,9 +35,9 @@ function contactText({ role, lastContact }: RaftStatus, now: Instant): string {
 }
 
 export interface ActsParts {
-  /** Begins a session's time anew. */
+  /** Resets the session's TTL timer. */
   renew(session: Session): void
-  /** Writes the coordinate by and by, while this server leads. */
+  /** Queues a coordinate for the leader's next batch update. */
   gather(coordinate: NodeCoordinate): void
   operator: OperatorActs
   acl: AclActs
@@ -50,13 +50,13 @@ export interface ActsParts {
   replica: Replica
   store: Store
   pools: Pools
-  /** All that have servers in the WAN. */
+  /** All datacenters with servers in the WAN pool. */
   datacenters(): string[]
-  /** Asks this server, or another datacenter's. */
+  /** Calls this server or a server of another datacenter. */
   call: Caller['call']
 }
 
-export function serverActs(parts: ActsParts): Acts {
+export function serverActs(deps: ActsParts): Acts {
   const {
     config,
     host,
@@ -72,21 +72,21 @@ export function serverActs(parts: ActsParts): Acts {
     authorize,
     datacenters,
     call,
-  } = parts
-  const places = pools.wan === undefined ? [pools.lan.serf] : [pools.lan.serf, pools.wan.serf]
+  } = deps
+  const gossipPools = pools.wan === undefined ? [pools.lan.serf] : [pools.lan.serf, pools.wan.serf]
   return {
     ...operator,
     ...acl,
     ...login,
     ...first,
-    ...authorityActs(parts),
+    ...authorityActs(deps),
     'Status.Ping': () => ({}),
     'Status.Leader': () => replica.role().leader?.address ?? '',
     'Status.Peers': () => replica.status().configuration.servers.map(({ address }: Server) => address),
     'Status.RaftStats'() {
-      // By this autopilot tells who is well.
+      // Autopilot uses this RPC to judge server health, so a stalled server fails it.
       const stall = replica.stalled()
-      if (stall !== undefined) throw new ConsulError('refused', `this server stands aside: ${stall.message}`)
+      if (stall !== undefined) throw new ConsulError('refused', `this server is stalled: ${stall.message}`)
       const status = replica.status()
       const { lastIndex, lastTerm } = status
       return {
@@ -102,22 +102,22 @@ export function serverActs(parts: ActsParts): Acts {
       return { Index: 0, LastContact: 0, KnownLeader: replica.role().leader !== null }
     },
     async 'Internal.KeyringOperation'(args) {
-      const at = { datacenter: config.datacenter, pools, datacenters, call }
-      return keyringOperation(at, args, await authorize(args.Token))
+      const keyringDeps = { datacenter: config.datacenter, pools, datacenters, call }
+      return keyringOperation(keyringDeps, args, await authorize(args.Token))
     },
     async 'Coordinate.Update'(args) {
-      const can = await authorize(args.Token)
-      gather(store.read((txn) => coordinateUpdate(txn, args, pools.coordinate(), can)))
+      const authorizer = await authorize(args.Token)
+      gather(store.read((txn) => coordinateUpdate(txn, args, pools.coordinate(), authorizer)))
       return {}
     },
-    'Catalog.ListDatacenters': () => datacentersByDistance(config.datacenter, places),
+    'Catalog.ListDatacenters': () => datacentersByDistance(config.datacenter, gossipPools),
     'Coordinate.ListDatacenters': () =>
       datacenterMaps({ wan: pools.wan?.serf }, `${config.nodeName}.${config.datacenter}`),
     async 'Session.Renew'(args) {
-      const can = await authorize(args.Token)
-      const found = store.read((txn) => renewal(txn, args, can))
+      const authorizer = await authorize(args.Token)
+      const found = store.read((txn) => renewal(txn, args, authorizer))
       for (const session of found.Sessions ?? []) renew(session)
-      // Consul's does not fill in who leads.
+      // Consul leaves the leader metadata empty in this response.
       return { ...found, LastContact: 0, KnownLeader: false }
     },
   }

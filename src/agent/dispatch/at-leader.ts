@@ -1,6 +1,6 @@
 /**
- * Calls that only the leader can answer: here while this server leads, else at the leader's, across an election where that
- * is safe. Whoever finds no leader waits for one up to the hold time, as with real agents.
+ * Routes RPCs that need the leader: runs them locally on the leader, forwards them otherwise, and retries across an
+ * election when that is safe. Without a leader, a call waits up to the RPC hold timeout, as in Consul.
  */
 import type { Instant, Millis } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
@@ -11,7 +11,7 @@ import type { Replica } from '../raft/replica.ts'
 import { ConnectionLost, type Pool } from '../rpc/pool.ts'
 import { forwarded, holdUntil, inDatacenter, mayRetry, RETRY_FRACTION } from './remote.ts'
 
-const HERE = 'here'
+const LOCAL = 'here'
 
 export interface LeaderCallsParts {
   host: Pick<Host, 'now' | 'wake' | 'random'>
@@ -21,27 +21,27 @@ export interface LeaderCallsParts {
 }
 
 export interface LeaderCalls {
-  /** This server leads, and can answer. */
+  /** This server is the leader and is ready to serve requests. */
   readonly ready: boolean
   setReady(ready: boolean): void
-  /** @param here answers while this server leads */
+  /** @param runLocal handles the call if this server is the leader */
   call<M extends Method>(
     method: M,
     args: Args<M>,
     context: CallContext,
-    here: () => Reply<M> | Promise<Reply<M>>,
+    runLocal: () => Reply<M> | Promise<Reply<M>>,
     holdMs?: Millis,
   ): Promise<Reply<M>>
-  /** From now on nobody waits here for a leader. */
+  /** Makes calls fail at once from now on instead of waiting for a leader. */
   holdNobody(): void
-  /** Frees everyone who waits. */
+  /** Releases all waiting calls. */
   stop(): void
 }
 
 export function makeLeaderCalls({ host, config, replica, pool }: LeaderCallsParts): LeaderCalls {
   let ready = false
   let stopped = false
-  let holds = true
+  let holding = true
   const waiting = new Set<() => void>()
   replica.onRole(wakeAll)
 
@@ -49,15 +49,15 @@ export function makeLeaderCalls({ host, config, replica, pool }: LeaderCallsPart
     for (const settle of [...waiting]) settle()
   }
 
-  /** Where the leader's methods can be called now: here, or at an address. */
-  function leaderPlace(): string | undefined {
-    if (ready) return HERE
+  /** `LOCAL`, the leader's address, or undefined if no leader is ready. */
+  function leaderTarget(): string | undefined {
+    if (ready) return LOCAL
     const { leading, leader } = replica.role()
     return leading || leader === null ? undefined : leader.address
   }
 
-  /** Resolves at the next news about who leads, or at that time. */
-  function news(until: Instant): Promise<void> {
+  /** Resolves at the next leadership change, or at `until`. */
+  function leaderChange(until: Instant): Promise<void> {
     return new Promise((resolve) => {
       const settle = () => {
         cancel()
@@ -73,30 +73,30 @@ export function makeLeaderCalls({ host, config, replica, pool }: LeaderCallsPart
     method: M,
     args: Args<M>,
     context: CallContext,
-    here: () => Reply<M> | Promise<Reply<M>>,
+    runLocal: () => Reply<M> | Promise<Reply<M>>,
     holdMs = config.rpcHoldTimeout,
   ): Promise<Reply<M>> {
     let until = host.now() + holdMs
     for (;;) {
       if (stopped) throw new ConsulError('shutting-down')
-      const place = leaderPlace()
-      if (place === undefined) {
-        if (!holds || host.now() >= until) throw new ConsulError('no-leader')
-        await news(until)
+      const target = leaderTarget()
+      if (target === undefined) {
+        if (!holding || host.now() >= until) throw new ConsulError('no-leader')
+        await leaderChange(until)
         continue
       }
-      const began = host.now()
+      const start = host.now()
       try {
-        return await (place === HERE
-          ? here()
-          : pool.call(place, method, inDatacenter(args, config.datacenter), context))
+        return await (target === LOCAL
+          ? runLocal()
+          : pool.call(target, method, inDatacenter(args, config.datacenter), context))
       } catch (error) {
-        const failure = place === HERE ? error : forwarded(error)
+        const failure = target === LOCAL ? error : forwarded(error)
         if (stopped || context.signal?.aborted || !mayRetry(method, error, 'retry-later')) throw failure
-        if (error instanceof ConnectionLost) until = holdUntil(until, began, host.now(), holdMs)
-        if (!holds || host.now() >= until) throw new ConsulError('no-leader', undefined, { cause: error })
+        if (error instanceof ConnectionLost) until = holdUntil(until, start, host.now(), holdMs)
+        if (!holding || host.now() >= until) throw new ConsulError('no-leader', undefined, { cause: error })
       }
-      await news(Math.min(until, host.now() + host.random.float() * config.rpcHoldTimeout * RETRY_FRACTION))
+      await leaderChange(Math.min(until, host.now() + host.random.float() * config.rpcHoldTimeout * RETRY_FRACTION))
     }
   }
 
@@ -110,7 +110,7 @@ export function makeLeaderCalls({ host, config, replica, pool }: LeaderCallsPart
       wakeAll()
     },
     holdNobody() {
-      holds = false
+      holding = false
       wakeAll()
     },
     stop() {

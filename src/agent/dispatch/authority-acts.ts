@@ -1,4 +1,4 @@
-/** What the leader's certificate authority is asked. Source: Consul's agent/consul/connect_ca_endpoint.go. */
+/** RPC handlers of the leader's Connect CA. Source: Consul's agent/consul/connect_ca_endpoint.go. */
 import { refuse } from '../../core/methods/connect-ca.ts'
 import { demand } from '../../core/methods/refuse.ts'
 import type { ConnectCaMethods } from '../../model/connect-ca.ts'
@@ -9,9 +9,9 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 
 export type LeadersAuthority = Pick<Authority, 'sign' | 'signAuthority' | 'configure'>
 
-type ActMethod = 'ConnectCA.Sign' | 'ConnectCA.SignIntermediate' | 'ConnectCA.ConfigurationSet'
-type AuthorityActs = {
-  [M in ActMethod]: (args: ConnectCaMethods[M]['args']) => Promise<ConnectCaMethods[M]['reply']>
+type HandlerMethod = 'ConnectCA.Sign' | 'ConnectCA.SignIntermediate' | 'ConnectCA.ConfigurationSet'
+type CaHandlers = {
+  [M in HandlerMethod]: (args: ConnectCaMethods[M]['args']) => Promise<ConnectCaMethods[M]['reply']>
 }
 
 export interface AuthorityActsParts {
@@ -20,7 +20,7 @@ export interface AuthorityActsParts {
   authority(): LeadersAuthority
 }
 
-export function authorityActs({ config, authorize, authority }: AuthorityActsParts): AuthorityActs {
+export function authorityActs({ config, authorize, authority }: AuthorityActsParts): CaHandlers {
   const { connect, datacenter, primaryDatacenter } = config
   return {
     async 'ConnectCA.Sign'({ CSR, Token }) {

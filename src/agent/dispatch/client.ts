@@ -1,6 +1,6 @@
 /**
- * Who answers a client agent's callers: one server of its datacenter, and the next when that fails. Source: Consul's
- * agent/consul/client.go.
+ * RPC dispatch on a client agent: sends each call to one server of its datacenter and fails over to the next. Source:
+ * Consul's agent/consul/client.go.
  */
 
 import type { Log } from '../../base/log.ts'
@@ -20,18 +20,18 @@ import { rateReporter } from './rate-limit.ts'
 import { forwarded, holdUntil, inDatacenter, mayRetry, RETRY_FRACTION } from './remote.ts'
 import type { Router } from './router.ts'
 
-/** How long a server that gossip counts as failed may take to say that it is there. */
+/** Timeout of the ping to a server that gossip has marked as failed. */
 const FAILED_PING_MS = 1_000
 
-type ClientTimes = Pick<RuntimeConfig, 'defaultQueryTime' | 'maxQueryTime' | 'rpcHoldTimeout'>
+type ClientTimeouts = Pick<RuntimeConfig, 'defaultQueryTime' | 'maxQueryTime' | 'rpcHoldTimeout'>
 
 export interface ClientDispatchParts {
-  config: ClientTimes & Pick<RuntimeConfig, 'datacenter' | 'rpcClientTimeout'>
+  config: ClientTimeouts & Pick<RuntimeConfig, 'datacenter' | 'rpcClientTimeout'>
   onReload: OnReload
   host: Pick<Host, 'now' | 'wake' | 'dial' | 'metrics' | 'random'>
   pool: Pick<Pool, 'call'>
   router: Pick<Router, 'of' | 'failed'>
-  /** Of the calls, each attempt counted. */
+  /** RPC rate limit. Every attempt counts. */
   limit: TokenBucket
   log: Log
 }
@@ -39,20 +39,20 @@ export interface ClientDispatchParts {
 export interface ClientDispatch {
   caller: Caller
   snapshot: SnapshotCaller
-  /** Nobody is asked any more. */
+  /** Fails all further calls. */
   stop(): void
 }
 
-export function clientDispatch(parts: ClientDispatchParts): ClientDispatch {
-  const { config, host, pool, router, limit, log } = parts
+export function clientDispatch(deps: ClientDispatchParts): ClientDispatch {
+  const { config, host, pool, router, limit, log } = deps
   const reportExceeded = rateReporter({ now: () => host.now(), metrics: host.metrics, log })
   let stopped = false
   let { rpcClientTimeout } = config
-  parts.onReload((fresh) => {
-    rpcClientTimeout = fresh.rpcClientTimeout
+  deps.onReload((reloaded) => {
+    rpcClientTimeout = reloaded.rpcClientTimeout
   })
 
-  function refuseExcess(): void {
+  function checkRateLimit(): void {
     if (limit.take(host.now())) return
     reportExceeded()
     throw new ConsulError('rate-limited')
@@ -60,7 +60,7 @@ export function clientDispatch(parts: ClientDispatchParts): ClientDispatch {
 
   async function call<M extends Method>(method: M, args: Args<M>, context: CallContext = {}): Promise<Reply<M>> {
     let until = host.now() + config.rpcHoldTimeout
-    const asked = inDatacenter(args, config.datacenter)
+    const request = inDatacenter(args, config.datacenter)
     if (method === 'Internal.KeyringOperation') {
       throw new ConsulError('refused', 'keyring operations must run against a server node')
     }
@@ -69,38 +69,38 @@ export function clientDispatch(parts: ClientDispatchParts): ClientDispatch {
       const servers = router.of(config.datacenter)
       const server = servers[0]
       if (server === undefined) throw new ConsulError('no-servers')
-      refuseExcess()
-      const began = host.now()
-      const timeoutMs = blockingMs(asked as QueryOptions, config) ?? rpcClientTimeout
+      checkRateLimit()
+      const start = host.now()
+      const timeoutMs = blockingTimeoutMs(request as QueryOptions, config) ?? rpcClientTimeout
       try {
-        if (server.failed) await mustAnswer(server.address)
-        return await pool.call(server.address, method, asked, { ...context, timeoutMs })
+        if (server.failed) await ping(server.address)
+        return await pool.call(server.address, method, request, { ...context, timeoutMs })
       } catch (error) {
         if (context.signal?.aborted) throw forwarded(error)
         const failure = forwarded(error) as Error
         host.metrics.counter('client.rpc.failed', { server: server.name }).add(1)
-        // An ACL denial is no failure of the server, and the caller reports it.
+        // An ACL denial is not a server failure, and the caller reports it.
         const level = error instanceof ConsulError && isAclError(error.code) ? 'debug' : 'error'
         log[level]('RPC failed to server', { method, server: server.address, error: failure.message })
         if (error instanceof ConnectionLost || mayRetry(method, error, 'retry-elsewhere')) router.failed(server)
-        // Gossip counts all of them as failed: each was tried in case that gossip is late, and none is waited for.
+        // Gossip has marked all servers as failed. Each was tried once in case gossip is behind; do not wait for them.
         if (server.failed && tries >= servers.length && error instanceof ConnectionLost && !error.sent) {
           throw new ConsulError('no-servers', undefined, { cause: error })
         }
-        if (error instanceof ConnectionLost) until = holdUntil(until, began, host.now(), config.rpcHoldTimeout)
-        const late = host.now() - began >= timeoutMs
-        if (late || !mayRetry(method, error, 'retry-elsewhere') || host.now() >= until) throw failure
+        if (error instanceof ConnectionLost) until = holdUntil(until, start, host.now(), config.rpcHoldTimeout)
+        const timedOut = host.now() - start >= timeoutMs
+        if (timedOut || !mayRetry(method, error, 'retry-elsewhere') || host.now() >= until) throw failure
       }
-      // Another server is asked at once; when all were, they are given a moment.
+      // Try the next server at once, and back off once all have been tried.
       if (tries >= servers.length) await pause(host.random.float() * config.rpcHoldTimeout * RETRY_FRACTION)
     }
   }
 
   /**
-   * A server that only stopped still takes connections, and would hold a call until its session dies. One that gossip
-   * counts as failed, and may be back, is asked whether it is there before anything else.
+   * Pings a server that gossip has marked as failed before using it. A frozen process still accepts connections and
+   * would block the call until the session times out.
    */
-  async function mustAnswer(address: string): Promise<void> {
+  async function ping(address: string): Promise<void> {
     try {
       await pool.call(address, 'Status.Ping', {}, { timeoutMs: FAILED_PING_MS })
     } catch (error) {
@@ -115,11 +115,11 @@ export function clientDispatch(parts: ClientDispatchParts): ClientDispatch {
   return {
     caller: { call, peek: () => undefined },
 
-    /** Not asked again: an archive to restore can be read only once. */
+    /** Not retried, because the archive of a restore can be read only once. */
     async snapshot(request, archive) {
       const server = router.of(config.datacenter)[0]
       if (server === undefined) throw new ConsulError('no-servers')
-      refuseExcess()
+      checkRateLimit()
       try {
         return await askSnapshot(host, server.address, request, archive)
       } catch (error) {
@@ -134,9 +134,9 @@ export function clientDispatch(parts: ClientDispatchParts): ClientDispatch {
   }
 }
 
-/** How long a blocking read may take: its wait, what is added to it at random, and an election. */
-function blockingMs(args: QueryOptions, times: ClientTimes): Millis | undefined {
+/** Timeout of a blocking query: its wait time, the jitter, and the RPC hold timeout for an election. */
+function blockingTimeoutMs(args: QueryOptions, timeouts: ClientTimeouts): Millis | undefined {
   if (!args.MinQueryIndex) return undefined
-  const wait = Math.min(args.MaxQueryTime || times.defaultQueryTime, times.maxQueryTime) / NANOS_PER_MS
-  return wait + wait / 16 + times.rpcHoldTimeout
+  const wait = Math.min(args.MaxQueryTime || timeouts.defaultQueryTime, timeouts.maxQueryTime) / NANOS_PER_MS
+  return wait + wait / 16 + timeouts.rpcHoldTimeout
 }

@@ -1,7 +1,7 @@
 /**
- * The prologue of every RPC method, written once around the method table: which datacenter, who leads (at-leader.ts), whose
- * token, may the answer be stale (freshness.ts), must the caller block, what goes into the log. What a method means is in
- * core/methods.
+ * The steps that all RPC methods share, written once around the method table: forwarding to another datacenter or to
+ * the leader (at-leader.ts), token resolution, consistency (freshness.ts), blocking, and proposing to Raft. The methods
+ * themselves are defined in core/methods.
  */
 import type { Log } from '../../base/log.ts'
 import type { Instrument } from '../../base/metrics.ts'
@@ -46,11 +46,11 @@ import { callDatacenter } from './remote.ts'
 import type { Router } from './router.ts'
 import { isOfAll, usageOfAll } from './usage.ts'
 
-/** A blocking read's wait is stretched by a random part of it up to this, so that crowds spread. */
+/** Maximum jitter of a blocking query's wait time, as a fraction of it. Spreads out timeouts. */
 const WAIT_JITTER_FRACTION = 1 / 16
-/** In so many steps: timers that run as long as others cost the system of timers next to nothing. */
+/** The jitter is quantized to this many steps, because timers of equal duration are much cheaper. */
 const WAIT_JITTER_STEPS = 64
-/** Whoever takes stale answers wants them soon: programs that ask by DNS give up after five seconds. */
+/** Maximum time that a stale read waits for a leader. DNS clients give up after five seconds. */
 const STALE_HOLD_MS = 3_000
 const CONTENDED = 'write timed out: concurrent writes keep replacing the same entries, try again'
 
@@ -66,253 +66,263 @@ export interface DispatchParts {
   replica: Replica
   /** Absent with ACLs disabled. */
   pendingWrites?: Pick<PendingWrites, 'conflict'> | undefined
-  /** What tokens may do. */
   rights: FindRights
-  /** Calls other servers. */
+  /** Connections to other servers. */
   pool: Pick<Pool, 'call'>
-  /** Who answers in other datacenters. */
+  /** Selects servers in other datacenters. */
   router: Pick<Router, 'of' | 'failed'>
   env: Env
   log: Log
 }
 
 export interface Dispatch extends Caller {
-  /** This server leads and has applied everything that was committed before its term. */
+  /** Set once this server is the leader and has applied all entries committed before its term. */
   setReady(ready: boolean): void
-  /** This server leaves: whoever would wait here for a leader is told at once that there is none, and asks elsewhere. */
+  /**
+   * Called when this server leaves: calls that would wait for a leader fail at once, so that clients try another
+   * server.
+   */
   holdNobody(): void
-  /** Runs when the writes before it are done whose proposals build on what they read; those after it wait. */
+  /** Runs in the queue of serialized writes, which are those whose command depends on the state that they read. */
   inTurn<T>(run: () => Promise<T>): Promise<T>
-  /** Frees everyone who waits. */
+  /** Releases all waiting calls. */
   stop(): void
 }
 
-export function makeDispatch(parts: DispatchParts): Dispatch {
-  const { host, config, methods, acts, store, replica, rights, pool, router, env, log } = parts
-  const fresh = makeFreshness(host, replica)
+export function makeDispatch(deps: DispatchParts): Dispatch {
+  const { host, config, methods, acts, store, replica, rights, pool, router, env, log } = deps
+  const freshness = makeFreshness(host, replica)
   const leader = makeLeaderCalls({ host, config, replica, pool })
   const reads = makeReads(host, store)
   const meters = dispatchMeters(host.metrics)
 
-  /** The datacenter that the call is for, when it is another's. */
-  function elsewhere(args: unknown): string | undefined {
+  /** The target datacenter of the call, or undefined if it is the local one. */
+  function remoteDatacenter(args: unknown): string | undefined {
     const wanted = datacenterOf(args as ToDatacenter)
     return wanted === undefined || wanted === '' || wanted === config.datacenter ? undefined : wanted
   }
 
-  const rightsOf = (args: unknown, meaning?: { anyToken?: true }): Rights | Promise<Rights> =>
-    meaning?.anyToken ? NOTHING : rights((args as QueryOptions).Token ?? '')
+  const resolveRequestToken = (args: unknown, definition?: { anyToken?: true }): Rights | Promise<Rights> =>
+    definition?.anyToken ? DENY_ALL : rights((args as QueryOptions).Token ?? '')
 
-  function passed(found: unknown, args: QueryOptions): boolean {
+  function exceedsMinIndex(found: unknown, args: QueryOptions): boolean {
     const index = args.MinQueryIndex ?? 0
     return index === 0 || Math.max(1, (found as QueryMeta).Index) > index
   }
 
-  async function verify(): Promise<void> {
-    const began = host.now()
+  async function verifyLeader(): Promise<void> {
+    const start = host.now()
     meters.verified.add(1)
     await replica.verify()
-    meters.consistentRead.add(host.now() - began)
+    meters.consistentRead.add(host.now() - start)
   }
 
   async function read<M extends Method>(
     method: M,
-    meaning: Read<M>,
+    definition: Read<M>,
     args: Args<M>,
     context: CallContext,
   ): Promise<Reply<M>> {
     const options = args as QueryOptions
-    const counts = meters.lookup(method)
+    const countLookup = meters.lookup(method)
     meters.query.add(1)
-    if (fresh.needsQuorum(options)) await verify()
-    const found = rightsOf(args, meaning)
-    let mine = found instanceof Promise ? await found : found
+    if (freshness.needsQuorum(options)) await verifyLeader()
+    const found = resolveRequestToken(args, definition)
+    let requestToken = found instanceof Promise ? await found : found
     if (!options.MinQueryIndex) {
-      const found = await reads.find(meaning, args, mine.can, context.signal)
-      counts?.(args, found)
-      return fresh.withMeta<M>(found)
+      const found = await reads.find(definition, args, requestToken.can, context.signal)
+      countLookup?.(args, found)
+      return freshness.withMeta<M>(found)
     }
-    const asked = Math.min(options.MaxQueryTime || config.defaultQueryTime, config.maxQueryTime)
+    const maxWait = Math.min(options.MaxQueryTime || config.defaultQueryTime, config.maxQueryTime)
     const jitter = Math.floor(host.random.float() * WAIT_JITTER_STEPS) / WAIT_JITTER_STEPS
-    const waitMs = Math.ceil((asked / NANOS_PER_MS) * (1 + jitter * WAIT_JITTER_FRACTION))
-    const isNews = (found: unknown) => passed(found, options)
-    const wait = { fresh: isNews, until: host.now() + waitMs, signal: context.signal }
-    const ended = meters.blocks()
+    const waitMs = Math.ceil((maxWait / NANOS_PER_MS) * (1 + jitter * WAIT_JITTER_FRACTION))
+    const isNewer = (found: unknown) => exceedsMinIndex(found, options)
+    const wait = { fresh: isNewer, until: host.now() + waitMs, signal: context.signal }
+    const unblock = meters.blocks()
     const { replaced } = store
     try {
       for (;;) {
-        const found = await reads.findFresh(meaning, args, mine, wait)
+        const found = await reads.findFresh(definition, args, requestToken, wait)
         if (found !== undefined) {
-          counts?.(args, found)
-          return fresh.withMeta<M>(found)
+          countLookup?.(args, found)
+          return freshness.withMeta<M>(found)
         }
-        // The token is another one by now, or none: then this throws.
-        const before = mine
-        mine = await rightsOf(args, meaning)
-        // The ACLs changed, or a restore ended the rights along with the state: return although the index has not risen.
-        if (mine.can.rules !== before.can.rules || store.replaced !== replaced) wait.fresh = () => true
+        // The token was changed or deleted. If deleted, this throws.
+        const before = requestToken
+        requestToken = await resolveRequestToken(args, definition)
+        // The ACLs changed, or a restore revoked the token: return although the index has not advanced.
+        if (requestToken.can.rules !== before.can.rules || store.replaced !== replaced) wait.fresh = () => true
       }
     } finally {
-      ended()
+      unblock()
     }
   }
 
-  const around: Surroundings = {
+  const queryContext: Surroundings = {
     datacenter: config.datacenter,
     random: host.random,
     lockDelayed: env.lockDelayed,
     datacenters: () => acts['Catalog.ListDatacenters']({}) as string[],
     authorize(token) {
       const found = rights(token)
-      if (found instanceof Promise) throw new Unresolved(token, found)
+      if (found instanceof Promise) throw new UnresolvedToken(token, found)
       return found.can
     },
   }
 
-  /** A search may ask for the rights of tokens that it finds on its way: where others must be asked, it is begun anew. */
-  async function runOnce<M extends Method>(meaning: Once<M>, args: Args<M>): Promise<ReturnType<Once<M>['run']>> {
-    const { can } = await rightsOf(args, meaning)
+  /**
+   * Runs a non-blocking query, which may resolve further tokens that it reads. If one needs an RPC, the query restarts
+   * once that token is resolved.
+   */
+  async function runOnce<M extends Method>(definition: Once<M>, args: Args<M>): Promise<ReturnType<Once<M>['run']>> {
+    const { can: authorizer } = await resolveRequestToken(args, definition)
     const resolved = new Map<string, Authorizer>()
-    const authorize = (token: string) => resolved.get(token) ?? around.authorize(token)
+    const authorize = (token: string) => resolved.get(token) ?? queryContext.authorize(token)
     for (;;) {
       try {
-        return store.read((txn) => meaning.run(txn, args, can, { ...around, authorize }))
+        return store.read((txn) => definition.run(txn, args, authorizer, { ...queryContext, authorize }))
       } catch (error) {
-        if (!(error instanceof Unresolved)) throw error
+        if (!(error instanceof UnresolvedToken)) throw error
         resolved.set(error.token, (await error.rights).can)
       }
     }
   }
 
-  /** @returns undefined when somebody else must be asked first */
-  function runOnceNow<M extends Method>(meaning: Once<M>, args: Args<M>): ReturnType<Once<M>['run']> | undefined {
-    const mine = rightsOf(args, meaning)
-    if (mine instanceof Promise) return undefined
+  /** @returns undefined if a token must first be resolved by RPC */
+  function runOnceNow<M extends Method>(definition: Once<M>, args: Args<M>): ReturnType<Once<M>['run']> | undefined {
+    const requestToken = resolveRequestToken(args, definition)
+    if (requestToken instanceof Promise) return undefined
     try {
-      return store.read((txn) => meaning.run(txn, args, mine.can, around))
+      return store.read((txn) => definition.run(txn, args, requestToken.can, queryContext))
     } catch (error) {
-      if (error instanceof Unresolved) return undefined
+      if (error instanceof UnresolvedToken) return undefined
       throw error
     }
   }
 
-  /** A search, and what it asks of other datacenters. */
-  async function once<M extends Method>(meaning: Once<M>, args: Args<M>, context: CallContext): Promise<Reply<M>> {
+  /** Runs a non-blocking query and the calls to other datacenters that it yields. */
+  async function once<M extends Method>(definition: Once<M>, args: Args<M>, context: CallContext): Promise<Reply<M>> {
     meters.query.add(1)
-    if (fresh.needsQuorum(args as QueryOptions)) await verify()
-    const found = await runOnce(meaning, args)
-    if (!isElsewhere(found)) return fresh.withContact<M>(found)
+    if (freshness.needsQuorum(args as QueryOptions)) await verifyLeader()
+    const found = await runOnce(definition, args)
+    if (!isRemoteQuery(found)) return freshness.withContact<M>(found)
     let step = found.next()
     while (step.done !== true) {
-      const { method, args: asked } = step.value
-      const reply = await call(method, asked, context).then(
+      const { method, args: remoteArgs } = step.value
+      const reply = await call(method, remoteArgs, context).then(
         (value) => ({ value }),
         (error: unknown) => ({ error }),
       )
       step = 'value' in reply ? found.next(reply.value) : found.throw(reply.error)
     }
-    // Another datacenter's reply tells how fresh it is itself.
-    const answer = step.value as FoundOnce<M> & object
-    return 'KnownLeader' in answer ? (answer as Reply<M>) : fresh.withContact<M>(answer)
+    // A reply from another datacenter already has its own query metadata.
+    const result = step.value as FoundOnce<M> & object
+    return 'KnownLeader' in result ? (result as Reply<M>) : freshness.withContact<M>(result)
   }
 
   function timedRead<T>(method: Method, run: () => Promise<T>): Promise<T> {
     return timed(meters.tookRead(method), run)
   }
 
-  /** Only calls whose cost operators watch. */
+  /** Records the duration of `run` if the method has a metric. */
   function timed<T>(meter: Instrument | undefined, run: () => Promise<T>): Promise<T> {
     if (meter === undefined) return run()
-    const began = host.now()
-    // Not `finally`, which takes three more turns of the microtask queue.
+    const start = host.now()
+    // `finally` would take three more microtask ticks.
     return run().then(
       (value) => {
-        meter.add(host.now() - began)
+        meter.add(host.now() - start)
         return value
       },
       (error: unknown) => {
-        meter.add(host.now() - began)
+        meter.add(host.now() - start)
         throw error
       },
     )
   }
 
-  /** The last of the writes that wait for each other. */
-  let turn: Promise<unknown> = Promise.resolve()
+  /** Tail of the queue of serialized writes. */
+  let writeQueue: Promise<unknown> = Promise.resolve()
 
   function inTurn<T>(run: () => Promise<T>): Promise<T> {
-    const mine = turn.then(run)
-    turn = mine.catch(() => {})
-    return mine
+    const result = writeQueue.then(run)
+    writeQueue = result.catch(() => {})
+    return result
   }
 
-  function write<M extends Method>(meaning: Write<M>, args: Args<M>): Promise<Reply<M>> {
-    if (meaning.before === undefined) return writeInTurn(meaning, args)
-    const found = async () => meaning.before!(store, args, (await rightsOf(args)).can, env)
-    return found().then(() => writeInTurn(meaning, args))
+  function write<M extends Method>(definition: Write<M>, args: Args<M>): Promise<Reply<M>> {
+    if (definition.before === undefined) return serializeWrite(definition, args)
+    const found = async () => definition.before!(store, args, (await resolveRequestToken(args)).can, env)
+    return found().then(() => serializeWrite(definition, args))
   }
 
-  function writeInTurn<M extends Method>(meaning: Write<M>, args: Args<M>): Promise<Reply<M>> {
-    return meaning.inTurn === true ? inTurn(() => writeNow(meaning, args)) : writeNow(meaning, args)
+  function serializeWrite<M extends Method>(definition: Write<M>, args: Args<M>): Promise<Reply<M>> {
+    return definition.inTurn === true ? inTurn(() => writeNow(definition, args)) : writeNow(definition, args)
   }
 
   async function writeNow<M extends Method>(
-    meaning: Write<M>,
+    definition: Write<M>,
     args: Args<M>,
     waitingSince?: Instant,
   ): Promise<Reply<M>> {
-    const found = rightsOf(args)
-    const { can } = found instanceof Promise ? await found : found
+    const found = resolveRequestToken(args)
+    const { can: authorizer } = found instanceof Promise ? await found : found
     // Leadership may have changed during a wait, and a new leader's state lags until it is ready.
     if (!leader.ready) throw new ConsulError('no-leader')
-    const proposal = store.read((txn) => meaning.propose(txn, args, can, env))
+    const proposal = store.read((txn) => definition.propose(txn, args, authorizer, env))
     if ('answer' in proposal) return proposal.answer
-    const conflict = parts.pendingWrites?.conflict(proposal.command)
+    const conflict = deps.pendingWrites?.conflict(proposal.command)
     if (conflict !== undefined) {
       const since = waitingSince ?? host.now()
       if (host.now() - since > config.rpcHoldTimeout) throw new ConsulError('refused', CONTENDED)
       await conflict
-      return writeNow(meaning, args, since)
+      return writeNow(definition, args, since)
     }
     const { index, result } = await replica.propose(proposal.command)
-    if (result.kind === 'failed') throw new ConsulError('refused', (meaning.refusal ?? '') + result.message)
-    return proposal.done ?? meaning.reply(result, proposal.command, index, can, store)
+    if (result.kind === 'failed') throw new ConsulError('refused', (definition.refusal ?? '') + result.message)
+    return proposal.done ?? definition.reply(result, proposal.command, index, authorizer, store)
   }
 
-  /** A name that askers make up is no datacenter. */
-  function countCrossing(datacenter: string): void {
+  /** Counts only known datacenters: the name comes from the caller and becomes a metric label. */
+  function countCrossDatacenter(datacenter: string): void {
     if (router.of(datacenter).length > 0) meters.crossDatacenter(datacenter)
   }
 
-  function readAt<M extends Method>(
+  function routeRead<M extends Method>(
     method: M,
     args: Args<M>,
     context: CallContext,
-    here: () => Promise<Reply<M>>,
+    runLocal: () => Promise<Reply<M>>,
   ): Promise<Reply<M>> {
     const { AllowStale } = args as QueryOptions
-    if (fresh.maySeeStale(args as QueryOptions)) return here()
-    return AllowStale === true ? staleElsewhere(method, args, context, here) : leader.call(method, args, context, here)
+    if (freshness.maySeeStale(args as QueryOptions)) return runLocal()
+    return AllowStale === true
+      ? forwardStaleRead(method, args, context, runLocal)
+      : leader.call(method, args, context, runLocal)
   }
 
-  /** For what may be stale, from a server that is not up to date yet: the leader answers, if there is one soon. */
-  async function staleElsewhere<M extends Method>(
+  /**
+   * Handles a stale read on a server that has not caught up: forwards it to the leader if one is found soon, and serves
+   * it locally otherwise.
+   */
+  async function forwardStaleRead<M extends Method>(
     method: M,
     args: Args<M>,
     context: CallContext,
-    here: () => Promise<Reply<M>>,
+    runLocal: () => Promise<Reply<M>>,
   ): Promise<Reply<M>> {
     try {
-      return await leader.call(method, args, context, here, Math.min(config.rpcHoldTimeout, STALE_HOLD_MS))
+      return await leader.call(method, args, context, runLocal, Math.min(config.rpcHoldTimeout, STALE_HOLD_MS))
     } catch (error) {
       if (!(error instanceof ConsulError && error.code === 'no-leader')) throw error
-      fresh.standAlone()
-      return here()
+      freshness.standAlone()
+      return runLocal()
     }
   }
 
   const isSecondary = config.primaryDatacenter !== config.datacenter
-  const place: Place = {
+  const routing: Place = {
     secured: config.acl.enabled,
     datacenter: config.datacenter,
     primaryDatacenter: config.primaryDatacenter,
@@ -321,51 +331,57 @@ export function makeDispatch(parts: DispatchParts): Dispatch {
     },
   }
 
-  function callElsewhere<M extends Method>(
+  function callRemote<M extends Method>(
     datacenter: string,
     method: M,
     args: Args<M>,
     context: CallContext,
   ): Promise<Reply<M>> {
-    countCrossing(datacenter)
+    countCrossDatacenter(datacenter)
     return callDatacenter({ router, pool }, datacenter, method, args, context)
   }
 
-  /** @param here unless it turns out that it is the primary datacenter's to do */
-  function atLeader<M extends Method>(
+  /** @param runLocal handles the write unless it must be forwarded to the primary datacenter */
+  function writeOnLeader<M extends Method>(
     method: M,
     args: Args<M>,
     context: CallContext,
-    here: () => Promise<Reply<M>>,
+    runLocal: () => Promise<Reply<M>>,
   ): Promise<Reply<M>> {
-    if (!isSecondary || !store.read((txn) => isPrimarys(txn, method, args))) return here()
-    return atPrimary(method, args, context)
+    if (!isSecondary || !store.read((txn) => isPrimarys(txn, method, args))) return runLocal()
+    return forwardToPrimary(method, args, context)
   }
 
-  async function atPrimary<M extends Method>(method: M, args: Args<M>, context: CallContext): Promise<Reply<M>> {
+  async function forwardToPrimary<M extends Method>(method: M, args: Args<M>, context: CallContext): Promise<Reply<M>> {
     const { primaryDatacenter: Datacenter } = config
-    demand((await rightsOf(args)).can, 'acl', 'write', '')
-    return callElsewhere(Datacenter, method, { ...args, Datacenter }, context)
+    demand((await resolveRequestToken(args)).can, 'acl', 'write', '')
+    return callRemote(Datacenter, method, { ...args, Datacenter }, context)
   }
 
-  async function call<M extends Method>(method: M, asked: Args<M>, context: CallContext = {}): Promise<Reply<M>> {
-    const args = placed(method, asked, place)
+  async function call<M extends Method>(method: M, rawArgs: Args<M>, context: CallContext = {}): Promise<Reply<M>> {
+    const args = placed(method, rawArgs, routing)
     if (method === 'Operator.Usage' && isOfAll(args as Args<'Operator.Usage'>)) {
-      const ask = (of: Args<'Operator.Usage'>) => call('Operator.Usage', of, context)
-      const all = await usageOfAll(args as Args<'Operator.Usage'>, config.datacenter, around.datacenters(), ask, log)
+      const fetchUsage = (of: Args<'Operator.Usage'>) => call('Operator.Usage', of, context)
+      const all = await usageOfAll(
+        args as Args<'Operator.Usage'>,
+        config.datacenter,
+        queryContext.datacenters(),
+        fetchUsage,
+        log,
+      )
       return all as Reply<M>
     }
-    const datacenter = elsewhere(args)
-    if (datacenter !== undefined) return callElsewhere(datacenter, method, args, context)
-    const meaning = methods[method]
-    switch (meaning.kind) {
+    const datacenter = remoteDatacenter(args)
+    if (datacenter !== undefined) return callRemote(datacenter, method, args, context)
+    const definition = methods[method]
+    switch (definition.kind) {
       case 'read':
-        return readAt(method, args, context, () => timedRead(method, () => read(method, meaning, args, context)))
+        return routeRead(method, args, context, () => timedRead(method, () => read(method, definition, args, context)))
       case 'once':
-        return readAt(method, args, context, () => timedRead(method, () => once(meaning, args, context)))
+        return routeRead(method, args, context, () => timedRead(method, () => once(definition, args, context)))
       case 'write':
         return leader.call(method, args, context, () =>
-          atLeader(method, args, context, () => timed(meters.took(method), () => write(meaning, args))),
+          writeOnLeader(method, args, context, () => timed(meters.took(method), () => write(definition, args))),
         )
       case 'act': {
         const handler = acts[method as ActMethod] as (
@@ -374,10 +390,10 @@ export function makeDispatch(parts: DispatchParts): Dispatch {
         ) => Reply<M> | Promise<Reply<M>>
         const run = () => handler(args, context)
         const meter = meters.took(method)
-        const here = meter === undefined ? run : () => timed(meter, async () => run())
-        const leaders =
-          LEADERS_ACTS.has(method) || (LEADERS_READS.has(method) && !fresh.maySeeStale(args as QueryOptions))
-        return leaders ? leader.call(method, args, context, here) : here()
+        const runLocal = meter === undefined ? run : () => timed(meter, async () => run())
+        const needsLeader =
+          LEADERS_ACTS.has(method) || (LEADERS_READS.has(method) && !freshness.maySeeStale(args as QueryOptions))
+        return needsLeader ? leader.call(method, args, context, runLocal) : runLocal()
       }
     }
   }
@@ -385,30 +401,30 @@ export function makeDispatch(parts: DispatchParts): Dispatch {
   return {
     call,
 
-    peek(method, asked) {
-      const args = placed(method, asked, place)
-      const meaning = methods[method]
-      if (meaning.kind !== 'read' && meaning.kind !== 'once') return undefined
+    peek(method, rawArgs) {
+      const args = placed(method, rawArgs, routing)
+      const definition = methods[method]
+      if (definition.kind !== 'read' && definition.kind !== 'once') return undefined
       const options = args as QueryOptions
-      if (!(leader.ready || fresh.maySeeStale(args)) || fresh.needsQuorum(options)) return undefined
-      if (elsewhere(args) !== undefined) return undefined
-      if (meaning.kind === 'once') {
-        const began = host.now()
-        const found = runOnceNow(meaning, args)
-        if (found === undefined || isElsewhere(found)) return undefined
-        meters.tookRead(method)?.add(host.now() - began)
-        return fresh.withContact<typeof method>(found)
+      if (!(leader.ready || freshness.maySeeStale(args)) || freshness.needsQuorum(options)) return undefined
+      if (remoteDatacenter(args) !== undefined) return undefined
+      if (definition.kind === 'once') {
+        const start = host.now()
+        const found = runOnceNow(definition, args)
+        if (found === undefined || isRemoteQuery(found)) return undefined
+        meters.tookRead(method)?.add(host.now() - start)
+        return freshness.withContact<typeof method>(found)
       }
-      const mine = rightsOf(args, meaning)
-      if (mine instanceof Promise) return undefined
+      const requestToken = resolveRequestToken(args, definition)
+      if (requestToken instanceof Promise) return undefined
       meters.query.add(1)
       const timer = meters.tookRead(method)
-      const began = timer === undefined ? 0 : host.now()
-      const found = reads.peek(meaning, args, mine.can)
-      if (found === undefined || !passed(found, options)) return undefined
+      const start = timer === undefined ? 0 : host.now()
+      const found = reads.peek(definition, args, requestToken.can)
+      if (found === undefined || !exceedsMinIndex(found, options)) return undefined
       meters.lookup(method)?.(args, found)
-      timer?.add(host.now() - began)
-      return fresh.withMeta<typeof method>(found)
+      timer?.add(host.now() - start)
+      return freshness.withMeta<typeof method>(found)
     },
 
     setReady: leader.setReady,
@@ -422,11 +438,11 @@ export function makeDispatch(parts: DispatchParts): Dispatch {
   }
 }
 
-/** Of those whose token is not looked at. */
-const NOTHING = lasting({ allowed: () => false, all: false })
+/** Deny-all token for methods that skip token resolution. */
+const DENY_ALL = lasting({ allowed: () => false, all: false })
 
-/** Whose rights are asked of other servers. No `Error`: it only ends a search that is begun anew. */
-class Unresolved {
+/** Thrown to abort a query until a token is resolved by RPC. Not an `Error`, because it is only control flow. */
+class UnresolvedToken {
   readonly token: string
   readonly rights: Promise<Rights>
 
@@ -436,7 +452,7 @@ class Unresolved {
   }
 }
 
-function isElsewhere<M extends Method>(
+function isRemoteQuery<M extends Method>(
   found: ReturnType<Once<M>['run']>,
 ): found is Elsewhere<M, 'PreparedQuery.ExecuteRemote'> {
   return typeof found === 'object' && found !== null && Symbol.iterator in found

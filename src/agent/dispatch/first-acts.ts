@@ -1,7 +1,7 @@
 /**
- * What agents ask that have no certificate yet: one to begin with, or all that an agent needs to know. Who may have it goes by
- * the Consul token that they show, or by one that the servers' configuration vouches for.
- * Source: Consul's agent/consul/auto_encrypt_endpoint.go, auto_config_endpoint.go, auto_config_backend.go.
+ * Bootstrap RPCs for agents that have no certificate yet. Auto-encrypt issues a certificate and is authorized by an ACL
+ * token. Auto-config also returns the agent's configuration and is authorized by a JWT that the servers' configuration
+ * trusts. Source: Consul's agent/consul/auto_encrypt_endpoint.go, auto_config_endpoint.go, auto_config_backend.go.
  */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
@@ -31,9 +31,9 @@ import type { Vouchers } from '../login/vouchers.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { LeadersAuthority } from './authority-acts.ts'
 
-type FirstMethods = AutoEncryptMethods & AutoConfigMethods
+type BootstrapMethods = AutoEncryptMethods & AutoConfigMethods
 export type FirstActs = {
-  [M in keyof FirstMethods]: (args: FirstMethods[M]['args']) => Promise<FirstMethods[M]['reply']>
+  [M in keyof BootstrapMethods]: (args: BootstrapMethods[M]['args']) => Promise<BootstrapMethods[M]['reply']>
 }
 
 export interface FirstActsParts {
@@ -45,13 +45,13 @@ export interface FirstActsParts {
   env: Env
   authorize: Authorize
   authority(): LeadersAuthority
-  /** How the servers are certified. */
+  /** The servers' TLS settings: the manually configured CA certificates and hostname verification. */
   told(): { authorities: readonly string[]; verifyServerHostname: boolean }
 }
 
-/** The leader's part; what any server refuses at once is in `firstCaller`. */
-export function firstActs(parts: FirstActsParts): FirstActs {
-  const { config, store, replica, pools, vouchers, env, authorize, authority, told } = parts
+/** The handlers that run on the leader. `bootstrapCaller` has the checks that any server makes first. */
+export function firstActs(deps: FirstActsParts): FirstActs {
+  const { config, store, replica, pools, vouchers, env, authorize, authority, told } = deps
   const { datacenter, primaryDatacenter, acl } = config
 
   function roots(): IndexedCaRoots {
@@ -70,17 +70,17 @@ export function firstActs(parts: FirstActsParts): FirstActs {
   }
 
   async function aclFor(node: string): Promise<GivenAcl> {
-    const go = (ms: Millis) => formatGoDuration(ms * NANOS_PER_MS)
-    const none = { InitialManagement: '', Replication: '', AgentRecovery: '', Default: '' }
+    const goDuration = (ms: Millis) => formatGoDuration(ms * NANOS_PER_MS)
+    const emptyTokens = { InitialManagement: '', Replication: '', AgentRecovery: '', Default: '' }
     return {
       Enabled: acl.enabled,
-      PolicyTTL: go(acl.policyTtl),
-      RoleTTL: go(acl.roleTtl),
-      TokenTTL: go(acl.tokenTtl),
+      PolicyTTL: goDuration(acl.policyTtl),
+      RoleTTL: goDuration(acl.roleTtl),
+      TokenTTL: goDuration(acl.tokenTtl),
       DownPolicy: acl.downPolicy,
       DefaultPolicy: acl.defaultPolicy,
       EnableKeyListPolicy: acl.keyListPolicy,
-      Tokens: acl.enabled ? { ...none, Agent: await tokenFor(node) } : null,
+      Tokens: acl.enabled ? { ...emptyTokens, Agent: await tokenFor(node) } : null,
       EnableTokenPersistence: false,
     }
   }
@@ -109,9 +109,9 @@ export function firstActs(parts: FirstActsParts): FirstActs {
   return {
     async 'AutoEncrypt.Sign'({ CSR, Token }) {
       const { authorities, verifyServerHostname: VerifyServerHostname } = told()
-      const can = await authorize(Token)
+      const authorizer = await authorize(Token)
       const ConnectCARoots = roots()
-      const IssuedCert = await authority().sign(CSR, can)
+      const IssuedCert = await authority().sign(CSR, authorizer)
       return { IssuedCert, ConnectCARoots, ManualCARoots: [...authorities], GossipKey: '', VerifyServerHostname }
     },
 
@@ -122,32 +122,39 @@ export function firstActs(parts: FirstActsParts): FirstActs {
       const { Node, Segment, Partition, CSR } = args
       if (Node === '') throw refused('Cannot generate auto config response without a node name')
       const names = { Datacenter: datacenter, PrimaryDatacenter: primaryDatacenter, NodeName: Node }
-      const isMeshed = config.connect.enabled
-      const Certificate = isMeshed && CSR !== '' ? await authority().sign(CSR, onlyNode(Node)) : null
+      const connectEnabled = config.connect.enabled
+      const Certificate = connectEnabled && CSR !== '' ? await authority().sign(CSR, onlyNode(Node)) : null
       return {
         Config: { ...names, SegmentName: Segment, Partition, Gossip: gossip(), TLS: tls(), ACL: await aclFor(Node) },
-        CARoots: isMeshed ? roots() : null,
+        CARoots: connectEnabled ? roots() : null,
         Certificate,
-        ExtraCACertificates: isMeshed ? [...told().authorities] : null,
+        ExtraCACertificates: connectEnabled ? [...told().authorities] : null,
       }
     },
   }
 }
 
-/** Who has shown to be this node gets its certificate, and no other. */
+/** Authorizer that allows a certificate for this node only. */
 function onlyNode(node: string): Authorizer {
   return { allowed: (resource, access, name) => resource === 'node' && access === 'write' && name === node, all: false }
 }
 
-/** They stand between the quotes of an assertion, and must not end it. */
+/**
+ * Request fields are interpolated into quoted strings of claim assertions, so they must not contain quotes or
+ * whitespace.
+ */
 const QUOTES = /[`'"\s]/
 
-async function checkClaims(vouchers: Vouchers, by: Authorization, asked: AutoConfigRequest): Promise<void> {
-  const { Node, Segment, Partition, JWT } = asked
-  const method = { ...METHOD, ...by.method }
+async function checkClaims(
+  validators: Vouchers,
+  authorization: Authorization,
+  request: AutoConfigRequest,
+): Promise<void> {
+  const { Node, Segment, Partition, JWT } = request
+  const method = { ...METHOD_DEFAULTS, ...authorization.method }
   let identity: Identity
   try {
-    identity = await (await vouchers.of(method)).identify(JWT)
+    identity = await (await validators.of(method)).identify(JWT)
   } catch (error) {
     throw denied(`Failed JWT authorization: ${messageOf(error)}`, error)
   }
@@ -155,41 +162,44 @@ async function checkClaims(vouchers: Vouchers, by: Authorization, asked: AutoCon
     if (QUOTES.test(value)) throw refused(`Invalid request field. ${field} = \`${value}\``)
   }
   const names = { node: Node, segment: Segment, partition: Partition || 'default' }
-  for (const assertion of by.assertions) {
-    const holds = makeFilter(fillIn(assertion, names), identity.selectable)
-    if (holds?.(identity.row) === false) throw denied('Failed JWT claim assertion')
+  for (const assertion of authorization.assertions) {
+    const matches = makeFilter(fillIn(assertion, names), identity.selectable)
+    if (matches?.(identity.row) === false) throw denied('Failed JWT claim assertion')
   }
 }
 
-/** What an auth method has beside what the configuration says. */
-const METHOD = {
+/** Defaults for the auth method fields that the configuration does not set. */
+const METHOD_DEFAULTS = {
   ...{ DisplayName: '', Description: '', MaxTokenTTL: 0, TokenLocality: '' },
   ...{ CreateIndex: 0, ModifyIndex: 0 },
 } as const
 
-function denied(why: string, cause?: unknown): ConsulError {
-  return new ConsulError('permission-denied', `Permission denied: ${why}`, { cause })
+function denied(reason: string, cause?: unknown): ConsulError {
+  return new ConsulError('permission-denied', `Permission denied: ${reason}`, { cause })
 }
 
-function refused(why: string): ConsulError {
-  return new ConsulError('refused', why)
+function refused(reason: string): ConsulError {
+  return new ConsulError('refused', reason)
 }
 
-/** @returns what answers agents without a certificate: this server refuses what no leader would do, and asks it for the rest */
+/**
+ * @returns the caller for connections without a certificate: it validates a request locally and then forwards it to the
+ *   leader
+ */
 export function firstCaller(caller: Pick<Caller, 'call'>, config: RuntimeConfig): Caller {
   const { datacenter, connect, automatic } = config
 
   function check(method: Method, { Datacenter = '' }: { Datacenter?: string }): void {
     if (method === 'AutoConfig.InitialConfiguration') {
       if (Datacenter === '' || Datacenter === datacenter) return
-      const why = 'agent auto configuration cannot target a remote datacenter'
-      throw refused(`invalid datacenter ${quoteGo(Datacenter)} - ${why}`)
+      const reason = 'agent auto configuration cannot target a remote datacenter'
+      throw refused(`invalid datacenter ${quoteGo(Datacenter)} - ${reason}`)
     }
     if (!connect.enabled) refuse()
     if (!automatic.signs) throw refused('AutoEncrypt.AllowTLS must be enabled in order to use this endpoint')
     if (Datacenter === datacenter) return
-    const whose = `client_dc='${Datacenter}' server_dc='${datacenter}'`
-    throw refused(`mismatched datacenter (${whose}); check client has same datacenter set as servers`)
+    const detail = `client_dc='${Datacenter}' server_dc='${datacenter}'`
+    throw refused(`mismatched datacenter (${detail}); check client has same datacenter set as servers`)
   }
 
   return {

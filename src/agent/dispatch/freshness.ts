@@ -1,6 +1,6 @@
 /**
- * How old an answer of this server's may be: whether it can answer by itself, must ask a quorum first, or had better leave
- * it to the leader; and what it says of that in its answers.
+ * Read consistency: decides whether this server may serve a read from its own state, must first confirm its leadership
+ * with a quorum, or must forward it. Also sets the query metadata of responses.
  */
 import { NANOS_PER_MS } from '../../base/units.ts'
 import type { FoundOnce } from '../../core/methods/table.ts'
@@ -10,25 +10,25 @@ import type { Method, Reply } from '../../model/rpc.ts'
 import type { Replica } from '../raft/replica.ts'
 
 export interface Freshness {
-  /** This server's state will do for the asker as it is. */
+  /** The request allows a stale read and this server can serve one. */
   maySeeStale(args: QueryOptions): boolean
-  /** A quorum must confirm first that this server still leads. */
+  /** Leadership must be confirmed by a quorum before the read. */
   needsQuorum(args: QueryOptions): boolean
-  /** Says in an answer how fresh it is. */
+  /** Sets the query metadata of a response. */
   withMeta<M extends Method>(found: unknown): Reply<M>
-  /** The same in one that tells no index. */
+  /** Sets the query metadata of a response that has no index. */
   withContact<M extends Method>(found: FoundOnce<M>): Reply<M>
   /**
-   * There is no leader to ask: until one is heard of, this server's own state has to do. It may miss what was there before
-   * the server started.
+   * Allows stale reads from the local state until a leader is known. That state may lack entries from before the
+   * server's restart.
    */
   standAlone(): void
 }
 
 export function makeFreshness(host: Pick<Host, 'now'>, replica: Replica): Freshness {
-  let alone = false
+  let leaderless = false
   replica.onRole(({ leader }) => {
-    if (leader !== null) alone = false
+    if (leader !== null) leaderless = false
   })
 
   function withMeta<M extends Method>(found: unknown): Reply<M> {
@@ -40,23 +40,23 @@ export function makeFreshness(host: Pick<Host, 'now'>, replica: Replica): Freshn
     return found as Reply<M>
   }
 
-  /** Since when this server has not heard from the leader; 0 on the leader itself. */
+  /** Nanoseconds since the last contact with the leader; 0 on the leader. */
   function lastContact(): number {
     const { role, lastContact: contact } = replica.status()
     return role === 'leader' || contact === null ? 0 : Math.round((host.now() - contact) * NANOS_PER_MS)
   }
 
-  /** Stale is what was true once. A server that has just started does not know all that it knew before. */
+  /** A stale read must not go back in time, so a restarted server first has to catch up with its own log. */
   function maySeeStale(args: QueryOptions): boolean {
-    return args.AllowStale === true && (alone || replica.isCaughtUp())
+    return args.AllowStale === true && (leaderless || replica.isCaughtUp())
   }
 
-  /** What a server says that had to answer from an incomplete state does not count as known to a leader. */
+  /** A response served from incomplete state reports no known leader. */
   function knowsLeader(): boolean {
-    return replica.role().leader !== null && (!alone || replica.isCaughtUp())
+    return replica.role().leader !== null && (!leaderless || replica.isCaughtUp())
   }
 
-  /** A leader reads alone while its lease holds; else, and where the asker wants it so, a quorum confirms it first. */
+  /** A leader serves reads locally while its lease is valid. Otherwise, and for consistent reads, it needs a quorum. */
   function needsQuorum(args: QueryOptions): boolean {
     return args.RequireConsistent === true || !(maySeeStale(args) || replica.leaseHolds())
   }
@@ -68,7 +68,7 @@ export function makeFreshness(host: Pick<Host, 'now'>, replica: Replica): Freshn
     withContact: <M extends Method>(found: FoundOnce<M>) =>
       ({ ...(found as object), Index: 0, LastContact: lastContact(), KnownLeader: knowsLeader() }) as Reply<M>,
     standAlone() {
-      alone = true
+      leaderless = true
     },
   }
 }

@@ -1,7 +1,7 @@
 /**
- * Gossip's keys for operators: asks the members of the WAN and of this datacenter's LAN, and a server of every other
- * datacenter for its LAN. How members are asked is core/gossip/key-manager.ts's affair.
- * Source: Consul's agent/consul/internal_endpoint.go.
+ * Handles keyring operations: queries the WAN pool and the local LAN pool, and forwards the request to one server of
+ * every other datacenter for its LAN pool. The queries themselves are in core/gossip/key-manager.ts. Source: Consul's
+ * agent/consul/internal_endpoint.go.
  */
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { KeyOutcome } from '../../core/gossip/serf.ts'
@@ -18,37 +18,37 @@ const NO_META = { Index: 0, LastContact: 0, KnownLeader: false }
 export interface KeyringParts {
   datacenter: string
   pools: Pick<Pools, 'keys' | 'wan'>
-  /** All that are known, this one perhaps among them. */
+  /** All known datacenters, possibly including the local one. */
   datacenters(): string[]
   call: Caller['call']
 }
 
 export async function keyringOperation(
-  parts: KeyringParts,
+  deps: KeyringParts,
   args: KeyringRequest,
-  can: Authorizer,
+  authorizer: Authorizer,
 ): Promise<KeyringResponses> {
-  const { datacenter, pools, datacenters, call } = parts
+  const { datacenter, pools, datacenters, call } = deps
   const local = args.LocalOnly === true
   if (local && args.Operation !== 'list') {
     throw new ConsulError('refused', 'argument error: LocalOnly can only be used for List operations')
   }
   if (!OPERATIONS.includes(args.Operation)) throw new ConsulError('refused', 'Invalid keyring operation')
-  demand(can, 'keyring', args.Operation === 'list' ? 'read' : 'write', '')
+  demand(authorizer, 'keyring', args.Operation === 'list' ? 'read' : 'write', '')
 
-  const ask = async (pool: PoolName): Promise<KeyringResponse> =>
+  const queryPool = async (pool: PoolName): Promise<KeyringResponse> =>
     response(
       await pools.keys(pool, { operation: args.Operation, key: args.Key ?? '', relayFactor: args.RelayFactor ?? 0 }),
       datacenter,
       pool === 'wan',
     )
-  if (local || args.Forwarded || pools.wan === undefined) return { ...NO_META, Responses: [await ask('lan')] }
-  const Responses = [await ask('wan'), await ask('lan')]
+  if (local || args.Forwarded || pools.wan === undefined) return { ...NO_META, Responses: [await queryPool('lan')] }
+  const Responses = [await queryPool('wan'), await queryPool('lan')]
   const others = datacenters().filter((name) => name !== datacenter)
-  const elsewhere = await Promise.all(
+  const remoteReplies = await Promise.all(
     others.map((Datacenter) => call('Internal.KeyringOperation', { ...args, Datacenter, Forwarded: true })),
   )
-  return { ...NO_META, Responses: [...Responses, ...elsewhere.flatMap((reply) => reply.Responses ?? [])] }
+  return { ...NO_META, Responses: [...Responses, ...remoteReplies.flatMap((reply) => reply.Responses ?? [])] }
 }
 
 function response(outcome: KeyOutcome, datacenter: string, wan: boolean): KeyringResponse {
