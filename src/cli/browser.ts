@@ -1,7 +1,4 @@
-/**
- * A browser that is sent away to log in somewhere, and comes back with the answer: to a page that only this command serves, on
- * this machine, once.
- */
+/** Browser flow of an OIDC login: opens the provider's page and serves a one-time local callback for the redirect. */
 import { spawn } from 'node:child_process'
 import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -13,41 +10,44 @@ export interface Answered {
 }
 
 export interface Awaited {
-  /** Where it must come back to. */
+  /** The redirect URI. */
   url: string
-  /** Rejects with the provider's words when that refuses, and when the signal aborts. */
+  /** Rejects with the provider's error if the login is denied, or when the signal aborts. */
   answer: Promise<Answered>
   close(): void
 }
 
 const PATH = '/oidc/callback'
 
-/** @param address host and port */
+/**
+ * Starts the callback server.
+ * @param address host and port to listen on
+ */
 export async function awaitBrowser(address: string, signal: AbortSignal): Promise<Awaited> {
   const [, bracketed, plain, port] = /^(?:\[([^\]]*)\]|([^:]*)):(\d+)$/.exec(address) ?? []
   const host = bracketed ?? plain
-  if (host === undefined) throw new Error(`cannot listen at "${address}": no host and port`)
+  if (host === undefined) throw new Error(`cannot listen on "${address}": expected host:port`)
   const { promise: answer, resolve, reject } = Promise.withResolvers<Answered>()
-  // Who waits for it may have failed before.
+  // Avoids an unhandled rejection if the caller fails before awaiting the result.
   answer.catch(() => {})
   const server = createServer((request, response) => {
     const url = URL.parse(request.url ?? '', 'http://localhost')
-    if (url?.pathname !== PATH) return page(response, 404, 'There is nothing here.')
-    const given = (name: string) => url.searchParams.get(name) ?? ''
-    const refusal = [given('error'), given('error_description')].filter((text) => text !== '').join(': ')
-    if (refusal === '') {
-      page(response, 200, 'You are logged in, unless the command says otherwise. This page can be closed.')
-      resolve({ State: given('state'), Code: given('code') })
+    if (url?.pathname !== PATH) return page(response, 404, 'Not found.')
+    const param = (name: string) => url.searchParams.get(name) ?? ''
+    const loginError = [param('error'), param('error_description')].filter((text) => text !== '').join(': ')
+    if (loginError === '') {
+      page(response, 200, 'Authorization received. You can close this page and check the result in your terminal.')
+      resolve({ State: param('state'), Code: param('code') })
     } else {
-      page(response, 200, 'The provider has refused the login. The command says why.')
-      reject(new Error(refusal))
+      page(response, 200, 'The identity provider rejected the login. See your terminal for details.')
+      reject(new Error(loginError))
     }
   })
   await new Promise<void>((done, fail) => server.once('error', fail).listen(Number(port), host, done))
   signal.addEventListener('abort', () => reject(new Error('interrupted')), { once: true })
-  const { port: found } = server.address() as AddressInfo
+  const { port: boundPort } = server.address() as AddressInfo
   return {
-    url: `http://${joinHostPort(host, found)}${PATH}`,
+    url: `http://${joinHostPort(host, boundPort)}${PATH}`,
     answer,
     close() {
       server.close()
@@ -63,7 +63,7 @@ function page(response: ServerResponse, status: number, text: string): void {
 
 const OPENERS: Partial<Record<NodeJS.Platform, string>> = { darwin: 'open', win32: 'explorer' }
 
-/** Whoever has none here opens the address elsewhere. */
+/** Best effort: without a local browser, the user opens the URL elsewhere. */
 export function openBrowser(url: string, env: Readonly<Record<string, string | undefined>>): void {
   const child = spawn(OPENERS[process.platform] ?? 'xdg-open', [url], { env, stdio: 'ignore', detached: true })
   child.on('error', () => {})

@@ -1,6 +1,6 @@
 /**
- * Where the command is built, it starts here: in the single executable, in the published package, and in a checkout as long as its
- * sources are those that it was built from.
+ * Entry point of the bundled CLI: in the single executable, the published package, and a checkout whose sources have
+ * not changed since the build.
  */
 import { PROGRAM } from '../host/x509/program.ts'
 import type * as main from './main.ts'
@@ -9,14 +9,14 @@ import { codeOf, openPieces, type Piece, type Text } from './pieces.ts'
 const { readFileSync, statSync } = process.getBuiltinModule('node:fs')
 const { getRawAsset, isSea } = process.getBuiltinModule('node:sea')
 
-/** Read by pieces that Node.js itself has loaded, as it does where there is no compiled code. */
+/** Read by bundles that Node.js loaded itself because they have no code cache. */
 export const { href: url } = process.getBuiltinModule('node:url').pathToFileURL(__filename)
 
-/** What a piece was built from, in a checkout. */
+/** The sources of a bundle, recorded in a checkout to detect a stale build. */
 export interface Origin {
-  /** The module that the piece stands for. */
+  /** The bundle's entry module. */
   entry: string
-  /** Paths from the piece's folder, with size and time of the last change. */
+  /** Paths relative to the bundle's directory, with size and mtime. */
   files: [path: string, size: number, changedMs: number][]
 }
 
@@ -26,41 +26,44 @@ function inExecutable(name: Piece): Text {
   try {
     code = asset(codeOf(name))
   } catch {
-    // Made on another platform, it has none.
+    // An executable built on another platform has no code cache.
   }
   return { source: asset(`${name}.cjs`).toString('latin1'), code }
 }
 
 function onDisk(name: Piece): Text | string {
   const path = `${__dirname}/${name}`
-  const instead = IN_CHECKOUT ? outdated(path) : undefined
-  if (instead !== undefined) return instead
+  const sourceEntry = IN_CHECKOUT ? entryIfStale(path) : undefined
+  if (sourceEntry !== undefined) return sourceEntry
   try {
     const code = readFileSync(`${__dirname}/${codeOf(name)}`)
     return { source: readFileSync(`${path}.cjs`).toString('latin1'), code }
   } catch {
-    // Node.js has a place of its own for what it compiles (bin/consul).
+    // No code cache: let Node.js load the file and use its own compile cache (see bin/consul).
     return `${path}.cjs`
   }
 }
 
-/** In a checkout, the sources count. @returns what to load in place of a piece that was built from others */
-function outdated(path: string): string | undefined {
+/**
+ * In a checkout, sources take precedence over a stale bundle.
+ * @returns the entry module to load instead, if any source has changed
+ */
+function entryIfStale(path: string): string | undefined {
   const { entry, files }: Origin = JSON.parse(readFileSync(`${path}.json`, 'utf8'))
-  const isSame = ([file, size, changedMs]: Origin['files'][number]) => {
+  const isUnchanged = ([file, size, changedMs]: Origin['files'][number]) => {
     const now = statSync(`${__dirname}/${file}`, { throwIfNoEntry: false })
     return now?.size === size && now.mtimeMs === changedMs
   }
-  return files.every(isSame) ? undefined : `${__dirname}/${entry}`
+  return files.every(isUnchanged) ? undefined : `${__dirname}/${entry}`
 }
 
-/** Is replaced where the command is built. */
+/** Defined at build time. */
 declare const IN_CHECKOUT: boolean
 
 const load = openPieces(__filename, isSea() ? inExecutable : onDisk, require)
 
 const argv = process.argv.slice(2)
-// Certificates are made in a process of its own, which is again this program.
+// The certificate signer runs as a child process of this same program.
 if (argv[0] === PROGRAM && process.send !== undefined) load('certifier')
 else {
   const { start } = load('commands') as typeof main

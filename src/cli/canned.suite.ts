@@ -1,4 +1,4 @@
-/** What the tests of the command line share: running a command in this process, and an agent that answers as it was told. */
+/** Shared helpers for CLI tests: running a command in-process, and a fake agent with canned responses. */
 import type { IncomingMessage, Server } from 'node:http'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -12,8 +12,8 @@ export interface Ran {
   err: string
 }
 
-/** Runs `consul ARGV` with an environment of its own. */
-export async function run(argv: string[], given: { env?: Io['env']; stdin?: string } = {}): Promise<Ran> {
+/** Runs `consul ARGV` with an isolated environment. */
+export async function run(argv: string[], options: { env?: Io['env']; stdin?: string } = {}): Promise<Ran> {
   const out: Uint8Array[] = []
   let err = ''
   const io: Io = {
@@ -22,8 +22,8 @@ export async function run(argv: string[], given: { env?: Io['env']; stdin?: stri
     err: (line) => {
       err += `${line}\n`
     },
-    stdin: () => Buffer.from(given.stdin ?? ''),
-    env: given.env ?? {},
+    stdin: () => Buffer.from(options.stdin ?? ''),
+    env: options.env ?? {},
   }
   const code = await main(argv, io)
   return { code, out: Buffer.concat(out).toString('latin1'), err }
@@ -37,20 +37,20 @@ export interface Asked {
 }
 
 export interface CannedAgent {
-  /** For CONSUL_HTTP_ADDR. */
+  /** Value for CONSUL_HTTP_ADDR. */
   address: string
   env: Io['env']
-  /** Every request so far. */
+  /** All requests received so far. */
   asked: Asked[]
 }
 
-type Answer = { status?: number; headers?: Record<string, string>; body?: unknown }
+type CannedResponse = { status?: number; headers?: Record<string, string>; body?: unknown }
 
 /**
- * An agent that gives the answers by method and URL; 404 to all else. A body that is neither text nor bytes is sent as JSON. It is closed
- * when the tests of the file have run.
+ * Starts a fake agent that looks up responses by method and URL, and returns 404 otherwise. Bodies other than strings
+ * and bytes are sent as JSON. The server closes after the file's tests.
  */
-export async function cannedAgent(answers: Record<string, Answer>, socket?: string): Promise<CannedAgent> {
+export async function cannedAgent(responses: Record<string, CannedResponse>, socket?: string): Promise<CannedAgent> {
   const asked: Asked[] = []
   const server: Server = createServer((request, response) => {
     let body = ''
@@ -61,10 +61,10 @@ export async function cannedAgent(answers: Record<string, Answer>, socket?: stri
     request.on('end', () => {
       const { method = '', url = '', headers } = request
       asked.push({ method, url, headers, body })
-      const answer = answers[`${method} ${url}`] ?? { status: 404 }
-      response.writeHead(answer.status ?? 200, answer.headers)
-      const plain = typeof answer.body === 'string' || answer.body instanceof Uint8Array
-      response.end(plain ? answer.body : JSON.stringify(answer.body))
+      const canned = responses[`${method} ${url}`] ?? { status: 404 }
+      response.writeHead(canned.status ?? 200, canned.headers)
+      const isRaw = typeof canned.body === 'string' || canned.body instanceof Uint8Array
+      response.end(isRaw ? canned.body : JSON.stringify(canned.body))
     })
   })
   await new Promise<void>((listening) => {

@@ -1,6 +1,6 @@
 /**
- * Programs that commands run for their users: through a shell or not, with this process's output as their own, and told
- * of the signals that this process is told of. Source: Consul's agent/exec, agent/signal_unix.go.
+ * Child processes that commands run for the user, with or without a shell. They inherit this process's output, and
+ * signals are forwarded to them. Source: Consul's agent/exec, agent/signal_unix.go.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { codeOf, wordsOfCode } from '../base/system-words.ts'
@@ -11,34 +11,34 @@ import type { Io } from './command.ts'
 
 export interface Child {
   pid: number
-  /** Resolves when it has ended. */
+  /** Resolves when the process has exited. */
   ended: Promise<{ code: number | null; signal: string | null }>
   kill(signal: NodeJS.Signals): void
 }
 
 export interface ChildOptions {
   args: readonly string[]
-  /** The words make one line for the shell; SHELL may name another than /bin/sh. */
+  /** Joins the arguments into one shell command line. The shell is $SHELL, or /bin/sh. */
   shell: boolean
   env: Io['env']
-  /** What it reads; `inherit` for what this process reads, nothing when not given. */
+  /** Standard input: a string, `inherit` for this process's stdin, or none if omitted. */
   stdin?: string | 'inherit'
-  /** It leads a process group of its own, and signals go to all of that. */
+  /** Runs the child in its own process group, and sends signals to the whole group. */
   group?: boolean
 }
 
-/** Those that mean something to a program, and whose default is not ours to change. */
+/** Signals that are forwarded to the child; this process has no use of its own for them. */
 const FORWARDED = ['SIGHUP', 'SIGUSR2', 'SIGWINCH', 'SIGCONT'] as const
 
-/** Rejects when it cannot be started, in Go's words. */
+/** Rejects with Go's error message if the process cannot be started. */
 export async function startChild({ args, shell, env, stdin, group = false }: ChildOptions): Promise<Child> {
   const line = shell ? [env.SHELL || '/bin/sh', '-c', args.join(' ')] : args
   const [program = '', ...rest] = await withUsualOpenFiles(await inBytes(line, env))
   const input = stdin === undefined || stdin === 'inherit' ? undefined : await childInput(stdin)
-  const read = stdin === 'inherit' ? 'inherit' : stdin === undefined ? 'ignore' : (input?.fd ?? 'pipe')
+  const stdinMode = stdin === 'inherit' ? 'inherit' : stdin === undefined ? 'ignore' : (input?.fd ?? 'pipe')
   const child = spawn(program, rest, {
     env: env as NodeJS.ProcessEnv,
-    stdio: [read, 'inherit', 'inherit'],
+    stdio: [stdinMode, 'inherit', 'inherit'],
     detached: group,
   })
   void input?.close()
@@ -65,7 +65,7 @@ function signalChild(child: ChildProcess, signal: NodeJS.Signals, group: boolean
   try {
     process.kill(group ? -child.pid : child.pid, signal)
   } catch {
-    // It has ended in this moment.
+    // The process has just exited.
   }
 }
 
@@ -73,17 +73,17 @@ function startError(error: Error, program: string): string {
   const code = codeOf(error)
   if (code === 'ENOENT' && !program.includes('/'))
     return `exec: ${JSON.stringify(program)}: executable file not found in $PATH`
-  const why = wordsOfCode(code)
-  return why === undefined ? error.message : `fork/exec ${program}: ${why}`
+  const reason = wordsOfCode(code)
+  return reason === undefined ? error.message : `fork/exec ${program}: ${reason}`
 }
 
-/** How it ended, as Go says it; undefined for well. */
+/** Describes the exit status as Go does; undefined on success. */
 export function childFault({ code, signal }: { code: number | null; signal: string | null }): string | undefined {
-  if (signal !== null) return `signal: ${SIGNAL_WORDS[signal] ?? signal}`
+  if (signal !== null) return `signal: ${SIGNAL_DESCRIPTIONS[signal] ?? signal}`
   return code === 0 ? undefined : `exit status ${code}`
 }
 
-const SIGNAL_WORDS: Record<string, string> = {
+const SIGNAL_DESCRIPTIONS: Record<string, string> = {
   SIGKILL: 'killed',
   SIGTERM: 'terminated',
   SIGINT: 'interrupt',

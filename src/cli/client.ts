@@ -1,4 +1,4 @@
-/** The agent that a command asks, named by its flags and the environment. Every command that asks one goes through here. */
+/** Creates the API client from a command's flags and environment. Used by every command that talks to an agent. */
 import type { Consul } from '../api/index.ts'
 import { messageOf } from '../base/message-of.ts'
 import { type ConnectOptions, connect } from '../client/index.ts'
@@ -6,29 +6,29 @@ import type { Io } from './command.ts'
 import type { HttpFlagValues } from './http-flags.ts'
 
 /**
- * Asks an agent, and says on standard error what went wrong: exit code 1.
- * @param failed what stands before the reason when the agent did not answer as hoped; "" where the reason says all
- * @param unconnected what stands before the reason when it cannot even be asked
+ * Runs `action` with an API client. On failure, prints the error to stderr and returns exit code 1.
+ * @param errorPrefix prefix for errors of `action`; "" for none
+ * @param connectErrorPrefix prefix for errors in creating the client
  */
 export async function withAgent(
   io: Io,
   flags: HttpFlagValues,
-  failed: string,
-  ask: (consul: Consul) => Promise<number>,
-  unconnected = 'Error connecting to Consul agent',
+  errorPrefix: string,
+  action: (consul: Consul) => Promise<number>,
+  connectErrorPrefix = 'Error connecting to Consul agent',
   options: Pick<ConnectOptions, 'keepAlive'> = {},
 ): Promise<number> {
   let consul: Consul
   try {
     consul = agentClient(flags, io, options)
   } catch (error) {
-    io.err(`${unconnected}: ${messageOf(error)}`)
+    io.err(`${connectErrorPrefix}: ${messageOf(error)}`)
     return 1
   }
   try {
-    return await ask(consul)
+    return await action(consul)
   } catch (error) {
-    io.err(failed === '' ? messageOf(error) : `${failed}: ${messageOf(error)}`)
+    io.err(errorPrefix === '' ? messageOf(error) : `${errorPrefix}: ${messageOf(error)}`)
     return 1
   }
 }

@@ -14,7 +14,7 @@ test('columns are as wide as their widest cell, and two spaces apart', () => {
   )
 })
 
-test('cells are trimmed, and empty ones keep their place', () => {
+test('cells are trimmed, and empty cells keep their column', () => {
   assert.equal(
     columnize([
       [' a ', '', ' c '],
@@ -34,7 +34,7 @@ test('width counts characters, not bytes or UTF-16 units', () => {
   )
 })
 
-test('names are filled up to the longest and six spaces', () => {
+test('tabbed pads cells to the widest plus six spaces', () => {
   assert.equal(
     tabbed([
       ['Key', 'a'],
@@ -44,7 +44,7 @@ test('names are filled up to the longest and six spaces', () => {
   )
 })
 
-test('so are further columns', () => {
+test('tabbed aligns every column', () => {
   assert.equal(
     tabbed([
       ['Type', 'Count', 'Size'],

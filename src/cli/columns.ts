@@ -1,11 +1,13 @@
-/** Tables of text, aligned as Consul's two helpers align them: ryanuber/columnize, and Go's text/tabwriter. */
+/**
+ * Text tables, aligned like those of the two libraries that Consul uses: ryanuber/columnize and Go's text/tabwriter.
+ */
 
-/** Between two columns of a table. */
+/** Column separator. */
 const GAP = '  '
 
 /**
- * Rows with a heading, as `members` prints. Cells are trimmed and an empty one stays empty; the last column is not filled
- * up, but a missing last cell leaves the spaces before it.
+ * Formats rows like columnize, as in `members`. Cells are trimmed and may be empty. The last column is not padded, but
+ * an empty last cell leaves trailing spaces.
  */
 export function columnize(rows: readonly (readonly string[])[]): string {
   const widths: number[] = []
@@ -16,18 +18,19 @@ export function columnize(rows: readonly (readonly string[])[]): string {
   }
   return rows
     .map((row) =>
-      row.map((cell, at) => (at === row.length - 1 ? cell.trim() : fill(cell.trim(), widths[at]!))).join(GAP),
+      row.map((cell, at) => (at === row.length - 1 ? cell.trim() : pad(cell.trim(), widths[at]!))).join(GAP),
     )
     .join('\n')
 }
 
-/** Spaces between the columns of `tabbed`, and its narrowest column with them. */
+/** Padding between the columns of `tabbed`, and the minimum column width including it. */
 const TAB_GAP = 6
 const TAB_WIDTH_MIN = 8
 
 /**
- * Names and values, as `kv get -detailed` prints: every cell but the last of a row is filled up to the longest of its
- * column and six spaces. A column ends where a row has no cell for it but the last one, and another may begin below.
+ * Formats rows like tabwriter, as in `kv get -detailed`: each cell except the last of its row is padded to the widest
+ * cell of its column plus six spaces. A row without a padded cell in a column ends that column, and the rows below are
+ * aligned separately.
  */
 export function tabbed(rows: readonly (readonly string[])[], widthMin = TAB_WIDTH_MIN): string {
   const widths: number[][] = rows.map(() => [])
@@ -42,16 +45,16 @@ export function tabbed(rows: readonly (readonly string[])[], widthMin = TAB_WIDT
     }
   }
   return rows
-    .map((row, at) => row.map((cell, column) => (column === row.length - 1 ? cell : fill(cell, widths[at]![column]!))))
+    .map((row, at) => row.map((cell, column) => (column === row.length - 1 ? cell : pad(cell, widths[at]![column]!))))
     .map((cells) => cells.join(''))
     .join('\n')
 }
 
-function fill(text: string, length: number): string {
+function pad(text: string, length: number): string {
   return text + ' '.repeat(length - width(text))
 }
 
-/** Characters as people count them: code points. */
+/** Width in code points. */
 function width(text: string): number {
   return [...text].length
 }

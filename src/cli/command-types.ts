@@ -1,32 +1,35 @@
-/** What a command of the command line is: how it is used, which flags it has, what it does. Types alone. */
+/** Types of CLI commands, their flags and their I/O. */
 import type { FlagSpec } from '../base/go-flags.ts'
 
-/** What a command may touch of the process it runs in. */
+/** A command's access to the process: standard streams and environment. */
 export interface Io {
-  /** Writes the text, and a newline. */
+  /** Writes a line to stdout. */
   out(line: string): void
-  /** Writes the bytes as they are. */
+  /** Writes raw bytes to stdout. */
   outBytes(bytes: Uint8Array): void
   err(line: string): void
-  /** All of standard input. */
+  /** Reads all of stdin. */
   stdin(): Uint8Array
   env: Readonly<Record<string, string | undefined>>
 }
 
-/** A flag, with what its help says of the default: as Go prints it, text in quotes. None when the default is empty. */
+/**
+ * A flag and its default as shown in help: in Go's format, with strings quoted. Omitted if the default is the zero
+ * value.
+ */
 export interface Flag extends FlagSpec {
   readonly initial?: string
 }
 
 export interface Command {
-  /** The line after `Usage: `. */
+  /** The text after `Usage: `. */
   usage: string
-  /** What it does, for `--help`: paragraphs of prose, each a line, an empty line between. Indented lines stay as they are. */
+  /** Description for `--help`: one line per paragraph, separated by empty lines. Indented lines are not wrapped. */
   about: string
   flags: readonly Flag[]
   /**
-   * @param argv what follows the command's name
-   * @param help prints this command's `--help` on standard error, and is the exit code for that
+   * @param argv the arguments after the command name
+   * @param help prints this command's help to stderr and returns the exit code
    * @returns the exit code
    */
   run(io: Io, argv: string[], help: () => Promise<number>): Promise<number>

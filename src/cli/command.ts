@@ -1,6 +1,5 @@
 /**
- * How commands of the command line are made. The few helpers that every command needs, and nothing that takes time to
- * load: help and the HTTP client are loaded when asked for.
+ * Helpers for defining CLI commands. This module must load quickly, so help and the HTTP client are imported on demand.
  */
 import type { ParsedFlags } from '../base/go-flags.ts'
 import type { Command, Flag, Io } from './command-types.ts'
@@ -8,16 +7,16 @@ import type { Command, Flag, Io } from './command-types.ts'
 export type { Command, Flag, Io } from './command-types.ts'
 
 /**
- * A command whose flags are read before it runs. Flags that cannot be read end it with Go's words and exit code 1.
- * Declare the flags `as const`, and the values are typed by them.
+ * Defines a command whose flags are parsed before it runs. A parse error prints Go's message and exits with code 1.
+ * Declare the flags `as const` to get typed values.
  */
 export function command<const Flags extends readonly Flag[]>(spec: {
   usage: string
   about: string
   flags: Flags
-  /** What Consul says before the error once more, after the list of flags. */
+  /** Prefix with which Consul repeats a parse error after the list of flags. */
   unparsed?: string
-  /** @param help prints the command's `--help` on standard error, and is the exit code for that */
+  /** @param help prints the command's help to stderr and returns the exit code */
   run(io: Io, flags: ParsedFlags<Flags>['values'], args: string[], help: () => Promise<number>): Promise<number>
 }): Command {
   return {
@@ -34,11 +33,11 @@ export function command<const Flags extends readonly Flag[]>(spec: {
         const unknown = /^flag provided but not defined: -(.+)$/.exec(parsed.errors[0] ?? '')?.[1]
         if (unknown !== undefined) {
           const { nearestName } = await import('../base/nearest.ts')
-          const meant = nearestName(
+          const suggestion = nearestName(
             unknown,
             spec.flags.map(({ name }) => name),
           )
-          if (meant !== undefined) io.err(`Did you mean -${meant}?`)
+          if (suggestion !== undefined) io.err(`Did you mean -${suggestion}?`)
         }
         if (spec.unparsed !== undefined) for (const error of parsed.errors) io.err(`${spec.unparsed}: ${error}`)
         return 1
@@ -48,17 +47,17 @@ export function command<const Flags extends readonly Flag[]>(spec: {
   }
 }
 
-/** A command that only holds others: it prints its help, on standard error, and fails. */
+/** Defines a command that only groups subcommands: it prints its help to stderr and fails. */
 export function group(usage: string, about: string): Command {
   return { usage, about, flags: [], run: (_io, _argv, help) => help() }
 }
 
 /**
- * A command of Consul's that a later version brings: its help is there, and running it says so.
- * @param why what Proconsul has not got yet, as half a sentence
+ * Defines a Consul command that is not implemented yet: it has help, and fails when run.
+ * @param why the missing feature, as a clause to which " yet" is appended
  */
 export function notBuilt(usage: string, about: string, flags: readonly Flag[], why?: string): Command {
-  // The name is what the usage line says before its first option or argument.
+  // The command name is the part of the usage line before the first option or argument.
   const name = /^consul((?: [a-z][a-z-]*)+)/.exec(usage)?.[1] ?? ''
   return {
     usage,

@@ -1,47 +1,47 @@
 /**
- * The processes below a process: a shell that is ended leaves what it runs behind. Linux tells them under /proc; elsewhere
- * the process itself is all that is known.
+ * Process trees. Killing a shell leaves its children running, so they are signalled too. Descendants are read from
+ * /proc on Linux; on other systems the tree holds only the root.
  */
 import { readFileSync } from 'node:fs'
 
-/** Nobody tells of the end of a process that somebody else has started. */
-const LOOK_MS = 50
+/** Polling interval: there is no exit notification for processes that are not our children. */
+const POLL_INTERVAL_MS = 50
 
 export interface Member {
   pid: number
-  /** When it began, in ticks since the system did: a number may come to name another process. */
+  /** Start time in clock ticks since boot, to detect PID reuse. */
   began: string
 }
 
-/** @param pid first in the answer, then what it has started, and what those have */
+/** Returns the process and its descendants, in breadth-first order. */
 export function familyOf(pid: number): Member[] {
-  const family: Member[] = []
-  for (const waiting = [pid]; waiting.length > 0; ) {
-    const next = waiting.shift()!
-    const began = beganAt(next)
+  const tree: Member[] = []
+  for (const queue = [pid]; queue.length > 0; ) {
+    const next = queue.shift()!
+    const began = startTimeOf(next)
     if (began === undefined && next !== pid) continue
-    family.push({ pid: next, began: began ?? '' })
-    waiting.push(...childrenOf(next))
+    tree.push({ pid: next, began: began ?? '' })
+    queue.push(...childrenOf(next))
   }
-  return family
+  return tree
 }
 
-/** Tells those that are still there. */
-export function signalFamily(family: readonly Member[], signal: NodeJS.Signals): void {
-  for (const { pid, began } of family) {
-    if ((beganAt(pid) ?? '') !== began) continue
+/** Signals the processes that are still running. */
+export function signalFamily(tree: readonly Member[], signal: NodeJS.Signals): void {
+  for (const { pid, began } of tree) {
+    if ((startTimeOf(pid) ?? '') !== began) continue
     try {
       process.kill(pid, signal)
     } catch {
-      // It has ended in this moment, or is another user's.
+      // The process has just exited, or belongs to another user.
     }
   }
 }
 
-/** Resolves when none of them is there any more. */
-export async function allEnded(family: readonly Member[]): Promise<void> {
-  while (family.some(({ pid, began }) => began !== '' && beganAt(pid) === began)) {
-    await new Promise((done) => setTimeout(done, LOOK_MS))
+/** Resolves when all the processes have exited. */
+export async function allEnded(tree: readonly Member[]): Promise<void> {
+  while (tree.some(({ pid, began }) => began !== '' && startTimeOf(pid) === began)) {
+    await new Promise((done) => setTimeout(done, POLL_INTERVAL_MS))
   }
 }
 
@@ -50,8 +50,8 @@ function childrenOf(pid: number): number[] {
   return text === undefined ? [] : (text.match(/\d+/g) ?? []).map(Number)
 }
 
-function beganAt(pid: number): string | undefined {
-  // The name of the program stands in brackets, and may hold anything. State is the first field behind it.
+function startTimeOf(pid: number): string | undefined {
+  // The command name is in parentheses and may contain any character. The state is the first field after it.
   const fields = read(`/proc/${pid}/stat`)
     ?.replace(/^.*\) /s, '')
     .split(' ')

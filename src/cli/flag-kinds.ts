@@ -1,6 +1,6 @@
-/** Flags by kind, in one line each: a shorter way to write the tables of flags, keeping the types that parsing needs. */
+/** Shorthand constructors for flags, which preserve the literal types that parsing needs. */
 
-/** @param initial the default as help shows it, text in quotes */
+/** @param initial the default as shown in help, with strings quoted */
 export function text<const Name extends string>(name: Name, help: string, initial?: string) {
   return { name, kind: 'string', help, initial } as const
 }
@@ -21,17 +21,17 @@ export function duration<const Name extends string>(name: Name, help: string, in
   return { name, kind: 'duration', help, initial } as const
 }
 
-/** May be repeated. */
+/** A repeatable string flag. */
 export function texts<const Name extends string>(name: Name, help: string) {
   return { name, kind: 'strings', help } as const
 }
 
-/** `key=value`, may be repeated. */
+/** A repeatable `key=value` flag. */
 export function pairs<const Name extends string>(name: Name, help: string) {
   return { name, kind: 'pairs', help, valueName: 'value' } as const
 }
 
-/** Text whose help names what it holds. */
+/** A string flag with a custom placeholder in help. */
 export function named<const Name extends string>(name: Name, valueName: string, help: string) {
   return { name, kind: 'string', help, valueName } as const
 }

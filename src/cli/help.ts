@@ -1,7 +1,7 @@
 /**
- * How help looks: the list of commands, the `--help` of one, and the short list of flags that follows a wrong one. The
- * forms are Consul's, because people and scripts look at them; the sentences are the commands' own.
- * Sources of the forms: mitchellh/cli (help.go), Consul's command/flags/usage.go, Go's flag.PrintDefaults.
+ * Formats help: the command list, a command's `--help`, and the flag summary after a parse error. The layout matches
+ * Consul's because users and scripts rely on it. Sources of the layout: mitchellh/cli (help.go), Consul's
+ * command/flags/usage.go, Go's flag.PrintDefaults.
  */
 import { flagValueName } from '../base/go-flags.ts'
 import type { Command, Flag } from './command-types.ts'
@@ -9,16 +9,16 @@ import { HTTP_FLAG_NAMES } from './http-flags.ts'
 
 type Synopses = Readonly<Record<string, { synopsis: string }>>
 
-/** Widest line of an explanation, its indentation included. */
+/** Maximum line width, including indentation. */
 const LINE_MAX = 72
 
-/** What `consul` alone prints. */
+/** Output of `consul` without arguments. */
 export function usage(table: Synopses): string {
   const top = Object.keys(table).filter((name) => !name.includes(' '))
-  return `Usage: consul [--version] [--help] <command> [<args>]\n\nAvailable commands are:\n${aligned(table, top, '')}\n`
+  return `Usage: consul [--version] [--help] <command> [<args>]\n\nAvailable commands are:\n${commandList(table, top, '')}\n`
 }
 
-/** What `--help` prints of a command. */
+/** Output of a command's `--help`. */
 export function commandHelp(name: string, command: Command, table: Synopses): string {
   const about = command.about
     .split('\n')
@@ -28,34 +28,36 @@ export function commandHelp(name: string, command: Command, table: Synopses): st
   const byName = [...command.flags].sort((a, b) => (a.name < b.name ? -1 : 1))
   const http = byName.filter((flag) => HTTP_FLAG_NAMES.has(flag.name) && name !== 'agent')
   const own = byName.filter((flag) => !http.includes(flag))
-  if (http.length > 0) parts.push('HTTP API Options', ...http.map(explained))
-  if (own.length > 0) parts.push('Command Options', ...own.map(explained))
+  if (http.length > 0) parts.push('HTTP API Options', ...http.map(flagHelp))
+  if (own.length > 0) parts.push('Command Options', ...own.map(flagHelp))
   const prefix = `${name} `
-  const below = Object.keys(table).filter((other) => other.startsWith(prefix) && !other.includes(' ', prefix.length))
-  if (below.length > 0) parts.push(`Subcommands:\n${aligned(table, below, prefix)}`)
+  const subcommands = Object.keys(table).filter(
+    (other) => other.startsWith(prefix) && !other.includes(' ', prefix.length),
+  )
+  if (subcommands.length > 0) parts.push(`Subcommands:\n${commandList(table, subcommands, prefix)}`)
   return parts.join('\n\n')
 }
 
-/** What follows the message about a wrong flag. */
+/** Flag summary printed after a parse error. */
 export function flagUsage(flags: readonly Flag[]): string {
   const lines = ['Usage:']
   for (const flag of [...flags].sort((a, b) => (a.name < b.name ? -1 : 1))) {
     const value = flagValueName(flag)
     const head = value === '' ? `  -${flag.name}` : `  -${flag.name} ${value}`
     const initial = flag.initial === undefined ? '' : ` (default ${flag.initial})`
-    // A head of at most four characters (a boolean of one letter) shares its line.
+    // A one-letter boolean flag has its help on the same line.
     const gap = head.length <= 4 ? '\t' : '\n    \t'
     lines.push(`${head}${gap}${flag.help}${initial}`)
   }
   return lines.join('\n')
 }
 
-function explained(flag: Flag): string {
+function flagHelp(flag: Flag): string {
   const value = flagValueName(flag)
   return `  -${flag.name}${value === '' ? '' : `=<${value}>`}\n${wrap(flag.help, 5)}`
 }
 
-function aligned(table: Synopses, names: string[], prefix: string): string {
+function commandList(table: Synopses, names: string[], prefix: string): string {
   const short = names.map((name) => name.slice(prefix.length))
   const width = Math.max(...short.map((name) => name.length))
   return short

@@ -1,74 +1,74 @@
 /**
- * The flags that every command has which talks to an agent, and the environment variables beside them. A flag beats its
- * variable. What is made of them is a client (client.ts).
+ * Flags shared by all commands that talk to an agent. A flag overrides its environment variable. client.ts creates the
+ * API client from them.
  */
 import type { Flag } from './command-types.ts'
 
-/** Where the agent is and who is asking. */
+/** Agent address, TLS settings and credentials. */
 export const CLIENT_FLAGS = [
   {
     name: 'ca-file',
     kind: 'string',
     valueName: 'value',
-    help: 'File with the CA certificates that the agent is trusted by, for HTTPS. CONSUL_CACERT in the environment says the same.',
+    help: 'CA certificate file used to verify the agent over HTTPS. Environment variable: CONSUL_CACERT.',
   },
   {
     name: 'ca-path',
     kind: 'string',
     valueName: 'value',
-    help: 'Directory with CA certificates that the agent is trusted by, for HTTPS. CONSUL_CAPATH in the environment says the same.',
+    help: 'Directory of CA certificates used to verify the agent over HTTPS. Environment variable: CONSUL_CAPATH.',
   },
   {
     name: 'client-cert',
     kind: 'string',
     valueName: 'value',
-    help: "File with this client's certificate, for agents that verify their callers. CONSUL_CLIENT_CERT in the environment says the same.",
+    help: 'Client certificate file, for agents that require mutual TLS. Environment variable: CONSUL_CLIENT_CERT.',
   },
   {
     name: 'client-key',
     kind: 'string',
     valueName: 'value',
-    help: "File with the key of this client's certificate. CONSUL_CLIENT_KEY in the environment says the same.",
+    help: 'Private key file for the client certificate. Environment variable: CONSUL_CLIENT_KEY.',
   },
   {
     name: 'http-addr',
     kind: 'string',
     valueName: 'address',
-    help: 'Where the agent serves HTTP: host and port, with http://, https:// or nothing before them, or unix:// and the path of a socket. CONSUL_HTTP_ADDR in the environment says the same, and CONSUL_HTTP_SSL=true asks for HTTPS. Without either it is http://127.0.0.1:8500.',
+    help: 'HTTP API address of the agent: host:port with an optional http:// or https:// prefix, or unix:// followed by a socket path. Defaults to http://127.0.0.1:8500. Environment variable: CONSUL_HTTP_ADDR. Setting CONSUL_HTTP_SSL=true also enables HTTPS.',
   },
   {
     name: 'tls-server-name',
     kind: 'string',
     valueName: 'value',
-    help: "Name that the agent's certificate is checked for, in place of its host name. CONSUL_TLS_SERVER_NAME in the environment says the same.",
+    help: "Server name to verify the agent's certificate against, instead of the host name in its address. Environment variable: CONSUL_TLS_SERVER_NAME.",
   },
   {
     name: 'token',
     kind: 'string',
     valueName: 'value',
-    help: "ACL token to ask with. CONSUL_HTTP_TOKEN in the environment says the same. Without one, the agent's own token counts.",
+    help: 'ACL token to send with requests. If not set, the agent applies its default token. Environment variable: CONSUL_HTTP_TOKEN.',
   },
   {
     name: 'token-file',
     kind: 'string',
     valueName: 'value',
-    help: 'File that holds the ACL token; it beats -token and CONSUL_HTTP_TOKEN. CONSUL_HTTP_TOKEN_FILE in the environment says the same.',
+    help: 'File to read the ACL token from. Takes precedence over -token and CONSUL_HTTP_TOKEN. Environment variable: CONSUL_HTTP_TOKEN_FILE.',
   },
 ] as const satisfies readonly Flag[]
 
-/** Which servers shall answer. */
+/** Datacenter and consistency mode. */
 export const SERVER_FLAGS = [
   {
     name: 'datacenter',
     kind: 'string',
     valueName: 'value',
-    help: "Datacenter to ask. Without it, the asked agent's own.",
+    help: "Datacenter to send the request to. Defaults to the agent's datacenter.",
   },
   {
     name: 'stale',
     kind: 'bool',
     numbers: 'strconv',
-    help: 'Any server may answer a read, not the leader alone: sooner, and perhaps from a moment ago. Writes do not heed it.',
+    help: 'Let any server serve reads, not only the leader. This is faster, but the result may be out of date. Writes ignore this flag.',
   },
 ] as const satisfies readonly Flag[]
 
@@ -76,17 +76,17 @@ export const NAMESPACE_FLAG = {
   name: 'namespace',
   kind: 'string',
   valueName: 'default',
-  help: 'Namespace to ask. Namespaces are a feature of Consul Enterprise, and agents without it refuse one. CONSUL_NAMESPACE in the environment says the same.',
+  help: 'Namespace of the request. Only Consul Enterprise has namespaces; other agents reject it. Environment variable: CONSUL_NAMESPACE.',
 } as const satisfies Flag
 
 export const PARTITION_FLAG = {
   name: 'partition',
   kind: 'string',
   valueName: 'value',
-  help: 'Admin partition to ask. Partitions are a feature of Consul Enterprise, and agents without it refuse one. CONSUL_PARTITION in the environment says the same.',
+  help: 'Admin partition of the request. Only Consul Enterprise has partitions; other agents reject it. Environment variable: CONSUL_PARTITION.',
 } as const satisfies Flag
 
-/** Agent, servers, namespace and partition together. */
+/** Client, server, namespace and partition flags. */
 export const ALL_HTTP_FLAGS = [...CLIENT_FLAGS, ...SERVER_FLAGS, NAMESPACE_FLAG, PARTITION_FLAG] as const
 
 /** Flags that help lists under "HTTP API Options". */
@@ -94,7 +94,7 @@ export const HTTP_FLAG_NAMES: ReadonlySet<string> = new Set(
   [...CLIENT_FLAGS, ...SERVER_FLAGS].map((flag): string => flag.name),
 )
 
-/** What of these flags was given. A command without server flags has the fewer. */
+/** Parsed values of these flags. Not every command defines all of them. */
 export interface HttpFlagValues {
   'ca-file'?: string
   'ca-path'?: string

@@ -1,11 +1,11 @@
-/** What commands read besides flags: values given as text, as `@file`, or as `-` for standard input. */
+/** Reads command input given as a literal, as `@file`, or as `-` for stdin. */
 import { readFileSync } from 'node:fs'
 import { messageOf } from '../base/message-of.ts'
 import { codeOf, openError, wordsOfCode } from '../base/system-words.ts'
 import { bytesFromText } from '../base/text.ts'
 import type { Io } from './command.ts'
 
-/** A file that a command was given cannot be read. */
+/** An input file or stdin could not be read. */
 export class InputError extends Error {
   override name = 'InputError'
 }
@@ -17,21 +17,27 @@ export function readArgument(text: string, io: Io): Uint8Array<ArrayBuffer> {
   return readFileBytes(text.slice(1), 'Failed to read file')
 }
 
-/** @param failed stands before the reason. @throws InputError */
-export function readFileBytes(path: string, failed: string): Uint8Array<ArrayBuffer> {
+/**
+ * @param errorPrefix prefix of the error message
+ * @throws InputError
+ */
+export function readFileBytes(path: string, errorPrefix: string): Uint8Array<ArrayBuffer> {
   try {
     return Uint8Array.from(readFileSync(Buffer.from(bytesFromText(path))))
   } catch (error) {
-    throw new InputError(`${failed}: ${openError(error, path)}`, { cause: error })
+    throw new InputError(`${errorPrefix}: ${openError(error, path)}`, { cause: error })
   }
 }
 
-/** All of standard input. @throws InputError */
+/**
+ * Reads all of stdin.
+ * @throws InputError
+ */
 export function readStdin(io: Io): Uint8Array<ArrayBuffer> {
   try {
     return Uint8Array.from(io.stdin())
   } catch (error) {
-    const why = wordsOfCode(codeOf(error)) ?? messageOf(error)
-    throw new InputError(`Failed to read stdin: read /dev/stdin: ${why}`, { cause: error })
+    const reason = wordsOfCode(codeOf(error)) ?? messageOf(error)
+    throw new InputError(`Failed to read stdin: read /dev/stdin: ${reason}`, { cause: error })
   }
 }

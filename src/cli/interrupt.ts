@@ -1,20 +1,20 @@
-/** Work that clears away what it began when somebody ends the command. */
+/** Lets a command clean up when it is interrupted by a signal. */
 
-const ENDS = ['SIGINT', 'SIGTERM'] as const
+const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
-/** @param work is told by the signal that it shall end, and has the time that it needs for that */
+/** Runs `work` with a signal that aborts on SIGINT or SIGTERM, and waits for it to finish. */
 export async function interruptible<T>(
   work: (signal: AbortSignal) => Promise<T>,
-  also: readonly NodeJS.Signals[] = [],
+  extraSignals: readonly NodeJS.Signals[] = [],
 ): Promise<T> {
   const stop = new AbortController()
-  const end = () => stop.abort()
-  const names = [...ENDS, ...also]
-  for (const name of names) process.on(name, end)
+  const abort = () => stop.abort()
+  const names = [...STOP_SIGNALS, ...extraSignals]
+  for (const name of names) process.on(name, abort)
   try {
     return await work(stop.signal)
   } finally {
-    for (const name of names) process.off(name, end)
+    for (const name of names) process.off(name, abort)
   }
 }
 

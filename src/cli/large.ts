@@ -1,6 +1,6 @@
 /**
- * The commands that need much: the agent's configuration, its state, its archives, or what makes certificates. Where the command is
- * built, these are a script of their own, so that the others start without reading it (scripts/command.ts).
+ * Commands with large dependencies: agent configuration, state store, archives or certificate generation. They are
+ * bundled separately so that other commands start without loading them (scripts/command.ts).
  */
 export const agent = () => import('./commands/agent.ts')
 export const debug = () => import('./commands/debug.ts')

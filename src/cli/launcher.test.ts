@@ -1,4 +1,7 @@
-/** `bin/consul` as a process: found from anywhere, on the right Node.js, with signals and exit codes as if it were not there. */
+/**
+ * Tests of the `bin/consul` launcher: locating the package, choosing Node.js, and passing through signals and exit
+ * codes.
+ */
 import assert from 'node:assert/strict'
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import {
@@ -21,8 +24,8 @@ const BIN = join(ROOT, 'bin/consul')
 const work = realpathSync(mkdtempSync(join(tmpdir(), 'proconsul-bin-')))
 after(() => rmSync(work, { recursive: true }))
 mkdirSync(join(work, 'cache'))
-/** Far beyond what a run takes: one that hangs fails its test, and not the whole run of tests. */
-const HANGS_MS = 60_000
+/** Generous timeout, so that a hanging process fails its test instead of blocking the test run. */
+const TIMEOUT_MS = 60_000
 const VERSION = /^Consul v1\.16\.4\n/
 
 function run(path: string, argv: string[], options: { cwd?: string; env?: NodeJS.ProcessEnv; input?: string } = {}) {
@@ -30,20 +33,20 @@ function run(path: string, argv: string[], options: { cwd?: string; env?: NodeJS
   const { status, stdout, stderr } = spawnSync(path, argv, {
     cwd: work,
     encoding: 'utf8',
-    timeout: HANGS_MS,
+    timeout: TIMEOUT_MS,
     ...options,
     env,
   })
   return { code: status, out: stdout, err: stderr }
 }
 
-suite('found', () => {
+suite('locates the package', () => {
   test('from another directory', () => {
     const { code, out, err } = run(BIN, ['version'])
     assert.deepEqual([code, err], [0, ''])
     assert.match(out, VERSION)
   })
-  test('through symbolic links: absolute, relative, one to another', () => {
+  test('through absolute, relative and chained symbolic links', () => {
     const absolute = join(work, 'absolute')
     symlinkSync(BIN, absolute)
     mkdirSync(join(work, 'links'))
@@ -53,7 +56,7 @@ suite('found', () => {
     symlinkSync('links/relative', chain)
     for (const path of [absolute, relatively, chain]) assert.match(run(path, ['version']).out, VERSION)
   })
-  test('through a link to its folder', () => {
+  test('through a symbolic link to its directory', () => {
     symlinkSync(join(ROOT, 'bin'), join(work, 'folder'))
     assert.match(run(join(work, 'folder/consul'), ['version']).out, VERSION)
   })
@@ -71,7 +74,7 @@ suite('found', () => {
   })
 })
 
-/** A package as npm lays it out: the launcher, built JavaScript that tells how it runs, and a Node.js. */
+/** Creates a package in npm's layout: the launcher, a stub bundle that prints how it was run, and a Node.js binary. */
 function published(name: string, nodeAt: string | null): string {
   const base = join(work, name)
   const root = join(base, 'lib/node_modules/proconsul')
@@ -88,7 +91,7 @@ function published(name: string, nodeAt: string | null): string {
   if (nodeAt !== null) {
     const node = join(base, nodeAt, `node_modules/node-${process.platform}-${process.arch}/bin`)
     mkdirSync(node, { recursive: true })
-    // A copy of the name alone: Node.js tells where it was started, through the link.
+    // A wrapper script stands in for the Node.js binary.
     writeFileSync(join(node, 'node'), `#!/bin/sh\nexec '${process.execPath}' "$@"\n`, { mode: 0o755 })
   }
   mkdirSync(join(base, 'bin'))
@@ -109,14 +112,14 @@ suite('the published package', () => {
       assert.deepEqual(JSON.parse(out).argv, ['a b', '', '-x=*', '--'])
     })
   }
-  test('takes a Node.js from the PATH when there is no other', () => {
+  test('falls back to Node.js on the PATH', () => {
     const path = join(work, 'path-node')
     mkdirSync(path)
     symlinkSync(process.execPath, join(path, 'node'))
     const { code } = run(published('on-path', null), [], { env: { PATH: `${path}:/usr/bin:/bin` } })
     assert.equal(code, 7)
   })
-  test('says what to do when there is none, or an old one', () => {
+  test('prints instructions if Node.js is missing or too old', () => {
     const old = join(work, 'old-node')
     mkdirSync(old)
     writeFileSync(join(old, 'node'), '#!/bin/sh\nexit 1\n', { mode: 0o755 })
@@ -132,8 +135,8 @@ suite('the published package', () => {
   })
 })
 
-const NO_CHROOT = (process.platform !== 'linux' || process.getuid?.() !== 0) && 'only root may change the root folder'
-test('says which libraries a small system lacks', { skip: NO_CHROOT }, () => {
+const NO_CHROOT = (process.platform !== 'linux' || process.getuid?.() !== 0) && 'chroot requires root on Linux'
+test('names the libraries that a minimal system lacks', { skip: NO_CHROOT }, () => {
   const root = join(work, 'small')
   const place = (path: string, to = path) => {
     mkdirSync(join(root, dirname(to)), { recursive: true })
@@ -153,14 +156,14 @@ test('says which libraries a small system lacks', { skip: NO_CHROOT }, () => {
   assert.match(err, /^consul: .* glibc 2\.28 .* libatomic.*\n$/)
 })
 
-suite('the cache of compiled code', () => {
-  test('is filled, in the folder of the user', () => {
+suite('the compile cache', () => {
+  test("is written to the user's cache directory", () => {
     const cache = join(work, 'own-cache')
     mkdirSync(cache)
     assert.equal(run(BIN, ['version'], { env: { XDG_CACHE_HOME: cache } }).code, 0)
     assert.ok(readdirSync(join(cache, 'proconsul')).length > 0)
   })
-  test('is done without when it cannot be written, and when the user has no folder', () => {
+  test('is skipped if it is not writable or the user has no home directory', () => {
     const file = join(work, 'a-file')
     writeFileSync(file, '')
     for (const env of [
@@ -173,7 +176,7 @@ suite('the cache of compiled code', () => {
       assert.match(out, VERSION)
     }
   })
-  test("is the user's own when there is one", () => {
+  test('uses NODE_COMPILE_CACHE if it is set', () => {
     const own = join(work, 'node-cache')
     const none = join(work, 'unused')
     mkdirSync(none)
@@ -184,7 +187,7 @@ suite('the cache of compiled code', () => {
 })
 
 suite('the process', () => {
-  test('has the exit codes and the streams of the command', () => {
+  test('passes through exit codes and output streams', () => {
     assert.equal(run(BIN, []).code, 127)
     const { code, out, err } = run(BIN, ['kv', 'get'])
     assert.deepEqual([code, out, err], [1, '', 'Error! Missing KEY argument\n'])
@@ -194,18 +197,18 @@ suite('the process', () => {
     assert.equal(code, 1)
     assert.match(err, /^Cannot unmarshal data: /)
   })
-  test('does not take closed standard input for one that says nothing', () => {
+  test('does not treat closed standard input as empty', () => {
     for (const command of ['kv put k -', 'kv import -', 'config write -', 'exec -']) {
       const { code, out, err } = run('sh', ['-c', `exec '${BIN}' ${command} <&-`])
       assert.deepEqual([code, out], [1, ''])
       assert.match(err, /Failed to read stdin: read \/dev\/stdin: bad file descriptor\n$/)
     }
   })
-  test('is not upset by a reader that goes away', () => {
+  test('exits normally if standard output is closed', () => {
     const { err } = run('sh', ['-c', `{ '${BIN}' --help; echo $? >&2; } | :; { '${BIN}' --help; echo $? >&2; } >&-`])
     assert.equal(err, '0\n0\n')
   })
-  test('is the one that was started: signals reach it', async () => {
+  test("keeps the launcher's PID, so signals reach it", async () => {
     const bin = published('signals', 'lib')
     writeFileSync(
       join(bin, '../../lib/node_modules/proconsul/dist/cli/consul.cjs'),

@@ -1,8 +1,7 @@
 /**
- * Locks and semaphores for commands. They differ from those of src/api/lock.ts in what their users see: each failure names
- * the step that failed, in the words of Consul's client; a signal ends a wait without an error; and what nobody uses any more
- * is cleared away. What is stored, and its meaning, is the same (api/lock-format.ts). Source: Consul's api/lock.go,
- * semaphore.go.
+ * Locks and semaphores for CLI commands. Unlike those in src/api/lock.ts, errors name the failed step with the messages
+ * of Consul's Go client, an abort ends a wait without an error, and unused keys can be removed. The stored format is
+ * the same (api/lock-format.ts). Source: Consul's api/lock.go, semaphore.go.
  */
 
 import { holdSession } from '../api/held-session.ts'
@@ -22,42 +21,45 @@ export class LockError extends Error {
   override name = 'LockError'
 }
 
-/** The key is used for something else. */
+/** The key exists but is not a lock of this type. */
 export class LockConflict extends LockError {}
 
-/** Somebody else has it, so it cannot be cleared away. */
+/** The lock cannot be destroyed because it is held. */
 export class InUseError extends LockError {}
 
 export interface LockWish {
   /** A key for a lock, a prefix for a semaphore. */
   path: string
-  /** How many may hold it at once; more than one makes a semaphore. */
+  /** Maximum number of holders; more than one makes it a semaphore. */
   limit: number
   sessionName: string
-  /** Give up after so long, 0 being one try; undefined: never. */
+  /** Acquisition timeout. 0 tries once; undefined waits forever. */
   timeoutMs: number | undefined
-  /** How many errors in a row are overlooked while it is held, one a second. */
+  /** Number of consecutive errors tolerated while the lock is held, with one retry per second. */
   monitorRetries: number
-  /** What the lock's key, or the contender's, shall hold. */
+  /** Value of the lock key or the contender key. */
   value?: string | Uint8Array<ArrayBuffer>
 }
 
 export interface Held {
   session: string
-  /** Aborted when it is lost or released. */
+  /** Aborted when the lock is lost or released. */
   lost: AbortSignal
   /** Throws `LockError`. */
   release(): Promise<void>
 }
 
 export interface Lock {
-  /** @returns null when the time was up or the signal aborted. Throws `LockError`. */
+  /**
+   * @returns null on timeout or abort
+   * @throws LockError
+   */
   acquire(signal: AbortSignal): Promise<Held | null>
-  /** Clears away what nobody uses any more. Throws `InUseError`, `LockError`. */
+  /** Deletes the lock key if nobody holds it. Throws `InUseError` or `LockError`. */
   destroy(): Promise<void>
 }
 
-/** What of a client is needed. */
+/** The parts of the API client that locks use. */
 export interface Store {
   kv: KV
   session: Sessions
@@ -65,16 +67,16 @@ export interface Store {
 
 const SESSION_TTL = '15s'
 const WAIT_MS = 15_000
-/** A lock whose holder went away is withheld for a while: then it is asked for again so often. */
+/** Retry interval while a lock delay is in effect. */
 const RETRY_MS = 5_000
 const MONITOR_RETRY_MS = 1_000
 
-/** @param semaphore also when one alone may hold it */
-export function makeLock(store: Store, wish: LockWish, semaphore = wish.limit > 1): Lock {
-  return !semaphore ? makeMutex(store, wish) : makeSemaphore(store, wish)
+/** @param semaphore use a semaphore even if the limit is 1 */
+export function makeLock(store: Store, options: LockWish, semaphore = options.limit > 1): Lock {
+  return !semaphore ? makeMutex(store, options) : makeSemaphore(store, options)
 }
 
-/** Path segments in one, as Go's `path.Join` cleans them. */
+/** Joins and cleans path segments like Go's `path.Join`. */
 export function joinPath(...parts: string[]): string {
   const out: string[] = []
   for (const part of parts.join('/').split('/')) {
@@ -84,26 +86,27 @@ export function joinPath(...parts: string[]): string {
   return out.join('/')
 }
 
-function makeMutex({ kv, session }: Store, wish: LockWish): Lock {
-  const { path, value: content = '' } = wish
+function makeMutex({ kv, session }: Store, options: LockWish): Lock {
+  const { path, value: content = '' } = options
 
-  /** @returns true once the session holds the key, false when the time is up */
+  /** @returns true once the session holds the key, false on timeout */
   async function take(id: string, signal: AbortSignal): Promise<boolean> {
-    const until = deadline(wish)
+    const nextWaitMs = deadline(options)
     for (let index = 0; !signal.aborted; ) {
-      const waitMs = until()
+      const waitMs = nextWaitMs()
       if (waitMs <= 0) return false
-      const { value, meta } = await said('failed to read lock', kv.get(path, { index, waitMs, signal }))
+      const { value, meta } = await withContext('failed to read lock', kv.get(path, { index, waitMs, signal }))
       if (value !== null && value.Flags !== LOCK_FLAGS) throw new LockConflict('Existing key does not match lock use')
       if (value?.Session === id) return true
       if (value?.Session) {
         index = meta.index
         continue
       }
-      if (await said('failed to acquire lock', kv.put(path, content, { flags: LOCK_FLAGS, acquire: id }))) return true
+      if (await withContext('failed to acquire lock', kv.put(path, content, { flags: LOCK_FLAGS, acquire: id })))
+        return true
       const now = await kv.get(path)
       index = now.value?.Session ? now.meta.index : 0
-      if (index === 0) await pause(RETRY_MS, signal)
+      if (index === 0) await sleep(RETRY_MS, signal)
     }
     return false
   }
@@ -111,30 +114,30 @@ function makeMutex({ kv, session }: Store, wish: LockWish): Lock {
   return {
     acquire: (signal) =>
       withSession(
-        { session, wish, behavior: 'release', signal, take },
+        { session, wish: options, behavior: 'release', signal, take },
         {
           holds: async (id, read) => {
             const { value, meta } = await kv.get(path, read)
             return value?.Session === id ? meta.index : undefined
           },
           async release(id) {
-            await said('failed to release lock', kv.put(path, content, { flags: LOCK_FLAGS, release: id }))
+            await withContext('failed to release lock', kv.put(path, content, { flags: LOCK_FLAGS, release: id }))
           },
         },
       ),
     async destroy() {
-      const { value } = await said('failed to read lock', kv.get(path))
+      const { value } = await withContext('failed to read lock', kv.get(path))
       if (value === null) return
       if (value.Flags !== LOCK_FLAGS) throw new LockConflict('Existing key does not match lock use')
       if (value.Session) throw new InUseError('Lock in use')
-      const gone = await said('failed to remove lock', kv.delete(path, { cas: value.ModifyIndex }))
-      if (!gone) throw new InUseError('Lock in use')
+      const deleted = await withContext('failed to remove lock', kv.delete(path, { cas: value.ModifyIndex }))
+      if (!deleted) throw new InUseError('Lock in use')
     },
   }
 }
 
-function makeSemaphore({ kv, session }: Store, wish: LockWish): Lock {
-  const { path: prefix, limit } = wish
+function makeSemaphore({ kv, session }: Store, options: LockWish): Lock {
+  const { path: prefix, limit } = options
   const key = joinPath(prefix, LOCK_KEY)
   const contender = (id: string) => joinPath(prefix, id)
   const find = (pairs: KVPair[]) => pairs.find((pair) => pair.Key === key)
@@ -142,20 +145,23 @@ function makeSemaphore({ kv, session }: Store, wish: LockWish): Lock {
   const alive = (list: KVPair | undefined, pairs: KVPair[]) => livingSlots(decodeHolders(list, limit), pairs)
   const write = (lock: Slots, list: KVPair | undefined) => {
     const options = { flags: SEMAPHORE_FLAGS, cas: list?.ModifyIndex ?? 0 }
-    return said('failed to update lock', kv.put(key, encodeSlots(lock), options))
+    return withContext('failed to update lock', kv.put(key, encodeSlots(lock), options))
   }
 
   async function take(id: string, signal: AbortSignal): Promise<boolean> {
-    const made = await said(
+    const created = await withContext(
       'failed to make contender entry',
-      kv.put(contender(id), wish.value ?? '', { flags: SEMAPHORE_FLAGS, acquire: id }),
+      kv.put(contender(id), options.value ?? '', { flags: SEMAPHORE_FLAGS, acquire: id }),
     )
-    if (!made) throw new LockError('failed to make contender entry: <nil>')
-    const until = deadline(wish)
+    if (!created) throw new LockError('failed to make contender entry: <nil>')
+    const nextWaitMs = deadline(options)
     for (let index = 0; !signal.aborted; ) {
-      const waitMs = until()
+      const waitMs = nextWaitMs()
       if (waitMs <= 0) return false
-      const { value: pairs, meta } = await said('failed to read prefix', kv.list(prefix, { index, waitMs, signal }))
+      const { value: pairs, meta } = await withContext(
+        'failed to read prefix',
+        kv.list(prefix, { index, waitMs, signal }),
+      )
       const list = find(pairs)
       if (list !== undefined && list.Flags !== SEMAPHORE_FLAGS) {
         throw new LockConflict('Existing key does not match semaphore use')
@@ -174,7 +180,7 @@ function makeSemaphore({ kv, session }: Store, wish: LockWish): Lock {
   return {
     acquire: (signal) =>
       withSession(
-        { session, wish, behavior: 'delete', signal, take },
+        { session, wish: options, behavior: 'delete', signal, take },
         {
           holds: async (id, read) => {
             const { value: pairs, meta } = await kv.list(prefix, read)
@@ -193,13 +199,13 @@ function makeSemaphore({ kv, session }: Store, wish: LockWish): Lock {
         },
       ),
     async destroy() {
-      const { value: pairs } = await said('failed to read prefix', kv.list(prefix))
+      const { value: pairs } = await withContext('failed to read prefix', kv.list(prefix))
       const list = find(pairs)
       if (list === undefined) return
       if (list.Flags !== SEMAPHORE_FLAGS) throw new LockConflict('Existing key does not match semaphore use')
       if (Object.keys(alive(list, pairs).Holders).length > 0) throw new InUseError('Semaphore in use')
-      const gone = await said('failed to remove semaphore', kv.delete(key, { cas: list.ModifyIndex }))
-      if (!gone) throw new InUseError('Semaphore in use')
+      const deleted = await withContext('failed to remove semaphore', kv.delete(key, { cas: list.ModifyIndex }))
+      if (!deleted) throw new InUseError('Semaphore in use')
     },
   }
 }
@@ -212,7 +218,7 @@ function decodeHolders(list: KVPair | undefined, limit: number): Slots {
   }
 }
 
-interface Taking {
+interface Acquisition {
   session: Sessions
   wish: LockWish
   behavior: 'release' | 'delete'
@@ -220,18 +226,21 @@ interface Taking {
   take(id: string, signal: AbortSignal): Promise<boolean>
 }
 
-interface Holding {
-  /** The index to wait from while the session holds it, else undefined. */
+interface LockOperations {
+  /** Returns the index for the next blocking query if the session still holds the lock, otherwise undefined. */
   holds(id: string, read: { index: number; consistent: true; signal: AbortSignal }): Promise<number | undefined>
   release(id: string): Promise<void>
 }
 
-/** A session is kept alive from before the attempt until what it took is released; then it goes. */
-async function withSession({ session, wish, behavior, signal, take }: Taking, holding: Holding): Promise<Held | null> {
-  const request = { Name: wish.sessionName, TTL: SESSION_TTL, Behavior: behavior }
-  const own = await said('failed to create session', holdSession(session, request))
-  const { id } = own
-  const end = () => own.release().catch(() => {})
+/** Creates a session and renews it until acquisition fails or the lock is released, then destroys it. */
+async function withSession(
+  { session, wish: options, behavior, signal, take }: Acquisition,
+  operations: LockOperations,
+): Promise<Held | null> {
+  const request = { Name: options.sessionName, TTL: SESSION_TTL, Behavior: behavior }
+  const heldSession = await withContext('failed to create session', holdSession(session, request))
+  const { id } = heldSession
+  const end = () => heldSession.release().catch(() => {})
   let held = false
   try {
     held = await take(id, signal)
@@ -243,15 +252,15 @@ async function withSession({ session, wish, behavior, signal, take }: Taking, ho
   if (!held) return null
   const lost = new AbortController()
   const lose = () => lost.abort()
-  if (own.lost.aborted) lose()
-  own.lost.addEventListener('abort', lose)
-  void watchHeld(id, wish.monitorRetries, own.lost, holding).then(lose)
+  if (heldSession.lost.aborted) lose()
+  heldSession.lost.addEventListener('abort', lose)
+  void monitorLock(id, options.monitorRetries, heldSession.lost, operations).then(lose)
   return {
     session: id,
     lost: lost.signal,
     async release() {
       try {
-        await holding.release(id)
+        await operations.release(id)
       } finally {
         await end()
       }
@@ -259,25 +268,28 @@ async function withSession({ session, wish, behavior, signal, take }: Taking, ho
   }
 }
 
-async function watchHeld(id: string, retries: number, over: AbortSignal, { holds }: Holding): Promise<void> {
-  let left = retries
-  for (let index = 0; !over.aborted; ) {
+async function monitorLock(id: string, retries: number, signal: AbortSignal, { holds }: LockOperations): Promise<void> {
+  let retriesLeft = retries
+  for (let index = 0; !signal.aborted; ) {
     try {
-      const next = await holds(id, { index, consistent: true, signal: over })
+      const next = await holds(id, { index, consistent: true, signal })
       if (next === undefined) return
       index = next
-      left = retries
+      retriesLeft = retries
     } catch (error) {
-      const mayPass = !(error instanceof ApiError) || error.status === 500
-      if (left <= 0 || !mayPass) return
-      left -= 1
+      const isRetryable = !(error instanceof ApiError) || error.status === 500
+      if (retriesLeft <= 0 || !isRetryable) return
+      retriesLeft -= 1
       index = 0
-      await pause(MONITOR_RETRY_MS, over)
+      await sleep(MONITOR_RETRY_MS, signal)
     }
   }
 }
 
-/** How long the next read may wait; 0 or less when the time is up. The first one is always tried. */
+/**
+ * Returns a function that gives the wait time of the next read, or 0 or less after the timeout. The first read is
+ * always made.
+ */
 function deadline({ timeoutMs }: LockWish): () => number {
   const start = performance.now()
   let tries = 0
@@ -288,7 +300,7 @@ function deadline({ timeoutMs }: LockWish): () => number {
   }
 }
 
-async function said<T>(what: string, work: Promise<T>): Promise<T> {
+async function withContext<T>(what: string, work: Promise<T>): Promise<T> {
   try {
     return await work
   } catch (error) {
@@ -296,7 +308,7 @@ async function said<T>(what: string, work: Promise<T>): Promise<T> {
   }
 }
 
-function pause(ms: number, signal: AbortSignal): Promise<void> {
+function sleep(ms: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const end = () => {
       clearTimeout(timer)

@@ -1,4 +1,4 @@
-/** Which command the arguments name, and what is printed where when it is none, or help. */
+/** Command resolution, help and version output, and the streams they are printed to. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { run } from './canned.suite.ts'
@@ -8,8 +8,8 @@ import { TABLE } from './table.ts'
 
 const NAMES = Object.keys(TABLE)
 const USAGE = 'Usage: consul [--version] [--help] <command> [<args>]\n\nAvailable commands are:\n'
-const NOT_BUILT = /^"consul ([a-z -]+)" is not available in this version of Proconsul(?:: .+ yet)?\.\n$/
-/** Commands that only hold others. */
+const NOT_IMPLEMENTED = /^"consul ([a-z -]+)" is not available in this version of Proconsul(?:: .+ yet)?\.\n$/
+/** Whether the command only groups subcommands. */
 const isGroup = (name: string) => NAMES.some((other) => other.startsWith(`${name} `)) && name !== 'connect envoy'
 
 async function commandOf(name: string): Promise<Command> {
@@ -17,7 +17,7 @@ async function commandOf(name: string): Promise<Command> {
   return commands[name]!
 }
 
-suite('arguments are taken apart', () => {
+suite('argument parsing', () => {
   const cases: [string, string[], ReturnType<typeof takeApart>][] = [
     ['nothing', [], { name: '', argv: [], help: false, version: false, flagsFirst: false }],
     [
@@ -41,7 +41,7 @@ suite('arguments are taken apart', () => {
       { name: 'members', argv: [], help: true, version: false, flagsFirst: false },
     ],
     [
-      'help far behind it',
+      'help after the arguments',
       ['kv', 'put', 'a', '-h'],
       { name: 'kv put', argv: ['a', '-h'], help: true, version: false, flagsFirst: false },
     ],
@@ -51,12 +51,12 @@ suite('arguments are taken apart', () => {
       { name: 'kv put', argv: ['--', '-h'], help: false, version: false, flagsFirst: false },
     ],
     [
-      'a version flag counts before a command alone',
+      'a version flag counts only before the command',
       ['kv', 'get', '-v'],
       { name: 'kv get', argv: ['-v'], help: false, version: false, flagsFirst: false },
     ],
     [
-      'two words in one are no name',
+      'an argument with a space is not a command name',
       ['kv get'],
       { name: '', argv: [], help: false, version: false, flagsFirst: false },
     ],
@@ -66,7 +66,7 @@ suite('arguments are taken apart', () => {
 })
 
 suite('usage', () => {
-  test('without arguments it is an error, exit code 127', async () => {
+  test('fails with exit code 127 without arguments', async () => {
     const { code, out, err } = await run([])
     assert.equal(code, 127)
     assert.equal(out, '')
@@ -85,7 +85,7 @@ suite('usage', () => {
     assert.deepEqual(listed, expected.split(' '))
   })
   for (const flag of ['-h', '-help', '--help']) {
-    test(`${flag} is no error`, async () => {
+    test(`${flag} exits with 0`, async () => {
       const { code, out, err } = await run([flag])
       assert.equal(code, 0)
       assert.ok(out.startsWith(USAGE))
@@ -100,7 +100,7 @@ suite('usage', () => {
       assert.ok(err.startsWith(USAGE))
     })
   }
-  test('flags before the command are refused, with the help of the command', async () => {
+  test("flags before the command are rejected with the command's help", async () => {
     const { code, out, err } = await run(['-http-addr=x', 'members'])
     assert.equal(code, 1)
     assert.equal(out, '')
@@ -120,20 +120,20 @@ suite('every command', () => {
       for (const flag of command.flags) {
         assert.match(out, new RegExp(`^ {2}-${flag.name}(=<.+>)?$`, 'm'))
       }
-      assert.equal(new Set(command.flags.map((flag) => flag.name)).size, command.flags.length, 'a flag stands twice')
+      assert.equal(new Set(command.flags.map((flag) => flag.name)).size, command.flags.length, 'duplicate flag')
     })
-    test(`consul ${name} with a wrong flag`, async () => {
+    test(`consul ${name} with an unknown flag`, async () => {
       const { code, out, err } = await run([...words, '-bogus-flag'])
       assert.equal(code, 1)
       assert.equal(out, '')
       if (isGroup(name)) assert.ok(err.startsWith(`Usage: consul ${name}`))
-      else if (NOT_BUILT.test(err)) assert.equal(NOT_BUILT.exec(err)?.[1], name)
-      // What has gone says so, whatever it is asked.
+      else if (NOT_IMPLEMENTED.test(err)) assert.equal(NOT_IMPLEMENTED.exec(err)?.[1], name)
+      // A removed command prints the same notice for any arguments.
       else if (name === 'acl translate-rules') assert.match(err, /are gone since Consul 1\.11/)
       else assert.match(err, /^flag provided but not defined: -bogus-flag\nUsage:\n/)
     })
   }
-  test('a group lists what it holds, aligned', async () => {
+  test('a group lists its subcommands, aligned', async () => {
     const { code, out, err } = await run(['kv'])
     assert.equal(code, 1)
     assert.equal(out, '')
@@ -148,12 +148,12 @@ suite('every command', () => {
     ]
     assert.ok(err.endsWith(`\n\n${listed.join('\n')}`))
   })
-  test('what this version must have is there', async () => {
+  test('the core commands are implemented', async () => {
     const built = `version agent members info leave keygen kv get, kv put, kv delete, kv export, kv import, catalog datacenters,
       catalog nodes, catalog services, services register, services deregister`
     for (const name of built.split(/,\s*|\s+(?=agent|members|info|leave|keygen|kv)/)) {
       const { err } = await run([...name.trim().split(' '), '-bogus-flag'])
-      assert.doesNotMatch(err, NOT_BUILT)
+      assert.doesNotMatch(err, NOT_IMPLEMENTED)
     }
   })
 })
@@ -177,12 +177,12 @@ suite('version', () => {
     assert.match(BuildDate, /^\d{4}-\d\d-\d\dT00:00:00Z$/)
     assert.match(Proconsul, /^\d+\.\d+\.\d+/)
   })
-  test('in no other format', async () => {
+  test('rejects other formats', async () => {
     assert.deepEqual(await run(['version', '-format=x']), { code: 1, out: '', err: 'Unknown format: x\n' })
   })
 })
 
-suite('wrong flags are told in the words of Go', () => {
+suite("flag errors use Go's messages", () => {
   const cases: [string[], string][] = [
     [['members', '-http-addr'], 'flag needs an argument: -http-addr'],
     [['members', '-detailed=maybe'], 'invalid boolean value "maybe" for -detailed: parse error'],
@@ -209,7 +209,7 @@ suite('wrong flags are told in the words of Go', () => {
       assert.ok(err.startsWith(`${message}\nUsage:\n  -`), err)
     })
   }
-  test('the flags follow in order, with their defaults', async () => {
+  test('flags are listed in order, with their defaults', async () => {
     const { err } = await run(['kv', 'get', '-x'])
     assert.match(err, /\n {2}-separator string\n {4}\t.* \(default "\/"\)\n/)
     const names = [...err.matchAll(/^ {2}-([a-z-]+)/gm)].map((match) => match[1])

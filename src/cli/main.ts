@@ -1,15 +1,15 @@
 /**
- * The command `consul`: finds the command that the arguments name, shows help and version, runs the command, and gives its
- * exit code to the process. It knows no command itself (table.ts), and loads only the one it runs, for the sake of
- * starting fast.
+ * Entry point of `consul`: resolves the command from the arguments, prints help and version, runs the command and exits
+ * with its code. Commands are listed in table.ts, and only the selected one is loaded, to start quickly.
  *
- * How arguments are taken apart, and what goes to which stream with which exit code, is as in Consul (its main.go over
- * mitchellh/cli): the longest known name wins, a help flag anywhere before `--` asks for help, 127 for an unknown command.
+ * Argument handling, output streams and exit codes match Consul (its main.go and mitchellh/cli): the longest known name
+ * wins, a help flag anywhere before `--` prints help, and an unknown command exits with 127.
  */
 import type { Command, Io } from './command.ts'
 import { TABLE } from './table.ts'
 
-// An `import` of a builtin module makes all that it exports; of node:fs that is a tenth of what `consul version` takes.
+// Importing a builtin module initializes all its exports, which for node:fs costs a tenth of the run time of `consul
+// version`.
 const { readSync, realpathSync, writeFileSync, writeSync } = process.getBuiltinModule('node:fs')
 
 const HELP = new Set(['-h', '-help', '--help'])
@@ -17,16 +17,16 @@ const VERSION = new Set(['-v', '-version', '--version'])
 const NOT_FOUND = 127
 
 export interface Invocation {
-  /** Full name of the command, or "" when none was named. It may be unknown. */
+  /** Full command name, which may be unknown; "" if none was given. */
   name: string
   argv: string[]
   help: boolean
   version: boolean
-  /** A flag stood before the command. */
+  /** A flag preceded the command name. */
   flagsFirst: boolean
 }
 
-/** @param argv without the program's own name */
+/** @param argv the arguments without the program name */
 export function takeApart(argv: readonly string[]): Invocation {
   const found: Invocation = { name: '', argv: [], help: false, version: false, flagsFirst: false }
   for (let at = 0; at < argv.length; at++) {
@@ -46,7 +46,7 @@ export function takeApart(argv: readonly string[]): Invocation {
   return found
 }
 
-/** The longest command that the first words name; when they name none, the first word. */
+/** Returns the longest command name that matches the leading words, or the first word if none matches. */
 function longestName(words: string[]): string {
   const end = words.findIndex((word) => word.startsWith('-') || word.includes(' ') || word === '')
   const names = end < 0 ? words : words.slice(0, end)
@@ -59,68 +59,69 @@ function longestName(words: string[]): string {
 
 /** @returns the exit code */
 export async function main(argv: readonly string[], io: Io): Promise<number> {
-  const shells = setUp(argv)
-  if (shells !== undefined) return (await import('./completion/install.ts')).setUpShells(io, shells)
-  const asked = takeApart(argv)
-  if (asked.version) return (await load('version')).run(io, [], async () => 1)
-  const entry = Object.hasOwn(TABLE, asked.name)
+  const autocomplete = autocompleteAction(argv)
+  if (autocomplete !== undefined) return (await import('./completion/install.ts')).setUpShells(io, autocomplete)
+  const invocation = takeApart(argv)
+  if (invocation.version) return (await load('version')).run(io, [], async () => 1)
+  const entry = Object.hasOwn(TABLE, invocation.name)
   if (!entry) {
     const { usage } = await import('./help.ts')
-    const known = asked.help && asked.name === ''
-    const print = known ? io.out : io.err
+    const isHelpRequest = invocation.help && invocation.name === ''
+    const print = isHelpRequest ? io.out : io.err
     print(usage(TABLE))
-    if (asked.name !== '') await suggest(io, '', asked.name)
-    return known ? 0 : NOT_FOUND
+    if (invocation.name !== '') await suggest(io, '', invocation.name)
+    return isHelpRequest ? 0 : NOT_FOUND
   }
-  const command = await load(asked.name)
-  const help = async () => (await import('./help.ts')).commandHelp(asked.name, command, TABLE)
-  if (asked.help) {
+  const command = await load(invocation.name)
+  const help = async () => (await import('./help.ts')).commandHelp(invocation.name, command, TABLE)
+  if (invocation.help) {
     io.out(await help())
     return 0
   }
-  if (asked.flagsFirst) {
+  if (invocation.flagsFirst) {
     io.err(
       'Invalid flags before the subcommand. If these flags are for\nthe subcommand, please put them after the subcommand.\n',
     )
     io.err(await help())
     return 1
   }
-  return command.run(io, asked.argv, async () => {
+  return command.run(io, invocation.argv, async () => {
     io.err(await help())
-    const [word] = asked.argv
-    if (word !== undefined && !word.startsWith('-')) await suggest(io, asked.name, word)
+    const [word] = invocation.argv
+    if (word !== undefined && !word.startsWith('-')) await suggest(io, invocation.name, word)
     return 1
   })
 }
 
-/** @returns what is to be done to the user's shells, if anything */
-function setUp(argv: readonly string[]): 'install' | 'uninstall' | undefined {
+/** Detects -autocomplete-install and -autocomplete-uninstall. */
+function autocompleteAction(argv: readonly string[]): 'install' | 'uninstall' | undefined {
   const end = argv.indexOf('--')
   const words = end < 0 ? argv : argv.slice(0, end)
-  const asked = (['install', 'uninstall'] as const).filter((wish) =>
-    words.some((word) => /^--?autocomplete-/.test(word) && word.endsWith(`-${wish}`)),
+  const actions = (['install', 'uninstall'] as const).filter((options) =>
+    words.some((word) => /^--?autocomplete-/.test(word) && word.endsWith(`-${options}`)),
   )
-  return asked[0]
+  return actions[0]
 }
 
-/** Under the list of commands, where the eye is when it has scrolled by. */
+/** Suggests a similar command. Printed after the command list so that it does not scroll out of view. */
 async function suggest(io: Io, group: string, word: string): Promise<void> {
   const prefix = group === '' ? '' : `${group} `
   const names = Object.keys(TABLE).filter((name) => name.startsWith(prefix) && !name.includes(' ', prefix.length))
   if (names.length === 0) return
   const { nearestName } = await import('../base/nearest.ts')
-  const meant = nearestName(
+  const suggestion = nearestName(
     word,
     names.map((name) => name.slice(prefix.length)),
   )
-  if (meant !== undefined) io.err(`There is no "consul ${prefix}${word}". Did you mean "consul ${prefix}${meant}"?`)
+  if (suggestion !== undefined)
+    io.err(`Unknown command "consul ${prefix}${word}". Did you mean "consul ${prefix}${suggestion}"?`)
 }
 
 async function load(name: string): Promise<Command> {
   return (await TABLE[name]!.module()).commands[name]!
 }
 
-/** Standard output and error, written at once and in order: neither is a stream that would have to be awaited. */
+/** Writes to stdout and stderr synchronously, so that output stays in order and needs no flushing. */
 function processIo(encode: (text: string) => Uint8Array = Buffer.from): Io {
   return {
     out: (line) => writeAll(1, encode(`${line}\n`)),
@@ -133,20 +134,20 @@ function processIo(encode: (text: string) => Uint8Array = Buffer.from): Io {
 
 const codeOf = (error: unknown) => (error instanceof Error && 'code' in error ? error.code : undefined)
 
-/** How long to pause when the other end does not keep up and the pipe does not block. */
+/** Retry delay when a non-blocking pipe returns EAGAIN. */
 const PIPE_PAUSE_MS = 1
 const pause = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PIPE_PAUSE_MS)
 const READ_BYTES = 64 * 1024
 
-/** @throws the system's error, as for standard input that is closed */
+/** @throws the system error, for example if stdin is closed */
 function readAll(): Uint8Array {
-  const pieces: Uint8Array[] = []
+  const chunks: Uint8Array[] = []
   for (;;) {
-    const piece = Buffer.allocUnsafe(READ_BYTES)
+    const chunk = Buffer.allocUnsafe(READ_BYTES)
     try {
-      const length = readSync(0, piece)
-      if (length === 0) return Buffer.concat(pieces)
-      pieces.push(piece.subarray(0, length))
+      const length = readSync(0, chunk)
+      if (length === 0) return Buffer.concat(chunks)
+      chunks.push(chunk.subarray(0, length))
     } catch (error) {
       if (codeOf(error) !== 'EAGAIN') throw error
       pause()
@@ -154,7 +155,7 @@ function readAll(): Uint8Array {
   }
 }
 
-/** When the reader has gone (or there never was one), nobody is left to tell: what it did not want is dropped. */
+/** Discards the output if the pipe or descriptor is closed. */
 function writeAll(fd: number, bytes: Uint8Array): void {
   for (let at = 0; at < bytes.length; ) {
     try {
@@ -168,43 +169,49 @@ function writeAll(fd: number, bytes: Uint8Array): void {
   }
 }
 
-/** Under its own name it is found by `pidof`, `pgrep -x` and `ps -C`, as init scripts do; `ps` shows how it was called. */
-function takeName(argv: readonly string[]): void {
+/**
+ * Sets the process name, so that init scripts find it with `pidof`, `pgrep -x` or `ps -C`, and `ps` shows its
+ * arguments.
+ */
+function setProcessName(argv: readonly string[]): void {
   if (process.platform !== 'linux') return
   process.title = ['consul', ...argv].join(' ')
   try {
     writeFileSync('/proc/self/comm', 'consul')
   } catch {
-    // Without /proc it keeps the name of its interpreter.
+    // Without /proc, the process keeps the interpreter's name.
   }
 }
 
-/** What bin/consul set for this process, or has put aside, is not for processes that this one starts. */
+/** Undoes the environment changes of bin/consul, so that child processes do not inherit them. */
 function restoreEnvironment(env: NodeJS.ProcessEnv): void {
   if (env.PROCONSUL_COMPILE_CACHE !== undefined) {
     delete env.PROCONSUL_COMPILE_CACHE
     delete env.NODE_COMPILE_CACHE
   }
   for (const name of Object.keys(env)) {
-    if (!name.startsWith(PUT_ASIDE)) continue
-    env[name.slice(PUT_ASIDE.length)] = env[name]
+    if (!name.startsWith(SAVED_ENV_PREFIX)) continue
+    env[name.slice(SAVED_ENV_PREFIX.length)] = env[name]
     delete env[name]
   }
 }
-const PUT_ASIDE = 'PROCONSUL_ASIDE_'
+const SAVED_ENV_PREFIX = 'PROCONSUL_ASIDE_'
 
 async function complete(io: Io, line: string, argv: readonly string[]): Promise<number> {
   const { answerShell } = await import('./completion/run.ts')
   return answerShell(io, line, argv, { names: Object.keys(TABLE), load })
 }
 
-/** All that the process does. @returns its exit code */
+/**
+ * Runs the CLI in this process.
+ * @returns the exit code
+ */
 export async function start(argv: string[]): Promise<number> {
   restoreEnvironment(process.env)
   if (process.env.PROCONSUL_ENVIRON !== undefined)
     (await import('../host/process/child-bytes.ts')).restoreNames(process.env)
   if (process.platform !== 'linux' || !argv.some((text) => text.includes('\ufffd'))) {
-    takeName(argv)
+    setProcessName(argv)
     const io = processIo()
     const line = process.env.COMP_LINE
     return line === undefined ? main(argv, io) : complete(io, line, argv)
@@ -212,21 +219,20 @@ export async function start(argv: string[]): Promise<number> {
   const { wholeArguments } = await import('./raw-arguments.ts')
   const { bytesFromText } = await import('../base/text.ts')
   const io = processIo(bytesFromText)
-  let whole: string[]
+  let rawArgv: string[]
   try {
-    whole = wholeArguments(argv)
+    rawArgv = wholeArguments(argv)
   } catch (error) {
     io.err(`Error! ${(error as Error).message}`)
     return 1
   }
-  takeName(argv)
-  return main(whole, io)
+  setProcessName(argv)
+  return main(rawArgv, io)
 }
 
-// Where all is one file, this one has no name, and what stands in the place of its name may be any word.
+// In a bundle, import.meta.filename is empty and process.argv[1] may be any argument.
 const isMain = () => process.argv[1] !== undefined && realpathSync(process.argv[1]) === import.meta.filename
 if (import.meta.filename !== '' && isMain()) {
-  // All output is written by now. What a command left open (a connection, a reader of standard input) must not keep the
-  // process alive.
+  // All output has been written. Open handles, such as connections or stdin readers, must not keep the process alive.
   void start(process.argv.slice(2)).then((code) => process.exit(code))
 }

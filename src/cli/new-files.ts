@@ -1,4 +1,4 @@
-/** Files that a command makes: none that is there already is touched, and all come to be or none. */
+/** Creates a set of files, all or none, without overwriting existing ones. */
 
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { openError } from '../base/system-words.ts'
@@ -6,21 +6,21 @@ import { openError } from '../base/system-words.ts'
 export interface NewFile {
   path: string
   text: string
-  /** Readable for the owner alone. */
+  /** Readable only by the owner. */
   secret?: boolean
 }
 
 export const isThere = existsSync
 
-/** @throws Error in Go's words */
+/** @throws Error with Go's message */
 export function saveNew(files: readonly NewFile[]): void {
-  const made: string[] = []
+  const created: string[] = []
   for (const { path, text, secret } of files) {
     try {
       writeFileSync(path, text, { flag: 'wx', mode: secret ? 0o600 : 0o666 })
-      made.push(path)
+      created.push(path)
     } catch (error) {
-      for (const each of made) rmSync(each, { force: true })
+      for (const each of created) rmSync(each, { force: true })
       throw new Error(openError(error, path), { cause: error })
     }
   }

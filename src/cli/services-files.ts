@@ -1,6 +1,6 @@
 /**
- * Services as configuration files define them, in the form that the API registers them in. The files are read as an agent
- * reads them (agent/config), in either format. Source: Consul's command/services/config.go.
+ * Converts service definitions in HCL or JSON configuration files to API registrations, using the agent's loader
+ * (agent/config). Source: Consul's command/services/config.go.
  */
 import { loadConfig } from '../agent/config/build.ts'
 import type { Definitions } from '../agent/config/definitions.ts'
@@ -12,7 +12,7 @@ import { nodeHost } from '../host/node.ts'
 type ServiceDefinition = Definitions['services'][number]
 type CheckDefinition = ServiceDefinition['checks'][number]
 
-/** @throws ConfigError for what an agent would not take */
+/** @throws ConfigError if an agent would reject the files */
 export function servicesOfFiles(paths: readonly string[]): { services: ApiService[]; warnings: string[] } {
   const host = nodeHost(
     makeLog(
@@ -22,7 +22,7 @@ export function servicesOfFiles(paths: readonly string[]): { services: ApiServic
     ),
   )
   const { config, warnings } = loadConfig({
-    // Dev mode: everything but the services has a value that can be.
+    // Dev mode supplies valid defaults for all other settings.
     args: ['-dev', ...paths.map((path) => `-config-file=${path}`)],
     hostname: host.hostname(),
     interfaces: host.interfaces(),
@@ -32,8 +32,8 @@ export function servicesOfFiles(paths: readonly string[]): { services: ApiServic
 
 function apiService({ service, checks, sidecar }: ServiceDefinition): ApiService {
   const { Service: Name, ID, Connect, Proxy: proxy, Weights } = service
-  const asks = Connect.Native || sidecar !== undefined
-  return said({
+  const hasConnect = Connect.Native || sidecar !== undefined
+  return omitEmpty({
     Name,
     ID: ID === Name ? undefined : ID,
     Kind: service.Kind,
@@ -45,30 +45,34 @@ function apiService({ service, checks, sidecar }: ServiceDefinition): ApiService
     Weights,
     EnableTagOverride: service.EnableTagOverride,
     Proxy:
-      service.Kind === '' && proxy.DestinationServiceName === '' && proxy.Config === null ? undefined : said(proxy),
-    Connect: asks ? said({ Native: Connect.Native, SidecarService: sidecar && apiService(sidecar) }) : undefined,
+      service.Kind === '' && proxy.DestinationServiceName === '' && proxy.Config === null
+        ? undefined
+        : omitEmpty(proxy),
+    Connect: hasConnect
+      ? omitEmpty({ Native: Connect.Native, SidecarService: sidecar && apiService(sidecar) })
+      : undefined,
     Checks: checks.length === 0 ? undefined : checks.map(apiCheck),
   }) as unknown as ApiService
 }
 
 const DURATIONS = new Set(['Interval', 'Timeout', 'TTL', 'DeregisterCriticalServiceAfter'])
-/** Said only where it differs from what holds anyway; the agents of 1.8.7 do not know it. */
+/** Defaults to true, so it is sent only for H2PING checks; Consul 1.8.7 does not know the field. */
 const ON_BY_DEFAULT = 'H2PingUseTLS'
 
 function apiCheck({ id, name, notes, status, run }: CheckDefinition): ApiCheck {
-  const how = Object.entries(run).map(([field, value]) => {
+  const fields = Object.entries(run).map(([field, value]) => {
     if (DURATIONS.has(field)) return [field, value === 0 ? '' : formatGoDuration(Number(value))]
     if (field === ON_BY_DEFAULT) return [field, run.H2PING === '' ? false : value]
     return [field === 'ScriptArgs' ? 'Args' : field, value]
   })
-  return said({ CheckID: id, Name: name, Notes: notes, Status: status, ...Object.fromEntries(how) })
+  return omitEmpty({ CheckID: id, Name: name, Notes: notes, Status: status, ...Object.fromEntries(fields) })
 }
 
-/** What has a value. */
-function said<T extends object>(fields: T): Partial<T> {
-  const kept = Object.entries(fields).filter(([, value]) => {
+/** Omits fields with zero values. */
+function omitEmpty<T extends object>(fields: T): Partial<T> {
+  const entries = Object.entries(fields).filter(([, value]) => {
     if (value === null || value === undefined || value === '' || value === 0 || value === false) return false
     return !Array.isArray(value) || value.length > 0
   })
-  return Object.fromEntries(kept) as Partial<T>
+  return Object.fromEntries(entries) as Partial<T>
 }

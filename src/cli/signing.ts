@@ -1,6 +1,6 @@
 /**
- * What `consul tls cert create` signs with, and whether the result would be believed: whoever finds out when agents refuse
- * each other finds out late. Messages are those of Go's crypto/x509, which scripts know.
+ * Loads the CA for `consul tls cert create` and verifies the new certificate, so that mistakes surface before agents
+ * reject each other. Error messages match Go's crypto/x509, because scripts match them.
  */
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { messageOf } from '../base/message-of.ts'
@@ -9,7 +9,7 @@ import { certificatesIn } from '../host/x509/der.ts'
 import { makeTrustStore } from '../host/x509/trust-store.ts'
 
 const BLOCK = /-----BEGIN ([^-\r\n]+)-----[^-]*-----END \1-----/g
-/** OpenSSL writes the curve before the key. */
+/** OpenSSL writes this block before the key. */
 const PARAMETERS = 'EC PARAMETERS'
 const KEYS = new Set(['EC PRIVATE KEY', 'RSA PRIVATE KEY', 'PRIVATE KEY'])
 
@@ -19,13 +19,16 @@ export interface Signer {
   key: KeyObject
 }
 
-/** Days by the calendar, which has hours more or fewer on some. */
+/** Adds calendar days, which are not always 24 hours long. */
 export function daysAfter(date: WallMs, days: number): WallMs {
   const moved = new Date(date)
   return moved.setDate(moved.getDate() + days)
 }
 
-/** @param certificate and its key as their files have them. @throws Error that says what is wrong */
+/**
+ * Parses a PEM certificate and its private key.
+ * @throws Error if either is invalid or they do not match
+ */
 export function signerOf(certificate: string, key: string): Signer {
   const signer = { certificate: certificateOf(certificate), key: keyOf(key) }
   const own = createPublicKey(signer.key).export({ type: 'spki', format: 'der' })
@@ -50,16 +53,16 @@ function keyOf(text: string): KeyObject {
   if (first === undefined) throw new Error('no PEM-encoded data found')
   const [block, type = ''] = first
   if (type === 'ENCRYPTED PRIVATE KEY' || block.includes('Proc-Type: 4,ENCRYPTED')) {
-    throw new Error("the authority's key is encrypted: decrypt it first, as by openssl pkey")
+    throw new Error('the CA key is encrypted: decrypt it first, for example with openssl pkey')
   }
   if (!KEYS.has(type)) throw new Error(`unknown PEM block type for signing key: ${type}`)
   return createPrivateKey(block)
 }
 
-/** @returns why agents that trust the CA would refuse the certificate */
+/** @returns the error with which agents that trust the CA would reject the certificate, if any */
 export function verificationError(signer: Signer, certificate: string, now: WallMs): string | undefined {
   try {
-    // A certificate that expires this very moment is of no use either.
+    // Also rejects a certificate that expires right now.
     makeTrustStore([signer.certificate]).verify(certificatesIn(certificate), { usage: 'any', now: now + 1 })
     return undefined
   } catch (error) {

@@ -1,11 +1,11 @@
 /**
- * Every command by its full name, with the line that lists show of it, and the module it lives in. A module is loaded when
- * one of its commands runs: starting costs nothing for the others. Names are those of Consul 1.16.4, and of older
- * ones for what it dropped: `acl translate-rules` and `configtest`. `acl explain` and `migrate` are ours.
+ * All commands by full name, with their synopsis and module. A module is loaded only when one of its commands runs. The
+ * names are those of Consul 1.16.4, plus `acl translate-rules` and `configtest` from older versions. `acl explain` and
+ * `migrate` are Proconsul extensions.
  */
 import type { Command } from './command.ts'
 
-/** A module of commands, by their full names. */
+/** A module that exports commands by full name. */
 interface Module {
   commands: Readonly<Record<string, Command>>
 }
@@ -56,7 +56,7 @@ const troubleshoot = () => import('./commands/troubleshoot.ts')
 const version = () => import('./commands/version.ts')
 const watch = () => import('./commands/watch.ts')
 
-/** The same for those of large.ts. */
+/** Loader for a module listed in large.ts. */
 const large = (name: keyof typeof import('./large.ts')) => async (): Promise<Module> =>
   (await import('./large.ts'))[name]()
 const agent = large('agent')
@@ -84,7 +84,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'acl binding-rule read': { synopsis: 'Read an ACL binding rule', module: aclBindingRule },
   'acl binding-rule update': { synopsis: 'Update an ACL binding rule', module: aclBindingRule },
   'acl bootstrap': { synopsis: "Bootstrap Consul's ACL system", module: acl },
-  'acl explain': { synopsis: 'Tell whether a token may do something, and why', module: aclExplain },
+  'acl explain': { synopsis: 'Explain why a token is allowed or denied an action', module: aclExplain },
   'acl policy': { synopsis: "Manage Consul's ACL policies", module: aclPolicy },
   'acl policy create': { synopsis: 'Create an ACL policy', module: aclPolicy },
   'acl policy delete': { synopsis: 'Delete an ACL policy', module: aclPolicy },
@@ -132,7 +132,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'connect expose': { synopsis: 'Expose a Connect-enabled service through an Ingress gateway', module: connectExpose },
   'connect proxy': { synopsis: 'Runs a Consul Connect proxy', module: connectProxy },
   'connect redirect-traffic': {
-    synopsis: 'Leads the traffic of a service through its proxy',
+    synopsis: 'Redirect service traffic through its sidecar proxy',
     module: connect,
   },
   debug: { synopsis: 'Records a debugging archive for operators', module: debug },
@@ -162,32 +162,35 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   logout: { synopsis: 'Destroy a Consul token created with login', module: login },
   maint: { synopsis: 'Controls node or service maintenance mode', module: maint },
   members: { synopsis: 'Lists the members of a Consul cluster', module: members },
-  migrate: { synopsis: 'Prepares the way from Consul to Proconsul', module: migrate },
-  'migrate check': { synopsis: 'Tells what a datacenter of Consul uses that Proconsul lacks', module: migrate },
-  'migrate data': { synopsis: "Makes a data directory for Proconsul from one of Consul's", module: migrate },
+  migrate: { synopsis: 'Migrates from Consul to Proconsul', module: migrate },
+  'migrate check': {
+    synopsis: 'Checks a Consul datacenter for features that Proconsul does not support',
+    module: migrate,
+  },
+  'migrate data': { synopsis: 'Converts a Consul data directory for use by Proconsul', module: migrate },
   monitor: { synopsis: 'Stream logs from a Consul agent', module: monitor },
   operator: { synopsis: 'Provides cluster-level tools for Consul operators', module: operator },
   'operator autopilot': { synopsis: 'Provides tools for modifying Autopilot configuration', module: operator },
   'operator autopilot get-config': { synopsis: 'Display the current Autopilot configuration', module: operator },
   'operator autopilot set-config': { synopsis: 'Modify the current Autopilot configuration', module: operator },
-  'operator autopilot state': { synopsis: 'Display what Autopilot knows of the servers', module: operatorState },
+  'operator autopilot state': { synopsis: 'Display the Autopilot state of the servers', module: operatorState },
   'operator raft': { synopsis: 'Provides cluster-level tools for Consul operators', module: operator },
   'operator raft list-peers': { synopsis: 'Display the current Raft peer configuration', module: operator },
   'operator raft remove-peer': { synopsis: 'Remove a Consul server from the Raft configuration', module: operator },
-  'operator raft transfer-leader': { synopsis: 'Let another Consul server lead', module: operator },
-  'operator usage': { synopsis: 'Tells how much of the cluster is used', module: operatorUsage },
+  'operator raft transfer-leader': { synopsis: 'Transfer Raft leadership to another server', module: operator },
+  'operator usage': { synopsis: 'Reports cluster usage', module: operatorUsage },
   'operator usage instances': { synopsis: 'Count nodes, services and instances', module: operatorUsage },
-  peering: { synopsis: 'Connects clusters that stay apart', module: peering },
-  'peering delete': { synopsis: 'Ends a peering', module: peering },
-  'peering establish': { synopsis: 'Connects to the cluster that made a token', module: peering },
-  'peering generate-token': { synopsis: 'Makes a token for another cluster to connect with', module: peering },
+  peering: { synopsis: 'Manages cluster peering', module: peering },
+  'peering delete': { synopsis: 'Deletes a peering', module: peering },
+  'peering establish': { synopsis: 'Establishes a peering from a peering token', module: peering },
+  'peering generate-token': { synopsis: 'Generates a peering token for another cluster', module: peering },
   'peering list': { synopsis: 'Lists the peerings', module: peering },
   'peering read': { synopsis: 'Shows a peering', module: peering },
   reload: { synopsis: 'Triggers the agent to reload configuration files', module: reload },
   rtt: { synopsis: 'Estimates network round trip time between nodes', module: rtt },
   services: { synopsis: 'Interact with services', module: services },
   'services deregister': { synopsis: 'Deregister services with the local agent', module: services },
-  'services export': { synopsis: 'Lets other clusters use a service', module: servicesExport },
+  'services export': { synopsis: 'Export a service to peered clusters', module: servicesExport },
   'services register': { synopsis: 'Register services with the local agent', module: services },
   snapshot: { synopsis: 'Saves, restores and inspects snapshots of Consul server state', module: snapshot },
   'snapshot inspect': { synopsis: 'Displays information about a Consul snapshot file', module: snapshotInspect },
@@ -198,10 +201,10 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'tls ca create': { synopsis: 'Create a new consul CA', module: tlsCa },
   'tls cert': { synopsis: 'Helpers for certificates', module: tls },
   'tls cert create': { synopsis: 'Create a new certificate', module: tlsCert },
-  troubleshoot: { synopsis: 'Finds what keeps parts of a cluster apart', module: troubleshoot },
-  'troubleshoot ports': { synopsis: 'Tells which ports of a server can be reached', module: troubleshoot },
-  'troubleshoot proxy': { synopsis: 'Looks for faults between a proxy and a service', module: troubleshoot },
-  'troubleshoot upstreams': { synopsis: 'Lists the services that a proxy reaches', module: troubleshoot },
+  troubleshoot: { synopsis: 'Diagnoses network and service mesh connectivity', module: troubleshoot },
+  'troubleshoot ports': { synopsis: 'Checks which ports of a server are reachable', module: troubleshoot },
+  'troubleshoot proxy': { synopsis: 'Diagnoses the connection from a proxy to an upstream', module: troubleshoot },
+  'troubleshoot upstreams': { synopsis: 'Lists the upstreams of a proxy', module: troubleshoot },
   validate: { synopsis: 'Validate config files/directories', module: validate },
   version: { synopsis: 'Prints the Consul version', module: version },
   watch: { synopsis: 'Watch for changes in Consul', module: watch },

@@ -1,4 +1,4 @@
-/** Asking an agent in steps, each of which fails in words of its own. */
+/** Error handling for ACL commands: each request adds its own context to the error message. */
 import { ApiError, type Consul } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
@@ -7,12 +7,12 @@ import type { HttpFlagValues } from '../http-flags.ts'
 
 const NOT_FOUND = 404
 
-/** Its message is told as it is. */
+/** An error whose message is printed without a prefix. */
 export class Failure extends Error {
-  override name = 'Failure'
+  override name = 'CommandError'
 }
 
-/** @param step what is told before the reason when it fails */
+/** @param step prefix of the error message */
 export async function during<T>(step: string, work: Promise<T>): Promise<T> {
   try {
     return await work
@@ -21,18 +21,21 @@ export async function during<T>(step: string, work: Promise<T>): Promise<T> {
   }
 }
 
-/** @param missing what is told instead when the agent knows of none */
+/**
+ * Like `withContext`, for a lookup.
+ * @param missing the error message if the object does not exist
+ */
 export async function existing<T>(step: string, missing: string, work: Promise<T>): Promise<T> {
-  const answer = work.catch((error: unknown) => {
+  const result = work.catch((error: unknown) => {
     if (error instanceof ApiError && error.status === NOT_FOUND) return undefined
     throw error
   })
-  const found = await during(step, answer)
+  const found = await during(step, result)
   if (found === undefined) throw new Failure(missing)
   return found
 }
 
-/** @param ask throws a Failure, or gives the exit code */
-export function asking(io: Io, flags: HttpFlagValues, ask: (consul: Consul) => Promise<number>): Promise<number> {
-  return withAgent(io, flags, '', ask)
+/** @param action returns the exit code or throws a CommandError */
+export function asking(io: Io, flags: HttpFlagValues, action: (consul: Consul) => Promise<number>): Promise<number> {
+  return withAgent(io, flags, '', action)
 }

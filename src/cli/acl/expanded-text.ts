@@ -1,4 +1,4 @@
-/** A token with the rules of all that it is given, as `consul acl token read -expanded` shows it. */
+/** Formats a token with the rules of all its policies, roles and identities, for `consul acl token read -expanded`. */
 import type { AclNodeIdentity, AclPolicy, AclRole, AclServiceIdentity, AclTokenExpanded } from '../../api/acl.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { nodeIdentityPolicy, serviceIdentityPolicy } from '../../model/acl-policies.ts'
@@ -9,7 +9,7 @@ import { POLICY_FIELDS } from './policy-text.ts'
 import { ROLE_FIELDS } from './role-text.ts'
 import { TOKEN_FIELDS, tokenHead } from './token-text.ts'
 
-/** Of what belongs to the line above it, and of rules below their label. */
+/** Indentation of nested fields and of rules. */
 const [INNER, RULES] = ['\t', '\t\t']
 
 type Granted = Pick<AclRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities'>
@@ -18,7 +18,7 @@ export function showExpanded(io: Io, flags: OutputFlags, token: AclTokenExpanded
   return show(
     io,
     flags,
-    () => tokenHead(token, flags.meta) + rightsOf(token),
+    () => tokenHead(token, flags.meta) + permissionsText(token),
     () => ({
       ExpandedPolicies: token.ExpandedPolicies?.map((each) => ordered(each, POLICY_FIELDS)) ?? null,
       ExpandedRoles: token.ExpandedRoles?.map((each) => ordered(each, ROLE_FIELDS)) ?? null,
@@ -32,7 +32,7 @@ export function showExpanded(io: Io, flags: OutputFlags, token: AclTokenExpanded
   )
 }
 
-function rightsOf(token: AclTokenExpanded): string {
+function permissionsText(token: AclTokenExpanded): string {
   const policies = new Map(token.ExpandedPolicies?.map((each) => [each.ID, each]))
   const roles = (token.Roles ?? []).flatMap(({ ID }) => token.ExpandedRoles?.find((each) => each.ID === ID) ?? [])
   return [
@@ -40,12 +40,12 @@ function rightsOf(token: AclTokenExpanded): string {
     ...(roles.length === 0 ? [] : ['Roles:\n', ...roles.map((role) => roleLines(role, policies))]),
     '=== End of Authorizer Layer 0: Token ===\n',
     '=== Start of Authorizer Layer 2: Agent Configuration Defaults (Inherited) ===\n',
-    'Description: What the agent that answered is configured to do where the token says nothing; others may differ\n',
+    'Description: Fallback settings of the agent that resolved the token; other agents may be configured differently\n',
     `Resolved By Agent: ${quoteGo(token.ResolvedByAgent)}\n\n`,
     `Default Policy: ${token.AgentACLDefaultPolicy}\n`,
-    `${INNER}Description: Decides where no rule speaks of what is asked (default_policy)\n\n`,
+    `${INNER}Description: Applies when no rule matches the request (default_policy)\n\n`,
     `Down Policy: ${token.AgentACLDownPolicy}\n`,
-    `${INNER}Description: Decides while the servers that know the token cannot be asked (down_policy)\n\n`,
+    `${INNER}Description: Applies when the servers cannot be reached to resolve the token (down_policy)\n\n`,
   ].join('')
 }
 
@@ -77,7 +77,7 @@ function roleLines(role: AclRole, policies: Map<string, AclPolicy>): string {
 
 function policyLines(policy: AclPolicy | undefined, indent: string): string {
   const { Name = '', ID = '', Description = '', Rules = '' } = policy ?? {}
-  const rules = `${indent}${RULES}${inset(Rules, indent)}`
+  const rules = `${indent}${RULES}${indentRules(Rules, indent)}`
   return [
     `${indent}Policy Name: ${Name}`,
     `${indent}${INNER}ID: ${ID}`,
@@ -97,9 +97,9 @@ function nodeLines(identity: AclNodeIdentity, indent: string): string {
 
 function identityLines(name: string, policy: { Description: string; Rules: string }, indent: string): string {
   const { Description, Rules } = policy
-  return `${indent}Name: ${name}\n${indent}${INNER}Description: ${Description}\n${indent}${INNER}Rules:${inset(Rules, indent)}\n\n`
+  return `${indent}Name: ${name}\n${indent}${INNER}Description: ${Description}\n${indent}${INNER}Rules:${indentRules(Rules, indent)}\n\n`
 }
 
-function inset(rules: string, indent: string): string {
+function indentRules(rules: string, indent: string): string {
   return rules.replaceAll('\n', `\n${indent}${RULES}`)
 }
