@@ -3,17 +3,17 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { Agenda } from './agenda.ts'
 
-test('an agenda gives out the earliest first, and what is due at one time in the order of its adding', () => {
+test('a timer queue returns items by time, and in insertion order for equal times', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(9)), fc.nat(9), (times, now) => {
-      const agenda = new Agenda<readonly [at: number, added: number]>()
+      const queue = new Agenda<readonly [at: number, added: number]>()
       const all = times.map((at, added) => [at, added] as const)
-      for (const each of all) agenda.add(each[0], each)
+      for (const each of all) queue.add(each[0], each)
       const sorted = all.toSorted(([a], [b]) => a - b)
-      assert.equal(agenda.next(), sorted[0]?.[0])
-      for (const due of sorted.filter(([at]) => at <= now)) assert.deepEqual(agenda.takeDue(now), due)
-      assert.equal(agenda.takeDue(now), undefined)
-      assert.equal(agenda.next(), sorted.find(([at]) => at > now)?.[0])
+      assert.equal(queue.next(), sorted[0]?.[0])
+      for (const due of sorted.filter(([at]) => at <= now)) assert.deepEqual(queue.takeDue(now), due)
+      assert.equal(queue.takeDue(now), undefined)
+      assert.equal(queue.next(), sorted.find(([at]) => at > now)?.[0])
     }),
   )
 })

@@ -1,6 +1,6 @@
 /**
- * What is to happen at which time, for simulated worlds: earliest first, and at equal times in the order of its adding. A
- * binary heap (Williams 1964). Deadlines that are moved again and again are kept in deadlines.ts.
+ * Timer queue for simulations: a binary min-heap ordered by time, then by insertion order. For deadlines that are
+ * rescheduled often, see deadlines.ts.
  */
 import type { Instant } from './units.ts'
 
@@ -12,49 +12,49 @@ interface Item<T> {
 
 export class Agenda<T> {
   readonly #heap: Item<T>[] = []
-  #orders = 0
+  #nextOrder = 0
 
-  add(at: Instant, what: T): void {
-    const item = { at, order: this.#orders++, what }
+  add(at: Instant, value: T): void {
+    const item = { at, order: this.#nextOrder++, what: value }
     const heap = this.#heap
-    let place = heap.length
+    let index = heap.length
     heap.push(item)
-    while (place > 0) {
-      const parent = (place - 1) >> 1
+    while (index > 0) {
+      const parent = (index - 1) >> 1
       if (!isBefore(item, heap[parent]!)) break
-      heap[place] = heap[parent]!
-      place = parent
+      heap[index] = heap[parent]!
+      index = parent
     }
-    heap[place] = item
+    heap[index] = item
   }
 
-  /** When the first of it is to happen; undefined when there is nothing. */
+  /** Time of the earliest item, or undefined if the queue is empty. */
   next(): Instant | undefined {
     return this.#heap[0]?.at
   }
 
-  /** Removes and returns the first of it, if that is not after `now`. */
+  /** Removes and returns the earliest item if it is due at `now`. */
   takeDue(now: Instant): T | undefined {
     const first = this.#heap[0]
     if (first === undefined || first.at > now) return undefined
     const last = this.#heap.pop()!
-    if (last !== first) this.#sink(last)
+    if (last !== first) this.#siftDown(last)
     return first.what
   }
 
-  /** Puts an item into the place of the first, and on below all that come before it. */
-  #sink(item: Item<T>): void {
+  /** Places `item` at the root and sifts it down. */
+  #siftDown(item: Item<T>): void {
     const heap = this.#heap
-    let place = 0
+    let index = 0
     for (;;) {
-      let child = 2 * place + 1
+      let child = 2 * index + 1
       if (child >= heap.length) break
       if (child + 1 < heap.length && isBefore(heap[child + 1]!, heap[child]!)) child++
       if (!isBefore(heap[child]!, item)) break
-      heap[place] = heap[child]!
-      place = child
+      heap[index] = heap[child]!
+      index = child
     }
-    heap[place] = item
+    heap[index] = item
   }
 }
 

@@ -6,7 +6,7 @@ import { seededRandom } from './random.ts'
 const MIB = 1 << 20
 
 suite('arena', () => {
-  test('a class holds its sizes, with a fifth to spare at most', () => {
+  test('a size class fits its sizes and wastes at most a fifth', () => {
     const arena = new Arena()
     for (const bytes of [0, 1, 16, 17, 511, 512, 513, 5000, 65_535, 65_536]) {
       assert.ok(sizeClass(bytes) >= 0, String(bytes))
@@ -15,7 +15,7 @@ suite('arena', () => {
     assert.equal(sizeClass(1), sizeClass(16))
     assert.notEqual(sizeClass(16), sizeClass(17))
     assert.equal(sizeClass(65_537), -1)
-    // Of one size after another: places that lie behind each other differ by what the class really takes.
+    // The distance between two consecutive slots is the real size of the class.
     for (let bytes = 16; bytes <= 65_536; bytes = Math.ceil(bytes * 1.07)) {
       const fresh = new Arena()
       const taken = fresh.offset(fresh.take(bytes)) - fresh.offset(fresh.take(bytes))
@@ -23,7 +23,7 @@ suite('arena', () => {
     }
   })
 
-  test('records do not touch one another, however they come and go', () => {
+  test('records never overlap under random allocation and release', () => {
     const random = seededRandom(4)
     const arena = new Arena()
     const live: { handle: number; bytes: number; mark: number }[] = []
@@ -47,7 +47,7 @@ suite('arena', () => {
     for (const record of live) check(record)
   })
 
-  test('a freed place is used again, and a large one is given back', () => {
+  test('a freed slot is reused, and a dedicated page is released', () => {
     const arena = new Arena()
     for (let i = 0; i < 100_000; i++) arena.give(arena.take(100), 100)
     assert.equal(arena.bytes, MIB)

@@ -1,24 +1,25 @@
 /**
- * Memory for many small byte records outside the JavaScript heap. A million values as typed arrays of their own make the
- * collector pause for most of a second (docs/architecture.md); as places in a few hundred pages they cost it nothing.
+ * Slab allocator for small byte records outside the JavaScript heap. A million separate typed arrays cause garbage
+ * collection pauses of most of a second (docs/architecture.md); a few hundred large pages do not.
  *
- * Records are named by a small integer and freed by hand. Sizes are rounded up to a class, and a freed place serves the
- * next record of its class; pages are given back only with the whole arena, save those of records too large for one.
+ * Records are identified by an integer handle and freed explicitly. Sizes are rounded up to a size class, and a freed
+ * slot is reused by the next record of that class. Pages are released only with the whole arena, except for the
+ * dedicated pages of large records.
  */
 import { assert } from './assert.ts'
 
 const PAGE_BYTES = 1 << 20
-/** Places begin at multiples of this, so that records may hold aligned numbers. */
+/** Alignment of slots, so that records can hold aligned numbers. */
 const UNIT_BYTES = 16
 const UNITS_PER_PAGE = PAGE_BYTES / UNIT_BYTES
-/** Larger records get a page of their own size. */
+/** Larger records get a dedicated page. */
 const SHARED_BYTES_MAX = 1 << 16
-/** Handles stay below 2^31, which engines keep unboxed: 32 GiB in all. */
+/** Keeps handles below 2^31, which V8 stores unboxed. Limits the arena to 32 GiB. */
 const PAGES_MAX = 2 ** 31 / UNITS_PER_PAGE
-/** Classes are exact up to here, then a quarter apart: at most a fifth of a place is empty. */
+/** Size classes are exact up to this many units and grow by 25% above it, so at most a fifth of a slot is wasted. */
 const EXACT_UNITS_MAX = 32
 
-/** One page seen as bytes, as 32-bit and as 64-bit numbers; all three over the same memory. */
+/** Byte, 32-bit and 64-bit views of one page. */
 export class Page {
   readonly u8: Uint8Array
   readonly u32: Uint32Array
@@ -39,14 +40,14 @@ for (let units = 1; units * UNIT_BYTES <= SHARED_BYTES_MAX; ) {
 }
 if (CLASS_UNITS.at(-1)! * UNIT_BYTES < SHARED_BYTES_MAX) CLASS_UNITS.push(SHARED_BYTES_MAX / UNIT_BYTES)
 
-/** Class of each size in units. */
+/** Maps a size in units to its size class. */
 const CLASS_OF = new Uint8Array(SHARED_BYTES_MAX / UNIT_BYTES + 1)
 for (let units = 1, at = 0; units < CLASS_OF.length; units++) {
   if (units > CLASS_UNITS[at]!) at += 1
   CLASS_OF[units] = at
 }
 
-/** Number of the class that a record of this size falls into, or -1 when it gets a page of its own. */
+/** Returns the size class of a record, or -1 if it needs a dedicated page. */
 export function sizeClass(bytes: number): number {
   return bytes > SHARED_BYTES_MAX ? -1 : CLASS_OF[Math.max(1, Math.ceil(bytes / UNIT_BYTES))]!
 }
@@ -55,13 +56,16 @@ export class Arena {
   private readonly pages: Page[] = []
   private readonly free: number[][] = CLASS_UNITS.map(() => [])
   private readonly freePages: number[] = []
-  /** Where the page now being filled goes on, in units; a full page at first. */
+  /**
+   * Index of the page being filled. `filled` is its used size in units, and starts as full to force the first
+   * allocation.
+   */
   private current = 0
   private filled = UNITS_PER_PAGE
   private reserved = 0
   private freed = 0
 
-  /** Bytes of all pages. */
+  /** Total size of all pages. */
   get bytes(): number {
     return this.reserved
   }
@@ -71,7 +75,10 @@ export class Arena {
     return this.freed
   }
 
-  /** A place of at least this size; what it holds is not cleared. @returns its handle */
+  /**
+   * Allocates an uninitialized slot of at least `bytes`.
+   * @returns its handle
+   */
   take(bytes: number): number {
     const kind = sizeClass(bytes)
     if (kind < 0) return this.addPage(bytes) * UNITS_PER_PAGE
@@ -90,7 +97,7 @@ export class Arena {
     return fresh
   }
 
-  /** @param bytes the size that was asked for */
+  /** @param bytes the size that was passed to `allocate` */
   give(handle: number, bytes: number): void {
     const kind = sizeClass(bytes)
     if (kind >= 0) {
@@ -108,7 +115,7 @@ export class Arena {
     return this.pages[handle >>> 16]!
   }
 
-  /** Where the record begins in its page, in bytes; a multiple of 16. */
+  /** Byte offset of the record in its page; a multiple of 16. */
   offset(handle: number): number {
     return (handle & 0xffff) << 4
   }

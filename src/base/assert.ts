@@ -1,13 +1,16 @@
-/** A broken invariant is our own bug: stop, in production too. Operating failures never come here. */
+/**
+ * Assertions. A violated invariant is a bug and stops the process, in production too. Operational errors never use
+ * this.
+ */
 export class InvariantError extends Error {
   override name = 'InvariantError'
 }
 
-export function assert(claim: unknown, message: string): asserts claim {
-  if (!claim) throw new InvariantError(message)
+export function assert(condition: unknown, message: string): asserts condition {
+  if (!condition) throw new InvariantError(message)
 }
 
-/** The end of an exhaustive switch: adding a kind breaks the build here. */
+/** Exhaustiveness check for a switch: an unhandled case fails to compile. */
 export function unreachable(value: never): never {
   throw new InvariantError(`unreachable: ${JSON.stringify(value)}`)
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { decodeBase64 } from './base64.ts'
 
-test('what was encoded is read back, line breaks or not', () => {
+test('decodes encoded bytes, with or without line breaks', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 64 }), fc.nat(20), (bytes, breakAt) => {
       const text = Buffer.from(bytes).toString('base64')
@@ -16,8 +16,8 @@ test('what was encoded is read back, line breaks or not', () => {
   )
 })
 
-/** Offsets as Go's encoding/base64 gives them. */
-const WRONG: [string, number][] = [
+/** Error offsets reported by Go's encoding/base64. */
+const INVALID: [string, number][] = [
   ['!', 0],
   ['!!!!', 0],
   ['aGk', 0],
@@ -27,8 +27,8 @@ const WRONG: [string, number][] = [
   ['aG=k', 3],
   ['====', 0],
 ]
-for (const [text, at] of WRONG) {
-  test(`refused: ${text}`, () => {
+for (const [text, at] of INVALID) {
+  test(`rejects ${text}`, () => {
     assert.deepEqual(decodeBase64(text), { ok: false, problem: `illegal base64 data at input byte ${at}` })
   })
 }

@@ -5,8 +5,8 @@ import { bytesFromText } from './text.ts'
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
 
-test('digests are those of other implementations, at and around the ends of blocks', () => {
-  // By Python's hashlib.blake2b(digest_size=32).
+test('matches reference digests at and around block boundaries', () => {
+  // Computed with Python's hashlib.blake2b(digest_size=32).
   const known: [text: string, digest: string][] = [
     ['', '0e5751c026e543b2e8ab2eb06099daa1d1e5df47778f7787faab45cdf12fe3a8'],
     ['abc', 'bddd813c634239723171ef3fee98579b94964e3bb1cb3e427262c8c068d52319'],

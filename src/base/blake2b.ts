@@ -1,6 +1,6 @@
 /**
- * BLAKE2b with a digest of 32 bytes: the hash that Consul keeps of tokens, policies, roles and intentions so that
- * replication sees what changed. Node's own BLAKE2b always gives 64 bytes, of which these are no part.
+ * BLAKE2b-256, the hash that Consul stores for tokens, policies, roles and intentions so that replication can detect
+ * changes. Node only offers BLAKE2b-512, and truncating that gives a different digest.
  */
 import { blake2b } from '@noble/hashes/blake2.js'
 

@@ -1,8 +1,9 @@
 /**
- * The one shape of everything that thinks: Raft, gossip, leader duties, this node's checks and anti-entropy.
+ * The interface of a core: a pure state machine such as Raft, gossip, the leader's duties, or local checks and
+ * anti-entropy.
  *
- * A core holds state, is told what happened and when, and hands back what should be done. It owns no socket, timer,
- * file, log, clock or random source: those are given to it, or performed for it by whoever drives it.
+ * A core receives inputs with the current time and returns effects. It owns no socket, timer, file, log, clock or
+ * random source: these are injected, or its driver performs the effects.
  */
 import type { Instant } from './units.ts'
 
@@ -11,10 +12,10 @@ export interface Tick {
 }
 
 export interface Core<In, Out> {
-  /** All thinking happens here, synchronously. `now` never goes backwards between calls. */
+  /** Processes one input synchronously. `now` never decreases between calls. */
   step(now: Instant, input: In | Tick): void
-  /** What must be done now, in order; empties the list. */
+  /** Returns the pending effects in order and clears them. */
   take(): Out[]
-  /** When a tick next matters; null when only an input can change anything. */
+  /** When the core next needs a tick, or null if it is only waiting for input. */
   wakeAt(): Instant | null
 }

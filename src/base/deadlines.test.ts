@@ -12,7 +12,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   fc.record({ do: fc.constant('take' as const), now: fc.nat({ max: 50 }) }),
 )
 
-test('deadlines are those of a plain map, sorted', () => {
+test('behaves like a plain map sorted by deadline', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const deadlines = new Deadlines<number>()

@@ -1,6 +1,6 @@
 /**
- * Many named deadlines, the next of them at hand: a binary heap (Williams 1964) whose items know their places, so that
- * moving a deadline, the common case for renewals, costs as little as adding one.
+ * Deadlines by key, in an indexed binary min-heap. Each item knows its heap index, so rescheduling (the common case for
+ * renewals) is as cheap as insertion.
  */
 import type { Instant } from './units.ts'
 
@@ -22,19 +22,19 @@ export class Deadlines<K> {
     return this.#items.get(key)?.at
   }
 
-  /** Adds the key or moves its deadline. */
+  /** Adds the key or reschedules it. */
   set(key: K, at: Instant): void {
-    const known = this.#items.get(key)
-    if (known === undefined) {
+    const existing = this.#items.get(key)
+    if (existing === undefined) {
       const item = { key, at, place: this.#heap.length }
       this.#items.set(key, item)
       this.#heap.push(item)
-      this.#rise(item)
+      this.#siftUp(item)
       return
     }
-    known.at = at
-    this.#rise(known)
-    this.#sink(known)
+    existing.at = at
+    this.#siftUp(existing)
+    this.#siftDown(existing)
   }
 
   delete(key: K): void {
@@ -43,9 +43,9 @@ export class Deadlines<K> {
     this.#items.delete(key)
     const last = this.#heap.pop()!
     if (last === item) return
-    this.#settle(last, item.place)
-    this.#rise(last)
-    this.#sink(last)
+    this.#put(last, item.place)
+    this.#siftUp(last)
+    this.#siftDown(last)
   }
 
   clear(): void {
@@ -58,7 +58,7 @@ export class Deadlines<K> {
     return this.#heap[0]?.at ?? null
   }
 
-  /** Removes and returns the key whose deadline is the earliest, if it is not after `now`. */
+  /** Removes and returns the key with the earliest deadline if it is due at `now`. */
   takeDue(now: Instant): K | undefined {
     const first = this.#heap[0]
     if (first === undefined || first.at > now) return undefined
@@ -66,12 +66,12 @@ export class Deadlines<K> {
     return first.key
   }
 
-  #settle(item: Item<K>, place: number): void {
-    item.place = place
-    this.#heap[place] = item
+  #put(item: Item<K>, index: number): void {
+    item.place = index
+    this.#heap[index] = item
   }
 
-  #rise(item: Item<K>): void {
+  #siftUp(item: Item<K>): void {
     while (item.place > 0) {
       const parent = this.#heap[(item.place - 1) >> 1]!
       if (parent.at <= item.at) return
@@ -79,7 +79,7 @@ export class Deadlines<K> {
     }
   }
 
-  #sink(item: Item<K>): void {
+  #siftDown(item: Item<K>): void {
     for (;;) {
       const left = this.#heap[item.place * 2 + 1]
       if (left === undefined) return
@@ -91,8 +91,8 @@ export class Deadlines<K> {
   }
 
   #swap(a: Item<K>, b: Item<K>): void {
-    const place = a.place
-    this.#settle(a, b.place)
-    this.#settle(b, place)
+    const index = a.place
+    this.#put(a, b.place)
+    this.#put(b, index)
   }
 }

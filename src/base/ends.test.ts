@@ -2,26 +2,29 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { close, Ends, stop } from './ends.ts'
 
-suite('ends', () => {
-  test('come in reverse order, one after another, once', async () => {
-    const told: string[] = []
-    const ends = new Ends()
-    const part = ends.adopt({ stop: () => told.push('first') }, stop)
-    ends.adopt({ close: () => new Promise<void>((done) => setImmediate(done)).then(() => told.push('second')) }, close)
-    ends.defer(() => told.push('third'))
-    assert.equal(typeof part.stop, 'function')
-    await ends.disposeAsync()
-    await ends.disposeAsync()
-    assert.deepEqual(told, ['third', 'second', 'first'])
+suite('Disposables', () => {
+  test('runs callbacks once, sequentially and in reverse order', async () => {
+    const calls: string[] = []
+    const disposables = new Ends()
+    const resource = disposables.adopt({ stop: () => calls.push('first') }, stop)
+    disposables.adopt(
+      { close: () => new Promise<void>((done) => setImmediate(done)).then(() => calls.push('second')) },
+      close,
+    )
+    disposables.defer(() => calls.push('third'))
+    assert.equal(typeof resource.stop, 'function')
+    await disposables.disposeAsync()
+    await disposables.disposeAsync()
+    assert.deepEqual(calls, ['third', 'second', 'first'])
   })
 
-  test('one that fails keeps no other from its turn, and is told of afterwards', async () => {
-    const told: string[] = []
-    const ends = new Ends()
-    ends.defer(() => told.push('first'))
-    ends.defer(() => Promise.reject(new Error('stuck')))
-    ends.defer(() => told.push('third'))
-    await assert.rejects(ends.disposeAsync(), /stuck/)
-    assert.deepEqual(told, ['third', 'first'])
+  test('runs the remaining callbacks after a failure, then rejects with it', async () => {
+    const calls: string[] = []
+    const disposables = new Ends()
+    disposables.defer(() => calls.push('first'))
+    disposables.defer(() => Promise.reject(new Error('stuck')))
+    disposables.defer(() => calls.push('third'))
+    await assert.rejects(disposables.disposeAsync(), /stuck/)
+    assert.deepEqual(calls, ['third', 'first'])
   })
 })

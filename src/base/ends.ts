@@ -1,27 +1,27 @@
 /**
- * How things that have begun end: the last first, all by the same code, whether a start fails halfway or all is stopped.
- * This is the part of the standard's `AsyncDisposableStack` that we use; Node.js has that only from version 24 on.
+ * A stack of cleanup callbacks that run in reverse order, so that a failed start and a normal shutdown share the same
+ * code. This is the subset of the standard `AsyncDisposableStack` that we use; Node.js has that only from version 24.
  */
 export class Ends {
-  #ends: (() => unknown)[] = []
+  #stack: (() => unknown)[] = []
 
-  /** Runs `end` when it is its turn; what it returns is awaited before the next. */
-  defer(end: () => unknown): void {
-    this.#ends.push(end)
+  /** Registers a cleanup callback. Its result is awaited before the next callback runs. */
+  defer(dispose: () => unknown): void {
+    this.#stack.push(dispose)
   }
 
-  /** @returns `value`, which `end` is given when it is its turn */
-  adopt<T>(value: T, end: (value: T) => unknown): T {
-    this.defer(() => end(value))
+  /** Registers a cleanup callback for `value` and returns `value`. */
+  adopt<T>(value: T, dispose: (value: T) => unknown): T {
+    this.defer(() => dispose(value))
     return value
   }
 
-  /** Ends everything, also when some of it fails to. Rejects with the first failure then. May be called again. */
+  /** Runs all callbacks even if some fail, then rejects with the first error. Safe to call again. */
   async disposeAsync(): Promise<void> {
     const failures: unknown[] = []
-    for (let end = this.#ends.pop(); end !== undefined; end = this.#ends.pop()) {
+    for (let dispose = this.#stack.pop(); dispose !== undefined; dispose = this.#stack.pop()) {
       try {
-        await end()
+        await dispose()
       } catch (error) {
         failures.push(error)
       }
@@ -30,12 +30,12 @@ export class Ends {
   }
 }
 
-/** For `adopt`, where a part ends by its `stop`. */
-export function stop<T>(part: { stop(): T }): T {
-  return part.stop()
+/** Callback for `adopt` that calls the resource's `stop`. */
+export function stop<T>(resource: { stop(): T }): T {
+  return resource.stop()
 }
 
-/** For `adopt`, where a part ends by its `close`. */
-export function close<T>(part: { close(): T }): T {
-  return part.close()
+/** Callback for `adopt` that calls the resource's `close`. */
+export function close<T>(resource: { close(): T }): T {
+  return resource.close()
 }

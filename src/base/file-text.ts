@@ -1,11 +1,11 @@
 /**
- * Text files as editors and shells of any system save them: UTF-8, with or without a byte-order mark, or UTF-16, which
- * PowerShell's `>` writes; lines that end in CR alone are given LF. For files that people write, such as configuration; values that are kept byte for byte, as those
- * of keys, do not come through here.
+ * Decodes text files written by people, such as configuration: UTF-8 with or without a byte-order mark, or UTF-16 as
+ * written by PowerShell's `>`. CR-only line endings become LF. Not for data that must be preserved byte for byte, such
+ * as KV values.
  */
 import { textFromBytes } from './text.ts'
 
-const UTF8_MARK = [0xef, 0xbb, 0xbf]
+const UTF8_BOM = [0xef, 0xbb, 0xbf]
 
 export function textOfFile(bytes: Uint8Array): string {
   return withLineFeeds(decodeFile(bytes))
@@ -13,7 +13,7 @@ export function textOfFile(bytes: Uint8Array): string {
 
 const BARE_CR = /\r(?!\n)/g
 
-/** Where most lines end in CR alone, they end in LF instead. Elsewhere a stray CR is content, and stays. */
+/** Converts bare CR to LF if most lines end that way. Otherwise a stray CR is treated as content. */
 export function withLineFeeds(text: string): string {
   const bare = text.match(BARE_CR)?.length ?? 0
   return bare > 0 && bare >= text.split('\n').length - 1 ? text.replace(BARE_CR, '\n') : text
@@ -21,8 +21,8 @@ export function withLineFeeds(text: string): string {
 
 function decodeFile(bytes: Uint8Array): string {
   const [first, second] = bytes
-  if (UTF8_MARK.every((byte, i) => bytes[i] === byte)) return textFromBytes(bytes.subarray(UTF8_MARK.length))
-  // Configuration begins with a letter or a brace: a zero byte beside it can only be the other half of its unit.
+  if (UTF8_BOM.every((byte, i) => bytes[i] === byte)) return textFromBytes(bytes.subarray(UTF8_BOM.length))
+  // Configuration starts with an ASCII character, so a zero byte next to it indicates UTF-16 without a byte-order mark.
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return decode('utf-16le', bytes)
   if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0 && second !== undefined)) {
     return decode('utf-16be', bytes)
@@ -30,7 +30,7 @@ function decodeFile(bytes: Uint8Array): string {
   return textFromBytes(bytes)
 }
 
-/** The mark is left out. */
+/** TextDecoder strips the byte-order mark. */
 function decode(encoding: 'utf-16le' | 'utf-16be', bytes: Uint8Array): string {
   return new TextDecoder(encoding).decode(bytes)
 }

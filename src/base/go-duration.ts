@@ -1,11 +1,11 @@
-/** Go's text form of a duration ("1m30s", "500ms"), as Consul reads and prints it. Source: Go's package time. */
+/** Parses and formats Go durations ("1m30s", "500ms"). Source: Go's package time. */
 import type { Nanos } from './units.ts'
 
 const UNIT_NS: Record<string, number> = { ns: 1, us: 1e3, µs: 1e3, μs: 1e3, ms: 1e6, s: 1e9, m: 60e9, h: 3600e9 }
 const PART = /(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|μs|ms|s|m|h)/y
-/** A number and whatever stands for its unit. */
+/** Matches a number followed by any unit, valid or not. */
 const ANY_PART = /(?:\d+(?:\.\d*)?|\.\d+)([^\d.]*)/y
-/** Go holds nanoseconds in 63 bits. */
+/** Go stores durations as signed 64-bit nanoseconds. */
 const NANOS_MAX = 2 ** 63
 
 /** @returns nanoseconds, or undefined when `text` is not a duration (also "5" without a unit) or is too large. */
@@ -22,16 +22,16 @@ export function parseGoDuration(text: string): Nanos | undefined {
     total += Number(part[1]) * UNIT_NS[part[2]!]!
   }
   if (total >= NANOS_MAX) return undefined
-  const whole = Math.trunc(total)
-  return negative ? -whole : whole
+  const nanos = Math.trunc(total)
+  return negative ? -nanos : nanos
 }
 
-/** What Go says of a text that is no duration. */
-export function goDurationFault(given: string): string {
-  // This package of Go's puts quotes around the text, and escapes nothing in it.
-  const quoted = `"${given}"`
-  const body = given.replace(/^[+-]/, '')
-  // Part by part: a single expression for all parts backtracks exponentially.
+/** Returns Go's error message for an invalid duration. */
+export function goDurationFault(text: string): string {
+  // Go's package time quotes the input without escaping it.
+  const quoted = `"${text}"`
+  const body = text.replace(/^[+-]/, '')
+  // Match one part at a time: a single regexp for all parts would backtrack exponentially.
   ANY_PART.lastIndex = 0
   for (let part = ANY_PART.exec(body); part !== null; part = ANY_PART.exec(body)) {
     const unit = part[1]!

@@ -16,8 +16,8 @@ const TABLE = [
   { name: 'node-meta', kind: 'pairs', help: '', separator: ':' },
 ] as const satisfies readonly FlagSpec[]
 
-/** Errors as `consul agent`, `consul kv put`, `consul lock` and `consul catalog nodes` of 1.8.7 print them. */
-const REFUSED: [string[], string][] = [
+/** Errors printed by `consul agent`, `consul kv put`, `consul lock` and `consul catalog nodes` in Consul 1.8.7. */
+const REJECTED: [string[], string][] = [
   [['-bogus'], 'flag provided but not defined: -bogus'],
   [['--bogus=3'], 'flag provided but not defined: -bogus'],
   [['-port=x'], 'invalid value "x" for flag -port: strconv.Atoi: parsing "x": invalid syntax'],
@@ -42,7 +42,7 @@ const REFUSED: [string[], string][] = [
 ]
 
 suite('Go flags', () => {
-  test('every form of a value is read', () => {
+  test('parses every flag syntax', () => {
     const { values, rest, errors, help } = parseGoFlags(TABLE, [
       '-dev',
       '--port',
@@ -79,7 +79,7 @@ suite('Go flags', () => {
     assert.equal(help, false)
   })
 
-  test('a boolean takes no following word, and the last of several counts', () => {
+  test('a boolean does not consume the next argument, and the last repeated value wins', () => {
     const { values, rest } = parseGoFlags(TABLE, ['-dev', '-dev=F', '-port=1', '-port', '2', 'true'])
     assert.deepEqual(values, { dev: false, port: 2 })
     assert.deepEqual(rest, ['true'])
@@ -90,16 +90,16 @@ suite('Go flags', () => {
     assert.deepEqual(parseGoFlags(TABLE, ['-', '-port']).rest, ['-', '-port'])
   })
 
-  test('help is told apart from an unknown flag', () => {
-    for (const word of ['-h', '--help', '-help']) {
-      const { help, errors } = parseGoFlags(TABLE, ['-dev', word, '-bogus'])
-      assert.equal(help, true, word)
+  test('distinguishes help from an unknown flag', () => {
+    for (const arg of ['-h', '--help', '-help']) {
+      const { help, errors } = parseGoFlags(TABLE, ['-dev', arg, '-bogus'])
+      assert.equal(help, true, arg)
       assert.deepEqual(errors, [])
     }
   })
 
-  for (const [argv, text] of REFUSED) {
-    test(`refuses ${argv.join(' ')}`, () => {
+  for (const [argv, text] of REJECTED) {
+    test(`rejects ${argv.join(' ')}`, () => {
       const { errors, values } = parseGoFlags(TABLE, [...argv, '-node=after'])
       if (argv[0] === '-port' && argv.length === 1) {
         assert.deepEqual(parseGoFlags(TABLE, argv).errors, [text])
@@ -110,14 +110,14 @@ suite('Go flags', () => {
     })
   }
 
-  test('leading zeros are octal where Go says so', () => {
+  test("a leading zero means octal only for Go's own flag types", () => {
     assert.equal(parseGoFlags(TABLE, ['-n=010']).values.n, 8)
     assert.equal(parseGoFlags(TABLE, ['-port=010']).values.port, 10)
     assert.equal(parseGoFlags(TABLE, ['-n=0']).values.n, 0)
     assert.equal(parseGoFlags(TABLE, ['-n=08']).errors.length, 1)
   })
 
-  test('help names the values as Go does', () => {
+  test("uses Go's value placeholders in help", () => {
     assert.deepEqual(TABLE.map(flagValueName), [
       '',
       '',

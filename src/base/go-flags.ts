@@ -1,7 +1,7 @@
 /**
- * Command-line flags as Go's package `flag` reads them, for the agent and for every command: `-x`, `--x`, `-x=v`, `-x v`,
- * booleans only with `=`, `--` ends the flags, and so does the first argument that is none. What a table of flags means,
- * and how help looks, is not decided here. Sources: Go's flag/flag.go, Consul's command/flags and agent/config/flagset.go.
+ * Command-line parser compatible with Go's package `flag`, used by the agent and every command. Accepts `-x`, `--x`,
+ * `-x=v` and `-x v`; booleans take a value only with `=`. Parsing stops at `--` or at the first non-flag argument.
+ * Sources: Go's flag/flag.go, Consul's command/flags and agent/config/flagset.go.
  */
 import { quoteGo } from './go-quote.ts'
 
@@ -10,10 +10,12 @@ export { quoteGo }
 import { goDurationFault, parseGoDuration } from './go-duration.ts'
 import type { Nanos } from './units.ts'
 
-/** What each kind holds once parsed. `strings` and `pairs` gather over repetitions, the others keep the last. */
+/**
+ * Parsed type of each flag kind. Repeated `strings` and `pairs` flags accumulate; for other kinds the last value wins.
+ */
 export interface FlagKinds {
   bool: boolean
-  /** Whole, within 2^53; hexadecimal, octal and binary only with `numbers: 'go'`. */
+  /** A safe integer. Hexadecimal, octal and binary are accepted only with `numbers: 'go'`. */
   int: number
   uint64: bigint
   float: number
@@ -29,20 +31,20 @@ export interface FlagSpec {
   readonly name: string
   readonly kind: FlagKind
   readonly help: string
-  /** What help shows after `-name=`, when it is not what Go derives from the kind. */
+  /** Placeholder shown after `-name=` in help. Defaults to Go's name for the kind. */
   readonly valueName?: string
   /**
-   * Whose rules numbers and booleans follow: `go` (the default) is Go's own flag types ("parse error"; 0x1f is read),
-   * `strconv` is Consul's own flag types (decimal only, and the error that strconv gives).
+   * Syntax and error messages for numbers and booleans. `go` (the default) follows Go's flag types: accepts 0x1f and
+   * reports "parse error". `strconv` follows Consul's flag types: decimal only, with strconv's errors.
    */
   readonly numbers?: 'go' | 'strconv'
-  /** Of `pairs`: `=` (the default) is required; without `:` the value is empty. */
+  /** Separator for `pairs`. `=` (the default) must be present; a missing `:` gives an empty value. */
   readonly separator?: '=' | ':'
-  /** Another flag's name: both gather into that one's value, in the order given. */
+  /** Makes this flag an alias: its values accumulate with those of the named flag, in command-line order. */
   readonly as?: string
 }
 
-/** Name to value, of the flags that were given. */
+/** Values of the flags that were passed, by name. */
 export type FlagValues<Table extends readonly FlagSpec[]> = {
   [Spec in Table[number] as Spec extends { as: infer Other extends string }
     ? Other
@@ -53,15 +55,15 @@ export interface ParsedFlags<Table extends readonly FlagSpec[]> {
   values: FlagValues<Table>
   /** The arguments after the flags. */
   rest: string[]
-  /** At most one: parsing stops there, as Go's does. In Go's words, without a final newline. */
+  /** Go's error message, without a trailing newline. Parsing stops at the first error, so there is at most one. */
   errors: string[]
   /** -h or -help was given and the table has no such flag; parsing stopped there. */
   help: boolean
 }
 
 /**
- * Declare the table `as const satisfies readonly FlagSpec[]` and the values are typed by it.
- * @param argv without the command's own name
+ * Declare the table `as const satisfies readonly FlagSpec[]` to get typed values.
+ * @param argv the arguments after the command name
  */
 export function parseGoFlags<const Table extends readonly FlagSpec[]>(
   table: Table,
@@ -77,11 +79,11 @@ export function parseGoFlags<const Table extends readonly FlagSpec[]>(
   })
   let at = 0
   while (at < argv.length) {
-    const word = argv[at]!
-    if (word.length < 2 || word[0] !== '-') break
-    if (word === '--') return done(at + 1)
-    const body = word.slice(word[1] === '-' ? 2 : 1)
-    if (body[0] === '-' || body[0] === '=') return done(at, `bad flag syntax: ${word}`)
+    const arg = argv[at]!
+    if (arg.length < 2 || arg[0] !== '-') break
+    if (arg === '--') return done(at + 1)
+    const body = arg.slice(arg[1] === '-' ? 2 : 1)
+    if (body[0] === '-' || body[0] === '=') return done(at, `bad flag syntax: ${arg}`)
     at += 1
     const equals = body.indexOf('=')
     const name = equals < 0 ? body : body.slice(0, equals)
@@ -102,7 +104,7 @@ export function parseGoFlags<const Table extends readonly FlagSpec[]>(
   return done(at)
 }
 
-/** The name that help shows for a flag's value, "" for none. Source: UnquoteUsage in Go's flag/flag.go. */
+/** Placeholder for a flag's value in help, or "" for none. Source: UnquoteUsage in Go's flag/flag.go. */
 export function flagValueName(spec: FlagSpec): string {
   if (spec.valueName !== undefined) return spec.valueName
   if (spec.kind === 'bool') return ''
@@ -126,7 +128,7 @@ export function parseGoBool(text: string): boolean | undefined {
   return TRUE.has(text) ? true : FALSE.has(text) ? false : undefined
 }
 
-/** @returns what is wrong with the text, or undefined when it was taken */
+/** @returns an error message, or undefined on success */
 function set(values: Map<string, FlagValue>, spec: FlagSpec, text: string): string | undefined {
   const name = spec.as ?? spec.name
   const old = values.get(name)
@@ -146,41 +148,41 @@ function set(values: Map<string, FlagValue>, spec: FlagSpec, text: string): stri
       return undefined
     }
     case 'bool':
-      return keep(values, spec, parseGoBool(text), text)
+      return store(values, spec, parseGoBool(text), text)
     case 'duration':
       if (spec.numbers === 'strconv' && parseGoDuration(text) === undefined) return goDurationFault(text)
-      return keep(values, spec, parseGoDuration(text), text)
+      return store(values, spec, parseGoDuration(text), text)
     case 'float':
-      return keep(values, spec, parseFloatText(text), text)
+      return store(values, spec, parseFloatText(text), text)
     case 'int':
     case 'uint64':
-      return keepWhole(values, spec, text)
+      return storeInteger(values, spec, text)
   }
 }
 
-function keep(
+function store(
   values: Map<string, FlagValue>,
   spec: FlagSpec,
   value: FlagValue | undefined,
   text: string,
 ): string | undefined {
-  if (value === undefined) return numberProblem(spec, text, 'parse error')
+  if (value === undefined) return numberError(spec, text, 'parse error')
   values.set(spec.name, value)
   return undefined
 }
 
-function keepWhole(values: Map<string, FlagValue>, spec: FlagSpec, text: string): string | undefined {
-  const value = parseWhole(text, spec.numbers !== 'strconv')
+function storeInteger(values: Map<string, FlagValue>, spec: FlagSpec, text: string): string | undefined {
+  const value = parseInteger(text, spec.numbers !== 'strconv')
   if (value === undefined || (spec.kind === 'uint64' && /^[+-]/.test(text))) {
-    return numberProblem(spec, text, 'parse error')
+    return numberError(spec, text, 'parse error')
   }
   const max = spec.kind === 'int' ? BigInt(Number.MAX_SAFE_INTEGER) : 2n ** 64n - 1n
-  if (value > max || value < -max) return numberProblem(spec, text, 'value out of range')
+  if (value > max || value < -max) return numberError(spec, text, 'value out of range')
   values.set(spec.name, spec.kind === 'int' ? Number(value) : value)
   return undefined
 }
 
-function numberProblem(spec: FlagSpec, text: string, problem: 'parse error' | 'value out of range'): string {
+function numberError(spec: FlagSpec, text: string, problem: 'parse error' | 'value out of range'): string {
   if (spec.numbers !== 'strconv') return problem
   const reader = { bool: 'ParseBool', int: 'Atoi', uint64: 'ParseUint', float: 'ParseFloat' }[
     spec.kind as 'bool' | 'int' | 'uint64' | 'float'
@@ -189,10 +191,10 @@ function numberProblem(spec: FlagSpec, text: string, problem: 'parse error' | 'v
 }
 
 const DECIMAL = /^[+-]?\d+$/
-/** Go's base 0: a prefix chooses the base, a leading 0 is octal, underscores may stand between digits. */
+/** Go's base 0: a prefix selects the base, a leading 0 means octal, and underscores may separate digits. */
 const ANY_BASE = /^[+-]?(?:0[xX](?:_?[0-9a-fA-F])+|0[bB](?:_?[01])+|0[oO](?:_?[0-7])+|0(?:_?[0-7])*|[1-9](?:_?\d)*)$/
 
-function parseWhole(text: string, anyBase: boolean): bigint | undefined {
+function parseInteger(text: string, anyBase: boolean): bigint | undefined {
   if (!(anyBase ? ANY_BASE : DECIMAL).test(text)) return undefined
   const negative = text.startsWith('-')
   let digits = text.replace(/^[+-]/, '')

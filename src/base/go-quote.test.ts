@@ -3,17 +3,17 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { quoteGo, unquoteGo } from './go-quote.ts'
 
-test('text is quoted as Go quotes it', () => {
+test('quotes text like Go', () => {
   assert.equal(quoteGo('plain'), '"plain"')
   assert.equal(quoteGo('a"b\\c\n\t\x07\x01\x7f'), '"a\\"b\\\\c\\n\\t\\a\\x01\\x7f"')
   assert.equal(quoteGo('é😀\u200b\ue000\u{10fffd}\udcff'), '"é😀\\u200b\\ue000\\U0010fffd\\xff"')
 })
 
-test('what is quoted can be read back', () => {
+test('unquoting reverses quoting', () => {
   fc.assert(fc.property(fc.string({ unit: 'binary' }), (text) => assert.equal(unquoteGo(quoteGo(text)), text)))
 })
 
-test('literals that Go refuses are refused', () => {
+test('rejects the literals that Go rejects', () => {
   for (const literal of [
     '',
     '"',

@@ -1,4 +1,4 @@
-/** Text in quotes as Go's `%q` and strconv.Quote write it; and back, as strconv.Unquote reads Go's string literals. */
+/** Equivalents of Go's strconv.Quote (`%q`) and strconv.Unquote. */
 import { bytesFromText, textFromBytes } from './text.ts'
 
 const ESCAPES: Record<string, string> = {
@@ -12,9 +12,9 @@ const ESCAPES: Record<string, string> = {
   '\\': '\\\\',
   '"': '\\"',
 }
-/** Printable ASCII without quotes and backslashes: most text, as it is. */
+/** Fast path: printable ASCII without quotes or backslashes needs no escaping. */
 const PLAIN = /^[ !#-[\]-~]*$/
-/** Go's strconv.IsPrint, nearly: letters, marks, numbers, punctuation, symbols, and of spaces the ASCII one alone. */
+/** Approximates Go's strconv.IsPrint: letters, marks, numbers, punctuation, symbols and the ASCII space. */
 const PRINTABLE = /^[\p{L}\p{M}\p{N}\p{P}\p{S} ]$/u
 
 export function quoteGo(text: string): string {
@@ -38,8 +38,8 @@ const NAMED: Record<string, string> = Object.fromEntries(
 )
 
 /**
- * The text that a literal of Go's in double or back quotes means.
- * @returns undefined when it is none
+ * Decodes a double-quoted or backquoted Go string literal.
+ * @returns undefined if the literal is invalid
  */
 export function unquoteGo(literal: string): string | undefined {
   if (literal.length < 2) return undefined
@@ -61,10 +61,10 @@ export function unquoteGo(literal: string): string | undefined {
       at = end
       continue
     }
-    const found = ESCAPED.exec(inner.slice(at, at + 10))
-    if (found === null) return undefined
-    const [whole, name, hex, octal, short, long] = found
-    at += whole.length
+    const match = ESCAPED.exec(inner.slice(at, at + 10))
+    if (match === null) return undefined
+    const [sequence, name, hex, octal, short, long] = match
+    at += sequence.length
     if (name !== undefined) add(NAMED[name]!)
     else if (hex !== undefined || octal !== undefined) {
       const byte = hex === undefined ? Number.parseInt(octal!, 8) : Number.parseInt(hex, 16)

@@ -1,6 +1,6 @@
 /**
- * Which expressions Go takes: testdata/go-regexp-syntax.tsv holds what the real Consul 1.8.7 said of each when it was to
- * be part of a prepared query. All servers of a cluster must agree on that.
+ * Checks which patterns are valid. testdata/go-regexp-syntax.tsv records whether Consul 1.8.7 accepted each one in a
+ * prepared query. All servers in a cluster must agree on this.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -11,7 +11,7 @@ const lines = readFileSync(new URL('testdata/go-regexp-syntax.tsv', import.meta.
   .trimEnd()
   .split('\n')
 
-test('the same expressions are taken and refused as by the real one', () => {
+test('accepts and rejects the same patterns as Consul', () => {
   assert.ok(lines.length > 90)
   for (const line of lines) {
     const [pattern, verdict] = line.split('\t') as [string, string]
@@ -20,7 +20,7 @@ test('the same expressions are taken and refused as by the real one', () => {
   }
 })
 
-test('what repeats behind quoted text repeats its last character alone', () => {
+test('a repetition after quoted text applies only to its last character', () => {
   assert.deepEqual(compileGoRegexp('^\\Qa.b\\E+$').groups('a.bbb'), ['a.bbb'])
   assert.equal(compileGoRegexp('^\\Qab\\E*$').test('abab'), false)
 })

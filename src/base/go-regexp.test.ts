@@ -18,7 +18,7 @@ suite("Go's regular expressions", () => {
     assert.equal(matches('', ''), true)
   })
 
-  test('know classes, escapes and flags', () => {
+  test('support character classes, escapes and flags', () => {
     assert.equal(matches('^[a-c]+$', 'abcab'), true)
     assert.equal(matches('^[^a-c]+$', 'xyz'), true)
     assert.equal(matches('^[]a]+$', ']a'), true)
@@ -38,7 +38,7 @@ suite("Go's regular expressions", () => {
     assert.equal(matches('^.$', '😀'), true)
   })
 
-  test('repeat', () => {
+  test('support repetition', () => {
     assert.equal(matches('^a{2,3}$', 'aa'), true)
     assert.equal(matches('^a{2,3}$', 'aaaa'), false)
     assert.equal(matches('^a{2}$', 'aa'), true)
@@ -47,7 +47,7 @@ suite("Go's regular expressions", () => {
     assert.equal(matches('^(ab|c)*d?$', 'ababcd'), true)
   })
 
-  test('find groups, the leftmost match and the preferred one', () => {
+  test('return the capture groups of the leftmost-first match', () => {
     assert.deepEqual(compileGoRegexp('^geo-db-(.*?)-([^\\-]+?)$').groups('geo-db-x-y-z'), ['geo-db-x-y-z', 'x-y', 'z'])
     assert.deepEqual(compileGoRegexp('(a+)(b+)?').groups('xxaab'), ['aab', 'aa', 'b'])
     assert.deepEqual(compileGoRegexp('(?P<first>a+?)(b)?').groups('aa'), ['a', 'a', ''])
@@ -57,7 +57,7 @@ suite("Go's regular expressions", () => {
     assert.equal(compileGoRegexp('x').groups('abc'), undefined)
   })
 
-  const REFUSED: [string, string][] = [
+  const REJECTED: [string, string][] = [
     ['(', 'error parsing regexp: missing closing ): `(`'],
     [')', 'error parsing regexp: unexpected ): `)`'],
     ['a)b', 'error parsing regexp: unexpected ): `a)b`'],
@@ -77,13 +77,13 @@ suite("Go's regular expressions", () => {
     ['[[:nope:]]', 'error parsing regexp: invalid character class range: `[:nope:]`'],
   ]
 
-  test('say what is wrong in the words of Go', () => {
-    for (const [pattern, message] of REFUSED) {
+  test("report Go's error messages", () => {
+    for (const [pattern, message] of REJECTED) {
       assert.throws(() => compileGoRegexp(pattern), { name: 'GoRegexpError', message }, pattern)
     }
   })
 
-  test('agree with the engine where both have the same syntax', () => {
+  test("agree with JavaScript's engine on the common syntax", () => {
     const piece = fc.constantFrom(
       'a',
       'b',
@@ -109,7 +109,7 @@ suite("Go's regular expressions", () => {
           try {
             ours = compileGoRegexp(pattern).groups(text)
           } catch (error) {
-            // Repetitions of anchors are the one thing here that only one of the two knows.
+            // The engines differ only on repeated anchors here.
             assert.ok(error instanceof GoRegexpError)
             return
           }
@@ -126,7 +126,7 @@ suite("Go's regular expressions", () => {
     )
   })
 
-  test('any text is a pattern or is refused', () => {
+  test('either compile or throw GoRegexpError for any input', () => {
     fc.assert(
       fc.property(fc.string({ maxLength: 30 }), fc.string({ maxLength: 30 }), (pattern, text) => {
         try {
@@ -138,7 +138,7 @@ suite("Go's regular expressions", () => {
     )
   })
 
-  test('hold nobody up with patterns that make others go back and forth', () => {
+  test('stay fast on patterns that cause catastrophic backtracking', () => {
     assert.equal(matches('^(a+)+$', `${'a'.repeat(2000)}b`), false)
     assert.equal(matches('(a*)*(a*)*b', 'a'.repeat(500)), false)
   })

@@ -1,28 +1,28 @@
 /**
- * Regular expressions as Go's package regexp has them (RE2's syntax, https://pkg.go.dev/regexp/syntax), for patterns that
- * users send: filters, tags of events, templates of prepared queries. RE2 never backtracks: its time grows with pattern
- * times text, where JavaScript's own engine could be held for hours by one hostile request.
+ * Go-compatible regular expressions (RE2 syntax, https://pkg.go.dev/regexp/syntax) for user-supplied patterns: filters,
+ * event tags and prepared query templates. RE2 never backtracks, so matching time is proportional to pattern size times
+ * text size. With JavaScript's engine one malicious request could block the process for hours.
  */
 import { createRequire } from 'node:module'
 import type { RE2JS } from 're2js'
 
-/** Loaded with the first pattern: its tables of characters would take a twentieth of an agent's start. */
+/** Loaded lazily: its Unicode tables would add 5% to the agent's startup time. */
 let engine: typeof import('re2js') | undefined
 
-/** Reads a file on the first call, which fails without a free descriptor. */
+/** The first call reads a file, so it fails if the process is out of file descriptors. */
 export function loadRegexpEngine(): typeof import('re2js') {
   engine ??= createRequire(import.meta.url)('re2js') as typeof import('re2js')
   return engine
 }
 
-/** Of a pattern; reading one takes longer than matching. */
-const LENGTH_MAX = 10_000
+/** Limits compilation, which costs more than matching. */
+const PATTERN_LENGTH_MAX = 10_000
 
-/** The message is Go's: `error parsing regexp: missing closing ): ...` in backquotes. */
+/** Uses Go's message format: `error parsing regexp: missing closing ): ` followed by the fragment in backquotes. */
 export class GoRegexpError extends Error {
   override name = 'GoRegexpError'
-  constructor(what: string, where: string) {
-    super(`error parsing regexp: ${what}: \`${where}\``)
+  constructor(description: string, fragment: string) {
+    super(`error parsing regexp: ${description}: \`${fragment}\``)
   }
 }
 
@@ -30,19 +30,19 @@ export interface GoRegexp {
   /** True when the pattern matches anywhere in the text. */
   test(text: string): boolean
   /**
-   * The leftmost match, preferring what stands first in the pattern: its text and that of each group; a group that took
-   * no part reads "". undefined without a match.
+   * Returns the leftmost-first match followed by its capture groups ("" for an unmatched group), or undefined if there
+   * is no match.
    */
   groups(text: string): string[] | undefined
 }
 
-const ANYTHING: GoRegexp = { test: () => true, groups: () => [''] }
+const MATCH_ALL: GoRegexp = { test: () => true, groups: () => [''] }
 
-/** @throws GoRegexpError with Go's words */
+/** @throws GoRegexpError with Go's error message */
 export function compileGoRegexp(pattern: string): GoRegexp {
-  if (pattern === '') return ANYTHING
+  if (pattern === '') return MATCH_ALL
   const program = compile(pattern)
-  // Bytes that are not UTF-8 (base/text.ts) count as U+FFFD, as Go reads them.
+  // As in Go, invalid UTF-8 bytes (base/text.ts) match as U+FFFD.
   const matcher = (text: string) => program.matcher(text.toWellFormed())
   return {
     test: (text) => matcher(text).find(),
@@ -56,26 +56,26 @@ export function compileGoRegexp(pattern: string): GoRegexp {
   }
 }
 
-/** Quoted text, escapes and classes, which hold no groups; and the heads of groups that have names. */
+/** Matches the openers of named groups. Also matches quoted text, escapes and character classes, to skip over them. */
 const NAMES = /\\Q[\s\S]*?(?:\\E|$)|\\[\s\S]|\[\^?\]?(?:\[:\^?\w+:\]|\\[\s\S]|[^\]\\])*\]|\((\?P?<)\w+>/g
 
 function compile(pattern: string): RE2JS {
-  if (pattern.length > LENGTH_MAX) throw new GoRegexpError('expression too large', pattern)
+  if (pattern.length > PATTERN_LENGTH_MAX) throw new GoRegexpError('expression too large', pattern)
   const { RE2JS, RE2JSSyntaxException } = loadRegexpEngine()
   try {
     const program = RE2JS.compile(pattern)
-    // So groups are named since Go 1.22, with which no server of Consul 1.16 was built: they would refuse it.
+    // Go accepts `(?<name>` only from 1.22. Consul 1.16 servers are built with older versions and would reject it.
     if (pattern.includes('(?<') && [...pattern.matchAll(NAMES)].some(([, head]) => head === '?<')) {
       throw new GoRegexpError('invalid or unsupported Perl syntax', '(?<')
     }
     return program
   } catch (error) {
     if (!(error instanceof RE2JSSyntaxException)) throw error
-    const what = error.getDescription()
-    // In Go several groups may have one name.
-    if (what === 'duplicate capture group name') {
+    const description = error.getDescription()
+    // Go allows duplicate group names.
+    if (description === 'duplicate capture group name') {
       return compile(pattern.replace(NAMES, (piece, head) => (head === undefined ? piece : '(')))
     }
-    throw new GoRegexpError(what, error.getPattern() ?? '')
+    throw new GoRegexpError(description, error.getPattern() ?? '')
   }
 }

@@ -1,4 +1,4 @@
-/** Addresses as people and protocols write them. */
+/** Helpers for network address strings. */
 
 /** `host:port`, with brackets around an IPv6 address. */
 export function joinHostPort(host: string, port: number | string): string {
@@ -7,7 +7,7 @@ export function joinHostPort(host: string, port: number | string): string {
 
 const UNIX = 'unix://'
 
-/** Of a socket on this machine, as in `unix:///run/consul.sock`; undefined for other addresses. */
+/** Returns the path of a Unix socket address such as `unix:///run/consul.sock`, or undefined for other addresses. */
 export function socketPath(address: string): string | undefined {
   return address.startsWith(UNIX) ? address.slice(UNIX.length) : undefined
 }

@@ -1,7 +1,4 @@
-/**
- * A log record as a line, in Consul's text form or as JSON. Where lines go is their writer's affair.
- * Source of the forms: hashicorp/go-hclog (intlogger.go).
- */
+/** Formats a log record as one line of Consul's text format or of JSON. Source: hashicorp/go-hclog (intlogger.go). */
 import type { Field, Fields, Level, LogRecord } from './log.ts'
 
 const LEVEL_TEXT: Record<Level, string> = {
@@ -19,13 +16,13 @@ export function textLine({ level, name, message, fields }: LogRecord, at: number
   return values.length === 0 ? start : `${start}:${values.join('')}`
 }
 
-/** Quotes stand around a value with white space; those inside it are left alone. */
+/** Values that contain whitespace are quoted. Inner quotes are not escaped. */
 function textValue(value: Field): string {
   const text = value === null || value === undefined ? '<nil>' : String(value)
   return /[ \t\n\r]/.test(text) ? `"${text}"` : text
 }
 
-/** Names in order; what HTML would misread is escaped, as Go does. */
+/** Sorts keys and escapes HTML characters, as Go does. */
 export function jsonLine({ level, name, message, fields }: LogRecord, at: number): string {
   const all: Fields = { ...fields, '@level': level, '@message': message, '@timestamp': microTime(at) }
   if (name !== '') all['@module'] = name
@@ -34,7 +31,7 @@ export function jsonLine({ level, name, message, fields }: LogRecord, at: number
     .map((key) => `${JSON.stringify(key)}:${jsonValue(all[key])}`)
   return `{${parts.join(',')}}`.replace(
     /[<>&\u2028\u2029]/g,
-    (mark) => `\\u${mark.charCodeAt(0).toString(16).padStart(4, '0')}`,
+    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
   )
 }
 
@@ -42,13 +39,13 @@ function jsonValue(value: Field): string {
   return typeof value === 'bigint' ? String(value) : JSON.stringify(value ?? null)
 }
 
-/** Local time with its offset, milliseconds: `...529Z`, `...529+0100`. */
+/** Local time with milliseconds and UTC offset: `...529Z`, `...529+0100`. */
 function localTime(at: number): string {
   const { clock, offset } = localClock(at)
   return `${clock}${offset.replace(':', '')}`
 }
 
-/** Local time with its offset, microseconds: `...529123Z`, `...529123+01:00`. */
+/** Local time with microseconds and UTC offset: `...529123Z`, `...529123+01:00`. */
 export function microTime(at: number): string {
   const { clock, offset } = localClock(at)
   const micros = Math.floor((at - Math.floor(at)) * 1000)
@@ -59,7 +56,7 @@ function localClock(at: number): { clock: string; offset: string } {
   const minutes = -new Date(at).getTimezoneOffset()
   const clock = new Date(at + minutes * 60_000).toISOString().slice(0, -1)
   if (minutes === 0) return { clock, offset: 'Z' }
-  const two = (value: number) => String(value).padStart(2, '0')
+  const pad2 = (value: number) => String(value).padStart(2, '0')
   const size = Math.abs(minutes)
-  return { clock, offset: `${minutes < 0 ? '-' : '+'}${two(Math.floor(size / 60))}:${two(size % 60)}` }
+  return { clock, offset: `${minutes < 0 ? '-' : '+'}${pad2(Math.floor(size / 60))}:${pad2(size % 60)}` }
 }

@@ -1,7 +1,7 @@
 /**
- * Structured log records. Whoever logs states a level, a name (Consul's dotted logger names: `agent.server.raft`), a
- * message and fields; how a line looks (Consul's text form, or JSON) is decided once, at the sink. No secret comes that
- * far: every record is written without those that are known by then.
+ * Structured logging. A record has a level, a dotted logger name as in Consul (`agent.server.raft`), a message and
+ * fields. The sink chooses the format (Consul's text format or JSON). Known secrets are redacted before a record
+ * reaches any sink.
  */
 import { makeSecrets, type Secrets } from './secrets.ts'
 
@@ -25,13 +25,16 @@ export interface Log {
   info(message: string, fields?: Fields): void
   warn(message: string, fields?: Fields): void
   error(message: string, fields?: Fields): void
-  /** True when a record of this level would be kept: ask before building costly fields. */
+  /** Whether this level is enabled. Check it before building expensive fields. */
   on(level: Level): boolean
-  /** A logger whose name is this one's plus `.part`. */
+  /** Returns a child logger whose name is this one's plus `.part`. */
   named(part: string): Log
-  /** Hands the records of this level and above, of this logger and all its kin, to another sink too, until called off. */
+  /**
+   * Also sends records at `level` or above, from the whole logger tree, to `sink`.
+   * @returns a function that removes the sink
+   */
   tap(level: Level, sink: Sink): () => void
-  /** What must not be read in any record; shared with all its kin. */
+  /** Secrets to redact from records; shared by the whole logger tree. */
   readonly secrets: Secrets
 }
 
@@ -40,20 +43,20 @@ interface Tap {
   sink: Sink
 }
 
-/** @param threshold asked at each record, so that a reload can change it */
+/** @param threshold called for each record, so that a reload can change the level */
 export function makeLog(name: string, sink: Sink, threshold: () => Level): Log {
-  return tapped(name, sink, threshold, new Set(), makeSecrets())
+  return makeLogger(name, sink, threshold, new Set(), makeSecrets())
 }
 
-function tapped(name: string, sink: Sink, threshold: () => Level, taps: Set<Tap>, secrets: Secrets): Log {
-  const wanted = (level: Level) => LEVELS.indexOf(level) >= LEVELS.indexOf(threshold())
+function makeLogger(name: string, sink: Sink, threshold: () => Level, taps: Set<Tap>, secrets: Secrets): Log {
+  const isEnabled = (level: Level) => LEVELS.indexOf(level) >= LEVELS.indexOf(threshold())
   const at =
     (level: Level) =>
     (message: string, fields: Fields = {}) => {
-      const kept = wanted(level)
-      if (!kept && taps.size === 0) return
-      const record = { level, name, message: secrets.shown(message), fields: shownFields(fields, secrets) }
-      if (kept) sink(record)
+      const enabled = isEnabled(level)
+      if (!enabled && taps.size === 0) return
+      const record = { level, name, message: secrets.shown(message), fields: redactFields(fields, secrets) }
+      if (enabled) sink(record)
       for (const tap of taps) if (LEVELS.indexOf(level) >= tap.level) tap.sink(record)
     }
   return {
@@ -62,8 +65,8 @@ function tapped(name: string, sink: Sink, threshold: () => Level, taps: Set<Tap>
     info: at('info'),
     warn: at('warn'),
     error: at('error'),
-    on: (level) => wanted(level) || (taps.size > 0 && [...taps].some((tap) => LEVELS.indexOf(level) >= tap.level)),
-    named: (part) => tapped(name === '' ? part : `${name}.${part}`, sink, threshold, taps, secrets),
+    on: (level) => isEnabled(level) || (taps.size > 0 && [...taps].some((tap) => LEVELS.indexOf(level) >= tap.level)),
+    named: (part) => makeLogger(name === '' ? part : `${name}.${part}`, sink, threshold, taps, secrets),
     secrets,
     tap(level, other) {
       const tap = { level: LEVELS.indexOf(level), sink: other }
@@ -73,13 +76,13 @@ function tapped(name: string, sink: Sink, threshold: () => Level, taps: Set<Tap>
   }
 }
 
-function shownFields(fields: Fields, secrets: Secrets): Fields {
-  const shown: Fields = {}
+function redactFields(fields: Fields, secrets: Secrets): Fields {
+  const redacted: Fields = {}
   for (const name in fields) {
     const value = fields[name]
-    shown[name] = typeof value === 'string' ? secrets.shown(value) : value
+    redacted[name] = typeof value === 'string' ? secrets.shown(value) : value
   }
-  return shown
+  return redacted
 }
 
 export const silentLog: Log = makeLog(

@@ -5,12 +5,12 @@ import { type MetricsNaming, quantiles, Registry, standardDeviation } from './me
 
 const NAMING: MetricsNaming = { prefix: 'consul', host: '', allow: [], block: [], otherwise: true }
 
-function made(more: Partial<MetricsNaming> = {}): Registry {
-  return new Registry({ ...NAMING, ...more }, 0)
+function makeRegistry(overrides: Partial<MetricsNaming> = {}): Registry {
+  return new Registry({ ...NAMING, ...overrides }, 0)
 }
 
-test('an interval tells what was added since the one before', () => {
-  const registry = made()
+test('an interval contains the values recorded since the previous one', () => {
+  const registry = makeRegistry()
   const puts = registry.sample('kvs.apply')
   puts.add(1)
   puts.add(3)
@@ -32,8 +32,8 @@ test('an interval tells what was added since the one before', () => {
   assert.deepEqual(registry.latest().counters, [], 'nothing was counted')
 })
 
-test('the values that quantiles are of are forgotten after the interval that follows', () => {
-  const registry = made()
+test('values for quantiles are dropped after the following interval', () => {
+  const registry = makeRegistry()
   const puts = registry.sample('kvs.apply')
   const recent = () => registry.series()[0]!.recent()
   puts.add(1)
@@ -44,31 +44,31 @@ test('the values that quantiles are of are forgotten after the interval that fol
   assert.deepEqual(recent(), [2])
   registry.turn(30_000)
   assert.deepEqual(recent(), [])
-  assert.deepEqual(registry.series()[0]?.total, { count: 2, sum: 3 }, 'while the totals go on')
+  assert.deepEqual(registry.series()[0]?.total, { count: 2, sum: 3 }, 'totals are not reset')
 })
 
-test('of many values the newest count for quantiles', () => {
-  const registry = made()
+test('quantiles use only the newest values', () => {
+  const registry = makeRegistry()
   for (let i = 0; i < 2000; i++) registry.sample('a').add(i)
   const recent = registry.series()[0]!.recent()
   assert.deepEqual([recent.length, Math.min(...recent)], [512, 2000 - 512])
 })
 
-test('before the first interval has ended, what there is so far', () => {
-  const registry = made()
+test('latest returns the current interval until the first one finishes', () => {
+  const registry = makeRegistry()
   registry.counter('a').add(2)
   assert.equal(registry.latest().counters[0]?.aggregate.sum, 2)
-  assert.equal(registry.latest().counters[0]?.aggregate.sum, 2, 'and looking does not take it away')
+  assert.equal(registry.latest().counters[0]?.aggregate.sum, 2, 'reading does not reset the interval')
 })
 
-test('an instrument asked for twice is one, and another with other labels', () => {
-  const registry = made()
+test('instruments are shared by name and labels', () => {
+  const registry = makeRegistry()
   assert.equal(registry.counter('a', { op: 'set' }), registry.counter('a', { op: 'set' }))
   assert.notEqual(registry.counter('a', { op: 'set' }), registry.counter('a', { op: 'get' }))
 })
 
-test('gauges are looked at when somebody wants to know, and carry the host', () => {
-  const registry = made({ host: 'web1' })
+test('gauges are read at collection time and include the hostname', () => {
+  const registry = makeRegistry({ host: 'web1' })
   let value = 1
   registry.gauge('raft.last_index', () => value)
   registry.gauge('unknown', () => Number.NaN)
@@ -82,9 +82,9 @@ test('gauges are looked at when somebody wants to know, and carry the host', () 
   )
 })
 
-test('the longest prefix that fits lets a name through or not; block wins a draw', () => {
-  const names = (more: Partial<MetricsNaming>) => {
-    const registry = made(more)
+test('the longest matching prefix allows or blocks a name, and block wins a tie', () => {
+  const names = (overrides: Partial<MetricsNaming>) => {
+    const registry = makeRegistry(overrides)
     for (const name of ['http.get', 'http.put', 'rpc.query']) registry.counter(name).add(1)
     return registry.series().map(({ name }) => name)
   }
@@ -96,8 +96,8 @@ test('the longest prefix that fits lets a name through or not; block wins a draw
   assert.deepEqual(names({ block: ['consul.http'], allow: ['consul.http'] }), ['consul.rpc.query'])
 })
 
-test('other names can be given while it runs', () => {
-  const registry = made()
+test('naming rules can change at run time', () => {
+  const registry = makeRegistry()
   const counter = registry.counter('a')
   registry.rename({ ...NAMING, prefix: 'x', block: ['x.a'] })
   counter.add(1)
@@ -110,17 +110,17 @@ test('other names can be given while it runs', () => {
   )
 })
 
-test('a tap hears every addition', () => {
-  const registry = made()
-  const heard: string[] = []
-  registry.tap(({ name, kind }, value) => heard.push(`${kind} ${name} ${value}`))
+test('a tap receives every recorded value', () => {
+  const registry = makeRegistry()
+  const recorded: string[] = []
+  registry.tap(({ name, kind }, value) => recorded.push(`${kind} ${name} ${value}`))
   registry.sample('a').add(1.5)
   registry.counter('b').add(1)
-  assert.deepEqual(heard, ['sample consul.a 1.5', 'counter consul.b 1'])
+  assert.deepEqual(recorded, ['sample consul.a 1.5', 'counter consul.b 1'])
 })
 
-test('what is described is there from the start, with its help', () => {
-  const registry = made()
+test('described metrics exist from the start, with their help text', () => {
+  const registry = makeRegistry()
   registry.describe({ counter: { 'rpc.query': 'Reads.' }, gauge: { 'autopilot.healthy': 'Whether all is well.' } })
   registry.counter('rpc.query', { node: 'a' }).add(1)
   registry.counter('other').add(1)
@@ -131,20 +131,20 @@ test('what is described is there from the start, with its help', () => {
     ['consul.rpc.query', 'Reads.', true, 0],
     ['consul.rpc.query', 'Reads.', false, 1],
   ])
-  assert.equal(registry.latest().counters.length, 2, 'of which an interval tells only what happened')
+  assert.equal(registry.latest().counters.length, 2, 'an interval includes only series with values')
 })
 
-test('names made of what others send do not fill the memory', () => {
-  const registry = made()
+test('limits the number of series', () => {
+  const registry = makeRegistry()
   for (let i = 0; i < 30_000; i++) registry.counter(`n${i}`).add(1)
   assert.equal(registry.series().length, 20_000)
 })
 
-test('quantiles and deviation', () => {
+test('quantiles and standard deviation', () => {
   assert.deepEqual(quantiles([3, 1, 2, 4], [0.5, 0.99]), [2, 4])
   assert.deepEqual(quantiles([], [0.5]), [Number.NaN])
   const of = (...values: number[]) => {
-    const registry = made()
+    const registry = makeRegistry()
     for (const value of values) registry.sample('a').add(value)
     return standardDeviation(registry.latest().samples[0]!.aggregate)
   }

@@ -1,37 +1,37 @@
 /**
- * What a program counts of itself. Instruments are asked for once, where a part is made, and then cost an addition or
- * two each time; what becomes of the numbers (intervals for people, running totals for Prometheus, packets for statsd)
- * is decided by whoever holds the registry. Names and meanings follow github.com/armon/go-metrics, whose output
- * Consul's operators graph: a name is dotted, durations are milliseconds, gauges may carry the host's name.
+ * Metrics registry. A component gets its instruments once, at construction, and each event then costs an addition or
+ * two. The owner of the registry exports the values: as intervals, as running totals for Prometheus, or as statsd
+ * packets. Conventions follow github.com/armon/go-metrics, which Consul uses: dotted names, durations in milliseconds,
+ * and an optional hostname in gauge names.
  */
 
 export type Labels = Readonly<Record<string, string>>
 
-/** Of a counter, each addition; of a sample, each value. */
+/** Records a counter increment or a sample value. */
 export interface Instrument {
   add(value: number): void
 }
 
-/** What parts of the program are given. All names are without the prefix that the registry puts before them. */
+/** The interface that components use. Names exclude the registry's prefix. */
 export interface Metrics {
-  /** Something that happens: `add(1)`. */
+  /** Counts events: `add(1)`. */
   counter(name: string, labels?: Labels): Instrument
-  /** Something that is measured each time, such as a duration in milliseconds. */
+  /** Records a distribution of values, such as durations in milliseconds. */
   sample(name: string, labels?: Labels): Instrument
-  /** Something that is so or so much now; it is looked at when somebody wants to know. NaN: nothing to say. */
+  /** Registers a gauge. `read` is called at collection time and returns NaN when there is no value. */
   gauge(name: string, read: () => number, labels?: Labels): void
 }
 
 const NO_INSTRUMENT: Instrument = { add() {} }
 
-/** For those whom nobody asks. */
+/** No-op implementation. */
 export const NO_METRICS: Metrics = {
   counter: () => NO_INSTRUMENT,
   sample: () => NO_INSTRUMENT,
   gauge() {},
 }
 
-/** The same instruments, each with these labels before its own. */
+/** Wraps `metrics` so that every instrument gets the `common` labels first. */
 export function labelled(metrics: Metrics, common: Labels): Metrics {
   const all = (labels: Labels = {}) => ({ ...common, ...labels })
   return {
@@ -41,7 +41,7 @@ export function labelled(metrics: Metrics, common: Labels): Metrics {
   }
 }
 
-/** Adds to both: for what has an older name, too. */
+/** Records to two instruments, for metrics that also have a legacy name. */
 export function both(one: Instrument, other: Instrument): Instrument {
   return {
     add(value) {
@@ -51,7 +51,7 @@ export function both(one: Instrument, other: Instrument): Instrument {
   }
 }
 
-/** What was added during an interval. */
+/** Statistics of the values recorded in one interval. */
 export interface Aggregate {
   count: number
   sum: number
@@ -62,65 +62,65 @@ export interface Aggregate {
 
 export type MetricKind = 'counter' | 'sample' | 'gauge'
 
-/** By kind and name, without the prefix: what is measured, for whoever reads the numbers. */
+/** Help texts by kind and unprefixed name. */
 export type Descriptions = Partial<Record<MetricKind, Readonly<Record<string, string>>>>
 
-/** One instrument as the registry keeps it. */
+/** The registry's state for one instrument. */
 export interface Series {
   readonly kind: MetricKind
-  /** With its prefix, and with the host's name where gauges carry it. */
+  /** Full name, with the prefix and, for gauges, the hostname if configured. */
   readonly name: string
-  /** The same without the host's name, for those who are told the host otherwise. */
+  /** For sinks that report the hostname separately. */
   readonly common: string
   readonly labels: Labels
-  /** What it measures; "" where nobody has said. */
+  /** Help text, or "" if there is none. */
   readonly help: string
-  /** It was described, without labels: worth showing though nothing has been added. */
+  /** True for the unlabelled series of a described metric, which is exported even before it has a value. */
   readonly isDescribed: boolean
-  /** Of a gauge: some part of the program knows its value. */
+  /** True for a gauge whose `read` function has been registered. */
   readonly isGiven: boolean
-  /** Since the last turn of the interval; null for gauges. */
+  /** Aggregate of the current interval. Unused for gauges. */
   readonly current: Aggregate
-  /** Since the start. */
+  /** Totals since startup. */
   readonly total: { count: number; sum: number }
-  /** The values of a sample in this interval and the one before, for its quantiles; of many the newest, in no order. */
+  /** The latest sample values of the current and previous intervals, unordered. Used for quantiles. */
   recent(): readonly number[]
   read(): number
 }
 
-/** An interval that has ended, as it is shown. */
+/** The metrics collected for one interval. */
 export interface Interval {
-  /** Milliseconds since 1970, when it began. */
+  /** Unix time in milliseconds. */
   began: number
   counters: { series: Series; aggregate: Aggregate }[]
   samples: { series: Series; aggregate: Aggregate }[]
   gauges: { series: Series; value: number }[]
 }
 
-/** Every single addition, for those who pass them on as they come. */
+/** Receives every recorded value, for sinks that forward values immediately. */
 export type Tap = (series: Series, value: number) => void
 
-/** How names come out, and which are let through. */
+/** Naming and filtering rules. */
 export interface MetricsNaming {
   /** "" for none. */
   prefix: string
-  /** Put between the prefix and the name of a gauge; "" for none. */
+  /** Hostname inserted between the prefix and the name of a gauge; "" for none. */
   host: string
-  /** Prefixes of whole names; the longest one that fits decides. */
+  /** Prefixes of full metric names. The longest match in `allow` or `block` wins. */
   allow: readonly string[]
   block: readonly string[]
-  /** What becomes of a name that no prefix fits. */
+  /** Applies to names that match no prefix. */
   otherwise: boolean
 }
 
-/** Intervals are so long, in milliseconds, and begin at even times. */
+/** Length of an interval. Intervals start at multiples of this. */
 export const INTERVAL_MS = 10_000
-/** Of one interval. Enough for quantiles that people look at; a busy instrument writes over its oldest. */
+/** Maximum number of sample values retained per interval for quantiles. Newer values overwrite the oldest. */
 const RECENT_MAX = 512
-/** As many series may be made; more come of names made from what others send, and are left out. */
+/** Maximum number of series, since some names derive from client input. Further series are dropped. */
 const SERIES_MAX = 20_000
 
-class Line implements Series, Instrument {
+class SeriesState implements Series, Instrument {
   readonly kind: MetricKind
   readonly plain: string
   readonly labels: Labels
@@ -133,7 +133,7 @@ class Line implements Series, Instrument {
   current = emptyAggregate()
   readonly total = { count: 0, sum: 0 }
   #values: number[] = []
-  #valuesBefore: number[] = []
+  #previousValues: number[] = []
   read: () => number
   readonly #taps: readonly Tap[]
 
@@ -160,14 +160,17 @@ class Line implements Series, Instrument {
   }
 
   recent(): readonly number[] {
-    return this.#valuesBefore.length === 0 ? this.#values : this.#values.concat(this.#valuesBefore)
+    return this.#previousValues.length === 0 ? this.#values : this.#values.concat(this.#previousValues)
   }
 
-  /** Begins the next interval. @returns what was added in the one that ends */
+  /**
+   * Starts the next interval.
+   * @returns the aggregate of the previous one
+   */
   turn(): Aggregate {
     const { current } = this
-    if (this.#values.length > 0 || this.#valuesBefore.length > 0) {
-      this.#valuesBefore = this.#values
+    if (this.#values.length > 0 || this.#previousValues.length > 0) {
+      this.#previousValues = this.#values
       this.#values = []
     }
     if (current.count > 0) this.current = emptyAggregate()
@@ -176,52 +179,52 @@ class Line implements Series, Instrument {
 }
 
 export class Registry implements Metrics {
-  readonly #lines = new Map<string, Line>()
+  readonly #seriesByKey = new Map<string, SeriesState>()
   readonly #taps: Tap[] = []
   readonly #help = new Map<string, string>()
-  /** Those that are let through, by name; undefined when there are others by now. */
-  #sorted: readonly Line[] | undefined
-  readonly #followers = new Set<(interval: Interval) => void>()
+  /** Cache of the allowed series sorted by name; undefined when invalidated. */
+  #sorted: readonly SeriesState[] | undefined
+  readonly #listeners = new Set<(interval: Interval) => void>()
   #naming: MetricsNaming
-  #began: number
+  #startedAt: number
   #finished: Interval | undefined
 
-  /** @param date milliseconds since 1970, now */
+  /** @param date the current Unix time in milliseconds */
   constructor(naming: MetricsNaming, date: number) {
     this.#naming = naming
-    this.#began = date
+    this.#startedAt = date
   }
 
   counter(name: string, labels: Labels = {}): Instrument {
-    return this.#line('counter', name, labels)
+    return this.#getOrCreate('counter', name, labels)
   }
 
   sample(name: string, labels: Labels = {}): Instrument {
-    return this.#line('sample', name, labels)
+    return this.#getOrCreate('sample', name, labels)
   }
 
   gauge(name: string, read: () => number, labels: Labels = {}): void {
-    const line = this.#line('gauge', name, labels)
-    if (!(line instanceof Line)) return
-    line.read = read
-    line.isGiven = true
+    const series = this.#getOrCreate('gauge', name, labels)
+    if (!(series instanceof SeriesState)) return
+    series.read = read
+    series.isGiven = true
   }
 
-  /** To be called before the instruments are made. */
+  /** Must be called before any instrument is created. */
   describe(descriptions: Descriptions): void {
     for (const kind of ['gauge', 'counter', 'sample'] as const) {
       for (const [name, help] of Object.entries(descriptions[kind] ?? {})) {
         this.#help.set(name, help)
-        const line = this.#line(kind, name, {})
-        if (line instanceof Line) line.isDescribed = true
+        const series = this.#getOrCreate(kind, name, {})
+        if (series instanceof SeriesState) series.isDescribed = true
       }
     }
   }
 
-  /** From now on these names; what is not let through any more is no longer counted. */
+  /** Applies new naming and filtering rules. Series that are now blocked stop recording. */
   rename(naming: MetricsNaming): void {
     this.#naming = naming
-    for (const line of this.#lines.values()) this.#name(line)
+    for (const series of this.#seriesByKey.values()) this.#name(series)
     this.#sorted = undefined
   }
 
@@ -229,35 +232,38 @@ export class Registry implements Metrics {
     this.#taps.push(tap)
   }
 
-  /** Ends the interval. To be called at even times. */
+  /** Finishes the current interval. Call it at multiples of INTERVAL_MS. */
   turn(date: number): void {
-    this.#finished = this.#take(this.#began, true)
-    this.#began = date
-    for (const follower of this.#followers) follower(this.#finished)
+    this.#finished = this.#collect(this.#startedAt, true)
+    this.#startedAt = date
+    for (const listener of this.#listeners) listener(this.#finished)
   }
 
-  /** Told each interval when it has ended. @returns to be called when nobody listens any more */
-  follow(follower: (interval: Interval) => void): () => void {
-    this.#followers.add(follower)
-    return () => void this.#followers.delete(follower)
+  /**
+   * Calls `listener` with each finished interval.
+   * @returns a function that unsubscribes
+   */
+  follow(listener: (interval: Interval) => void): () => void {
+    this.#listeners.add(listener)
+    return () => void this.#listeners.delete(listener)
   }
 
-  /** The last whole interval; before there is one, what there is. */
+  /** The last finished interval, or the current one if none has finished yet. */
   latest(): Interval {
-    return this.#finished ?? this.#take(this.#began, false)
+    return this.#finished ?? this.#collect(this.#startedAt, false)
   }
 
-  /** All that is let through, by name. */
+  /** All allowed series, sorted by name. */
   series(): readonly Series[] {
     return this.#allowed()
   }
 
-  #allowed(): readonly Line[] {
-    this.#sorted ??= [...this.#lines.values()].filter(({ allowed }) => allowed).sort(byName)
+  #allowed(): readonly SeriesState[] {
+    this.#sorted ??= [...this.#seriesByKey.values()].filter(({ allowed }) => allowed).sort(byName)
     return this.#sorted
   }
 
-  #take(began: number, reset: boolean): Interval {
+  #collect(began: number, reset: boolean): Interval {
     const interval: Interval = { began, counters: [], samples: [], gauges: [] }
     for (const series of this.#allowed()) {
       if (series.kind === 'gauge') {
@@ -272,26 +278,26 @@ export class Registry implements Metrics {
     return interval
   }
 
-  #line(kind: MetricKind, name: string, labels: Labels): Instrument {
+  #getOrCreate(kind: MetricKind, name: string, labels: Labels): Instrument {
     let key = `${kind} ${name}`
     for (const label in labels) key += ` ${label}=${labels[label]}`
-    const known = this.#lines.get(key)
-    if (known !== undefined) return known
-    if (this.#lines.size >= SERIES_MAX) return NO_INSTRUMENT
-    const line = new Line(kind, name, labels, () => Number.NaN, this.#taps)
-    line.help = this.#help.get(name) ?? ''
-    this.#name(line)
+    const existing = this.#seriesByKey.get(key)
+    if (existing !== undefined) return existing
+    if (this.#seriesByKey.size >= SERIES_MAX) return NO_INSTRUMENT
+    const series = new SeriesState(kind, name, labels, () => Number.NaN, this.#taps)
+    series.help = this.#help.get(name) ?? ''
+    this.#name(series)
     this.#sorted = undefined
-    this.#lines.set(key, line)
-    return line
+    this.#seriesByKey.set(key, series)
+    return series
   }
 
-  #name(line: Line): void {
+  #name(series: SeriesState): void {
     const { prefix, host } = this.#naming
     const named = (...parts: string[]) => parts.filter((part) => part !== '').join('.')
-    line.common = named(prefix, line.plain)
-    line.name = line.kind === 'gauge' ? named(prefix, host, line.plain) : line.common
-    line.allowed = isAllowed(line.name, this.#naming)
+    series.common = named(prefix, series.plain)
+    series.name = series.kind === 'gauge' ? named(prefix, host, series.plain) : series.common
+    series.allowed = isAllowed(series.name, this.#naming)
   }
 }
 
@@ -311,15 +317,17 @@ function byName(a: Series, b: Series): number {
   return a.name < b.name ? -1 : a.name > b.name ? 1 : 0
 }
 
-/** For each part, the value below which that part of the values lies; NaN of none. */
-export function quantiles(values: readonly number[], parts: readonly number[]): number[] {
-  // Numbers alone are sorted ten times as fast.
+/** Returns the quantile for each fraction, or NaN if there are no values. */
+export function quantiles(values: readonly number[], fractions: readonly number[]): number[] {
+  // A typed array sorts ten times faster.
   const sorted = Float64Array.from(values).sort()
   const last = sorted.length - 1
-  return parts.map((part) => sorted[Math.min(last, Math.max(0, Math.ceil(part * sorted.length) - 1))] ?? Number.NaN)
+  return fractions.map(
+    (fraction) => sorted[Math.min(last, Math.max(0, Math.ceil(fraction * sorted.length) - 1))] ?? Number.NaN,
+  )
 }
 
-/** Of a sample of the values (divided by one less than their number); 0 of fewer than two. */
+/** Sample standard deviation (divides by n - 1); 0 for fewer than two values. */
 export function standardDeviation({ count, sum, sumOfSquares }: Aggregate): number {
   if (count < 2) return 0
   return Math.sqrt(Math.max(0, (count * sumOfSquares - sum * sum) / (count * (count - 1))))

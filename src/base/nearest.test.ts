@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { nearestName } from './nearest.ts'
 
-test('finds what was meant, and nothing where nobody could tell', () => {
+test('suggests a close name, and nothing if none is close', () => {
   const names = ['agent', 'get', 'put', 'members', 'monitor', 'snapshot']
-  for (const [typed, meant] of [
+  for (const [typed, expected] of [
     ['mebmers', 'members'],
     ['Members', 'members'],
     ['snapshto', 'snapshot'],
@@ -15,5 +15,5 @@ test('finds what was meant, and nothing where nobody could tell', () => {
     ['', undefined],
     ['m'.repeat(100_000), undefined],
   ] as const)
-    assert.equal(nearestName(typed, names), meant, typed.slice(0, 20))
+    assert.equal(nearestName(typed, names), expected, typed.slice(0, 20))
 })

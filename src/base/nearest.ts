@@ -1,9 +1,9 @@
-/** Which of the names that there are was probably meant by one that there is not. */
+/** "Did you mean" suggestions for misspelled names. */
 
-/** No name is longer; whatever is, is like none of them. */
+/** Longer input gets no suggestion. */
 const NAME_MAX = 64
 
-/** The name that is spelled most alike, if that is much alike. Letter case counts for nothing. */
+/** Returns the most similar name, ignoring case, if it is close enough. */
 export function nearestName(name: string, names: Iterable<string>): string | undefined {
   const folded = name.toLowerCase()
   let best: string | undefined
@@ -18,8 +18,7 @@ export function nearestName(name: string, names: Iterable<string>): string | und
 }
 
 /**
- * How many letters must be changed, added or left out, or changed places with their neighbour (optimal string alignment).
- * Names are short, and so are their neighbours.
+ * Optimal string alignment distance: the number of substitutions, insertions, deletions and adjacent transpositions.
  */
 function editDistance(a: string, b: string): number {
   if (a.length > NAME_MAX) return NAME_MAX

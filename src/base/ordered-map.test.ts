@@ -15,7 +15,7 @@ function sorted(model: Map<string, number>, prefix = ''): [string, number][] {
   return [...model].filter(([key]) => key.startsWith(prefix)).sort(([a], [b]) => (a < b ? -1 : 1))
 }
 
-/** Keys that share beginnings, end early, hold zero bytes and bytes above ASCII. */
+/** Keys with shared prefixes, short keys, zero bytes and non-ASCII bytes. */
 const key = fc.oneof(
   fc.stringMatching(/^[ab\0\xff]{0,9}$/),
   fc.nat(3000).map((n) => `service/config/${n}`),
@@ -23,7 +23,7 @@ const key = fc.oneof(
 )
 
 suite('ordered map', () => {
-  test('does what a sorted model does, in random order', () => {
+  test('matches a sorted model under random operations', () => {
     const step = fc.record({
       op: fc.constantFrom('set', 'set', 'set', 'delete', 'get', 'prefix'),
       key,
@@ -50,10 +50,10 @@ suite('ordered map', () => {
     )
   })
 
-  test('loses all keys with a prefix, and goes on as a sorted model does; snapshots keep them', () => {
+  test('deleteUnder matches a sorted model and does not affect snapshots', () => {
     const step = fc.record({ op: fc.constantFrom('fill', 'fill', 'set', 'delete', 'under'), key, value: fc.nat(4000) })
     fc.assert(
-      fc.property(fc.array(step, { minLength: 10, maxLength: 120 }), fc.boolean(), (steps, shown) => {
+      fc.property(fc.array(step, { minLength: 10, maxLength: 120 }), fc.boolean(), (steps, withSnapshot) => {
         const map = new OrderedMap<number>()
         const model = new Map<string, number>()
         const put = (text: string, value: number) => {
@@ -68,7 +68,7 @@ suite('ordered map', () => {
             model.delete(key)
           } else {
             const prefix = key.slice(0, value % (key.length + 1))
-            const before = shown ? { snapshot: map.snapshot(), all: sorted(model) } : undefined
+            const before = withSnapshot ? { snapshot: map.snapshot(), all: sorted(model) } : undefined
             map.deleteUnder(prefix)
             for (const each of [...model.keys()]) if (each.startsWith(prefix)) model.delete(each)
             for (let i = 0; i < 3; i++) put(`${key}${i}`, i)
@@ -86,10 +86,10 @@ suite('ordered map', () => {
     )
   })
 
-  test('all under a prefix goes, however many levels lie within it and however much its keys share beyond it', () => {
+  test('deleteUnder handles deep subtrees and keys with longer shared prefixes', () => {
     const map = new OrderedMap<number>()
     const names: string[] = []
-    // Enough for four levels: at both ends of the gap there are then nodes that lie wholly within it.
+    // Enough keys for four levels, so that both ends of the range have nodes entirely inside it.
     for (let n = 0; n < 250_000; n++) names.push(`service/${n % 1000}/key/${n}`)
     for (const [n, name] of names.entries()) map.set(name, n)
     let left = names
@@ -129,21 +129,21 @@ suite('ordered map', () => {
     assert.deepEqual(entries(map), [])
   })
 
-  test('keys in rising and in falling order', () => {
-    for (const turn of [(n: number) => n, (n: number) => 9999 - n]) {
+  test('handles keys inserted in ascending and descending order', () => {
+    for (const order of [(n: number) => n, (n: number) => 9999 - n]) {
       const map = new OrderedMap<number>()
-      for (let i = 0; i < 10_000; i++) map.set(`k/${String(turn(i)).padStart(5, '0')}`, i)
+      for (let i = 0; i < 10_000; i++) map.set(`k/${String(order(i)).padStart(5, '0')}`, i)
       assert.equal(map.size, 10_000)
       const all = entries(map)
-      for (let i = 0; i < 10_000; i++) assert.deepEqual(all[i], [`k/${String(i).padStart(5, '0')}`, turn(i)])
+      for (let i = 0; i < 10_000; i++) assert.deepEqual(all[i], [`k/${String(i).padStart(5, '0')}`, order(i)])
     }
   })
 
-  test('a snapshot stays while the map is rewritten, and several live side by side', () => {
+  test('concurrent snapshots stay unchanged while the map is modified', () => {
     const random = seededRandom(3)
     const map = new OrderedMap<number>()
     const model = new Map<string, number>()
-    const kept: { view: OrderedView<number>; model: [string, number][]; release(): void }[] = []
+    const snapshots: { view: OrderedView<number>; model: [string, number][]; release(): void }[] = []
     for (let round = 0; round < 12; round++) {
       for (let i = 0; i < 2000; i++) {
         const k = `key/${random.int(3000)}`
@@ -156,17 +156,17 @@ suite('ordered map', () => {
         }
       }
       const snapshot = map.snapshot()
-      kept.push({ view: snapshot, model: sorted(model), release: () => snapshot.release() })
-      if (round % 3 === 2) kept.splice(random.int(kept.length), 1)[0]!.release()
-      for (const { view, model } of kept) assert.deepEqual(entries(view), model)
-      const [k, v] = kept[0]!.model[17]!
-      assert.equal(kept[0]!.view.get(k), v)
-      assert.equal(kept[0]!.view.size, kept[0]!.model.length)
+      snapshots.push({ view: snapshot, model: sorted(model), release: () => snapshot.release() })
+      if (round % 3 === 2) snapshots.splice(random.int(snapshots.length), 1)[0]!.release()
+      for (const { view, model } of snapshots) assert.deepEqual(entries(view), model)
+      const [k, v] = snapshots[0]!.model[17]!
+      assert.equal(snapshots[0]!.view.get(k), v)
+      assert.equal(snapshots[0]!.view.size, snapshots[0]!.model.length)
     }
     assert.deepEqual(entries(map), sorted(model))
   })
 
-  test('a released snapshot may be released again', () => {
+  test('releasing a snapshot twice is harmless', () => {
     const map = new OrderedMap<number>()
     map.set('a', 1)
     const first = map.snapshot()
@@ -177,7 +177,7 @@ suite('ordered map', () => {
     assert.equal(second.get('a'), 1)
   })
 
-  test('a cursor goes on after its key when the map changes under it', () => {
+  test('a cursor resumes after its key when the map changes', () => {
     const map = new OrderedMap<number>()
     for (let i = 0; i < 1000; i++) map.set(`k${String(i).padStart(4, '0')}`, i)
     const cursor = map.cursor('k')
@@ -192,7 +192,7 @@ suite('ordered map', () => {
     assert.equal(map.size, 0)
   })
 
-  test('a cursor sees values replaced before it, also under a snapshot', () => {
+  test('a cursor sees values replaced ahead of it, also while a snapshot is live', () => {
     const map = new OrderedMap<number>()
     for (let i = 0; i < 200; i++) map.set(`k${String(i).padStart(4, '0')}`, 0)
     const cursor = map.cursor()
@@ -208,7 +208,7 @@ suite('ordered map', () => {
     )
   })
 
-  test('clearing leaves snapshots alone', () => {
+  test('clear does not affect snapshots', () => {
     const map = new OrderedMap<number>()
     map.set('a', 1)
     const snapshot = map.snapshot()

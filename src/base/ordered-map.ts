@@ -1,30 +1,32 @@
 /**
- * An ordered map (of values other than undefined) with cheap snapshots: a B-tree that writes in place, except to nodes that a live snapshot still shows,
- * which are copied first. With no snapshot alive nothing is ever copied; with one, each node is copied once.
+ * An ordered map with cheap snapshots: a copy-on-write B-tree. Nodes are updated in place unless a live snapshot
+ * references them, in which case each is copied once. Values must not be undefined.
  *
- * Keys are `byteKey` strings (base/text.ts): one character a byte, so that `<` is the order of the bytes.
+ * Keys are `byteKey` strings (base/text.ts), with one character per byte, so `<` compares in byte order.
  *
- * Comparing strings costs a trip to far memory each, and a search makes twenty of them. So each node keeps beside its
- * keys a number made of the six characters that follow what all keys within its fences have in common (the separators
- * left and right of it in the levels above), and searches by those; only ties look at the strings. (Lower and upper
- * fence keys: Graefe, "Modern B-Tree Techniques", section 3.5.)
+ * Each string comparison is a cache miss, and a lookup needs about twenty. So a node also stores a numeric "head" per
+ * key: the six characters after the prefix shared by the node's fence keys (its separators in the parent levels).
+ * Searches compare heads, and read the strings only on a tie. See Graefe, "Modern B-Tree Techniques", section 3.5.
  */
 import { assert } from './assert.ts'
 
-/** Children or entries of a node: at 64, a search of a million keys passes four nodes, and a copy moves half a page. */
+/**
+ * Maximum number of children or entries per node. At 64, a lookup among a million keys visits four nodes, and copying a
+ * node moves half a memory page.
+ */
 const WIDTH_MAX = 64
-/** A node this thin is joined with a neighbour, if both fit into one. */
-const WIDTH_THIN = 16
+/** A node with this many keys or fewer is merged with a sibling if both fit in one node. */
+const WIDTH_MERGE = 16
 const HEAD_LENGTH = 6
 
 class Node<V> {
-  /** The map's epoch when this node was made: snapshots of that epoch or later show it. */
+  /** The map's epoch when this node was created. Snapshots of that epoch or later may reference the node. */
   readonly stamp: number
   readonly leaf: boolean
-  /** All keys here begin with the same `skip` characters, and so does every key that a search brings here. */
+  /** Length of the prefix shared by all keys in this node and by any search key that reaches it. */
   skip: number
   heads: number[]
-  /** In a leaf the keys themselves, else the least key that each child may hold (the first of which is not looked at). */
+  /** In a leaf, the keys. In a branch, the lower bound of each child; the first bound is ignored. */
   keys: string[]
   items: (V | Node<V>)[]
 
@@ -38,11 +40,11 @@ class Node<V> {
   }
 }
 
-/** What a map and its snapshots have in common: reading. */
+/** Read operations shared by a map and its snapshots. */
 export class OrderedView<V> {
-  /** For this file alone. */
+  /** Internal to this file. */
   root: Node<V>
-  /** Raised whenever a cursor's path may have become another, so that it seeks its place again. For this file alone. */
+  /** Incremented when a cursor's path may be stale, which makes the cursor seek again. Internal to this file. */
   version = 0
   protected count: number
 
@@ -63,16 +65,16 @@ export class OrderedView<V> {
   }
 
   /**
-   * Entries whose key starts with `prefix`, in order. The cursor of a map that is being written goes on after the last
-   * key that it gave: keys added or removed further on are seen as they are then.
-   * @param behind leaves out what is up to the last key that begins with it, which begins with `prefix` itself
+   * Iterates in order over the entries whose key starts with `prefix`. If the map is modified meanwhile, the cursor
+   * resumes after its last key and sees later changes.
+   * @param skipThrough starts after the last key with this longer prefix, which must itself start with `prefix`
    */
-  cursor(prefix = '', behind?: string): Cursor<V> {
-    return new Cursor<V>(this, prefix, behind)
+  cursor(prefix = '', skipThrough?: string): Cursor<V> {
+    return new Cursor<V>(this, prefix, skipThrough)
   }
 }
 
-/** Call `next` until it is false; in between, `key` and `value` are the current entry. */
+/** Call `next` until it returns false. `key` and `value` hold the current entry. */
 export class Cursor<V> {
   key = ''
   value: V | undefined = undefined
@@ -85,10 +87,10 @@ export class Cursor<V> {
   private readonly path: Node<V>[] = []
   private readonly at: number[] = []
 
-  constructor(view: OrderedView<V>, prefix: string, behind?: string) {
+  constructor(view: OrderedView<V>, prefix: string, skipThrough?: string) {
     this.view = view
     this.prefix = prefix
-    const from = behind === undefined ? prefix : after(behind)
+    const from = skipThrough === undefined ? prefix : prefixEnd(skipThrough)
     this.from = from ?? ''
     this.done = from === undefined
   }
@@ -112,8 +114,8 @@ export class Cursor<V> {
     return true
   }
 
-  /** Stands on the first entry at `key`, or after it. */
-  private seek(root: Node<V>, key: string, after: boolean): void {
+  /** Positions the cursor on the first entry at or after `key`, or strictly after it if `exclusive`. */
+  private seek(root: Node<V>, key: string, prefixEnd: boolean): void {
     this.path.length = 0
     this.at.length = 0
     let node = root
@@ -125,10 +127,10 @@ export class Cursor<V> {
     }
     const at = lastUpTo(node, key)
     this.path.push(node)
-    this.at.push(at >= 0 && !after && node.keys[at] === key ? at : at + 1)
+    this.at.push(at >= 0 && !prefixEnd && node.keys[at] === key ? at : at + 1)
   }
 
-  /** Moves from the end of a leaf to the beginning of the next that is not empty. */
+  /** If the cursor is past the end of its leaf, advances to the next non-empty leaf. */
   private settle(): Node<V> | undefined {
     const { path, at } = this
     for (;;) {
@@ -154,7 +156,7 @@ export class Cursor<V> {
   }
 }
 
-/** A view that stays as it was. Release it when done: until then the map copies what the view shows before changing it. */
+/** An immutable view. Release it when done: until then the map copies shared nodes before modifying them. */
 export class OrderedSnapshot<V> extends OrderedView<V> {
   private readonly onRelease: () => void
   private released = false
@@ -173,9 +175,9 @@ export class OrderedSnapshot<V> extends OrderedView<V> {
 
 export class OrderedMap<V> extends OrderedView<V> {
   private epoch = 0
-  /** Epochs of the snapshots alive. */
+  /** Epochs of the unreleased snapshots. */
   private readonly alive = new Set<number>()
-  /** The newest of them, or -1: nodes stamped later belong to this map alone. */
+  /** The newest live epoch, or -1. Nodes with a later stamp are not shared. */
   private frozen = -1
   private previous: V | undefined = undefined
 
@@ -183,7 +185,7 @@ export class OrderedMap<V> extends OrderedView<V> {
     super(undefined, 0)
   }
 
-  /** @returns the value before, if there was one */
+  /** @returns the previous value, if any */
   set(key: string, value: V): V | undefined {
     this.previous = undefined
     const root = this.own(this.root)
@@ -192,7 +194,7 @@ export class OrderedMap<V> extends OrderedView<V> {
     return this.previous
   }
 
-  /** @returns the value that went away, if there was one */
+  /** @returns the deleted value, if any */
   delete(key: string): V | undefined {
     if (this.frozen >= 0 && this.get(key) === undefined) return undefined
     this.previous = undefined
@@ -205,10 +207,10 @@ export class OrderedMap<V> extends OrderedView<V> {
     return this.previous
   }
 
-  /** Removes all keys with the prefix. What lies wholly within goes node by node, unread. */
+  /** Removes all keys with the prefix. Subtrees entirely inside the range are dropped without reading their keys. */
   deleteUnder(prefix: string): void {
     const root = this.own(this.root)
-    this.prune(root, prefix, after(prefix), undefined, undefined)
+    this.prune(root, prefix, prefixEnd(prefix), undefined, undefined)
     this.root = root
     while (!this.root.leaf && this.root.items.length === 1) this.root = this.own(this.root.items[0] as Node<V>)
     this.version += 1
@@ -232,7 +234,7 @@ export class OrderedMap<V> extends OrderedView<V> {
     })
   }
 
-  /** The node itself when no snapshot shows it, else a copy that none shows. */
+  /** Returns the node, or a copy if a snapshot may reference it. */
   private own(node: Node<V>): Node<V> {
     if (node.stamp > this.frozen) return node
     return new Node<V>(this.epoch, node.leaf, node.skip, node.heads.slice(), node.keys.slice(), node.items.slice())
@@ -242,7 +244,10 @@ export class OrderedMap<V> extends OrderedView<V> {
     return new Node<V>(this.epoch, false, 0, headsOf(keys, 0), keys, items)
   }
 
-  /** `low` and `high` are the node's fences; undefined where it has none. @returns the new right half, if it split */
+  /**
+   * `low` and `high` are the node's fence keys; undefined means unbounded.
+   * @returns the new right half if the node split
+   */
   private insert(
     node: Node<V>,
     key: string,
@@ -255,7 +260,7 @@ export class OrderedMap<V> extends OrderedView<V> {
       if (at >= 0 && node.keys[at] === key) {
         this.previous = node.items[at] as V
         node.items[at] = value
-        // Cursors hold nodes, and a node that was just copied is another than theirs.
+        // The node may just have been copied, and cursors still point to the original.
         if (this.frozen >= 0) this.version += 1
         return undefined
       }
@@ -274,21 +279,21 @@ export class OrderedMap<V> extends OrderedView<V> {
   }
 
   private split(node: Node<V>, low: string | undefined, high: string | undefined): Node<V> {
-    // At the right edge of the tree keys arrive in order more often than not: leave the left node full.
+    // Inserts at the right edge are usually sequential, so leave the left node full.
     const cut = high === undefined ? node.keys.length - 1 : node.keys.length >>> 1
     const keys = node.keys.splice(cut)
     const items = node.items.splice(cut)
     const middle = keys[0]!
-    node.skip = common(low, middle)
+    node.skip = commonPrefixLength(low, middle)
     node.heads = headsOf(node.keys, node.skip)
-    const skip = common(middle, high)
+    const skip = commonPrefixLength(middle, high)
     return new Node<V>(this.epoch, node.leaf, skip, headsOf(keys, skip), keys, items)
   }
 
   /**
-   * Removes the keys from `from` on, up to `to` or without end. The children at both ends of the gap stay, even if nothing
-   * is left in them: the one before it then reaches to the one after it, and so do their own outermost children.
-   * `low` and `high` are the node's fences as they are from now on.
+   * Removes the keys in [from, to); an undefined `to` means unbounded. The children at both ends of the range remain
+   * even if they become empty, and their fences, like those of their outermost descendants, widen to close the gap.
+   * `low` and `high` are the node's new fence keys.
    */
   private prune(
     node: Node<V>,
@@ -298,8 +303,8 @@ export class OrderedMap<V> extends OrderedView<V> {
     high: string | undefined,
   ): void {
     if (node.leaf) {
-      const first = below(node, from)
-      const end = to === undefined ? node.keys.length : below(node, to)
+      const first = countBelow(node, from)
+      const end = to === undefined ? node.keys.length : countBelow(node, to)
       this.count -= end - first
       node.keys.splice(first, end - first)
       node.items.splice(first, end - first)
@@ -314,17 +319,20 @@ export class OrderedMap<V> extends OrderedView<V> {
       for (let at = first; at <= Math.min(first + 1, last); at++) {
         const child = this.own(node.items[at] as Node<V>)
         node.items[at] = child
-        // A search by the heads of a node holds for what lies within its fences alone: what lies beyond them is no bound.
+        // Searching by heads is valid only within a node's fences, so drop a bound that lies outside the child.
         const left = at === first ? from : ''
         const right = at === first && last > first ? undefined : to
         this.prune(child, left, right, lowOf(node, at, low), highOf(node, at, high))
       }
     }
-    node.skip = common(low, high)
+    node.skip = commonPrefixLength(low, high)
     node.heads = headsOf(node.keys, node.skip)
   }
 
-  /** @returns whether the key was there; where a snapshot is alive it must be, or nodes are copied for nothing */
+  /**
+   * While a snapshot is live, call this only for existing keys, to avoid needless copies.
+   * @returns whether the key existed
+   */
   private remove(node: Node<V>, key: string, low: string | undefined, high: string | undefined): boolean {
     if (node.leaf) {
       const at = lastUpTo(node, key)
@@ -337,22 +345,22 @@ export class OrderedMap<V> extends OrderedView<V> {
     const child = this.own(node.items[at] as Node<V>)
     node.items[at] = child
     if (!this.remove(child, key, lowOf(node, at, low), highOf(node, at, high))) return false
-    if (child.keys.length > WIDTH_THIN || node.items.length === 1) return true
+    if (child.keys.length > WIDTH_MERGE || node.items.length === 1) return true
     const left = at > 0 ? at - 1 : at
     const sum = (node.items[left] as Node<V>).keys.length + (node.items[left + 1] as Node<V>).keys.length
     if (sum <= WIDTH_MAX) this.join(node, left, low, high)
     return true
   }
 
-  /** Joins the children at `at` and `at + 1`; a wider node has wider fences, hence other heads. */
+  /** Merges the children at `at` and `at + 1`. The fences widen, so the heads are recomputed. */
   private join(node: Node<V>, at: number, low: string | undefined, high: string | undefined): void {
     const left = node.items[at] as Node<V>
     const right = node.items[at + 1] as Node<V>
-    assert(left.leaf === right.leaf, 'siblings stand on one level')
+    assert(left.leaf === right.leaf, 'B-tree siblings must be on the same level')
     const keys = [...left.keys, ...right.keys]
-    // The separator, not the right child's own note of it: that one is not kept up at the left edge of the tree.
+    // Use the parent's separator: the right child's first key is not maintained at the left edge of the tree.
     if (!left.leaf) keys[left.keys.length] = node.keys[at + 1]!
-    const skip = common(lowOf(node, at, low), highOf(node, at + 1, high))
+    const skip = commonPrefixLength(lowOf(node, at, low), highOf(node, at + 1, high))
     node.items[at] = new Node<V>(this.epoch, left.leaf, skip, headsOf(keys, skip), keys, [
       ...left.items,
       ...right.items,
@@ -361,16 +369,16 @@ export class OrderedMap<V> extends OrderedView<V> {
   }
 }
 
-/** The least text that is above all that begin with `prefix`; undefined where there is none. */
-function after(prefix: string): string | undefined {
+/** The smallest string greater than every string that starts with `prefix`, or undefined if there is none. */
+function prefixEnd(prefix: string): string | undefined {
   let length = prefix.length
   while (length > 0 && prefix.charCodeAt(length - 1) === 0xff) length--
   if (length === 0) return undefined
   return prefix.slice(0, length - 1) + String.fromCharCode(prefix.charCodeAt(length - 1) + 1)
 }
 
-/** How many of a leaf's keys are below `key`. */
-function below<V>(leaf: Node<V>, key: string): number {
+/** Number of keys in the leaf that are less than `key`. */
+function countBelow<V>(leaf: Node<V>, key: string): number {
   let at = 0
   while (at < leaf.keys.length && leaf.keys[at]! < key) at++
   return at
@@ -396,13 +404,13 @@ function childAt<V>(node: Node<V>, key: string): number {
   return Math.max(at, 0)
 }
 
-/** Place of the last key that is not above `key`, or -1. */
+/** Index of the last key that is less than or equal to `key`, or -1. */
 function lastUpTo<V>(node: Node<V>, key: string): number {
   const heads = node.heads
   const head = headOf(key, node.skip)
   let low = 0
   let high = heads.length
-  // Keys that come in order, as out of a snapshot, all go to the right edge.
+  // Fast path for sequential inserts, as during a snapshot restore.
   if (high > 0 && heads[high - 1]! < head) return high - 1
   while (low < high) {
     const middle = (low + high) >>> 1
@@ -422,8 +430,8 @@ function lastUpTo<V>(node: Node<V>, key: string): number {
 }
 
 /**
- * Six characters as a number; a key that ends early is filled up with zeros, which only makes a tie. The half keeps
- * the arrays of heads in the representation for fractions from their first element on.
+ * Packs six characters into a number. Short keys are zero-padded, which can only cause a tie. Adding 0.5 makes V8 store
+ * the heads as a double array from the first element.
  */
 function headOf(key: string, skip: number): number {
   if (skip + HEAD_LENGTH <= key.length) {
@@ -442,8 +450,8 @@ function headsOf(keys: string[], skip: number): number[] {
   return heads
 }
 
-/** Length of the longest common beginning of two fences, 0 where one is missing. */
-function common(a: string | undefined, b: string | undefined): number {
+/** Length of the common prefix of two fence keys, or 0 if either is unbounded. */
+function commonPrefixLength(a: string | undefined, b: string | undefined): number {
   if (a === undefined || b === undefined) return 0
   const length = Math.min(a.length, b.length)
   let at = 0

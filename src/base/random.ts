@@ -1,10 +1,10 @@
-/** A source of chance. The host's draws from the system, the simulator's from its seed. */
+/** Source of randomness: the system's in the real host, a seeded generator in the simulator. */
 export interface Random {
   /** Uniform in [0, 1). */
   float(): number
-  /** Uniform whole number in [0, bound). */
+  /** Uniform integer in [0, bound). */
   int(bound: number): number
-  /** `length` random bytes, fit for keys when the host provides them. */
+  /** Returns `length` random bytes. The real host's are cryptographically secure. */
   bytes(length: number): Uint8Array
 }
 
@@ -23,8 +23,8 @@ export function formatUuid(bytes: Uint8Array): string {
 }
 
 /**
- * A reproducible source: the 32-bit generator "mulberry32". Good enough to explore schedules, never for secrets.
- * @param seed any whole number; its low 32 bits count
+ * Deterministic generator (mulberry32) for exploring schedules in simulations. Never use it for secrets.
+ * @param seed any integer; only the low 32 bits are used
  */
 export function seededRandom(seed: number): Random {
   let state = seed >>> 0
@@ -42,7 +42,7 @@ export function seededRandom(seed: number): Random {
   }
 }
 
-/** Fisher and Yates, in place. */
+/** In-place Fisher-Yates shuffle. */
 export function shuffle<T>(items: T[], random: Random): T[] {
   for (let i = items.length - 1; i > 0; i--) {
     const j = random.int(i + 1)

@@ -5,8 +5,8 @@ import { loop, Resumable } from './resumable.ts'
 
 type Tree = number | Tree[]
 
-/** A fold whose order shows in the result; it counts how often a leaf is looked at. */
-function told(tree: Tree, seen: { leaves: number }): string {
+/** An order-sensitive fold that counts leaf visits. */
+function render(tree: Tree, seen: { leaves: number }): string {
   if (typeof tree === 'number') {
     seen.leaves += 1
     return String(tree)
@@ -17,7 +17,7 @@ function told(tree: Tree, seen: { leaves: number }): string {
     (state) => {
       const next = tree[state.parts.length]
       if (next === undefined) return false
-      state.parts.push(told(next, seen))
+      state.parts.push(render(next, seen))
       return true
     },
   )
@@ -29,28 +29,28 @@ const trees = fc.letrec<{ tree: Tree }>((tie) => ({
 })).tree
 
 suite('resumable', () => {
-  test('slices of any size come to what one run comes to, and look at each leaf once', () => {
+  test('any slice size gives the result of a single run and visits each leaf once', () => {
     fc.assert(
-      fc.property(trees, fc.integer({ min: 1, max: 10 }), (tree, rounds) => {
-        const whole = { leaves: 0 }
+      fc.property(trees, fc.integer({ min: 1, max: 10 }), (tree, iterations) => {
+        const unsliced = { leaves: 0 }
         const sliced = { leaves: 0 }
-        const expected = told(tree, whole)
-        const slices = new Resumable(() => told(tree, sliced))
-        while (!slices.step(rounds)) {}
-        assert.equal(slices.result, expected)
-        assert.equal(sliced.leaves, whole.leaves)
+        const expected = render(tree, unsliced)
+        const resumable = new Resumable(() => render(tree, sliced))
+        while (!resumable.step(iterations)) {}
+        assert.equal(resumable.result, expected)
+        assert.equal(sliced.leaves, unsliced.leaves)
       }),
     )
   })
 
-  test('a slice does no more rounds than it may', () => {
+  test('a slice does not exceed its iteration budget', () => {
     const seen = { leaves: 0 }
-    const slices = new Resumable(() => told([1, 2, 3, 4, 5, 6, 7], seen))
-    assert.equal(slices.step(3), false)
+    const resumable = new Resumable(() => render([1, 2, 3, 4, 5, 6, 7], seen))
+    assert.equal(resumable.step(3), false)
     assert.ok(seen.leaves <= 3)
   })
 
-  test('what the computation throws comes out, and one within another has slices of its own', () => {
+  test('errors propagate, and a nested computation has its own budget', () => {
     const failing = new Resumable(() => {
       throw new TypeError('x')
     })
@@ -58,7 +58,7 @@ suite('resumable', () => {
     const seen = { leaves: 0 }
     const tree = [1, [2]]
     const outer = new Resumable(() => {
-      const inner = new Resumable(() => told(tree, seen))
+      const inner = new Resumable(() => render(tree, seen))
       while (!inner.step(1)) {}
       return inner.result
     })

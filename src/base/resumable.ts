@@ -1,42 +1,42 @@
 /**
- * Long pure computations over trees, done in slices between which others have their turn. The code of the computation is
- * ordinary, recursive and synchronous; only its loops over what may be many go through `loop`. When a slice's steps are
- * used up the innermost loop throws, each loop on the way out puts down how far it was, and the next slice calls the
- * computation from its beginning: a loop that was left goes on from what it put down, and all else on the way there, which
- * is as much as the tree is deep, is done anew. So it must be pure but for what its loops keep.
+ * Runs a long, pure computation over a tree in time slices, so that it does not block the event loop. The computation
+ * is ordinary recursive, synchronous code, except that potentially long loops use `loop`. When the slice's budget runs
+ * out, the innermost loop throws and each enclosing loop saves its state. The next slice restarts the computation:
+ * interrupted loops resume from their saved state, and the rest of the path (proportional to the tree's depth) is
+ * recomputed. The computation must therefore be pure apart from its loop states.
  *
- * Outside of a `Resumable` a loop is only a loop: what comes out is the same, since the code is.
+ * Outside a `Resumable`, `loop` is a plain loop and gives the same result.
  */
 
-/** Thrown through the computation. Whoever catches errors within it must let this one pass. */
+/** Thrown to end a slice. Code that catches errors inside the computation must rethrow it. */
 class Pause {}
 
 const PAUSE = new Pause()
 
-/** The one that runs now. */
+/** The computation that is currently running. */
 let running: Resumable<unknown> | undefined
 
 export class Resumable<T> {
-  /** Once it is done. */
+  /** Set when the computation has finished. */
   result: T | undefined
   readonly #compute: () => T
-  /** What loops that were left put down, by the node that they loop over. */
-  readonly #left = new Map<object, unknown>()
+  /** Saved state of each interrupted loop, keyed by the node that it iterates over. */
+  readonly #savedLoops = new Map<object, unknown>()
   #steps = 0
 
-  /** @param compute pure; it must loop over no node twice, and over none that it made anew in this slice */
+  /** @param compute must be pure, and must not loop over a node twice or over a node created in the current slice */
   constructor(compute: () => T) {
     this.#compute = compute
   }
 
   /**
-   * Goes on for about so many rounds of its loops.
-   * @returns whether it is done. Throws what the computation throws.
+   * Runs for about this many loop iterations. Errors thrown by the computation propagate.
+   * @returns whether the computation has finished
    */
-  step(rounds: number): boolean {
+  step(iterations: number): boolean {
     const outer = running
     running = this as Resumable<unknown>
-    this.#steps = rounds
+    this.#steps = iterations
     try {
       this.result = this.#compute()
       return true
@@ -48,19 +48,19 @@ export class Resumable<T> {
     }
   }
 
-  /** @returns what a loop over that node has put down */
+  /** Removes and returns the saved state of the loop over `node`. */
   takeUp(node: object): unknown {
-    if (this.#left.size === 0) return undefined
-    const state = this.#left.get(node)
-    this.#left.delete(node)
+    if (this.#savedLoops.size === 0) return undefined
+    const state = this.#savedLoops.get(node)
+    this.#savedLoops.delete(node)
     return state
   }
 
   putDown(node: object, state: unknown): void {
-    this.#left.set(node, state)
+    this.#savedLoops.set(node, state)
   }
 
-  /** One round more, or an end of this slice. */
+  /** Uses one iteration of the budget, or ends the slice if none is left. */
   spend(): void {
     if (this.#steps <= 0) throw PAUSE
     this.#steps -= 1
@@ -68,27 +68,27 @@ export class Resumable<T> {
 }
 
 /**
- * A loop that can be left between two rounds, and within one.
- * @param node what is looped over: it stands for this loop
- * @param begin makes the loop's state; a round changes it once it has done its work, not before
- * @param round @returns whether there may be more
- * @returns the state in which the loop ended
+ * A loop that can be interrupted between iterations or inside one.
+ * @param node the object being iterated over; identifies this loop
+ * @param init creates the loop's state; an iteration must update it only after finishing its work
+ * @param iterate runs one iteration and returns whether to continue
+ * @returns the final state
  */
-export function loop<S>(node: object, begin: () => S, round: (state: S) => boolean): S {
-  const slices = running
-  if (slices === undefined) {
-    const state = begin()
-    while (round(state)) {}
+export function loop<S>(node: object, init: () => S, iterate: (state: S) => boolean): S {
+  const resumable = running
+  if (resumable === undefined) {
+    const state = init()
+    while (iterate(state)) {}
     return state
   }
-  const left = slices.takeUp(node) as S | undefined
-  const state = left ?? begin()
+  const saved = resumable.takeUp(node) as S | undefined
+  const state = saved ?? init()
   try {
-    // The way back to where a slice ended costs nothing, however deep: each slice gets somewhere.
-    if (left === undefined) slices.spend()
-    while (round(state)) slices.spend()
+    // Resuming a loop uses no budget, so every slice makes progress at any depth.
+    if (saved === undefined) resumable.spend()
+    while (iterate(state)) resumable.spend()
   } catch (thrown) {
-    if (thrown === PAUSE) slices.putDown(node, state)
+    if (thrown === PAUSE) resumable.putDown(node, state)
     throw thrown
   }
   return state
