@@ -1,6 +1,6 @@
 /**
- * The only way to the world: clock, chance, network, disk, processes. Give an agent the real host (node.ts) and it
- * serves; give it a simulated one and a cluster lives in virtual time. Types alone: no code here.
+ * The interface to all side effects: clock, randomness, network, disk and processes. An agent runs on the real host
+ * (node.ts) in production, and on a simulated one, in virtual time, in tests. This file contains only types.
  */
 
 import type { Limit, ReportLimit } from '../base/limits.ts'
@@ -16,134 +16,137 @@ import type { TlsServer } from './tls/tls-terms.ts'
 export type Cancel = () => void
 
 export interface Address {
-  /** An IP address as text; for HTTP also `unix://` and the path of a socket, whose port is 0. */
+  /** An IP address. For HTTP it can also be `unix://` followed by a socket path; the port is then 0. */
   host: string
-  /** 0 asks for any free port. */
+  /** 0 selects any free port. */
   port: number
 }
 
 export interface Listener {
   readonly address: Address
-  /** Stops accepting, ends what is open, resolves when all is closed. */
+  /** Stops accepting and closes open connections. Resolves when all are closed. */
   close(): Promise<void>
 }
 
-/** One address of one of this machine's interfaces. */
+/** One address of a local network interface. */
 export interface NetworkInterface {
   name: string
   address: string
   family: 4 | 6
-  /** Reached from this machine alone. */
+  /** True for loopback addresses. */
   internal: boolean
-  /** Of the address, those that name the network. */
+  /** Prefix length of the network. */
   bits: number
-  /** The default route goes out by this interface. */
+  /** The default route uses this interface. */
   outward: boolean
 }
 
 export interface HttpRequest {
   method: string
-  /** As on the request line, undecoded: path and query. */
+  /** Path and query as on the request line, not decoded. */
   url: string
   /** First value of the header, by lower-case name. */
   header(name: string): string | undefined
-  /** All of them, names and values in turn. Absent in requests that the agent makes of itself. */
+  /** All headers as alternating names and values. Absent in the agent's internal requests. */
   headers?(): readonly string[]
-  /** The whole body, at most as long as the listener was told; empty when there is none. */
+  /** The complete body, within the listener's size limit; empty if the request has none. */
   body: Uint8Array
-  /** True when the body was longer than allowed: `body` is then empty. */
+  /** True if the body exceeded the size limit; `body` is then empty. */
   tooLarge: boolean
-  /** The body as it comes, where the listener was told that it has no bound: `body` is then empty. Throws when it breaks off. */
+  /** The body as a stream, for routes without a size limit; `body` is then empty. Throws if the body is truncated. */
   chunks?: AsyncIterable<Uint8Array> | undefined
   remote: Address
-  /** Between two events of one answer, at least: set for requests that the agent makes of itself. */
+  /** Minimum interval between two events of a streamed response. Set for the agent's internal requests. */
   eventsApartMs?: number
-  /** Set when the agent retries a request of its own: the error of the last attempt, which is in the log already. */
+  /** Set when the agent retries an internal request: the error of the previous attempt, which was already logged. */
   previousError?: string | undefined
-  /** Calls back once if the asker goes away before the answer. */
+  /** Calls `run` once if the client disconnects before the response is sent. */
   onGone(run: () => void): void
 }
 
 export interface HttpResponse {
   status: number
-  /** Names and values in turn. `Date`, and `Content-Length` or `Transfer-Encoding`, are added by the host. */
+  /** Alternating names and values. The host adds `Date`, and `Content-Length` or `Transfer-Encoding`. */
   headers: string[]
   body?: string | Uint8Array | BodyChunks
-  /** Nothing may follow on this connection. */
+  /** Close the connection after this response. */
   close?: boolean
-  /** Its pieces come as things happen: headers go out at once, and nothing holds a piece back to compress it. */
+  /** A live stream: the headers are flushed immediately, and chunks are not buffered for compression. */
   live?: boolean
 }
 
 /**
- * A body too large to be made in one go. The next chunk is asked for when the client has room for it, each in a turn of
- * the event loop of its own; when the client goes away the iterator is told so (`return`).
+ * A body that is too large to encode at once. Chunks are pulled with backpressure, one per event loop tick. If the
+ * client disconnects, the iterator's `return` is called.
  */
 export type BodyChunks = (Iterable<string> & object) | AsyncIterable<Uint8Array>
 
-/** A request to some server outside, as one of Go's clients would make it. */
+/** An HTTP request to an external server, sent the way Go's client would send it. */
 export interface Errand {
   method: 'GET' | 'POST' | 'DELETE'
   url: string
   headers: Record<string, string>
   body: string
-  /** Who is trusted in place of the system's certificates: PEM. */
+  /** CA certificates (PEM) to trust instead of the system's. */
   ca?: string
-  /** What is shown to servers that ask for it, and who is trusted in place of both. */
+  /** Client certificate, and CA certificates that take precedence over `ca` and the system's. */
   papers?: ProbePapers
-  /** The name that the server's certificate must carry, in place of its host's. */
+  /** The name to verify the server's certificate against. Defaults to the URL's host. */
   serverName?: string
-  /** Any certificate will do. */
+  /** Skip verification of the server's certificate. */
   skipVerify?: boolean
-  /** Return a redirect to the caller. By default, those of GET requests are followed. */
+  /** Return redirects to the caller. By default, redirects of GET requests are followed. */
   manualRedirect?: boolean
-  /** Takes precedence over the proxies of the environment. */
+  /** Takes precedence over the proxy environment variables. */
   proxyUrl?: string
   timeoutMs: number
 }
 
 export interface ErrandAnswer {
   status: number
-  /** Code and reason: "200 OK". */
+  /** Status code and reason phrase: "200 OK". */
   reason: string
-  /** "" where none is told. */
+  /** Empty if the response has no Content-Type. */
   contentType: string
   headers?: { [name in 'age' | 'cache-control' | 'location' | 'retry-after']?: string | undefined }
   body: Uint8Array
 }
 
-/** A request that is passed on, with nothing added and no redirect followed. */
+/** A request to forward unchanged, as a reverse proxy does. Redirects are not followed. */
 export interface Relay {
-  /** To whom, as `http` or `https`. */
+  /** The upstream URL, `http` or `https`. */
   url: string
-  /** Names and values in turn. */
+  /** Alternating names and values. */
   headers: readonly string[]
-  /** The status must be there by then, and each further piece that long after the last. */
+  /** Timeout for the response headers, and idle timeout between body chunks. */
   patienceMs: Millis
-  /** The answer breaks off after so many. */
+  /** Maximum size of the response body; a longer response is aborted. */
   bodyBytesMax: number
-  /** Nobody waits for it any more. */
+  /** Aborted when the caller no longer needs the response. */
   gone: AbortSignal
 }
 
-/** HTTPS: how connections are secured. */
+/** TLS settings of an HTTPS listener. */
 export interface SecureHttp {
-  /** Asked for each connection, so that a renewed certificate counts for the next. */
+  /** Called for each connection, so that a renewed certificate takes effect immediately. */
   server(): TlsServer
-  /** A client has so long until its first request. */
+  /** Timeout from accepting a connection until its first request. */
   handshakeMs: Millis
 }
 
 export interface HttpLimits {
-  /** Plain connections are refused. */
+  /** Serve HTTPS and reject plaintext connections. */
   secure?: SecureHttp
-  /** Whose unix sockets are, and their octal mode: "" leaves them as they are made. */
+  /** Owner and octal mode of a Unix socket; "" keeps the default. */
   socket?: { user: string; group: string; mode: string }
-  /** Connections from one address at a time; more are answered 429. No limit when absent or 0. */
+  /** Maximum concurrent connections per client address; further ones get a 429. Unlimited if absent or 0. */
   connsPerClientMax?: number
-  /** Of a request's first line and headers; 1 MiB when absent. */
+  /** Maximum size of the request line and headers. Defaults to 1 MiB. */
   headBytesMax?: number
-  /** Of all large bodies together, from their coming to their answers; more wait unread. 64 MiB when absent. */
+  /**
+   * Memory budget for all large request bodies, each counted until its response is sent. Reading pauses when it is
+   * exhausted. Defaults to 64 MiB.
+   */
   heldBytesMax?: number
   closeGraceMs?: number
   requestTimeoutMs?: number
@@ -156,21 +159,29 @@ export interface UdpPort extends Listener {
   send(bytes: Uint8Array, to: Address): void
 }
 
-/** A listener of whole messages over TCP, each behind a 16-bit length (DNS, RFC 1035 section 4.2.2). */
+/**
+ * Handles one message of a TCP stream in which each message has a 16-bit length prefix (DNS, RFC 1035 section 4.2.2).
+ */
 export type MessageHandler = (
   message: Uint8Array,
   from: Address,
 ) => Uint8Array | undefined | Promise<Uint8Array | undefined>
 
-/** What the owner of a connection is told, each in a turn of its own. */
+/** The events of a connection. Each is delivered in its own event loop tick. */
 export interface ConnHandler {
-  /** The chunk is the owner's from now on. */
+  /** The handler takes ownership of the chunk. */
   data(chunk: Uint8Array): void
-  /** The peer will send no more; we still may. Whoever has nothing to say calls `end` or `destroy`. */
+  /**
+   * The peer has half-closed the connection; writing is still possible. A handler with nothing left to write calls
+   * `end` or `destroy`.
+   */
   end(): void
-  /** Last, and once, whatever the reason: both halves ended, `destroy`, an error (given), the deadline (ETIMEDOUT). */
+  /**
+   * The final event, delivered exactly once: after both sides have ended, after `destroy`, on an error, or at the
+   * deadline (ETIMEDOUT).
+   */
   close(error: Error | undefined): void
-  /** All that `write` refused to call enough is with the system now. */
+  /** The write buffer was flushed to the kernel after `write` returned false. */
   drain?(): void
 }
 
@@ -178,31 +189,31 @@ export interface ConnHandler {
 export interface Conn {
   readonly remote: Address
   readonly local: Address
-  /** Starts reading. Once. */
+  /** Starts reading. Call it only once. */
   open(handler: ConnHandler): void
-  /** Holds the peer back: no chunks (beyond those under way) until `resume`. */
+  /** Applies backpressure: no chunks, except those in flight, are delivered until `resume`. */
   pause(): void
   resume(): void
   /**
-   * Sends, in order, or forgets if the connection is gone. The bytes must not be changed afterwards.
-   * @returns false when the writer should wait for `drain`; nothing is lost if it does not
+   * Sends the bytes in order, or discards them if the connection is closed. The caller must not modify them afterwards.
+   * @returns false if the writer should wait for `drain`; nothing is lost if it does not
    */
   write(bytes: Uint8Array): boolean
-  /** Between these, writes are gathered into one. */
+  /** Writes between `cork` and `uncork` are coalesced into one. */
   cork(): void
   uncork(): void
-  /** Bytes that the system has not taken yet. */
+  /** Buffered bytes that the kernel has not accepted yet. */
   readonly unsent: number
-  /** No more from us, after what is written. */
+  /** Half-closes the connection after flushing pending writes. */
   end(): void
-  /** At once, whatever is under way; `error` is what `close` is given. */
+  /** Closes immediately and drops pending writes. `error` is passed to `close`. */
   destroy(error?: Error): void
-  /** Breaks the connection at that time; null: never. */
+  /** Sets the time at which the connection is destroyed; null clears the deadline. */
   deadline(at: Instant | null): void
 }
 
 export interface StreamLimits {
-  /** Open connections of the listener; more are closed at once. */
+  /** Maximum open connections of the listener; further ones are closed immediately. */
   connectionsMax?: number
   /** How reaching `connectionsMax` is reported. */
   connectionsLimit?: Limit
@@ -213,91 +224,100 @@ export interface LoadedLog {
   hardState: HardState
   entries: Entry[]
   last: Index
-  /** Something that was acknowledged does not read any more. `entries` end before it. */
+  /** Set if acknowledged entries are unreadable. `entries` then ends before the first of them. */
   lost?: LostLog | undefined
 }
 
 export interface LostLog {
-  /** What, and where. */
+  /** Describes the damage and its location. */
   why: string
-  /** The last entry that there was, and the last term that this server had been in; undefined when nothing tells. */
+  /** The end of the log and this server's term before the damage; undefined if they cannot be determined. */
   known: { end: LogEnd; term: Term } | undefined
 }
 
-/** One durable Raft log with its stable values. */
+/** A durable Raft log, with the hard state (term and vote). */
 export interface LogDisk {
   /**
-   * @param from entries before it are left out, unread
-   * @returns `last` is the index of the last entry, read or not; 0 when there never was one
+   * @param from entries before this index are skipped without being read
+   * @returns `last` is the index of the last entry, even if it was skipped; 0 if the log never had an entry
    */
   load(from?: Index): Promise<LoadedLog>
-  /** Resolves when durable, in order; rejects (nothing written) when the disk refuses. */
+  /**
+   * Resolves when the change is durable; changes are applied in order. Rejects on a disk error, with nothing written.
+   */
   write(change: {
     truncateFrom: number | null
     entries: Entry[]
     hardState: HardState | null
     compactTo: number | null
   }): Promise<void>
-  /** Why there is no more room than it takes to make some; undefined when all is well. */
+  /** Describes why only the space needed for compaction is left on the disk; undefined if there is enough space. */
   scarce?(): string | undefined
-  /** Frees the space that is set aside for a snapshot on a full disk, and allocates nothing ahead while `save` runs. */
+  /** Releases the space reserved for a snapshot on a full disk, and suspends preallocation while `save` runs. */
   withReserve?(save: () => Promise<void>): Promise<void>
   close(): Promise<void>
 }
 
-/** A snapshot of the state on disk: its meta data and its bytes (the content of `state.bin`). */
+/** A snapshot on disk: its metadata and the content of `state.bin`. */
 export interface StoredSnapshot {
   meta: Uint8Array
   state: AsyncIterable<Uint8Array>
-  /** Of the state, in bytes. */
+  /** Size of the state in bytes. */
   size: number
 }
 
 export interface SnapshotDisk {
-  /** Newest usable snapshot, its checksum verified; older or broken ones are named in `skipped`. */
+  /** Opens the newest usable snapshot and verifies its checksum. */
   open(): Promise<StoredSnapshot | null>
   /**
-   * Atomic: a crash leaves the old ones. Keeps the newest two.
-   * @param alone keeps this one and no other, also where others are newer by their names; what began to be saved before
-   * is refused. A crash leaves the newest by name of the old ones and this one, or this one.
+   * Saves atomically: after a crash the previous snapshots are intact. Retains the newest two.
+   * @param alone retain only this snapshot, even if others sort after it by name, and reject saves that started
+   *   earlier. After a crash, the snapshot in effect is either this one or whichever sorts last among this one and the
+   *   previous ones.
    */
   save(name: string, meta: Uint8Array, state: AsyncIterable<Uint8Array>, alone?: boolean): Promise<void>
   /**
-   * The same in two steps, for a state that comes in before it is known whether it will do, and under which name.
-   * Resolves when all of it is durable. Absent where nobody restores from outside.
+   * Like `save` in two steps, for a state that arrives before it is validated and named. Resolves when the state is
+   * durable. Absent if external restores are not supported.
    */
   receive?(state: AsyncIterable<Uint8Array>): Promise<ReceivedState>
-  /** Frees space: removes all other snapshots, if this one is intact and the newest. A newer one may yet be discarded. */
+  /**
+   * Frees space by removing all other snapshots, provided this one is intact and the newest. A newer one could still be
+   * discarded.
+   */
   removeFallback?(name: string): Promise<void>
 }
 
 export interface ReceivedState {
-  /** As `save` does. */
+  /** Commits the state as a snapshot, like `save`. */
   keep(name: string, meta: Uint8Array): Promise<void>
-  /** Throws it away, even if it was kept; resolves when that is durable. */
+  /** Deletes the state, even after `keep`. Resolves when the deletion is durable. */
   discard(): Promise<void>
 }
 
-/** How a data directory is to be encrypted. */
+/** Encryption settings of a data directory. */
 export interface DiskEncryption {
-  /** With the operator's keys, the one that counts first; "" for none. */
+  /** Path of the file with the operator's keys, primary key first; "" for none. */
   keyFile: string
-  /** False: the keys open what is encrypted, and nothing new is. */
+  /** If false, the keys only decrypt existing data, and new data is written in plaintext. */
   enabled: boolean
 }
 
 /** The data directory. */
 export interface Disk {
-  /** Small files (node-id, services, checks): whole-file reads and atomic writes. undefined when absent. */
+  /**
+   * Reads a whole small file (node-id, services, checks); undefined if it does not exist. Writes of such files are
+   * atomic.
+   */
   readFile(name: string): Promise<Uint8Array | undefined>
   writeFile(name: string, bytes: Uint8Array): Promise<void>
-  /** Behind what is there, making the file if need be. Handed to the system, not made durable. */
+  /** Appends to the file, creating it if necessary. Does not fsync. */
   appendFile(name: string, bytes: Uint8Array): Promise<void>
   removeFile(name: string): Promise<void>
   listFiles(folder: string): Promise<string[]>
   openLog(): Promise<LogDisk>
   openSnapshots(): Promise<SnapshotDisk>
-  /** Takes up the keys that stand in the key file now. Rejects when it cannot be used; nothing changes then. */
+  /** Reloads the key file. Rejects, and changes nothing, if the file is unusable. */
   changeKeys?(encryption: DiskEncryption): Promise<void>
   /** Releases the directory's lock. */
   close(): Promise<void>
@@ -305,32 +325,32 @@ export interface Disk {
 
 export interface EventFileOptions {
   path: string
-  /** Of new files, as `chmod` has it. */
+  /** Permission bits of new files. */
   mode: number
-  /** A new one begins after so many bytes; 0 for never. */
+  /** Rotate after this many bytes; 0 disables it. */
   rotateBytes: number
-  /** A new one begins after so long; 0 for never. */
+  /** Rotate after this interval; 0 disables it. */
   rotateMs: number
-  /** Old files that are kept: 0 for all, below 0 for none. */
+  /** Number of rotated files to retain: 0 for all, negative for none. */
   maxFiles: number
   clock(): WallMs
-  /** From now on lines are lost. */
-  failed(why: string): void
-  /** It works again. @param lost how many did not come through */
+  /** Called when writes start to fail; lines are dropped from then on. */
+  failed(reason: string): void
+  /** Called when writes succeed again. @param lost number of dropped lines */
   recovered(lost: number): void
 }
 
-/** A file to which lines are added without waiting for the disk. */
+/** An append-only file of lines. Writes do not wait for the disk. */
 export interface EventFile {
   write(line: string): void
-  /** Resolves once the system has what was written so far. */
+  /** Resolves when all lines written so far have reached the kernel. */
   flush(): Promise<void>
-  /** The next line goes to the file that stands under the name by then. */
+  /** Reopens the path, for example after external log rotation. */
   reopen(): Promise<void>
   close(): Promise<void>
 }
 
-/** What to run: a program with arguments, a line for the shell, or a whole script. */
+/** What to run: a program with arguments, a shell command, or a script. */
 export type Program =
   | { kind: 'args'; args: readonly string[] }
   | { kind: 'command'; command: string }
@@ -338,20 +358,22 @@ export type Program =
 
 export interface ProfileWish {
   kind: 'profile' | 'heap' | 'allocs' | 'goroutine'
-  /** How long to measure; 0: as the kind has it. */
+  /** Duration of the profile; 0 selects the default of its kind. */
   ms: number
-  /** Let go of garbage before looking at the heap. */
+  /** Run the garbage collector before taking a heap profile. */
   collect?: boolean
   asText?: boolean
-  /** Nobody waits any more: measure no longer. */
+  /** Stops profiling early. */
   gone: AbortSignal
 }
 
-/** Looks at how the process spends its time and memory. */
+/** Profiles the CPU and memory use of the process. */
 export interface Profiler {
-  /** Gzipped, in pprof's format, or as text. Rejects when another of its sort is under way. */
-  take(wish: ProfileWish): Promise<Uint8Array>
-  /** What the process waits for: the nearest to Go's goroutines. By kind, the most first. */
+  /**
+   * Returns the profile in gzipped pprof format, or as text. Rejects if a profile of the same type is already running.
+   */
+  take(request: ProfileWish): Promise<Uint8Array>
+  /** Active handles and requests, the closest equivalent of goroutines: counts by kind, in descending order. */
   resources(): [kind: string, count: number][]
   /** The program and its arguments. */
   commandLine(): string[]
@@ -361,9 +383,9 @@ export interface Host {
   now(): Instant
   date(): WallMs
   random: Random
-  /** Runs once, at or after `at`. */
+  /** Calls `run` once, at or after `at`. */
   wake(at: Instant, run: () => void): Cancel
-  /** After the inputs that are already waiting were handled: the end of this turn of the event loop. */
+  /** Calls `run` at the end of the current event loop tick, after pending input has been handled. */
   soon(run: () => void): void
   http(
     bind: Address,
@@ -373,47 +395,52 @@ export interface Host {
   ): Promise<Listener>
   udp(bind: Address, receive: (bytes: Uint8Array, from: Address, port: UdpPort) => void): Promise<UdpPort>
   messages(bind: Address, handle: MessageHandler, limits?: StreamLimits): Promise<Listener>
-  /** Byte streams over TCP. `on` is called for each that a peer opens, and must `open` or `destroy` it. */
+  /** Listens on TCP. `on` is called for each accepted connection, and must `open` or `destroy` it. */
   listen(bind: Address, on: (conn: Conn) => void, limits?: StreamLimits): Promise<Listener>
-  /** Opens one. Rejects with the system's error, or ETIMEDOUT after `timeoutMs` (10 s unless given). */
+  /** Opens a TCP connection. Rejects with the system error, or with ETIMEDOUT after `timeoutMs` (default 10 s). */
   dial(to: Address, timeoutMs?: number): Promise<Conn>
   /**
-   * One DNS message to a server and its answer, with the same id. Rejects with the system's error, or ETIMEDOUT. Without
-   * this, nobody is asked about names outside.
+   * Sends a DNS query and resolves with the response that has the same ID. Rejects with the system error or ETIMEDOUT.
+   * If absent, recursors are not queried.
    */
   exchange?(network: 'udp' | 'tcp', to: Address, message: Uint8Array, timeoutMs: number): Promise<Uint8Array>
-  /** All addresses of a name, as the system resolves it. Without this, names go to `dial` as they are. */
+  /**
+   * Resolves a name to all its addresses with the system resolver. If absent, names are passed to `dial` unresolved.
+   */
   lookup?(name: string): Promise<string[]>
   /**
-   * Asks a server over HTTP, by way of the environment's proxies. Rejects in Go's words when there is no answer. Without
-   * this, nobody outside is asked.
+   * Sends an HTTP request, honoring the proxy environment variables. Rejects with Go's error message if there is no
+   * response. If absent, no outbound requests are made.
    */
-  ask?(errand: Errand): Promise<ErrandAnswer>
+  ask?(request: Errand): Promise<ErrandAnswer>
   /**
-   * GET of what a server outside has, as it comes; of its headers all but those that were for this connection. Rejects when
-   * there is no answer. Without this, nothing is passed on.
+   * Forwards a GET request to an external server and streams the response back, without hop-by-hop headers. Rejects if
+   * there is no response. If absent, nothing is forwarded.
    */
-  relay?(wish: Relay): Promise<HttpResponse>
-  /** Takes the directory for this process alone; refuses one in use, unreadable or not ours. "": keep nothing. */
+  relay?(request: Relay): Promise<HttpResponse>
+  /**
+   * Opens and locks the data directory. Rejects if it is in use, unreadable or not Proconsul's. With the path "",
+   * nothing is persisted.
+   */
   disk(path: string, encryption?: DiskEncryption): Promise<Disk>
-  /** Rejects when the file cannot be opened. Without this, no events are kept. */
+  /** Rejects if the file cannot be opened. If absent, no events are recorded. */
   eventFile?(options: EventFileOptions): Promise<EventFile>
-  /** Tries it once. Never rejects: what goes wrong is the result. `gone`: nobody waits for it any more. */
-  probe(probe: Probe, gone: AbortSignal): Promise<ProbeResult>
-  /** Runs it to its end. @returns its exit code; 255 when it cannot be started */
-  run(program: Program, print: (bytes: Uint8Array) => void, gone: AbortSignal): Promise<number>
+  /** Runs a probe once. Never rejects: a failure is reported in the result. `signal` cancels the probe. */
+  probe(probe: Probe, signal: AbortSignal): Promise<ProbeResult>
+  /** Runs a program to completion. @returns its exit code; 255 if it cannot be started */
+  run(program: Program, print: (bytes: Uint8Array) => void, signal: AbortSignal): Promise<number>
   hostname(): string
-  /** A UUID that the system keeps for this machine; undefined when there is none to be read. */
+  /** The machine's UUID from the operating system; undefined if it cannot be read. */
   machineId(): string | undefined
   /** Addresses of this machine's interfaces, for `bind` and `advertise`. */
   interfaces(): NetworkInterface[]
-  /** Tells whoever started this process that it does its work now; absent where nobody wants to know. */
+  /** Notifies the service manager that the process is ready. Absent if there is nothing to notify. */
   ready?(): void
-  /** Absent where nothing can be measured. */
+  /** Absent if profiling is not supported. */
   profiler?: Profiler
-  /** Without it, memory has no limit. */
+  /** If absent, memory is not limited. */
   memory?: Memory
   log: Log
-  /** What is counted of this host's programs. */
+  /** The metrics registry of this host. */
   metrics: Metrics
 }

@@ -1,82 +1,82 @@
-/** Answers as servers write them, good, old and odd, whole and in pieces. */
+/** Parses well-formed, legacy and malformed responses, both at once and in fragments. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import { AnswerFault, AnswerReader, HEAD_BYTES_MAX } from './answer.ts'
+import { AnswerFault, AnswerReader, HEAD_BYTES_MAX } from './response.ts'
 
-interface Read {
+interface Parsed {
   status: number
   reason: string
   body: string
-  whole: boolean
-  fault?: string
+  complete: boolean
+  failure?: string
 }
 
-/** @param cuts lengths of the pieces in which it comes, over and over */
-function read(bytes: Buffer | string, { method = 'GET', cuts = [Number.POSITIVE_INFINITY] } = {}): Read {
-  const given = typeof bytes === 'string' ? Buffer.from(bytes, 'latin1') : bytes
+/** @param cuts fragment lengths, repeated until the input is consumed */
+function read(bytes: Buffer | string, { method = 'GET', cuts = [Number.POSITIVE_INFINITY] } = {}): Parsed {
+  const input = typeof bytes === 'string' ? Buffer.from(bytes, 'latin1') : bytes
   const body: Uint8Array[] = []
   const reader = new AnswerReader(method, (chunk) => body.push(Uint8Array.from(chunk)))
-  let whole = false
-  let fault: string | undefined
+  let complete = false
+  let failure: string | undefined
   try {
-    for (let [at, i] = [0, 0]; at < given.length && !whole; i++) {
+    for (let [at, i] = [0, 0]; at < input.length && !complete; i++) {
       const end = at + cuts[i % cuts.length]!
-      whole = reader.add(given.subarray(at, end))
+      complete = reader.add(input.subarray(at, end))
       at = end
     }
-    if (!reader.headed) fault = reader.cutShort().message
+    if (!reader.headed) failure = reader.cutShort().message
   } catch (error) {
     if (!(error instanceof AnswerFault)) throw error
-    fault = error.message
+    failure = error.message
   }
   const { status, reason } = reader
   const text = Buffer.concat(body).toString('latin1')
-  return { status, reason, body: text, whole, ...(fault !== undefined && { fault }) }
+  return { status, reason, body: text, complete, ...(failure !== undefined && { failure }) }
 }
 
 const BROKEN = 'net/http: HTTP/1.x transport connection broken: '
 
-suite('answers', () => {
-  test('of every kind that Go takes', () => {
-    const ok = { status: 200, reason: '200 OK', body: 'hello', whole: true }
-    const table: Record<string, [answer: string, expected: Partial<Read>]> = {
+suite('ResponseReader', () => {
+  test('parses every kind of response that Go accepts', () => {
+    const ok = { status: 200, reason: '200 OK', body: 'hello', complete: true }
+    const table: Record<string, [response: string, expected: Partial<Parsed>]> = {
       'a length': ['HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello', ok],
       'bare line feeds': ['HTTP/1.1 200 OK\nContent-Length: 5\n\nhello', ok],
-      'until the end': ['HTTP/1.0 200 OK\r\n\r\nhello', { ...ok, whole: false }],
+      'delimited by EOF': ['HTTP/1.0 200 OK\r\n\r\nhello', { ...ok, complete: false }],
       chunks: ['HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhe\r\n3;a=b\r\nllo\r\n0\r\n\r\n', ok],
       'chunks with bare line feeds': ['HTTP/1.1 200 OK\nTransfer-Encoding: Chunked\n\n5\nhello\n0\n\n', ok],
-      'a length beside chunks': [
+      'Content-Length with chunked encoding': [
         'HTTP/1.1 200 OK\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n',
         ok,
       ],
-      'chunks that HTTP/1.0 has not': [
+      'chunked encoding is ignored in HTTP/1.0': [
         'HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\nContent-Length: 5\r\n\r\nhello',
         ok,
       ],
       'a folded header': ['HTTP/1.1 200 OK\r\nX-Long: a\r\n  b\r\n\tc\r\nContent-Length:\r\n 5\r\n\r\nhello', ok],
       'the same length twice': ['HTTP/1.1 200 OK\r\nContent-Length: 5\r\ncontent-length: 5\r\n\r\nhello', ok],
       'no reason': ['HTTP/1.1 200 \r\nContent-Length: 5\r\n\r\nhello', { ...ok, reason: '200 ' }],
-      'an interim answer before it': [
+      'a preceding 1xx response': [
         'HTTP/1.1 103 Early Hints\r\nContent-Length: 9\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello',
         ok,
       ],
-      'no body': ['HTTP/1.1 204 No Content\r\nContent-Length: 5\r\n\r\n', { status: 204, body: '', whole: true }],
+      'no body': ['HTTP/1.1 204 No Content\r\nContent-Length: 5\r\n\r\n', { status: 204, body: '', complete: true }],
       'names with spaces': ['HTTP/1.1 200 OK\r\nContent-Length : 99\r\nContent-Length: 5\r\n\r\nhello', ok],
       'a broken chunk': [
         'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhe\r\nzz\r\nllo',
-        { status: 200, body: 'he', whole: true },
+        { status: 200, body: 'he', complete: true },
       ],
     }
-    for (const [what, [answer, expected]] of Object.entries(table)) {
-      const actual = read(answer)
+    for (const [what, [response, expected]] of Object.entries(table)) {
+      const actual = read(response)
       assert.deepEqual({ ...actual, ...expected }, actual, what)
-      assert.deepEqual(read(answer, { cuts: [1] }), actual, `${what}, byte by byte`)
+      assert.deepEqual(read(response, { cuts: [1] }), actual, `${what}, byte by byte`)
     }
-    assert.equal(read('HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n', { method: 'HEAD' }).whole, true)
+    assert.equal(read('HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n', { method: 'HEAD' }).complete, true)
   })
 
-  test('and what it takes for none', () => {
+  test("rejects malformed responses with Go's messages", () => {
     const table: Record<string, string> = {
       '': 'EOF',
       'SSH-2.0-OpenSSH_9.2\r\n': `${BROKEN}malformed HTTP response "SSH-2.0-OpenSSH_9.2"`,
@@ -92,13 +92,13 @@ suite('answers', () => {
       'HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip\r\n\r\n': `${BROKEN}unsupported transfer encoding: "gzip"`,
       'HTTP/1.1 200 OK\r\nContent-Length: 5\r\nContent-Length: 6\r\n\r\nhello': `${BROKEN}http: message cannot contain multiple Content-Length headers; got ["5" "6"]`,
     }
-    for (const [answer, fault] of Object.entries(table)) {
-      assert.equal(read(answer).fault, fault, JSON.stringify(answer))
-      assert.equal(read(answer, { cuts: [1] }).fault, fault, JSON.stringify(answer))
+    for (const [response, failure] of Object.entries(table)) {
+      assert.equal(read(response).failure, failure, JSON.stringify(response))
+      assert.equal(read(response, { cuts: [1] }).failure, failure, JSON.stringify(response))
     }
   })
 
-  test('headers without end are given up, and cost no memory', () => {
+  test('rejects endless headers without buffering them', () => {
     const reader = new AnswerReader('GET', () => {})
     reader.add(Buffer.from('HTTP/1.1 200 OK\r\nX: '))
     const piece = Buffer.alloc(1 << 20, 'x')
@@ -114,8 +114,8 @@ const word = fc.stringMatching(/^[a-zA-Z\d]{1,8}$/)
 const cuts = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1, maxLength: 5 })
 const content = fc.uint8Array({ maxLength: 200 }).map((bytes) => Buffer.from(bytes))
 
-/** A server's whole answer, in one of the ways to write it down. */
-const written = fc
+/** A complete response with arbitrary line endings and framing. */
+const responses = fc
   .record({
     eol: lineEnd,
     code: fc.integer({ min: 200, max: 599 }).filter((code) => code !== 204 && code !== 304),
@@ -141,33 +141,39 @@ const written = fc
     }
     const rest = inChunks ? [...parts, Buffer.from(`0${eol}${eol}`)] : [body]
     const bytes = Buffer.concat([Buffer.from(lines.join(eol) + eol + eol), ...rest])
-    return { bytes, status: code, reason: `${code} ${reason}`, body: body.toString('latin1'), whole: framing !== 'end' }
+    return {
+      bytes,
+      status: code,
+      reason: `${code} ${reason}`,
+      body: body.toString('latin1'),
+      complete: framing !== 'end',
+    }
   })
 
-suite('any answer', () => {
-  test('is read for what it says, however it comes', () => {
+suite('ResponseReader, with generated responses', () => {
+  test('parses a response correctly however it is fragmented', () => {
     fc.assert(
-      fc.property(written, cuts, ({ bytes, ...expected }, pieces) => {
+      fc.property(responses, cuts, ({ bytes, ...expected }, pieces) => {
         assert.deepEqual(read(bytes, { cuts: pieces }), expected)
       }),
       { seed: 16, numRuns: 300 },
     )
   })
 
-  test('that is damaged is read the same whole and in pieces, and gives no more than there was', () => {
+  test('parses a corrupted response the same at once and in fragments, and returns no more bytes than it received', () => {
     const damaged = fc
       .record({
-        answer: written,
+        response: responses,
         at: fc.nat(),
         how: fc.constantFrom('cut', 'change', 'repeat'),
         with: fc.integer({ max: 255, min: 0 }),
       })
-      .map(({ answer: { bytes }, at, how, with: byte }) => {
-        const place = at % bytes.length
-        if (how === 'cut') return bytes.subarray(0, place)
-        if (how === 'repeat') return Buffer.concat([bytes.subarray(0, place), bytes.subarray(place >> 1)])
+      .map(({ response: { bytes }, at, how, with: byte }) => {
+        const offset = at % bytes.length
+        if (how === 'cut') return bytes.subarray(0, offset)
+        if (how === 'repeat') return Buffer.concat([bytes.subarray(0, offset), bytes.subarray(offset >> 1)])
         const changed = Buffer.from(bytes)
-        changed[place] = byte
+        changed[offset] = byte
         return changed
       })
     fc.assert(

@@ -1,80 +1,80 @@
 /**
- * Reads the answer to one HTTP/1 request, as it comes, with the patience of Go's client (net/http ReadResponse): lines may
- * end without a carriage return, headers may be folded, and chunks count where a length stands beside them. Fit only for
- * a connection that ends with its one answer: whoever keeps one open for others must be stricter (RFC 9112 section 11.2).
- * Pure. It holds no more than a line at a time, and drops what is past the limits below.
+ * Incremental parser of one HTTP/1 response, as lenient as Go's client (net/http ReadResponse): lines may end in a bare
+ * LF, headers may be folded, and chunked encoding takes precedence over Content-Length. Safe only on a connection that
+ * closes after one response: a keep-alive client must be stricter (RFC 9112 section 11.2). Pure. Buffers at most one
+ * line, and drops whatever exceeds the limits below.
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { textFromBytes } from '../../base/text.ts'
 
-/** Of first lines and headers together, those of interim answers included: what Go's client takes. */
+/** Maximum total size of status lines and headers, including those of 1xx responses. Same as in Go's client. */
 export const HEAD_BYTES_MAX = 10 << 20
-/** What is kept of a line; the rest of a longer one is passed over. */
-const LINE_BYTES_KEPT = 64 << 10
-/** How much of what is wrong is told. */
+/** Maximum buffered length of a line; the rest of a longer line is skipped. */
+const LINE_BYTES_MAX = 64 << 10
+/** Maximum length of the invalid input quoted in an error message. */
 const QUOTED_MAX = 4096
-/** The line before a chunk. */
+/** Maximum length of a chunk size line. */
 const CHUNK_LINE_BYTES_MAX = 4096
 
-/** It is no answer; the message is Go's. */
+/** A malformed response. The message is Go's. */
 export class AnswerFault extends Error {
-  override name = 'AnswerFault'
+  override name = 'ResponseError'
 }
 
-type State = 'status' | 'headers' | 'sized' | 'unsized' | 'chunk' | 'chunk-data' | 'chunk-end' | 'whole'
+type State = 'status' | 'headers' | 'sized' | 'unsized' | 'chunk' | 'chunk-data' | 'chunk-end' | 'done'
 
-/** Status and headers of an answer. */
+/** Status and headers of a response. */
 export interface Answer {
   readonly status: number
-  /** Code and reason: "200 OK". */
+  /** Status code and reason phrase: "200 OK". */
   readonly reason: string
-  /** Of those that say what to do with an answer; by name in small letters. The first, where there are several. */
+  /** Returns the first value of a retained header, by lower-case name. */
   header(name: Kept): string | undefined
 }
 
 export class AnswerReader implements Answer {
   status = 0
   reason = ''
-  /** Status and headers are known: the rest is the body. */
+  /** True once the status line and all headers are parsed. */
   headed = false
   readonly #bodiless: boolean
-  readonly #take: (chunk: Uint8Array) => void
+  readonly #onChunk: (chunk: Uint8Array) => void
   #state: State = 'status'
   #version = ''
   #headBytes = 0
-  /** Of a line whose end has not come yet, a character a byte. */
+  /** The current incomplete line, as Latin-1. */
   #line = ''
   #lineBytes = 0
-  /** The last header, which the next line may continue. */
+  /** The last header, which the next line may continue (folding). */
   #header: string | undefined
   #headers = new Map<string, string>()
-  /** Bytes that the body, or its chunk, still has. */
-  #left = 0
+  /** Bytes remaining in the body or in the current chunk. */
+  #remaining = 0
 
-  /** @param take gets the body in pieces, which are the caller's only until it returns */
-  constructor(method: string, take: (chunk: Uint8Array) => void) {
+  /** @param onChunk receives the body in chunks, each valid only during the call */
+  constructor(method: string, onChunk: (chunk: Uint8Array) => void) {
     this.#bodiless = method === 'HEAD'
-    this.#take = take
+    this.#onChunk = onChunk
   }
 
   header(name: Kept): string | undefined {
     return this.#headers.get(name)
   }
 
-  /** @returns true once nothing more is wanted. @throws AnswerFault while `headed` is false */
+  /** @returns true when the response is complete. @throws ResponseError, only while `headersDone` is false */
   add(bytes: Buffer): boolean {
     let at = 0
-    while (at < bytes.length && this.#state !== 'whole') at = this.#step(bytes, at)
-    return this.#state === 'whole'
+    while (at < bytes.length && this.#state !== 'done') at = this.#step(bytes, at)
+    return this.#state === 'done'
   }
 
-  /** Nothing more comes, though the answer has not even told its status. @returns why it is none */
+  /** Call when the input ends before the headers are complete. @returns the error to report */
   cutShort(): AnswerFault {
     if (this.#headBytes === 0) return new AnswerFault('EOF')
     try {
-      if (this.#line !== '') this.#takeLine(this.#line)
-      if (this.#header !== undefined) this.#keep(this.#header)
-      return broken('unexpected EOF')
+      if (this.#line !== '') this.#parseLine(this.#line)
+      if (this.#header !== undefined) this.#addHeader(this.#header)
+      return brokenConnection('unexpected EOF')
     } catch (error) {
       return error as AnswerFault
     }
@@ -83,14 +83,14 @@ export class AnswerReader implements Answer {
   #step(bytes: Buffer, at: number): number {
     switch (this.#state) {
       case 'unsized':
-        this.#take(bytes.subarray(at))
+        this.#onChunk(bytes.subarray(at))
         return bytes.length
       case 'sized':
       case 'chunk-data': {
-        const end = Math.min(bytes.length, at + this.#left)
-        this.#take(bytes.subarray(at, end))
-        this.#left -= end - at
-        if (this.#left === 0) this.#state = this.#state === 'sized' ? 'whole' : 'chunk-end'
+        const end = Math.min(bytes.length, at + this.#remaining)
+        this.#onChunk(bytes.subarray(at, end))
+        this.#remaining -= end - at
+        if (this.#remaining === 0) this.#state = this.#state === 'sized' ? 'done' : 'chunk-end'
         return end
       }
       default:
@@ -101,43 +101,44 @@ export class AnswerReader implements Answer {
   #readLine(bytes: Buffer, at: number): number {
     const newline = bytes.indexOf(10, at)
     const end = newline < 0 ? bytes.length : newline
-    const room = LINE_BYTES_KEPT - this.#line.length
-    if (room > 0) this.#line += bytes.toString('latin1', at, Math.min(end, at + room))
+    const capacity = LINE_BYTES_MAX - this.#line.length
+    if (capacity > 0) this.#line += bytes.toString('latin1', at, Math.min(end, at + capacity))
     this.#lineBytes += end - at
     if (!this.headed) {
       this.#headBytes += end - at + 1
       if (this.#headBytes > HEAD_BYTES_MAX) {
         throw new AnswerFault(`net/http: server response headers exceeded ${HEAD_BYTES_MAX} bytes; aborted`)
       }
-    } else if (this.#lineBytes > CHUNK_LINE_BYTES_MAX) this.#state = 'whole'
+    } else if (this.#lineBytes > CHUNK_LINE_BYTES_MAX) this.#state = 'done'
     if (newline < 0) return end
     const line = this.#line.endsWith('\r') ? this.#line.slice(0, -1) : this.#line
     this.#line = ''
     this.#lineBytes = 0
-    this.#takeLine(line)
+    this.#parseLine(line)
     return newline + 1
   }
 
-  #takeLine(line: string): void {
+  #parseLine(line: string): void {
     if (this.#state === 'status') this.#readStatus(line)
     else if (this.#state === 'headers') this.#readHeader(line)
-    else if (this.#state === 'chunk-end') this.#state = line === '' ? 'chunk' : 'whole'
+    else if (this.#state === 'chunk-end') this.#state = line === '' ? 'chunk' : 'done'
     else if (this.#state === 'chunk') {
-      // Broken ones end the body, of which the status has told all that matters; and so does the last, which is empty.
+      // The final, empty chunk ends the body. So does a malformed size line, without an error: the status is already
+      // known.
       const size = /^([\da-f]{1,12})[ \t]*(?:;.*)?$/i.exec(line)?.[1]
-      this.#left = Number.parseInt(size ?? '0', 16)
-      this.#state = this.#left === 0 ? 'whole' : 'chunk-data'
+      this.#remaining = Number.parseInt(size ?? '0', 16)
+      this.#state = this.#remaining === 0 ? 'done' : 'chunk-data'
     }
   }
 
   #readStatus(line: string): void {
     const space = line.indexOf(' ')
-    if (space < 0) throw broken(`malformed HTTP response ${quoted(line)}`)
+    if (space < 0) throw brokenConnection(`malformed HTTP response ${quoted(line)}`)
     this.#version = line.slice(0, space)
     const reason = line.slice(space).replace(/^ +/, '')
     const [code = ''] = reason.split(' ', 1)
-    if (!/^\d{3}$/.test(code)) throw broken(`malformed HTTP status code ${quoted(code)}`)
-    if (!/^HTTP\/\d\.\d$/.test(this.#version)) throw broken(`malformed HTTP version ${quoted(this.#version)}`)
+    if (!/^\d{3}$/.test(code)) throw brokenConnection(`malformed HTTP status code ${quoted(code)}`)
+    if (!/^HTTP\/\d\.\d$/.test(this.#version)) throw brokenConnection(`malformed HTTP version ${quoted(this.#version)}`)
     this.status = Number(code)
     this.reason = textOf(reason)
     this.#state = 'headers'
@@ -145,37 +146,37 @@ export class AnswerReader implements Answer {
 
   #readHeader(line: string): void {
     if (/^[ \t]/.test(line)) {
-      if (this.#header === undefined) throw broken(`malformed MIME header initial line: ${quoted(line)}`)
-      if (this.#header.length < LINE_BYTES_KEPT) this.#header += ` ${trimmed(line)}`
+      if (this.#header === undefined) throw brokenConnection(`malformed MIME header initial line: ${quoted(line)}`)
+      if (this.#header.length < LINE_BYTES_MAX) this.#header += ` ${trimmed(line)}`
       return
     }
-    if (this.#header !== undefined) this.#keep(this.#header)
+    if (this.#header !== undefined) this.#addHeader(this.#header)
     this.#header = trimmed(line)
     if (line !== '') return
     this.#header = undefined
     this.#endHead()
   }
 
-  #keep(header: string): void {
+  #addHeader(header: string): void {
     const colon = header.indexOf(':')
-    if (colon < 0) throw broken(`malformed MIME header: missing colon: ${quoted(header)}`)
+    if (colon < 0) throw brokenConnection(`malformed MIME header: missing colon: ${quoted(header)}`)
     const name = header.slice(0, colon)
     const value = header.slice(colon + 1)
-    if (!NAME.test(name) || CONTROL.test(value)) throw broken(`malformed MIME header line: ${quoted(header)}`)
+    if (!NAME.test(name) || CONTROL.test(value)) throw brokenConnection(`malformed MIME header line: ${quoted(header)}`)
     const lower = name.toLowerCase()
-    if (!isKept(lower)) return
-    const given = textOf(trimmed(value))
+    if (!isRetained(lower)) return
+    const decoded = textOf(trimmed(value))
     const before = this.#headers.get(lower)
-    if (before === undefined) this.#headers.set(lower, given)
-    else if (lower === 'transfer-encoding') this.#headers.set(lower, `${before}, ${given}`)
-    else if (lower === 'content-length' && before !== given) {
-      const both = `[${quoted(before)} ${quoted(given)}]`
-      throw broken(`http: message cannot contain multiple Content-Length headers; got ${both}`)
+    if (before === undefined) this.#headers.set(lower, decoded)
+    else if (lower === 'transfer-encoding') this.#headers.set(lower, `${before}, ${decoded}`)
+    else if (lower === 'content-length' && before !== decoded) {
+      const both = `[${quoted(before)} ${quoted(decoded)}]`
+      throw brokenConnection(`http: message cannot contain multiple Content-Length headers; got ${both}`)
     }
   }
 
   #endHead(): void {
-    // 100 and its like come before the answer.
+    // Skip interim (1xx) responses.
     if (this.status >= 100 && this.status <= 199 && this.status !== 101) {
       this.#headers.clear()
       this.#state = 'status'
@@ -183,36 +184,43 @@ export class AnswerReader implements Answer {
     }
     const encoding = this.#version === 'HTTP/1.0' ? undefined : this.header('transfer-encoding')
     if (encoding !== undefined && encoding.toLowerCase() !== 'chunked') {
-      throw broken(`unsupported transfer encoding: ${quoted(encoding)}`)
+      throw brokenConnection(`unsupported transfer encoding: ${quoted(encoding)}`)
     }
     const length = this.header('content-length') ?? ''
-    if (!/^\d*$/.test(length) || Number(length) >= 2 ** 63) throw broken(`bad Content-Length ${quoted(length)}`)
+    if (!/^\d*$/.test(length) || Number(length) >= 2 ** 63)
+      throw brokenConnection(`bad Content-Length ${quoted(length)}`)
     this.headed = true
-    if (this.#bodiless || this.status === 101 || this.status === 204 || this.status === 304) this.#state = 'whole'
+    if (this.#bodiless || this.status === 101 || this.status === 204 || this.status === 304) this.#state = 'done'
     else if (encoding !== undefined) this.#state = 'chunk'
     else if (length === '') this.#state = 'unsized'
     else {
-      this.#left = Number(length)
-      this.#state = this.#left === 0 ? 'whole' : 'sized'
+      this.#remaining = Number(length)
+      this.#state = this.#remaining === 0 ? 'done' : 'sized'
     }
   }
 }
 
 /** The headers that callers see. */
 export const EXPOSED_HEADERS = ['age', 'cache-control', 'location', 'retry-after'] as const
-const KEPT = [...EXPOSED_HEADERS, 'content-encoding', 'content-length', 'content-type', 'transfer-encoding'] as const
-export type Kept = (typeof KEPT)[number]
+const RETAINED_HEADERS = [
+  ...EXPOSED_HEADERS,
+  'content-encoding',
+  'content-length',
+  'content-type',
+  'transfer-encoding',
+] as const
+export type Kept = (typeof RETAINED_HEADERS)[number]
 
-function isKept(name: string): name is Kept {
-  return (KEPT as readonly string[]).includes(name)
+function isRetained(name: string): name is Kept {
+  return (RETAINED_HEADERS as readonly string[]).includes(name)
 }
 
-/** RFC 9110's tokens; names with spaces in them are nobody's, and pass. */
+/** An RFC 9110 token. Names with spaces are accepted too, and match no known header. */
 const NAME = /^[!#$%&'*+\-.^`|~\w ]*$/
 const CONTROL = /[\0-\x08\x0a-\x1f\x7f]/
 
-function broken(why: string): AnswerFault {
-  return new AnswerFault(`net/http: HTTP/1.x transport connection broken: ${why}`)
+function brokenConnection(reason: string): AnswerFault {
+  return new AnswerFault(`net/http: HTTP/1.x transport connection broken: ${reason}`)
 }
 
 function trimmed(text: string): string {

@@ -1,4 +1,4 @@
-/** One request over HTTP/2, for servers that speak nothing older. The connection ends with it. */
+/** Sends one request over HTTP/2, for servers that do not support HTTP/1. The connection is closed afterwards. */
 import { STATUS_CODES } from 'node:http'
 import { connect, type IncomingHttpHeaders } from 'node:http2'
 import type { Socket } from 'node:net'
@@ -7,26 +7,26 @@ import type { Conversation } from './converse.ts'
 import type { HttpRequest, Written } from './request.ts'
 import { requestTarget } from './url.ts'
 
-/** Of a connection, which HTTP/2 has none of. */
-const OLDER = /^(?:connection|keep-alive|proxy-connection|upgrade|te|host)$/i
+/** Connection-specific headers, which HTTP/2 forbids. */
+const HTTP1_ONLY_HEADERS = /^(?:connection|keep-alive|proxy-connection|upgrade|te|host)$/i
 
-/** As `converse` does. @param take gets the body, with its answer */
+/** The HTTP/2 counterpart of `roundTrip`. @param onChunk receives each body chunk, with the response head */
 export function converseHttp2(
   socket: Socket,
   { method, url }: HttpRequest,
   { host, fields, content }: Written,
-  take: (chunk: Uint8Array, answer: Answer) => void,
+  onChunk: (chunk: Uint8Array, response: Answer) => void,
   { signal, enough }: Conversation,
 ): Promise<Answer> {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted()
     const session = connect('https://localhost', { createConnection: () => socket, maxSessionMemory: 1 })
-    let answer: Answer | undefined
+    let response: Answer | undefined
     const end = (error?: unknown) => {
       signal.removeEventListener('abort', stop)
       session.destroy()
-      if (answer === undefined) reject(error ?? new Error('unexpected EOF'))
-      else resolve(answer)
+      if (response === undefined) reject(error ?? new Error('unexpected EOF'))
+      else resolve(response)
     }
     const stop = () => end(signal.reason)
     signal.addEventListener('abort', stop, { once: true })
@@ -34,21 +34,21 @@ export function converseHttp2(
     const headers: Record<string, string[]> = {}
     for (const [name, value] of fields) {
       const lower = name.toLowerCase()
-      if (!OLDER.test(name)) headers[lower] = [...(headers[lower] ?? []), value]
+      if (!HTTP1_ONLY_HEADERS.test(name)) headers[lower] = [...(headers[lower] ?? []), value]
     }
-    const first = { ':method': method, ':path': requestTarget(url), ':scheme': 'https', ':authority': host }
-    const stream = session.request({ ...first, ...headers }, { endStream: content.length === 0 })
-    stream.on('response', (given) => {
-      answer = answerOf(given)
-      if (enough(answer)) end()
+    const pseudoHeaders = { ':method': method, ':path': requestTarget(url), ':scheme': 'https', ':authority': host }
+    const stream = session.request({ ...pseudoHeaders, ...headers }, { endStream: content.length === 0 })
+    stream.on('response', (received) => {
+      response = toResponseHead(received)
+      if (enough(response)) end()
     })
-    stream.on('data', (chunk: Uint8Array) => answer !== undefined && take(chunk, answer))
+    stream.on('data', (chunk: Uint8Array) => response !== undefined && onChunk(chunk, response))
     stream.on('error', end).on('close', () => end())
     if (content.length > 0) stream.end(content)
   })
 }
 
-function answerOf(headers: IncomingHttpHeaders & { ':status'?: number }): Answer {
+function toResponseHead(headers: IncomingHttpHeaders & { ':status'?: number }): Answer {
   const status = headers[':status'] ?? 0
   return { status, reason: `${status} ${STATUS_CODES[status] ?? ''}`, header: (name) => headers[name] }
 }

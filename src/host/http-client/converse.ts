@@ -1,17 +1,17 @@
-/** One request on a connection, and its answer. */
+/** Sends one HTTP/1 request on a connection and reads its response. */
 import type { Socket } from 'node:net'
 import type { Answer, AnswerReader } from './answer.ts'
 
 export interface Conversation {
   signal: AbortSignal
-  /** Asked once status and headers are known. @returns true when the body is of no interest */
-  enough(answer: Answer): boolean
+  /** Called once the headers are parsed. @returns true to skip the body */
+  enough(response: Answer): boolean
 }
 
 /**
- * Resolves when the answer is whole or enough, and also when it breaks off or time is up after its status was told. The
- * connection stays open, for its owner to close or to use.
- * @throws AnswerFault, the system's error, or the signal's reason
+ * Resolves when the response is complete or its body is skipped, and also on an error or abort after the headers. The
+ * connection stays open; the caller closes or reuses it.
+ * @throws ResponseError, the system error, or the signal's reason
  */
 export function converse(
   socket: Socket,
@@ -30,9 +30,9 @@ export function converse(
     const stop = () => end(signal.reason)
     const closed = () => end(reader.cutShort())
     const data = (chunk: Buffer) => {
-      const wasHeaded = reader.headed
+      const hadHeaders = reader.headed
       try {
-        if (reader.add(chunk) || (!wasHeaded && reader.headed && enough(reader))) end()
+        if (reader.add(chunk) || (!hadHeaders && reader.headed && enough(reader))) end()
       } catch (error) {
         end(error)
       }

@@ -1,4 +1,7 @@
-/** A request to a server that an operator has named, and its whole answer: keys, tokens, what a cluster says of an account. */
+/**
+ * Sends a request to an operator-configured server and buffers the response, for example a key set, a token or a token
+ * review.
+ */
 import { quoteGo } from '../../base/go-quote.ts'
 import type { Errand, ErrandAnswer } from '../host.ts'
 import { AnswerReader, EXPOSED_HEADERS } from './answer.ts'
@@ -8,24 +11,24 @@ import { openFor } from './open.ts'
 import { headersFault, requestBytes, writeFields } from './request.ts'
 import { type HttpUrl, parseUrl, resolveUrl, urlText } from './url.ts'
 
-/** Sets of keys have some kilobytes; whoever answers with more is none of whom we ask. */
+/** Maximum response size. Legitimate responses, such as key sets, have a few kilobytes. */
 const BODY_BYTES_MAX = 4 << 20
 const REDIRECTS_MAX = 10
 const REDIRECTS = new Set([301, 302, 303, 307, 308])
-const LATE = 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)'
+const TIMEOUT_MESSAGE = 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)'
 
-/** @throws Error in Go's words, with the URL but for its password */
-export async function runErrand(errand: Errand): Promise<ErrandAnswer> {
-  const late = new AbortController()
-  const timer = setTimeout(() => late.abort(new Error(LATE)), errand.timeoutMs)
-  const verb = errand.method[0] + errand.method.slice(1).toLowerCase()
-  let url = parseUrl(errand.url)
+/** @throws Error with Go's message, which includes the URL with its password redacted */
+export async function runErrand(request: Errand): Promise<ErrandAnswer> {
+  const timeout = new AbortController()
+  const timer = setTimeout(() => timeout.abort(new Error(TIMEOUT_MESSAGE)), request.timeoutMs)
+  const verb = request.method[0] + request.method.slice(1).toLowerCase()
+  let url = parseUrl(request.url)
   try {
     for (let count = 1; ; count++) {
-      const answer = await once(errand, url, late.signal)
-      const location = REDIRECTS.has(answer.status) ? answer.headers?.location : undefined
-      // What is sent goes to no one else.
-      if (location === undefined || errand.method !== 'GET' || errand.manualRedirect) return answer
+      const response = await sendOnce(request, url, timeout.signal)
+      const location = REDIRECTS.has(response.status) ? response.headers?.location : undefined
+      // Only GET follows redirects, so that a request body never reaches another server.
+      if (location === undefined || request.method !== 'GET' || request.manualRedirect) return response
       if (count >= REDIRECTS_MAX) throw new Error(`stopped after ${REDIRECTS_MAX} redirects`)
       url = resolveUrl(url, location)
     }
@@ -36,8 +39,8 @@ export async function runErrand(errand: Errand): Promise<ErrandAnswer> {
   }
 }
 
-async function once(
-  { method, headers, body, timeoutMs, ...wish }: Errand,
+async function sendOnce(
+  { method, headers, body, timeoutMs, ...options }: Errand,
   url: HttpUrl,
   signal: AbortSignal,
 ): Promise<ErrandAnswer> {
@@ -51,11 +54,11 @@ async function once(
       Object.entries({ 'Accept-Encoding': 'identity', ...headers }).map(([name, value]) => [name, [value]]),
     ),
   }
-  const fault = headersFault(request.headers)
-  if (fault !== undefined) throw new Error(fault)
-  const { skipVerify = false, serverName = '', ca, papers } = wish
+  const invalid = headersFault(request.headers)
+  if (invalid !== undefined) throw new Error(invalid)
+  const { skipVerify = false, serverName = '', ca, papers } = options
   const tls = { skipVerify, serverName, ca, papers }
-  const { proxyUrl } = wish
+  const { proxyUrl } = options
   const { socket, proxy } = await openFor(url, {
     ...{ tls, patience: timeoutMs, signal, protocol: 'http/1.1' },
     ...(proxyUrl && { choose: () => parseUrl(proxyUrl) }),
@@ -69,7 +72,7 @@ async function once(
     })
     await converse(socket, requestBytes(request, writeFields(request), proxy), reader, { signal, enough: () => false })
     signal.throwIfAborted()
-    if (size > BODY_BYTES_MAX) throw new Error(`the answer has more than ${BODY_BYTES_MAX} bytes`)
+    if (size > BODY_BYTES_MAX) throw new Error(`response body exceeds ${BODY_BYTES_MAX} bytes`)
     const { status, reason } = reader
     const contentType = reader.header('content-type') ?? ''
     const exposed = Object.fromEntries(EXPOSED_HEADERS.map((name) => [name, reader.header(name)]))

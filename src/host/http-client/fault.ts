@@ -1,4 +1,4 @@
-/** Why there is no answer to a request, in the words of Go's client. */
+/** Describes why a request failed, with the error messages of Go's client. */
 import { dialFault, fieldsOf, handshakeWords, isPlain } from '../probes/words.ts'
 import { ProxyFault } from './open.ts'
 import { fullAddress } from './proxies.ts'

@@ -1,6 +1,6 @@
 /**
- * Requests by way of proxies that stand here. The names of hosts are made up, and nobody looks them up: the proxies are told
- * them, and lead to a server of the test.
+ * Requests through local test proxies. The host names are fictitious and never resolved: the proxies receive them and
+ * connect to a test server.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -14,52 +14,52 @@ import { openFor, ProxyFault } from './open.ts'
 import { proxiesOf } from './proxies.ts'
 import { parseUrl } from './url.ts'
 
-const HERE = '127.0.0.87'
+const LOOPBACK = '127.0.0.87'
 const PEM = readFileSync(new URL('../testdata/tls/good.pem', import.meta.url))
 const TLS = { skipVerify: true, serverName: '' }
 const NEVER = new AbortController().signal
 
-const asked: string[] = []
-const note = ({ method, url, headers }: IncomingMessage) =>
-  asked.push([method, url, headers.host, headers['proxy-authorization'] ?? ''].join(' '))
+const requests: string[] = []
+const record = ({ method, url, headers }: IncomingMessage) =>
+  requests.push([method, url, headers.host, headers['proxy-authorization'] ?? ''].join(' '))
 const secure = createHttps({ key: PEM, cert: PEM }, (request, response) => {
-  note(request)
-  response.end('said')
+  record(request)
+  response.end('direct')
 })
 const proxy = createServer((request, response) => {
-  note(request)
+  record(request)
   response.end('by proxy')
 })
 proxy.on('connect', (request, socket) => {
-  note(request)
+  record(request)
   if (request.url?.startsWith('refused.')) return void socket.end('HTTP/1.1 403 Not this one\r\n\r\n')
-  const on = connect((secure.address() as AddressInfo).port, HERE, () => {
+  const upstream = connect((secure.address() as AddressInfo).port, LOOPBACK, () => {
     socket.write('HTTP/1.1 200 Connection established\r\n\r\n')
-    on.pipe(socket).pipe(on)
+    upstream.pipe(socket).pipe(upstream)
   })
-  for (const end of [on, socket]) end.on('error', () => {})
+  for (const end of [upstream, socket]) end.on('error', () => {})
 })
-/** Takes one name and password, and every host for the server over TLS. */
+/** A SOCKS5 proxy that accepts any credentials and connects every host to the TLS test server. */
 const socks = createTcp((socket) => {
   socket.on('error', () => {})
-  const answers = ['0502', '0100', '05000001000000000000']
+  const replies = ['0502', '0100', '05000001000000000000']
   socket.on('data', function take(chunk) {
-    asked.push(chunk.toString('hex'))
-    const answer = answers.shift()
-    if (answers.length > 0) return void socket.write(Buffer.from(answer!, 'hex'))
+    requests.push(chunk.toString('hex'))
+    const reply = replies.shift()
+    if (replies.length > 0) return void socket.write(Buffer.from(reply!, 'hex'))
     socket.off('data', take)
-    const on = connect((secure.address() as AddressInfo).port, HERE, () => {
-      socket.write(Buffer.from(answer!, 'hex'))
-      on.pipe(socket).pipe(on)
+    const upstream = connect((secure.address() as AddressInfo).port, LOOPBACK, () => {
+      socket.write(Buffer.from(reply!, 'hex'))
+      upstream.pipe(socket).pipe(upstream)
     })
-    on.on('error', () => {})
+    upstream.on('error', () => {})
   })
 })
 
 const servers: Server[] = [secure, proxy, socks]
-const at = (server: Server) => `${HERE}:${(server.address() as AddressInfo).port}`
+const at = (server: Server) => `${LOOPBACK}:${(server.address() as AddressInfo).port}`
 before(async () => {
-  for (const server of servers) await new Promise<void>((done) => server.listen(0, HERE, done))
+  for (const server of servers) await new Promise<void>((done) => server.listen(0, LOOPBACK, done))
   process.env.http_proxy = `http://me:secret@${at(proxy)}`
   process.env.HTTPS_PROXY = at(proxy)
 })
@@ -73,35 +73,35 @@ function http(url: string): Promise<{ status: string; output: string }> {
     ...{ kind: 'http', url, method: 'GET', headers: {}, body: '', redirects: true },
     ...{ tls: TLS, timeout: 60_000, outputMax: 4096 },
   }
-  asked.length = 0
+  requests.length = 0
   return tryProbe(probe, NEVER)
 }
 
-test('checks go by the proxy of the environment, but not to this machine', async () => {
+test('checks use the proxy from the environment, except for loopback addresses', async () => {
   const plain = await http('http://shop.example/a//b?c')
   assert.deepEqual(plain, { status: 'passing', output: 'HTTP GET http://shop.example/a//b?c: 200 OK Output: by proxy' })
-  assert.deepEqual(asked, ['GET http://shop.example/a//b?c shop.example Basic bWU6c2VjcmV0'])
+  assert.deepEqual(requests, ['GET http://shop.example/a//b?c shop.example Basic bWU6c2VjcmV0'])
 
-  const secret = await http('https://shop.example/a')
-  assert.deepEqual(secret, { status: 'passing', output: 'HTTP GET https://shop.example/a: 200 OK Output: said' })
-  assert.deepEqual(asked, ['CONNECT shop.example:443 shop.example:443 ', 'GET /a shop.example '])
+  const https = await http('https://shop.example/a')
+  assert.deepEqual(https, { status: 'passing', output: 'HTTP GET https://shop.example/a: 200 OK Output: direct' })
+  assert.deepEqual(requests, ['CONNECT shop.example:443 shop.example:443 ', 'GET /a shop.example '])
 
   assert.equal((await http('https://refused.example/')).output, 'Get "https://refused.example/": Not this one')
   assert.equal((await http(`https://${at(secure)}/`)).status, 'passing')
-  assert.deepEqual(asked, [`GET / ${at(secure)} `])
+  assert.deepEqual(requests, [`GET / ${at(secure)} `])
 })
 
-test('a SOCKS proxy is told name and port, and who asks', async () => {
-  asked.length = 0
+test('a SOCKS proxy receives the host name, port and credentials', async () => {
+  requests.length = 0
   const choose = proxiesOf({ HTTPS_PROXY: `socks5://me:pw@${at(socks)}` })
   const options = { tls: TLS, protocol: 'http/1.1', patience: 60_000, signal: NEVER, choose }
   const { socket } = await openFor(parseUrl('https://shop.example/'), options)
   socket.destroy()
   const name = Buffer.from('shop.example').toString('hex')
-  assert.deepEqual(asked, ['05020002', '01026d65027077', `050100030c${name}01bb`])
+  assert.deepEqual(requests, ['05020002', '01026d65027077', `050100030c${name}01bb`])
 })
 
-test('a proxy that is not there is told of as such', async () => {
+test('an unreachable proxy is reported as a proxy error', async () => {
   const choose = proxiesOf({ HTTP_PROXY: '127.0.0.88:1' })
   const opened = openFor(parseUrl('http://shop.example/'), {
     ...{ tls: TLS, protocol: 'http/1.1', patience: 60_000, signal: NEVER, choose },

@@ -1,6 +1,6 @@
 /**
- * The connection by which an HTTP request goes: to the host of its URL, or to the proxy that the environment names for it,
- * through which one that must be secret has a tunnel. Sources: Go's net/http/transport.go (dialConn); RFC 1928, 1929.
+ * Opens the connection for an HTTP request: directly to the URL's host, or to the proxy selected by the environment.
+ * HTTPS requests tunnel through the proxy. Sources: Go's net/http/transport.go (dialConn); RFC 1928, 1929.
  */
 import type { Socket } from 'node:net'
 import type { Millis } from '../../base/units.ts'
@@ -15,7 +15,7 @@ import { authorizationOf, type HttpUrl, hostAndPort } from './url.ts'
 
 export interface OpenOptions {
   tls: ProbeTls
-  /** As in ALPN. */
+  /** The ALPN protocol. */
   protocol: string
   patience: Millis
   signal: AbortSignal
@@ -24,16 +24,19 @@ export interface OpenOptions {
 
 export interface Opened {
   socket: Socket
-  /** The other side is a proxy, which must be told the whole URL, and this of who asks; "" if it does not want to know. */
+  /**
+   * Set if the peer is an HTTP proxy, which needs the absolute URL. `authorization` is the Proxy-Authorization value,
+   * or "".
+   */
   proxy?: { authorization: string }
 }
 
-/** The proxy could not be reached; `cause` says why. */
+/** The proxy could not be reached; see `cause`. */
 export class ProxyFault extends Error {
-  override name = 'ProxyFault'
+  override name = 'ProxyError'
 }
 
-/** @throws as `openTunnel` and `secured` do */
+/** @throws the errors of `openTunnel` and of the TLS handshake */
 export async function openFor(url: HttpUrl, options: OpenOptions): Promise<Opened> {
   const { tls, protocol, signal, choose = proxyFor } = options
   if (url.scheme === 'https') {
@@ -46,8 +49,8 @@ export async function openFor(url: HttpUrl, options: OpenOptions): Promise<Opene
 }
 
 /**
- * A connection on which the URL's host hears every byte, whatever stands between.
- * @throws as `dialTcp` does; ProxyFault; an error in the proxy's own words
+ * Opens a raw byte stream to the URL's host, directly or through a proxy.
+ * @throws the errors of `dialTcp`; ProxyError; an error with the proxy's message
  */
 export async function openTunnel(url: HttpUrl, options: OpenOptions): Promise<Socket> {
   const { signal, choose = proxyFor } = options
@@ -77,13 +80,15 @@ async function dialProxy(proxy: HttpUrl, options: OpenOptions): Promise<Socket> 
     return await secured(socket, { host, ...options.tls, protocol: 'http/1.1' }, options.signal)
   } catch (error) {
     options.signal.throwIfAborted()
-    throw new ProxyFault('the proxy cannot be reached', { cause: error })
+    throw new ProxyFault('failed to connect to the proxy', { cause: error })
   }
 }
 
 async function tunnel(socket: Socket, to: string, authorization: string, signal: AbortSignal): Promise<void> {
-  const who = authorization === '' ? '' : `Proxy-Authorization: ${authorization}\r\n`
-  const request = Buffer.from(`CONNECT ${to} HTTP/1.1\r\nHost: ${to}\r\nUser-Agent: Go-http-client/1.1\r\n${who}\r\n`)
+  const authHeader = authorization === '' ? '' : `Proxy-Authorization: ${authorization}\r\n`
+  const request = Buffer.from(
+    `CONNECT ${to} HTTP/1.1\r\nHost: ${to}\r\nUser-Agent: Go-http-client/1.1\r\n${authHeader}\r\n`,
+  )
   const reader = new AnswerReader('CONNECT', () => {})
   await converse(socket, request, reader, { signal, enough: () => true })
   if (reader.status !== 200) throw new Error(reader.reason.slice('200 '.length) || 'unknown status code')

@@ -1,4 +1,4 @@
-/** Which requests go by a proxy: Go's rules for HTTP_PROXY, HTTPS_PROXY and NO_PROXY. */
+/** Proxy selection follows Go's rules for HTTP_PROXY, HTTPS_PROXY and NO_PROXY. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Environment, proxiesOf } from './proxies.ts'
@@ -8,7 +8,7 @@ function chosen(environment: Environment, url: string): string | undefined {
   return proxiesOf(environment)(parseUrl(url))?.host
 }
 
-test('the proxy is that of the scheme, by either spelling', () => {
+test('the scheme selects the variable, in upper or lower case', () => {
   const environment = { http_proxy: 'http://one.example:3128', HTTPS_PROXY: 'two.example:8443', https_proxy: 'three' }
   assert.equal(chosen(environment, 'http://a.example/'), 'one.example:3128')
   assert.equal(chosen(environment, 'https://a.example/'), 'two.example:8443')
@@ -18,13 +18,13 @@ test('the proxy is that of the scheme, by either spelling', () => {
   assert.throws(() => chosen({ HTTP_PROXY: 'one', REQUEST_METHOD: 'GET' }, 'http://a.example/'), /CGI environment/)
 })
 
-test('this machine is never asked by way of another', () => {
+test('requests to localhost are never proxied', () => {
   for (const host of ['localhost', '127.0.0.1:8500', '127.9.9.9', '[::1]:80', '[::ffff:127.0.0.1]', ':8080']) {
     assert.equal(chosen({ HTTP_PROXY: 'one' }, `http://${host}/`), undefined, host)
   }
 })
 
-test('NO_PROXY excepts hosts, networks, domains and ports', () => {
+test('NO_PROXY matches hosts, networks, domains and ports', () => {
   const NO_PROXY =
     ' 10.1.0.0/16, 192.168.0.1:80,[2001:db8::1]:80,2001:db8:1::/48,corp.example,.sub.example,*.star.example,a.example:8080,,:90'
   const direct = [

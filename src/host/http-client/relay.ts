@@ -1,4 +1,4 @@
-/** A request that is passed on to a server outside, and its answer, which goes back as it comes. */
+/** Forwards a request to an external server and streams the response back. */
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { messageOf } from '../../base/message-of.ts'
@@ -7,34 +7,38 @@ import { faultOf } from './fault.ts'
 import { openFor } from './open.ts'
 import { authorizationOf, type HttpUrl, parseUrl, requestTarget } from './url.ts'
 
-/** Of an answer's first line and headers. */
+/** Maximum size of the status line and headers. */
 const HEAD_BYTES_MAX = 64 << 10
-/** Said to whoever is at the other end of one connection (RFC 9110 section 7.6.1), or written by who passes it on. */
-const OF_CONNECTION = new Set(
+/** Hop-by-hop headers (RFC 9110 section 7.6.1), and those that our own server sets. */
+const HOP_BY_HOP = new Set(
   `connection keep-alive proxy-connection proxy-authenticate proxy-authorization te trailer transfer-encoding upgrade
   content-length date`.split(/\s+/),
 )
 
-/** @throws Error that says why there is no answer */
-export async function passOn(wish: Relay): Promise<HttpResponse> {
-  const url = parseUrl(wish.url)
-  if ((url.scheme !== 'http' && url.scheme !== 'https') || url.host === '') throw new Error('no http or https URL')
-  const late = new AbortController()
-  const timer = setTimeout(() => late.abort(new Error(`no answer within ${wish.patienceMs / 1000} s`)), wish.patienceMs)
-  const signal = AbortSignal.any([late.signal, wish.gone])
+/** @throws Error that describes why there is no response */
+export async function passOn(request: Relay): Promise<HttpResponse> {
+  const url = parseUrl(request.url)
+  if ((url.scheme !== 'http' && url.scheme !== 'https') || url.host === '') throw new Error('not an http or https URL')
+  const timeout = new AbortController()
+  const timer = setTimeout(
+    () => timeout.abort(new Error(`no response within ${request.patienceMs / 1000} s`)),
+    request.patienceMs,
+  )
+  const signal = AbortSignal.any([timeout.signal, request.gone])
   let socket: Socket | undefined
   try {
     const tls = { skipVerify: false, serverName: '' }
-    const opened = await openFor(url, { tls, patience: wish.patienceMs, signal, protocol: 'http/1.1' })
+    const opened = await openFor(url, { tls, patience: request.patienceMs, signal, protocol: 'http/1.1' })
     socket = opened.socket
-    const answer = await ask(wish, url, opened.socket, opened.proxy, signal)
-    const length = Number(answer.headers['content-length'] ?? 0)
-    if (length > wish.bodyBytesMax) throw new Error(`the answer has ${length} bytes, more than ${wish.bodyBytesMax}`)
+    const response = await send(request, url, opened.socket, opened.proxy, signal)
+    const length = Number(response.headers['content-length'] ?? 0)
+    if (length > request.bodyBytesMax)
+      throw new Error(`response body of ${length} bytes exceeds ${request.bodyBytesMax} bytes`)
     return {
-      status: answer.statusCode ?? 502,
-      headers: kept(answer.rawHeaders),
-      body: pieces(answer, opened.socket, wish),
-      // Its pieces are pressed already, if at all.
+      status: response.statusCode ?? 502,
+      headers: endToEndHeaders(response.rawHeaders),
+      body: streamBody(response, opened.socket, request),
+      // The upstream has already compressed the body, if at all.
       live: true,
     }
   } catch (error) {
@@ -45,56 +49,59 @@ export async function passOn(wish: Relay): Promise<HttpResponse> {
   }
 }
 
-function ask(
+function send(
   { headers }: Relay,
   url: HttpUrl,
   socket: Socket,
   proxy: { authorization: string } | undefined,
   signal: AbortSignal,
 ): Promise<IncomingMessage> {
-  const sent = kept(headers)
+  const sent = endToEndHeaders(headers)
   const has = (name: string) => sent.some((each, i) => i % 2 === 0 && each.toLowerCase() === name)
   if (!has('host')) sent.unshift('Host', url.host)
   if (!has('authorization') && url.user !== undefined) sent.push('Authorization', authorizationOf(url))
   if (proxy !== undefined && proxy.authorization !== '') sent.push('Proxy-Authorization', proxy.authorization)
   sent.push('Connection', 'close')
-  const place = proxy === undefined ? '' : `${url.scheme}://${url.host}`
+  const origin = proxy === undefined ? '' : `${url.scheme}://${url.host}`
   return new Promise((resolve, reject) => {
     const request = process.getBuiltinModule('node:http').request({
-      ...{ method: 'GET', path: place + requestTarget(url), headers: sent, setHost: false, signal },
+      ...{ method: 'GET', path: origin + requestTarget(url), headers: sent, setHost: false, signal },
       ...{ createConnection: () => socket, maxHeaderSize: HEAD_BYTES_MAX },
     })
     request.once('response', resolve).on('error', reject).end()
   })
 }
 
-/** Without what was said for one connection alone. */
-function kept(headers: readonly string[]): string[] {
-  const ofConnection = new Set(OF_CONNECTION)
+/** Removes the hop-by-hop headers. */
+function endToEndHeaders(headers: readonly string[]): string[] {
+  const hopByHop = new Set(HOP_BY_HOP)
   for (let i = 0; i < headers.length; i += 2) {
     if (headers[i]!.toLowerCase() !== 'connection') continue
-    for (const name of headers[i + 1]!.split(',')) ofConnection.add(name.trim().toLowerCase())
+    for (const name of headers[i + 1]!.split(',')) hopByHop.add(name.trim().toLowerCase())
   }
-  return headers.filter((_, i) => !ofConnection.has(headers[i - (i % 2)]!.toLowerCase()))
+  return headers.filter((_, i) => !hopByHop.has(headers[i - (i % 2)]!.toLowerCase()))
 }
 
-/** The next piece is taken once there is room for it. Throws where the answer breaks off. */
-async function* pieces(answer: IncomingMessage, socket: Socket, wish: Relay): AsyncGenerator<Uint8Array> {
-  const stop = () => socket.destroy(new Error('nobody waits any more'))
-  wish.gone.addEventListener('abort', stop, { once: true })
-  const source = answer[Symbol.asyncIterator]() as AsyncIterator<Buffer>
+/** Streams the body with backpressure. Throws if it is truncated, stalls or exceeds the size limit. */
+async function* streamBody(response: IncomingMessage, socket: Socket, request: Relay): AsyncGenerator<Uint8Array> {
+  const stop = () => socket.destroy(new Error('request canceled'))
+  request.gone.addEventListener('abort', stop, { once: true })
+  const source = response[Symbol.asyncIterator]() as AsyncIterator<Buffer>
   let size = 0
   try {
     for (;;) {
-      const timer = setTimeout(() => socket.destroy(new Error('the answer has stopped')), wish.patienceMs)
+      const timer = setTimeout(
+        () => socket.destroy(new Error('timed out reading the response body')),
+        request.patienceMs,
+      )
       const step = await source.next().finally(() => clearTimeout(timer))
       if (step.done === true) return
       size += step.value.length
-      if (size > wish.bodyBytesMax) throw new Error(`the answer has more than ${wish.bodyBytesMax} bytes`)
+      if (size > request.bodyBytesMax) throw new Error(`response body exceeds ${request.bodyBytesMax} bytes`)
       yield step.value
     }
   } finally {
-    wish.gone.removeEventListener('abort', stop)
+    request.gone.removeEventListener('abort', stop)
     socket.destroy()
   }
 }

@@ -1,10 +1,10 @@
-/** URLs as Go's client has them: what goes on the request line, whom it goes to, and what is refused in which words. */
+/** URL parsing matches Go's client: request target, host and error messages. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { hostAndPort, parseUrl, requestTarget, resolveUrl, UrlFault, urlText } from './url.ts'
 
-test('address and path are those that were written', () => {
+test('host and path are preserved as written', () => {
   for (const [url, name, port, target] of [
     ['http://a', 'a', '', '/'],
     ['HTTP://A:80/x?', 'A', '80', '/x?'],
@@ -26,8 +26,8 @@ test('address and path are those that were written', () => {
   assert.equal(urlText(parseUrl('http://me:secret@a:1/b?c=d#e')), 'http://me:***@a:1/b?c=d')
 })
 
-test('what is no URL is refused as Go refuses it', () => {
-  for (const [url, why] of [
+test("invalid URLs are rejected with Go's messages", () => {
+  for (const [url, reason] of [
     ['http://a:http-alt/', 'invalid port ":http-alt" after host'],
     ['http://[::1', "missing ']' in host"],
     ['http://a b/', 'invalid character " " in host name'],
@@ -40,15 +40,15 @@ test('what is no URL is refused as Go refuses it', () => {
     ['http://[a]@b c/', 'invalid character " " in host name'],
     ['http://a"b@c/', 'net/url: invalid userinfo'],
   ] as const) {
-    assert.throws(() => parseUrl(url), new UrlFault(`parse ${JSON.stringify(url)}: ${why}`), url)
+    assert.throws(() => parseUrl(url), new UrlFault(`parse ${JSON.stringify(url)}: ${reason}`), url)
   }
-  // These are URLs, though not of HTTP.
+  // These are valid URLs, though not HTTP ones.
   assert.equal(parseUrl('localhost:80/x').scheme, 'localhost')
   assert.equal(parseUrl('nonsense').scheme, '')
 })
 
 /** Source of the examples: RFC 3986 section 5.4. */
-test('an answer may point elsewhere in every way', () => {
+test('resolves every form of relative reference', () => {
   const base = parseUrl('http://a/b/c/d;p?q')
   for (const [location, expected] of [
     ['g', 'http://a/b/c/g'],
@@ -67,7 +67,7 @@ test('an answer may point elsewhere in every way', () => {
   }
 })
 
-test('any text is a URL or refused, and its request line is one line', () => {
+test('any input is either rejected or yields a request line without control characters', () => {
   const text = fc.oneof(
     fc.uint8Array().map((bytes) => Buffer.from(bytes).toString('latin1')),
     fc
@@ -96,8 +96,8 @@ test('any text is a URL or refused, and its request line is one line', () => {
   )
   const base = parseUrl('http://a/b')
   fc.assert(
-    fc.property(text, (given) => {
-      for (const read of [() => parseUrl(given), () => resolveUrl(base, given)]) {
+    fc.property(text, (input) => {
+      for (const read of [() => parseUrl(input), () => resolveUrl(base, input)]) {
         try {
           const url = read()
           assert.doesNotMatch(requestTarget(url) + url.host, /[\0-\x1f]/)

@@ -1,42 +1,42 @@
 /**
- * URLs as Go's client reads them (net/url), for requests that must go where they were told to: nothing is tidied up, and
- * hosts are names, not numbers in disguise. WHATWG's parser, `new URL`, makes another address of some, and refuses others
- * that people have in their checks. Pure.
+ * URL parsing as in Go's net/url, for requests that must go exactly where they were configured to go: paths are not
+ * normalized, and hosts such as `0x7f.1` are not reinterpreted as IP addresses. The WHATWG parser, `new URL`, rewrites
+ * some URLs that users have in their checks and rejects others. Pure.
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { bytesFromText } from '../../base/text.ts'
 
 export interface HttpUrl {
-  /** In small letters; "" for a reference that is relative. */
+  /** Lower case; "" for a relative reference. */
   scheme: string
-  /** As written, with its escapes. */
+  /** As written, still percent-encoded. */
   user?: { name: string; password?: string }
-  /** With its port, if it has one, and its brackets. */
+  /** Includes the port, if any, and IPv6 brackets. */
   host: string
-  /** Escaped as it must be on a request line. */
+  /** Percent-encoded for the request line. */
   path: string
-  /** What follows the first "?", if there is one. */
+  /** The text after the first "?", if any. */
   query?: string
-  /** Of a URL without slashes, such as "mailto:a". */
+  /** The part after the scheme of a URL without slashes, such as "mailto:a". */
   opaque: string
 }
 
-/** What is not a URL; the message is Go's. */
+/** An invalid URL. The message is Go's. */
 export class UrlFault extends Error {
-  override name = 'UrlFault'
+  override name = 'UrlError'
 }
 
 const CONTROL = /[\0-\x1f\x7f]/
 const SCHEME = /^([a-z][a-z\d+.-]*):/i
 
-/** @throws UrlFault */
+/** @throws UrlError */
 export function parseUrl(text: string): HttpUrl {
-  const [whole = ''] = text.split('#', 1)
-  const fail = (why: string) => new UrlFault(`parse ${quoteGo(whole)}: ${why}`)
-  if (CONTROL.test(whole)) throw fail('net/url: invalid control character in URL')
-  if (whole.startsWith(':')) throw fail('missing protocol scheme')
-  const scheme = SCHEME.exec(whole)?.[1] ?? ''
-  const [rest = '', query] = cut(scheme === '' ? whole : whole.slice(scheme.length + 1), '?')
+  const [raw = ''] = text.split('#', 1)
+  const fail = (reason: string) => new UrlFault(`parse ${quoteGo(raw)}: ${reason}`)
+  if (CONTROL.test(raw)) throw fail('net/url: invalid control character in URL')
+  if (raw.startsWith(':')) throw fail('missing protocol scheme')
+  const scheme = SCHEME.exec(raw)?.[1] ?? ''
+  const [rest = '', query] = cut(scheme === '' ? raw : raw.slice(scheme.length + 1), '?')
   const url: HttpUrl = {
     scheme: scheme.toLowerCase(),
     host: '',
@@ -52,9 +52,10 @@ export function parseUrl(text: string): HttpUrl {
   const path = slash < 0 ? '' : rest.slice(slash)
   const at = authority.lastIndexOf('@')
   const host = authority.slice(at + 1)
-  const fault = hostFault(host) ?? (at < 0 ? undefined : userFault(authority.slice(0, at))) ?? escapeFault(path)
-  if (fault !== undefined) throw fail(fault)
-  // A colon without a port says nothing.
+  const problem =
+    validateHost(host) ?? (at < 0 ? undefined : validateUserinfo(authority.slice(0, at))) ?? validateEscapes(path)
+  if (problem !== undefined) throw fail(problem)
+  // Drop a trailing colon without a port.
   url.host = (host.includes('%') ? unescaped(host) : host).replace(/:$/, '')
   url.path = escapedPath(path)
   if (at >= 0) {
@@ -70,38 +71,38 @@ function cut(text: string, mark: string): [string, string | undefined] {
 }
 
 const PORT = /^(?::\d*)?$/
-/** ASCII that a host may not have; of what is escaped, only what is none. */
+/** ASCII characters that are invalid in a host. Only non-ASCII bytes, and "%" itself, may be percent-encoded there. */
 const NOT_IN_HOST = /[\0- #/?@\\^`{|}\x7f]/
 const ESCAPE_IN_HOST = /%(?![89a-f][\da-f]|25)[^%]{0,2}/i
 
-function hostFault(host: string): string | undefined {
+function validateHost(host: string): string | undefined {
   const bracket = host.lastIndexOf(']')
   if (host.startsWith('[') && bracket < 0) return "missing ']' in host"
   const colon = host.startsWith('[') ? bracket + 1 : host.lastIndexOf(':')
   const port = colon < 0 ? '' : host.slice(colon)
   if (!PORT.test(port)) return `invalid port ${quoteGo(port)} after host`
-  const wrong = NOT_IN_HOST.exec(host)
-  if (wrong !== null) return `invalid character ${quoteGo(wrong[0])} in host name`
+  const invalid = NOT_IN_HOST.exec(host)
+  if (invalid !== null) return `invalid character ${quoteGo(invalid[0])} in host name`
   const [escaped] = ESCAPE_IN_HOST.exec(host) ?? []
   return escaped === undefined ? undefined : `invalid URL escape ${quoteGo(escaped)}`
 }
 
-function userFault(user: string): string | undefined {
-  return /^[\w.:~!$&'()*+,;=%@-]*$/.test(user) ? escapeFault(user) : 'net/url: invalid userinfo'
+function validateUserinfo(user: string): string | undefined {
+  return /^[\w.:~!$&'()*+,;=%@-]*$/.test(user) ? validateEscapes(user) : 'net/url: invalid userinfo'
 }
 
-function escapeFault(text: string): string | undefined {
-  const wrong = /%(?![\da-f]{2}).{0,2}/is.exec(text)
-  return wrong === null ? undefined : `invalid URL escape ${quoteGo(wrong[0])}`
+function validateEscapes(text: string): string | undefined {
+  const invalid = /%(?![\da-f]{2}).{0,2}/is.exec(text)
+  return invalid === null ? undefined : `invalid URL escape ${quoteGo(invalid[0])}`
 }
 
-/** Whatever stands for itself in a path, or is escaped already. */
-const FIT_FOR_PATH = /^(?:[\w.~$&+,/:;=@!'()*[\]-]|%[\da-f]{2})*$/i
+/** A path that consists only of valid characters and percent escapes. */
+const VALID_PATH = /^(?:[\w.~$&+,/:;=@!'()*[\]-]|%[\da-f]{2})*$/i
 const PLAIN_IN_PATH = /[\w.~$&+,/:;=@-]/
 
-/** As written where that can be sent. Otherwise all is escaped anew, as Go has it. */
+/** Keeps a validly encoded path as written; otherwise re-encodes all of it, as Go does. */
 function escapedPath(path: string): string {
-  if (FIT_FOR_PATH.test(path)) return path
+  if (VALID_PATH.test(path)) return path
   let out = ''
   for (const byte of rawBytes(path)) {
     const char = String.fromCharCode(byte)
@@ -124,14 +125,14 @@ export function unescaped(text: string): string {
   return rawBytes(text).toString()
 }
 
-/** What the URL's own user is told to a server, as a header's value; "" where it names none. */
+/** Returns the basic auth header value for the URL's credentials; "" if it has none. */
 export function authorizationOf({ user }: HttpUrl): string {
   if (user === undefined) return ''
   const both = `${unescaped(user.name)}:${unescaped(user.password ?? '')}`
   return `Basic ${Buffer.from(both).toString('base64')}`
 }
 
-/** For people to read: without its password. */
+/** Formats the URL for display, with the password redacted. */
 export function urlText({ scheme, user, host, path, query, opaque }: HttpUrl): string {
   const front = scheme === '' ? '' : `${scheme}:`
   const end = query === undefined ? '' : `?${query}`
@@ -141,44 +142,44 @@ export function urlText({ scheme, user, host, path, query, opaque }: HttpUrl): s
   return front + authority + path + end
 }
 
-/** What stands on the request line between method and version. */
+/** Returns the request target of the request line. */
 export function requestTarget({ path, query, opaque }: HttpUrl): string {
   return (opaque || path || '/') + (query === undefined ? '' : `?${query}`)
 }
 
-/** Host without brackets, and port; "" where the URL has none. */
+/** Splits into host, without brackets, and port, which is "" if absent. */
 export function hostAndPort({ host }: Pick<HttpUrl, 'host'>): { name: string; port: string } {
   const match = /^(.*?)(?::(\d*))?$/s.exec(host)
-  // Of several colons the last one counts.
+  // The port follows the last colon.
   const name = match?.[1] ?? host
   return { name: name.startsWith('[') && name.endsWith(']') ? name.slice(1, -1) : name, port: match?.[2] ?? '' }
 }
 
-/** Where `location` leads to for whoever has read it at `base` (RFC 3986 section 5.2). @throws UrlFault */
+/** Resolves `location` against `base` (RFC 3986 section 5.2). @throws UrlError */
 export function resolveUrl(base: HttpUrl, location: string): HttpUrl {
   const to = parseUrl(location)
   if (to.scheme !== '' || to.host !== '' || to.user !== undefined) {
-    return { ...to, scheme: to.scheme || base.scheme, path: to.opaque === '' ? withoutDots(to.path) : '' }
+    return { ...to, scheme: to.scheme || base.scheme, path: to.opaque === '' ? removeDotSegments(to.path) : '' }
   }
   const { path, query } = to
-  const { query: _, ...place } = base
-  const kept = path === '' && query === undefined ? base.query : query
+  const { query: _, ...rest } = base
+  const resolvedQuery = path === '' && query === undefined ? base.query : query
   const full = path.startsWith('/')
     ? path
     : path === ''
       ? base.path
       : base.path.slice(0, base.path.lastIndexOf('/') + 1) + path
-  return { ...place, path: withoutDots(full), ...(kept !== undefined && { query: kept }) }
+  return { ...rest, path: removeDotSegments(full), ...(resolvedQuery !== undefined && { query: resolvedQuery }) }
 }
 
-function withoutDots(path: string): string {
+function removeDotSegments(path: string): string {
   if (path === '') return ''
   const parts = path.replace(/^\//, '').split('/')
-  const kept: string[] = []
+  const segments: string[] = []
   for (const part of parts) {
-    if (part === '..') kept.pop()
-    else if (part !== '.') kept.push(part)
+    if (part === '..') segments.pop()
+    else if (part !== '.') segments.push(part)
   }
-  if (parts.at(-1) === '.' || parts.at(-1) === '..') kept.push('')
-  return `/${kept.join('/')}`
+  if (parts.at(-1) === '.' || parts.at(-1) === '..') segments.push('')
+  return `/${segments.join('/')}`
 }

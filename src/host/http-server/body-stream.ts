@@ -1,47 +1,47 @@
-/** The body of a request as it comes, for a reader that takes it in its own time: whoever fills it is told when to wait. */
+/** A request body as an async stream, with backpressure on the connection that feeds it. */
 
-/** What may lie here unread. */
-const WAITING_BYTES_MAX = 256 << 10
+/** High-water mark of unread bytes. */
+const BUFFERED_BYTES_MAX = 256 << 10
 
-/** Read it once. Throws where the body breaks off. */
+/** Can be iterated once. Throws if the body is truncated. */
 export class BodyStream implements AsyncIterable<Uint8Array> {
-  readonly #waiting: Uint8Array[] = []
+  readonly #queue: Uint8Array[] = []
   #bytes = 0
   #ended = false
-  #left = false
+  #abandoned = false
   #failure: Error | undefined
   #wake: (() => void) | undefined
-  readonly #roomier: () => void
+  readonly #onDrain: () => void
 
-  /** @param roomier called when it is no longer full */
-  constructor(roomier: () => void) {
-    this.#roomier = roomier
+  /** @param onDrain called when the stream is no longer full */
+  constructor(onDrain: () => void) {
+    this.#onDrain = onDrain
   }
 
   get full(): boolean {
-    return this.#bytes > WAITING_BYTES_MAX
+    return this.#bytes > BUFFERED_BYTES_MAX
   }
 
   push(data: Uint8Array): void {
-    // Whoever has stopped reading wants nothing of it kept.
-    if (this.#left) return
-    this.#waiting.push(data)
+    // The reader has stopped, so discard the data.
+    if (this.#abandoned) return
+    this.#queue.push(data)
     this.#bytes += data.length
-    this.#news()
+    this.#notify()
   }
 
   end(): void {
     this.#ended = true
-    this.#news()
+    this.#notify()
   }
 
   fail(error: Error): void {
     if (this.#ended) return
     this.#failure ??= error
-    this.#news()
+    this.#notify()
   }
 
-  #news(): void {
+  #notify(): void {
     this.#wake?.()
     this.#wake = undefined
   }
@@ -49,11 +49,11 @@ export class BodyStream implements AsyncIterable<Uint8Array> {
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     try {
       for (;;) {
-        const data = this.#waiting.shift()
+        const data = this.#queue.shift()
         if (data !== undefined) {
           const wasFull = this.full
           this.#bytes -= data.length
-          if (wasFull && !this.full) this.#roomier()
+          if (wasFull && !this.full) this.#onDrain()
           yield data
         } else if (this.#failure !== undefined) throw this.#failure
         else if (this.#ended) return
@@ -64,10 +64,10 @@ export class BodyStream implements AsyncIterable<Uint8Array> {
         }
       }
     } finally {
-      this.#left = true
-      this.#waiting.length = 0
+      this.#abandoned = true
+      this.#queue.length = 0
       this.#bytes = 0
-      this.#roomier()
+      this.#onDrain()
     }
   }
 }

@@ -1,4 +1,4 @@
-/** When a request is late: of one with a bound the whole counts, of an archive only that it goes on. */
+/** Request timeouts: a size-limited body has a total timeout, a streamed body only an idle timeout. */
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
@@ -7,11 +7,11 @@ import type { HttpHandler } from '../host.ts'
 import { HttpConnection, type Site } from './connection.ts'
 import { HeldBodies } from './held-bodies.ts'
 
-const WHOLE = 10
+const TIMEOUT_SWEEPS = 10
 
-/** A connection whose client sends a piece in each sweep. */
+/** A connection with a fake socket and manually triggered timeout sweeps. */
 function connection(bytesMax: number, handle: HttpHandler) {
-  const site: Site = {
+  const listener: Site = {
     handle,
     bodyBytesMax: () => bytesMax,
     connections: new Set(),
@@ -29,26 +29,26 @@ function connection(bytesMax: number, handle: HttpHandler) {
       done()
     },
   })
-  const turn = () => new Promise<void>((done) => setImmediate(done))
-  const one = new HttpConnection(site, socket as unknown as Socket)
+  const tick = () => new Promise<void>((done) => setImmediate(done))
+  const conn = new HttpConnection(listener, socket as unknown as Socket)
   return {
     written: () => written,
     async send(text: string) {
       socket.push(text)
-      await turn()
+      await tick()
     },
     async sweep() {
-      site.sweeps += 1
-      one.expire(2, WHOLE)
-      await turn()
+      listener.sweeps += 1
+      conn.expire(2, TIMEOUT_SWEEPS)
+      await tick()
     },
   }
 }
 
 const HEAD = 'PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 50\r\n\r\n'
 
-suite('late requests', () => {
-  test('an archive may take any time, as long as it goes on', async () => {
+suite('request timeouts', () => {
+  test('a streamed body does not time out while it makes progress', async () => {
     const client = connection(Number.POSITIVE_INFINITY, async ({ chunks }) => {
       let bytes = 0
       for await (const chunk of chunks!) bytes += chunk.length
@@ -62,22 +62,22 @@ suite('late requests', () => {
     assert.match(client.written(), /^HTTP\/1\.1 200 .*\r\n\r\n50$/s)
   })
 
-  test('one that stops coming is given up', async () => {
+  test('a streamed body times out when it stalls', async () => {
     const client = connection(Number.POSITIVE_INFINITY, async ({ chunks }) => {
       for await (const _ of chunks!) {
       }
       return { status: 200, headers: [] }
     })
     await client.send(`${HEAD}x`)
-    for (let i = 0; i <= WHOLE + 1; i++) await client.sweep()
+    for (let i = 0; i <= TIMEOUT_SWEEPS + 1; i++) await client.sweep()
     await client.send('y'.repeat(49))
     assert.equal(client.written(), '')
   })
 
-  test('any other body must be whole in time', async () => {
+  test('a buffered body must arrive completely within the timeout', async () => {
     const client = connection(1000, () => ({ status: 200, headers: [] }))
     await client.send(HEAD)
-    for (let i = 0; i <= WHOLE + 1; i++) {
+    for (let i = 0; i <= TIMEOUT_SWEEPS + 1; i++) {
       await client.sweep()
       await client.send('x')
     }

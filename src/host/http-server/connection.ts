@@ -1,10 +1,10 @@
 /**
- * One client's connection to an HTTP listener: requests come in one after another, each is given to the handler when it
- * is whole, and its answer goes out before the next is looked at. Decides how much may wait unread or unsent, what becomes
- * of bodies that nobody wants, and when a connection is over. The bytes themselves are read and written by wire/http.ts.
+ * One HTTP/1 server connection. Requests are handled sequentially: each goes to the handler when it is complete, and
+ * its response is sent before the next request is parsed. This file handles backpressure, discarding of unwanted
+ * bodies, and closing. Parsing and serialization are in wire/http.ts.
  *
- * The hot path is a request without a body whose handler answers at once: no promise, no event, no timer, and the answer
- * is one write.
+ * The hot path is a request without a body and a synchronous handler: it needs no promise, event or timer, and the
+ * response is a single write.
  */
 import type { Socket } from 'node:net'
 import type { ReportLimit } from '../../base/limits.ts'
@@ -26,50 +26,53 @@ import { knowsChunks, type Manner, sendChunks, sendHeadOfChunks, sendWhole } fro
 import { HTTP_LIMITS } from './limits.ts'
 import { Request } from './request.ts'
 
-/** A client, as its listener knows it. */
+/** A connection, as seen by its listener. */
 export interface Client {
-  /** Ends the connection if nothing is under way; otherwise the answer is the last. */
+  /** Closes the connection if it is idle; otherwise it closes after the current response. */
   closeWhenIdle(): void
   destroy(): void
   /**
-   * Refuses a request that has not come in time.
-   * @param head how many sweeps it may take until the head is here
-   * @param whole the same for all of it
+   * Rejects the current request if it has timed out.
+   * @param headerSweeps timeout for the headers, in sweeps
+   * @param requestSweeps timeout for the entire request, in sweeps
    */
-  expire(head: number, whole: number): void
+  expire(headerSweeps: number, requestSweeps: number): void
 }
 
-/** What all connections of a listener have in common. */
+/** State shared by all connections of a listener. */
 export interface Site {
   readonly handle: HttpHandler
   readonly bodyBytesMax: (method: string, url: string) => number
   readonly connections: Set<Client>
   readonly held: HeldBodies
   readonly reportLimit: ReportLimit
-  /** Of a request's first line and headers. */
+  /** Maximum size of the request line and headers. */
   readonly headBytesMax: number
-  /** How often late requests have been looked for, from 1 on: the time as connections know it, asked for nothing. */
+  /** Number of timeout sweeps so far, starting at 1. Connections use it as a coarse clock that is free to read. */
   sweeps: number
-  /** Each answer is the last of its connection. */
+  /** The listener is closing: each connection closes after its next response. */
   closing: boolean
 }
 
-/** Of requests that wait for those before them; more are left with the system, and so with the client. */
+/** Maximum buffered bytes of pipelined requests; beyond it the socket is paused. */
 const UNREAD_BYTES_MAX = 64 << 10
-/** How much of an unwanted body is read and thrown away so that the answer arrives, before the connection is cut. */
+/**
+ * Maximum bytes of an unwanted body that are drained so that the response gets through. Beyond it the connection is
+ * destroyed.
+ */
 const DISCARD_BYTES_MAX = 16 << 20
-/** A client that has said its last word may wait this long for the answer; after that it is taken for gone. */
+/** How long a client that has half-closed may wait for its response before it is considered disconnected. */
 const HALF_CLOSED_MS = 500
-/** A client has this long to take the end of the last answer, before the connection is cut on it. */
+/** How long a client gets to read the final response before the connection is destroyed. */
 const LINGER_MS = 500
-/** So many requests are answered before others have their turn. */
-const IN_A_ROW_MAX = 50
+/** Maximum pipelined requests handled before yielding to the event loop. */
+const PIPELINED_BATCH_MAX = 50
 const CONTINUE = 'HTTP/1.1 100 Continue\r\n\r\n'
 
-/** Of the body that is being read: what becomes of it, and what of it is still to come. */
+/** State of the request body that is being read. */
 interface Incoming {
   purpose: 'collect' | 'stream' | 'discard'
-  /** -1 for one in chunks. */
+  /** Bytes remaining; -1 for a chunked body. */
   left: number
   chunked: ChunkedReader | undefined
   parts: Buffer[]
@@ -78,48 +81,51 @@ interface Incoming {
 }
 
 export class HttpConnection implements Client {
-  readonly #site: Site
+  readonly #listener: Site
   readonly #socket: Socket
   readonly #unread = new Unread()
-  /** So much of it is known to hold no end of a head. */
+  /** Number of unread bytes already searched for the end of the headers. */
   #scanned = 0
-  /** The sweep before the first byte of the request under way came; 0 between requests. */
+  /** The sweep count when the current request began; 0 between requests. */
   #since = 0
   #request: Request | undefined
   #incoming: Incoming | undefined
-  /** The handler has the request, and its answer is not out yet. */
-  #answering = false
-  /** Of an answer in chunks a part is out, and whoever reads it shows by that that he is there. */
+  /** The handler has the request, and the response is not fully sent. */
+  #responding = false
+  /**
+   * A chunked response is being sent. Its progress shows that the client is alive, so the half-close timeout does not
+   * apply.
+   */
   #sending = false
   #advancing = false
-  /** Others have their turn. */
+  /** Processing is suspended until the next event loop tick. */
   #yielding = false
-  /** Whether a request may follow the one under way. */
+  /** Whether the connection is kept alive after the current request. */
   #persistent = true
-  /** The client takes no more for now. */
-  #choked = false
+  /** The socket's write buffer is full. */
+  #needsDrain = false
   #paused = false
-  /** The client will say no more. */
+  /** The client has closed its side. */
   #halfClosed = false
-  /** We shall say no more. */
+  /** We have closed our side, or are about to. */
   #ending = false
   #discarded = 0
-  /** Of the request under way more may come than is read, so that the end of the connection must wait for it. */
+  /** The client may still be sending the current request, so the connection needs a lingering close. */
   #lingers = false
   #timer: NodeJS.Timeout | undefined
   readonly #settle = (response: HttpResponse) => this.#reply(response)
-  readonly #reject = () => this.#reply(failed())
+  readonly #onHandlerError = () => this.#reply(internalError())
 
-  constructor(site: Site, socket: Socket) {
-    this.#site = site
+  constructor(listener: Site, socket: Socket) {
+    this.#listener = listener
     this.#socket = socket
-    site.connections.add(this)
-    socket.on('data', (chunk: Buffer) => this.#take(chunk))
+    listener.connections.add(this)
+    socket.on('data', (chunk: Buffer) => this.#onData(chunk))
     socket.on('end', () => this.#halfClose())
     socket.on('drain', () => this.#drained())
-    // What it was that failed is of no interest: `close` follows.
+    // The error itself does not matter: `close` follows.
     socket.on('error', () => {})
-    socket.on('close', () => this.#gone())
+    socket.on('close', () => this.#onClose())
   }
 
   closeWhenIdle(): void {
@@ -130,56 +136,56 @@ export class HttpConnection implements Client {
     this.#socket.destroy()
   }
 
-  expire(head: number, whole: number): void {
+  expire(headerSweeps: number, requestSweeps: number): void {
     if (this.#since === 0 || this.#ending) return
-    // An archive that waits for us is not late.
-    if (this.#paused && this.#incoming?.purpose === 'stream') this.#since = this.#site.sweeps
+    // A streamed body that is paused by our own backpressure does not time out.
+    if (this.#paused && this.#incoming?.purpose === 'stream') this.#since = this.#listener.sweeps
     if (this.#request !== undefined && this.#incoming === undefined) return
-    if (this.#site.sweeps - this.#since <= (this.#request === undefined ? head : whole)) return
+    if (this.#listener.sweeps - this.#since <= (this.#request === undefined ? headerSweeps : requestSweeps)) return
     this.#report('requestTimeout')
-    if (this.#answering) this.destroy()
-    else this.#refuse(TOO_LATE)
+    if (this.#responding) this.destroy()
+    else this.#reject(TOO_LATE)
   }
 
-  /** Turns the client away before anything that it sends is looked at. */
-  turnAway(answer: string): void {
-    this.#socket.write(answer, 'latin1')
+  /** Sends `response` and closes without parsing any input. */
+  turnAway(response: string): void {
+    this.#socket.write(response, 'latin1')
     this.#end()
   }
 
   roomier(): void {
-    this.#flow()
+    this.#updateBackpressure()
   }
 
-  #take(chunk: Buffer): void {
+  #onData(chunk: Buffer): void {
     if (this.#ending) return this.#discard(chunk.length)
-    if (this.#since === 0) this.#since = this.#site.sweeps
+    if (this.#since === 0) this.#since = this.#listener.sweeps
     this.#unread.append(chunk)
     this.#advance()
   }
 
-  /** Goes as far as what has come allows. */
+  /** Processes as much of the buffered input as possible. */
   #advance(): void {
     if (this.#advancing || this.#yielding) return
     this.#advancing = true
     let corked = false
-    let row = 0
+    let handled = 0
     while (!this.#ending && !this.#socket.destroyed) {
       if (this.#incoming !== undefined) {
         if (!this.#readBody(this.#incoming)) break
-      } else if (this.#answering || this.#choked || !this.#readHead()) break
+      } else if (this.#responding || this.#needsDrain || !this.#readHead()) break
       else if (!corked && this.#unread.bytes.length > 0) {
-        // Several requests at once: their answers leave together.
+        // Pipelined requests: coalesce their responses.
         corked = true
         this.#socket.cork()
-      } else if (++row === IN_A_ROW_MAX) {
+      } else if (++handled === PIPELINED_BATCH_MAX) {
         this.#yield()
         break
       }
     }
     if (corked) this.#socket.uncork()
     this.#advancing = false
-    this.#flow()
+    this.#updateBackpressure()
   }
 
   #yield(): void {
@@ -190,9 +196,9 @@ export class HttpConnection implements Client {
     })
   }
 
-  #flow(): void {
+  #updateBackpressure(): void {
     const full = this.#incoming === undefined ? this.#unread.bytes.length > UNREAD_BYTES_MAX : this.#streamIsFull()
-    const busy = this.#answering || this.#choked || this.#yielding
+    const busy = this.#responding || this.#needsDrain || this.#yielding
     const hold = ((full && busy) || this.#bodyMustWait()) && !this.#ending
     if (hold === this.#paused) return
     this.#paused = hold
@@ -205,18 +211,18 @@ export class HttpConnection implements Client {
   }
 
   #bodyMustWait(): boolean {
-    return this.#incoming?.purpose === 'collect' && !this.#site.held.mayGrow(this)
+    return this.#incoming?.purpose === 'collect' && !this.#listener.held.mayGrow(this)
   }
 
-  /** @returns false when more must come first */
+  /** @returns false if more input is needed */
   #readHead(): boolean {
     const unread = this.#unread.bytes
     if (unread.length === 0 && !this.#halfClosed) return false
     const end = headEnd(unread, this.#scanned)
-    const { headBytesMax } = this.#site
+    const { headBytesMax } = this.#listener
     if (end < 0 || end > headBytesMax) {
       this.#scanned = Math.max(0, unread.length - 2)
-      if (unread.length > headBytesMax) this.#refuse(TOO_LARGE)
+      if (unread.length > headBytesMax) this.#reject(TOO_LARGE)
       else if (this.#halfClosed) this.#close()
       else if (unread.length > 0) this.#checkFirstLine()
       return false
@@ -224,18 +230,18 @@ export class HttpConnection implements Client {
     const head = parseHead(unread.toString('latin1', 0, end))
     this.#unread.take(end)
     this.#scanned = 0
-    if (head instanceof HeadFault) this.#refuse(head)
+    if (head instanceof HeadFault) this.#reject(head)
     else this.#begin(head)
     return true
   }
 
-  /** Who speaks another protocol is told so, and not waited for. */
+  /** Rejects a client that speaks another protocol right away, without waiting for complete headers. */
   #checkFirstLine(): void {
     const unread = this.#unread.bytes
     const lf = unread.indexOf(10)
     if (lf < 0) return
     const line = parseRequestLine(unread.toString('latin1', 0, lf + 1))
-    if (line instanceof HeadFault) this.#refuse(line)
+    if (line instanceof HeadFault) this.#reject(line)
   }
 
   #begin(head: RequestHead): void {
@@ -244,17 +250,17 @@ export class HttpConnection implements Client {
     this.#persistent = head.persistent
     this.#discarded = 0
     this.#lingers = false
-    if (head.length === 0 && head.expect !== 'other') return this.#answer(request)
+    if (head.length === 0 && head.expect !== 'other') return this.#dispatch(request)
 
-    const bytesMax = this.#site.bodyBytesMax(head.method, head.url)
+    const bytesMax = this.#listener.bodyBytesMax(head.method, head.url)
     if (head.expect === 'other' || (head.expect === 'continue' && head.length > bytesMax)) {
-      // Whether the body still comes is the client's choice, so nothing can follow on this connection.
+      // The client may or may not send the body now, so the connection cannot be reused.
       this.#persistent = false
       this.#lingers = true
       request.tooLarge = head.length > bytesMax
       if (request.tooLarge) this.#report('bodySize')
-      if (head.expect === 'continue') return this.#answer(request)
-      this.#answering = true
+      if (head.expect === 'continue') return this.#dispatch(request)
+      this.#responding = true
       return this.#reply({ status: 417, headers: [] })
     }
     if (head.expect === 'continue') this.#socket.write(CONTINUE, 'latin1')
@@ -263,22 +269,22 @@ export class HttpConnection implements Client {
     this.#incoming = incoming
     if (bytesMax === Number.POSITIVE_INFINITY) {
       incoming.purpose = 'stream'
-      request.chunks = new BodyStream(() => this.#flow())
-      this.#answer(request)
-    } else if (head.length > bytesMax) this.#refuseBody(request, incoming)
+      request.chunks = new BodyStream(() => this.#updateBackpressure())
+      this.#dispatch(request)
+    } else if (head.length > bytesMax) this.#rejectBody(request, incoming)
   }
 
-  /** The answer comes at once, and the rest is thrown away unread. */
-  #refuseBody(request: Request, incoming: Incoming): void {
+  /** Responds immediately and discards the rest of the body. */
+  #rejectBody(request: Request, incoming: Incoming): void {
     incoming.purpose = 'discard'
     incoming.parts = []
-    this.#site.held.release(this)
+    this.#listener.held.release(this)
     request.tooLarge = true
     this.#report('bodySize')
-    this.#answer(request)
+    this.#dispatch(request)
   }
 
-  /** @returns whether all of it has come */
+  /** @returns whether the body is complete */
   #readBody(incoming: Incoming): boolean {
     const unread = this.#unread.bytes
     const { chunked } = incoming
@@ -286,33 +292,33 @@ export class HttpConnection implements Client {
     if (chunked === undefined) {
       end = Math.min(incoming.left, unread.length)
       incoming.left -= end
-      if (end > 0) this.#takeBody(incoming, end === unread.length ? unread : unread.subarray(0, end))
-    } else end = chunked.read(unread, (data) => this.#takeBody(incoming, data))
+      if (end > 0) this.#onBodyData(incoming, end === unread.length ? unread : unread.subarray(0, end))
+    } else end = chunked.read(unread, (data) => this.#onBodyData(incoming, data))
     if (end === undefined) {
-      this.#breakBody(incoming)
+      this.#onMalformedBody(incoming)
       return true
     }
     this.#unread.take(end)
     if (chunked === undefined ? incoming.left > 0 : !chunked.done) {
-      if (this.#halfClosed) this.#cutOff(incoming)
+      if (this.#halfClosed) this.#onTruncatedBody(incoming)
       return false
     }
     this.#incoming = undefined
     const request = this.#request
-    if (request === undefined) this.#rest()
+    if (request === undefined) this.#idleOrClose()
     else if (incoming.purpose === 'stream') request.chunks!.end()
     else if (incoming.purpose === 'collect') {
       const { parts, bytes } = incoming
       request.body = parts.length === 1 ? parts[0]! : Buffer.concat(parts, bytes)
-      this.#answer(request)
+      this.#dispatch(request)
     }
     return true
   }
 
-  #takeBody(incoming: Incoming, data: Buffer): void {
+  #onBodyData(incoming: Incoming, data: Buffer): void {
     if (incoming.purpose === 'stream') {
-      // It may be of any length, and take any time: late is only what stops coming.
-      this.#since = this.#site.sweeps
+      // A streamed body has no size or total time limit; it times out only when it stalls.
+      this.#since = this.#listener.sweeps
       return this.#request!.chunks!.push(data)
     }
     if (incoming.purpose === 'discard') {
@@ -320,23 +326,23 @@ export class HttpConnection implements Client {
       return this.#discard(data.length)
     }
     incoming.bytes += data.length
-    if (incoming.bytes > incoming.bytesMax) this.#refuseBody(this.#request!, incoming)
+    if (incoming.bytes > incoming.bytesMax) this.#rejectBody(this.#request!, incoming)
     else {
       incoming.parts.push(data)
-      this.#site.held.hold(this, incoming.bytes)
+      this.#listener.held.hold(this, incoming.bytes)
     }
   }
 
-  /** Chunks that are none: what follows cannot be told apart from them. */
-  #breakBody({ purpose }: Incoming): void {
+  /** Handles malformed chunked encoding. The framing is lost, so the connection cannot be reused. */
+  #onMalformedBody({ purpose }: Incoming): void {
     this.#incoming = undefined
-    this.#site.held.release(this)
+    this.#listener.held.release(this)
     this.#persistent = false
     this.#unread.clear()
     if (purpose === 'stream') this.#request!.chunks!.fail(new Error('malformed chunked encoding'))
-    if (this.#answering) return
+    if (this.#responding) return
     if (purpose === 'discard') return this.#end()
-    this.#answering = true
+    this.#responding = true
     const headers = ['Content-Type', 'text/plain; charset=utf-8']
     this.#reply({ status: 500, headers, body: 'malformed chunked encoding' })
   }
@@ -346,42 +352,45 @@ export class HttpConnection implements Client {
     if (this.#discarded > DISCARD_BYTES_MAX) this.destroy()
   }
 
-  #answer(request: Request): void {
-    this.#answering = true
+  #dispatch(request: Request): void {
+    this.#responding = true
     let result: HttpResponse | Promise<HttpResponse>
     try {
-      result = this.#site.handle(request)
+      result = this.#listener.handle(request)
     } catch {
-      result = failed()
+      result = internalError()
     }
     if (result instanceof Promise) {
-      if (this.#halfClosed) this.#awaitAnswer()
-      result.then(this.#settle, this.#reject)
+      if (this.#halfClosed) this.#startHalfCloseTimer()
+      result.then(this.#settle, this.#onHandlerError)
     } else this.#reply(result)
   }
 
   #reply(response: HttpResponse): void {
     const request = this.#request
     if (request === undefined || this.#socket.destroyed) return
-    if (response.close || this.#site.closing) this.#persistent = false
+    if (response.close || this.#listener.closing) this.#persistent = false
     const { body } = response
     if (typeof body === 'object' && !(body instanceof Uint8Array)) this.#replyInChunks(request, response, body)
     else {
-      sendWhole(this.#socket, this.#manner(request), response, body)
+      sendWhole(this.#socket, this.#framing(request), response, body)
       this.#finish()
     }
   }
 
-  #manner({ method, minor }: Request): Manner {
+  #framing({ method, minor }: Request): Manner {
     return { method, minor, persistent: this.#persistent }
   }
 
-  /** Whoever makes the chunks can no longer refuse: if that fails the connection is cut, so that none takes half for all. */
+  /**
+   * The status is already sent when the body generator runs. If it fails, the connection is destroyed, so that the
+   * client cannot mistake a truncated body for a complete one.
+   */
   #replyInChunks(request: Request, response: HttpResponse, chunks: BodyChunks): void {
     if (!knowsChunks(request)) this.#persistent = false
-    const manner = this.#manner(request)
+    const framing = this.#framing(request)
     if (request.method === 'HEAD') {
-      sendHeadOfChunks(this.#socket, manner, response)
+      sendHeadOfChunks(this.#socket, framing, response)
       request.leave()
       return this.#finish()
     }
@@ -389,46 +398,46 @@ export class HttpConnection implements Client {
       this.#sending = true
       clearTimeout(this.#timer)
     }
-    sendChunks(this.#socket, manner, response, chunks).then(
+    sendChunks(this.#socket, framing, response, chunks).then(
       () => this.#finish(),
       () => this.destroy(),
     )
   }
 
   #drained(): void {
-    if (!this.#choked) return
-    this.#choked = false
+    if (!this.#needsDrain) return
+    this.#needsDrain = false
     this.#advance()
   }
 
-  /** The answer is out. */
+  /** Called when the response has been sent. */
   #finish(): void {
     if (this.#socket.destroyed) return
-    this.#answering = false
+    this.#responding = false
     this.#sending = false
     this.#request = undefined
-    this.#site.held.release(this)
+    this.#listener.held.release(this)
     if (this.#halfClosed) clearTimeout(this.#timer)
-    if (this.#incoming === undefined) this.#rest()
+    if (this.#incoming === undefined) this.#idleOrClose()
     else if (this.#halfClosed) this.#end()
     else this.#incoming.purpose = 'discard'
-    if (this.#socket.writableNeedDrain) this.#choked = true
+    if (this.#socket.writableNeedDrain) this.#needsDrain = true
     this.#advance()
   }
 
-  /** Between two requests, or behind the last. */
-  #rest(): void {
+  /** Goes idle until the next request, or closes after the last one. */
+  #idleOrClose(): void {
     const over = !this.#persistent || (this.#halfClosed && this.#unread.bytes.length === 0)
     if (over) return this.#lingers || this.#unread.bytes.length > 0 ? this.#end() : this.#close()
-    if (this.#unread.bytes.length > 0) this.#since = this.#site.sweeps
+    if (this.#unread.bytes.length > 0) this.#since = this.#listener.sweeps
     else this.#since = 0
   }
 
   #report(limit: keyof typeof HTTP_LIMITS): void {
-    this.#site.reportLimit(HTTP_LIMITS[limit], { client: this.#socket.remoteAddress })
+    this.#listener.reportLimit(HTTP_LIMITS[limit], { client: this.#socket.remoteAddress })
   }
 
-  #refuse({ status, text }: HeadFault): void {
+  #reject({ status, text }: HeadFault): void {
     if (status === TOO_LARGE.status) this.#report('headerSize')
     const headers = 'Content-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n'
     this.#socket.write(`HTTP/1.1 ${status}\r\n${headers}${text}`, 'latin1')
@@ -436,9 +445,8 @@ export class HttpConnection implements Client {
   }
 
   /**
-   * No more from us. Of what the client may still be sending the rest is thrown away, until it has closed its side too or
-   * was given time to: closed before, the system would reset the connection, and the client might lose the answer with it
-   * (RFC 9112 section 9.6).
+   * Lingering close: half-closes, then discards input until the client closes too or `LINGER_MS` has passed. Closing
+   * earlier would make the kernel reset the connection, and the client could lose the response (RFC 9112 section 9.6).
    */
   #end(): void {
     this.#stop()
@@ -447,7 +455,7 @@ export class HttpConnection implements Client {
     })
   }
 
-  /** The last answer is out, and the client has nothing under way that we know of. */
+  /** Closes after the final response, when the client is not known to be sending. */
   #close(): void {
     this.#stop()
     this.#socket.destroySoon()
@@ -457,41 +465,44 @@ export class HttpConnection implements Client {
     this.#ending = true
     this.#unread.clear()
     this.#incoming = undefined
-    this.#site.held.release(this)
-    this.#flow()
+    this.#listener.held.release(this)
+    this.#updateBackpressure()
   }
 
   #halfClose(): void {
     this.#halfClosed = true
-    if (this.#incoming !== undefined) this.#cutOff(this.#incoming)
-    if (!this.#answering) this.#advance()
-    else if (!this.#sending) this.#awaitAnswer()
+    if (this.#incoming !== undefined) this.#onTruncatedBody(this.#incoming)
+    if (!this.#responding) this.#advance()
+    else if (!this.#sending) this.#startHalfCloseTimer()
   }
 
-  /** The rest of a body will not come: its request needs no answer, unless it has one already. */
-  #cutOff({ purpose }: Incoming): void {
-    if (purpose !== 'discard' || !this.#answering) this.destroy()
+  /**
+   * The body was truncated by a half-close. Destroys the connection, unless the body was being discarded and a response
+   * is in progress.
+   */
+  #onTruncatedBody({ purpose }: Incoming): void {
+    if (purpose !== 'discard' || !this.#responding) this.destroy()
   }
 
-  #awaitAnswer(): void {
+  #startHalfCloseTimer(): void {
     this.#timer = setTimeout(() => this.destroy(), HALF_CLOSED_MS)
   }
 
-  #gone(): void {
+  #onClose(): void {
     clearTimeout(this.#timer)
-    this.#site.connections.delete(this)
+    this.#listener.connections.delete(this)
     this.#unread.clear()
     this.#incoming = undefined
-    this.#site.held.release(this)
+    this.#listener.held.release(this)
     const request = this.#request
     if (request === undefined) return
-    request.chunks?.fail(new Error('the connection was closed within the body'))
+    request.chunks?.fail(new Error('connection closed before the request body was complete'))
     request.leave()
     this.#request = undefined
   }
 }
 
-/** A list of its own for each, since it may be added to. */
-function failed(): HttpResponse {
+/** Returns a new object each time, because the headers may be appended to. */
+function internalError(): HttpResponse {
   return { status: 500, headers: [] }
 }

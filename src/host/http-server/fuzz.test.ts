@@ -1,6 +1,6 @@
 /**
- * Streams of requests cut anywhere, and streams changed at random (from a seed, PROCONSUL_FUZZ_SEED): the same requests are
- * seen however they came, and nobody is kept waiting.
+ * Fuzzes the HTTP server with fragmented and mutated request streams (seed: PROCONSUL_FUZZ_SEED). Fragmentation must
+ * not change the parsed requests, and no connection may hang.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -38,22 +38,22 @@ beforeEach(() => {
   seen = []
 })
 
-interface Asked {
+interface TestRequest {
   method: string
   path: string
   body: string
   chunks: number
 }
 
-const asked: fc.Arbitrary<Asked> = fc.record({
+const anyRequest: fc.Arbitrary<TestRequest> = fc.record({
   method: fc.constantFrom('GET', 'PUT', 'FOO'),
   path: fc.constantFrom('/a', '/b?c=%20', STREAMED),
   body: fc.string({ unit: 'binary-ascii', maxLength: BODY_BYTES_MAX + 20 }),
-  /** 0: the body has a length; otherwise it comes in chunks of so many bytes. */
+  /** Chunk size; 0 sends the body with Content-Length. */
   chunks: fc.nat({ max: 60 }),
 })
 
-function bytesOf({ method, path, body, chunks }: Asked): string {
+function bytesOf({ method, path, body, chunks }: TestRequest): string {
   const head = `${method} ${path} HTTP/1.1\r\nHost: x\r\n`
   if (chunks === 0) return `${head}Content-Length: ${body.length}\r\n\r\n${body}`
   let framed = ''
@@ -64,7 +64,7 @@ function bytesOf({ method, path, body, chunks }: Asked): string {
   return `${head}Transfer-Encoding: chunked\r\n\r\n${framed}0\r\n\r\n`
 }
 
-/** Sends pieces, each in a turn of its own, and resolves with all that comes until the server has closed. */
+/** Sends one fragment per event loop tick. Resolves with everything received until the server closes. */
 async function send(pieces: Buffer[]): Promise<string> {
   const socket = connect(listener.address.port, '127.0.0.1')
   socket.setNoDelay(true)
@@ -76,7 +76,7 @@ async function send(pieces: Buffer[]): Promise<string> {
   const closed = once(socket, 'close')
   for (const piece of pieces) {
     socket.write(piece)
-    await new Promise((turned) => setImmediate(turned))
+    await new Promise((resolve) => setImmediate(resolve))
   }
   await closed
   return got
@@ -84,18 +84,18 @@ async function send(pieces: Buffer[]): Promise<string> {
 
 const LAST = 'GET /last HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n'
 
-suite('streams of requests', () => {
-  test('are told apart in the same way wherever they are cut', async () => {
+suite('pipelined requests', () => {
+  test('are parsed the same however the stream is fragmented', async () => {
     await fc.assert(
       fc.asyncProperty(
-        fc.array(asked, { maxLength: 6 }),
+        fc.array(anyRequest, { maxLength: 6 }),
         fc.array(fc.nat({ max: 1500 }), { maxLength: 12 }),
         async (requests, cuts) => {
           seen = []
           const bytes = Buffer.from(requests.map(bytesOf).join('') + LAST, 'latin1')
           const at = [...new Set([0, ...cuts.filter((cut) => cut < bytes.length), bytes.length])].sort((a, b) => a - b)
           const got = await send(at.slice(1).map((end, i) => bytes.subarray(at[i], end)))
-          const bodyOf = ({ path, body }: Asked) =>
+          const bodyOf = ({ path, body }: TestRequest) =>
             path !== STREAMED && body.length > BODY_BYTES_MAX ? 'too large' : body
           const wanted = requests.map((request) => `${request.method} ${request.path} ${bodyOf(request)}`)
           assert.deepEqual(seen, [...wanted, 'GET /last '])
@@ -106,20 +106,20 @@ suite('streams of requests', () => {
     )
   })
 
-  test('that are malformed are answered as far as they are valid, and then closed', async () => {
+  test('are served up to the first malformed one, and then the connection closes', async () => {
     const change = fc.tuple(
       fc.nat({ max: 2000 }),
       fc.constantFrom('', '\r\n', '\n', ' ', ':', '\0', '\xff', '0', 'Content-Length: 3\r\n'),
     )
     await fc.assert(
       fc.asyncProperty(
-        fc.array(asked, { minLength: 1, maxLength: 4 }),
+        fc.array(anyRequest, { minLength: 1, maxLength: 4 }),
         fc.array(change, { minLength: 1, maxLength: 4 }),
         async (requests, changes) => {
           let text = requests.map(bytesOf).join('')
           for (const [at, what] of changes) {
-            const place = at % text.length
-            text = text.slice(0, place) + what + text.slice(place + 1)
+            const offset = at % text.length
+            text = text.slice(0, offset) + what + text.slice(offset + 1)
           }
           const socket = connect(listener.address.port, '127.0.0.1')
           let got = ''
@@ -127,7 +127,7 @@ suite('streams of requests', () => {
             got += chunk.toString('latin1')
           })
           socket.on('error', () => {})
-          // What is left waiting for more is cut off by the end of what is sent.
+          // Half-closing terminates an incomplete request.
           socket.end(Buffer.from(text, 'latin1'))
           await once(socket, 'close')
           if (got !== '') assert.match(got, /^HTTP\/1\.[01] (200|400|417|431|500|501) /)

@@ -5,54 +5,54 @@ import { HeldBodies, type Holder } from './held-bodies.ts'
 
 const MIB = 1 << 20
 
-function aHolder(): Holder & { told: number } {
+function makeHolder(): Holder & { notified: number } {
   return {
-    told: 0,
+    notified: 0,
     roomier() {
-      this.told += 1
+      this.notified += 1
     },
   }
 }
 
-suite('held bodies', () => {
-  test('small ones are never asked to wait, the eldest large one neither', () => {
-    const held = new HeldBodies(4 * MIB)
-    const [small, first, second] = [aHolder(), aHolder(), aHolder()]
-    held.hold(small, MIB)
-    held.hold(first, 2 * MIB)
-    held.hold(second, 3 * MIB)
-    assert.deepEqual([held.mayGrow(small), held.mayGrow(first), held.mayGrow(second)], [true, true, false])
-    held.release(first)
-    assert.equal(second.told, 1)
-    assert.equal(held.mayGrow(second), true)
+suite('BodyBudget', () => {
+  test('small bodies and the oldest large body are never paused', () => {
+    const budget = new HeldBodies(4 * MIB)
+    const [small, first, second] = [makeHolder(), makeHolder(), makeHolder()]
+    budget.hold(small, MIB)
+    budget.hold(first, 2 * MIB)
+    budget.hold(second, 3 * MIB)
+    assert.deepEqual([budget.mayGrow(small), budget.mayGrow(first), budget.mayGrow(second)], [true, true, false])
+    budget.release(first)
+    assert.equal(second.notified, 1)
+    assert.equal(budget.mayGrow(second), true)
   })
 
-  test('whatever comes and goes, one of them may grow, and all is free in the end', () => {
+  test('one large body can always grow, and releasing all frees the whole budget', () => {
     const steps = fc.array(fc.tuple(fc.nat({ max: 4 }), fc.nat({ max: 3 * MIB }), fc.boolean()), { maxLength: 40 })
     fc.assert(
-      fc.property(steps, (given) => {
-        const held = new HeldBodies(4 * MIB)
-        const holders = Array.from({ length: 5 }, aHolder)
+      fc.property(steps, (sequence) => {
+        const budget = new HeldBodies(4 * MIB)
+        const holders = Array.from({ length: 5 }, makeHolder)
         const bytes = [0, 0, 0, 0, 0]
-        for (const [at, more, leaves] of given) {
+        for (const [at, more, releases] of sequence) {
           const holder = holders[at]!
-          if (leaves) {
-            held.release(holder)
+          if (releases) {
+            budget.release(holder)
             bytes[at] = 0
-          } else if (held.mayGrow(holder)) {
+          } else if (budget.mayGrow(holder)) {
             bytes[at]! += more
-            held.hold(holder, bytes[at]!)
+            budget.hold(holder, bytes[at]!)
           }
           const large = holders.filter((_, i) => bytes[i]! > MIB)
-          assert.ok(large.length === 0 || large.some((each) => held.mayGrow(each)))
+          assert.ok(large.length === 0 || large.some((each) => budget.mayGrow(each)))
           const total = bytes.reduce((sum, each) => sum + (each > MIB ? each : 0), 0)
-          if (total < 4 * MIB) assert.ok(holders.every((each) => held.mayGrow(each)))
-          else assert.equal(large.filter((each) => held.mayGrow(each)).length, 1)
+          if (total < 4 * MIB) assert.ok(holders.every((each) => budget.mayGrow(each)))
+          else assert.equal(large.filter((each) => budget.mayGrow(each)).length, 1)
         }
-        for (const holder of holders) held.release(holder)
-        held.hold(holders[0]!, 3 * MIB)
-        held.hold(holders[1]!, 3 * MIB)
-        assert.deepEqual([held.mayGrow(holders[0]!), held.mayGrow(holders[1]!)], [true, false])
+        for (const holder of holders) budget.release(holder)
+        budget.hold(holders[0]!, 3 * MIB)
+        budget.hold(holders[1]!, 3 * MIB)
+        assert.deepEqual([budget.mayGrow(holders[0]!), budget.mayGrow(holders[1]!)], [true, false])
       }),
     )
   })

@@ -1,22 +1,22 @@
 /**
- * How much memory the bodies of requests may take together, all connections of a listener counted, from their coming until
- * they are answered. Small ones are not asked, so that large ones keep nobody else out. Of the large ones all but the
- * eldest wait, unread, while there is no room; the eldest never does, so that one of them always gets done.
+ * Memory budget for request bodies, shared by all connections of a listener. A body counts from its arrival until its
+ * response is sent. Small bodies are exempt, so that large uploads cannot starve other requests. While the budget is
+ * exhausted, all large bodies but the oldest are paused; the oldest continues, which guarantees progress.
  */
 
-/** Larger ones are counted. */
+/** Only bodies larger than this count against the budget. */
 const SMALL_BYTES_MAX = 1 << 20
-/** Of all large ones together. The eldest, and what is on its way when the others are told to wait, may come on top. */
+/** Default budget. The oldest body, and data in flight when the others are paused, can exceed it. */
 export const HELD_BYTES_MAX = 64 << 20
 
 export interface Holder {
-  /** There may be room again. */
+  /** Called when part of the budget was released. */
   roomier(): void
 }
 
 export class HeldBodies {
   readonly #bytesMax: number
-  /** In the order in which they became large. */
+  /** Bytes per holder, in the order in which their bodies became large. */
   readonly #held = new Map<Holder, number>()
   readonly #onFull: () => void
   #total = 0
@@ -27,7 +27,7 @@ export class HeldBodies {
     this.#bytesMax = bytesMax
   }
 
-  /** @param bytes of its body so far */
+  /** @param bytes size of the holder's body so far */
   hold(holder: Holder, bytes: number): void {
     if (bytes <= SMALL_BYTES_MAX) return
     const wasFull = this.#total >= this.#bytesMax
@@ -36,13 +36,13 @@ export class HeldBodies {
     if (!wasFull && this.#total >= this.#bytesMax) this.#onFull()
   }
 
-  /** Whether more of its body may be read. */
+  /** Whether more of the holder's body may be read. */
   mayGrow(holder: Holder): boolean {
     if (this.#total < this.#bytesMax || !this.#held.has(holder)) return true
     return this.#held.keys().next().value === holder
   }
 
-  /** Its body is not needed any more. Nothing happens where none is held. */
+  /** Releases the holder's share, if it has one. */
   release(holder: Holder): void {
     const bytes = this.#held.get(holder)
     if (bytes === undefined) return

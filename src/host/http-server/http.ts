@@ -1,10 +1,10 @@
 /**
- * HTTP/1.1 listeners over TCP and unix sockets, as `Host.http` promises them. Decides who gets in, how long a request may
- * take to come, and how a listener closes. What goes on within a connection is in connection.ts.
+ * Implements `Host.http`: HTTP/1.1 listeners on TCP and Unix sockets. Handles connection limits, request timeouts and
+ * graceful shutdown. Individual connections are handled in connection.ts.
  *
- * Node's own server is not used: its parser refuses methods it has not heard of and characters above ASCII in paths, which
- * Consul's users have in their keys, and it costs more time and memory (docs/architecture.md has figures). Behaviour
- * towards clients follows Go's net/http, which Consul's clients know (https://pkg.go.dev/net/http#Server).
+ * Node's server is not used: its parser rejects unknown methods and non-ASCII characters in paths, which Consul users
+ * have in their keys, and it needs more CPU and memory (figures are in docs/architecture.md). Behaviour follows Go's
+ * net/http, which Consul's clients expect (https://pkg.go.dev/net/http#Server).
  */
 
 import { chmod, chown, readFile, rm, stat } from 'node:fs/promises'
@@ -20,23 +20,23 @@ import { HttpConnection, type Site } from './connection.ts'
 import { HeldBodies } from './held-bodies.ts'
 import { HTTP_LIMITS } from './limits.ts'
 
-/** A client must have sent its headers, and its whole request, within these. */
+/** Timeouts for receiving the headers and the entire request. */
 const HEADERS_TIMEOUT_MS: Millis = 60_000
 const REQUEST_TIMEOUT_MS: Millis = 300_000
-/** Late requests are looked for this often, or oftener if the limit is shorter. */
-const LATE_INTERVAL_MS: Millis = 30_000
-/** Dead peers are found by TCP itself: idle connections may stay, as clients' pools expect. */
+/** Interval of the sweep for timed-out requests; shortened if the timeout is shorter. */
+const SWEEP_INTERVAL_MS: Millis = 30_000
+/** TCP keepalive detects dead peers. There is no idle timeout, because clients pool their connections. */
 const TCP_KEEPALIVE_DELAY_MS: Millis = 15_000
-/** What is in flight when the listener closes may finish within this. */
+/** Grace period for in-flight requests when the listener closes. */
 const CLOSE_GRACE_MS: Millis = 1_000
-/** Request line and headers together, as in Go: keys of the key/value store travel in the request line. */
+/** Maximum size of the request line and headers, as in Go. KV keys are part of the request line. */
 const HEAD_BYTES_MAX = 1 << 20
-/** Go lets so many more pass. */
-const HEAD_BYTES_SPARE = 4096
+/** Slack that Go allows on top of the limit. */
+const HEAD_BYTES_SLACK = 4096
 
 /**
- * @param bodyBytesMax asked with method and URL when a request announces a body; infinite: it is handed over as it comes
- * @param handle must not throw and must not reject; when it does, the answer is a bare 500
+ * @param bodyBytesMax returns the body size limit for a request that has a body; with Infinity the body is streamed
+ * @param handle should neither throw nor reject; if it does, the response is an empty 500
  */
 export async function listenHttp(
   bind: Address,
@@ -45,32 +45,32 @@ export async function listenHttp(
   limits: HttpLimits = {},
 ): Promise<Listener> {
   const { reportLimit = IGNORE_LIMITS } = limits
-  const site: Site = {
+  const listener: Site = {
     handle,
     reportLimit,
     bodyBytesMax,
     connections: new Set(),
     held: new HeldBodies(limits.heldBytesMax, () => reportLimit(HTTP_LIMITS.bodyMemory)),
-    headBytesMax: (limits.headBytesMax ?? HEAD_BYTES_MAX) + HEAD_BYTES_SPARE,
+    headBytesMax: (limits.headBytesMax ?? HEAD_BYTES_MAX) + HEAD_BYTES_SLACK,
     sweeps: 1,
     closing: false,
   }
-  const welcome = limitClients(limits, reportLimit)
+  const admit = limitClients(limits, reportLimit)
   const { serveSecurely } = limits.secure === undefined ? {} : await import('./https.ts')
   const tuning = { noDelay: true, keepAlive: true, keepAliveInitialDelay: TCP_KEEPALIVE_DELAY_MS }
   const server = createServer({ allowHalfOpen: true, ...tuning }, (socket) => {
     if (shedConnection(socket, 'client', reportLimit)) return
-    const refusal = welcome(socket) ? undefined : TURNED_AWAY
-    if (serveSecurely !== undefined) return serveSecurely(site, socket, limits.secure!, refusal)
-    const connection = new HttpConnection(site, socket)
-    if (refusal !== undefined) connection.turnAway(refusal)
+    const rejection = admit(socket) ? undefined : TOO_MANY_RESPONSE
+    if (serveSecurely !== undefined) return serveSecurely(listener, socket, limits.secure!, rejection)
+    const connection = new HttpConnection(listener, socket)
+    if (rejection !== undefined) connection.turnAway(rejection)
   })
 
   const path = socketPath(bind.host)
-  // What an agent before has left there is in the way.
+  // Remove a stale socket of a previous run.
   if (path !== undefined) {
     await rm(path, { force: true })
-    // Node calls a missing folder a lack of permission.
+    // Fail with ENOENT if the directory is missing; Node's listen would report EACCES.
     await stat(dirname(path))
   }
   await new Promise<void>((resolve, reject) => {
@@ -80,37 +80,40 @@ export async function listenHttp(
       resolve()
     })
   })
-  if (path !== undefined) await giveSocket(path, limits.socket, server)
-  // An accept that fails (too many open files) is no reason to stop serving those who are connected.
+  if (path !== undefined) await setSocketPermissions(path, limits.socket, server)
+  // A failed accept (too many open files) must not stop the server for existing connections.
   server.on('error', () => {})
-  const sweep = expireRequests(site, limits.requestTimeoutMs ?? REQUEST_TIMEOUT_MS)
-  const own = server.address() as AddressInfo | string
+  const sweep = expireRequests(listener, limits.requestTimeoutMs ?? REQUEST_TIMEOUT_MS)
+  const bound = server.address() as AddressInfo | string
   return {
-    address: typeof own === 'string' ? { host: bind.host, port: 0 } : { host: own.address, port: own.port },
+    address: typeof bound === 'string' ? { host: bind.host, port: 0 } : { host: bound.address, port: bound.port },
     async close() {
-      site.closing = true
-      await close(server, site, limits.closeGraceMs ?? CLOSE_GRACE_MS)
+      listener.closing = true
+      await close(server, listener, limits.closeGraceMs ?? CLOSE_GRACE_MS)
       clearInterval(sweep)
     },
   }
 }
 
-/** Looks for late requests; each may be found up to one interval later than it is late. */
-function expireRequests(site: Site, requestMs: Millis): NodeJS.Timeout {
-  const intervalMs = Math.min(LATE_INTERVAL_MS, requestMs)
-  const whole = requestMs / intervalMs
-  const head = Math.min(HEADERS_TIMEOUT_MS, requestMs) / intervalMs
+/** Sweeps for timed-out requests periodically, so a timeout fires up to one interval late. */
+function expireRequests(listener: Site, requestMs: Millis): NodeJS.Timeout {
+  const intervalMs = Math.min(SWEEP_INTERVAL_MS, requestMs)
+  const requestSweeps = requestMs / intervalMs
+  const headerSweeps = Math.min(HEADERS_TIMEOUT_MS, requestMs) / intervalMs
   const sweep = () => {
-    site.sweeps += 1
-    for (const connection of site.connections) connection.expire(head, whole)
+    listener.sweeps += 1
+    for (const connection of listener.connections) connection.expire(headerSweeps, requestSweeps)
   }
   return setInterval(sweep, intervalMs).unref()
 }
 
 const TOO_MANY = 'Your IP is issuing too many concurrent connections, please rate limit your calls\n'
-const TURNED_AWAY = `HTTP/1.1 429 Too Many Requests\r\nContent-Type: text/plain\r\nContent-Length: ${TOO_MANY.length}\r\nConnection: close\r\n\r\n${TOO_MANY}`
+const TOO_MANY_RESPONSE = `HTTP/1.1 429 Too Many Requests\r\nContent-Type: text/plain\r\nContent-Length: ${TOO_MANY.length}\r\nConnection: close\r\n\r\n${TOO_MANY}`
 
-/** @returns whether that client may have one more connection, which is counted until it closes. The limit may change at any time. */
+/**
+ * @returns a function that admits a connection if its client is below the limit, and counts it until it closes. The
+ *   limit can change at runtime.
+ */
 function limitClients(
   limits: Pick<HttpLimits, 'connsPerClientMax'>,
   reportLimit: ReportLimit,
@@ -126,9 +129,9 @@ function limitClients(
     }
     open.set(client, count + 1)
     socket.once('close', () => {
-      const left = open.get(client)! - 1
-      if (left === 0) open.delete(client)
-      else open.set(client, left)
+      const remaining = open.get(client)! - 1
+      if (remaining === 0) open.delete(client)
+      else open.set(client, remaining)
     })
     return true
   }
@@ -136,26 +139,26 @@ function limitClients(
 
 async function close(server: Server, { connections }: Site, graceMs: Millis): Promise<void> {
   if (!server.listening) return
-  const cut = setTimeout(() => {
+  const graceTimer = setTimeout(() => {
     for (const connection of connections) connection.destroy()
   }, graceMs)
   await new Promise<void>((resolve) => {
     server.close(() => resolve())
     for (const connection of connections) connection.closeWhenIdle()
   })
-  clearTimeout(cut)
+  clearTimeout(graceTimer)
 }
 
-/** Gives a socket to whom it is meant for. */
-async function giveSocket(path: string, wish: HttpLimits['socket'], server: Server): Promise<void> {
-  if (wish === undefined) return
+/** Sets the owner and mode of a Unix socket. */
+async function setSocketPermissions(path: string, options: HttpLimits['socket'], server: Server): Promise<void> {
+  if (options === undefined) return
   try {
-    const user = wish.user === '' ? process.getuid!() : await userId(wish.user)
-    const group = wish.group === '' ? process.getgid!() : whole(wish.group, 'invalid group specified')
+    const user = options.user === '' ? process.getuid!() : await userId(options.user)
+    const group = options.group === '' ? process.getgid!() : parseId(options.group, 'invalid group specified')
     await chown(path, user, group)
-    if (wish.mode !== '') {
-      if (!/^[0-7]+$/.test(wish.mode)) throw new Error(`invalid mode specified: ${wish.mode}`)
-      await chmod(path, Number.parseInt(wish.mode, 8))
+    if (options.mode !== '') {
+      if (!/^[0-7]+$/.test(options.mode)) throw new Error(`invalid mode specified: ${options.mode}`)
+      await chmod(path, Number.parseInt(options.mode, 8))
     }
   } catch (error) {
     server.close()
@@ -163,7 +166,7 @@ async function giveSocket(path: string, wish: HttpLimits['socket'], server: Serv
   }
 }
 
-/** By number, or by name as the system's own list has it. */
+/** Accepts a numeric ID, or a name from /etc/passwd. */
 async function userId(user: string): Promise<number> {
   if (/^\d+$/.test(user)) return Number(user)
   const list = await readFile('/etc/passwd', 'utf8').catch(() => '')
@@ -172,7 +175,7 @@ async function userId(user: string): Promise<number> {
   return Number(line.split(':')[2])
 }
 
-function whole(text: string, fault: string): number {
-  if (!/^\d+$/.test(text)) throw new Error(`${fault}: ${text}`)
+function parseId(text: string, message: string): number {
+  if (!/^\d+$/.test(text)) throw new Error(`${message}: ${text}`)
   return Number(text)
 }
