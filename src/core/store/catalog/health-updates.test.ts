@@ -1,4 +1,4 @@
-/** Whoever begins with what there is and takes in every update has what the catalog has, whatever is written. */
+/** A subscriber that applies every update to the initial snapshot matches the catalog after any sequence of writes. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -31,43 +31,47 @@ const SUBJECTS = SERVICES.flatMap((name) =>
 )
 type View = Map<string, CheckServiceNode>
 
-/** As client agents tell instances apart. */
+/** The key by which client agents identify an instance. */
 const identity = ({ Node, Service }: CheckServiceNode) => `${Node.Node}/${Service.ID}`
 
-/** With those of crowded nodes, which are looked through later. */
-function allUpdates(txn: ReadTxn, changes: readonly Change[], asked: { has(subject: string): boolean }): HealthUpdates {
-  const crowded: CrowdedNode[] = []
-  const updates = healthUpdates(txn, changes, asked, crowded)
-  for (const node of crowded) {
-    const looking = nodeUpdates(txn, node, asked)
-    let step = looking.next()
-    while (!step.done) step = looking.next()
+/** Returns all updates of a commit, including those of deferred nodes. */
+function allUpdates(
+  txn: ReadTxn,
+  changes: readonly Change[],
+  subscribed: { has(subject: string): boolean },
+): HealthUpdates {
+  const deferred: CrowdedNode[] = []
+  const updates = healthUpdates(txn, changes, subscribed, deferred)
+  for (const node of deferred) {
+    const steps = nodeUpdates(txn, node, subscribed)
+    let step = steps.next()
+    while (!step.done) step = steps.next()
     for (const [subject, found] of step.value)
       updates.set(subject, new Map([...(updates.get(subject) ?? []), ...found]))
   }
   return updates
 }
 
-function follow(cluster: TestCluster): {
+function subscribe(cluster: TestCluster): {
   views: Map<string, View>
   told: Map<string, Map<string, ServiceHealthUpdate>>[]
 } {
   const views = new Map<string, View>(
     SUBJECTS.map(({ topic, name }) => [healthSubject({ topic, service: name }), new Map()]),
   )
-  const told: Map<string, Map<string, ServiceHealthUpdate>>[] = []
+  const published: Map<string, Map<string, ServiceHealthUpdate>>[] = []
   cluster.store.onCommit(({ changes }) => {
     const updates = cluster.store.read((txn) => allUpdates(txn, changes, views))
-    told.push(updates)
+    published.push(updates)
     for (const [subject, list] of updates) {
       const view = views.get(subject)!
       for (const { Op, CheckServiceNode: instance } of list.values()) {
-        if (Op === DEREGISTER) assert.ok(view.delete(identity(instance)), `${identity(instance)} was never told`)
+        if (Op === DEREGISTER) assert.ok(view.delete(identity(instance)), `${identity(instance)} was never registered`)
         else view.set(identity(instance), instance)
       }
     }
   })
-  return { views, told }
+  return { views, told: published }
 }
 
 function aRandomService(random: Random): NodeService {
@@ -90,7 +94,7 @@ function aRandomService(random: Random): NodeService {
   }
 }
 
-function writeSomething(cluster: TestCluster, random: Random): void {
+function randomWrite(cluster: TestCluster, random: Random): void {
   const pick = <T>(items: readonly T[]): T => items[random.int(items.length)]!
   const Node = pick(['a', 'b', 'B'])
   switch (random.int(8)) {
@@ -123,26 +127,26 @@ function writeSomething(cluster: TestCluster, random: Random): void {
   }
 }
 
-suite('updates of health', () => {
-  test('keep every follower at what the catalog says', () => {
+suite('health updates', () => {
+  test('keep every subscriber consistent with the catalog', () => {
     fc.assert(
       fc.property(fc.nat(), (seed) => {
         const random = seededRandom(seed)
         const cluster = makeCluster()
-        const { views } = follow(cluster)
+        const { views } = subscribe(cluster)
         for (let i = 0; i < 60; i++) {
           try {
-            writeSomething(cluster, random)
+            randomWrite(cluster, random)
           } catch (error) {
             if (!(error instanceof ConsulError)) throw error
           }
           cluster.store.read((txn) => {
             for (const { topic, name } of SUBJECTS) {
-              const there = [...healthNow(txn, { topic, service: name }).instances].map(
+              const expected = [...healthNow(txn, { topic, service: name }).instances].map(
                 (each) => [identity(each), each] as const,
               )
               const view = views.get(healthSubject({ topic, service: name }))!
-              assert.deepEqual(Object.fromEntries(view), Object.fromEntries(there), `${topic} ${name}`)
+              assert.deepEqual(Object.fromEntries(view), Object.fromEntries(expected), `${topic} ${name}`)
             }
           })
         }
@@ -151,13 +155,13 @@ suite('updates of health', () => {
     )
   })
 
-  test('come of what changed alone', () => {
+  test('cover only the instances that changed', () => {
     const cluster = makeCluster()
     const register = (Node: string, Service: string) =>
       cluster.call('Catalog.Register', aRegistration({ Node, Service: aService({ Service }) }))
-    const { told } = follow(cluster)
+    const { told: published } = subscribe(cluster)
     for (const Node of ['a', 'b']) for (const name of ['web', 'db', 'other']) register(Node, name)
-    const last = () => [...told.at(-1)!].map(([subject, updates]) => [subject, updates.size])
+    const last = () => [...published.at(-1)!].map(([subject, updates]) => [subject, updates.size])
     const web = healthSubject({ topic: SERVICE_HEALTH, service: 'web' })
     cluster.call('Catalog.Deregister', { Node: 'a', ServiceID: 'web' })
     assert.deepEqual(last(), [[web, 1]])

@@ -1,7 +1,7 @@
 /**
- * What a commit changed in the health of services, for those who follow single services: for each one asked for, the
- * instances that now stand otherwise and those that are gone. The work is in the rows that changed, not in those that are.
- * Source: Consul's agent/consul/state/catalog_events.go.
+ * Derives service health events from a commit: for each subscribed subject, the instances that changed and those that
+ * were removed. The cost is proportional to the changed rows, not to the size of the catalog. Source: Consul's
+ * agent/consul/state/catalog_events.go.
  */
 import type { Index } from '../../../base/units.ts'
 import type { Node, NodeService, ServiceRow } from '../../../model/catalog.ts'
@@ -27,20 +27,20 @@ import { nodeOfService } from './catalog-reads.ts'
 import { instanceOf } from './health-reads.ts'
 import { serviceIndex } from './service-counters.ts'
 
-/** What somebody follows. */
+/** The subject of a subscription. */
 export interface HealthSubject {
   topic: HealthTopic
   service: string
-  /** The peering whose cluster shares it; "" for this cluster's own. */
+  /** Name of the peer that exports the service; "" for the local cluster. */
   peer?: string
 }
 
-/** The same as a key: names that the catalog takes for one make the same. */
+/** Returns a subject's map key. Names are case-insensitive, as in the catalog. */
 export function healthSubject({ topic, service, peer = '' }: HealthSubject): string {
   return `${topic}\0${fold(service)}\0${fold(peer)}`
 }
 
-/** All that there is now, for whoever begins to follow. @returns instances are put together as they are asked for */
+/** Returns the initial snapshot for a new subscriber. The instances are built lazily. */
 export function healthNow(
   state: ReadTxn,
   { topic, service, peer }: HealthSubject,
@@ -51,56 +51,56 @@ export function healthNow(
     return { index: Index, instances: instancesOf(txn, rows) }
   }
   const rows = () => txn.by('services-by-name', serviceNamePrefix(service))
-  const isThere = !rows()[Symbol.iterator]().next().done
-  return { index: serviceIndex(txn, service, isThere, true), instances: instancesOf(txn, rows()) }
+  const exists = !rows()[Symbol.iterator]().next().done
+  return { index: serviceIndex(txn, service, exists, true), instances: instancesOf(txn, rows()) }
 }
 
 function* instancesOf(txn: ReadTxn, rows: Iterable<ServiceRow>): Generator<CheckServiceNode> {
   for (const row of rows) yield instanceOf(txn, row)
 }
 
-/** By subject and then by instance, so that what later commits say can take the place of it. */
+/** Updates by subject and then by instance, so that a later commit's update replaces an earlier one. */
 export type HealthUpdates = Map<string, Map<string, ServiceHealthUpdate>>
 
-/** A changed node with more instances is not looked through at once. */
+/** Maximum number of a changed node's instances that are processed synchronously. */
 const INSTANCES_MAX = 64
 
-/** A node that has changed, with more instances than that. */
+/** A changed node with more than `INSTANCES_MAX` instances. */
 export interface CrowdedNode {
   node: string
   peer: string
 }
 
 /**
- * @param txn shows the state right after the commit
- * @param asked the subjects that anybody follows
- * @param crowded is given the changed nodes whose instances are still to be looked through, by `nodeUpdates`
+ * @param txn the state right after the commit
+ * @param subscribed the subjects that have subscribers
+ * @param deferred receives the changed nodes whose instances must still be processed with `nodeUpdates`
  */
 export function healthUpdates(
   txn: ReadTxn,
   changes: readonly Change[],
-  asked: { has(subject: string): boolean },
-  crowded: CrowdedNode[],
+  subscribed: { has(subject: string): boolean },
+  deferred: CrowdedNode[],
 ): HealthUpdates {
   const found: HealthUpdates = new Map()
-  const own = new Updates(txn, asked, found, '')
-  const ofPeers = new Map<string, Updates>()
+  const local = new Updates(txn, subscribed, found, '')
+  const byPeer = new Map<string, Updates>()
   for (const change of changes) {
     const peer = change.table.startsWith('imported-') ? peerOf(change) : ''
     if (peer === '') {
-      own.take(change)
+      local.take(change)
       continue
     }
-    const updates = ofPeers.get(peer) ?? new Updates(catalogOf(txn, peer), asked, found, peer)
-    ofPeers.set(peer, updates)
+    const updates = byPeer.get(peer) ?? new Updates(catalogOf(txn, peer), subscribed, found, peer)
+    byPeer.set(peer, updates)
     updates.take({
       ...change,
       table: change.table.replace('imported-', '') as TableName,
       key: change.key.slice(fold(peer).length + 1),
     })
   }
-  own.gather(crowded)
-  for (const updates of ofPeers.values()) updates.gather(crowded)
+  local.gather(deferred)
+  for (const updates of byPeer.values()) updates.gather(deferred)
   return found
 }
 
@@ -109,17 +109,17 @@ function peerOf({ before, after }: Change): string {
   return row.Service?.PeerName ?? row.PeerName ?? ''
 }
 /**
- * All instances of a node that has changed, one a step.
- * @param state after that or a later commit
+ * Computes the updates for all instances of a changed node, yielding after each.
+ * @param state the state after the node's commit or a later one
  */
 export function* nodeUpdates(
   state: ReadTxn,
   { node, peer }: CrowdedNode,
-  asked: { has(subject: string): boolean },
+  subscribed: { has(subject: string): boolean },
 ): Generator<void, HealthUpdates> {
   const txn = catalogOf(state, peer)
   const found: HealthUpdates = new Map()
-  const updates = new Updates(txn, asked, found, peer)
+  const updates = new Updates(txn, subscribed, found, peer)
   for (const row of txn.prefix('services', `${node}\0`)) {
     updates.compare(serviceKey(row.Node, row.Service.ID), undefined)
     yield
@@ -129,10 +129,10 @@ export function* nodeUpdates(
 
 class Updates {
   readonly #txn: ReadTxn
-  readonly #asked: { has(subject: string): boolean }
-  /** Instances by key, as they were: null when they are new, undefined when only their node or checks changed. */
+  readonly #subscribed: { has(subject: string): boolean }
+  /** Previous rows of changed instances by key: null if new, undefined if only the node or a check changed. */
   readonly #services = new Map<string, ServiceRow | null | undefined>()
-  /** The same of nodes. */
+  /** Previous rows of changed nodes: null if new, undefined if only a check changed. */
   readonly #nodes = new Map<string, Node | null | undefined>()
   readonly #mappings = new Map<string, { was: GatewayService | undefined; is: GatewayService | undefined }>()
   readonly #instances = new Map<string, CheckServiceNode>()
@@ -140,12 +140,12 @@ class Updates {
   readonly #peer: string
 
   /**
-   * @param txn shows the catalog of the peer, or this cluster's own
-   * @param found is given what is found
+   * @param txn the peer's catalog or the local one
+   * @param found receives the updates
    */
-  constructor(txn: ReadTxn, asked: { has(subject: string): boolean }, found: HealthUpdates, peer: string) {
+  constructor(txn: ReadTxn, subscribed: { has(subject: string): boolean }, found: HealthUpdates, peer: string) {
     this.#txn = txn
-    this.#asked = asked
+    this.#subscribed = subscribed
     this.#found = found
     this.#peer = peer
   }
@@ -167,62 +167,68 @@ class Updates {
     }
   }
 
-  touchNode(key: string, was?: Node | null): void {
-    if (this.#nodes.get(key) === undefined) this.#nodes.set(key, was)
+  touchNode(key: string, previous?: Node | null): void {
+    if (this.#nodes.get(key) === undefined) this.#nodes.set(key, previous)
   }
 
-  touch(key: string, was?: ServiceRow | null): void {
-    if (this.#services.get(key) === undefined) this.#services.set(key, was)
+  touch(key: string, previous?: ServiceRow | null): void {
+    if (this.#services.get(key) === undefined) this.#services.set(key, previous)
   }
 
-  touchMapping(key: string, was: GatewayService | undefined, is: GatewayService | undefined): void {
+  touchMapping(key: string, previous: GatewayService | undefined, current: GatewayService | undefined): void {
     const known = this.#mappings.get(key)
-    if (known === undefined) this.#mappings.set(key, { was, is })
-    else known.is = is
+    if (known === undefined) this.#mappings.set(key, { was: previous, is: current })
+    else known.is = current
   }
 
-  gather(crowded: CrowdedNode[]): void {
-    for (const [node, was] of this.#nodes) {
-      // Followers know the instances of a renamed node by its old name, which nobody can tell later.
-      const isRenamed = was && this.#txn.get('nodes', node)?.Node !== was.Node
+  gather(deferred: CrowdedNode[]): void {
+    for (const [node, previous] of this.#nodes) {
+      // A renamed node cannot be deferred: subscribers know its instances by the old name, which only this commit has.
+      const isRenamed = previous && this.#txn.get('nodes', node)?.Node !== previous.Node
       let left = isRenamed ? Number.POSITIVE_INFINITY : INSTANCES_MAX
       for (const row of this.#txn.prefix('services', `${node}\0`)) {
         if (left-- === 0) {
-          crowded.push({ node, peer: this.#peer })
+          deferred.push({ node, peer: this.#peer })
           break
         }
         this.touch(serviceKey(row.Node, row.Service.ID))
       }
     }
     for (const [key, changed] of this.#services) this.compare(key, changed)
-    for (const { was, is } of this.#mappings.values()) this.#remap(was, is)
+    for (const { was: previous, is: current } of this.#mappings.values()) this.#remap(previous, current)
   }
 
-  /** An instance leaves the subjects that it no longer belongs to, and is told anew to the others. */
+  /** Deregisters an instance from the subjects that it has left, and registers it with its current ones. */
   compare(key: string, changed: ServiceRow | null | undefined): void {
-    const is = this.#txn.get('services', key)
-    const was = changed === undefined ? is : changed
-    const subjects = is === undefined ? [] : this.#subjectsOf(is.Service)
-    if (was) {
-      const node = this.#nodeBefore(was)
-      // Followers tell instances apart by names to the letter, the catalog does not.
-      const same = is !== undefined && is.Service.ID === was.Service.ID && node === nodeOfService(this.#txn, is).Node
-      for (const subject of this.#subjectsOf(was.Service)) {
-        if (!same || !subjects.includes(subject)) this.#gone(subject, node, was)
+    const current = this.#txn.get('services', key)
+    const previous = changed === undefined ? current : changed
+    const subjects = current === undefined ? [] : this.#subjectsOf(current.Service)
+    if (previous) {
+      const node = this.#nodeBefore(previous)
+      // Subscribers compare names case-sensitively, unlike the catalog.
+      const same =
+        current !== undefined &&
+        current.Service.ID === previous.Service.ID &&
+        node === nodeOfService(this.#txn, current).Node
+      for (const subject of this.#subjectsOf(previous.Service)) {
+        if (!same || !subjects.includes(subject)) this.#deregister(subject, node, previous)
       }
     }
-    if (is !== undefined) for (const subject of subjects) this.#here(subject, is)
+    if (current !== undefined) for (const subject of subjects) this.#register(subject, current)
   }
 
-  /** A service came behind a terminating gateway or left it: all instances of the gateway stand for it, or no longer. */
-  #remap(was: GatewayService | undefined, is: GatewayService | undefined): void {
-    const mapping = is ?? was
+  /**
+   * Handles a service being linked to or unlinked from a terminating gateway, which affects all instances of the
+   * gateway.
+   */
+  #remap(previous: GatewayService | undefined, current: GatewayService | undefined): void {
+    const mapping = current ?? previous
     if (mapping?.GatewayKind !== 'terminating-gateway') return
     const subject = this.#subject(SERVICE_HEALTH_CONNECT, mapping.Service.Name)
-    if (!this.#asked.has(subject)) return
+    if (!this.#subscribed.has(subject)) return
     for (const row of this.#txn.by('services-by-name', serviceNamePrefix(mapping.Gateway.Name))) {
-      if (is === undefined) this.#gone(subject, this.#nodeBefore(row), row)
-      else this.#here(subject, row)
+      if (current === undefined) this.#deregister(subject, this.#nodeBefore(row), row)
+      else this.#register(subject, row)
     }
   }
 
@@ -230,28 +236,28 @@ class Updates {
     return healthSubject({ topic, service, peer: this.#peer })
   }
 
-  /** Those of them that anybody follows. */
+  /** Returns the instance's subjects that have subscribers. */
   #subjectsOf(service: NodeService): string[] {
     const subjects = [this.#subject(SERVICE_HEALTH, service.Service)]
-    for (const name of this.#standsFor(service)) subjects.push(this.#subject(SERVICE_HEALTH_CONNECT, name))
-    return subjects.filter((subject) => this.#asked.has(subject))
+    for (const name of this.#meshDestinations(service)) subjects.push(this.#subject(SERVICE_HEALTH_CONNECT, name))
+    return subjects.filter((subject) => this.#subscribed.has(subject))
   }
 
-  /** The services whose connections an instance takes in the mesh. */
-  #standsFor(service: NodeService): string[] {
+  /** Returns the services for which the instance accepts mesh connections. */
+  #meshDestinations(service: NodeService): string[] {
     if (service.Kind === 'connect-proxy') return [service.Proxy.DestinationServiceName]
     if (service.Connect.Native) return [service.Service]
     if (service.Kind !== 'terminating-gateway') return []
     return [...gatewayMappings(this.#txn, service.Service)].map((mapping) => mapping.Service.Name)
   }
 
-  /** The name by which followers know an instance's node. */
+  /** Returns the node's name before the commit, which is the name that subscribers know. */
   #nodeBefore({ Node }: ServiceRow): string {
     const key = nodeKey(Node)
     return (this.#nodes.get(key) ?? this.#txn.get('nodes', key))?.Node ?? Node
   }
 
-  #gone(subject: string, node: string, { Service }: ServiceRow): void {
+  #deregister(subject: string, node: string, { Service }: ServiceRow): void {
     const CheckServiceNode = {
       Node: { ...NO_NODE, Node: node, ...(this.#peer !== '' && { PeerName: this.#peer }) },
       Service,
@@ -260,11 +266,11 @@ class Updates {
     this.#add(subject, { Op: DEREGISTER, CheckServiceNode })
   }
 
-  #here(subject: string, row: ServiceRow): void {
+  #register(subject: string, row: ServiceRow): void {
     const key = serviceKey(row.Node, row.Service.ID)
-    const told = this.#instances.get(key) ?? instanceOf(this.#txn, row)
-    this.#instances.set(key, told)
-    this.#add(subject, { Op: REGISTER, CheckServiceNode: told })
+    const instance = this.#instances.get(key) ?? instanceOf(this.#txn, row)
+    this.#instances.set(key, instance)
+    this.#add(subject, { Op: REGISTER, CheckServiceNode: instance })
   }
 
   #add(subject: string, update: ServiceHealthUpdate): void {

@@ -1,6 +1,6 @@
 /**
- * Which key/value pairs a service may carry in its `Meta`. Judged when a registration is applied, so every server of
- * a cluster must judge alike. Source: Consul's agent/structs, `ValidateServiceMetadata`.
+ * Validates a service's `Meta`. This runs when a registration is applied, so all servers of a cluster must agree on the
+ * result. Source: Consul's agent/structs, `ValidateServiceMetadata`.
  */
 import { bytesFromText, isAscii } from '../../../base/text.ts'
 import type { ServiceKind } from '../../../model/catalog.ts'
@@ -14,8 +14,8 @@ const KEY_FORMAT = /^[a-zA-Z0-9_-]+$/
 const WAN_FEDERATION = 'consul-wan-federation'
 
 /**
- * @param allow `reserved`: keys of Consul's own too, as filters may name them
- * @returns what is wrong, or undefined
+ * @param allow `reserved` accepts keys with the `consul-` prefix, which filters may refer to
+ * @returns an error message, or undefined if valid
  */
 export function metadataFault(
   kind: ServiceKind,
@@ -26,13 +26,13 @@ export function metadataFault(
   const pairs = Object.entries(meta)
   if (pairs.length > PAIRS_MAX) return `Node metadata cannot contain more than ${PAIRS_MAX} key/value pairs`
   for (const [key, value] of pairs) {
-    const fault = pairFault(key, value, allow.reserved || (kind === 'mesh-gateway' && key === WAN_FEDERATION))
-    if (fault !== undefined) return `Couldn't load metadata pair ('${key}', '${value}'): ${fault}`
+    const error = pairError(key, value, allow.reserved || (kind === 'mesh-gateway' && key === WAN_FEDERATION))
+    if (error !== undefined) return `Couldn't load metadata pair ('${key}', '${value}'): ${error}`
   }
   return undefined
 }
 
-function pairFault(key: string, value: string, mayBeReserved: boolean): string | undefined {
+function pairError(key: string, value: string, mayBeReserved: boolean): string | undefined {
   if (key === '') return 'Key cannot be blank'
   if (!KEY_FORMAT.test(key)) return 'Key contains invalid characters'
   if (key.length > KEY_BYTES_MAX) return `Key is too long (limit: ${KEY_BYTES_MAX} characters)`

@@ -46,8 +46,8 @@ function catalog() {
   return store
 }
 
-suite('the catalog in numbers', () => {
-  test('usage counts names, instances by their kinds, and nodes', () => {
+suite('catalog statistics', () => {
+  test('usage counts service names, instances by kind, and nodes', () => {
     const { index, usage } = catalog().read((txn) => drain(serviceUsage(txn)))
     assert.equal(index, 15)
     assert.deepEqual(usage, {
@@ -62,7 +62,7 @@ suite('the catalog in numbers', () => {
     })
   })
 
-  test('the overview counts each instance by the worst of its checks, and checks by their names', () => {
+  test('the overview counts instances by their worst check, and checks by name', () => {
     const { Nodes, Services, Checks } = catalog().read((txn) => drain(catalogOverview(txn)))
     const numbers = (list: typeof Nodes) =>
       list!.map(({ Name, Total, Passing, Warning, Critical }) => [Name, Total, Passing, Warning, Critical])
@@ -79,7 +79,7 @@ suite('the catalog in numbers', () => {
     ])
   })
 
-  test('an empty catalog has nothing to show', () => {
+  test('the overview of an empty catalog is empty', () => {
     const nothing = makeStore(memoryRows()).read((txn) => drain(catalogOverview(txn)))
     assert.deepEqual(nothing, { Nodes: null, Services: null, Checks: null })
   })

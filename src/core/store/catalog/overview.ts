@@ -1,4 +1,7 @@
-/** What the web UI shows at once: whole nodes, and all instances. Source: Consul's agent/consul/state/catalog.go. */
+/**
+ * Bulk reads for the web UI: nodes with their services and checks, and all service instances. Source: Consul's
+ * agent/consul/state/catalog.go.
+ */
 import type { Node, ServiceKind, ServiceRow } from '../../../model/catalog.ts'
 import type { CheckServiceNode } from '../../../model/health-methods.ts'
 import type { IndexedInstances, IndexedNodeDump, NodeInfo } from '../../../model/internal.ts'
@@ -13,7 +16,7 @@ function catalogIndex(txn: ReadTxn): number {
   return Math.max(txn.counter('nodes'), txn.counter('services'), txn.counter('checks'))
 }
 
-/** @param name of one node; its list is empty when there is none */
+/** Dumps one node. The list is null if the node does not exist. */
 export function nodeInfo(txn: ReadTxn, name: string): Found<IndexedNodeDump> {
   const index = catalogIndex(txn)
   const node = txn.get('nodes', nodeKey(name))
@@ -41,7 +44,7 @@ function infoOf(txn: ReadTxn, { ID, Node, Address, TaggedAddresses, Meta, PeerNa
   }
 }
 
-/** All instances in the order of nodes and ids; with a kind, only those of it. */
+/** Lists all instances by node and service ID, optionally only those of one kind. */
 export function* serviceDump(txn: ReadTxn, kind?: ServiceKind): Slices<Found<IndexedInstances>> {
   const index =
     kind === undefined ? Math.max(catalogIndex(txn), txn.counter('gateway-services')) : txn.counter(kindCounter(kind))
@@ -55,7 +58,7 @@ export function* serviceDump(txn: ReadTxn, kind?: ServiceKind): Slices<Found<Ind
   return { Index: index, Nodes: orNull(found), ...(gateways.length > 0 && { Gateways: gateways }) }
 }
 
-/** With its node's checks and then its own. */
+/** Joins an instance with its node, node checks and service checks. */
 function instanceOf(txn: ReadTxn, row: ServiceRow): CheckServiceNode {
   const ofNode = txn.by('checks-by-node-service', nodeServicePrefix(row.Node, ''))
   const own = txn.by('checks-by-node-service', nodeServicePrefix(row.Node, row.Service.ID))

@@ -1,7 +1,7 @@
 /**
- * Prepared queries: the rules of their command, and how a name finds its query. The name of a query is a whole name, or
- * for a template a beginning; the longest wins. What a template makes of a name is in query-template.ts.
- * Source: Consul's agent/consul/state/prepared_query.go.
+ * Applies prepared query commands and resolves names to queries. A query matches its exact name and a template matches
+ * by prefix; the longest match wins. Templates are rendered in query-template.ts. Source: Consul's
+ * agent/consul/state/prepared_query.go.
  */
 
 import { quoteGo } from '../../../base/go-flags.ts'
@@ -16,15 +16,15 @@ import { fold, queryKey, queryNamePrefix, sessionKey, sessionPrefix } from '../e
 import { sessionIdError } from '../kv/kv.ts'
 import { compileTemplate, isTemplate, renderTemplate } from './query-template.ts'
 
-const COUNTER = 'prepared-queries'
+const INDEX_KEY = 'prepared-queries'
 const UUID = /^[\da-f]{8}-[\da-f]{4}-[\da-f]{4}-[\da-f]{4}-[\da-f]{12}$/i
 
 export function applyPreparedQuery(txn: WriteTxn, index: Index, { Op, Query }: PreparedQueryRequest): Result {
   switch (Op) {
     case 'create':
     case 'update': {
-      const fault = Query === null ? 'Missing Query ID' : setQuery(txn, index, Query)
-      return fault === undefined ? { kind: 'done' } : { kind: 'failed', message: fault }
+      const error = Query === null ? 'Missing Query ID' : setQuery(txn, index, Query)
+      return error === undefined ? { kind: 'done' } : { kind: 'failed', message: error }
     }
     case 'delete': {
       const malformed = sessionIdError(Query?.ID ?? '')
@@ -39,7 +39,7 @@ export function applyPreparedQuery(txn: WriteTxn, index: Index, { Op, Query }: P
   }
 }
 
-/** @returns why it cannot be */
+/** @returns an error message, or undefined on success */
 function setQuery(txn: WriteTxn, index: Index, query: PreparedQuery): string | undefined {
   if (query.ID === '') return 'Missing Query ID'
   const malformed = sessionIdError(query.ID)
@@ -47,8 +47,8 @@ function setQuery(txn: WriteTxn, index: Index, query: PreparedQuery): string | u
   const existing = txn.get('prepared-queries', queryKey(query.ID))
   const isOther = (other: PreparedQuery | undefined) => other !== undefined && other.ID !== existing?.ID
   if (query.Name !== '') {
-    if (isOther(queryNamed(txn, query.Name))) return `name '${query.Name}' aliases an existing query name`
-  } else if (isTemplate(query) && isOther(templateNamed(txn, ''))) {
+    if (isOther(queryByName(txn, query.Name))) return `name '${query.Name}' aliases an existing query name`
+  } else if (isTemplate(query) && isOther(templateByName(txn, ''))) {
     return 'a query template with an empty name already exists'
   }
   if (UUID.test(query.Name) && txn.get('prepared-queries', queryKey(query.Name)) !== undefined) {
@@ -64,37 +64,37 @@ function setQuery(txn: WriteTxn, index: Index, query: PreparedQuery): string | u
     if (typeof compiled === 'string') return `failed compiling template: ${compiled}`
   }
   txn.put('prepared-queries', { ...query, CreateIndex: existing?.CreateIndex ?? index, ModifyIndex: index })
-  setCounter(txn, COUNTER, index)
+  setCounter(txn, INDEX_KEY, index)
   return undefined
 }
 
 function deleteQuery(txn: WriteTxn, index: Index, id: string): void {
   if (txn.get('prepared-queries', queryKey(id)) === undefined) return
   txn.delete('prepared-queries', queryKey(id))
-  setCounter(txn, COUNTER, index)
+  setCounter(txn, INDEX_KEY, index)
 }
 
-/** Queries end with the session that they are bound to. */
+/** Deletes the queries bound to a session. */
 export function deleteQueriesOf(txn: WriteTxn, index: Index, session: string): void {
   for (const query of [...txn.by('queries-by-session', sessionPrefix(session))]) deleteQuery(txn, index, query.ID)
 }
 
-function queryNamed(txn: ReadTxn, name: string): PreparedQuery | undefined {
+function queryByName(txn: ReadTxn, name: string): PreparedQuery | undefined {
   for (const query of txn.by('queries-by-name', queryNamePrefix(name))) return query
   return undefined
 }
 
-function templateNamed(txn: ReadTxn, name: string): PreparedQuery | undefined {
+function templateByName(txn: ReadTxn, name: string): PreparedQuery | undefined {
   for (const query of txn.by('queries-by-template', queryNamePrefix(name))) return query
   return undefined
 }
 
-/** The template with the longest name that this one begins with. */
+/** Returns the template whose name is the longest prefix of `name`. */
 function templateFor(txn: ReadTxn, name: string): PreparedQuery | undefined {
   const folded = fold(name)
   let best: PreparedQuery | undefined
   let length = -1
-  // In the order of their names, so that of two that fit the longer comes later.
+  // Templates are sorted by name, so a longer matching prefix comes after a shorter one.
   for (const query of txn.by('queries-by-template', '')) {
     const prefix = fold(query.Name)
     if (prefix > folded) break
@@ -105,9 +105,9 @@ function templateFor(txn: ReadTxn, name: string): PreparedQuery | undefined {
   return best
 }
 
-/** @throws ConsulError when the id is no UUID, as Consul answers it */
+/** @throws ConsulError with Consul's message if the ID is not a UUID */
 export function queryGet(txn: ReadTxn, id: string): Found<IndexedPreparedQueries> {
-  const index = txn.counter(COUNTER)
+  const index = txn.counter(INDEX_KEY)
   const malformed = sessionIdError(id)
   if (malformed !== undefined) throw new ConsulError('refused', `failed prepared query lookup: ${malformed}`)
   const query = txn.get('prepared-queries', queryKey(id))
@@ -116,12 +116,12 @@ export function queryGet(txn: ReadTxn, id: string): Found<IndexedPreparedQueries
 
 export function queryList(txn: ReadTxn): Found<IndexedPreparedQueries> {
   const queries = [...txn.prefix('prepared-queries', '')]
-  return { Index: txn.counter(COUNTER), Queries: queries.length === 0 ? null : queries }
+  return { Index: txn.counter(INDEX_KEY), Queries: queries.length === 0 ? null : queries }
 }
 
 /**
- * The query that answers for an id or a name, rendered when it is a template.
- * @param source the agent that was asked
+ * Resolves an ID or name to a query, rendering it if it is a template.
+ * @param source the agent that received the request
  * @throws ConsulError
  */
 export function resolveQuery(txn: ReadTxn, idOrName: string, source: QuerySource): PreparedQuery | undefined {
@@ -133,7 +133,7 @@ export function resolveQuery(txn: ReadTxn, idOrName: string, source: QuerySource
       throw new ConsulError('refused', 'prepared query templates can only be resolved up by name, not by ID')
     }
   }
-  const found = queryNamed(txn, idOrName) ?? templateFor(txn, idOrName)
+  const found = queryByName(txn, idOrName) ?? templateFor(txn, idOrName)
   if (found === undefined || !isTemplate(found)) return found
   const rendered = renderTemplate(found, idOrName, source)
   if (typeof rendered === 'string') throw new ConsulError('refused', rendered)

@@ -1,19 +1,19 @@
-/** What templates mean, as the real Consul 1.8.7 has it: the expectations were taken from its answers. */
+/** Tests template evaluation. The expected values were recorded from Consul 1.8.7. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { PreparedQuery } from '../../../model/prepared-query.ts'
 import { sampleQuery } from '../testing/samples.ts'
 import { compileTemplate, renderTemplate } from './query-template.ts'
 
-/** In these tables `@{` stands for a dollar sign and a brace. */
-const spelled = (text: string) => text.replaceAll('@{', '\x24{')
+/** In these tables `@{` stands for a dollar sign followed by a brace. */
+const withDollar = (text: string) => text.replaceAll('@{', '\x24{')
 
-function template(service: string, Regexp = '', more: Partial<PreparedQuery['Service']> = {}): PreparedQuery {
+function template(service: string, Regexp = '', overrides: Partial<PreparedQuery['Service']> = {}): PreparedQuery {
   const base = sampleQuery('', 'tpl')
   return {
     ...base,
     Template: { Type: 'name_prefix_match', Regexp, RemoveEmptyTags: false },
-    Service: { ...base.Service, Service: spelled(service), ...more },
+    Service: { ...base.Service, Service: withDollar(service), ...overrides },
   }
 }
 
@@ -31,14 +31,14 @@ suite('templates', () => {
     ['@{name.prefix}-@{name.suffix}', 'tpl-abc'],
     ['@{agent.segment}x', 'segx'],
     ['é@{name.suffix}é', 'éabcé'],
-    ['$@{a}', spelled('@{a}')],
+    ['$@{a}', withDollar('@{a}')],
     ['$', ''],
     ['$$', '$'],
     ['$x $', '$x $'],
     ['a$$b', 'a$b'],
     ['$$@{name.full}', '$tplabc'],
-    ['$@{name.full} @{name.full}', spelled('@{name.full} tplabc')],
-    ['$$$@{name.full}', spelled('$@{name.full}')],
+    ['$@{name.full} @{name.full}', withDollar('@{name.full} tplabc')],
+    ['$$$@{name.full}', withDollar('$@{name.full}')],
     ['@{name.full}}', 'tplabc}'],
     ['a"b\\n', 'a"b\\n'],
     ['@{"$"}', '$'],
@@ -68,13 +68,13 @@ suite('templates', () => {
     ['@{7.0/2}', '3.5'],
     ['@{100000000.0*10000000000000000}', '1e+24'],
   ] as const) {
-    test(`${text} reads ${JSON.stringify(expected)}`, () => {
+    test(`${text} renders as ${JSON.stringify(expected)}`, () => {
       const found = rendered(template(text))
       assert.equal(typeof found === 'string' ? found : found.Service, expected)
     })
   }
 
-  for (const [text, fault] of [
+  for (const [text, error] of [
     ['@{', "Bad format '@{' in Service.Service: parse error: syntax error"],
     ['@{}', "Bad format '@{}' in Service.Service: parse error: syntax error"],
     ['@{name.full', "Bad format '@{name.full' in Service.Service: parse error: syntax error"],
@@ -105,58 +105,58 @@ suite('templates', () => {
       "Bad evaluation for '@{1.5 % 2}' in Service.Service: At column 3, line 1: modulo cannot be used with floats",
     ],
   ] as const) {
-    test(`${text} is refused`, () => assert.equal(compileTemplate(template(text)), spelled(fault)))
+    test(`${text} is rejected`, () => assert.equal(compileTemplate(template(text)), withDollar(error)))
   }
 
-  test('what would end the real process is refused', () => {
+  test('rejects division by zero, which would crash Consul', () => {
     for (const text of ['@{1/0}', '@{1%0}', '@{1/(2-2)}']) assert.match(String(compileTemplate(template(text))), /zero/)
   })
 
-  test('match gives the groups of the expression, and nothing beyond', () => {
+  test('match returns capture groups, and an empty string when out of range', () => {
     const groups = template('@{match(0)}|@{match(1)}|@{match(2)}|@{match(9)}|@{match(-1)}|@{match(1.5)}', '^t(.)(x)?')
     assert.equal((rendered(groups) as { Service: string }).Service, 'tp|p||||p')
     assert.equal((rendered(groups, 'nothing') as { Service: string }).Service, '|||||')
-    // A group in a loop keeps what it held last, unlike in JavaScript.
+    // Unlike in JavaScript, a repeated group keeps its last capture.
     assert.equal((rendered(template('@{match(1)}', '(?:(a)|b)*c')) as { Service: string }).Service, 'a')
   })
 
-  test('all texts of the service are filled in, keys of maps are not', () => {
-    const more = {
-      Near: spelled('@{name.suffix}'),
-      Tags: [spelled('@{match(1)}'), '', 'kept'],
-      NodeMeta: { [spelled('@{a}')]: spelled('@{name.full}') },
+  test('interpolates all strings of the service except map keys', () => {
+    const overrides = {
+      Near: withDollar('@{name.suffix}'),
+      Tags: [withDollar('@{match(1)}'), '', 'kept'],
+      NodeMeta: { [withDollar('@{a}')]: withDollar('@{name.full}') },
       ServiceMeta: { m: 'plain' },
-      IgnoreCheckIDs: [spelled('c-@{name.full}')],
-      Failover: { NearestN: 2, Datacenters: [spelled('dc-@{name.suffix}')] },
+      IgnoreCheckIDs: [withDollar('c-@{name.full}')],
+      Failover: { NearestN: 2, Datacenters: [withDollar('dc-@{name.suffix}')] },
     }
-    const query = template('s', '(z)?', more)
+    const query = template('s', '(z)?', overrides)
     assert.deepEqual(rendered(query), {
       ...query.Service,
       Near: 'abc',
       Tags: ['', '', 'kept'],
-      NodeMeta: { [spelled('@{a}')]: 'tplabc' },
+      NodeMeta: { [withDollar('@{a}')]: 'tplabc' },
       IgnoreCheckIDs: ['c-tplabc'],
       Failover: { NearestN: 2, Datacenters: ['dc-abc'] },
     })
     const trimmed = { ...query, Template: { ...query.Template, RemoveEmptyTags: true } }
     assert.deepEqual((rendered(trimmed) as { Tags: string[] }).Tags, ['kept'])
     assert.match(
-      String(compileTemplate(template('x', '', { Failover: { NearestN: 0, Datacenters: [spelled('@{a}')] } }))),
+      String(compileTemplate(template('x', '', { Failover: { NearestN: 0, Datacenters: [withDollar('@{a}')] } }))),
       /in Service\.Failover\.Datacenters\[0\]: 1:3: unknown variable/,
     )
     assert.match(
-      String(compileTemplate(template('x', '', { NodeMeta: { k: spelled('@{') } }))),
+      String(compileTemplate(template('x', '', { NodeMeta: { k: withDollar('@{') } }))),
       /in Service\.NodeMeta\[k\]/,
     )
   })
 
-  test('unknown types and broken expressions are refused', () => {
+  test('rejects unknown template types and invalid regular expressions', () => {
     const other = { ...template('x'), Template: { Type: 'other', Regexp: '', RemoveEmptyTags: false } }
     assert.equal(compileTemplate(other), "Bad Template.Type 'other'")
     assert.equal(compileTemplate(template('x', '(')), 'Bad Regexp: error parsing regexp: missing closing ): `(`')
   })
 
-  test('nesting without end is refused, not followed', () => {
+  test('rejects excessive nesting', () => {
     for (const deep of ['('.repeat(5000), '-'.repeat(5000), '"@{'.repeat(5000)]) {
       assert.match(String(compileTemplate(template(`@{${deep}`))), /nested too deeply/)
     }

@@ -1,7 +1,7 @@
 /**
- * Templates of prepared queries: every text of the service part may hold `${…}`, filled in from the name that was asked
- * for. Judged when a query is stored, so all servers of a cluster must judge alike.
- * Source: Consul's agent/consul/prepared_query.
+ * Prepared query templates. Every string in the `Service` section may contain `${…}` expressions, which are evaluated
+ * against the requested name. A template is validated when it is stored, so all servers of a cluster must agree on the
+ * result. Source: Consul's agent/consul/prepared_query.
  */
 import { compileGoRegexp, type GoRegexp, GoRegexpError } from '../../../base/go-regexp.ts'
 import { type PreparedQuery, type ServiceQuery, TEMPLATE_TYPE } from '../../../model/prepared-query.ts'
@@ -14,20 +14,23 @@ export function isTemplate(query: PreparedQuery): boolean {
 
 interface Compiled {
   query: PreparedQuery
-  /** By the path of the text, as faults name it. */
+  /** Parsed expressions by field path, as it appears in error messages. */
   expressions: Map<string, Expression>
   regexp: GoRegexp | undefined
 }
 
-/** What a template row compiles to, for as long as the row lives. */
-const compiledBefore = new WeakMap<PreparedQuery, Compiled>()
+/** Compiled templates, cached for the lifetime of the row. */
+const compiledCache = new WeakMap<PreparedQuery, Compiled>()
 
-/** @returns the compiled form, or why there is none; a first rendering with the bare name is part of the trial */
+/**
+ * Compiles a template and validates it by rendering it with its own name.
+ * @returns the compiled template, or an error message
+ */
 export function compileTemplate(query: PreparedQuery): Compiled | string {
   if (query.Template.Type !== TEMPLATE_TYPE) return `Bad Template.Type '${query.Template.Type}'`
   const expressions = new Map<string, Expression>()
   try {
-    eachText(query.Service, (path, text) => {
+    mapStrings(query.Service, (path, text) => {
       try {
         expressions.set(path, parseHil(text))
       } catch (error) {
@@ -48,14 +51,14 @@ export function compileTemplate(query: PreparedQuery): Compiled | string {
   }
 }
 
-/** @returns the query for this name, or why there is none */
+/** @returns the query rendered for `name`, or an error message */
 export function renderTemplate(query: PreparedQuery, name: string, source: QuerySource): PreparedQuery | string {
-  let compiled = compiledBefore.get(query)
+  let compiled = compiledCache.get(query)
   if (compiled === undefined) {
     const fresh = compileTemplate(query)
     if (typeof fresh === 'string') return fresh
     compiled = fresh
-    compiledBefore.set(query, compiled)
+    compiledCache.set(query, compiled)
   }
   return render(compiled, name, source)
 }
@@ -72,7 +75,7 @@ function render({ query, expressions, regexp }: Compiled, name: string, source: 
     match: (index: number) => groups[index] ?? '',
   }
   try {
-    const service = eachText(query.Service, (path, text) => {
+    const service = mapStrings(query.Service, (path, text) => {
       try {
         return evaluateHil(expressions.get(path)!, scope)
       } catch (error) {
@@ -88,17 +91,20 @@ function render({ query, expressions, regexp }: Compiled, name: string, source: 
   }
 }
 
-/** A copy with every text replaced; keys of maps stay as they are. In the order of Consul's struct. */
-function eachText(service: ServiceQuery, change: (path: string, text: string) => string): ServiceQuery {
-  const list = (path: string, texts: string[] | null) => texts?.map((text, i) => change(`${path}[${i}]`, text)) ?? null
+/**
+ * Returns a copy with every string mapped, except the keys of maps. Fields are visited in the order of Consul's struct.
+ */
+function mapStrings(service: ServiceQuery, transform: (path: string, text: string) => string): ServiceQuery {
+  const list = (path: string, texts: string[] | null) =>
+    texts?.map((text, i) => transform(`${path}[${i}]`, text)) ?? null
   const map = (path: string, texts: Record<string, string> | null) =>
-    texts && Object.fromEntries(Object.entries(texts).map(([key, text]) => [key, change(`${path}[${key}]`, text)]))
+    texts && Object.fromEntries(Object.entries(texts).map(([key, text]) => [key, transform(`${path}[${key}]`, text)]))
   return {
     ...service,
-    Service: change('.Service', service.Service),
+    Service: transform('.Service', service.Service),
     Failover: { ...service.Failover, Datacenters: list('.Failover.Datacenters', service.Failover.Datacenters) },
     IgnoreCheckIDs: list('.IgnoreCheckIDs', service.IgnoreCheckIDs),
-    Near: change('.Near', service.Near),
+    Near: transform('.Near', service.Near),
     Tags: list('.Tags', service.Tags),
     NodeMeta: map('.NodeMeta', service.NodeMeta),
     ServiceMeta: map('.ServiceMeta', service.ServiceMeta),

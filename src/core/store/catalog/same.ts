@@ -1,9 +1,9 @@
 /**
- * When two catalog rows say the same thing, so that registering the same again writes nothing.
+ * Equality of catalog rows, which makes repeated registrations no-ops.
  *
- * Equality is Go's `reflect.DeepEqual`, as all servers of a cluster must agree on it: lists compare in order, and null
- * differs from empty. Names of nodes are read without regard to case. Indexes never count, nor does how a check is
- * run, but for its definition. Source: Consul's agent/structs, `IsSame` of Node, NodeService and HealthCheck.
+ * All servers of a cluster must agree, so this follows Go's `reflect.DeepEqual`: lists compare in order, and null
+ * differs from empty. Node names are case-insensitive. Raft indexes are ignored, as are a check's type and timing
+ * outside its `Definition`. Source: Consul's agent/structs, `IsSame` of Node, NodeService and HealthCheck.
  */
 import { deepEqual } from '../../../base/deep-equal.ts'
 import type { Node, NodeService, RegisterRequest, Weights } from '../../../model/catalog.ts'
@@ -12,7 +12,7 @@ import { nodeKey } from '../engine/tables.ts'
 
 export { deepEqual }
 
-/** Where it runs does not count: a node that says nothing new but that keeps its row. */
+/** Ignores `Locality`: a node that differs only in it keeps its row. */
 export function sameNode(a: Node, b: Node): boolean {
   return (
     a.ID === b.ID &&
@@ -26,7 +26,7 @@ export function sameNode(a: Node, b: Node): boolean {
   )
 }
 
-/** Whether the request would change this node: never when it asks to leave the node alone. */
+/** Whether the request would change the node. `SkipNodeUpdate` leaves an existing node unchanged. */
 export function changesNode(request: RegisterRequest, node: Node | undefined): boolean {
   if (node === undefined) return true
   if (request.SkipNodeUpdate) return false
@@ -34,7 +34,7 @@ export function changesNode(request: RegisterRequest, node: Node | undefined): b
   return !sameNode(wanted, node) || !deepEqual(wanted.Locality, node.Locality)
 }
 
-/** The row that a registration asks for, with the indexes of `before`, or none yet. */
+/** Builds the node row for a registration, with the Raft indexes of `before`, or zero. */
 export function nodeOf(request: RegisterRequest, before: Node | undefined): Node {
   return {
     ID: request.ID ?? '',
@@ -52,8 +52,8 @@ export function nodeOf(request: RegisterRequest, before: Node | undefined): Node
 }
 
 /**
- * Whether putting `wanted` would leave the row as it is. Where it runs and its socket do not count, which is an accident of
- * Consul's that all servers must share. Missing weights are the default.
+ * Whether storing `wanted` would leave the row unchanged. Like Consul, ignores `Locality` and `SocketPath`; all servers
+ * must share this quirk. Missing weights count as the default.
  */
 export function sameService(before: NodeService, wanted: NodeService): boolean {
   return (
@@ -73,21 +73,24 @@ export function sameService(before: NodeService, wanted: NodeService): boolean {
   )
 }
 
-/** Whether the row is just what a registration asks for: then not even what follows from it is looked at. */
-export function isAsAsked(before: NodeService, asked: NodeService): boolean {
+/**
+ * Whether the row equals the registration exactly, in which case gateway mappings and virtual IPs are not updated
+ * either.
+ */
+export function isAsAsked(before: NodeService, requested: NodeService): boolean {
   return (
-    sameService(before, asked) &&
-    asked.Weights !== null &&
-    deepEqual(before.Weights, asked.Weights) &&
-    before.SocketPath === asked.SocketPath &&
-    deepEqual(before.Locality, asked.Locality)
+    sameService(before, requested) &&
+    requested.Weights !== null &&
+    deepEqual(before.Weights, requested.Weights) &&
+    before.SocketPath === requested.SocketPath &&
+    deepEqual(before.Locality, requested.Locality)
   )
 }
 
 /** DNS carries weights as 16 bits (RFC 2782). */
 const WEIGHT_MAX = 65535
 
-/** Weights as the catalog keeps them: 1 and 1 in place of none, or of any that DNS could not carry. */
+/** Returns the weights to store: 1 and 1 if they are missing or out of range for DNS. */
 export function storedWeights(weights: Weights | null): Weights {
   if (weights === null || weights.Passing < 1 || weights.Warning < 0) return { Passing: 1, Warning: 1 }
   return weights.Passing > WEIGHT_MAX || weights.Warning > WEIGHT_MAX ? { Passing: 1, Warning: 1 } : weights

@@ -1,6 +1,6 @@
 /**
- * The counters that move with a service: `service.<name>`, `service_kind.<kind>` and `node.<name>`, and which of the counters answers
- * a read (docs/internals/fsm-and-snapshots.md). Source: Consul's agent/consul/state/catalog.go.
+ * The per-service entries of the index table (`service.<name>`, `service_kind.<kind>` and `node.<name>`), and which of
+ * them a read returns (docs/internals/fsm-and-snapshots.md). Source: Consul's agent/consul/state/catalog.go.
  */
 
 import type { Index } from '../../../base/units.ts'
@@ -9,7 +9,7 @@ import { raiseCounter } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 
 export const LAST_EXTINCTION = 'service_last_extinction'
-/** When a node went last: the index of those that are not there. */
+/** Holds the index of the last node deletion, which reads of missing nodes return. */
 export const LAST_NODE_EXTINCTION = 'node_last_extinction'
 
 export function serviceCounter(name: string): string {
@@ -24,25 +24,25 @@ export function nodeCounter(name: string): string {
   return `node.${name}`
 }
 
-/** A node or a service on it changed: lists of nodes move with their services, as they do in Consul. */
+/** Records a change of a node or of one of its services. As in Consul, both raise the index of node lists. */
 export function raiseNodeCounters(txn: WriteTxn, index: Index, name: string): void {
   raiseCounter(txn, 'nodes', index)
   raiseCounter(txn, nodeCounter(name), index)
 }
 
-/** An instance of this service, its node or its checks changed. */
+/** Records a change of a service instance, its node or its checks. */
 export function raiseServiceCounters(txn: WriteTxn, index: Index, service: NodeService): void {
   raiseCounter(txn, serviceCounter(service.Service), index)
   raiseCounter(txn, kindCounter(service.Kind), index)
 }
 
 /**
- * The index of a read of one service.
+ * Returns the index for a read of one service.
  * @param exists whether an instance was found
- * @param withChecks whether the answer shows checks
+ * @param withChecks whether the response includes checks
  */
 export function serviceIndex(txn: ReadTxn, name: string, exists: boolean, withChecks: boolean): Index {
-  // Read first in any case: it is what wakes a reader who waits for a first instance.
+  // Always read this first, so that it is in the watch set of a query that waits for the first instance.
   const own = txn.counter(serviceCounter(name))
   if (!exists) {
     const extinction = txn.counter(LAST_EXTINCTION)

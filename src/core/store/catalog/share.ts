@@ -1,17 +1,17 @@
 /**
- * One copy of what many catalog rows say alike. A decoder makes each row's plain parts anew (no proxy, no definition of
- * a check, the node's name once more), which is two thirds of a hundred thousand instances' memory, and of the work of
- * the collector. The engine in memory keeps rows made of shared parts instead: equal, not the same.
+ * Interns values that many catalog rows have in common. The decoder allocates default sub-objects (empty proxy, empty
+ * check definition) and repeated names for each row. At 100,000 instances these are two thirds of the memory and of the
+ * garbage collector's work, so the engine stores equal rows built from shared values.
  */
 import { type ConnectProxyConfig, NO_CONNECT, NO_PROXY, type ServiceRow, type Weights } from '../../../model/catalog.ts'
 import { type HealthCheck, NO_DEFINITION } from '../../../model/health.ts'
 
-const EVEN_WEIGHTS: Weights = { Passing: 1, Warning: 1 }
+const DEFAULT_WEIGHTS: Weights = { Passing: 1, Warning: 1 }
 
-/** Names known by heart; forgotten all at once when there are too many. */
+/** Maximum number of interned names. The table is cleared when it is full. */
 const NAMES_MAX = 20_000
 
-/** Makes rows of shared parts. */
+/** Rebuilds rows from interned values. */
 export class Sharing {
   private readonly names = new Map<string, string>()
 
@@ -23,9 +23,9 @@ export class Sharing {
         ...service,
         Service: this.name(service.Service),
         Address: this.name(service.Address),
-        Weights: same(service.Weights, EVEN_WEIGHTS) ? EVEN_WEIGHTS : service.Weights,
-        Proxy: isPlain(service.Proxy) ? NO_PROXY : service.Proxy,
-        Connect: same(service.Connect, NO_CONNECT) ? NO_CONNECT : service.Connect,
+        Weights: shallowEqual(service.Weights, DEFAULT_WEIGHTS) ? DEFAULT_WEIGHTS : service.Weights,
+        Proxy: isEmptyProxy(service.Proxy) ? NO_PROXY : service.Proxy,
+        Connect: shallowEqual(service.Connect, NO_CONNECT) ? NO_CONNECT : service.Connect,
       },
     }
   }
@@ -37,7 +37,7 @@ export class Sharing {
       Name: this.name(row.Name),
       Status: this.name(row.Status),
       ServiceName: this.name(row.ServiceName),
-      Definition: same(row.Definition, NO_DEFINITION) ? NO_DEFINITION : row.Definition,
+      Definition: shallowEqual(row.Definition, NO_DEFINITION) ? NO_DEFINITION : row.Definition,
     }
   }
 
@@ -50,16 +50,16 @@ export class Sharing {
   }
 }
 
-function isPlain(proxy: ConnectProxyConfig): boolean {
+function isEmptyProxy(proxy: ConnectProxyConfig): boolean {
   return (
-    same(proxy.MeshGateway, NO_PROXY.MeshGateway) &&
-    same(proxy.Expose, NO_PROXY.Expose) &&
-    same({ ...proxy, MeshGateway: NO_PROXY.MeshGateway, Expose: NO_PROXY.Expose }, NO_PROXY)
+    shallowEqual(proxy.MeshGateway, NO_PROXY.MeshGateway) &&
+    shallowEqual(proxy.Expose, NO_PROXY.Expose) &&
+    shallowEqual({ ...proxy, MeshGateway: NO_PROXY.MeshGateway, Expose: NO_PROXY.Expose }, NO_PROXY)
   )
 }
 
-/** True when both have the same fields with the same plain values. */
-function same<T extends object>(a: T | null, b: T): boolean {
+/** Shallow equality. */
+function shallowEqual<T extends object>(a: T | null, b: T): boolean {
   if (a === null || Object.keys(a).length !== Object.keys(b).length) return false
   for (const name in b) if (!Object.is(a[name], b[name])) return false
   return true

@@ -1,4 +1,7 @@
-/** How much there is in the catalog. Source: Consul's agent/consul/state/usage.go, whose counts it keeps with each write. */
+/**
+ * Computes catalog usage counts. Source: Consul's agent/consul/state/usage.go, which maintains them on each write
+ * instead.
+ */
 import type { ServiceUsage } from '../../../model/operator.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
@@ -6,7 +9,7 @@ import { SliceCounter, type Slices } from '../engine/slices.ts'
 /** The service that Consul's servers register themselves under. */
 const CONSUL = 'consul'
 const NATIVE = 'connect-native'
-/** Instances that are told of by kind. */
+/** The kinds of instance that are counted separately. */
 export const INSTANCE_KINDS = [
   'connect-proxy',
   'ingress-gateway',
@@ -16,7 +19,7 @@ export const INSTANCE_KINDS = [
   NATIVE,
 ]
 
-/** @returns the counts, and the index at which services changed last */
+/** @returns the counts, and the index of the last service change */
 export function* serviceUsage(txn: ReadTxn): Slices<{ index: number; usage: ServiceUsage }> {
   const index = txn.counter('services')
   const slice = new SliceCounter()

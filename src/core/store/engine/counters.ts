@@ -1,7 +1,6 @@
 /**
- * The counters of Consul's index table, which say when a table or a service changed last: rows like all others, written
- * by these rules whatever keeps the rows. They are read by `ReadTxn.counter`, since a read is watched by the counters that
- * it names.
+ * Writes Consul's index table, which records when each table or service last changed. Its entries are ordinary rows.
+ * Read them with `ReadTxn.tableIndex`, which adds them to the watch set.
  */
 import type { Index } from '../../../base/units.ts'
 import type { WriteTxn } from './rows.ts'
@@ -11,7 +10,7 @@ export function setCounter(txn: WriteTxn, name: string, value: Index): void {
   txn.put('index', { Key: name, Value: value })
 }
 
-/** Sets the counter unless it is already as high. */
+/** Sets the table index unless it is already at least `value`. */
 export function raiseCounter(txn: WriteTxn, name: string, value: Index): void {
   if (txn.counter(name) < value) setCounter(txn, name, value)
 }

@@ -1,6 +1,6 @@
 /**
- * Many KV entries deleted at once, against the simple way of one by one: two engines are told the same, one of which cuts
- * every range however small, and nobody may see a difference: not in reads, in snapshots, in indexes, in who is woken.
+ * Compares bulk deletion of KV ranges with deletion one by one. Two engines get the same operations, and one deletes
+ * every range in bulk. Reads, snapshots, indexes and fired watches must be identical.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
@@ -24,7 +24,7 @@ const op = fc.oneof(
   { weight: 2, arbitrary: fc.record({ kind: fc.constant('under' as const), key }) },
 )
 type Op = typeof op extends fc.Arbitrary<infer T> ? T : never
-const act = fc.oneof(
+const action = fc.oneof(
   {
     weight: 8,
     arbitrary: fc.record({
@@ -48,7 +48,7 @@ function all(txn: ReadTxn): unknown {
   }
 }
 
-/** The text of a sample's key as a key of rows. */
+/** Converts a key to its row key. */
 function bytesOf(text: string): string {
   return Buffer.from(text).toString('latin1')
 }
@@ -73,18 +73,18 @@ function entryOf(session: number, size: number, index: number): Partial<DirEntry
   return { Session: SESSIONS[session]!, Value: new Uint8Array(size).fill(index), ModifyIndex: index }
 }
 
-suite('many entries deleted at once', () => {
-  test('read as if they had gone one by one', () => {
+suite('bulk deletion of KV ranges', () => {
+  test('is indistinguishable from deleting one by one', () => {
     let ranges = 0
     fc.assert(
-      fc.property(fc.array(act, { minLength: 30, maxLength: 60, size: 'max' }), (acts) => {
-        const [cutting, plain]: [Rows, Rows] = [memoryRows({ entriesMin: 1, tidyEntries: 1 }), memoryRows(ONE_BY_ONE)]
+      fc.property(fc.array(action, { minLength: 30, maxLength: 60, size: 'max' }), (actions) => {
+        const [bulk, plain]: [Rows, Rows] = [memoryRows({ entriesMin: 1, tidyEntries: 1 }), memoryRows(ONE_BY_ONE)]
         const snapshots: [RowsSnapshot, RowsSnapshot][] = []
-        for (const [index, each] of acts.entries()) {
-          if (each.kind === 'snapshot') snapshots.push([cutting.snapshot(), plain.snapshot()])
+        for (const [index, each] of actions.entries()) {
+          if (each.kind === 'snapshot') snapshots.push([bulk.snapshot(), plain.snapshot()])
           else if (each.kind === 'release') for (const one of snapshots.shift() ?? []) one.release()
           else {
-            for (const rows of [cutting, plain]) {
+            for (const rows of [bulk, plain]) {
               const changes: Change[] = []
               try {
                 rows.write((txn) => {
@@ -97,21 +97,21 @@ suite('many entries deleted at once', () => {
               ranges += changes.filter(({ range }) => range !== undefined).length
             }
           }
-          assert.deepEqual(cutting.read(all), plain.read(all))
+          assert.deepEqual(bulk.read(all), plain.read(all))
           for (const [a, b] of snapshots) assert.deepEqual(all(a), all(b))
         }
       }),
       { numRuns: 150, seed: 11 },
     )
-    assert(ranges > 1000, `only ${ranges} ranges went at once`)
+    assert(ranges > 1000, `only ${ranges} ranges were deleted in bulk`)
   })
 
-  test('what they leave is cleared away by later writes, and its room is used again', () => {
+  test('later writes reclaim the deleted entries and reuse their space', () => {
     const rows = memoryRows({ entriesMin: 100, tidyEntries: 2 })
     const fill = (round: number) => {
       for (let n = 0; n < 3000; n++) rows.write((txn) => txn.put('kvs', sampleEntry(`a/${n}`, entryOf(0, 50, round))))
     }
-    // Each round is cleared away while the next one is put: were it not, the hash would find the dead.
+    // Each round is reclaimed while the next is written. Otherwise the hash table would return deleted entries.
     for (let round = 1; round <= 5; round++) {
       fill(round)
       const changes: Change[] = []
@@ -128,16 +128,16 @@ suite('many entries deleted at once', () => {
     })
   })
 
-  test('wakes those whom it concerns, and nobody else', () => {
-    const woken = (cutting: Cutting): string[] => {
-      const store = makeStore(memoryRows(cutting))
+  test('fires exactly the affected watches', () => {
+    const woken = (bulk: Cutting): string[] => {
+      const store = makeStore(memoryRows(bulk))
       let index = 0
       const set = (Key: string) =>
         store.apply(++index, { type: 'KVS', body: { Op: 'set', DirEnt: sampleEntry(Key), Datacenter: 'dc1' } as never })
       for (const name of ['a/1', 'a/2/x', 'a/3', 'b/1', 'a']) set(name)
-      const heard: string[] = []
+      const fired: string[] = []
       const watch = (name: string, read: (txn: ReadTxn) => unknown) =>
-        store.watch(store.trace(read).footprint, () => heard.push(name))
+        store.watch(store.trace(read).footprint, () => fired.push(name))
       for (const name of ['a/1', 'a/none', 'a/2', 'a', 'b/1']) watch(`key ${name}`, (txn) => txn.get('kvs', name))
       for (const name of ['', 'a', 'a/', 'a/2', 'a/2/', 'a/4', 'b', 'a/1/']) {
         watch(`under ${name}`, (txn) => [...txn.prefix('kvs', name)])
@@ -146,10 +146,10 @@ suite('many entries deleted at once', () => {
         type: 'KVS',
         body: { Op: 'delete-tree', DirEnt: sampleEntry('a/'), Datacenter: 'dc1' } as never,
       })
-      return heard.sort()
+      return fired.sort()
     }
-    const heard = woken({ entriesMin: 1, tidyEntries: 1 })
-    assert.deepEqual(heard, woken(ONE_BY_ONE))
-    assert.deepEqual(heard, ['key a/1', 'under ', 'under a', 'under a/', 'under a/2', 'under a/2/'])
+    const fired = woken({ entriesMin: 1, tidyEntries: 1 })
+    assert.deepEqual(fired, woken(ONE_BY_ONE))
+    assert.deepEqual(fired, ['key a/1', 'under ', 'under a', 'under a/', 'under a/2', 'under a/2/'])
   })
 })

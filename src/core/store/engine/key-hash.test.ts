@@ -3,15 +3,15 @@ import { suite, test } from 'node:test'
 import { seededRandom } from '../../../base/random.ts'
 import { hashKey, KeyHash } from './key-hash.ts'
 
-/** Records that are nothing but their keys; a place is a position in the list. */
+/** Uses bare keys as records; an address is an array position. */
 function newHash() {
   const keys: string[] = []
-  const hash = new KeyHash({ holds: (place, key) => keys[place] === key })
+  const hash = new KeyHash({ holds: (address, key) => keys[address] === key })
   return { keys, hash }
 }
 
 suite('key hash', () => {
-  test('does what a map does, also among keys of equal hash', () => {
+  test('behaves like a Map, including for colliding keys', () => {
     for (const hashOf of [hashKey, (key: string) => hashKey(key) & 0x7, () => -5, () => 0]) {
       const random = seededRandom(9)
       const { keys, hash } = newHash()
@@ -37,7 +37,7 @@ suite('key hash', () => {
     }
   })
 
-  test('grows through many keys', () => {
+  test('grows to hold many keys', () => {
     const { keys, hash } = newHash()
     for (let i = 0; i < 50_000; i++) {
       keys.push(`service/config/${i}`)
@@ -47,14 +47,14 @@ suite('key hash', () => {
     assert.equal(hash.get('service/config/50000', hashKey('service/config/50000')), -1)
   })
 
-  test('spreads keys that differ little', () => {
-    const parts = new Set<number>()
+  test('distributes similar keys evenly', () => {
+    const shards = new Set<number>()
     const low = new Set<number>()
     for (let i = 0; i < 1000; i++) {
-      parts.add(hashKey(`service/config/${i}`) >>> 26)
+      shards.add(hashKey(`service/config/${i}`) >>> 26)
       low.add(hashKey(`service/config/${i}`) & 0x3ff)
     }
-    assert.equal(parts.size, 64)
+    assert.equal(shards.size, 64)
     assert.ok(low.size > 580, `1000 keys fell into ${low.size} of 1024 slots, 638 are expected`)
   })
 })

@@ -1,19 +1,19 @@
 /**
- * Finds a record's place by its key: open addressing with linear probing over plain numbers, beside records that know
- * their own keys. Against the language's `Map` it takes a third of the memory, misses the processor's caches half as
- * often, and hides from the collector. It is kept in parts, so that growing one never takes long.
+ * A hash table from keys to record addresses, using open addressing with linear probing. It stores only numbers; the
+ * keys are in the records. Compared with `Map` it needs a third of the memory, has half the cache misses, and is
+ * invisible to the garbage collector. It is sharded so that no resize takes long.
  */
 
-/** Whoever keeps the records: is this the key of the record at `place`? */
+/** The record storage, which tells whether the record at `address` has the given key. */
 export interface Keyed {
-  holds(place: number, key: string): boolean
+  holds(address: number, key: string): boolean
 }
 
-const PARTS_LOG2 = 6
-const SLOTS_FIRST = 16
+const SHARDS_LOG2 = 6
+const INITIAL_SLOTS = 16
 const EMPTY = 0
 
-/** 32 bits of a key, well spread in all places: FNV-1a, then the last step of MurmurHash3. */
+/** 32-bit hash: FNV-1a followed by the MurmurHash3 finalizer. */
 export function hashKey(key: string): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x01000193)
@@ -22,37 +22,37 @@ export function hashKey(key: string): number {
   return hash ^ (hash >>> 16)
 }
 
-/** Slots of two numbers: the hash, and the place plus one; 0 is an empty slot. */
-class Part {
-  slots = new Int32Array(SLOTS_FIRST * 2)
+/** One shard. Each slot is two numbers: the hash, and the address plus one (0 marks an empty slot). */
+class Shard {
+  slots = new Int32Array(INITIAL_SLOTS * 2)
   count = 0
 
   find(key: string, hash: number, records: Keyed): number {
     const { slots } = this
     const mask = slots.length / 2 - 1
     for (let at = hash & mask; ; at = (at + 1) & mask) {
-      const place = slots[at * 2 + 1]!
-      if (place === EMPTY) return -1
-      if (slots[at * 2] === hash && records.holds(place - 1, key)) return at
+      const address = slots[at * 2 + 1]!
+      if (address === EMPTY) return -1
+      if (slots[at * 2] === hash && records.holds(address - 1, key)) return at
     }
   }
 
-  findPlace(hash: number, place: number): number {
+  findPlace(hash: number, address: number): number {
     const { slots } = this
     const mask = slots.length / 2 - 1
     let at = hash & mask
-    while (slots[at * 2 + 1] !== place + 1) at = (at + 1) & mask
+    while (slots[at * 2 + 1] !== address + 1) at = (at + 1) & mask
     return at
   }
 
-  add(hash: number, place: number): void {
-    // Probes stay short while at most three quarters of the slots are taken.
+  add(hash: number, address: number): void {
+    // Keep the load factor at or below 3/4, so that probes stay short.
     if ((this.count + 1) * 8 > this.slots.length * 3) this.grow()
-    this.put(hash, place + 1)
+    this.put(hash, address + 1)
     this.count += 1
   }
 
-  /** Moves the entries behind the gap up, where that is no further from their own slot: no mark need stay. */
+  /** Backward-shift deletion, which needs no tombstones. */
   remove(at: number): void {
     const { slots } = this
     const mask = slots.length / 2 - 1
@@ -68,13 +68,13 @@ class Part {
     this.count -= 1
   }
 
-  private put(hash: number, mark: number): void {
+  private put(hash: number, entry: number): void {
     const { slots } = this
     const mask = slots.length / 2 - 1
     let at = hash & mask
     while (slots[at * 2 + 1] !== EMPTY) at = (at + 1) & mask
     slots[at * 2] = hash
-    slots[at * 2 + 1] = mark
+    slots[at * 2 + 1] = entry
   }
 
   private grow(): void {
@@ -86,43 +86,43 @@ class Part {
 
 export class KeyHash {
   private readonly records: Keyed
-  private readonly parts: Part[] = Array.from({ length: 1 << PARTS_LOG2 }, () => new Part())
+  private readonly parts: Shard[] = Array.from({ length: 1 << SHARDS_LOG2 }, () => new Shard())
 
   constructor(records: Keyed) {
     this.records = records
   }
 
-  /** @returns the place, or -1 */
+  /** @returns the record's address, or -1 */
   get(key: string, hash: number): number {
-    const part = this.partOf(hash)
-    const at = part.find(key, hash, this.records)
-    return at < 0 ? -1 : part.slots[at * 2 + 1]! - 1
+    const shard = this.partOf(hash)
+    const at = shard.find(key, hash, this.records)
+    return at < 0 ? -1 : shard.slots[at * 2 + 1]! - 1
   }
 
-  /** The key is not there yet. */
-  add(hash: number, place: number): void {
-    this.partOf(hash).add(hash, place)
+  /** Adds a key that is not in the table. */
+  add(hash: number, address: number): void {
+    this.partOf(hash).add(hash, address)
   }
 
-  /** The key is there; from now on its record is at `place`. To be called while the old record can still be read. */
-  move(key: string, hash: number, place: number): void {
-    const part = this.partOf(hash)
-    part.slots[part.find(key, hash, this.records) * 2 + 1] = place + 1
+  /** Points an existing key at `address`. The old record must still be readable. */
+  move(key: string, hash: number, address: number): void {
+    const shard = this.partOf(hash)
+    shard.slots[shard.find(key, hash, this.records) * 2 + 1] = address + 1
   }
 
-  /** The key is there, and so is its record. */
+  /** Removes an existing key. Its record must still be readable. */
   remove(key: string, hash: number): void {
-    const part = this.partOf(hash)
-    part.remove(part.find(key, hash, this.records))
+    const shard = this.partOf(hash)
+    shard.remove(shard.find(key, hash, this.records))
   }
 
-  /** The same, where the record's place is known: its key is not compared. */
-  removePlace(hash: number, place: number): void {
-    const part = this.partOf(hash)
-    part.remove(part.findPlace(hash, place))
+  /** Removes an existing key by its record's address, without comparing keys. */
+  removePlace(hash: number, address: number): void {
+    const shard = this.partOf(hash)
+    shard.remove(shard.findPlace(hash, address))
   }
 
-  private partOf(hash: number): Part {
-    return this.parts[hash >>> (32 - PARTS_LOG2)]!
+  private partOf(hash: number): Shard {
+    return this.parts[hash >>> (32 - SHARDS_LOG2)]!
   }
 }

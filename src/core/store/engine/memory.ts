@@ -1,6 +1,7 @@
 /**
- * Rows in memory: a table is an ordered map of row objects, an index another; only the key/value store, which may hold
- * millions, keeps its entries as bytes. Writes go in place; a snapshot makes later writes copy what it shows. Nothing outlives the process: a server that must not forget replays its log and its last snapshot.
+ * The in-memory storage engine. Each table and secondary index is an ordered map of row objects, except the KV table,
+ * which may hold millions of entries and stores them as bytes. Writes happen in place, with copy-on-write while a
+ * snapshot is open. Nothing is persisted here: a server recovers from its last snapshot and the Raft log.
  */
 import { assert } from '../../../base/assert.ts'
 import { Sharing } from '../catalog/share.ts'
@@ -25,9 +26,9 @@ type RowMapViews = { [T in TableName]: RowMapView<Tables[T]> }
 type IndexMaps = { [I in IndexName]: RowMap<Tables[Indexes[I]]> }
 type IndexViews = { [I in IndexName]: RowMapView<Tables[Indexes[I]]> }
 
-function newTables(cutting: Cutting | undefined): RowMaps {
+function newTables(bulkDelete: Cutting | undefined): RowMaps {
   const plain = TABLE_NAMES.map((name) => [name, new ObjectRows()])
-  return { ...Object.fromEntries(plain), kvs: new PackedEntries(cutting) } as RowMaps
+  return { ...Object.fromEntries(plain), kvs: new PackedEntries(bulkDelete) } as RowMaps
 }
 
 function newIndexes(): IndexMaps {
@@ -69,7 +70,7 @@ class Writer extends Reader implements WriteTxn {
   private readonly maps: RowMaps
   private readonly indexMaps: IndexMaps
   private readonly sharing = new Sharing()
-  /** What was done since the write began; undefined when nobody will ask and nothing can be undone. */
+  /** Changes of the current write; undefined when they are not recorded and cannot be rolled back. */
   changes: Change[] | undefined = undefined
 
   constructor(maps: RowMaps, indexMaps: IndexMaps) {
@@ -107,33 +108,36 @@ class Writer extends Reader implements WriteTxn {
     }
     rows.deleteUnder(prefix, (key, before) => {
       for (const index of indexes) {
-        const then = index.key(before)
-        if (then !== undefined) this.indexMaps[index.name].delete(then)
+        const oldKey = index.key(before)
+        if (oldKey !== undefined) this.indexMaps[index.name].delete(oldKey)
       }
       changes?.push({ table, key, before, after: undefined })
     })
   }
 
-  /** Lets the indexes go of all rows under a prefix. They hold few of them. @returns what brings them back */
+  /**
+   * Removes the rows under a prefix from the secondary indexes, which hold few rows.
+   * @returns a function that restores them
+   */
   private cutIndexes(table: TableName, prefix: string): () => void {
     const { indexes, key: keyOf } = TABLES[table] as unknown as {
       indexes: { name: IndexName; key(row: unknown): string | undefined }[]
       key(row: unknown): string
     }
-    const gone: { index: RowMap<unknown>; key: string; row: unknown }[] = []
+    const removed: { index: RowMap<unknown>; key: string; row: unknown }[] = []
     for (const { name, key } of indexes) {
       const index = this.indexMaps[name] as unknown as RowMap<unknown>
       for (const row of index.under('')) {
-        if (keyOf(row).startsWith(prefix)) gone.push({ index, key: key(row)!, row })
+        if (keyOf(row).startsWith(prefix)) removed.push({ index, key: key(row)!, row })
       }
     }
-    for (const { index, key } of gone) index.delete(key)
+    for (const { index, key } of removed) index.delete(key)
     return () => {
-      for (const { index, key, row } of gone) index.set(key, row)
+      for (const { index, key, row } of removed) index.set(key, row)
     }
   }
 
-  /** Takes back all changes, the last one first. */
+  /** Rolls back all changes in reverse order. */
   undo(): void {
     const changes = this.changes ?? []
     for (let change = changes.pop(); change !== undefined; change = changes.pop()) {
@@ -149,10 +153,10 @@ class Writer extends Reader implements WriteTxn {
     const before = rows.set(key, row)
     for (const index of TABLES[table].indexes) {
       const map = this.indexMaps[index.name] as unknown as RowMap<Tables[T]>
-      const now = index.key(row)
-      const then = before === undefined ? undefined : index.key(before)
-      if (then !== undefined && then !== now) map.delete(then)
-      if (now !== undefined) map.set(now, rows.copies ? rows.get(key)! : row)
+      const newKey = index.key(row)
+      const oldKey = before === undefined ? undefined : index.key(before)
+      if (oldKey !== undefined && oldKey !== newKey) map.delete(oldKey)
+      if (newKey !== undefined) map.set(newKey, rows.copies ? rows.get(key)! : row)
     }
     return before
   }
@@ -169,8 +173,8 @@ class Writer extends Reader implements WriteTxn {
     const before = this.maps[table].delete(key)
     if (before === undefined) return undefined
     for (const index of TABLES[table].indexes) {
-      const then = index.key(before)
-      if (then !== undefined) this.indexMaps[index.name].delete(then)
+      const oldKey = index.key(before)
+      if (oldKey !== undefined) this.indexMaps[index.name].delete(oldKey)
     }
     return before
   }
@@ -195,12 +199,12 @@ class MemoryRows implements Rows {
   private indexes = newIndexes()
   private writer: Writer
   private writing = false
-  /** Used when the caller has no list of his own: a write must be undone when it throws. */
+  /** Records the changes for rollback when the caller passes no list. */
   private readonly scratch: Change[] = []
 
-  constructor(cutting: Cutting | undefined) {
-    this.cutting = cutting
-    this.tables = newTables(cutting)
+  constructor(bulkDelete: Cutting | undefined) {
+    this.cutting = bulkDelete
+    this.tables = newTables(bulkDelete)
     this.writer = new Writer(this.tables, this.indexes)
   }
 
@@ -209,8 +213,8 @@ class MemoryRows implements Rows {
   }
 
   write<T>(run: (txn: WriteTxn) => T, changes: Change[] = this.scratch): T {
-    assert(!this.writing, 'a write within a write')
-    assert(changes.length === 0, 'the list of changes starts empty')
+    assert(!this.writing, 'write transactions cannot be nested')
+    assert(changes.length === 0, 'the list of changes must start empty')
     const { writer } = this
     this.tables.kvs.tidy?.()
     this.writing = true
@@ -236,12 +240,12 @@ class MemoryRows implements Rows {
   }
 
   reclaim(): boolean {
-    assert(!this.writing, 'reclaiming within a write')
+    assert(!this.writing, 'cannot reclaim during a write')
     return this.tables.kvs.tidy?.() ?? false
   }
 
   snapshot(): RowsSnapshot {
-    assert(!this.writing, 'a snapshot within a write')
+    assert(!this.writing, 'cannot take a snapshot during a write')
     const parts: RowMapSnapshot<unknown>[] = []
     const freeze = (map: RowMap<unknown>) => {
       const part = map.snapshot()
@@ -264,7 +268,7 @@ class MemoryRows implements Rows {
     return {
       txn,
       commit: () => {
-        assert(!this.writing, 'a replacement within a write')
+        assert(!this.writing, 'cannot replace the rows during a write')
         this.tables = tables
         this.indexes = indexes
         this.writer = txn
@@ -277,7 +281,7 @@ class MemoryRows implements Rows {
   }
 }
 
-/** @param cutting how many KV entries go at once; for tests */
-export function memoryRows(cutting?: Cutting): Rows {
-  return new MemoryRows(cutting)
+/** @param bulkDelete overrides the limits of bulk KV deletion, for tests */
+export function memoryRows(bulkDelete?: Cutting): Rows {
+  return new MemoryRows(bulkDelete)
 }

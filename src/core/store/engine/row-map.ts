@@ -1,12 +1,12 @@
-/** What one table or index in memory must do, and the plain way to do it: an ordered map of row objects. */
+/** The interface of an in-memory table or index, and its default implementation: an ordered map of row objects. */
 import { type Cursor, OrderedMap, type OrderedSnapshot, type OrderedView } from '../../../base/ordered-map.ts'
 import type { RangeGone } from './rows.ts'
 
 export interface RowMapView<R> {
   get(key: string): R | undefined
-  /** Rows whose key starts with `prefix`, in key order. @param behind see `ReadTxn.prefix` */
-  under(prefix: string, behind?: string): Iterable<R>
-  /** For entries of the key/value store: see `ReadTxn`. */
+  /** Rows whose key starts with `prefix`, in key order. @param after see `ReadTxn.prefix` */
+  under(prefix: string, after?: string): Iterable<R>
+  /** KV table only: see `ReadTxn.highestUnder`. */
   highestUnder?(prefix: string, known: number): number | undefined
 }
 
@@ -15,38 +15,37 @@ export interface RowMapSnapshot<R> extends RowMapView<R> {
 }
 
 export interface RowMap<R> extends RowMapView<R> {
-  /** How many rows there are. */
   readonly size: number
-  /** True when rows are kept as copies: then what was put is not what is read. */
+  /** True if rows are stored as copies, so a read returns a different object than was written. */
   readonly copies: boolean
-  /** @returns the row before, if there was one */
+  /** @returns the previous row, if any */
   set(key: string, row: R): R | undefined
   delete(key: string): R | undefined
-  /** Deletes all rows whose key starts with `prefix`, and tells each. */
-  deleteUnder(prefix: string, gone: (key: string, row: R) => void): void
+  /** Deletes all rows whose key starts with `prefix`, calling `onDelete` for each. */
+  deleteUnder(prefix: string, onDelete: (key: string, row: R) => void): void
   /**
-   * The same at once, if the rows are many; undefined if they are not, or cannot go at once. What they leave is cleared
-   * away later, by `tidy`.
+   * Detaches all rows under `prefix` in one step; `reclaim` frees them later. Returns undefined if there are few rows
+   * or they cannot be deleted in bulk.
    */
   cut?(prefix: string): RangeGone | undefined
-  /** Clears away a little of what `cut` left. @returns whether more remains */
+  /** Frees some of the rows that `deleteRange` detached. @returns whether more remain */
   tidy?(): boolean
   /** Off-heap memory of deleted rows that new rows will reuse. */
   readonly freeBytes?: number
   snapshot(): RowMapSnapshot<R>
 }
 
-/** Iterates a cursor's values. One iterator object serves one loop. */
+/** Iterates over a cursor's values. Each loop gets its own iterator. */
 class Values<R> implements Iterable<R>, Iterator<R> {
   private readonly view: OrderedView<R>
   private readonly prefix: string
   private readonly behind: string | undefined
   private cursor: Cursor<R> | undefined = undefined
 
-  constructor(view: OrderedView<R>, prefix: string, behind: string | undefined) {
+  constructor(view: OrderedView<R>, prefix: string, after: string | undefined) {
     this.view = view
     this.prefix = prefix
-    this.behind = behind
+    this.behind = after
   }
 
   [Symbol.iterator](): Iterator<R> {
@@ -71,8 +70,8 @@ export class ObjectRows<R> implements RowMap<R> {
     return this.map.get(key)
   }
 
-  under(prefix: string, behind?: string): Iterable<R> {
-    return new Values(this.map, prefix, behind)
+  under(prefix: string, after?: string): Iterable<R> {
+    return new Values(this.map, prefix, after)
   }
 
   set(key: string, row: R): R | undefined {
@@ -83,9 +82,9 @@ export class ObjectRows<R> implements RowMap<R> {
     return this.map.delete(key)
   }
 
-  deleteUnder(prefix: string, gone: (key: string, row: R) => void): void {
+  deleteUnder(prefix: string, onDelete: (key: string, row: R) => void): void {
     const cursor = this.map.cursor(prefix)
-    while (cursor.next()) gone(cursor.key, cursor.value!)
+    while (cursor.next()) onDelete(cursor.key, cursor.value!)
     this.map.deleteUnder(prefix)
   }
 
@@ -105,8 +104,8 @@ class ObjectRowsSnapshot<R> implements RowMapSnapshot<R> {
     return this.view.get(key)
   }
 
-  under(prefix: string, behind?: string): Iterable<R> {
-    return new Values(this.view, prefix, behind)
+  under(prefix: string, after?: string): Iterable<R> {
+    return new Values(this.view, prefix, after)
   }
 
   release(): void {

@@ -1,4 +1,4 @@
-/** Rows are kept as they were put: what was put is found again, by key, by range and by index, whatever its bytes. */
+/** Tests that rows with arbitrary bytes are read back unchanged by key, range and index. */
 import assert from 'node:assert/strict'
 import { suite } from 'node:test'
 import fc from 'fast-check'
@@ -18,8 +18,8 @@ import {
   statusPrefix,
 } from './tables.ts'
 
-suite('rows that are kept', () => {
-  withRows('nothing is there at first', (rows) => {
+suite('storing rows', () => {
+  withRows('starts empty', (rows) => {
     rows.read((txn) => {
       assert.equal(txn.get('kvs', 'a'), undefined)
       assert.equal(txn.counter('kvs'), 0)
@@ -28,10 +28,10 @@ suite('rows that are kept', () => {
     })
   })
 
-  withRows('every field of every kind of row comes back', (rows) => {
-    const lent = sampleService('n', 'web')
-    const importedService = { ...lent, Service: { ...lent.Service, PeerName: 'West' } }
-    const kept: { [T in keyof Tables]: Tables[T][] } = {
+  withRows('every field of every row type round-trips', (rows) => {
+    const local = sampleService('n', 'web')
+    const importedService = { ...local, Service: { ...local.Service, PeerName: 'West' } }
+    const stored: { [T in keyof Tables]: Tables[T][] } = {
       kvs: [
         sampleEntry('a', { Flags: 2n ** 64n - 1n, LockIndex: 3, CreateIndex: 2 ** 40, ModifyIndex: 2 ** 53 - 1 }),
         sampleEntry('b', { Value: new Uint8Array(0), Session: SESSION }),
@@ -101,15 +101,15 @@ suite('rows that are kept', () => {
       ...samplePeeringRows(),
     }
     const Config = { deep: [1, 1.5, null, true, { bytes: Uint8Array.of(1, 2), big: 2n ** 63n }] }
-    const { Service } = kept.services[0]!
+    const { Service } = stored.services[0]!
     Service.Proxy = { ...Service.Proxy, Config }
     rows.write((txn) => {
-      for (const [table, list] of Object.entries(kept)) {
+      for (const [table, list] of Object.entries(stored)) {
         for (const row of list) txn.put(table as keyof Tables, row)
       }
     })
     rows.read((txn) => {
-      for (const [table, list] of Object.entries(kept)) {
+      for (const [table, list] of Object.entries(stored)) {
         assert.deepEqual([...txn.prefix(table as keyof Tables, '')], list, table)
       }
       assert.equal(txn.get('kvs', 'a')!.Flags, 2n ** 64n - 1n)
@@ -119,7 +119,7 @@ suite('rows that are kept', () => {
     })
   })
 
-  withRows('a range runs in byte order, its prefix included and its end not', (rows) => {
+  withRows('a prefix scan is in byte order and includes the prefix itself', (rows) => {
     const keys = ['a', 'a/', 'a/\0', 'a/b', 'a/\x7f', 'a/é', 'a/\uffee', 'a/\u{1f600}', 'a/\udcff', 'a0', 'b', '\udc80']
     putEntries(rows, ...keys.toReversed())
     rows.read((txn) => {
@@ -146,7 +146,7 @@ suite('rows that are kept', () => {
     })
   })
 
-  withRows('tables do not see one another', (rows) => {
+  withRows('tables are independent', (rows) => {
     rows.write((txn) => {
       txn.put('kvs', sampleEntry('x'))
       txn.put('tombstones', { Key: 'x', Index: 9 })
@@ -204,7 +204,7 @@ suite('rows that are kept', () => {
     )
   })
 
-  withRows('a row that was read stays as it was', (rows) => {
+  withRows('later writes do not change a row that was read', (rows) => {
     rows.write((txn) => txn.put('kvs', sampleEntry('k', { Value: Uint8Array.of(1) })))
     const before = rows.read((txn) => txn.get('kvs', 'k'))!
     rows.write((txn) => txn.put('kvs', sampleEntry('k', { Value: Uint8Array.of(2) })))
@@ -212,7 +212,7 @@ suite('rows that are kept', () => {
     assert.deepEqual(before.Value, Uint8Array.of(1))
   })
 
-  withRows('counters are set, raised and deleted, without regard to case', (rows) => {
+  withRows('table indexes are set, raised and deleted case-insensitively', (rows) => {
     rows.write((txn) => {
       setCounter(txn, 'nodes', 9)
       raiseCounter(txn, 'nodes', 7)
@@ -237,7 +237,7 @@ suite('rows that are kept', () => {
     )
   })
 
-  withRows('indexes follow their rows', (rows) => {
+  withRows('secondary indexes are updated with their rows', (rows) => {
     const names = (txn: ReadTxn, name: string) =>
       [...txn.by('services-by-name', serviceNamePrefix(name))].map((row) => `${row.Node}:${row.Service.ID}`)
     rows.write((txn) => {
@@ -284,7 +284,7 @@ suite('rows that are kept', () => {
     })
   })
 
-  withRows('an index gives the row as it is now', (rows) => {
+  withRows('a secondary index returns the current row', (rows) => {
     rows.write((txn) => txn.put('kvs', sampleEntry('k', { Session: SESSION })))
     rows.write((txn) => txn.put('kvs', sampleEntry('k', { Session: SESSION, Flags: 8n })))
     assert.equal(
@@ -293,7 +293,7 @@ suite('rows that are kept', () => {
     )
   })
 
-  withRows('keeps any text and any bytes', (rows) => {
+  withRows('arbitrary strings and bytes round-trip', (rows) => {
     const text = fc.oneof(
       fc.string({ unit: 'binary', maxLength: 30 }),
       fc

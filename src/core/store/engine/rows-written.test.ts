@@ -1,4 +1,4 @@
-/** Rows are written whole or not at all: writes happen whole or not at all, tell what they change, and disturb no view. */
+/** Tests that writes are atomic, report their changes, and do not affect snapshots. */
 import assert from 'node:assert/strict'
 import { suite } from 'node:test'
 import { seededRandom } from '../../../base/random.ts'
@@ -9,8 +9,8 @@ import { keysOf, putEntries, SESSION, withRows } from './rows.testing.ts'
 import type { Change, ReadTxn, WriteTxn } from './rows.ts'
 import { sessionPrefix } from './tables.ts'
 
-suite('rows that are written', () => {
-  withRows('a write that throws leaves nothing behind', (rows) => {
+suite('write transactions', () => {
+  withRows('a write that throws is rolled back', (rows) => {
     rows.write((txn) => {
       txn.put('kvs', sampleEntry('a', { Flags: 1n, Session: SESSION }))
       txn.put('kvs', sampleEntry('b'))
@@ -40,7 +40,7 @@ suite('rows that are written', () => {
     })
   })
 
-  withRows('a write tells its changes in order', (rows) => {
+  withRows('a write reports its changes in order', (rows) => {
     putEntries(rows, 'a', 'b')
     const changes: Change[] = []
     rows.write((txn) => {
@@ -58,7 +58,7 @@ suite('rows that are written', () => {
     ])
   })
 
-  withRows('a write reads what it wrote, and may delete what it walks over', (rows) => {
+  withRows('a write sees its own changes and can delete rows while iterating', (rows) => {
     rows.write((txn) => {
       for (let i = 0; i < 500; i++) txn.put('kvs', sampleEntry(`k${String(i).padStart(3, '0')}`, { Session: SESSION }))
     })
@@ -85,7 +85,7 @@ suite('rows that are written', () => {
     assert.equal(rows.read((txn) => keysOf(txn.prefix('kvs', ''))).length, 300)
   })
 
-  withRows('an iterable can be gone through twice, and left early', (rows) => {
+  withRows('an iterable can be reused and exited early', (rows) => {
     putEntries(rows, 'a', 'b', 'c')
     rows.read((txn) => {
       const range = txn.prefix('kvs', '')
@@ -98,7 +98,7 @@ suite('rows that are written', () => {
     })
   })
 
-  withRows('a snapshot stays as it is while writes go on', (rows) => {
+  withRows('a snapshot is isolated from later writes', (rows) => {
     rows.write((txn) => {
       for (let i = 0; i < 300; i++) txn.put('kvs', sampleEntry(`k${i}`, { Value: Uint8Array.of(1), Session: SESSION }))
       setCounter(txn, 'kvs', 1)
@@ -133,7 +133,7 @@ suite('rows that are written', () => {
     )
   })
 
-  withRows('a replacement is seen at once and whole, or not at all', (rows) => {
+  withRows('a replacement is atomic', (rows) => {
     rows.write((txn) => {
       txn.put('kvs', sampleEntry('old', { Session: SESSION }))
       setCounter(txn, 'kvs', 5)
@@ -166,7 +166,7 @@ suite('rows that are written', () => {
     )
   })
 
-  withRows('does what a model does, over 100,000 random operations', (rows) => {
+  withRows('matches a model over 100,000 random operations', (rows) => {
     const random = seededRandom(11)
     const model = new Map<string, DirEntry>()
     const sessions = ['', '', '', SESSION, 'aaaaaaaa-2222-3333-4444-555555555555']
@@ -204,7 +204,7 @@ suite('rows that are written', () => {
     rows.read((txn) => check(txn, ''))
   })
 
-  withRows('all rows under a prefix go at once, with their index entries, and are told one by one', (rows) => {
+  withRows('deleteUnder removes rows with their index entries and reports each', (rows) => {
     rows.write((txn) => {
       for (let i = 0; i < 400; i++) txn.put('kvs', sampleEntry(`a/${i}`, { Session: i % 2 === 0 ? SESSION : '' }))
       for (const key of ['a', 'a.', 'a0', 'b', '\u{10ffff}', '']) txn.put('kvs', sampleEntry(key))

@@ -1,4 +1,4 @@
-/** What the tests of rows share. */
+/** Helpers for the storage engine's tests. */
 import { test } from 'node:test'
 import type { DirEntry } from '../../../model/kv.ts'
 import { sampleEntry } from '../testing/samples.ts'
@@ -7,7 +7,7 @@ import type { Rows } from './rows.ts'
 
 export const SESSION = '11111111-2222-3333-4444-555555555555'
 
-/** Declares a test over rows of its own, of which there are none yet. */
+/** Declares a test that gets its own empty engine. */
 export function withRows(title: string, run: (rows: Rows) => void): void {
   test(title, () => run(memoryRows()))
 }

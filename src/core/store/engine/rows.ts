@@ -1,10 +1,9 @@
 /**
- * What the state's rows are, and the transactions in which the rules read and write them. They live in memory (memory.ts).
+ * The state's tables and the transactions that read and write them. memory.ts implements them.
  *
- * Keys are `byteKey` strings (base/text.ts): one character a byte, ordered by `<`. Rows are never changed after `put`;
- * whoever wants a change makes a new object, so readers may keep what they got. Entries of the key/value store are held as
- * bytes, and a new object is made for each read: compare rows by what they say, not by identity. Their value is copied by
- * `put`, so it may be cut from a buffer that lives on.
+ * Keys are `byteKey` strings (base/text.ts): one character per byte, ordered by `<`. Rows are immutable after `put`, so
+ * readers may keep them. KV entries are stored as bytes and each read creates a new object, so compare them by value,
+ * not by identity. `put` copies a KV value, which may therefore be a slice of a long-lived buffer.
  */
 import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../../model/acl.ts'
 import type { AutopilotConfig } from '../../../model/autopilot.ts'
@@ -32,12 +31,12 @@ export interface Tables {
   nodes: Node
   services: ServiceRow
   checks: HealthCheck
-  /** The catalogs of other clusters, by the names of their peerings: read and written through `imported.ts`. */
+  /** Catalogs imported from peers, keyed by peer name. Access them through `imported.ts`. */
   'imported-nodes': Node
   'imported-services': ServiceRow
   'imported-checks': HealthCheck
   sessions: Session
-  /** Which checks hold up which sessions. */
+  /** Links each session to the checks that it depends on. */
   'session-checks': { Node: string; CheckID: string; Session: string }
   coordinates: NodeCoordinate
   'prepared-queries': PreparedQuery
@@ -47,13 +46,13 @@ export interface Tables {
   /** Derived: the entry `Kind`/`Name` routes, splits, redirects or fails over to `Service` (`config-index.ts`). */
   'config-references': { Service: string; Kind: ConfigEntry['Kind']; Name: string }
   /**
-   * Derived: destinations of service-intentions entries that validation may reject as they stand. `invalid` ones always
-   * fail; `crossing` ones only while they are exported.
+   * Derived: destinations of service-intentions entries that validation may reject in their current state. `invalid`
+   * ones always fail; `crossing` ones fail only while they are exported.
    */
   'chain-problems': { Name: string; Problem: 'invalid' | 'crossing' }
-  /** Derived from the entries of gateways and from the instances. */
+  /** Derived from gateway config entries and service instances. */
   'gateway-services': GatewayService
-  /** Also those that follow from entries of kind service-intentions. */
+  /** Includes the intentions derived from service-intentions entries. */
   intentions: Intention
   'system-metadata': SystemMetadata
   'service-virtual-ips': ServiceVirtualIp
@@ -61,7 +60,7 @@ export interface Tables {
   peerings: Peering
   'peering-trust-bundles': PeeringTrustBundle
   'peering-secrets': PeeringSecrets
-  /** Of the second catalog: kept, and read by nobody here. */
+  /** Resources of Consul's v2 catalog: stored, but never read. */
   resources: Resource
   'ca-roots': CaRoot
   'ca-provider-state': CaProviderState
@@ -71,9 +70,9 @@ export interface Tables {
   'acl-roles': AclRole
   'acl-binding-rules': AclBindingRule
   'acl-auth-methods': AclAuthMethod
-  /** What snapshots of later versions held besides. */
+  /** Snapshot records of unknown types, written by later versions. */
   'unknown-records': UnknownRecord
-  /** The named counters of the index table (docs/internals/fsm-and-snapshots.md). */
+  /** Consul's index table (docs/internals/fsm-and-snapshots.md). */
   index: { Key: string; Value: number }
 }
 export type TableName = keyof Tables
@@ -91,11 +90,11 @@ export interface Indexes {
   /** status \0 node \0 check id */
   'checks-by-status': 'checks'
   /**
-   * name of the service \0 node \0 service id: of proxies the one they stand for, of those that need no proxy their own;
-   * no others
+   * destination name \0 node \0 service id, of proxies (their destination) and Connect-native services (their own name)
+   * only
    */
   'services-by-destination': 'services'
-  // As those of this cluster's own catalog, with the name of the peering and \0 before them.
+  // Like the local catalog's indexes, prefixed with the peer name and \0.
   'imported-nodes-by-id': 'imported-nodes'
   'imported-services-by-name': 'imported-services'
   'imported-services-by-destination': 'imported-services'
@@ -104,7 +103,7 @@ export interface Indexes {
   'imported-checks-by-status': 'imported-checks'
   /** service name \0 gateway name \0 port */
   'gateway-services-by-service': 'gateway-services'
-  /** both ends, destination first */
+  /** destination \0 source \0 primary key */
   'intentions-by-ends': 'intentions'
   /** source namespace \0 source name \0 primary key, of sources in this cluster */
   'intentions-by-source': 'intentions'
@@ -112,7 +111,7 @@ export interface Indexes {
   'peerings-by-name': 'peerings'
   /** accessor id \0 secret id, of tokens that have one */
   'acl-tokens-by-accessor': 'acl-tokens'
-  /** name of the auth method \0 secret id, of tokens given by one */
+  /** auth method name \0 secret id, of tokens issued by one */
   'acl-tokens-by-auth-method': 'acl-tokens'
   /** name \0 id */
   'acl-policies-by-name': 'acl-policies'
@@ -134,31 +133,31 @@ export interface Indexes {
 export type IndexName = keyof Indexes
 
 /**
- * One consistent view. Iterables are lazy and valid until the transaction ends. Within a write they go on after the last
- * row that they gave, so rows may be put and deleted meanwhile.
+ * A consistent view. Iterables are lazy and valid until the transaction ends. Inside a write they resume after the last
+ * row returned, so rows may be put and deleted during iteration.
  */
 export interface ReadTxn {
   get<T extends TableName>(table: T, key: string): Tables[T] | undefined
   /**
    * Rows whose key starts with `prefix`, in key order.
-   * @param behind a longer prefix: what comes after the last row that it fits
+   * @param after a longer prefix; iteration starts after the last row that matches it
    */
-  prefix<T extends TableName>(table: T, prefix: string, behind?: string): Iterable<Tables[T]>
+  prefix<T extends TableName>(table: T, prefix: string, after?: string): Iterable<Tables[T]>
   /**
-   * The highest of `known` and the ModifyIndex of all `kvs` under a prefix, if that can be told without a look at them. It can
-   * when one of them was written lately.
+   * Returns the maximum of `known` and the ModifyIndex of all KV entries under a prefix, or undefined if that needs a
+   * scan. It needs none if one of the entries was written recently.
    */
   highestUnder(prefix: string, known: number): number | undefined
   /** Rows whose index key starts with `prefix`, in index order. */
   by<I extends IndexName>(index: I, prefix: string): Iterable<Tables[Indexes[I]]>
-  /** A counter of the index table, 0 when it does not exist. */
+  /** Returns an entry of the index table, or 0 if it does not exist. */
   counter(name: string): number
 }
 
 export interface WriteTxn extends ReadTxn {
   put<T extends TableName>(table: T, row: Tables[T]): void
   delete<T extends TableName>(table: T, key: string): void
-  /** Deletes all rows whose key starts with `prefix`: cheaper than one by one. */
+  /** Deletes all rows whose key starts with `prefix`, faster than one by one. */
   deleteUnder(table: TableName, prefix: string): void
 }
 
@@ -167,15 +166,15 @@ export interface Change {
   key: string
   before?: unknown
   after?: unknown
-  /** All rows whose key begins with `key` went at once: so many that they are not told one by one. */
+  /** Set if all rows with the prefix `key` were deleted in bulk and are not listed individually. */
   range?: RangeGone
 }
 
-/** What can be asked of rows that went at once, while the commit is told; later they are forgotten. */
+/** A range of rows deleted in bulk. Valid only while its commit is being published. */
 export interface RangeGone {
   held(key: string): boolean
   heldUnder(prefix: string): boolean
-  /** Brings them back: the write is undone. */
+  /** Restores the rows when the write is rolled back. */
   undo(): void
 }
 
@@ -183,27 +182,30 @@ export interface RowsSnapshot extends ReadTxn {
   release(): void
 }
 
-/** Rows that are to replace all others: put in as many turns of the event loop as it takes, seen by nobody until then. */
+/**
+ * A new set of rows that will replace the current one. It can be loaded over many ticks and is invisible until
+ * `commit`.
+ */
 export interface Replacement {
   readonly txn: WriteTxn
-  /** From here on these are the rows. Snapshots keep showing the old ones. Not called: nothing comes of it. */
+  /** Swaps the new rows in. Open snapshots keep the old ones. Without this call, the replacement is discarded. */
   commit(): void
 }
 
-/** One writer; a write that throws leaves nothing behind. */
+/** The storage engine. It has a single writer, and a write that throws is rolled back. */
 export interface Rows {
   read<T>(run: (txn: ReadTxn) => T): T
-  /** @param changes is given every change in order, counters included; emptied when `run` throws */
+  /** @param changes receives every change in order, including table indexes; emptied if `run` throws */
   write<T>(run: (txn: WriteTxn) => T, changes?: Change[]): T
-  /** How many rows a table has. */
+  /** Returns the number of rows in a table. */
   count(table: TableName): number
   /** Off-heap memory of deleted rows that new rows will reuse. */
   freeBytes(): number
   /** Frees a few rows of deleted key trees, as each write does. @returns whether more remain */
   reclaim(): boolean
-  /** A view that stays as it is while writes go on. Not to be taken within a write. */
+  /** Returns an immutable view that later writes do not affect. Must not be called inside a write. */
   snapshot(): RowsSnapshot
   replace(): Replacement
-  /** Lets go of all of them. */
+  /** Removes all rows. */
   clear(): void
 }

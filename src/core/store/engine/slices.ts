@@ -1,18 +1,18 @@
 /**
- * Reads that may touch too many rows for one turn of the event loop, as generators: they yield when a slice of work is
- * done, and return what was found. Whoever runs one over a view that stays as it is may let the world turn in between.
+ * Reads that may be too large for one event loop tick, written as generators that yield after each time slice and
+ * return the result. A caller that runs one over a snapshot can yield to the event loop between slices.
  *
- * Everything that such a read depends on it has asked its transaction for before its first yield: so the footprint of a
- * blocking read is known before the rows are gathered.
+ * Such a read must access all its keys and prefixes before its first yield, so that a blocking query knows its watch
+ * set before the rows are collected.
  */
 export type Slices<T> = Generator<void, T>
 
-/** Rows in a slice: about a millisecond, also when rows are made of bytes. */
+/** Rows per slice: about a millisecond, even for rows decoded from bytes. */
 const ROWS_MAX = 1024
-/** A row with a large value counts as so many more: its bytes are copied. */
+/** Each this many bytes of a value count as one more row, because they are copied. */
 const BYTES_PER_ROW = 512
 
-/** All of it at once. */
+/** Runs the read to completion. */
 export function drain<T>(slices: Slices<T>): T {
   for (;;) {
     const step = slices.next()
@@ -20,7 +20,7 @@ export function drain<T>(slices: Slices<T>): T {
   }
 }
 
-/** The answer if one slice is all there is to it, else undefined. */
+/** Returns the result if the read finishes within one slice, otherwise undefined. */
 export function firstSlice<T>(slices: Slices<T>): T | undefined {
   const step = slices.next()
   if (step.done === true) return step.value
@@ -41,12 +41,12 @@ export class SliceCounter {
   }
 }
 
-/** The rows in a list, those that are `wanted` if that is asked. */
-export function* gathered<T>(rows: Iterable<T>, wanted?: (row: T) => boolean): Slices<T[]> {
+/** Collects the rows into a list, optionally filtered by `predicate`. */
+export function* gathered<T>(rows: Iterable<T>, predicate?: (row: T) => boolean): Slices<T[]> {
   const slice = new SliceCounter()
   const found: T[] = []
   for (const row of rows) {
-    if (wanted === undefined || wanted(row)) found.push(row)
+    if (predicate === undefined || predicate(row)) found.push(row)
     if (slice.full()) yield
   }
   return found

@@ -1,9 +1,9 @@
 /**
- * The tables as data: each row's primary key and the secondary indexes over it, and the builders of those keys.
+ * The table schemas: primary keys, secondary indexes, and the functions that build those keys.
  *
- * Names and ids (nodes, services, checks, sessions, counters) compare without regard to case, keys of the KV store
- * exactly, as in Consul's own schema (agent/consul/state: the `TableSchema` functions). Composite keys join their parts
- * with \0, which also ends a name in a prefix: `nodePrefix('a')` does not match rows of node "ab".
+ * As in Consul's schema (the `TableSchema` functions in agent/consul/state), names and IDs of nodes, services, checks,
+ * sessions and table indexes are case-insensitive, and KV keys are case-sensitive. Composite keys join their parts with
+ * \0, which also terminates a name in a prefix: `nodePrefix('a')` does not match rows of node "ab".
  */
 import { byteKey, fold } from '../../../base/text.ts'
 import type { NodeService } from '../../../model/catalog.ts'
@@ -45,7 +45,7 @@ export function coordinateKey(node: string, segment: string): string {
   return `${fold(node)}\0${fold(segment)}`
 }
 
-/** Names that compare exactly. */
+/** Key for case-sensitive names. */
 export const exactKey = byteKey
 
 export function configKey(kind: string, name: string): string {
@@ -63,10 +63,13 @@ export function gatewayServiceKey(gateway: string, service: string, port: number
   return `${fold(gateway)}\0${fold(service)}\0${String(port).padStart(PORT_DIGITS, '0')}`
 }
 
-type Ends = Pick<Intention, 'SourceNS' | 'SourceName' | 'DestinationNS' | 'DestinationName'>
+type IntentionEnds = Pick<Intention, 'SourceNS' | 'SourceName' | 'DestinationNS' | 'DestinationName'>
 
-/** Prefix in `intentions-by-ends` of the intentions between these: one, and those for sources in other clusters. */
-export function intentionEndsPrefix({ SourceNS, SourceName, DestinationNS, DestinationName }: Ends): string {
+/**
+ * Prefix in `intentions-by-ends` for a source and destination. Matches the local intention and those whose source is a
+ * peer.
+ */
+export function intentionEndsPrefix({ SourceNS, SourceName, DestinationNS, DestinationName }: IntentionEnds): string {
   return `${[DestinationNS, DestinationName, SourceNS, SourceName].map(fold).join('\0')}\0`
 }
 
@@ -85,8 +88,8 @@ export function resourceKey({ Type, Tenancy, Name }: ResourceId): string {
 }
 
 /**
- * By its ID; those without one, by their ends behind a character that no ID has. An entry may name sources that differ in
- * case alone, and each counts.
+ * Keys an intention by its ID or, if it has none, by \0 (which no ID contains), destination and source. The exact
+ * source name comes last because a config entry may list sources that differ only in case.
  */
 function intentionKey(row: Intention): string {
   if (row.ID !== '') return fold(row.ID)
@@ -103,8 +106,8 @@ export function authMethodTokensPrefix(name: string): string {
   return `${fold(name)}\0`
 }
 
-/** Their order is that of their places. */
-const PLACE_DIGITS = 10
+/** Positions are zero-padded so that their keys sort numerically. */
+const POSITION_DIGITS = 10
 
 /** The one row of table `ca-config`. */
 export const CA_CONFIG_KEY = 'config'
@@ -154,7 +157,7 @@ export function nodeIdPrefix(id: string): string {
   return `${fold(id)}\0`
 }
 
-/** The service that an instance takes connections of the mesh for, if it does. */
+/** Returns the service for which an instance accepts mesh connections, if any. */
 function destinationOf(row: NodeService): string | undefined {
   if (row.Kind === 'connect-proxy') return row.Proxy.DestinationServiceName
   return row.Connect.Native ? row.Service : undefined
@@ -203,20 +206,20 @@ const CATALOG: { [T in 'nodes' | 'services' | 'checks']: TableSpec<T> } = {
   },
 }
 
-/** The table of what other clusters share, in each of which a row has the key that it would have here. */
+/** Derives the schema of an imported table from the local one by prefixing every key with the peer name. */
 function imported<T extends 'nodes' | 'services' | 'checks'>(
   { key, indexes }: TableSpec<T>,
   peerOf: (row: Tables[T]) => string | undefined,
 ): TableSpec<`imported-${T}`> {
   type Row = Tables[`imported-${T}`] & Tables[T]
-  const under = (row: Row) => `${fold(peerOf(row) ?? '')}\0`
+  const peerPrefix = (row: Row) => `${fold(peerOf(row) ?? '')}\0`
   return {
-    key: (row) => under(row as Row) + key(row as Row),
+    key: (row) => peerPrefix(row as Row) + key(row as Row),
     indexes: indexes.map((index) => ({
       name: `imported-${index.name}` as IndexName,
       key(row) {
         const own = index.key(row as Row)
-        return own === undefined ? undefined : under(row as Row) + own
+        return own === undefined ? undefined : peerPrefix(row as Row) + own
       },
     })),
   }
@@ -330,13 +333,13 @@ export const TABLES: { [T in TableName]: TableSpec<T> } = {
   },
   'acl-binding-rules': { key: (row) => fold(row.ID), indexes: [] },
   'acl-auth-methods': { key: (row) => fold(row.Name), indexes: [] },
-  'unknown-records': { key: ({ Place }) => String(Place).padStart(PLACE_DIGITS, '0'), indexes: [] },
+  'unknown-records': { key: ({ Place }) => String(Place).padStart(POSITION_DIGITS, '0'), indexes: [] },
   index: { key: (row) => fold(row.Key), indexes: [] },
 }
 
 export const TABLE_NAMES = Object.keys(TABLES) as TableName[]
 
-/** Which table each index is over. */
+/** The table of each index. */
 export const INDEX_TABLES: { [I in IndexName]: Indexes[I] } = {
   'nodes-by-id': 'nodes',
   'services-by-name': 'services',
