@@ -6,7 +6,7 @@ import type { Caller } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { measuredCaller } from './measured-calls.ts'
 
-test('each call is measured by its circumstances, once the filter lets that through', async () => {
+test('records each call with its labels once the prefix filter allows the metric', async () => {
   const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
   const telemetry = (block: string[]) => ({ prefix: 'consul', block }) as unknown as RuntimeConfig['telemetry']
   const caller = {
@@ -29,8 +29,8 @@ test('each call is measured by its circumstances, once the filter lets that thro
   await measured.call('Catalog.ListNodes', { MinQueryIndex: 5, Datacenter: 'dc2' })
   await assert.rejects(measured.call('KVS.Apply', {} as never), /no/)
   assert.equal(measured.peek('Catalog.ListNodes', {}), undefined)
-  const told = metrics.series().map(({ labels, total }) => [total.count, ...Object.values(labels)])
-  assert.deepEqual(told, [
+  const recorded = metrics.series().map(({ labels, total }) => [total.count, ...Object.values(labels)])
+  assert.deepEqual(recorded, [
     [1, 'Catalog.ListNodes', 'false', 'read', 'net/rpc', 'true', 'false', 'true', 'dc2', 'forwarded'],
     [1, 'KVS.Apply', 'true', 'write', 'net/rpc', 'true', 'dc1', 'local'],
   ])

@@ -1,7 +1,7 @@
 /**
- * What each call takes that a server carries out, by method and circumstances: `rpc.server.call`. Consul leaves it out unless
- * `telemetry.prefix_filter` names it, since it makes a series for each combination; until then it costs nothing here.
- * Source: Consul's agent/rpc/middleware/interceptors.go.
+ * Records the `rpc.server.call` metric: the duration of each RPC that a server handles, by method and labels. It
+ * creates one series per label combination, so, as in Consul, it is off (and free) unless `telemetry.prefix_filter`
+ * allows it. Source: Consul's agent/rpc/middleware/interceptors.go.
  */
 import type { Instrument } from '../../base/metrics.ts'
 import type { MethodTable } from '../../core/methods/table.ts'
@@ -20,30 +20,30 @@ export interface MeasuredParts {
   leads(): boolean
 }
 
-/** What calls have in common, where they have it. */
-interface Shared {
+/** The request fields that become labels. */
+interface LabeledArgs {
   AllowStale?: boolean
   MinQueryIndex?: number
   Datacenter?: string
 }
 
-export function measuredCaller(caller: Caller, parts: MeasuredParts): Caller {
-  const { host, config, methods, onReload, leads } = parts
-  const isWanted = ({ prefix, block }: RuntimeConfig['telemetry']) => !block.includes(`${prefix}.${NAME}`)
-  let wanted = isWanted(config.telemetry)
+export function measuredCaller(caller: Caller, deps: MeasuredParts): Caller {
+  const { host, config, methods, onReload, leads } = deps
+  const isEnabled = ({ prefix, block }: RuntimeConfig['telemetry']) => !block.includes(`${prefix}.${NAME}`)
+  let enabled = isEnabled(config.telemetry)
   onReload(({ telemetry }) => {
-    wanted = isWanted(telemetry)
+    enabled = isEnabled(telemetry)
   })
   const instruments = new Map<string, Instrument>()
 
-  function measure(method: Method, args: Args<Method>, began: number, errored: boolean): void {
-    const { AllowStale = false, MinQueryIndex = 0, Datacenter } = args as Shared
+  function measure(method: Method, args: Args<Method>, start: number, errored: boolean): void {
+    const { AllowStale = false, MinQueryIndex = 0, Datacenter } = args as LabeledArgs
     const datacenter = Datacenter || config.datacenter
-    const circumstances = [errored, leads(), AllowStale, MinQueryIndex > 0]
-    const key = `${method} ${circumstances.join(' ')} ${datacenter}`
+    const labelValues = [errored, leads(), AllowStale, MinQueryIndex > 0]
+    const key = `${method} ${labelValues.join(' ')} ${datacenter}`
     let instrument = instruments.get(key)
     if (instrument === undefined) {
-      const [failed, leader, allow_stale, blocking] = circumstances.map(String) as [string, string, string, string]
+      const [failed, leader, allow_stale, blocking] = labelValues.map(String) as [string, string, string, string]
       const isRead = methods[method].kind !== 'write'
       instrument = host.metrics.sample(NAME, {
         ...{ method, errored: failed, request_type: isRead ? 'read' : 'write', rpc_type: 'net/rpc', leader },
@@ -52,26 +52,26 @@ export function measuredCaller(caller: Caller, parts: MeasuredParts): Caller {
       })
       instruments.set(key, instrument)
     }
-    instrument.add(host.now() - began)
+    instrument.add(host.now() - start)
   }
 
   return {
     call(method, args, context) {
-      if (!wanted) return caller.call(method, args, context)
-      const began = host.now()
+      if (!enabled) return caller.call(method, args, context)
+      const start = host.now()
       const reply = caller.call(method, args, context)
       reply.then(
-        () => measure(method, args, began, false),
-        () => measure(method, args, began, true),
+        () => measure(method, args, start, false),
+        () => measure(method, args, start, true),
       )
       return reply
     },
     peek(method, args) {
-      if (!wanted) return caller.peek(method, args)
-      const began = host.now()
+      if (!enabled) return caller.peek(method, args)
+      const start = host.now()
       const reply = caller.peek(method, args)
-      // What cannot be had at once is asked for by `call`, and measured there.
-      if (reply !== undefined) measure(method, args, began, false)
+      // A peek that misses is followed by `call`, which records it.
+      if (reply !== undefined) measure(method, args, start, false)
       return reply
     },
   }

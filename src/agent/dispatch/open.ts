@@ -1,6 +1,6 @@
 /**
- * Who answers a server's callers, built from its parts: the methods over the state, what the server knows itself, the
- * leader, and the servers of other datacenters.
+ * Assembles a server's RPC dispatch: the method table, the handlers, token resolution, forwarding, rate limits and
+ * snapshots.
  */
 import { type Ends, stop } from '../../base/ends.ts'
 import type { Log } from '../../base/log.ts'
@@ -47,12 +47,12 @@ import { limitedServer } from './request-limits.ts'
 import { type Router, runRouter } from './router.ts'
 import { makeSnapshots } from './snapshots.ts'
 
-/** What only the leader can answer; asked of this server while it leads. */
+/** Services of the leader, called only while this server leads. */
 export interface Leader extends Pick<ActsParts, 'renew' | 'gather'> {
   health(): OperatorHealthReply
   aclReplication(): AclReplicationStatus
   authority: LeadersAuthority
-  /** Does again what a new leader does: the state is another one. */
+  /** Reruns the leader's initialization after a snapshot restore has replaced the state. */
   reassert(): Promise<void>
 }
 
@@ -60,17 +60,17 @@ export interface DispatchParts {
   config: RuntimeConfig
   host: Host
   disk: Disk
-  /** The agent's own. */
+  /** The agent's own tokens. */
   tokens: AgentTokens
   tls: Pick<AgentTls, 'secureFirst' | 'told'>
-  /** Connections that are not yet in TLS. */
+  /** Dials plaintext connections, before any TLS upgrade. */
   plainHost: Pick<Host, 'now' | 'dial'>
   raft: RaftState
   /** Absent with ACLs disabled. */
   pendingWrites: PendingWrites | undefined
   pools: Pools
   onReload: OnReload
-  /** It is made after this, and asked once it leads. */
+  /** A function because the leader is created after the dispatch. Only called while this server leads. */
   leader(): Leader
   log: Log
   ends: Ends
@@ -78,20 +78,20 @@ export interface DispatchParts {
 
 export interface OpenDispatch {
   dispatch: Dispatch
-  /** The same within `limits.request_limits`, and measured call by call where that is wanted. */
+  /** `dispatch` behind `limits.request_limits` and, if enabled, per-call metrics. */
   limited: Caller
   snapshot: SnapshotCaller
-  /** Calls other servers. */
+  /** Connections to other servers. */
   pool: Pool
   router: Router
-  /** What the tokens of askers may do. */
+  /** Resolves the tokens of callers. */
   rights: FindRights
-  /** The secret that this server shows when it asks itself. */
+  /** The secret that this server uses for its internal requests. */
   own: string
 }
 
-export function openDispatch(parts: DispatchParts): OpenDispatch {
-  const { config, host, disk, tokens, tls, raft, pools, onReload, leader, log, ends } = parts
+export function openDispatch(deps: DispatchParts): OpenDispatch {
+  const { config, host, disk, tokens, tls, raft, pools, onReload, leader, log, ends: disposables } = deps
   const { store, replica } = raft
   const { datacenter, nodeName } = config
   const methods = {
@@ -100,24 +100,33 @@ export function openDispatch(parts: DispatchParts): OpenDispatch {
     ...(config.acl.enabled ? answeringTokens({ ...config.acl, datacenter, nodeName, now: host.date }) : aclOff),
     ...(config.acl.keyListPolicy && listingAsks),
   }
-  const pool = ends.adopt(alsoByGrpc(makePool(host), host), stop)
-  const router = ends.adopt(runRouter({ host, pools, area: 'wan', pool, log: log.named('manager') }), stop)
+  const pool = disposables.adopt(alsoByGrpc(makePool(host), host), stop)
+  const router = disposables.adopt(runRouter({ host, pools, area: 'wan', pool, log: log.named('manager') }), stop)
   const call: Dispatch['call'] = (method, args, context) => dispatch.call(method, args, context)
-  const own = uuid(host.random)
-  log.secrets.hide(own)
+  const serverSecret = uuid(host.random)
+  log.secrets.hide(serverSecret)
   const aclLog = log.named('acl')
-  const feed = ends.adopt(makeChangeFeed(host, store), stop)
+  const feed = disposables.adopt(makeChangeFeed(host, store), stop)
   const primary = { datacenter: config.primaryDatacenter, area: 'wan', host, pool, pools, router, log: aclLog } as const
   const watchChanges: WatchChanges = (onChanges) =>
-    ends.defer(
+    disposables.defer(
       watchAclChanges(primary, (changes) => {
         onChanges(changes)
         // This datacenter's client agents cache the primary's tokens too.
         feed.relay(changes)
       }),
     )
-  const rights = serverRights({ own, config, host, tokens, caller: { call }, store, watchChanges, log: aclLog })
-  const authorize = authorizeBy(rights)
+  const resolveToken = serverRights({
+    own: serverSecret,
+    config,
+    host,
+    tokens,
+    caller: { call },
+    store,
+    watchChanges,
+    log: aclLog,
+  })
+  const authorize = authorizeBy(resolveToken)
   const operator = operatorActs({
     datacenter: config.datacenter,
     ...{ store, replica, authorize },
@@ -125,9 +134,9 @@ export function openDispatch(parts: DispatchParts): OpenDispatch {
     health: () => leader().health(),
     log: log.named('operator'),
   })
-  const vouchers = makeVouchers(host, log.named('authmethod'))
-  const env = environment(parts, vouchers)
-  const acts = serverActs({
+  const validators = makeVouchers(host, log.named('authmethod'))
+  const env = environment(deps, validators)
+  const handlers = serverActs({
     ...{ config, host, replica, store, pools, operator, authorize },
     acl: aclActs({
       config,
@@ -135,17 +144,17 @@ export function openDispatch(parts: DispatchParts): OpenDispatch {
       disk,
       store,
       replica,
-      find: rights,
+      find: resolveToken,
       feed,
       replication: () => leader().aclReplication(),
       log: aclLog,
     }),
     login: loginActs({
       primaryDatacenter: config.primaryDatacenter,
-      ...{ host, store, replica, vouchers, env, call, log: log.named('login') },
+      ...{ host, store, replica, vouchers: validators, env, call, log: log.named('login') },
     }),
     first: firstActs({
-      ...{ config, store, replica, pools, vouchers, env, authorize, told: tls.told },
+      ...{ config, store, replica, pools, vouchers: validators, env, authorize, told: tls.told },
       authority: () => leader().authority,
     }),
     authority: () => leader().authority,
@@ -154,11 +163,11 @@ export function openDispatch(parts: DispatchParts): OpenDispatch {
     datacenters: () => router.datacenters(),
     call,
   })
-  const dispatch: Dispatch = ends.adopt(
+  const dispatch: Dispatch = disposables.adopt(
     makeDispatch({
-      ...{ host, config, methods, acts, store, replica, rights, router, env, log },
-      pendingWrites: parts.pendingWrites,
-      pool: withFirstCalls(pool, { host: parts.plainHost, tls, datacenter }),
+      ...{ host, config, methods, acts: handlers, store, replica, rights: resolveToken, router, env, log },
+      pendingWrites: deps.pendingWrites,
+      pool: withFirstCalls(pool, { host: deps.plainHost, tls, datacenter }),
     }),
     stop,
   )
@@ -173,17 +182,17 @@ export function openDispatch(parts: DispatchParts): OpenDispatch {
   const limited = limitedServer(measured, {
     ...{ host, methods, onReload, leads, limits: config.requestLimits, log: log.named('limits') },
   })
-  return { dispatch, limited, snapshot, pool, router, rights, own }
+  return { dispatch, limited, snapshot, pool, router, rights: resolveToken, own: serverSecret }
 }
 
-/** What the methods that write ask beside the state. */
+/** Builds the environment of write methods: everything that they need besides the state. */
 function environment(
-  { config, host, tokens, raft, pools, log, ends }: DispatchParts,
+  { config, host, tokens, raft, pools, log, ends: disposables }: DispatchParts,
   { fault: authMethodFault }: Vouchers,
 ): Env {
   const lockDelays = makeLockDelays()
   raft.replica.onReplaced(() => lockDelays.step(host.now(), { kind: 'restored' }))
-  ends.defer(raft.store.onCommit(({ changes }) => lockDelays.step(host.now(), { kind: 'commit', changes })))
+  disposables.defer(raft.store.onCommit(({ changes }) => lockDelays.step(host.now(), { kind: 'commit', changes })))
   return {
     get now() {
       return host.date()

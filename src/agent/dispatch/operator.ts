@@ -1,7 +1,6 @@
 /**
- * What operators ask of a server that is not in the replicated state: Raft's members, how the servers fare, autopilot's
- * settings as this server has them. Source: Consul's agent/consul/operator_raft_endpoint.go and
- * operator_autopilot_endpoint.go.
+ * Operator RPC handlers: Raft configuration, server health and autopilot. Source: Consul's
+ * agent/consul/operator_raft_endpoint.go and operator_autopilot_endpoint.go.
  */
 import { quoteGo } from '../../base/go-flags.ts'
 import type { Log } from '../../base/log.ts'
@@ -31,24 +30,24 @@ export interface OperatorParts {
   log: Log
 }
 
-export function operatorActs(parts: OperatorParts): OperatorActs {
-  const { datacenter, store, replica, members, health, authorize, log } = parts
+export function operatorActs(deps: OperatorParts): OperatorActs {
+  const { datacenter, store, replica, members, health, authorize, log } = deps
   const servers = () => replica.status().configuration.servers
 
-  /** Raft itself keeps the last voter from being removed; that a removed server may come back is the operator's to know. */
-  async function remove(server: Server | undefined, missing: string, shown: Record<string, string>) {
-    if (server === undefined) throw new ConsulError('refused', `${missing} was not found in the Raft configuration`)
+  /** Raft refuses to remove the last voter. A removed server that is still alive may be added again. */
+  async function remove(server: Server | undefined, description: string, logFields: Record<string, string>) {
+    if (server === undefined) throw new ConsulError('refused', `${description} was not found in the Raft configuration`)
     try {
       await replica.change({ kind: 'remove', id: server.id })
     } catch (error) {
-      log.warn('Failed to remove Raft peer', { ...shown, error: messageOf(error) })
+      log.warn('Failed to remove Raft peer', { ...logFields, error: messageOf(error) })
       throw error
     }
-    log.warn('Removed Raft peer', shown)
+    log.warn('Removed Raft peer', logFields)
     return {}
   }
 
-  /** By id. Autopilot sees to servers of old Raft protocols only in part, and has nothing to tell then. */
+  /** Last log index by server ID. Empty if autopilot has no health report, as with servers on old Raft protocols. */
   function lastIndexesSeen(): Map<string, number> {
     try {
       return new Map(health().Servers?.map(({ ID, LastIndex }) => [ID, LastIndex]))

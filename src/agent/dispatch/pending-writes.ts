@@ -9,7 +9,7 @@ import type { Command } from '../../model/command.ts'
 import type { Replica } from '../raft/replica.ts'
 
 export interface PendingWrites {
-  /** Replaces the replica's `propose` for every proposer, the leader's own duties included. */
+  /** Wraps the replica's `propose`. Every proposer must use it, including the leader's background tasks. */
   propose: Replica['propose']
   /** @returns a promise that resolves when a conflicting command is applied or has failed; undefined without a conflict */
   conflict(command: Command): Promise<void> | undefined
@@ -36,7 +36,7 @@ export function trackPendingWrites(store: Pick<Store, 'read'>, replica: Pick<Rep
       const scope = scopeOf(command)
       const outcome = replica.propose(command)
       if (scope === undefined) return outcome
-      // Behind a conflicting command, the applied state does not tell what this one will change.
+      // While a conflicting command is pending, the applied state cannot predict what this one will change.
       const keys = scope.depends.some((key) => pending.has(key)) ? scope.depends : scope.changes
       if (keys.length > 0) hold(keys, outcome)
       return outcome

@@ -1,4 +1,4 @@
-/** Where calls about access control belong, as 1.16.4 places them. */
+/** Tests that ACL RPCs are routed to the same datacenter as in Consul 1.16.4. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { AclToken } from '../../model/acl.ts'
@@ -6,12 +6,12 @@ import type { Args, Method } from '../../model/rpc.ts'
 import { type Place, placed } from './places.ts'
 
 const PRIMARY: Place = { secured: true, datacenter: 'first', primaryDatacenter: 'first', tokens: 'all' }
-const KEEPING: Place = { ...PRIMARY, datacenter: 'second', tokens: 'local' }
-const WITHOUT: Place = { ...KEEPING, tokens: 'none' }
+const REPLICATING: Place = { ...PRIMARY, datacenter: 'second', tokens: 'local' }
+const NOT_REPLICATING: Place = { ...REPLICATING, tokens: 'none' }
 
 const NO_LOGINS = 'Token replication is required for auth methods to function'
 
-/** Where each goes that names the second datacenter: from there, where tokens are kept and where they are not. */
+/** The expected target of a request for the second datacenter, made there with and without token replication. */
 const TABLE: { methods: Method[]; args?: object; keeping: string; without: string }[] = [
   {
     methods: ['ACL.PolicySet', 'ACL.PolicyDelete', 'ACL.RoleSet', 'ACL.RoleDelete'],
@@ -37,9 +37,9 @@ const TABLE: { methods: Method[]; args?: object; keeping: string; without: strin
   { methods: ['KVS.Get', 'Catalog.Register'], keeping: 'second', without: 'second' },
 ]
 
-function goes(method: Method, args: object, place: Place): string {
+function target(method: Method, args: object, context: Place): string {
   try {
-    const { Datacenter } = placed(method, { Datacenter: 'second', ...args } as Args<Method>, place) as {
+    const { Datacenter } = placed(method, { Datacenter: 'second', ...args } as Args<Method>, context) as {
       Datacenter: string
     }
     return Datacenter
@@ -48,35 +48,35 @@ function goes(method: Method, args: object, place: Place): string {
   }
 }
 
-suite('the datacenter of a call', () => {
+suite('datacenter routing', () => {
   for (const { methods, args = {}, keeping, without } of TABLE) {
-    test(`${methods.join(', ')}: ${keeping}, or ${without}`, () => {
+    test(`${methods.join(', ')}: ${keeping} with token replication, ${without} without`, () => {
       for (const method of methods) {
-        assert.equal(goes(method, args, KEEPING), keeping)
-        assert.equal(goes(method, args, WITHOUT), without)
+        assert.equal(target(method, args, REPLICATING), keeping)
+        assert.equal(target(method, args, NOT_REPLICATING), without)
       }
     })
   }
 
-  test('from the primary is the one that is named, but for global tokens', () => {
-    assert.equal(goes('ACL.TokenRead', {}, PRIMARY), 'second')
-    assert.equal(goes('ACL.TokenSet', { ACLToken: { Local: true } }, PRIMARY), 'second')
-    assert.equal(goes('ACL.TokenSet', { ACLToken: { Local: false } }, PRIMARY), 'first')
+  test('the primary uses the requested datacenter, except for writes of global tokens', () => {
+    assert.equal(target('ACL.TokenRead', {}, PRIMARY), 'second')
+    assert.equal(target('ACL.TokenSet', { ACLToken: { Local: true } }, PRIMARY), 'second')
+    assert.equal(target('ACL.TokenSet', { ACLToken: { Local: false } }, PRIMARY), 'first')
   })
 
-  test('is the one that is named where access control is off', () => {
-    assert.equal(goes('ACL.PolicySet', {}, { ...WITHOUT, secured: false }), 'second')
-    assert.equal(goes('ConfigEntry.Apply', {}, { ...WITHOUT, secured: false }), 'first')
+  test('ACL methods use the requested datacenter when ACLs are disabled', () => {
+    assert.equal(target('ACL.PolicySet', {}, { ...NOT_REPLICATING, secured: false }), 'second')
+    assert.equal(target('ConfigEntry.Apply', {}, { ...NOT_REPLICATING, secured: false }), 'first')
   })
 
-  test('lists only global tokens where there are no others to be of use', () => {
-    const asked = { IncludeLocal: true, IncludeGlobal: false }
-    assert.deepEqual(placed('ACL.TokenList', asked, WITHOUT), {
+  test('lists only global tokens without token replication', () => {
+    const request = { IncludeLocal: true, IncludeGlobal: false }
+    assert.deepEqual(placed('ACL.TokenList', request, NOT_REPLICATING), {
       IncludeLocal: false,
       IncludeGlobal: true,
       Datacenter: 'first',
     })
-    const there = { ...asked, Datacenter: 'first' }
-    assert.deepEqual(placed('ACL.TokenList', there, WITHOUT), there)
+    const toPrimary = { ...request, Datacenter: 'first' }
+    assert.deepEqual(placed('ACL.TokenList', toPrimary, NOT_REPLICATING), toPrimary)
   })
 })

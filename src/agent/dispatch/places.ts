@@ -1,4 +1,7 @@
-/** Methods that are not answered where they are asked: by the leader alone, in the primary datacenter, or not from the state. */
+/**
+ * Routing rules of RPC methods: which have a handler, which run only on the leader, and which are forwarded to the
+ * primary datacenter.
+ */
 import { uuidFault } from '../../base/uuid.ts'
 import type { Env } from '../../core/methods/table.ts'
 import { tokenByAccessor } from '../../core/store/acl/acl.ts'
@@ -8,7 +11,7 @@ import { ConsulError } from '../../model/errors.ts'
 import type { ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 
-/** The methods that the server answers from itself rather than from the state. */
+/** The methods that are implemented by handlers instead of by the method table. */
 export type Acts = { [M in ActMethod]: (args: Args<M>, context?: CallContext) => Reply<M> | Promise<Reply<M>> }
 export type ActMethod =
   | 'ACL.BootstrapTokens'
@@ -45,21 +48,21 @@ export type ActMethod =
   | 'Operator.TransferLeader'
 
 /**
- * What decides of a method which datacenter it belongs to, whatever datacenter it names. Source: the beginnings of the
- * methods in Consul's agent/consul/acl_endpoint.go, config_endpoint.go and intention_endpoint.go.
+ * The rule that selects a method's datacenter, overriding the one in the request. Source: the prologues of the methods
+ * in Consul's agent/consul/acl_endpoint.go, config_endpoint.go and intention_endpoint.go.
  */
-type Belongs =
-  /** Written in the primary one alone; the others take it over. */
+type RoutingRule =
+  /** Written only in the primary datacenter and replicated to the others. */
   | 'primary'
-  /** Of tokens: in the primary one for a server that keeps none. */
+  /** Token operations: forwarded to the primary if this datacenter stores no tokens. */
   | 'tokens'
   | 'token-list'
-  /** By whether it is a local one. */
+  /** Depends on whether the token is local. */
   | 'token-set'
-  /** Only where tokens are kept: what they give is a token. */
+  /** Allowed only where tokens are stored, because a login creates one. */
   | 'logins'
 
-const BELONGS: { readonly [M in Method]?: Belongs } = {
+const ROUTING_RULES: { readonly [M in Method]?: RoutingRule } = {
   'ConfigEntry.Apply': 'primary',
   'ConfigEntry.Delete': 'primary',
   'Intention.Apply': 'primary',
@@ -88,49 +91,52 @@ const BELONGS: { readonly [M in Method]?: Belongs } = {
   'ACL.OIDCCallback': 'logins',
 }
 
-/** Whose servers answer. One request asks by `Datacenter` about another than it is for (model/federation-state.ts). */
+/**
+ * The datacenter that serves a request. Federation state requests use `TargetDatacenter`, since their `Datacenter`
+ * names the subject (model/federation-state.ts).
+ */
 export function datacenterOf({ TargetDatacenter, Datacenter }: ToDatacenter & { TargetDatacenter?: string }) {
   return TargetDatacenter ?? Datacenter
 }
 
 export interface Place {
-  /** Access control is on. */
+  /** Whether ACLs are enabled. */
   secured: boolean
   datacenter: string
   primaryDatacenter: string
-  /** Which tokens are written here (core/methods/table.ts). */
+  /** Which tokens this datacenter may write (core/methods/table.ts). */
   tokens: Env['tokens']
 }
 
 /**
- * @returns the arguments, with the datacenter that they are for
- * @throws ConsulError refused for what this datacenter does not do
+ * @returns the arguments with the datacenter that must serve them
+ * @throws ConsulError refused if this datacenter does not support the operation
  */
-export function placed<M extends Method>(method: M, args: Args<M>, place: Place): Args<M> {
-  const belongs = BELONGS[method]
-  if (belongs === undefined || (!place.secured && method.startsWith('ACL.'))) return args
-  const { datacenter, primaryDatacenter: Datacenter, tokens } = place
-  if (belongs === 'token-set') {
+export function placed<M extends Method>(method: M, args: Args<M>, context: Place): Args<M> {
+  const rule = ROUTING_RULES[method]
+  if (rule === undefined || (!context.secured && method.startsWith('ACL.'))) return args
+  const { datacenter, primaryDatacenter: Datacenter, tokens } = context
+  if (rule === 'token-set') {
     const { ACLToken } = args as Args<'ACL.TokenSet'>
     if (!ACLToken.Local) return { ...args, Datacenter }
     if (tokens === 'none') throw new ConsulError('refused', 'Local tokens are disabled')
     return args
   }
   if (datacenter === Datacenter) return args
-  if (belongs === 'primary') return { ...args, Datacenter }
+  if (rule === 'primary') return { ...args, Datacenter }
   if (tokens !== 'none') return args
-  if (belongs === 'logins') {
+  if (rule === 'logins') {
     throw new ConsulError('refused', 'Token replication is required for auth methods to function')
   }
-  const isThere = (args as ToDatacenter).Datacenter === Datacenter
-  // There are none but the primary's: its local ones are of no use here.
-  const shown = belongs === 'token-list' && !isThere ? { IncludeLocal: false, IncludeGlobal: true } : {}
-  return { ...args, ...shown, Datacenter }
+  const targetsPrimary = (args as ToDatacenter).Datacenter === Datacenter
+  // List only the primary's global tokens: its local ones are not valid here.
+  const listFilter = rule === 'token-list' && !targetsPrimary ? { IncludeLocal: false, IncludeGlobal: true } : {}
+  return { ...args, ...listFilter, Datacenter }
 }
 
 /**
- * Whether what a secondary datacenter's leader is told to do with a token is the primary's to do: the token is not only
- * this datacenter's, or is not known here.
+ * Whether the leader of a secondary datacenter must forward a token write to the primary, because the token is global
+ * or unknown here.
  */
 export function isPrimarys(txn: ReadTxn, method: Method, args: unknown): boolean {
   switch (method) {
@@ -148,7 +154,7 @@ export function isPrimarys(txn: ReadTxn, method: Method, args: unknown): boolean
   }
 }
 
-/** Of those, what only the leader can do: it keeps the sessions' timers, gathers coordinates, and gives tokens. */
+/** Handlers that run only on the leader, which owns session timers, coordinate batches, token creation and the CA. */
 export const LEADERS_ACTS: ReadonlySet<Method> = new Set<Method>([
   'ACL.BootstrapTokens',
   'ACL.Login',
@@ -170,7 +176,7 @@ export const LEADERS_ACTS: ReadonlySet<Method> = new Set<Method>([
   'Operator.TransferLeader',
 ])
 
-/** These are the leader's too, unless the asker takes what any server knows. */
+/** Handlers that run on the leader unless the request allows a stale read. */
 export const LEADERS_READS: ReadonlySet<Method> = new Set<Method>([
   'ACL.PolicyResolve',
   'ACL.RoleResolve',

@@ -6,48 +6,48 @@ import type { Caller } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { limitedCaller, reloadedLimit } from './rate-limit.ts'
 
-const NOBODY_ASKED = {} as never
+const DUMMY = {} as never
 const LIMITED = { code: 'rate-limited' }
 
-suite('the limit of calls', () => {
+suite('RPC rate limit', () => {
   let at = 0
   const host = { now: () => at, metrics: NO_METRICS, log: silentLog }
-  const answers: Caller = {
-    call: () => Promise.resolve(NOBODY_ASKED),
-    peek: () => NOBODY_ASKED,
+  const inner: Caller = {
+    call: () => Promise.resolve(DUMMY),
+    peek: () => DUMMY,
   }
 
   function limited(rpcRate: number, rpcMaxBurst: number) {
-    let take: (fresh: RuntimeConfig) => void = () => {}
-    const limit = reloadedLimit({ rpcRate, rpcMaxBurst }, host, (taker) => {
-      take = taker
+    let notifyReload: (fresh: RuntimeConfig) => void = () => {}
+    const limit = reloadedLimit({ rpcRate, rpcMaxBurst }, host, (listener) => {
+      notifyReload = listener
     })
-    const caller = limitedCaller(answers, host, limit)
+    const caller = limitedCaller(inner, host, limit)
     return {
-      call: () => caller.call('KVS.Get', NOBODY_ASKED),
-      peek: () => caller.peek('KVS.Get', NOBODY_ASKED),
-      reload: (rate: number, burst: number) => take({ rpcRate: rate, rpcMaxBurst: burst } as RuntimeConfig),
+      call: () => caller.call('KVS.Get', DUMMY),
+      peek: () => caller.peek('KVS.Get', DUMMY),
+      reload: (rate: number, burst: number) => notifyReload({ rpcRate: rate, rpcMaxBurst: burst } as RuntimeConfig),
     }
   }
 
-  test('there is none where none is configured, and answers at once stay so', async () => {
+  test('is off by default, and passes peeks through', async () => {
     const { call, peek } = limited(Number.POSITIVE_INFINITY, 1)
     await Promise.all([call(), call(), call()])
-    assert.equal(peek(), NOBODY_ASKED)
+    assert.equal(peek(), DUMMY)
   })
 
-  test('what is over it is refused, until time has passed', async () => {
+  test('rejects calls over the limit until the bucket refills', async () => {
     const { call, peek } = limited(1, 2)
     await Promise.all([call(), call()])
     await assert.rejects(call(), LIMITED)
-    // Counted once: by the call that follows.
+    // The peek misses, so that only the following call is counted.
     assert.equal(peek(), undefined)
     at += 1000
     await call()
     await assert.rejects(call(), LIMITED)
   })
 
-  test('a reload changes it', async () => {
+  test('is changed by a reload', async () => {
     const { call, peek, reload } = limited(0, 1)
     await call()
     await assert.rejects(call(), LIMITED)
@@ -56,6 +56,6 @@ suite('the limit of calls', () => {
     await assert.rejects(call(), LIMITED)
     reload(Number.POSITIVE_INFINITY, 1)
     await call()
-    assert.equal(peek(), NOBODY_ASKED)
+    assert.equal(peek(), DUMMY)
   })
 })

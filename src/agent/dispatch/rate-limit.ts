@@ -1,7 +1,7 @@
 /**
- * How many calls an agent makes for its own doors, services and checks: `limits.rpc_rate` and `limits.rpc_max_burst`, which
- * a reload changes. A server's own requests count like a client agent's; what others ask of a server does not count here.
- * Source: Consul's agent/consul/client.go and server.go (RPC).
+ * Rate limit on the RPCs that an agent makes for its own listeners, services and checks: `limits.rpc_rate` and
+ * `limits.rpc_max_burst`, both reloadable. It applies to a server's own requests too, but not to requests that it
+ * receives from other agents. Source: Consul's agent/consul/client.go and server.go (RPC).
  */
 import { type Limit, limitReporter } from '../../base/limits.ts'
 import { TokenBucket } from '../../base/token-bucket.ts'
@@ -24,7 +24,7 @@ export function reloadedLimit(
   onReload: OnReload,
 ): TokenBucket {
   const limit = new TokenBucket(rpcRate, rpcMaxBurst, host.now())
-  onReload((fresh) => limit.set(fresh.rpcRate, fresh.rpcMaxBurst, host.now()))
+  onReload((reloaded) => limit.set(reloaded.rpcRate, reloaded.rpcMaxBurst, host.now()))
   return limit
 }
 
@@ -38,7 +38,7 @@ export function rateReporter(host: Pick<Host, 'now' | 'metrics' | 'log'>): () =>
   }
 }
 
-/** The same caller, which refuses what is over the limit. */
+/** Wraps a caller to reject calls over the limit. */
 export function limitedCaller(caller: Caller, host: Pick<Host, 'now' | 'metrics' | 'log'>, limit: TokenBucket): Caller {
   const reportExceeded = rateReporter(host)
   return {
@@ -47,7 +47,7 @@ export function limitedCaller(caller: Caller, host: Pick<Host, 'now' | 'metrics'
       reportExceeded()
       return Promise.reject(new ConsulError('rate-limited'))
     },
-    // What is declined here is asked for by `call`, and counted there.
+    // With a limit, `peek` always misses, so that the request is counted once by `call`.
     peek: (method, args) => (limit.unlimited ? caller.peek(method, args) : undefined),
   }
 }

@@ -16,8 +16,11 @@ const KEYS = 20_000
 const LIST = kvMethods['KVS.List']
 const all = { Key: 'k/' }
 
-/** A host whose clock goes on by that, a slice at least, at each look, and whose turns are taken by hand. */
-function makeTurns(stepMs = 5) {
+/**
+ * A fake host whose clock advances by `stepMs` (at least a time slice by default) on every read, and whose event loop
+ * ticks are run by the test.
+ */
+function makeLoop(stepMs = 5) {
   let now = 0
   const queue: (() => void)[] = []
   const timers = new Map<number, () => void>()
@@ -31,8 +34,8 @@ function makeTurns(stepMs = 5) {
       },
     },
     timers,
-    /** Lets others have their turn until `done`; `between` runs in each. @returns how many turns it took */
-    async until<T>(done: Promise<T>, between: (turn: number) => void = () => {}): Promise<{ value: T; turns: number }> {
+    /** Runs ticks until `done` settles, calling `between` before each. @returns the value and the number of ticks */
+    async until<T>(done: Promise<T>, between: (tick: number) => void = () => {}): Promise<{ value: T; turns: number }> {
       let turns = 0
       let settled = false
       const value = done.finally(() => {
@@ -40,10 +43,10 @@ function makeTurns(stepMs = 5) {
       })
       value.catch(() => {})
       for (;;) {
-        // Promises settle before the next turn.
+        // Drain the microtask queue before the next tick.
         for (let i = 0; i < 10; i++) await undefined
         if (settled) return { value: await value, turns }
-        if (queue.length === 0) throw new Error('it waits')
+        if (queue.length === 0) throw new Error('still blocked')
         between(turns++)
         queue.shift()!()
       }
@@ -51,14 +54,14 @@ function makeTurns(stepMs = 5) {
   }
 }
 
-/** Of somebody whose rights stay as they are. */
-async function awaitNews<M extends Method>(
+/** Runs a blocking query with a token that is never revoked. */
+async function blockingRead<M extends Method>(
   reads: Reads,
-  meaning: Read<M>,
+  definition: Read<M>,
   args: Args<M>,
   wait: Wait<FoundOf<M>>,
 ): Promise<FoundOf<M>> {
-  return (await reads.findFresh(meaning, args, UNRESTRICTED, wait)) as FoundOf<M>
+  return (await reads.findFresh(definition, args, UNRESTRICTED, wait)) as FoundOf<M>
 }
 
 function set(store: Store, key: string, flags = 0n): void {
@@ -87,23 +90,23 @@ function fill(keys = KEYS): { store: Store; snapshots: () => number } {
 const listed = (store: Store) => store.read((txn) => kvList(txn, 'k/'))
 
 suite('a large read', () => {
-  test('is not made at once, a small one is', () => {
+  test('cannot be peeked, unlike a small one', () => {
     const { store } = fill()
-    const reads = makeReads(makeTurns().host, store)
+    const reads = makeReads(makeLoop().host, store)
     assert.equal(reads.peek(LIST, all, allowAll), undefined)
     assert.equal(reads.peek(LIST, { Key: 'k/777' }, allowAll)?.Entries?.length, 11)
   })
 
-  test('takes many turns, and sees the state of one moment: that of its first', async () => {
+  test('spans many ticks and reads the snapshot taken in the first', async () => {
     const { store, snapshots } = fill()
-    const turns = makeTurns()
+    const turns = makeLoop()
     const reads = makeReads(turns.host, store)
     const before = listed(store)
-    const found = await turns.until(reads.find(LIST, all, allowAll), (turn) => {
-      if (turn === 0) return
+    const found = await turns.until(reads.find(LIST, all, allowAll), (tick) => {
+      if (tick === 0) return
       assert.equal(snapshots(), 1)
-      set(store, `k/0-${turn}`)
-      set(store, `k/9999`, BigInt(turn))
+      set(store, `k/0-${tick}`)
+      set(store, `k/9999`, BigInt(tick))
     })
     assert.ok(found.turns >= 10, `${found.turns} turns`)
     assert.deepEqual(found.value, before)
@@ -117,95 +120,95 @@ suite('a large read', () => {
     assert.ok(keys.turns >= 10)
   })
 
-  test('whose asker goes away ends at the next turn, and frees its snapshot', async () => {
+  test('stops at the next tick when aborted, and releases its snapshot', async () => {
     const { store, snapshots } = fill()
-    const turns = makeTurns()
+    const turns = makeLoop()
     const reads = makeReads(turns.host, store)
-    const gone = new AbortController()
+    const abort = new AbortController()
     let last = 0
-    const found = turns.until(reads.find(LIST, all, allowAll, gone.signal), (turn) => {
-      last = turn
-      if (turn === 3) gone.abort()
+    const found = turns.until(reads.find(LIST, all, allowAll, abort.signal), (tick) => {
+      last = tick
+      if (tick === 3) abort.abort()
     })
     await assert.rejects(found, { code: 'shutting-down' })
     assert.deepEqual([last, snapshots()], [3, 0])
   })
 
-  test('that waits for a change does not miss one that comes while it gathers', async () => {
+  test('as a blocking query, does not miss a write between its slices', async () => {
     const { store, snapshots } = fill()
-    const turns = makeTurns()
+    const turns = makeLoop()
     const reads = makeReads(turns.host, store)
     const index = listed(store).Index
     const fresh = (found: Found<IndexedDirEntries>) => found.Index > index
     const { value } = await turns.until(
-      awaitNews(reads, LIST, all, { fresh, until: 1e9 }),
-      (turn) => void (turn === 5 && set(store, 'k/0', 7n)),
+      blockingRead(reads, LIST, all, { fresh, until: 1e9 }),
+      (tick) => void (tick === 5 && set(store, 'k/0', 7n)),
     )
     assert.deepEqual(value, listed(store))
     assert.equal(value.Entries![0]!.Flags, 7n)
     assert.deepEqual([snapshots(), turns.timers.size], [0, 0])
   })
 
-  test('that waits is woken by a change, ended by its time, freed by a stop', async () => {
+  test('as a blocking query, returns on a change or timeout and fails on stop', async () => {
     const { store, snapshots } = fill()
-    const turns = makeTurns()
+    const turns = makeLoop()
     const reads = makeReads(turns.host, store)
     const index = listed(store).Index
     const fresh = (found: Found<IndexedDirEntries>) => found.Index > index
-    const wait = (until: number) => awaitNews(reads, LIST, all, { fresh, until })
+    const wait = (until: number) => blockingRead(reads, LIST, all, { fresh, until })
 
     const late = wait(1e6)
-    await assert.rejects(turns.until(late), /it waits/)
+    await assert.rejects(turns.until(late), /still blocked/)
     assert.equal(snapshots(), 0)
     turns.timers.get(1e6)!()
     assert.deepEqual((await turns.until(late)).value, listed(store))
 
     const woken = wait(1e6)
-    await assert.rejects(turns.until(woken), /it waits/)
+    await assert.rejects(turns.until(woken), /still blocked/)
     set(store, 'k/0', 1n)
     assert.equal((await turns.until(woken)).value.Index, index + 1)
 
-    const freed = awaitNews(reads, LIST, all, { fresh: () => false, until: 1e6 })
-    await assert.rejects(turns.until(freed), /it waits/)
+    const freed = blockingRead(reads, LIST, all, { fresh: () => false, until: 1e6 })
+    await assert.rejects(turns.until(freed), /still blocked/)
     reads.stop()
     await assert.rejects(freed, { code: 'shutting-down' })
     assert.deepEqual([snapshots(), turns.timers.size], [0, 0])
   })
 })
 
-suite('reads that wait for one key', () => {
+suite('blocking queries on one key', () => {
   const GET: Read<'KVS.Get'> = kvMethods['KVS.Get']
   const args = { Key: 'k/0' }
   const MANY = 10
 
   function waiting() {
     const { store } = fill(1)
-    const turns = makeTurns()
+    const turns = makeLoop()
     const reads = makeReads(turns.host, store)
     const { Index: index } = reads.peek(GET, args, allowAll)!
     const signal = new AbortController()
-    const wait = (until = 1e9, beyond = index, gone?: AbortSignal) =>
-      awaitNews(reads, GET, args, {
+    const wait = (until = 1e9, beyond = index, abort?: AbortSignal) =>
+      blockingRead(reads, GET, args, {
         fresh: ({ Index }) => Index > beyond,
         until,
-        ...(gone && { signal: gone }),
+        ...(abort && { signal: abort }),
       })
     return { store, turns, index, signal, wait }
   }
 
-  test('are answered in slices, between which others have their turn, and hold nothing afterwards', async () => {
+  test('are woken in time slices and leave no timers behind', async () => {
     const { store, turns, index, wait } = waiting()
-    let answered = 0
-    const all = Promise.all(Array.from({ length: MANY }, (_, i) => wait(1e9 + i).finally(() => answered++)))
+    let returned = 0
+    const all = Promise.all(Array.from({ length: MANY }, (_, i) => wait(1e9 + i).finally(() => returned++)))
     assert.equal(turns.timers.size, MANY)
     set(store, 'k/0', 1n)
     const after: number[] = []
-    const { value } = await turns.until(all, () => after.push(answered))
+    const { value } = await turns.until(all, () => after.push(returned))
     assert.deepEqual(
       value.map(({ Index }) => Index),
       Array(MANY).fill(index + 1),
     )
-    // The clock goes on by a slice at each look, so each turn is for one of them.
+    // The clock advances by a slice on every read, so each tick serves one query.
     assert.deepEqual(
       after,
       Array.from({ length: MANY - 1 }, (_, i) => i + 1),
@@ -213,23 +216,23 @@ suite('reads that wait for one key', () => {
     assert.equal(turns.timers.size, 0)
   })
 
-  test('look once for all who ask the same, each for what he asked', async () => {
+  test('share one run among identical queries only', async () => {
     const { store } = fill(3)
-    const turns = makeTurns(0)
-    let looks = 0
+    const turns = makeLoop(0)
+    let runs = 0
     const counted: Store = Object.assign(Object.create(store) as Store, {
       trace: ((query) => {
-        looks += 1
+        runs += 1
         return store.trace(query)
       }) satisfies Store['trace'],
     })
     const reads = makeReads(turns.host, counted)
     const { applied } = store
-    const ask = (asked: QueryOptions & { Key: string }) =>
-      awaitNews(reads, GET, asked, { fresh: ({ Index }) => Index > applied, until: 1e9 })
-    const asked = ['k/0', 'k/0', 'k/0', 'k/1', 'k/1'].map((Key, i) => ask({ Key, MinQueryIndex: i + 1 }))
-    const stale = ask({ Key: 'k/1', AllowStale: true })
-    looks = 0
+    const query = (asked: QueryOptions & { Key: string }) =>
+      blockingRead(reads, GET, asked, { fresh: ({ Index }) => Index > applied, until: 1e9 })
+    const asked = ['k/0', 'k/0', 'k/0', 'k/1', 'k/1'].map((Key, i) => query({ Key, MinQueryIndex: i + 1 }))
+    const stale = query({ Key: 'k/1', AllowStale: true })
+    runs = 0
     store.batch(() => {
       set(store, 'k/0', 7n)
       set(store, 'k/1', 8n)
@@ -239,23 +242,23 @@ suite('reads that wait for one key', () => {
       found.map(({ Entries }) => Entries![0]!.Flags),
       [7n, 7n, 7n, 8n, 8n, 8n],
     )
-    assert.equal(looks, 3)
+    assert.equal(runs, 3)
 
-    const later = ask({ Key: 'k/0' })
+    const later = query({ Key: 'k/0' })
     assert.equal((await later).Entries![0]!.Flags, 7n)
-    assert.equal(looks, 4)
+    assert.equal(runs, 4)
   })
 
-  test('go on waiting when the change was not theirs to see, and see the next', async () => {
+  test('keep blocking after a change below their index, and return on the next', async () => {
     const { store, turns, index, wait } = waiting()
     const patient = wait(1e9, index + 1)
     set(store, 'k/0', 1n)
-    await assert.rejects(turns.until(patient), /it waits/)
+    await assert.rejects(turns.until(patient), /still blocked/)
     set(store, 'k/0', 2n)
     assert.equal((await turns.until(patient)).value.Entries![0]!.Flags, 2n)
   })
 
-  test('may be given up, and run out of time, between being woken and their turn', async () => {
+  test('can be aborted or time out between being woken and rerun', async () => {
     const { store, turns, index, signal, wait } = waiting()
     const first = wait()
     const left = assert.rejects(wait(1e9 + 1, index, signal.signal), { code: 'shutting-down' })
@@ -269,7 +272,7 @@ suite('reads that wait for one key', () => {
     assert.equal(turns.timers.size, 0)
   })
 
-  test('end when another state takes the place of this one, be its index lower', async () => {
+  test('return after a restore, even to a lower index', async () => {
     const { store, turns, wait } = waiting()
     const found = wait(1e9, 1_000)
     store.restore(1, () => {})

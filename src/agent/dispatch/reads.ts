@@ -1,7 +1,7 @@
 /**
- * How a read runs over the state: at once, in slices between which the event loop turns, or again and again until what
- * it found has changed. A read in slices sees the state of one moment, whatever is written meanwhile. What a read means
- * is in core/methods; who may ask, and where, in dispatch.ts.
+ * Runs read methods against the state store: synchronously, in time slices that yield to the event loop, or as blocking
+ * queries that rerun until the result changes. A sliced read uses one snapshot, so concurrent writes do not affect it.
+ * The methods are defined in core/methods; routing and token resolution are in dispatch.ts.
  */
 import type { Instant } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
@@ -17,27 +17,27 @@ import { OUTDATED_INDEX_WAIT_MS, type QueryMeta, type QueryOptions } from '../..
 import type { Args, Gone, Method } from '../../model/rpc.ts'
 import type { Rights } from '../acl/rights.ts'
 
-/** A large read gives way to others after so long, and so do many that one change has woken. */
+/** Time slice after which a large read, or a batch of woken blocking queries, yields to the event loop. */
 const SLICE_MS = 4
 /**
- * So many of those look again in a turn at most; what then becomes of what they found is done in the same turn, and not
- * counted in the slice. Few enough that what they leave to the garbage collector is young when it comes by.
+ * Maximum number of woken queries rerun per event loop tick. Their responses are sent in the same tick, outside the
+ * time slice. The limit is low enough that their garbage dies in the young generation.
  */
-const LOOKS_MAX = 128
+const RERUNS_MAX = 128
 
 export interface Reads {
-  /** At once; undefined when that would take more than one slice. */
-  peek<M extends Method>(meaning: Read<M>, args: Args<M>, can: Authorizer): FoundOf<M> | undefined
-  /** What is there now. @param signal ends it early, with an error that nobody is left to see */
-  find<M extends Method>(meaning: Read<M>, args: Args<M>, can: Authorizer, signal?: Gone): Promise<FoundOf<M>>
-  /** What is there once it is `fresh`, or when the time is up; undefined once the rights have changed. */
+  /** Runs the read synchronously; undefined if it needs more than one slice. */
+  peek<M extends Method>(definition: Read<M>, args: Args<M>, authorizer: Authorizer): FoundOf<M> | undefined
+  /** Reads the current state. @param signal aborts the read, which then rejects */
+  find<M extends Method>(definition: Read<M>, args: Args<M>, authorizer: Authorizer, signal?: Gone): Promise<FoundOf<M>>
+  /** Blocks until the result is `fresh` or the wait times out; undefined if the token was revoked. */
   findFresh<M extends Method>(
-    meaning: Read<M>,
+    definition: Read<M>,
     args: Args<M>,
-    rights: Rights,
+    resolved: Rights,
     wait: Wait<FoundOf<M>>,
   ): Promise<FoundOf<M> | undefined>
-  /** Frees everyone who waits. */
+  /** Fails all blocked queries. */
   stop(): void
 }
 
@@ -47,8 +47,8 @@ export interface Wait<F> {
   signal?: Gone | undefined
 }
 
-/** A look: what it found, unless that takes more than one slice, and what it depended on. */
-interface Seen<F> {
+/** One run of a query: its result (undefined if it needs more than one slice) and its watch set. */
+interface TracedResult<F> {
   value: F | undefined
   footprint: Footprint
 }
@@ -58,45 +58,50 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
   /** Loading a snapshot at startup is not a restore: no index goes backwards. */
   const replacedAtStart = store.replaced
   const blocked = new Set<() => void>()
-  /** Those who were woken and have not looked yet. */
+  /** Woken queries that have not been rerun yet. */
   let woken: { look(shares: boolean): void }[] = []
-  let looked = 0
-  /** What the latest of them found: within a turn it is that for all who asked the same. */
-  let shared: { meaning: unknown; args: object; can: Authorizer; seen: Seen<unknown> } | undefined
+  let rerunCount = 0
+  /** The latest result, reused by identical queries within the same tick. */
+  let shared: { meaning: unknown; args: object; can: Authorizer; seen: TracedResult<unknown> } | undefined
 
-  function lookLater(waiting: { look(shares: boolean): void }): void {
-    if (woken.push(waiting) === 1) void Promise.resolve().then(lookAgain)
+  function scheduleRerun(waiting: { look(shares: boolean): void }): void {
+    if (woken.push(waiting) === 1) void Promise.resolve().then(rerunWoken)
   }
 
-  function lookAgain(): void {
+  function rerunWoken(): void {
     const until = host.now() + SLICE_MS
-    const end = Math.min(woken.length, looked + LOOKS_MAX)
-    do woken[looked++]!.look(true)
-    while (looked < end && host.now() < until)
+    const end = Math.min(woken.length, rerunCount + RERUNS_MAX)
+    do woken[rerunCount++]!.look(true)
+    while (rerunCount < end && host.now() < until)
     shared = undefined
-    if (looked < woken.length) {
-      host.soon(lookAgain)
+    if (rerunCount < woken.length) {
+      host.soon(rerunWoken)
       return
     }
     woken = []
-    looked = 0
+    rerunCount = 0
   }
 
-  function atOnce<M extends Method>(
-    meaning: Read<M>,
+  function runNow<M extends Method>(
+    definition: Read<M>,
     txn: ReadTxn,
     args: Args<M>,
-    can: Authorizer,
+    authorizer: Authorizer,
   ): FoundOf<M> | undefined {
-    const noting = can.all ? undefined : new Noting(can)
-    const asked = noting ?? can
+    const tracker = authorizer.all ? undefined : new Noting(authorizer)
+    const params = tracker ?? authorizer
     const found =
-      meaning.slices === undefined ? meaning.run(txn, args, asked) : firstSlice(meaning.slices(txn, args, asked))
-    return found === undefined ? undefined : told(found, noting, args)
+      definition.slices === undefined
+        ? definition.run(txn, args, params)
+        : firstSlice(definition.slices(txn, args, params))
+    return found === undefined ? undefined : markFiltered(found, tracker, args)
   }
 
-  /** To others first: who asks may stand within a batch of writes, where no snapshot can be taken. */
-  async function turn(signal: Gone | undefined): Promise<void> {
+  /**
+   * Yields to the event loop. Also needed before the first slice: the caller may be inside a write batch, where no
+   * snapshot can be taken.
+   */
+  async function nextTick(signal: Gone | undefined): Promise<void> {
     await new Promise<void>((done) => host.soon(done))
     if (stopped || signal?.aborted) throw new ConsulError('shutting-down')
   }
@@ -104,133 +109,142 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
   async function inSlices<M extends Method>(
     { slices }: Read<M>,
     args: Args<M>,
-    can: Authorizer,
+    authorizer: Authorizer,
     signal: Gone | undefined,
   ): Promise<FoundOf<M>> {
-    await turn(signal)
+    await nextTick(signal)
     const { rows } = store.snapshot()
     try {
-      const noting = can.all ? undefined : new Noting(can)
-      const gathering = slices!(rows, args, noting ?? can)
+      const tracker = authorizer.all ? undefined : new Noting(authorizer)
+      const iterator = slices!(rows, args, tracker ?? authorizer)
       for (;;) {
         const until = host.now() + SLICE_MS
         do {
-          const step = gathering.next()
-          if (step.done === true) return told(step.value, noting, args)
+          const step = iterator.next()
+          if (step.done === true) return markFiltered(step.value, tracker, args)
         } while (host.now() < until)
-        await turn(signal)
+        await nextTick(signal)
       }
     } finally {
       rows.release()
     }
   }
 
-  const find: Reads['find'] = async (meaning, args, can, signal) =>
-    store.read((txn) => atOnce(meaning, txn, args, can)) ?? (await inSlices(meaning, args, can, signal))
+  const find: Reads['find'] = async (definition, args, authorizer, signal) =>
+    store.read((txn) => runNow(definition, txn, args, authorizer)) ??
+    (await inSlices(definition, args, authorizer, signal))
 
-  /** A read that is made again at each change of what it found, until that is fresh. Holds nothing once it is over. */
-  class Waiting<M extends Method> {
-    readonly #meaning: Read<M>
+  /**
+   * A blocking query: reruns whenever its watch set changes, until the result is fresh. Releases its watch, timer and
+   * listeners when it finishes.
+   */
+  class BlockingQuery<M extends Method> {
+    readonly #definition: Read<M>
     readonly #args: Args<M>
-    readonly #rights: Rights
-    readonly #can: Authorizer
+    readonly #resolved: Rights
+    readonly #authorizer: Authorizer
     readonly #wait: Wait<FoundOf<M>>
     readonly #resolve: (found: FoundOf<M> | undefined) => void
     readonly #reject: (error: unknown) => void
     readonly #replaced = store.replaced
-    #over = false
-    /** What is found next counts, fresh or not. */
+    #finished = false
+    /** The next result is returned even if it is not fresh. */
     #last = false
     #shortened = false
-    #gathering = false
-    /** What is being gathered has changed since. */
+    #slicing = false
+    /** The watch set changed during a sliced read. */
     #changed = false
     #unwatch: Cancel | undefined
-    #unwake: Cancel | undefined
-    #unright: Cancel | undefined
+    #cancelTimer: Cancel | undefined
+    #unsubscribeToken: Cancel | undefined
 
     constructor(
-      [meaning, args, rights, wait]: Parameters<typeof findFresh<M>>,
+      [definition, args, resolved, wait]: Parameters<typeof findFresh<M>>,
       resolve: (found: FoundOf<M> | undefined) => void,
       reject: (error: unknown) => void,
     ) {
-      this.#meaning = meaning
+      this.#definition = definition
       this.#args = args
-      this.#rights = rights
-      this.#can = rights.can
+      this.#resolved = resolved
+      this.#authorizer = resolved.can
       this.#wait = wait
       this.#resolve = resolve
       this.#reject = reject
     }
 
-    /** @param shares nothing is written between this look and others that share */
+    /**
+     * @param shares whether the result may be shared with identical queries, which requires that no write happens
+     *   between them
+     */
     look(shares = false): void {
-      if (this.#over || this.#gathering) return
-      // A restored state may have lower indexes, which would never reach the one waited for.
+      if (this.#finished || this.#slicing) return
+      // A restored state may have lower indexes, which might never reach the awaited one.
       if (store.replaced !== this.#replaced) this.#last = true
       try {
-        const { value, footprint } = shares ? this.#share() : this.#see()
+        const { value, footprint: watchSet } = shares ? this.#share() : this.#trace()
         if (value !== undefined && (this.#last || this.#wait.fresh(value))) return this.#end(value)
-        // The footprint is whole after the first slice, and watched from then on: nothing is missed while gathering.
-        if (!this.#last) this.#unwatch = store.watch(footprint, () => this.#touched())
-        this.#hold()
-        if (value === undefined) this.#gather()
+        // The watch set is complete after the first slice, so no change during the remaining slices is missed.
+        if (!this.#last) this.#unwatch = store.watch(watchSet, () => this.#onChange())
+        this.#block()
+        if (value === undefined) this.#runSliced()
         else this.#shortenIfOutdated(value)
       } catch (error) {
         this.#fail(error)
       }
     }
 
-    #see(): Seen<FoundOf<M>> {
-      return store.trace((txn) => atOnce(this.#meaning, txn, this.#args, this.#can))
+    #trace(): TracedResult<FoundOf<M>> {
+      return store.trace((txn) => runNow(this.#definition, txn, this.#args, this.#authorizer))
     }
 
-    #share(): Seen<FoundOf<M>> {
-      const [meaning, args, can] = [this.#meaning, this.#args, this.#can]
-      if (shared?.meaning !== meaning || !decideAlike(shared.can, can) || !asksSame(shared.args, args)) {
-        shared = { meaning, args, can, seen: this.#see() }
+    #share(): TracedResult<FoundOf<M>> {
+      const [definition, args, authorizer] = [this.#definition, this.#args, this.#authorizer]
+      if (shared?.meaning !== definition || !samePermissions(shared.can, authorizer) || !sameQuery(shared.args, args)) {
+        shared = { meaning: definition, args, can: authorizer, seen: this.#trace() }
       }
-      return shared.seen as Seen<FoundOf<M>>
+      return shared.seen as TracedResult<FoundOf<M>>
     }
 
-    #hold(): void {
-      if (this.#unwake !== undefined) return
+    #block(): void {
+      if (this.#cancelTimer !== undefined) return
       const { until, signal } = this.#wait
-      this.#unwake = host.wake(until, () => this.#timeUp())
-      this.#unright = this.#rights.onEnd(() => this.#end(undefined))
-      blocked.add(this.#leave)
-      signal?.addEventListener('abort', this.#leave)
-      if (stopped || signal?.aborted) this.#leave()
+      this.#cancelTimer = host.wake(until, () => this.#onTimeout())
+      this.#unsubscribeToken = this.#resolved.onEnd(() => this.#end(undefined))
+      blocked.add(this.#abort)
+      signal?.addEventListener('abort', this.#abort)
+      if (stopped || signal?.aborted) this.#abort()
     }
 
-    /** For a query that was not waiting at the moment of a restore, but brings an index from before it. */
+    /** Shortens the wait of a query that arrives after a restore with an index from before it. */
     #shortenIfOutdated(found: FoundOf<M>): void {
       const { replaced } = store
-      if (this.#over || this.#shortened || replaced === undefined || replaced === replacedAtStart) return
+      if (this.#finished || this.#shortened || replaced === undefined || replaced === replacedAtStart) return
       const { MinQueryIndex = 0 } = this.#args as QueryOptions
       if (MinQueryIndex >= replaced.at || MinQueryIndex <= Math.max(1, (found as QueryMeta).Index)) return
       this.#shortened = true
-      this.#unwake?.()
-      this.#unwake = host.wake(Math.min(this.#wait.until, host.now() + OUTDATED_INDEX_WAIT_MS), () => this.#timeUp())
+      this.#cancelTimer?.()
+      this.#cancelTimer = host.wake(Math.min(this.#wait.until, host.now() + OUTDATED_INDEX_WAIT_MS), () =>
+        this.#onTimeout(),
+      )
     }
 
-    #touched(): void {
+    #onChange(): void {
       this.#unwatch = undefined
-      if (this.#gathering) this.#changed = true
-      else lookLater(this)
+      if (this.#slicing) this.#changed = true
+      else scheduleRerun(this)
     }
 
-    #timeUp(): void {
+    #onTimeout(): void {
       this.#last = true
       this.look()
     }
 
-    #gather(): void {
-      this.#gathering = true
-      inSlices(this.#meaning, this.#args, this.#can, this.#wait.signal).then(
+    #runSliced(): void {
+      this.#slicing = true
+      inSlices(this.#definition, this.#args, this.#authorizer, this.#wait.signal).then(
         (found) => {
-          this.#gathering = false
-          if (this.#over) return
+          this.#slicing = false
+          if (this.#finished) return
           if (this.#wait.fresh(found) || (this.#last && !this.#changed)) this.#end(found)
           else if (this.#changed) {
             this.#changed = false
@@ -241,7 +255,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
       )
     }
 
-    readonly #leave = (): void => this.#fail(new ConsulError('shutting-down'))
+    readonly #abort = (): void => this.#fail(new ConsulError('shutting-down'))
 
     #end(found: FoundOf<M> | undefined): void {
       this.#release()
@@ -254,20 +268,20 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
     }
 
     #release(): void {
-      this.#over = true
+      this.#finished = true
       this.#unwatch?.()
-      this.#unwake?.()
-      this.#unright?.()
-      blocked.delete(this.#leave)
-      this.#wait.signal?.removeEventListener('abort', this.#leave)
+      this.#cancelTimer?.()
+      this.#unsubscribeToken?.()
+      blocked.delete(this.#abort)
+      this.#wait.signal?.removeEventListener('abort', this.#abort)
     }
   }
 
-  const findFresh: Reads['findFresh'] = (...asked) =>
-    new Promise((resolve, reject) => new Waiting(asked, resolve, reject).look())
+  const findFresh: Reads['findFresh'] = (...params) =>
+    new Promise((resolve, reject) => new BlockingQuery(params, resolve, reject).look())
 
   return {
-    peek: (meaning, args, can) => store.read((txn) => atOnce(meaning, txn, args, can)),
+    peek: (definition, args, authorizer) => store.read((txn) => runNow(definition, txn, args, authorizer)),
 
     find,
 
@@ -281,31 +295,36 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
 }
 
 /**
- * Says whether something is missing for want of rights. Whoever shows no token does not learn it: by a filter one could ask
- * whether there is a thing of some name.
+ * Sets `ResultsFilteredByACLs` if rows were filtered out. Not for anonymous requests, which could combine the flag with
+ * a filter to probe whether a name exists.
  */
-function told<F>(found: F, noting: Noting | undefined, { Token }: QueryOptions): F {
-  if (noting?.refused === true && isAuthenticated(Token)) (found as Partial<QueryMeta>).ResultsFilteredByACLs = true
+function markFiltered<F>(found: F, tracker: Noting | undefined, { Token }: QueryOptions): F {
+  if (tracker?.refused === true && isAuthenticated(Token)) (found as Partial<QueryMeta>).ResultsFilteredByACLs = true
   return found
 }
 
-function decideAlike(one: Authorizer, other: Authorizer): boolean {
+function samePermissions(one: Authorizer, other: Authorizer): boolean {
   return one === other || (one.rules !== undefined && one.rules === other.rules)
 }
 
-/** These say when to answer, not what, nor by what right. */
-const WHEN = new Set(['MinQueryIndex', 'MaxQueryTime', 'Token'])
+/** Arguments that may differ between queries that share a result. The token's permissions are compared separately. */
+const IGNORED_ARGS = new Set(['MinQueryIndex', 'MaxQueryTime', 'Token'])
 
-function asksSame(one: object, other: object): boolean {
-  // Who shows a token is told more.
-  const alike = isAuthenticated((one as QueryOptions).Token) === isAuthenticated((other as QueryOptions).Token)
-  return alike && covers(one as Parts, other as Parts) && covers(other as Parts, one as Parts)
+function sameQuery(one: object, other: object): boolean {
+  // Only authenticated requests get `ResultsFilteredByACLs`.
+  const sameAuthentication =
+    isAuthenticated((one as QueryOptions).Token) === isAuthenticated((other as QueryOptions).Token)
+  return (
+    sameAuthentication &&
+    covers(one as ArgsRecord, other as ArgsRecord) &&
+    covers(other as ArgsRecord, one as ArgsRecord)
+  )
 }
 
-type Parts = Record<string, unknown>
+type ArgsRecord = Record<string, unknown>
 
-/** Whether all parts of the one are the same in the other. Of parts within parts only those of the same object are. */
-function covers(one: Parts, other: Parts): boolean {
-  for (const name in one) if (one[name] !== other[name] && !WHEN.has(name)) return false
+/** Whether every argument of `one` is equal in `other`. Nested objects are compared by identity. */
+function covers(one: ArgsRecord, other: ArgsRecord): boolean {
+  for (const name in one) if (one[name] !== other[name] && !IGNORED_ARGS.has(name)) return false
   return true
 }

@@ -24,7 +24,7 @@ test('a stream that is abandoned halfway releases its resource once, and leaves 
   assert.equal(state.releases, 1)
 })
 
-test('a stream that nobody starts releases its resource, and cannot be read afterwards', async () => {
+test('a stream that is never started releases its resource and cannot be read afterwards', async () => {
   const { state, stream } = setUp()
   state.timer!()
   await assert.rejects(stream.next(), /not read in time/)

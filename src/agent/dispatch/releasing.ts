@@ -2,10 +2,13 @@
 import type { Millis } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
 
-/** A generator that is never started does not run its `finally`, as when the client has left before the response. */
+/**
+ * How long a stream may stay unread. A generator that is never started does not run its `finally`, for example when the
+ * client disconnects before the response.
+ */
 const UNREAD_MS: Millis = 60_000
 
-/** Calls `release` once: when the stream ends, fails or is abandoned, or when nobody starts to read it. */
+/** Calls `release` once: when the stream ends, fails or is abandoned, or if it is not started in time. */
 export function releasing<T>(
   host: Pick<Host, 'now' | 'wake'>,
   chunks: AsyncIterable<T>,

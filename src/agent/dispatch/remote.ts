@@ -1,6 +1,6 @@
 /**
- * Calls to servers elsewhere: when one that failed may be made again, how its error reads here, and how another
- * datacenter is reached. Source: Consul's agent/consul/rpc.go (canRetry, forwardDC).
+ * RPCs to other servers: retry rules, wrapping of forwarded errors, and forwarding to another datacenter. Source:
+ * Consul's agent/consul/rpc.go (canRetry, forwardDC).
  */
 import type { Instant, Millis } from '../../base/units.ts'
 import { isSafe } from '../../core/methods/forward.ts'
@@ -10,31 +10,38 @@ import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 import { ConnectionLost, type Pool } from '../rpc/pool.ts'
 import type { Router } from './router.ts'
 
-/** Between two attempts passes a random part of this part of the hold time, or less on news. */
+/**
+ * Maximum jittered backoff between attempts, as a fraction of the RPC hold timeout. A leadership change cuts it short.
+ */
 export const RETRY_FRACTION = 1 / 16
 
-/** What a server says that no longer leads, or soon no longer runs: a write may have happened, a read is free to ask again. */
-const OFFICE_LOST: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['shutting-down', 'leadership-lost', 'not-leader'])
+/**
+ * Errors of a server that lost leadership or is shutting down. A write may have been applied, so only reads are
+ * retried.
+ */
+const LEADERSHIP_LOST: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['shutting-down', 'leadership-lost', 'not-leader'])
 
 /**
- * Nothing happened yet, or it may happen twice.
- * @param refused the refusal of a server over its limits after which the asker goes on trying
+ * Whether a retry is safe: the call had no effect, or the method is idempotent.
+ * @param retryableCode the rate limit error that this caller retries
  */
-export function mayRetry(method: Method, error: unknown, refused?: 'retry-elsewhere' | 'retry-later'): boolean {
+export function mayRetry(method: Method, error: unknown, retryableCode?: 'retry-elsewhere' | 'retry-later'): boolean {
   if (error instanceof ConnectionLost) return !error.sent || isSafe(method)
   if (!(error instanceof ConsulError)) return false
-  return error.code === 'no-leader' || error.code === refused || (OFFICE_LOST.has(error.code) && isSafe(method))
+  return (
+    error.code === 'no-leader' || error.code === retryableCode || (LEADERSHIP_LOST.has(error.code) && isSafe(method))
+  )
 }
 
 /**
- * Until when a lost call is made again. One that was under way for long had waited at its server, as blocking queries do,
- * and not for one: then the hold time begins anew.
+ * The retry deadline after a lost connection. A call that ran for long, like a blocking query, was not waiting for a
+ * server all that time, so its hold timeout restarts.
  */
-export function holdUntil(until: Instant, began: Instant, now: Instant, holdMs: Millis): Instant {
-  return now - began > holdMs / 2 ? now + holdMs : until
+export function holdUntil(until: Instant, start: Instant, now: Instant, holdMs: Millis): Instant {
+  return now - start > holdMs / 2 ? now + holdMs : until
 }
 
-/** Each hop says that it was one. */
+/** Adds the prefix that Consul adds to an error at every hop. */
 export function forwarded(error: unknown): unknown {
   const prefix = 'rpc error making call: '
   if (error instanceof ConsulError) return new ConsulError(error.code, prefix + error.message, { cause: error })
@@ -42,14 +49,15 @@ export function forwarded(error: unknown): unknown {
   return new ConsulError('refused', error.sent ? prefix + error.message : error.message, { cause: error })
 }
 
-/** Real servers take a call that names no datacenter for one to another. */
+/** Fills in the datacenter. Consul servers treat a request without one as meant for another datacenter. */
 export function inDatacenter<A>(args: A, datacenter: string): A {
   return (args as ToDatacenter).Datacenter ? args : { ...args, Datacenter: datacenter }
 }
 
 /**
- * Calls a server of another datacenter, the next one when the first cannot be reached.
- * @throws ConsulError at once: no-path-to-datacenter when nobody there is known, datacenter-unreachable when all have failed
+ * Calls a server of another datacenter, failing over to the next if it is unreachable.
+ * @throws ConsulError without waiting: no-path-to-datacenter if no server is known, datacenter-unreachable if all have
+ *   failed
  */
 export async function callDatacenter<M extends Method>(
   { router, pool }: { router: Pick<Router, 'of' | 'failed'>; pool: Pick<Pool, 'call'> },

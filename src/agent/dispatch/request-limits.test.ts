@@ -7,10 +7,10 @@ import type { Caller, Method } from '../../model/rpc.ts'
 import type { RequestLimits, RuntimeConfig } from '../config/runtime.ts'
 import { limitedServer } from './request-limits.ts'
 
-const ANSWER = {} as never
+const DUMMY = {} as never
 
-suite('limits on what is asked of a server', () => {
-  const answers: Caller = { call: () => Promise.resolve(ANSWER), peek: () => ANSWER }
+suite('server request limits', () => {
+  const inner: Caller = { call: () => Promise.resolve(DUMMY), peek: () => DUMMY }
   const quiet = makeLog(
     'x',
     () => {},
@@ -19,34 +19,34 @@ suite('limits on what is asked of a server', () => {
 
   function server(limits: Partial<RequestLimits>, leads = true) {
     let at = 0
-    let take: (fresh: RuntimeConfig) => void = () => {}
-    const whole: RequestLimits = { mode: 'enforcing', readRate: Infinity, writeRate: Infinity, ...limits }
-    const caller = limitedServer(answers, {
+    let notifyReload: (fresh: RuntimeConfig) => void = () => {}
+    const initial: RequestLimits = { mode: 'enforcing', readRate: Infinity, writeRate: Infinity, ...limits }
+    const caller = limitedServer(inner, {
       host: { now: () => at, metrics: NO_METRICS },
       methods,
-      limits: whole,
-      onReload: (taker) => {
-        take = taker
+      limits: initial,
+      onReload: (listener) => {
+        notifyReload = listener
       },
       leads: () => leads,
       log: quiet,
     })
     return {
-      /** How many of so many calls came through. */
+      /** Makes `count` calls and returns how many were allowed. */
       async through(method: Method, count: number) {
-        const done = await Promise.allSettled(Array.from({ length: count }, () => caller.call(method, ANSWER)))
-        return done.filter(({ status }) => status === 'fulfilled').length
+        const results = await Promise.allSettled(Array.from({ length: count }, () => caller.call(method, DUMMY)))
+        return results.filter(({ status }) => status === 'fulfilled').length
       },
-      call: (method: Method) => caller.call(method, ANSWER),
-      peek: () => caller.peek('KVS.Get', ANSWER),
+      call: (method: Method) => caller.call(method, DUMMY),
+      peek: () => caller.peek('KVS.Get', DUMMY),
       pass(ms: number) {
         at += ms
       },
-      reload: (requestLimits: RequestLimits) => take({ requestLimits } as RuntimeConfig),
+      reload: (requestLimits: RequestLimits) => notifyReload({ requestLimits } as RuntimeConfig),
     }
   }
 
-  test('ten seconds’ worth may come at once, then the rate', async () => {
+  test('allow a burst of ten seconds, then the configured rate', async () => {
     const { through, pass } = server({ readRate: 2 })
     assert.equal(await through('KVS.Get', 30), 20)
     pass(1000)
@@ -55,14 +55,14 @@ suite('limits on what is asked of a server', () => {
     assert.equal(await through('Status.Leader', 30), 30)
   })
 
-  test('the refusal says whether another server would help', async () => {
+  test('the error says whether to retry on another server', async () => {
     const limits = { readRate: 0, writeRate: 0 }
     await assert.rejects(server(limits).call('KVS.Apply'), { code: 'retry-later' })
     await assert.rejects(server(limits).call('KVS.Get'), { code: 'retry-elsewhere' })
     await assert.rejects(server(limits, false).call('Session.Renew'), { code: 'retry-elsewhere' })
   })
 
-  test('permissive limits refuse nothing, and a reload changes all', async () => {
+  test('permissive mode rejects nothing, and a reload changes mode and rates', async () => {
     const { through, reload, peek } = server({ mode: 'permissive', writeRate: 0 })
     assert.equal(await through('KVS.Apply', 5), 5)
     reload({ mode: 'enforcing', readRate: Infinity, writeRate: 0 })
@@ -70,6 +70,6 @@ suite('limits on what is asked of a server', () => {
     assert.equal(peek(), undefined)
     reload({ mode: 'disabled', readRate: 0, writeRate: 0 })
     assert.equal(await through('KVS.Apply', 5), 5)
-    assert.equal(peek(), ANSWER)
+    assert.equal(peek(), DUMMY)
   })
 })

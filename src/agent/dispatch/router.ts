@@ -1,7 +1,7 @@
 /**
- * Keeps the list of servers (core/gossip/servers.ts) in step with a gossip pool, and pings those that it wants to know
- * the state of. Calls to a server that gossip counts as failed are given up: it may be stopped rather than gone, and then
- * nothing else would end them for most of a minute.
+ * Keeps the server list (core/gossip/servers.ts) in sync with a gossip pool and sends the pings that it requests. Drops
+ * the connections to a server that gossip marks as failed: if the process is frozen rather than dead, calls would
+ * otherwise hang for almost a minute.
  */
 
 import type { Log } from '../../base/log.ts'
@@ -13,7 +13,7 @@ import type { PoolName } from '../gossip/pool.ts'
 import type { Pools } from '../gossip/pools.ts'
 import type { Pool } from '../rpc/pool.ts'
 
-/** A server that takes longer to answer a ping is not chosen. */
+/** Ping timeout. A server that exceeds it is not selected. */
 const PING_MS = 10_000
 
 export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
@@ -23,7 +23,7 @@ export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
 export interface RouterParts {
   host: Pick<Host, 'now' | 'wake' | 'soon' | 'random'>
   pools: Pick<Pools, 'onMember' | PoolName>
-  /** Whose servers are listed: the LAN's for a client agent, the WAN's for a server. */
+  /** The pool whose servers are listed: LAN on a client agent, WAN on a server. */
   area: PoolName
   pool: Pick<Pool, 'call' | 'drop'>
   log: Log

@@ -1,7 +1,7 @@
 /**
- * Saving the state of a datacenter to an archive, and restoring it from one: where that is done (by the leader, unless a
- * stale one will do, or in another datacenter), and how. A save reads an immutable view of the rows, so that writes go
- * on; a restore is read, checked and stored before any of it counts. Source: agent/consul/snapshot_endpoint.go.
+ * Snapshot save and restore, including forwarding to the leader (unless a stale save is allowed) or to another
+ * datacenter. A save reads an immutable view of the rows, so writes continue. A restore is read, validated and stored
+ * on disk before it takes effect. Source: agent/consul/snapshot_endpoint.go.
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -37,15 +37,15 @@ export interface SnapshotsParts {
   chunks: ChunkAssembler
   router: Pick<Router, 'of' | 'failed'>
   authorize: Authorize
-  /** A server that ends at records and kinds of entries that ours do not know, if there is one. */
+  /** The name of a server that would crash on unknown record types or config entry kinds, if there is one. */
   endsAtUnknown(): string | undefined
-  /** Does again what a new leader does: the state is another one. */
+  /** Reruns the leader's initialization after a restore has replaced the state. */
   reassert(): Promise<void>
   log: Log
 }
 
-export function makeSnapshots(parts: SnapshotsParts): SnapshotCaller {
-  const { config, host, store, replica, snapshots, chunks, router, log } = parts
+export function makeSnapshots(deps: SnapshotsParts): SnapshotCaller {
+  const { config, host, store, replica, snapshots, chunks, router, log } = deps
   let restoring = false
 
   async function save(stale: boolean): Promise<SnapshotAnswer> {
@@ -59,7 +59,8 @@ export function makeSnapshots(parts: SnapshotsParts): SnapshotCaller {
     const state = () => slices(encodeState(rows, meta.index, pending), host)
     let size = 0
     try {
-      // The archive names the size before the bytes; they come out the same a second time, as the view does not change.
+      // The archive needs the size before the data, so encode twice. The view is immutable, so both passes give the
+      // same bytes.
       for await (const chunk of state()) size += chunk.length
     } catch (error) {
       rows.release()
@@ -78,39 +79,39 @@ export function makeSnapshots(parts: SnapshotsParts): SnapshotCaller {
     try {
       const { index, snapshot, unknown } = await receive(archive)
       if (unknown.length > 0) {
-        const fault = refusedElsewhere(unknown)
-        if (fault !== undefined) {
+        const problem = incompatibility(unknown)
+        if (problem !== undefined) {
           await snapshot.discard()
-          throw new ConsulError('refused', fault)
+          throw new ConsulError('refused', problem)
         }
-        log.warn('the snapshot has what is kept without effect in this version', {
+        log.warn('snapshot contains data that this version stores but does not use', {
           what: unknown.map(describeUnknown).join(', '),
         })
       }
       try {
         await replica.restore(index, snapshot)
       } catch (error) {
-        const why = `Raft error when restoring snapshot: ${messageOf(error)}`
-        throw new ConsulError(error instanceof ConsulError ? error.code : 'refused', why, { cause: error })
+        const message = `Raft error when restoring snapshot: ${messageOf(error)}`
+        throw new ConsulError(error instanceof ConsulError ? error.code : 'refused', message, { cause: error })
       }
     } finally {
       restoring = false
     }
     await replica.barrier()
-    await parts.reassert()
+    await deps.reassert()
     return { meta: { Index: 0, LastContact: 0, KnownLeader: false }, archive: noArchive() }
   }
 
-  /** Every server must take what this one restores; fields alone trouble nobody. */
-  function refusedElsewhere(unknown: readonly UnknownPart[]): string | undefined {
-    const strange = unknown.filter((part) => !isField(part))
-    const server = strange.length === 0 ? undefined : parts.endsAtUnknown()
+  /** The reason to reject the restore, if some server could not load it. Unknown fields alone are harmless. */
+  function incompatibility(unknown: readonly UnknownPart[]): string | undefined {
+    const unsupported = unknown.filter((part) => !isField(part))
+    const server = unsupported.length === 0 ? undefined : deps.endsAtUnknown()
     if (server === undefined) return undefined
-    const what = strange.map(describeUnknown).join(', ')
-    return `the snapshot is of a later version, and server "${server}" would end at what it holds (${what}): upgrade that server or let it leave, then restore. Nothing was changed`
+    const what = unsupported.map(describeUnknown).join(', ')
+    return `the snapshot is from a newer version, and server "${server}" would crash on its contents (${what}): upgrade or remove that server, then restore again. Nothing was changed`
   }
 
-  /** Reads an archive into rows that nobody sees yet, and onto the disk. Nothing is left of it when it will not do. */
+  /** Reads an archive into uncommitted rows and onto the disk. Cleans up both on failure. */
   async function receive(
     archive: AsyncIterable<Uint8Array>,
   ): Promise<{ index: number; snapshot: UserSnapshot; unknown: UnknownPart[] }> {
@@ -119,13 +120,13 @@ export function makeSnapshots(parts: SnapshotsParts): SnapshotCaller {
     let drained = () => {}
     const pipe = makePipe(() => drained())
     const storing = snapshots.receive!(pipe.chunks).finally(() => pipe.unwanted())
-    // Whoever waits for it below hears of it.
+    // The rejection is handled where it is awaited below.
     storing.catch(() => {})
     let stored: ReceivedState
     let summary: StateSummary
-    let found: Awaited<ReturnType<typeof readArchive>>
+    let contents: Awaited<ReturnType<typeof readArchive>>
     try {
-      found = await readArchive(archive, (bytes) => {
+      contents = await readArchive(archive, (bytes) => {
         reader.push(bytes)
         if (pipe.write(bytes)) return
         return new Promise<void>((done) => {
@@ -138,19 +139,19 @@ export function makeSnapshots(parts: SnapshotsParts): SnapshotCaller {
     } catch (error) {
       pipe.fail(error)
       await storing.catch(() => {})
-      throw refusal(error)
+      throw toClientError(error)
     }
     const { pending, unknown } = summary
-    const snapshot = userSnapshot(parts, { replacement, pending, stored, size: found.size })
-    return { index: found.index, snapshot, unknown }
+    const snapshot = userSnapshot(deps, { replacement, pending, stored, size: contents.size })
+    return { index: contents.index, snapshot, unknown }
   }
 
-  /** In another datacenter each of its servers is tried. */
-  async function elsewhere(servers: readonly ServerInfo[], ...asked: Parameters<SnapshotCaller>) {
+  /** Forwards to the preferred server of another datacenter. After a failure, the next request uses another server. */
+  async function forwardToDatacenter(servers: readonly ServerInfo[], ...args: Parameters<SnapshotCaller>) {
     const [server] = servers
     if (server === undefined) throw new ConsulError('no-path-to-datacenter')
     try {
-      return await askSnapshot(host, server.address, ...asked)
+      return await askSnapshot(host, server.address, ...args)
     } catch (error) {
       router.failed(server)
       throw error
@@ -159,14 +160,14 @@ export function makeSnapshots(parts: SnapshotsParts): SnapshotCaller {
 
   return async (request, archive) => {
     const { Datacenter, AllowStale, Op } = request
-    if (Datacenter !== config.datacenter) return elsewhere(router.of(Datacenter), request, archive)
+    if (Datacenter !== config.datacenter) return forwardToDatacenter(router.of(Datacenter), request, archive)
     const { leading, leader } = replica.role()
     if (!AllowStale && !leading) {
       if (leader === null) throw new ConsulError('no-leader')
       return askSnapshot(host, leader.address, request, archive)
     }
-    // Whoever reads all secrets could make himself any right: reading takes as much as writing.
-    demand(await parts.authorize(request.Token), 'acl', 'write', '')
+    // A snapshot contains all token secrets, so saving one requires `acl:write` just like restoring.
+    demand(await deps.authorize(request.Token), 'acl', 'write', '')
     if (Op === 'save') return save(AllowStale)
     if (AllowStale) throw new ConsulError('refused', 'stale not allowed for restore')
     log.info('restoring a snapshot')
@@ -174,7 +175,7 @@ export function makeSnapshots(parts: SnapshotsParts): SnapshotCaller {
   }
 }
 
-/** A state that was read from an archive: as rows, and as bytes on the disk. */
+/** State read from an archive: the uncommitted rows, and the copy on disk. */
 export interface ReadState {
   replacement: StateReplacement
   pending: PendingChunk[]
@@ -207,11 +208,11 @@ export function userSnapshot(
   }
 }
 
-/** What is wrong with an archive, or with the disk that it was to be stored on, is for the asker to read. */
-function refusal(error: unknown): unknown {
+/** Converts an archive or disk error into one that is returned to the caller. */
+function toClientError(error: unknown): unknown {
   if (error instanceof ConsulError) return error
   if (!(error instanceof Error)) return error
-  const known = (error as SnapshotError).name === 'SnapshotError'
-  const why = known ? error.message : `failed to read snapshot file: ${error.message}`
-  return new ConsulError('refused', why, { cause: error })
+  const isSnapshotError = (error as SnapshotError).name === 'SnapshotError'
+  const message = isSnapshotError ? error.message : `failed to read snapshot file: ${error.message}`
+  return new ConsulError('refused', message, { cause: error })
 }

@@ -6,11 +6,11 @@ import { makeStore } from '../../core/store/store.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { measureUsage } from './usage-meters.ts'
 
-test('what the cluster holds is counted anew only when it has changed', async () => {
+test('usage is recounted only after the catalog has changed', async () => {
   const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
   const store = makeStore(memoryRows())
-  const asked: string[] = []
-  const answers = {
+  const requests: string[] = []
+  const replies = {
     'Operator.ServerHealth': { Healthy: true, FailureTolerance: 1, Servers: null },
     'Operator.Usage': { Usage: { dc1: { Nodes: 3, Services: 2, ServiceInstances: 7, ConnectServiceInstances: null } } },
   }
@@ -30,15 +30,15 @@ test('what the cluster holds is counted anew only when it has changed', async ()
     version: '1.16.4',
     store,
     caller: {
-      call(method: keyof typeof answers) {
-        asked.push(method)
-        return Promise.resolve(answers[method])
+      call(method: keyof typeof replies) {
+        requests.push(method)
+        return Promise.resolve(replies[method])
       },
     } as unknown as Caller,
     members: () => [],
     token: '',
   })
-  const pass = async () => {
+  const tick = async () => {
     due()
     await new Promise((done) => setImmediate(done))
   }
@@ -47,10 +47,10 @@ test('what the cluster holds is counted anew only when it has changed', async ()
       .series()
       .find((series) => series.name === name)
       ?.read()
-  assert.ok(Number.isNaN(value('state.nodes')), 'nobody has counted yet')
-  await pass()
-  await pass()
-  assert.deepEqual(asked, ['Operator.ServerHealth', 'Operator.Usage', 'Operator.ServerHealth'])
+  assert.ok(Number.isNaN(value('state.nodes')), 'no value before the first count')
+  await tick()
+  await tick()
+  assert.deepEqual(requests, ['Operator.ServerHealth', 'Operator.Usage', 'Operator.ServerHealth'])
   assert.deepEqual(
     ['state.nodes', 'consul.state.services', 'state.service_instances', 'autopilot.healthy'].map(value),
     [3, 2, 7, 1],

@@ -1,6 +1,7 @@
 /**
- * How the cluster fares and how much it holds, as every server sees it: nodes, services, keys, members. Counted anew only when something has
- * changed, and in slices. Names: Consul's agent/consul/usagemetrics, each also under its older name, with `consul.` before it.
+ * Usage and health gauges that every server reports: nodes, services, keys, members. The catalog is recounted only
+ * after a change, in time slices. Names follow Consul's agent/consul/usagemetrics; each is also emitted under its
+ * legacy name, with a `consul.` prefix.
  */
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { INSTANCE_KINDS } from '../../core/store/catalog/usage.ts'
@@ -20,19 +21,19 @@ export interface UsageParts {
   store: Pick<Store, 'read' | 'count'>
   caller: Pick<Caller, 'call'>
   members(): readonly SerfMember[]
-  /** By which this server asks. */
+  /** The token for this server's own RPCs. */
   token: string
 }
 
-/** @returns ends it */
-export function measureUsage(parts: UsageParts): () => void {
-  const { host, datacenter, version, store, caller, members, token } = parts
+/** @returns a function that stops the collection */
+export function measureUsage(deps: UsageParts): () => void {
+  const { host, datacenter, version, store, caller, members, token } = deps
   const gauge = (name: string, read: () => number, labels = {}) => {
     for (const prefix of ['', 'consul.']) host.metrics.gauge(prefix + name, read, { datacenter, ...labels })
   }
   let usage: ServiceUsage | undefined
   let health: OperatorHealthReply | undefined
-  let seen = ''
+  let countedIndexes = ''
   let cancel: Cancel = () => {}
   let stopped = false
 
@@ -59,32 +60,32 @@ export function measureUsage(parts: UsageParts): () => void {
   host.metrics.gauge('autopilot.healthy', () => Number(health?.Healthy ?? Number.NaN))
   host.metrics.gauge('autopilot.failure_tolerance', () => health?.FailureTolerance ?? Number.NaN)
 
-  // Unless it has an intermediate certificate, the authority signs with its root.
+  // The CA signs with its root unless it has an intermediate certificate.
   const root = () => store.read((txn) => [...txn.prefix('ca-roots', '')].find(({ Active }) => Active))
   const secondsLeft = (found: CaRoot | undefined) => (found?.NotAfter.seconds ?? Number.NaN) - host.date() / 1000
   const signing = (found: CaRoot | undefined) => (found?.IntermediateCerts?.length ? undefined : found)
   host.metrics.gauge('mesh.active-root-ca.expiry', () => secondsLeft(root()))
   host.metrics.gauge('mesh.active-signing-ca.expiry', () => secondsLeft(signing(root())))
 
-  /** The leader knows; the others tell the same, as they do in Consul. */
-  async function examine(): Promise<void> {
+  /** Followers fetch the health from the leader and report the same values, as in Consul. */
+  async function fetchHealth(): Promise<void> {
     health = await caller.call('Operator.ServerHealth', { Token: token }).catch(() => undefined)
   }
 
   async function count(): Promise<void> {
-    const now = store.read((txn) => `${txn.counter('services')} ${txn.counter('nodes')}`)
-    if (now !== seen) {
+    const indexes = store.read((txn) => `${txn.counter('services')} ${txn.counter('nodes')}`)
+    if (indexes !== countedIndexes) {
       const reply = await caller.call('Operator.Usage', { Datacenter: datacenter, Token: token, AllowStale: true })
       usage = reply.Usage[datacenter]
-      seen = now
+      countedIndexes = indexes
     }
   }
 
   const arm = () => {
     if (stopped) return
     cancel = host.wake(host.now() + COUNT_MS, () => {
-      // While nobody leads there is nothing new to count.
-      Promise.allSettled([examine(), count()]).then(arm)
+      // Failures are ignored: without a leader, nothing has changed.
+      Promise.allSettled([fetchHealth(), count()]).then(arm)
     })
   }
   arm()

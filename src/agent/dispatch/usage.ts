@@ -1,6 +1,6 @@
 /**
- * What there is in all datacenters together (`Operator.Usage` with `Global`): each counts its own. One that does not
- * answer is left out, and the log says so: the others' counts are worth having without it.
+ * `Operator.Usage` with `Global`: merges the usage of all datacenters. An unreachable remote datacenter is logged and
+ * omitted, since partial results are still useful.
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -10,26 +10,27 @@ export function isOfAll(args: UsageRequest): boolean {
   return args.Global === true
 }
 
-/** @param here this datacenter: without its answer there is none at all */
+/** @param localDatacenter the call fails if this datacenter fails */
 export async function usageOfAll(
   args: UsageRequest,
-  here: string,
+  localDatacenter: string,
   datacenters: readonly string[],
-  ask: (args: UsageRequest) => Promise<Usage>,
+  fetchUsage: (args: UsageRequest) => Promise<Usage>,
   log: Log,
 ): Promise<Usage> {
-  // Nobody waits for a change in several places at once.
+  // Blocking options are dropped: a query cannot block on several datacenters.
   const { Token, AllowStale, RequireConsistent } = args
-  const of = (Datacenter: string) => ask({ Token, AllowStale, RequireConsistent, Datacenter } as UsageRequest)
-  const others = datacenters.filter((name) => name !== here)
-  const [own, ...rest] = await Promise.all([
-    of(here),
+  const usageOf = (Datacenter: string) =>
+    fetchUsage({ Token, AllowStale, RequireConsistent, Datacenter } as UsageRequest)
+  const others = datacenters.filter((name) => name !== localDatacenter)
+  const [local, ...rest] = await Promise.all([
+    usageOf(localDatacenter),
     ...others.map((datacenter) =>
-      of(datacenter).catch((error: unknown) => {
+      usageOf(datacenter).catch((error: unknown) => {
         log.warn('error forwarding usage request to remote datacenter', { datacenter, error: messageOf(error) })
         return undefined
       }),
     ),
   ])
-  return { ...own, Usage: Object.assign({}, own.Usage, ...rest.map((reply) => reply?.Usage)) }
+  return { ...local, Usage: Object.assign({}, local.Usage, ...rest.map((reply) => reply?.Usage)) }
 }

@@ -1,6 +1,6 @@
 /**
- * Who may do what. Every path to data asks one of these. Resources and accesses are Consul's (rules of the ACL system,
- * Consul 1.4 and later); what a token's rules say of them is worked out in permissions.ts.
+ * The `Authorizer` interface, which guards all access to data. Resources and access levels are those of Consul's ACL
+ * system (1.4 and later). permissions.ts evaluates a token's rules.
  */
 import { quoteGo } from '../../base/go-quote.ts'
 
@@ -22,33 +22,38 @@ export const RESOURCES = [
 export type Resource = (typeof RESOURCES)[number]
 
 /**
- * `write-prefix`: whatever begins with the segment may be written, what has rules of its own too. `write-any`: some name
- * may be written, and `read-all`: each may be read, whatever the segment.
+ * `write-prefix`: write access to everything under the segment, including names with their own rules. `write-any`:
+ * write access to at least one name. `read-all`: read access to every name. The last two ignore the segment.
  */
 export type Access = 'read' | 'list' | 'write' | 'write-prefix' | 'write-any' | 'read-all'
 
 export interface Authorizer {
-  /** @param segment the key, node name, service name... that the rule's prefix is held against; "" where there is none */
+  /**
+   * @param segment the key, node name, service name etc. that rules are matched against; "" for resources without names
+   */
   allowed(resource: Resource, access: Access, segment: string): boolean
-  /** True when `allowed` never refuses: lists then need no filtering. */
+  /** True if `allowed` always returns true, so that lists need no filtering. */
   readonly all: boolean
-  /** The accessor id of the token, by which refusals name it. */
+  /** The token's accessor ID, for permission errors. */
   readonly accessor?: string
-  /** Authorizers with the same object here decide alike. */
+  /** Identity of the rule set: authorizers that share this object make the same decisions. */
   readonly rules?: object
-  /** False where services may not connect unless an intention says so: the datacenter's default, whatever the rules say. */
+  /**
+   * False if connections between services are denied unless an intention allows them. Follows the datacenter's default
+   * policy, not the token's rules.
+   */
   readonly connects?: boolean
 }
 
 export const allowAll: Authorizer = { allowed: () => true, all: true }
 
-/** Rights that anybody may ask about, as Consul names them. */
+/** The access levels that an authorization request may name, by resource. */
 const ACCESSES: Record<Resource, readonly Access[]> = {
   ...(Object.fromEntries(RESOURCES.map((resource) => [resource, ['read', 'write']])) as Record<Resource, Access[]>),
   key: ['read', 'list', 'write', 'write-prefix'],
 }
 
-/** @returns what is wrong, where there is no such thing */
+/** @returns an error message for an unknown resource or access level */
 export function accessNamed(resource: string, access: string): { resource: Resource; access: Access } | string {
   const found = RESOURCES.find((each) => each === resource)
   if (found === undefined) return `Invalid ACL resource requested: ${quoteGo(resource)}`

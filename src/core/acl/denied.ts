@@ -1,17 +1,17 @@
-/** How a refusal reads: whose token lacks what, so that whoever manages tokens can tell at once. */
+/** Builds "Permission denied" errors that name the token and the missing permission. */
 import { ANONYMOUS_TOKEN_ID } from '../../model/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Access, Authorizer, Resource } from './authorizer.ts'
 
 const LEVELS: Partial<Record<Access, string>> = { 'write-prefix': 'write', 'write-any': 'write', 'read-all': 'read' }
 
-export function denied(can: Authorizer, resource: Resource, access: Access, segment: string): ConsulError {
-  const { accessor } = can
+export function denied(authorizer: Authorizer, resource: Resource, access: Access, segment: string): ConsulError {
+  const { accessor } = authorizer
   if (accessor === undefined) return new ConsulError('permission-denied')
   const anonymous = accessor === ANONYMOUS_TOKEN_ID
   const what = `lacks permission '${resource}:${LEVELS[access] ?? access}'${segment === '' ? '' : ` on "${segment}"`}`
-  const why = anonymous ? '. The anonymous token is used implicitly when a request does not specify a token.' : ''
-  return new ConsulError('permission-denied', `Permission denied: ${tokenName(accessor)} ${what}${why}`)
+  const hint = anonymous ? '. The anonymous token is used implicitly when a request does not specify a token.' : ''
+  return new ConsulError('permission-denied', `Permission denied: ${tokenName(accessor)} ${what}${hint}`)
 }
 
 function tokenName(accessor: string): string {
@@ -19,8 +19,9 @@ function tokenName(accessor: string): string {
 }
 
 /** @throws ConsulError permission-denied */
-export function demand(can: Authorizer, resource: Resource, access: Access, segment: string): void {
-  if (!can.all && !can.allowed(resource, access, segment)) throw denied(can, resource, access, segment)
+export function demand(authorizer: Authorizer, resource: Resource, access: Access, segment: string): void {
+  if (!authorizer.all && !authorizer.allowed(resource, access, segment))
+    throw denied(authorizer, resource, access, segment)
 }
 
 /**
@@ -30,15 +31,16 @@ export function demand(can: Authorizer, resource: Resource, access: Access, segm
  * @throws ConsulError permission-denied
  */
 export function demandStored(
-  can: Authorizer,
+  authorizer: Authorizer,
   resource: Resource,
   access: Access,
   segment: string,
   requested = 'the requested name',
 ): void {
-  if (can.all || can.allowed(resource, access, segment)) return
-  const { accessor } = can
-  if (accessor === undefined || can.allowed(resource, 'read', segment)) throw denied(can, resource, access, segment)
+  if (authorizer.all || authorizer.allowed(resource, access, segment)) return
+  const { accessor } = authorizer
+  if (accessor === undefined || authorizer.allowed(resource, 'read', segment))
+    throw denied(authorizer, resource, access, segment)
   const conflict = `${requested} conflicts with an existing entry that ${tokenName(accessor)} may not ${access}`
   throw new ConsulError('permission-denied', `Permission denied: ${conflict}`)
 }

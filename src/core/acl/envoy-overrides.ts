@@ -11,9 +11,9 @@ import type { Authorizer } from './authorizer.ts'
 import { denied } from './denied.ts'
 
 export interface Override {
-  /** Where it stands, for the error message. */
+  /** Path of the setting, for the error message. */
   path: string
-  /** The extension's name, or the key without case and underscores. */
+  /** The extension's name, or the key in lower case without underscores. */
   name: string
   value: unknown
 }
@@ -29,12 +29,16 @@ const ESCAPES_STRING = /["\\]/
  * @param approved overrides that are already in place for this service: its owner can keep writing the rest
  * @throws ConsulError permission-denied
  */
-export function demandOverrides(can: Authorizer, next: readonly Override[], approved: () => readonly Override[]): void {
-  if (can.all || next.length === 0 || can.allowed('mesh', 'write', '')) return
+export function demandOverrides(
+  authorizer: Authorizer,
+  next: readonly Override[],
+  approved: () => readonly Override[],
+): void {
+  if (authorizer.all || next.length === 0 || authorizer.allowed('mesh', 'write', '')) return
   const known = Map.groupBy(approved(), ({ name }) => name)
   const added = next.find(({ name, value }) => !known.get(name)?.some((each) => deepEqual(each.value, value)))
   if (added === undefined) return
-  const { message } = denied(can, 'mesh', 'write', '')
+  const { message } = denied(authorizer, 'mesh', 'write', '')
   throw new ConsulError('permission-denied', `${message} (needed to set ${added.path})`)
 }
 

@@ -1,6 +1,7 @@
 /**
- * Why a token may do something, or not: which rule decides, and through what the token has it. Worked out anew for each
- * question, by the same permissions that requests are held against, so that those need not remember where rules come from.
+ * Explains an authorization decision: which rule decides, and through which policy, identity or role the token has it.
+ * It recompiles the rules for each request with the same `Permissions` class that enforces them, so that the enforcing
+ * path need not track the origin of rules.
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import type { AclLink, AclPolicy } from '../../model/acl.ts'
@@ -10,16 +11,16 @@ import { countsIn, type Directory, type Granted } from './grants.ts'
 import { allowedByDefault, type DefaultPolicy, grants, Permissions } from './permissions.ts'
 import { parseRules, type Rule } from './rules.ts'
 
-/** What decided. */
+/** The source of a decision. */
 export interface Reason {
   Kind: 'policy' | 'service-identity' | 'node-identity' | 'default-policy' | 'agent'
-  /** Of the policy; "" for all else. */
+  /** Policy ID; "" for other kinds. */
   ID: string
-  /** Of the policy, the service or the node; of the default policy, what it says. */
+  /** Name of the policy, service or node. For the default policy, "allow" or "deny". */
   Name: string
-  /** Through which the token has it; null where it has it itself. */
+  /** The role through which the token has the rule; null if it is linked directly. */
   Role: AclLink | null
-  /** As one would write it; "" where there is none. */
+  /** The rule in HCL syntax; "" if no rule matched. */
   Rule: string
 }
 
@@ -35,15 +36,15 @@ export interface Question {
 
 export function explain(
   token: Granted & { Roles: AclLink[] | null },
-  from: Directory,
+  directory: Directory,
   datacenter: string,
-  otherwise: DefaultPolicy,
+  defaultPolicy: DefaultPolicy,
   { resource, access, segment }: Question,
 ): { allow: boolean; reason: Reason } {
-  const rules = new Permissions(rulesOf(token, from, datacenter))
+  const rules = new Permissions(rulesOf(token, directory, datacenter))
   const rule = rules.rule(resource, access, segment)
   if (rule !== undefined) return { allow: grants(rule.level, access), reason: rule.reason }
-  const allow = allowedByDefault(resource, otherwise)
+  const allow = allowedByDefault(resource, defaultPolicy)
   return { allow, reason: reasonOf('default-policy', allow ? 'allow' : 'deny') }
 }
 
@@ -51,22 +52,22 @@ export function reasonOf(Kind: Reason['Kind'], Name: string, ID = ''): Reason {
   return { Kind, ID, Name, Role: null, Rule: '' }
 }
 
-/** The token's own first: of rules that say the same, the first is named. */
+/** Yields the token's own rules before those of its roles, since the first of several equal rules is reported. */
 function* rulesOf(
   token: Granted & { Roles: AclLink[] | null },
-  from: Directory,
+  directory: Directory,
   datacenter: string,
 ): Generator<SourcedRule> {
-  yield* rulesOfHolder(token, from, datacenter, null)
+  yield* rulesOfHolder(token, directory, datacenter, null)
   for (const Role of token.Roles ?? []) {
-    const role = from.role(Role.ID)
-    if (role !== undefined) yield* rulesOfHolder(role, from, datacenter, Role)
+    const role = directory.role(Role.ID)
+    if (role !== undefined) yield* rulesOfHolder(role, directory, datacenter, Role)
   }
 }
 
 function* rulesOfHolder(
   holder: Granted,
-  from: Directory,
+  directory: Directory,
   datacenter: string,
   Role: AclLink | null,
 ): Generator<SourcedRule> {
@@ -75,7 +76,7 @@ function* rulesOfHolder(
       ? parseRules(policy.Rules).map((rule) => ({ ...rule, reason: { ...reason, Role, Rule: ruleText(rule) } }))
       : []
   for (const { ID } of holder.Policies ?? []) {
-    const policy = from.policy(ID)
+    const policy = directory.policy(ID)
     if (policy !== undefined) yield* sourced(policy, reasonOf('policy', policy.Name, ID))
   }
   for (const identity of holder.ServiceIdentities ?? []) {
@@ -86,10 +87,10 @@ function* rulesOfHolder(
   }
 }
 
-const WHOLE: ReadonlySet<Resource> = new Set(['acl', 'keyring', 'mesh', 'operator', 'peering'])
+const UNNAMED_RESOURCES: ReadonlySet<Resource> = new Set(['acl', 'keyring', 'mesh', 'operator', 'peering'])
 
 function ruleText({ resource, prefix, name, level }: Rule): string {
-  if (WHOLE.has(resource)) return `${resource} = "${level}"`
+  if (UNNAMED_RESOURCES.has(resource)) return `${resource} = "${level}"`
   const [block, field] = resource === 'intention' ? ['service', 'intentions'] : [resource, 'policy']
   return `${block}${prefix ? '_prefix' : ''} ${quoteGo(name)} { ${field} = "${level}" }`
 }

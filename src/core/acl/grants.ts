@@ -1,11 +1,11 @@
 /**
- * Which policies count for a token: its own, those of its roles, and those that stand for its identities, as far as they
- * hold in the datacenter. Where policies and roles are looked up is the caller's affair.
+ * Collects the policies that apply to a token in a datacenter: its own, those of its roles, and the synthetic policies
+ * of its identities. The caller supplies the lookup of policies and roles.
  */
 import type { AclLink, AclNodeIdentity, AclPolicy, AclServiceIdentity } from '../../model/acl.ts'
 import { nodeIdentityPolicy, serviceIdentityPolicy } from '../../model/acl-policies.ts'
 
-/** What tokens and roles have in common. */
+/** The fields that tokens and roles share. */
 export interface Granted {
   Policies: AclLink[] | null
   ServiceIdentities: AclServiceIdentity[] | null
@@ -18,19 +18,19 @@ export interface Directory {
 }
 
 /**
- * @param datacenter only those that hold there; absent for all
- * @returns each once, sorted by id
+ * @param datacenter keeps only the policies that apply there; absent for all
+ * @returns the policies without duplicates, sorted by ID
  */
 export function policiesOf(
   token: Granted & { Roles: AclLink[] | null },
-  from: Directory,
+  directory: Directory,
   datacenter?: string,
 ): AclPolicy[] {
-  const roles = (token.Roles ?? []).flatMap(({ ID }) => from.role(ID) ?? [])
+  const roles = (token.Roles ?? []).flatMap(({ ID }) => directory.role(ID) ?? [])
   const policies = new Map<string, AclPolicy>()
   for (const { Policies, ServiceIdentities, NodeIdentities } of [token, ...roles]) {
     for (const { ID } of Policies ?? []) {
-      const policy = policies.has(ID) ? undefined : from.policy(ID)
+      const policy = policies.has(ID) ? undefined : directory.policy(ID)
       if (policy !== undefined) policies.set(ID, policy)
     }
     for (const identity of ServiceIdentities ?? []) add(policies, serviceIdentityPolicy(identity))
@@ -45,7 +45,7 @@ export function countsIn({ Datacenters }: AclPolicy, datacenter: string): boolea
   return !Datacenters?.length || Datacenters.includes(datacenter)
 }
 
-/** One identity may be given twice, for other datacenters each time; without any it holds in all. */
+/** Merges the datacenters of an identity that occurs twice. An empty list means all datacenters. */
 function add(policies: Map<string, AclPolicy>, policy: AclPolicy): void {
   const other = policies.get(policy.ID)
   if (other === undefined) {

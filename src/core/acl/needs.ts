@@ -1,66 +1,66 @@
 /**
- * Which rights each method asks a token for, and what becomes of whoever lacks them. Rights are named as in refusals:
- * `key:read`. Held against the methods by core/methods/authorized.test.ts, and against a running agent by
- * test/e2e/acl/endpoint-permissions.test.ts; the OpenAPI description tells them (serve/http/openapi/descriptions/needs.ts).
- * Source: Consul's agent/consul/*_endpoint.go and agent/structs/aclfilter/filter.go.
+ * The permissions that each RPC method requires, and the effect of lacking them. Permissions are written as in error
+ * messages: `key:read`. core/methods/authorized.test.ts checks the table against the methods, and
+ * test/e2e/acl/endpoint-permissions.test.ts against a running agent. The OpenAPI description publishes it. Source:
+ * Consul's agent/consul/*_endpoint.go and agent/structs/aclfilter/filter.go.
  */
 import type { Method } from '../../model/rpc.ts'
 import type { Resource } from './authorizer.ts'
 
 export type Right = `${Resource}:${'read' | 'list' | 'write'}`
 
-/** Nothing at all: anybody may ask, whatever token they show. */
+/** An empty object means that no permission is required. */
 export interface Needs {
-  /** Without these the request is refused. Of several, those that concern what is asked for. */
+  /** The request is denied without these. If there are several, only those relevant to the request are checked. */
   refused?: readonly Right[]
-  /** What these do not cover is left out of the answer. */
+  /** Results that these do not cover are filtered out. */
   filtered?: readonly Right[]
-  /** Without these the secrets of tokens are hidden in the answer. */
+  /** Without these, token secrets are redacted in the response. */
   secrets?: readonly Right[]
 }
 
 export const ANYBODY: Needs = {}
-const needs = (...refused: Right[]): Needs => ({ refused })
-const sees = (...filtered: Right[]): Needs => ({ filtered })
+const requires = (...refused: Right[]): Needs => ({ refused })
+const filters = (...filtered: Right[]): Needs => ({ filtered })
 
-const INSTANCES = sees('node:read', 'service:read')
-const MANAGES = needs('acl:write')
-const READS_ACL = needs('acl:read')
-const OPERATES = needs('operator:write')
-const WATCHES = needs('operator:read')
-/** Who leads requests elsewhere must be allowed to see where to. */
-const WRITES_ENTRY = needs('intention:write', 'mesh:write', 'service:read', 'service:write')
-/** Proxies of any service may see whose tokens they are to trust. */
-const ENTRY: Right[] = ['intention:read', 'mesh:read', 'service:read', 'service:write']
+const INSTANCES = filters('node:read', 'service:read')
+const ACL_WRITE = requires('acl:write')
+const ACL_READ = requires('acl:read')
+const OPERATOR_WRITE = requires('operator:write')
+const OPERATOR_READ = requires('operator:read')
+/** Redirecting traffic requires read access to the target service. */
+const ENTRY_WRITE = requires('intention:write', 'mesh:write', 'service:read', 'service:write')
+/** A proxy of any service (`service:write`) may read the JWT providers that it must trust. */
+const ENTRY_READ: Right[] = ['intention:read', 'mesh:read', 'service:read', 'service:write']
 
 export const METHOD_NEEDS: Record<Method, Needs> = {
   'ACL.BootstrapTokens': ANYBODY,
-  // By its secret anybody may read a token.
-  'ACL.TokenRead': { ...READS_ACL, secrets: ['acl:write'] },
-  'ACL.TokenSet': MANAGES,
-  'ACL.TokenClone': MANAGES,
-  'ACL.TokenDelete': MANAGES,
-  'ACL.TokenList': { ...READS_ACL, secrets: ['acl:write'] },
+  // Reading a token by its secret requires no permission.
+  'ACL.TokenRead': { ...ACL_READ, secrets: ['acl:write'] },
+  'ACL.TokenSet': ACL_WRITE,
+  'ACL.TokenClone': ACL_WRITE,
+  'ACL.TokenDelete': ACL_WRITE,
+  'ACL.TokenList': { ...ACL_READ, secrets: ['acl:write'] },
   'ACL.TokenBatchRead': { filtered: ['acl:read'], secrets: ['acl:write'] },
-  'ACL.PolicyRead': READS_ACL,
-  'ACL.PolicySet': MANAGES,
-  'ACL.PolicyDelete': MANAGES,
-  'ACL.PolicyList': READS_ACL,
-  'ACL.PolicyBatchRead': sees('acl:read'),
-  'ACL.RoleRead': READS_ACL,
-  'ACL.RoleSet': MANAGES,
-  'ACL.RoleDelete': MANAGES,
-  'ACL.RoleList': READS_ACL,
-  'ACL.RoleBatchRead': sees('acl:read'),
-  'ACL.BindingRuleRead': READS_ACL,
-  'ACL.BindingRuleSet': MANAGES,
-  'ACL.BindingRuleDelete': MANAGES,
-  'ACL.BindingRuleList': READS_ACL,
-  'ACL.AuthMethodRead': READS_ACL,
-  'ACL.AuthMethodSet': MANAGES,
-  'ACL.AuthMethodDelete': MANAGES,
-  'ACL.AuthMethodList': READS_ACL,
-  // These tell a token of itself.
+  'ACL.PolicyRead': ACL_READ,
+  'ACL.PolicySet': ACL_WRITE,
+  'ACL.PolicyDelete': ACL_WRITE,
+  'ACL.PolicyList': ACL_READ,
+  'ACL.PolicyBatchRead': filters('acl:read'),
+  'ACL.RoleRead': ACL_READ,
+  'ACL.RoleSet': ACL_WRITE,
+  'ACL.RoleDelete': ACL_WRITE,
+  'ACL.RoleList': ACL_READ,
+  'ACL.RoleBatchRead': filters('acl:read'),
+  'ACL.BindingRuleRead': ACL_READ,
+  'ACL.BindingRuleSet': ACL_WRITE,
+  'ACL.BindingRuleDelete': ACL_WRITE,
+  'ACL.BindingRuleList': ACL_READ,
+  'ACL.AuthMethodRead': ACL_READ,
+  'ACL.AuthMethodSet': ACL_WRITE,
+  'ACL.AuthMethodDelete': ACL_WRITE,
+  'ACL.AuthMethodList': ACL_READ,
+  // These only return information about the request's own token.
   'ACL.PolicyResolve': ANYBODY,
   'ACL.RoleResolve': ANYBODY,
   'ACL.Authorize': ANYBODY,
@@ -71,113 +71,113 @@ export const METHOD_NEEDS: Record<Method, Needs> = {
   'ACL.ReplicationStatus': ANYBODY,
   'ACL.WatchChanges': ANYBODY,
 
-  'KVS.Apply': needs('key:write'),
-  'KVS.Get': needs('key:read'),
-  // With acl.enable_key_list_policy also refused without key:list.
-  'KVS.List': sees('key:read'),
-  'KVS.ListKeys': sees('key:read'),
+  'KVS.Apply': requires('key:write'),
+  'KVS.Get': requires('key:read'),
+  // With acl.enable_key_list_policy, also denied without key:list.
+  'KVS.List': filters('key:read'),
+  'KVS.ListKeys': filters('key:read'),
 
-  'Catalog.Register': needs('node:write', 'service:write'),
-  'Catalog.Deregister': needs('node:write', 'service:write'),
+  'Catalog.Register': requires('node:write', 'service:write'),
+  'Catalog.Deregister': requires('node:write', 'service:write'),
   'Catalog.ListDatacenters': ANYBODY,
-  'Catalog.ListNodes': sees('node:read'),
-  'Catalog.ListServices': sees('service:read'),
+  'Catalog.ListNodes': filters('node:read'),
+  'Catalog.ListServices': filters('service:read'),
   'Catalog.ServiceNodes': INSTANCES,
   'Catalog.NodeServices': INSTANCES,
   'Catalog.NodeServiceList': INSTANCES,
-  'Catalog.VirtualIPForService': needs('service:read'),
-  'Catalog.GatewayServices': { ...needs('service:read'), ...sees('service:read') },
+  'Catalog.VirtualIPForService': requires('service:read'),
+  'Catalog.GatewayServices': { ...requires('service:read'), ...filters('service:read') },
 
   'Health.ChecksInState': INSTANCES,
   'Health.NodeChecks': INSTANCES,
   'Health.ServiceChecks': INSTANCES,
-  // Refused where the mesh or an ingress gateway is asked about.
+  // Connect and ingress queries are denied instead of filtered.
   'Health.ServiceNodes': INSTANCES,
 
-  'Session.Apply': needs('session:write'),
-  'Session.Get': sees('session:read'),
-  'Session.List': sees('session:read'),
-  'Session.NodeSessions': sees('session:read'),
-  'Session.Renew': needs('session:write'),
+  'Session.Apply': requires('session:write'),
+  'Session.Get': filters('session:read'),
+  'Session.List': filters('session:read'),
+  'Session.NodeSessions': filters('session:read'),
+  'Session.Renew': requires('session:write'),
 
   'Status.Ping': ANYBODY,
   'Status.Leader': ANYBODY,
   'Status.Peers': ANYBODY,
   'Status.RaftStats': ANYBODY,
 
-  'Internal.AssignManualServiceVIPs': needs('mesh:write'),
-  'Internal.EventFire': needs('event:write'),
-  'Internal.KeyringOperation': needs('keyring:read', 'keyring:write'),
+  'Internal.AssignManualServiceVIPs': requires('mesh:write'),
+  'Internal.EventFire': requires('event:write'),
+  'Internal.KeyringOperation': requires('keyring:read', 'keyring:write'),
 
-  'ConfigEntry.Apply': WRITES_ENTRY,
-  'ConfigEntry.Delete': WRITES_ENTRY,
-  'ConfigEntry.Get': needs(...ENTRY),
-  'ConfigEntry.List': sees(...ENTRY),
-  'ConfigEntry.ListAll': sees(...ENTRY),
-  'ConfigEntry.ResolveServiceConfig': needs('service:read'),
+  'ConfigEntry.Apply': ENTRY_WRITE,
+  'ConfigEntry.Delete': ENTRY_WRITE,
+  'ConfigEntry.Get': requires(...ENTRY_READ),
+  'ConfigEntry.List': filters(...ENTRY_READ),
+  'ConfigEntry.ListAll': filters(...ENTRY_READ),
+  'ConfigEntry.ResolveServiceConfig': requires('service:read'),
 
-  'Intention.Apply': needs('intention:write'),
-  'Intention.Get': needs('intention:read'),
-  'Intention.List': sees('intention:read'),
-  'Intention.Match': needs('intention:read'),
-  'Intention.Check': needs('service:read'),
+  'Intention.Apply': requires('intention:write'),
+  'Intention.Get': requires('intention:read'),
+  'Intention.List': filters('intention:read'),
+  'Intention.Match': requires('intention:read'),
+  'Intention.Check': requires('service:read'),
 
   'ConnectCA.Roots': ANYBODY,
-  'ConnectCA.ConfigurationGet': OPERATES,
-  'ConnectCA.ConfigurationSet': OPERATES,
-  // By whom the certificate is for.
-  'ConnectCA.Sign': needs('service:write', 'node:write', 'mesh:write', 'acl:write'),
-  'ConnectCA.SignIntermediate': OPERATES,
-  'AutoEncrypt.Sign': needs('node:write'),
-  // By a token that the servers' configuration vouches for.
+  'ConnectCA.ConfigurationGet': OPERATOR_WRITE,
+  'ConnectCA.ConfigurationSet': OPERATOR_WRITE,
+  // Depends on the identity in the CSR.
+  'ConnectCA.Sign': requires('service:write', 'node:write', 'mesh:write', 'acl:write'),
+  'ConnectCA.SignIntermediate': OPERATOR_WRITE,
+  'AutoEncrypt.Sign': requires('node:write'),
+  // Authorized by a JWT that the servers' configuration trusts.
   'AutoConfig.InitialConfiguration': ANYBODY,
-  'DiscoveryChain.Get': needs('service:read'),
+  'DiscoveryChain.Get': requires('service:read'),
 
-  'Peering.List': needs('peering:read'),
-  'Peering.Read': needs('peering:read'),
-  'Peering.Delete': needs('peering:write'),
+  'Peering.List': requires('peering:read'),
+  'Peering.Read': requires('peering:read'),
+  'Peering.Delete': requires('peering:write'),
 
-  'FederationState.Apply': OPERATES,
-  'FederationState.Get': WATCHES,
-  'FederationState.List': WATCHES,
+  'FederationState.Apply': OPERATOR_WRITE,
+  'FederationState.Get': OPERATOR_READ,
+  'FederationState.List': OPERATOR_READ,
   'FederationState.ListMeshGateways': INSTANCES,
 
   'Coordinate.ListDatacenters': ANYBODY,
-  'Coordinate.Update': needs('node:write'),
-  'Coordinate.ListNodes': sees('node:read'),
-  'Coordinate.Node': needs('node:read'),
+  'Coordinate.Update': requires('node:write'),
+  'Coordinate.ListNodes': filters('node:read'),
+  'Coordinate.Node': requires('node:read'),
 
-  'Operator.RaftGetConfiguration': WATCHES,
-  'Operator.RaftRemovePeerByAddress': OPERATES,
-  'Operator.RaftRemovePeerByID': OPERATES,
-  'Operator.AutopilotGetConfiguration': WATCHES,
-  'Operator.AutopilotSetConfiguration': OPERATES,
-  'Operator.ServerHealth': WATCHES,
-  'Operator.AutopilotState': WATCHES,
-  'Operator.TransferLeader': OPERATES,
-  'Operator.Usage': WATCHES,
+  'Operator.RaftGetConfiguration': OPERATOR_READ,
+  'Operator.RaftRemovePeerByAddress': OPERATOR_WRITE,
+  'Operator.RaftRemovePeerByID': OPERATOR_WRITE,
+  'Operator.AutopilotGetConfiguration': OPERATOR_READ,
+  'Operator.AutopilotSetConfiguration': OPERATOR_WRITE,
+  'Operator.ServerHealth': OPERATOR_READ,
+  'Operator.AutopilotState': OPERATOR_READ,
+  'Operator.TransferLeader': OPERATOR_WRITE,
+  'Operator.Usage': OPERATOR_READ,
 
-  // Operations that lack a right are refused within the answer.
-  // Over HTTP there are operations on keys, nodes, services and checks alone.
+  // Denied operations are reported as errors in the response. The HTTP API only offers operations on keys, nodes,
+  // services and checks.
   'Txn.Apply': {
-    ...needs('intention:write', 'key:write', 'node:write', 'service:write', 'session:write'),
-    ...sees('key:read', 'node:read', 'service:read'),
+    ...requires('intention:write', 'key:write', 'node:write', 'service:write', 'session:write'),
+    ...filters('key:read', 'node:read', 'service:read'),
   },
-  'Txn.Read': { ...needs('key:read'), ...sees('key:read', 'node:read', 'service:read') },
+  'Txn.Read': { ...requires('key:read'), ...filters('key:read', 'node:read', 'service:read') },
 
-  'PreparedQuery.Apply': needs('query:write'),
-  'PreparedQuery.Get': { ...needs('query:read'), secrets: ['acl:write'] },
-  'PreparedQuery.List': { ...sees('query:read'), secrets: ['acl:write'] },
-  'PreparedQuery.Explain': { ...needs('query:read'), secrets: ['acl:write'] },
-  // Where a query has a token of its own, that one's rights count.
+  'PreparedQuery.Apply': requires('query:write'),
+  'PreparedQuery.Get': { ...requires('query:read'), secrets: ['acl:write'] },
+  'PreparedQuery.List': { ...filters('query:read'), secrets: ['acl:write'] },
+  'PreparedQuery.Explain': { ...requires('query:read'), secrets: ['acl:write'] },
+  // If the query has its own token, that token's permissions apply.
   'PreparedQuery.Execute': INSTANCES,
   'PreparedQuery.ExecuteRemote': INSTANCES,
 
   'Internal.NodeInfo': INSTANCES,
   'Internal.NodeDump': INSTANCES,
   'Internal.ServiceDump': INSTANCES,
-  'Internal.CatalogOverview': WATCHES,
-  'Internal.GatewayIntentions': { ...needs('service:read'), ...sees('intention:read') },
-  'Internal.ServiceTopology': { ...needs('service:read'), ...INSTANCES },
-  'Internal.GatewayServiceDump': { ...needs('service:read'), ...INSTANCES },
+  'Internal.CatalogOverview': OPERATOR_READ,
+  'Internal.GatewayIntentions': { ...requires('service:read'), ...filters('intention:read') },
+  'Internal.ServiceTopology': { ...requires('service:read'), ...INSTANCES },
+  'Internal.GatewayServiceDump': { ...requires('service:read'), ...INSTANCES },
 }

@@ -1,14 +1,14 @@
-/** An authorizer that remembers whether it refused anything: then an answer is not all that there is. */
+/** An authorizer that records whether it denied anything, which means that results were filtered by ACLs. */
 import type { Access, Authorizer, Resource } from './authorizer.ts'
 
 export class Noting implements Authorizer {
   readonly all = false
   refused = false
-  /** The one that it asks. */
+  /** The wrapped authorizer. */
   readonly beneath: Authorizer
 
-  constructor(can: Authorizer) {
-    this.beneath = can
+  constructor(authorizer: Authorizer) {
+    this.beneath = authorizer
   }
 
   get accessor(): string | undefined {
@@ -26,14 +26,14 @@ export class Noting implements Authorizer {
   }
 }
 
-/** For questions that decide about something else than whether a thing is left out. */
-export function quietly(can: Authorizer): Authorizer {
-  return can instanceof Noting ? can.beneath : can
+/** Unwraps the tracker, for checks that do not filter results. */
+export function quietly(authorizer: Authorizer): Authorizer {
+  return authorizer instanceof Noting ? authorizer.beneath : authorizer
 }
 
-/** For what several questions decide together: only that it is left out in the end is remembered. */
-export function judged(can: Authorizer, maySee: (can: Authorizer) => boolean): boolean {
-  const seen = maySee(quietly(can))
-  if (!seen && can instanceof Noting) can.refused = true
-  return seen
+/** Evaluates a visibility rule made of several checks, and records a denial only if the overall result is false. */
+export function judged(authorizer: Authorizer, isVisible: (authorizer: Authorizer) => boolean): boolean {
+  const visible = isVisible(quietly(authorizer))
+  if (!visible && authorizer instanceof Noting) authorizer.refused = true
+  return visible
 }

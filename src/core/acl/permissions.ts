@@ -1,27 +1,27 @@
 /**
- * What a set of rules allows. The rule for a name itself decides before any for a prefix, and the longer prefix before the
- * shorter; where policies disagree about the same name, deny counts before write, and write before read. What no rule
- * speaks of, the datacenter's default policy decides.
+ * Evaluates a set of ACL rules. An exact match takes precedence over prefixes, and a longer prefix over a shorter one.
+ * Among rules for the same name, deny beats write, and write beats read. If no rule matches, the datacenter's default
+ * policy decides.
  */
 import type { Access, Authorizer, Resource } from './authorizer.ts'
 import { RESOURCES } from './authorizer.ts'
 import type { Level, Rule } from './rules.ts'
 
-/** What the datacenter lets those do whose rules say nothing. */
+/** The decision when no rule matches. */
 export type DefaultPolicy = 'allow' | 'deny'
 
 const RANK: Record<Level, number> = { read: 1, list: 2, write: 3, deny: 4 }
 
-/** Up to so many prefixes are tried one by one, which costs less than to look for each length. */
-const TRIED_MAX = 16
+/** Up to this many prefixes are scanned linearly, which is cheaper than one lookup per prefix length. */
+const LINEAR_SCAN_MAX = 16
 
-/** Rules of one resource, to be found by name. */
-class Names<R extends Rule> {
+/** The rules of one resource, indexed by name. */
+class RuleIndex<R extends Rule> {
   readonly exact = new Map<string, R>()
   readonly prefixes = new Map<string, R>()
-  /** Those for prefixes, longest first, where they are few; else none. */
+  /** Prefix rules, longest first, if there are few; otherwise empty. */
   #few: R[] = []
-  /** Of the prefixes, each once, longest first, where they are many. */
+  /** Distinct prefix lengths, longest first, if there are many prefixes. */
   #lengths: number[] = []
 
   add(rule: R): void {
@@ -31,7 +31,7 @@ class Names<R extends Rule> {
   }
 
   settle(): void {
-    if (this.prefixes.size <= TRIED_MAX) {
+    if (this.prefixes.size <= LINEAR_SCAN_MAX) {
       this.#few = [...this.prefixes.values()].sort((a, b) => b.name.length - a.name.length)
       return
     }
@@ -58,7 +58,7 @@ class Names<R extends Rule> {
     yield* this.prefixes.values()
   }
 
-  /** Whatever the name, whichever rule decides. */
+  /** Whether the access is granted for every name. */
   grantsAll(access: 'read' | 'write', byDefault: boolean): boolean {
     if (!byDefault && !this.prefixes.has('')) return false
     for (const rule of this.all()) if (!grants(rule.level, access)) return false
@@ -66,30 +66,30 @@ class Names<R extends Rule> {
   }
 }
 
-/** Of resources that no rule speaks of: thousands of sets share it. */
-const NONE = new Names<never>()
+/** Shared empty index for resources without rules, which saves memory across thousands of sets. */
+const NO_RULES = new RuleIndex<never>()
 
-/** @typeParam R may say more of where a rule comes from */
+/** @typeParam R a rule type that may also record where the rule comes from */
 export class Permissions<R extends Rule = Rule> {
-  readonly #names: Record<Resource, Names<R>>
+  readonly #names: Record<Resource, RuleIndex<R>>
   readonly #decisions: Partial<Record<DefaultPolicy, Decisions>> = {}
 
   constructor(rules: Iterable<R>) {
-    this.#names = Object.fromEntries(RESOURCES.map((resource) => [resource, new Names<R>()])) as Record<
+    this.#names = Object.fromEntries(RESOURCES.map((resource) => [resource, new RuleIndex<R>()])) as Record<
       Resource,
-      Names<R>
+      RuleIndex<R>
     >
     for (const rule of rules) this.#names[rule.resource].add(rule)
     for (const rule of this.#names.service.all()) this.#addIntentions(rule)
-    for (const resource of ['mesh', 'peering'] as const) this.#likeOperator(resource)
+    for (const resource of ['mesh', 'peering'] as const) this.#inheritOperator(resource)
     for (const resource of RESOURCES) {
       const names = this.#names[resource]
-      if (names.exact.size + names.prefixes.size === 0) this.#names[resource] = NONE
+      if (names.exact.size + names.prefixes.size === 0) this.#names[resource] = NO_RULES
       else names.settle()
     }
   }
 
-  /** Who may see a service may see who may reach it, unless its rule says otherwise. */
+  /** Read access to a service implies read access to its intentions, unless the rule sets `intentions`. */
   #addIntentions(rule: R): void {
     const { intention } = this.#names
     if ((rule.prefix ? intention.prefixes : intention.exact).has(rule.name)) return
@@ -97,16 +97,16 @@ export class Permissions<R extends Rule = Rule> {
     intention.add({ ...rule, resource: 'intention', level })
   }
 
-  #likeOperator(resource: 'mesh' | 'peering'): void {
+  #inheritOperator(resource: 'mesh' | 'peering'): void {
     const names = this.#names[resource]
     const operator = this.#names.operator.prefixes.get('')
     if (names.prefixes.size === 0 && operator !== undefined) names.add({ ...operator, resource })
   }
 
-  /** The rule that decides, if there is one. */
+  /** The deciding rule, if any. */
   rule(resource: Resource, access: Access, segment: string): R | undefined {
     const names = this.#names[resource]
-    if (access === 'write-prefix') return this.#below(names, segment)
+    if (access === 'write-prefix') return this.#subtreeRule(names, segment)
     if (access === 'write-any') return some(names, 'write')
     if (access === 'read-all') return every(names, 'read')
     if (resource === 'intention' && segment === '*') {
@@ -115,32 +115,32 @@ export class Permissions<R extends Rule = Rule> {
     return names.of(segment)
   }
 
-  /** For all that begins with a prefix: the rule that holds there, or one below it that forbids. */
-  #below(names: Names<R>, prefix: string): R | undefined {
+  /** The deciding rule for a whole subtree: the rule for the prefix, or a rule under it that forbids writes. */
+  #subtreeRule(names: RuleIndex<R>, prefix: string): R | undefined {
     const above = names.ofPrefix(prefix)
     if (above !== undefined && above.level !== 'write') return above
     for (const rule of names.all()) if (rule.level !== 'write' && rule.name.startsWith(prefix)) return rule
     return above
   }
 
-  /** What they decide where the datacenter has this default: worked out once, for all who have these rules. */
-  decisions(otherwise: DefaultPolicy): Decisions {
-    this.#decisions[otherwise] ??= this.#decide(otherwise)
-    return this.#decisions[otherwise]
+  /** The decision functions under a default policy. Computed once and shared by all tokens with these rules. */
+  decisions(defaultPolicy: DefaultPolicy): Decisions {
+    this.#decisions[defaultPolicy] ??= this.#decide(defaultPolicy)
+    return this.#decisions[defaultPolicy]
   }
 
-  #decide(otherwise: DefaultPolicy): Decisions {
+  #decide(defaultPolicy: DefaultPolicy): Decisions {
     const granted = (access: 'read' | 'write') =>
-      RESOURCES.filter((resource) => this.#names[resource].grantsAll(access, allowedByDefault(resource, otherwise)))
+      RESOURCES.filter((resource) => this.#names[resource].grantsAll(access, allowedByDefault(resource, defaultPolicy)))
     if (granted('write').length === RESOURCES.length) return { all: true, allowed: () => true }
-    // Most who may read one service may read all: to filter a list, nothing has to be looked up then.
+    // Fast path for list filtering: most tokens that can read one service can read all, which needs no lookup.
     const readable = new Set(granted('read'))
     return {
       all: false,
       allowed: (resource, access, segment) => {
         if (access === 'read' && readable.has(resource)) return true
         const rule = this.rule(resource, access, segment)
-        return rule === undefined ? allowedByDefault(resource, otherwise) : grants(rule.level, access)
+        return rule === undefined ? allowedByDefault(resource, defaultPolicy) : grants(rule.level, access)
       },
     }
   }
@@ -148,14 +148,14 @@ export class Permissions<R extends Rule = Rule> {
 
 type Decisions = Pick<Authorizer, 'all' | 'allowed'>
 
-/** One that grants it; else the one for all names, which then forbids. */
-function some<R extends Rule>(names: Names<R>, access: 'read' | 'write'): R | undefined {
+/** A rule that grants the access; otherwise the catch-all rule, which then denies it. */
+function some<R extends Rule>(names: RuleIndex<R>, access: 'read' | 'write'): R | undefined {
   for (const rule of names.all()) if (grants(rule.level, access)) return rule
   return names.prefixes.get('')
 }
 
-/** One that forbids it; else the one for all names. */
-function every<R extends Rule>(names: Names<R>, access: 'read' | 'write'): R | undefined {
+/** A rule that denies the access; otherwise the catch-all rule. */
+function every<R extends Rule>(names: RuleIndex<R>, access: 'read' | 'write'): R | undefined {
   for (const rule of names.all()) if (!grants(rule.level, access)) return rule
   return names.prefixes.get('')
 }
@@ -166,12 +166,12 @@ export function grants(level: Level, access: Access): boolean {
   return access === 'read' || access === 'read-all' || (access === 'list' && level === 'list')
 }
 
-/** Who may manage tokens is never left to a default. */
-export function allowedByDefault(resource: Resource, otherwise: DefaultPolicy): boolean {
-  return otherwise === 'allow' && resource !== 'acl'
+/** The default policy never grants access to ACLs. */
+export function allowedByDefault(resource: Resource, defaultPolicy: DefaultPolicy): boolean {
+  return defaultPolicy === 'allow' && resource !== 'acl'
 }
 
-export function makeAuthorizer(permissions: Permissions, otherwise: DefaultPolicy, accessor: string): Authorizer {
-  const { all, allowed } = permissions.decisions(otherwise)
-  return { allowed, all, accessor, rules: permissions, connects: otherwise === 'allow' }
+export function makeAuthorizer(permissions: Permissions, defaultPolicy: DefaultPolicy, accessor: string): Authorizer {
+  const { all, allowed } = permissions.decisions(defaultPolicy)
+  return { allowed, all, accessor, rules: permissions, connects: defaultPolicy === 'allow' }
 }

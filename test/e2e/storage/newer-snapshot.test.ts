@@ -46,7 +46,7 @@ test('what a later version wrote is told before it is restored, listed, saved ag
       stderr,
       /^Kept, but without effect in this version: 1 Unknown\(50\), .*kind rate-limit in 1 ConfigEntry/,
     )
-    assert.match(agent.output(), /the snapshot has what is kept without effect in this version: what=.*rate-limit/)
+    assert.match(agent.output(), /snapshot contains data that this version stores but does not use: what=.*rate-limit/)
 
     const Limits = [{ Per: 's', Reads: 100 }]
     const entry = { Kind: LATER_KIND, Name: 'all', Limits, CreateIndex: 7, ModifyIndex: 8 }
