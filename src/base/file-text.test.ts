@@ -14,7 +14,7 @@ const encoders: Record<string, (text: string) => Buffer> = {
   'UTF-16, big-endian': swapped,
 }
 
-for (const [how, save] of Object.entries(encoders)) {
+for (const [encoding, save] of Object.entries(encoders)) {
   test(`decodes a file saved as ${encoding}`, () => {
     const text = fc.string({ unit: 'grapheme' }).map((rest) => `{${rest.replaceAll('\r', '')}`)
     fc.assert(fc.property(text, (written) => assert.equal(textOfFile(save(written)), written)))

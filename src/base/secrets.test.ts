@@ -6,8 +6,8 @@ import { makeSecrets } from './secrets.ts'
 const ID = '5d3b1ca4-0f5f-4d5e-8b0a-7b4c0c3e2a11'
 const OTHER_ID = '5d3b1ca4-0f5f-4d5e-8b0a-7b4c0c3e2a12'
 
-suite('secrets in texts', () => {
-  test('what travels as a secret is none of the text, known or not', () => {
+suite('secret redaction', () => {
+  test('redacts tokens and passwords by pattern, even unregistered ones', () => {
     const { shown } = makeSecrets()
     const cases = {
       '/v1/kv/a?token=s3cret&x=1': '/v1/kv/a?token=<hidden>&x=1',
@@ -20,17 +20,17 @@ suite('secrets in texts', () => {
       'any requests that require authorization: ACL not found':
         'any requests that require authorization: ACL not found',
     }
-    for (const [text, without] of Object.entries(cases)) assert.equal(shown(text), without)
+    for (const [text, expected] of Object.entries(cases)) assert.equal(shown(text), expected)
   })
 
-  test('what is known to be secret is hidden wherever it stands, and nothing else', () => {
+  test('redacts registered secrets anywhere and leaves other text alone', () => {
     const { hide, shown } = makeSecrets()
     for (const secret of [ID, 'my own token', 'a', '']) hide(secret)
     assert.equal(shown(`key ${ID.toUpperCase()} of ${OTHER_ID}`), `key hidden of ${OTHER_ID}`)
     assert.equal(shown('a key my own token b'), 'a key hidden b')
   })
 
-  test('no record has one, neither in the log nor in what listens to it', () => {
+  test('redacts log records for both the sink and taps', () => {
     const texts: string[] = []
     const log = makeLog(
       'agent',

@@ -1,16 +1,16 @@
 /**
- * Hashes of structured values as mitchellh's hashstructure makes them over FNV-1: 64 bits that do not depend on the order of
- * fields or of a map's keys. Consul tells by them whether contents differ.
+ * 64-bit hashes of structured values, compatible with mitchellh/hashstructure over FNV-1. They do not depend on the
+ * order of fields or map keys. Consul uses them to detect changed content.
  */
 import { bytesFromText } from './text.ts'
 
 const OFFSET_HIGH = 0xcbf2_9ce4
 const OFFSET_LOW = 0x8422_2325
-/** The prime is 2^40 and this. */
+/** The FNV prime is 2^40 + PRIME_LOW. */
 const PRIME_LOW = 0x1b3
 const TWO_32 = 0x1_0000_0000
 
-/** In halves of 32 bits: a big number a byte would take thirty times as long. */
+/** Computes in 32-bit halves, because a BigInt operation per byte is 30 times slower. */
 export function fnv1(bytes: Uint8Array): bigint {
   let high = OFFSET_HIGH
   let low = OFFSET_LOW
@@ -22,20 +22,20 @@ export function fnv1(bytes: Uint8Array): bigint {
   return (BigInt(high) << 32n) | BigInt(low)
 }
 
-const NAMES = new Map<string, bigint>()
-/** More than there are names of fields and types. */
-const NAMES_MAX = 4096
+const HASH_CACHE = new Map<string, bigint>()
+/** Exceeds the number of field and type names. */
+const HASH_CACHE_MAX = 4096
 
 export function hashText(text: string): bigint {
-  const known = NAMES.get(text)
-  if (known !== undefined) return known
+  const cached = HASH_CACHE.get(text)
+  if (cached !== undefined) return cached
   const hash = fnv1(bytesFromText(text))
-  if (NAMES.size >= NAMES_MAX) NAMES.clear()
-  NAMES.set(text, hash)
+  if (HASH_CACHE.size >= HASH_CACHE_MAX) HASH_CACHE.clear()
+  HASH_CACHE.set(text, hash)
   return hash
 }
 
-/** A whole number as so many bytes, the least significant first. */
+/** Hashes an integer as `byteCount` little-endian bytes. */
 export function hashInt(value: number | bigint, byteCount: 1 | 4 | 8 = 8): bigint {
   const view = new DataView(new ArrayBuffer(8))
   view.setBigInt64(0, BigInt.asIntN(64, BigInt(value)), true)
@@ -49,7 +49,7 @@ export function hashFloat(value: number, byteCount: 4 | 8): bigint {
   return fnv1(new Uint8Array(view.buffer, 0, byteCount))
 }
 
-/** Of two that come in this order. */
+/** Combines two hashes; the order matters. */
 export function hashPair(first: bigint, second: bigint): bigint {
   const view = new DataView(new ArrayBuffer(16))
   view.setBigUint64(0, first, true)
@@ -67,7 +67,7 @@ export function hashMap(entries: Iterable<readonly [key: bigint, value: bigint]>
   return sum
 }
 
-/** @param name Go's name of the type */
+/** @param name the Go type name */
 export function hashStruct(name: string, fields: Iterable<readonly [name: string, value: bigint]>): bigint {
   let sum = hashText(name)
   for (const [field, value] of fields) sum ^= hashPair(hashText(field), value)

@@ -1,10 +1,10 @@
 /**
- * Go's words for what an operating system refuses: users of Consul know them, and look for them in logs and outputs. They
- * are Linux's own in small letters; Node's differ in some. Source: Go's syscall/zerrors_linux_amd64.go.
+ * Go's messages for system errors, which Consul users recognize and search for in logs. They are Linux's messages in
+ * lower case; some of Node's differ. Source: Go's syscall/zerrors_linux_amd64.go.
  */
 import { messageOf } from './message-of.ts'
 
-const WORDS: Record<string, string> = {
+const MESSAGES: Record<string, string> = {
   E2BIG: 'argument list too long',
   EACCES: 'permission denied',
   EADDRINUSE: 'address already in use',
@@ -44,30 +44,33 @@ const WORDS: Record<string, string> = {
   EROFS: 'read-only file system',
   ETIMEDOUT: 'connection timed out',
   ETXTBSY: 'text file busy',
-  // Of looking a name up; from Go's net package, which asks servers itself.
+  // DNS lookup errors, as reported by Go's net package.
   ENOTFOUND: 'no such host',
   EAI_AGAIN: 'no such host',
 }
 
-/** Without the code and the call that Node puts around it. @returns the error's own message when it is not the system's */
+/**
+ * Returns Go's message for a system error, without Node's code and syscall name. For other errors, returns their own
+ * message.
+ */
 export function systemWords(error: unknown): string {
   return wordsOfCode(codeOf(error)) ?? messageOf(error)
 }
 
-/** Why a file could not be read, in Go's words: `open /x: no such file or directory`. */
+/** Formats a file read error like Go: `open /x: no such file or directory`. */
 export function openError(error: unknown, path: string): string {
   const code = codeOf(error)
-  const why = wordsOfCode(code)
-  if (why === undefined) return messageOf(error)
-  return `${code === 'EISDIR' ? 'read' : 'open'} ${path}: ${why}`
+  const reason = wordsOfCode(code)
+  if (reason === undefined) return messageOf(error)
+  return `${code === 'EISDIR' ? 'read' : 'open'} ${path}: ${reason}`
 }
 
-/** @returns undefined for what is no code of the system's, or of no words here */
+/** @returns undefined for an unknown code */
 export function wordsOfCode(code: string | undefined): string | undefined {
-  return code !== undefined && Object.hasOwn(WORDS, code) ? WORDS[code] : undefined
+  return code !== undefined && Object.hasOwn(MESSAGES, code) ? MESSAGES[code] : undefined
 }
 
-/** Such as "ENOENT". @returns undefined for an error without one */
+/** Returns the error's code, such as "ENOENT", if it has one. */
 export function codeOf(error: unknown): string | undefined {
   const code = typeof error === 'object' && error !== null && 'code' in error ? error.code : undefined
   return typeof code === 'string' ? code : undefined

@@ -1,13 +1,12 @@
 /**
- * Go strings in JavaScript. A Go string is any sequence of bytes, usually but not always UTF-8, and Consul keeps the
- * bytes it was given. We hold text as ordinary JavaScript strings, and each byte that is not valid UTF-8 as a lone
- * low surrogate U+DC80..U+DCFF (as Python's "surrogateescape" does), so nothing is lost between the wire and the store.
+ * Go strings in JavaScript. A Go string is an arbitrary byte sequence, usually but not always UTF-8, and Consul
+ * preserves the bytes it receives. We use JavaScript strings and map each invalid byte to a lone low surrogate,
+ * U+DC80..U+DCFF (like Python's "surrogateescape"), so the conversion is lossless.
  */
 
 const ESCAPE_BASE = 0xdc00
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 const encoder = new TextEncoder()
-/** Anything that is not plain ASCII. */
 const NOT_ASCII = /[^\0-\x7f]/
 const LONE_SURROGATE = /\p{Surrogate}/u
 
@@ -15,7 +14,7 @@ export function isAscii(text: string): boolean {
   return !NOT_ASCII.test(text)
 }
 
-/** Bytes to text, losslessly. */
+/** Decodes bytes losslessly. */
 export function textFromBytes(bytes: Uint8Array): string {
   try {
     return decoder.decode(bytes)
@@ -24,7 +23,7 @@ export function textFromBytes(bytes: Uint8Array): string {
   }
 }
 
-/** Text to the bytes it came from. */
+/** Inverse of `textFromBytes`. */
 export function bytesFromText(text: string): Uint8Array {
   if (!LONE_SURROGATE.test(text)) return encoder.encode(text)
   const out: number[] = []
@@ -36,20 +35,20 @@ export function bytesFromText(text: string): Uint8Array {
   return Uint8Array.from(out)
 }
 
-/** Text as people and JSON readers may see it: bytes that are not UTF-8 become U+FFFD, as Go's JSON encoder writes them. */
+/** Replaces invalid UTF-8 bytes with U+FFFD for display, as Go's JSON encoder does. */
 export function printable(text: string): string {
   return LONE_SURROGATE.test(text) ? text.toWellFormed() : text
 }
 
 /**
- * A key whose order under `<` is the order of the text's bytes: one character a byte. ASCII text is its own key.
- * JavaScript compares UTF-16 units, which order differently from UTF-8 above U+FFFF.
+ * Returns a key with one character per byte, so that `<` compares in byte order. ASCII text is unchanged. This is
+ * needed because JavaScript compares UTF-16 code units, whose order differs from UTF-8's above U+FFFF.
  */
 export function byteKey(text: string): string {
   return isAscii(text) ? text : latin1(bytesFromText(text))
 }
 
-/** The text that a `byteKey` stands for. */
+/** Inverse of `byteKey`. */
 export function textFromByteKey(key: string): string {
   return isAscii(key) ? key : textFromBytes(Uint8Array.from(key, (char) => char.charCodeAt(0)))
 }
@@ -93,15 +92,15 @@ function escapeInvalid(bytes: Uint8Array): string {
 }
 
 /**
- * Text as names and ids are compared: each code point in lower case by itself (Go's `strings.ToLower`; JavaScript's
- * own also looks at neighbours), bytes that are not UTF-8 all alike.
+ * Case-folds a name or ID for comparison. Lowercases each code point independently, like Go's `strings.ToLower`
+ * (JavaScript's is context-sensitive). All invalid UTF-8 bytes compare equal.
  */
 export function fold(text: string): string {
   if (isAscii(text)) return text.toLowerCase()
   let out = ''
   for (const char of text.toWellFormed()) {
     const lower = char.toLowerCase()
-    // U+0130 is the one code point that JavaScript lowers to two; Go gives the first alone.
+    // U+0130 is the only code point that JavaScript lowercases to two; Go returns just the first.
     out += char === '\u0130' ? 'i' : lower
   }
   return byteKey(out)

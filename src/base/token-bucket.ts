@@ -1,4 +1,4 @@
-/** A limit on how often something may happen: so many times a second in the long run, and so many at once. */
+/** Token bucket rate limiter with a sustained rate and a burst size. */
 import type { Instant } from './units.ts'
 
 export class TokenBucket {
@@ -8,8 +8,8 @@ export class TokenBucket {
   #at: Instant
 
   /**
-   * @param perSecond no limit when infinite
-   * @param burst how many may happen at once, after a quiet time
+   * @param perSecond sustained rate; Infinity disables the limit
+   * @param burst capacity of the bucket
    */
   constructor(perSecond: number, burst: number, now: Instant) {
     this.#perMs = perSecond / 1000
@@ -18,7 +18,7 @@ export class TokenBucket {
     this.#at = now
   }
 
-  /** Another limit from now on, as if after a quiet time. Bounds as of the constructor's. */
+  /** Changes the limit and refills the bucket. Takes the same parameters as the constructor. */
   set(perSecond: number, burst: number, now: Instant): void {
     this.#perMs = perSecond / 1000
     this.#burst = burst
@@ -30,7 +30,10 @@ export class TokenBucket {
     return this.#perMs === Number.POSITIVE_INFINITY
   }
 
-  /** @returns whether it may happen now */
+  /**
+   * Takes a token.
+   * @returns false if none is available
+   */
   take(now: Instant): boolean {
     if (this.#perMs === Number.POSITIVE_INFINITY) return true
     this.#tokens = Math.min(this.#burst, this.#tokens + (now - this.#at) * this.#perMs)

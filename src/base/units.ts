@@ -1,8 +1,8 @@
 /**
- * Words for numbers and strings that must not be mixed up.
+ * Flavored types for numbers and strings that must not be confused.
  *
- * A flavour is a plain value with a name: a bare number or string fits, but two different flavours do not fit each
- * other. That catches the silent mix-ups (a term where an index belongs) without a cast at every literal.
+ * A plain number or string is assignable to a flavor, but two different flavors are not assignable to each other. This
+ * catches mistakes such as passing a term as an index, without a cast on every literal.
  */
 export type Flavor<T, Name extends string> = T & { readonly __unit?: Name }
 
@@ -10,15 +10,15 @@ export type Flavor<T, Name extends string> = T & { readonly __unit?: Name }
 export type Index = Flavor<number, 'Index'>
 /** Raft term, from 1; 0 means "none". */
 export type Term = Flavor<number, 'Term'>
-/** Name of a Raft server: the node id (a UUID) under Raft protocol 3. */
+/** ID of a Raft server: the node ID (a UUID) in Raft protocol 3. */
 export type ServerId = Flavor<string, 'ServerId'>
-/** Monotonic milliseconds since an unknown origin, with fractions. Only differences mean something. */
+/** Monotonic time in fractional milliseconds from an arbitrary origin. Only differences are meaningful. */
 export type Instant = Flavor<number, 'Instant'>
-/** A span of time in milliseconds. */
+/** A duration in milliseconds. */
 export type Millis = Flavor<number, 'Millis'>
-/** A span of time as Go writes it on the wire: whole nanoseconds. Exact for whole seconds far beyond 2^53 ns. */
+/** A duration in integer nanoseconds, as Go encodes it on the wire. Whole seconds stay exact far beyond 2^53 ns. */
 export type Nanos = Flavor<number, 'Nanos'>
-/** Wall-clock milliseconds since 1970, UTC. For people and for the log, never for thinking. */
+/** Unix time in milliseconds. For display and timestamps only; use `Instant` for timing decisions. */
 export type WallMs = Flavor<number, 'WallMs'>
 
 export const NANOS_PER_MS = 1e6

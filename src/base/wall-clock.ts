@@ -1,22 +1,24 @@
 /**
- * The time that people read, with fractions of a millisecond. Two clocks make it: the system's, which is corrected while
- * the process runs, and one that only counts on and is finer. Their distance is taken anew once it is off by more than
- * the system's clock can tell.
+ * Wall clock with sub-millisecond resolution. Adds an offset to the monotonic clock, and recomputes the offset when the
+ * result differs from the system clock by more than that clock's resolution, for example after an NTP step.
  */
 const COARSE_MS = 1
 
-/** @param date whole milliseconds since 1970; @param steady milliseconds since any moment, with fractions */
+/**
+ * @param date Unix time in integer milliseconds
+ * @param monotonic fractional milliseconds from an arbitrary origin
+ */
 export function makeWallClock(
   date: () => number = Date.now,
-  steady: () => number = () => performance.now(),
+  monotonic: () => number = () => performance.now(),
 ): () => number {
-  let ahead = Number.NaN
+  let offset = Number.NaN
   return () => {
-    const [whole, fine] = [date(), steady()]
-    const time = fine + ahead
-    if (time >= whole && time < whole + COARSE_MS) return time
-    // Corrected, or a little off at a border: the whole millisecond is what others would read now.
-    if (!(Math.abs(time - whole) <= COARSE_MS)) ahead = whole - fine
-    return whole
+    const [coarse, fine] = [date(), monotonic()]
+    const time = fine + offset
+    if (time >= coarse && time < coarse + COARSE_MS) return time
+    // The system clock was adjusted, or we are just across a millisecond boundary. Return the system clock's value.
+    if (!(Math.abs(time - coarse) <= COARSE_MS)) offset = coarse - fine
+    return coarse
   }
 }

@@ -1,6 +1,6 @@
-/** Texts for logs and people, without the passwords of the URLs in them. */
+/** Redacts passwords in URLs for logs and other output. */
 
-/** What stands in a secret's place. */
+/** Replacement for a redacted secret. */
 export const HIDDEN = 'hidden'
 
 const PASSWORD = /(:\/\/[^\s/?#:@"]*):([^\s/?#"]*)@/g
@@ -10,7 +10,7 @@ export function withoutPassword(text: string): string {
   return text.replaceAll(PASSWORD, `$1:${HIDDEN}@`)
 }
 
-/** Those that `withoutPassword` takes out, as they are written. */
+/** Returns the passwords that `withoutPassword` redacts, without decoding them. */
 export function passwordsIn(text: string): string[] {
   return [...text.matchAll(PASSWORD)].map(([, , password = '']) => password)
 }

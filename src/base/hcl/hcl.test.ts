@@ -3,23 +3,23 @@ import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { HclError, parseHcl } from './hcl.ts'
 
-/** Plain objects and numbers, as a test writes them down. */
+/** Parses into plain objects and numbers for easy comparison. */
 function plain(text: string): unknown {
   return JSON.parse(JSON.stringify(parseHcl(text), (_, value) => (typeof value === 'bigint' ? Number(value) : value)))
 }
 
-/** Begins an interpolation. */
+/** Start of an interpolation. */
 const OPEN = '$' + '{'
 
 suite('HCL', () => {
-  test('scalars: whole numbers apart from fractions, hexadecimal and octal, exponents', () => {
+  test('scalars: integers, floats, hexadecimal, octal and exponents', () => {
     assert.deepEqual(
       { ...parseHcl('a = 1 b = 1.0 c = -0x1F d = 017 e = 1e3 f = .5 g = true h = "x"') },
       { a: 1n, b: 1, c: -31n, d: 15n, e: 1000, f: 0.5, g: true, h: 'x' },
     )
   })
 
-  test('strings: escapes, characters by number and by byte, nothing unescaped within an interpolation', () => {
+  test('strings: character, code point and byte escapes, but none inside an interpolation', () => {
     const cases: [string, string][] = [
       ['"\\t\\n\\"\\\\"', '\t\n"\\'],
       ['"\\x41\\u00e9\\U0001F600\\101"', 'Aé😀A'],
@@ -27,21 +27,21 @@ suite('HCL', () => {
       [`"a ${OPEN} f("b\\\\n") } c"`, `a ${OPEN} f("b\\\\n") } c`],
       ['"ü"', 'ü'],
     ]
-    for (const [written, meant] of cases) assert.deepEqual(plain(`a = ${written}`), { a: meant })
+    for (const [source, expected] of cases) assert.deepEqual(plain(`a = ${source}`), { a: expected })
   })
 
-  test('heredocs keep their text; with a dash, what the last line is indented by goes', () => {
+  test('heredocs are verbatim, and <<- strips the indentation of the last line', () => {
     assert.deepEqual(plain('a = <<EOF\n x\n\ty\nEOF\n'), { a: ' x\n\ty\n' })
     assert.deepEqual(plain('a = <<-EOF\n   x\n     y\n   EOF\nb = 1'), { a: 'x\n  y\n', b: 1 })
     assert.deepEqual(plain('a = <<-EOF\n x\n   y\n   EOF\n'), { a: ' x\n   y\n' })
     assert.deepEqual(plain('a = <<EOF\r\nx\r\nEOF\r\n'), { a: 'x\n' })
   })
 
-  test('CR alone ends a comment', () => {
+  test('a bare CR ends a comment', () => {
     assert.deepEqual(plain('# one\ra = 1\n// two\rb = "x\ry"\n'), { a: 1, b: 'x\ry' })
   })
 
-  test('blocks become lists, labels objects around them, comments nothing', () => {
+  test('blocks become lists, labels become enclosing objects, and comments are ignored', () => {
     const text = `
       # one
       dns_config { a = 1 } // two
@@ -61,7 +61,7 @@ suite('HCL', () => {
     })
   })
 
-  test('a key that comes again: lists grow, scalars are replaced in the type of the first', () => {
+  test('a repeated key appends to a list, or replaces a scalar and keeps its type', () => {
     assert.deepEqual(plain('a = "x" a = "y" b = ["x"] b = ["y"] c = "1" c = 2 d = 1 d = "2"'), {
       a: 'y',
       b: ['x', 'y'],
@@ -70,7 +70,7 @@ suite('HCL', () => {
     })
   })
 
-  test('text that begins with a brace is JSON, read as the HCL of the same meaning', () => {
+  test('text that starts with a brace is parsed as JSON into the equivalent HCL', () => {
     assert.deepEqual(
       plain(' {"a": {"b": {"c": 1}, "d": {"e": 2}}, "l": [{"x": 1}, {"y": 2}], "n": null, "s": [1, "z"]}'),
       {
@@ -82,27 +82,27 @@ suite('HCL', () => {
     )
   })
 
-  test('such JSON may lack commas or have too many, and hold tabs; a name may come again', () => {
+  test('JSON may have missing or extra commas, raw tabs and repeated keys', () => {
     const text = '{"a": "x\ty", "l": [1 2,,] "s": {"n": 1,},\n "s": {"n": 2}}'
     assert.deepEqual(plain(text.replace(',,', ',')), { a: 'x\ty', l: [1, 2], s: [{ n: 1 }, { n: 2 }] })
     const cases: [string, string][] = [
-      ['{"a" 1}', 'At 1:6: expected a colon behind "a", got 1'],
+      ['{"a" 1}', 'At 1:6: expected a colon after "a", got 1'],
       ['{\n  a: 1}', 'At 2:3: unexpected a'],
-      ['{"a": 1', 'At 1:8: expected the closing }, got the end'],
+      ['{"a": 1', 'At 1:8: expected the closing }, got end of input'],
       ['{"a": [1,\n}', 'At 2:1: expected a value, got }'],
-      ['{"a": "x\n"}', 'At 1:7: unexpected a string without its closing quote'],
+      ['{"a": "x\n"}', 'At 1:7: unexpected unterminated string'],
       ['{"a": "\\x"}', 'At 1:7: unknown escape in "\\x"'],
       ['{"a": [[1]]}', 'At 1:8: a list within a list cannot be read as HCL'],
     ]
-    for (const [written, message] of cases) assert.throws(() => parseHcl(written), { name: 'HclError', message })
+    for (const [source, message] of cases) assert.throws(() => parseHcl(source), { name: 'HclError', message })
   })
 
-  test('no key is special', () => {
+  test('__proto__ is an ordinary key', () => {
     const value = parseHcl('__proto__ { a = 1 }')
     assert.deepEqual(Object.keys(value), ['__proto__'])
   })
 
-  test('errors say line, column and reason', () => {
+  test('errors report line, column and reason', () => {
     const cases: [string, string][] = [
       ['a = }\n', 'At 1:5: Unknown token: 1:5 RBRACE }'],
       ['x { a = }\n', 'At 2:1: object expected closing RBRACE got: EOF'],
@@ -127,11 +127,11 @@ suite('HCL', () => {
     for (const [text, message] of cases) assert.throws(() => parseHcl(text), { name: 'HclError', message }, text)
   })
 
-  test('a file may end behind an equals sign, as with the real one', () => {
+  test('a file may end after an equals sign, as in Consul', () => {
     assert.deepEqual(plain('a = 1\nb ='), { a: 1 })
   })
 
-  test('nesting has a bound', () => {
+  test('nesting depth is limited', () => {
     for (const [start, open] of [
       ['', 'a {'],
       ['a = ', '['],
@@ -141,7 +141,7 @@ suite('HCL', () => {
     }
   })
 
-  test('whatever comes in, an answer or an error with its place goes out', () => {
+  test('any input yields a value or an error with a position', () => {
     const token = fc.constantFrom(
       'a',
       '"b"',
@@ -167,37 +167,37 @@ suite('HCL', () => {
       fc.array(token).map((tokens) => tokens.join(' ')),
     )
     fc.assert(
-      fc.property(text, (written) => {
+      fc.property(text, (source) => {
         try {
-          parseHcl(written)
+          parseHcl(source)
         } catch (error) {
           assert.ok(error instanceof HclError, String(error))
-          assert.ok(error.line <= written.split('\n').length)
+          assert.ok(error.line <= source.split('\n').length)
         }
       }),
       { numRuns: 2000 },
     )
   })
 
-  test('what is written as HCL is read back', () => {
+  test('generated HCL round-trips', () => {
     const scalar = fc.oneof(fc.boolean(), fc.integer(), fc.string({ unit: 'grapheme' }))
     const key = fc.stringMatching(/^[a-z][a-z0-9_]{0,8}$/).filter((name) => name !== 'true' && name !== 'false')
     const { value } = fc.letrec((tie) => ({
       value: fc.oneof({ maxDepth: 3 }, scalar, fc.array(tie('value'), { maxLength: 4 }), tie('object')),
       object: fc.dictionary(key, tie('value'), { maxKeys: 4 }),
     }))
-    const write = (given: unknown): string => {
-      if (typeof given === 'string') return JSON.stringify(given).replaceAll('\\/', '/').replaceAll('$', '\\x24')
-      if (Array.isArray(given)) return `[${given.map(write).join(', ')}]`
-      if (typeof given !== 'object' || given === null) return String(given)
-      return `{ ${Object.entries(given)
+    const write = (input: unknown): string => {
+      if (typeof input === 'string') return JSON.stringify(input).replaceAll('\\/', '/').replaceAll('$', '\\x24')
+      if (Array.isArray(input)) return `[${input.map(write).join(', ')}]`
+      if (typeof input !== 'object' || input === null) return String(input)
+      return `{ ${Object.entries(input)
         .map(([name, item]) => `${name} = ${write(item)}`)
         .join('\n')} }`
     }
-    const expect = (given: unknown, element: boolean): unknown => {
-      if (Array.isArray(given)) return given.map((item) => expect(item, true))
-      if (typeof given !== 'object' || given === null) return given
-      const object = Object.fromEntries(Object.entries(given).map(([name, item]) => [name, expect(item, false)]))
+    const expect = (input: unknown, element: boolean): unknown => {
+      if (Array.isArray(input)) return input.map((item) => expect(item, true))
+      if (typeof input !== 'object' || input === null) return input
+      const object = Object.fromEntries(Object.entries(input).map(([name, item]) => [name, expect(item, false)]))
       return element ? object : [object]
     }
     fc.assert(

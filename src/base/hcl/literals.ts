@@ -1,13 +1,16 @@
 /**
- * What an HCL literal's text stands for: escapes of strings (nothing is unescaped inside `${...}`), the indentation of
- * heredocs, numbers in Go's notations. Source: hashicorp/hcl v1.0.0 (hcl/strconv, hcl/token), Go's strconv.
+ * Decodes HCL literals: string escapes (except inside `${...}`), heredoc indentation and Go's number syntax. Source:
+ * hashicorp/hcl v1.0.0 (hcl/strconv, hcl/token), Go's strconv.
  */
 import { quoteGo } from '../go-flags.ts'
 import { bytesFromText, textFromBytes } from '../text.ts'
 import type { Literal } from './parse.ts'
 import { HclError } from './tokens.ts'
 
-/** @returns a bigint for what was written without a point or exponent. Throws HclError. */
+/**
+ * @returns a bigint for a number without a decimal point or exponent
+ * @throws HclError
+ */
 export function literalValue(literal: Literal): string | number | bigint | boolean {
   switch (literal.type) {
     case 'BOOL':
@@ -28,13 +31,13 @@ export function literalText(literal: Literal): string {
 }
 
 export function readInteger(literal: Literal, text: string): bigint {
-  const fail = (why: string) => {
-    throw new HclError(literal, `strconv.ParseInt: parsing ${quoteGo(text)}: ${why}`)
+  const fail = (reason: string) => {
+    throw new HclError(literal, `strconv.ParseInt: parsing ${quoteGo(text)}: ${reason}`)
   }
   const sign = text.startsWith('-') ? -1n : 1n
   const digits = text.replace(/^[-+]/, '').toLowerCase()
-  const form = /^(?:0x[0-9a-f]+|0o?[0-7]+|0b[01]+|0|[1-9]\d*)$/.test(digits)
-  if (!form) return fail('invalid syntax')
+  const isValid = /^(?:0x[0-9a-f]+|0o?[0-7]+|0b[01]+|0|[1-9]\d*)$/.test(digits)
+  if (!isValid) return fail('invalid syntax')
   const value = sign * BigInt(/^0\d/.test(digits) ? `0o${digits.slice(1)}` : digits)
   return BigInt.asIntN(64, value) === value ? value : fail('value out of range')
 }
@@ -42,8 +45,8 @@ export function readInteger(literal: Literal, text: string): bigint {
 export function readFloat(literal: Literal): number {
   const value = Number(/\d/.test(literal.text) && !/[eE][-+]?$/.test(literal.text) ? literal.text : 'none')
   if (Number.isFinite(value)) return value
-  const why = Number.isNaN(value) ? 'invalid syntax' : 'value out of range'
-  throw new HclError(literal, `strconv.ParseFloat: parsing ${quoteGo(literal.text)}: ${why}`)
+  const reason = Number.isNaN(value) ? 'invalid syntax' : 'value out of range'
+  throw new HclError(literal, `strconv.ParseFloat: parsing ${quoteGo(literal.text)}: ${reason}`)
 }
 
 const PART = /\\(?:([abfnrtv\\"])|([0-7]{3})|x([0-9a-fA-F]{2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8}))|\$\{|[^\\$]+|\$/y
@@ -71,8 +74,8 @@ function unquote(literal: Literal): string {
     const part = PART.exec(inner)
     if (part === null) throw fail()
     at = PART.lastIndex
-    const [whole, short, octal, hex, four, eight] = part
-    if (whole === '${') {
+    const [sequence, short, octal, hex, four, eight] = part
+    if (sequence === '${') {
       const end = closingBrace(inner, at)
       if (end === -1) throw fail()
       out += inner.slice(at - 2, end)
@@ -87,13 +90,13 @@ function unquote(literal: Literal): string {
       const point = Number.parseInt(four ?? eight ?? '', 16)
       if (point > 0x10ffff) throw fail()
       out += point >= 0xd800 && point <= 0xdfff ? '\ufffd' : String.fromCodePoint(point)
-    } else out += whole
+    } else out += sequence
   }
-  // Bytes written one by one may make a character together.
+  // Consecutive byte escapes may form a multi-byte UTF-8 character.
   return bytes ? textFromBytes(bytesFromText(out)) : out
 }
 
-/** @returns the place behind the brace that closes what was opened before `from`; -1 when there is none */
+/** @returns the offset after the brace that closes the one opened before `from`, or -1 */
 function closingBrace(text: string, from: number): number {
   let braces = 1
   for (let at = from; at < text.length; at++) {
@@ -104,7 +107,7 @@ function closingBrace(text: string, from: number): number {
   return -1
 }
 
-/** `<<NAME` keeps the text as it is; `<<-NAME` takes away what the last line is indented by, if all lines are. */
+/** `<<NAME` keeps the text verbatim. `<<-NAME` strips the last line's indentation if all lines share it. */
 function readHeredoc(text: string): string {
   const first = text.indexOf('\n')
   const marker = first - 1

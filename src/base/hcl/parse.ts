@@ -1,7 +1,7 @@
 /**
- * HCL 1 from tokens to a tree: keys and labels, assignments and blocks, lists and literals. What values the tree stands
- * for (repeated blocks, labels) is hcl.ts's question. Errors and their places are those of hashicorp/hcl v1.0.0
- * (hcl/parser), which also lets a file end right after a `=`.
+ * Parses HCL 1 tokens into a syntax tree of keys, labels, assignments, blocks, lists and literals; hcl.ts turns the
+ * tree into values. Error messages and positions match hashicorp/hcl v1.0.0 (hcl/parser), which also accepts a file
+ * that ends right after `=`.
  */
 import { HclError, type Position, type Token, Tokens, type TokenType } from './tokens.ts'
 
@@ -9,7 +9,7 @@ export interface Literal extends Position {
   kind: 'literal'
   type: TokenType
   text: string
-  /** Its escapes are those of JSON. */
+  /** The literal comes from JSON and is already unescaped. */
   json?: boolean
 }
 
@@ -23,44 +23,44 @@ export type Node =
   | ({ kind: 'object'; items: Item[] } & Position)
   | ({ kind: 'list'; items: Node[] } & Position)
 
-/** How deeply objects and lists may stand in one another: far more than any configuration, far less than the stack. */
+/** Maximum nesting depth of objects and lists: far above any real configuration, far below the stack limit. */
 export const HCL_DEPTH_MAX = 200
 
 /** @throws HclError */
 export function parseTree(text: string, commentsEndAtLf = false): Item[] {
   const tokens = new Tokens(text, commentsEndAtLf)
   let items: Item[] = []
-  let failed: unknown
+  let parseError: unknown
   try {
     items = new Parser(tokens).items(false, 0)
   } catch (error) {
-    failed = error
+    parseError = error
   }
   if (tokens.fault !== undefined) throw tokens.fault
-  if (failed !== undefined) throw failed
+  if (parseError !== undefined) throw parseError
   return items
 }
 
 class Parser {
   readonly #tokens: Tokens
   #token: Token = { type: 'EOF', text: '', line: 1, column: 1 }
-  #again = false
+  #unscanned = false
 
   constructor(tokens: Tokens) {
     this.#tokens = tokens
   }
 
   #scan(): Token {
-    if (this.#again) this.#again = false
+    if (this.#unscanned) this.#unscanned = false
     else this.#token = this.#tokens.next()
     return this.#token
   }
 
   #unscan(): void {
-    this.#again = true
+    this.#unscanned = true
   }
 
-  /** @param inside braces, at which the list then ends */
+  /** @param inside true inside braces, where a closing brace ends the list */
   items(inside: boolean, depth: number): Item[] {
     const items: Item[] = []
     for (;;) {
@@ -76,7 +76,7 @@ class Parser {
     }
   }
 
-  /** @returns undefined where the text ends */
+  /** @returns undefined at the end of the input */
   #item(depth: number): Item | undefined {
     const keys = this.#keys(depth)
     if (keys === undefined) return undefined
@@ -89,12 +89,12 @@ class Parser {
         return { keys, value: this.#object(depth + keys.length - 1) }
       default: {
         const names = keys.map(({ text }) => text).join(' ')
-        throw this.#fault(`key '${names}' expected start of object ('{') or assignment ('=')`)
+        throw this.#error(`key '${names}' expected start of object ('{') or assignment ('=')`)
       }
     }
   }
 
-  /** Up to the token behind them, which `#token` then is. Each label is one more level of nesting in the value. */
+  /** Parses the keys of an item and leaves the following token in `#token`. Each label adds a nesting level. */
   #keys(depth: number): Token[] | undefined {
     const keys: Token[] = []
     for (;;) {
@@ -103,29 +103,29 @@ class Parser {
         case 'EOF':
           return keys.length === 0 ? undefined : keys
         case 'ASSIGN':
-          if (keys.length > 1) throw this.#fault('nested object expected: LBRACE got: ASSIGN')
-          if (keys.length === 0) throw this.#fault('no object keys found!')
+          if (keys.length > 1) throw this.#error('nested object expected: LBRACE got: ASSIGN')
+          if (keys.length === 0) throw this.#error('no object keys found!')
           return keys
         case 'LBRACE':
-          if (keys.length === 0) throw this.#fault('expected: IDENT | STRING got: LBRACE')
+          if (keys.length === 0) throw this.#error('expected: IDENT | STRING got: LBRACE')
           return keys
         case 'IDENT':
         case 'STRING':
-          if (keys.length > 0) this.#refuseDepth(depth + keys.length)
+          if (keys.length > 0) this.#checkDepth(depth + keys.length)
           keys.push(token)
           break
         case 'ILLEGAL':
-          throw this.#fault('illegal character')
+          throw this.#error('illegal character')
         case 'RBRACE':
           if (keys.length > 0) return this.#unfinished(keys)
-          throw this.#fault('expected: IDENT | STRING | ASSIGN | LBRACE got: RBRACE')
+          throw this.#error('expected: IDENT | STRING | ASSIGN | LBRACE got: RBRACE')
         default:
-          throw this.#fault(`expected: IDENT | STRING | ASSIGN | LBRACE got: ${token.type}`)
+          throw this.#error(`expected: IDENT | STRING | ASSIGN | LBRACE got: ${token.type}`)
       }
     }
   }
 
-  /** Keys without a value before a closing brace: the brace must not be taken for the object's good end. */
+  /** Handles keys without a value before a closing brace, which must not count as a valid end of the object. */
   #unfinished(keys: Token[]): Token[] {
     this.#token = { ...this.#token, type: 'EOF' }
     return keys
@@ -147,33 +147,33 @@ class Parser {
       case 'EOF':
         return undefined
       default:
-        throw this.#fault(`Unknown token: ${token.line}:${token.column} ${token.type} ${token.text}`)
+        throw this.#error(`Unknown token: ${token.line}:${token.column} ${token.type} ${token.text}`)
     }
   }
 
   #object(depth: number): Node {
     const { line, column } = this.#token
-    this.#refuseDepth(depth)
+    this.#checkDepth(depth)
     let items: Item[] = []
     try {
       items = this.items(true, depth + 1)
     } catch (error) {
-      // A closing brace in the wrong place ends this object, and the complaint is about what comes then.
+      // A misplaced closing brace ends this object, and the error is reported for the next token.
       if (!(error instanceof HclError) || this.#token.type !== 'RBRACE') throw error
     }
     const end = this.#scan()
-    if (end.type !== 'RBRACE') throw this.#fault(`object expected closing RBRACE got: ${end.type}`)
+    if (end.type !== 'RBRACE') throw this.#error(`object expected closing RBRACE got: ${end.type}`)
     return { kind: 'object', items, line, column }
   }
 
   #list(depth: number): Node {
     const { line, column } = this.#token
-    this.#refuseDepth(depth)
+    this.#checkDepth(depth)
     const items: Node[] = []
     for (let needComma = false; ; ) {
       const token = this.#scan()
       if (needComma && token.type !== 'COMMA' && token.type !== 'RBRACK') {
-        throw this.#fault(`error parsing list, expected comma or list end, got: ${token.type}`)
+        throw this.#error(`error parsing list, expected comma or list end, got: ${token.type}`)
       }
       switch (token.type) {
         case 'BOOL':
@@ -197,17 +197,17 @@ class Parser {
         case 'RBRACK':
           return { kind: 'list', items, line, column }
         default:
-          throw this.#fault(`unexpected token while parsing list: ${token.type}`)
+          throw this.#error(`unexpected token while parsing list: ${token.type}`)
       }
     }
   }
 
-  #refuseDepth(depth: number): void {
-    if (depth >= HCL_DEPTH_MAX) throw this.#fault(`nested more than ${HCL_DEPTH_MAX} deep`)
+  #checkDepth(depth: number): void {
+    if (depth >= HCL_DEPTH_MAX) throw this.#error(`nested more than ${HCL_DEPTH_MAX} deep`)
   }
 
-  #fault(why: string): HclError {
-    return new HclError(this.#token, why)
+  #error(reason: string): HclError {
+    return new HclError(this.#token, reason)
   }
 }
 

@@ -1,7 +1,7 @@
 /**
- * HCL 1 from text to tokens: where each begins, what it is, and its text as written. Faults of single tokens are noted
- * and scanning goes on, since the newest fault is the one that is told (as hashicorp/hcl v1.0.0 does, hcl/scanner).
- * What order tokens may stand in is base/hcl/parse.ts's question, and what a token's text means base/hcl/literals.ts's.
+ * HCL 1 tokenizer: yields each token's position, type and source text. Scanning continues after an error and the last
+ * error is reported, as in hashicorp/hcl v1.0.0 (hcl/scanner). See parse.ts for the grammar and literals.ts for
+ * decoding.
  */
 
 export type TokenType =
@@ -24,9 +24,9 @@ export type TokenType =
   | 'SUB'
 
 export interface Position {
-  /** From 1. */
+  /** 1-based. */
   line: number
-  /** From 1, in characters. */
+  /** 1-based, in characters. */
   column: number
 }
 
@@ -39,25 +39,25 @@ export class HclError extends Error {
   override name = 'HclError'
   readonly line: number
   readonly column: number
-  constructor(at: Position, why: string) {
-    super(`At ${at.line}:${at.column}: ${why}`)
+  constructor(at: Position, reason: string) {
+    super(`At ${at.line}:${at.column}: ${reason}`)
     this.line = at.line
     this.column = at.column
   }
 }
 
-/** One at a time: a repeated group takes a stack frame of the regular expression engine for each repetition. */
+/** Matches one run of whitespace or one comment. A repeated group would use a regexp stack frame per repetition. */
 const BLANK = /[ \t\n\r]+|#[^\n]*|\/\/[^\n]*|\/\*[\s\S]*?\*\//y
-/** The same where CR alone ends a comment too. */
+/** Like BLANK, but a bare CR also ends a comment. */
 const BLANK_TO_CR = /[ \t\n\r]+|#[^\n\r]*|\/\/[^\n\r]*|\/\*[\s\S]*?\*\//y
 const NAME = /[\p{L}_][\p{L}\p{Nd}_.-]*/uy
 const NUMBER = /-?(?:0[xX][0-9a-fA-F]*|\d+(?:\.\d*)?(?:[eE][+-]?\d*)?)/y
 const FRACTION = /\.\d+/y
 const HEREDOC = /<<-?[\p{L}\p{Nd}_]*/uy
 const ESCAPE = /\\(?:[abfnrtv\\"]|[0-7]{3}|x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8})/y
-/** A lone surrogate is a byte that is not UTF-8; the others are not allowed either. */
-const UNFIT = /[\0\uE123]|\p{Surrogate}/u
-const MARKS: Record<string, TokenType> = {
+/** Characters that HCL forbids. A lone surrogate stands for an invalid UTF-8 byte. */
+const FORBIDDEN = /[\0\uE123]|\p{Surrogate}/u
+const PUNCTUATION: Record<string, TokenType> = {
   '[': 'LBRACK',
   ']': 'RBRACK',
   '{': 'LBRACE',
@@ -73,35 +73,35 @@ export class Tokens {
   readonly #text: string
   readonly #blank: RegExp
   #at = 0
-  /** How far lines and columns have been counted, and where the line that is reached there ends; -1 with the text. */
+  /** Offset up to which lines and columns are counted. `#lineEnd` is the end of that line, or -1 on the last line. */
   #counted = 0
   #line = 1
   #column = 1
   #lineEnd = 0
-  #fault: HclError | undefined
+  #error: HclError | undefined
 
-  /** @param commentsEndAtLf as in Consul, where a comment swallows all lines that end in CR alone */
+  /** @param commentsEndAtLf match Consul, where a comment extends over lines that end in a bare CR */
   constructor(text: string, commentsEndAtLf = false) {
     this.#blank = commentsEndAtLf ? BLANK : BLANK_TO_CR
     this.#text = text.includes('\r\n') ? text.replaceAll('\r\n', '\n') : text
     this.#lineEnd = this.#text.indexOf('\n')
-    const unfit = UNFIT.exec(this.#text)
-    if (unfit === null) return
-    const at = this.#placeOf(unfit.index + unfit[0].length - 1)
-    if (unfit[0] === '\0') throw new HclError(at, 'unexpected null character (0x00)')
-    if (unfit[0] === '\uE123') throw new HclError(at, 'unicode code point U+E123 reserved for internal use')
+    const forbidden = FORBIDDEN.exec(this.#text)
+    if (forbidden === null) return
+    const at = this.#positionOf(forbidden.index + forbidden[0].length - 1)
+    if (forbidden[0] === '\0') throw new HclError(at, 'unexpected null character (0x00)')
+    if (forbidden[0] === '\uE123') throw new HclError(at, 'unicode code point U+E123 reserved for internal use')
     throw new HclError(at, 'illegal UTF-8 encoding')
   }
 
-  /** What was wrong with a token so far, the newest first told. */
+  /** The most recent scan error. */
   get fault(): HclError | undefined {
-    return this.#fault
+    return this.#error
   }
 
   next(): Token {
     this.#skipBlank()
     const start = this.#at
-    const { line, column } = this.#placeOf(start)
+    const { line, column } = this.#positionOf(start)
     const type = this.#scan(start)
     return { type, text: this.#text.slice(start, this.#at), line, column }
   }
@@ -113,10 +113,10 @@ export class Tokens {
       if (text[this.#at] !== '/') return
       if (text[this.#at + 1] === '*') {
         this.#at = text.length
-        this.#complain(text.length, 'comment not terminated')
+        this.#reportError(text.length, 'comment not terminated')
         return
       }
-      this.#complain(this.#at, "expected '/' for comment")
+      this.#reportError(this.#at, "expected '/' for comment")
       this.#at += 1
     }
   }
@@ -134,23 +134,23 @@ export class Tokens {
     if (char === '<') return this.#heredoc()
     if (this.#match(FRACTION)) return 'FLOAT'
     this.#at += text.codePointAt(start)! > 0xffff ? 2 : 1
-    const mark = MARKS[char]
-    if (mark !== undefined) return mark
-    this.#complain(start, 'illegal char')
+    const type = PUNCTUATION[char]
+    if (type !== undefined) return type
+    this.#reportError(start, 'illegal char')
     return 'ILLEGAL'
   }
 
-  #number(written: string): TokenType {
-    if (/^-?0[xX]/.test(written)) {
-      if (/[xX]$/.test(written)) this.#complain(this.#at, 'illegal hexadecimal number')
+  #number(text: string): TokenType {
+    if (/^-?0[xX]/.test(text)) {
+      if (/[xX]$/.test(text)) this.#reportError(this.#at, 'illegal hexadecimal number')
       return 'NUMBER'
     }
-    if (/[.eE]/.test(written)) return 'FLOAT'
-    if (/^-?0\d.*[89]/.test(written)) this.#complain(this.#at, 'illegal octal number')
+    if (/[.eE]/.test(text)) return 'FLOAT'
+    if (/^-?0\d.*[89]/.test(text)) this.#reportError(this.#at, 'illegal octal number')
     return 'NUMBER'
   }
 
-  /** Ends at the quote that is not inside `${...}`; there, lines may end too. */
+  /** A string ends at the first quote outside `${...}`. Line breaks are allowed only inside `${...}`. */
   #string(): TokenType {
     const text = this.#text
     let braces = 0
@@ -158,13 +158,13 @@ export class Tokens {
     for (;;) {
       const char = text[this.#at]
       if (char === undefined || (char === '\n' && braces === 0)) {
-        this.#complain(this.#at, 'literal not terminated')
+        this.#reportError(this.#at, 'literal not terminated')
         if (char !== undefined) this.#at += 1
         return 'STRING'
       }
       if (char === '\\') {
         if (this.#match(ESCAPE)) continue
-        this.#complain(this.#at + 1, 'illegal char escape')
+        this.#reportError(this.#at + 1, 'illegal char escape')
       }
       this.#at += 1
       if (char === '"' && braces === 0) return 'STRING'
@@ -177,31 +177,32 @@ export class Tokens {
   }
 
   /**
-   * From `<<NAME` or `<<-NAME` to the line that holds the name alone. The real scanner wants that line to be as long as
-   * what stood behind `<<`, so that with `<<-` an unindented name does not end it: files that it reads, we read, no more.
+   * Scans from `<<NAME` or `<<-NAME` to the line that contains only the name. hashicorp/hcl requires that line to be at
+   * least as long as the text after `<<`, so an unindented name does not end a `<<-` heredoc. We accept exactly the
+   * same files.
    */
   #heredoc(): TokenType {
     const text = this.#text
     const start = this.#at
     if (!this.#match(HEREDOC)) {
       this.#at += 1
-      this.#complain(this.#at, "heredoc expected second '<', didn't see it")
+      this.#reportError(this.#at, "heredoc expected second '<', didn't see it")
       return 'HEREDOC'
     }
     const anchor = text.slice(start + 2, this.#at)
     const name = anchor.replace(/^-/, '')
-    const refuse = (why: string) => {
-      this.#complain(this.#at, why)
+    const fail = (reason: string) => {
+      this.#reportError(this.#at, reason)
       return 'HEREDOC' as const
     }
-    if (this.#at >= text.length) return refuse('heredoc not terminated')
-    if (text[this.#at] !== '\n') return refuse('invalid characters in heredoc anchor')
-    if (name === '') return refuse('zero-length heredoc anchor')
+    if (this.#at >= text.length) return fail('heredoc not terminated')
+    if (text[this.#at] !== '\n') return fail('invalid characters in heredoc anchor')
+    if (name === '') return fail('zero-length heredoc anchor')
     for (let lineStart = this.#at + 1; ; ) {
       const end = text.indexOf('\n', lineStart)
       if (end === -1) {
         this.#at = text.length
-        return refuse('heredoc not terminated')
+        return fail('heredoc not terminated')
       }
       const line = text.slice(lineStart, end)
       lineStart = end + 1
@@ -218,12 +219,12 @@ export class Tokens {
     return true
   }
 
-  #complain(at: number, why: string): void {
-    this.#fault = new HclError(this.#placeOf(at), why)
+  #reportError(at: number, reason: string): void {
+    this.#error = new HclError(this.#positionOf(at), reason)
   }
 
-  /** Asked for in rising order, but for a few steps back within a token: each character is counted once. */
-  #placeOf(at: number): Position {
+  /** Counts incrementally, since offsets mostly increase. An earlier offset is recounted from the start. */
+  #positionOf(at: number): Position {
     if (at < this.#counted) {
       const before = this.#text.slice(0, at)
       return { line: before.split('\n').length, column: charsIn(before.slice(before.lastIndexOf('\n') + 1)) + 1 }

@@ -1,4 +1,7 @@
-/** What callers ask of a leader: reads, server changes, handing over. The script plays s1; s2 and s3 are its peers. */
+/**
+ * Requests to the leader: verified reads, configuration changes, leadership transfer and snapshot restores. The server
+ * under test is s1; s2 and s3 are its peers.
+ */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { Entry, RaftInput, RaftReply, RaftRequest, ServerChange } from './messages.ts'
@@ -10,23 +13,23 @@ const tickets = (effects: { ticket: number }[]) => effects.map(({ ticket }) => t
 const ids = (script: Script) => script.status.configuration.servers.map(({ id, suffrage }) => `${id} ${suffrage}`)
 
 suite('a verified read (thesis, section 6.4)', () => {
-  const yes = (script: Script) =>
+  const ack = (script: Script) =>
     ({ type: 'append', term: script.status.term, lastIndex: 0, success: true, noRetryBackoff: false }) as const
 
-  test('needs a majority that answers what was sent after the question', () => {
+  test('needs a quorum to acknowledge heartbeats sent after the request', () => {
     const script = new Script().leadAll()
     script.tell({ kind: 'applied', index: 2 })
     script.wait(200)
     const [before] = script.heartbeatsTo('s2')
     script.forget().tell({ kind: 'verify', ticket: 1 })
-    script.tell({ kind: 'reply', id: before!.id, body: yes(script) })
+    script.tell({ kind: 'reply', id: before!.id, body: ack(script) })
     assert.deepEqual(script.seen('resolved'), [])
     const [after] = script.heartbeatsTo('s2')
-    script.tell({ kind: 'reply', id: after!.id, body: yes(script) })
+    script.tell({ kind: 'reply', id: after!.id, body: ack(script) })
     assert.deepEqual(tickets(script.seen('resolved')), [1])
   })
 
-  test('shares its round with all who ask meanwhile', () => {
+  test('shares a round with concurrent requests', () => {
     const script = new Script().leadAll()
     script.tell({ kind: 'applied', index: 2 })
     script.forget().tell({ kind: 'verify', ticket: 1 }, { kind: 'verify', ticket: 2 })
@@ -34,18 +37,18 @@ suite('a verified read (thesis, section 6.4)', () => {
     assert.deepEqual(none, [])
     script.tell({ kind: 'verify', ticket: 3 }).tell({ kind: 'verify', ticket: 4 })
     assert.deepEqual(script.heartbeatsTo('s2'), [], 'the next round waits for this one')
-    script.tell({ kind: 'reply', id: first!.id, body: yes(script) })
+    script.tell({ kind: 'reply', id: first!.id, body: ack(script) })
     assert.deepEqual(tickets(script.seen('resolved')), [1, 2])
     const [second] = script.heartbeatsTo('s2')
-    script.tell({ kind: 'reply', id: second!.id, body: yes(script) })
+    script.tell({ kind: 'reply', id: second!.id, body: ack(script) })
     assert.deepEqual(tickets(script.seen('resolved')), [3, 4])
   })
 
-  test('waits until the leader has committed something of its own, and applied it', () => {
+  test('waits until the leader has committed and applied an entry of its term', () => {
     const script = new Script({ entries: [command(2, 1, 'maybe committed')] }).lead()
     const [append] = script.sentTo('s2')
     script.forget().tell({ kind: 'verify', ticket: 1 })
-    script.tell({ kind: 'reply', id: script.heartbeatsTo('s2')[0]!.id, body: yes(script) })
+    script.tell({ kind: 'reply', id: script.heartbeatsTo('s2')[0]!.id, body: ack(script) })
     assert.deepEqual(script.seen('resolved'), [])
     script.accept(append!)
     script.tell({ kind: 'applied', index: 2 })
@@ -54,7 +57,7 @@ suite('a verified read (thesis, section 6.4)', () => {
     assert.deepEqual(tickets(script.seen('resolved')), [1])
   })
 
-  test('is refused by who no longer leads', () => {
+  test('is rejected after leadership is lost', () => {
     const script = new Script().leadAll()
     script.tell({ kind: 'verify', ticket: 1 })
     script.asked(heartbeatOf(9))
@@ -69,11 +72,11 @@ suite('a verified read (thesis, section 6.4)', () => {
   })
 })
 
-suite('server changes (thesis, section 4.1)', () => {
+suite('configuration changes (thesis, section 4.1)', () => {
   const s4 = serverOf(4)
   const add: ServerChange = { kind: 'add-voter', id: s4.id, address: s4.address }
 
-  test('a new server counts as soon as it is appended, and is done when committed', () => {
+  test('a change takes effect when appended and resolves when committed', () => {
     const script = new Script().leadAll()
     script.tell(change(1, add))
     assert.deepEqual(ids(script), ['s1 voter', 's2 voter', 's3 voter', 's4 voter'])
@@ -82,13 +85,13 @@ suite('server changes (thesis, section 4.1)', () => {
       script.lines().some((line) => line.startsWith('[INFO] updating configuration: command=AddStaging server-id=s4')),
     )
     script.accept(script.sentTo('s2')[0]!)
-    assert.deepEqual(script.seen('resolved'), [], 'two of four are no majority')
+    assert.deepEqual(script.seen('resolved'), [], 'two of four is not a quorum')
     script.accept(script.sentTo('s3')[0]!)
     assert.deepEqual(tickets(script.seen('resolved')), [1])
     assert.equal(script.status.committedConfiguration.servers.length, 4)
   })
 
-  test('one at a time', () => {
+  test('changes run one at a time', () => {
     const script = new Script().leadAll()
     script.tell(change(1, add), change(2, { kind: 'remove', id: 's3' }))
     assert.equal(script.status.configuration.servers.length, 4)
@@ -98,7 +101,7 @@ suite('server changes (thesis, section 4.1)', () => {
     assert.deepEqual(tickets(script.seen('resolved')), [1])
   })
 
-  test('none before the leader has committed an entry of its own term', () => {
+  test('a change waits until the leader has committed an entry of its term', () => {
     const snapshot = { index: 5, term: 1, configuration: votersOf(3), configurationIndex: 1 }
     const script = new Script({ snapshot }).lead()
     const [append] = script.sentTo('s2')
@@ -108,7 +111,7 @@ suite('server changes (thesis, section 4.1)', () => {
     assert.equal(script.status.configuration.servers.length, 4)
   })
 
-  test('none while the last configuration of an earlier leader may still be lost', () => {
+  test("a change waits until an earlier leader's configuration is committed", () => {
     const script = new Script({ entries: [configurationEntry(2, 1, votersOf(4))] }).lead('s2', 's3')
     const appends = [script.sentTo('s2'), script.sentTo('s3')].map((sent) => sent.at(-1)!)
     script.tell(change(1, { kind: 'remove', id: 's4' }))
@@ -118,7 +121,7 @@ suite('server changes (thesis, section 4.1)', () => {
     assert.equal(script.status.configuration.servers.length, 3)
   })
 
-  test('what cannot be, and what changes nothing', () => {
+  test('invalid changes are rejected, and no-op changes resolve at once', () => {
     const script = new Script({ voters: 1 })
     script.wait(0)
     const other = { kind: 'add-voter', id: 's9', address: serverOf(1).address } as const
@@ -136,17 +139,17 @@ suite('server changes (thesis, section 4.1)', () => {
     assert.equal(script.status.lastIndex, 2)
   })
 
-  test('a non-voter gets everything and decides nothing', () => {
+  test('a non-voter receives entries but does not count towards the quorum', () => {
     const script = new Script({ voters: 1 })
     script.wait(0)
     script.tell(change(1, { kind: 'add-nonvoter', id: 's2', address: serverOf(2).address }))
     assert.deepEqual(tickets(script.seen('resolved')), [1])
     assert.equal(script.sentTo('s2').length, 1)
     script.wait(10_000)
-    assert.equal(script.status.role, 'leader', 'its silence costs no lease')
+    assert.equal(script.status.role, 'leader', 'an unresponsive non-voter does not affect the lease')
   })
 
-  test('a leader that removes itself leads until that is committed', () => {
+  test('a leader that removes itself steps down once the change is committed', () => {
     const script = new Script().leadAll()
     script.tell(change(1, { kind: 'remove', id: 's1' }))
     script.accept(script.sentTo('s2')[0]!)
@@ -157,13 +160,13 @@ suite('server changes (thesis, section 4.1)', () => {
     assert(script.lines().includes('[INFO] removed ourself, transitioning to follower'))
   })
 
-  test('who is removed still hears of it, then nothing more', () => {
+  test('a removed server receives its removal and nothing after that', () => {
     const script = new Script().leadAll()
     script.tell(change(1, { kind: 'remove', id: 's3' }))
-    const [farewell] = script.sentTo('s3')
-    assert(farewell?.body.type === 'append')
-    assert.equal(farewell.body.entries?.[0]?.type, 'configuration')
-    script.accept(farewell)
+    const [lastAppend] = script.sentTo('s3')
+    assert(lastAppend?.body.type === 'append')
+    assert.equal(lastAppend.body.entries?.[0]?.type, 'configuration')
+    script.accept(lastAppend)
     script.forget().wait(400)
     assert.deepEqual(
       script.seen('send').filter(({ peer }) => peer === 's3'),
@@ -172,8 +175,8 @@ suite('server changes (thesis, section 4.1)', () => {
   })
 })
 
-suite('handing over (thesis, section 3.10)', () => {
-  test('the successor is brought up to date, then told to stand; meanwhile nothing is accepted', () => {
+suite('leadership transfer (thesis, section 3.10)', () => {
+  test('catches the target up, then sends TimeoutNow, and rejects proposals meanwhile', () => {
     const script = new Script().leadAll()
     script.tell({ kind: 'propose', ticket: 1, data: new Uint8Array(1) })
     script.tell({ kind: 'transfer-leadership', ticket: 2, to: 's2' })
@@ -190,7 +193,7 @@ suite('handing over (thesis, section 3.10)', () => {
     assert.deepEqual(tickets(script.seen('resolved')), [2])
   })
 
-  test('without a name, to whoever is most caught up', () => {
+  test('picks the most up-to-date voter by default', () => {
     const script = new Script().leadAll()
     script.tell({ kind: 'propose', ticket: 1, data: new Uint8Array(1) })
     script.accept(script.sentTo('s3')[0]!)
@@ -201,7 +204,7 @@ suite('handing over (thesis, section 3.10)', () => {
     )
   })
 
-  test('if nothing comes of it, the leader goes on', () => {
+  test('the leader resumes if the transfer fails', () => {
     const script = new Script().leadAll()
     script.tell({ kind: 'transfer-leadership', ticket: 1, to: 's2' })
     script.tell({ kind: 'lost', id: script.sentTo('s2').at(-1)!.id })
@@ -213,7 +216,7 @@ suite('handing over (thesis, section 3.10)', () => {
     assert.deepEqual(tickets(script.seen('accepted')), [2])
   })
 
-  test('not to one that is silent, though its log is as long', () => {
+  test('does not pick an unresponsive voter, even with an equally long log', () => {
     const script = new Script({ voters: 5 }).leadAll('s2', 's3')
     const alive = ['s3', 's4', 's5']
     for (let round = 0; round < 10; round++) {
@@ -229,7 +232,7 @@ suite('handing over (thesis, section 3.10)', () => {
     )
   })
 
-  test('not to itself, not to a stranger, not by a follower', () => {
+  test('is rejected for the leader itself, for an unknown target and on a follower', () => {
     const script = new Script().leadAll()
     script.tell(
       { kind: 'transfer-leadership', ticket: 1, to: 's1' },
@@ -246,17 +249,17 @@ suite('handing over (thesis, section 3.10)', () => {
     )
   })
 
-  test('who is told to stand does so at once, and tells the voters why', () => {
+  test('TimeoutNow starts an election at once, with the leadership transfer flag', () => {
     const script = new Script({ options: { preVote: true } })
     script.asked(heartbeatOf(1))
     assert.deepEqual(script.asked({ type: 'timeout-now', term: null }), { type: 'timeout-now' })
-    const [ballot] = script.sentTo('s2')
-    assert(ballot?.body.type === 'vote')
-    assert.equal(ballot.body.leadershipTransfer, true)
+    const [voteRequest] = script.sentTo('s2')
+    assert(voteRequest?.body.type === 'vote')
+    assert.equal(voteRequest.body.leadershipTransfer, true)
     assert(script.now < 1000 + TIMING.heartbeatTimeoutMs)
   })
 
-  test('a word to stand from an earlier term comes too late: the leader of this one may read by its lease', () => {
+  test('TimeoutNow from an earlier term is ignored, since the current leader may hold a lease', () => {
     const script = new Script()
     script.asked(heartbeatOf(3))
     assert.deepEqual(script.asked({ type: 'timeout-now', term: 2 }), { type: 'timeout-now' })
@@ -266,12 +269,12 @@ suite('handing over (thesis, section 3.10)', () => {
   })
 })
 
-suite("a user's snapshot in place of the state", () => {
+suite('restoring a user-supplied snapshot', () => {
   const restore = (ticket: number, index: number): RaftInput => ({ kind: 'restore-snapshot', ticket, index })
-  const taken = (reply: RaftReply | undefined) =>
+  const isAccepted = (reply: RaftReply | undefined) =>
     (reply?.type === 'append' || reply?.type === 'install') && reply.success
 
-  test('stands beyond both logs, and is sent to the followers before anything else', () => {
+  test('places it beyond both the log and its own index, and sends it to followers first', () => {
     for (const [index, expected] of [
       [1, 4],
       [100, 101],
@@ -282,7 +285,7 @@ suite("a user's snapshot in place of the state", () => {
       assert.deepEqual(
         script.seen('refused').map(({ ticket, why }) => [ticket, why]),
         [[1, 'restored']],
-        'what was under way is gone with the state',
+        'pending proposals are rejected',
       )
       const { meta } = script.seen('replace')[0]!
       assert.deepEqual([meta.index, meta.term], [expected, script.status.term])
@@ -300,9 +303,9 @@ suite("a user's snapshot in place of the state", () => {
       const sent = script.sentTo('s2').filter(({ body }) => body.type === 'install')
       assert.equal(sent.length, 1)
       script.tell({ kind: 'verify', ticket: 5 })
-      for (const beat of script.heartbeatsTo('s2')) script.accept(beat)
-      assert.deepEqual(script.seen('resolved'), [], 'no majority has it yet: should we fail now, nobody will')
-      assert.equal(script.status.leaseValid, false, 'so it is not read by the lease either')
+      for (const heartbeat of script.heartbeatsTo('s2')) script.accept(heartbeat)
+      assert.deepEqual(script.seen('resolved'), [], 'no quorum has the snapshot yet')
+      assert.equal(script.status.leaseValid, false, 'lease reads are not served either')
       const { id, body } = sent[0]!
       assert.ok(body.type === 'install')
       assert.deepEqual([body.lastIndex, body.configuration.servers.length], [expected, 3])
@@ -314,7 +317,7 @@ suite("a user's snapshot in place of the state", () => {
     }
   })
 
-  test('that could not be stored leaves all as it was', () => {
+  test('changes nothing if the snapshot cannot be stored', () => {
     const script = new Script().leadAll()
     script.tell({ kind: 'applied', index: 2 })
     const before = script.status.lastIndex
@@ -328,7 +331,7 @@ suite("a user's snapshot in place of the state", () => {
     assert.equal(script.seen('accepted').length, 1)
   })
 
-  test('is given up by who no longer leads', () => {
+  test('is aborted when leadership is lost', () => {
     const script = new Script().leadAll()
     script.tell({ kind: 'applied', index: 2 })
     script.tell(restore(1, 50)).forget()
@@ -343,28 +346,28 @@ suite("a user's snapshot in place of the state", () => {
     )
   })
 
-  test('that is still being stored could come back after a crash: until it is gone nothing is taken or won', () => {
+  test('a deposed leader neither accepts entries nor campaigns while the snapshot is still being stored', () => {
     const script = new Script().leadAll()
     script.tell({ kind: 'applied', index: 2 })
     const last = script.status.lastIndex
     const { term } = script.status
     script.tell(restore(1, 50)).forget()
     const append = appendOf(term + 1, [last, term], [command(last + 1, term + 1, 'theirs')])
-    assert.equal(taken(script.asked(append)), false)
+    assert.equal(isAccepted(script.asked(append)), false)
     const { configuration } = script.status
-    const place = { lastIndex: 90, lastTerm: term + 1, configuration, configurationIndex: 1 }
-    const install = { type: 'install', term: term + 1, leader: append.leader, ...place, size: 0 } as const
-    assert.equal(taken(script.asked(install)), false)
+    const position = { lastIndex: 90, lastTerm: term + 1, configuration, configurationIndex: 1 }
+    const install = { type: 'install', term: term + 1, leader: append.leader, ...position, size: 0 } as const
+    assert.equal(isAccepted(script.asked(install)), false)
     script.wait(10_000)
     script.asked({ type: 'timeout-now', term: term + 1 })
     assert.deepEqual([script.status.role, script.status.lastIndex], ['follower', last])
     script.tell({ kind: 'replaced', ticket: 1, ok: false })
-    assert.equal(taken(script.asked(append)), true)
+    assert.equal(isAccepted(script.asked(append)), true)
     script.wait(10_000)
     assert.equal(script.status.role, 'candidate')
   })
 
-  test('waits for what changes the servers', () => {
+  test('is rejected while a configuration change is pending', () => {
     const script = new Script().leadAll()
     script.tell({ kind: 'applied', index: 2 })
     script
@@ -378,10 +381,10 @@ suite("a user's snapshot in place of the state", () => {
     )
   })
 
-  test('whoever restored alone does not take the entries of those who went on without it', () => {
+  test('a server whose restore did not commit rejects entries from the next leader', () => {
     const snapshot = { index: 10, term: 3, configuration: votersOf(3), configurationIndex: 1 }
     const script = new Script({ snapshot, hardState: { term: 3, votedTerm: 0, votedFor: '', floor: null } })
-    const answer = script.asked({
+    const response = script.asked({
       type: 'append',
       term: 4,
       leader: serverOf(2).address,
@@ -390,12 +393,12 @@ suite("a user's snapshot in place of the state", () => {
       entries: [command(10, 4, 'theirs'), command(11, 4, 'more')],
       commit: 11,
     })
-    assert.ok(answer?.type === 'append')
-    assert.equal(answer.success, false)
+    assert.ok(response?.type === 'append')
+    assert.equal(response.success, false)
     assert.equal(script.status.commitIndex, 10)
   })
 
-  test('nor does it say that it has those that end before its snapshot', () => {
+  test('such a server does not acknowledge conflicting entries before its snapshot', () => {
     const snapshot = { index: 100, term: 3, configuration: votersOf(3), configurationIndex: 1 }
     const restoredAlone = () =>
       new Script({ snapshot, hardState: { term: 3, votedTerm: 0, votedFor: '', floor: null } })
@@ -413,13 +416,13 @@ suite("a user's snapshot in place of the state", () => {
     assert.deepEqual(restoredAlone().asked(append(4, [7, 3], theirs)), needsSnapshot)
     assert.deepEqual(restoredAlone().asked(append(4, [8, 4], [])), needsSnapshot)
     assert.deepEqual(restoredAlone().asked(append(4, [100, 4], [])), needsSnapshot)
-    // What may have been before the snapshot is no contradiction.
+    // Entries of older terms may precede the snapshot, so they are no conflict.
     const older = restoredAlone().asked(append(4, [7, 2], [command(8, 3, 'older')]))
     assert(older?.type === 'append')
     assert.equal(older.success, true)
   })
 
-  test('it takes a snapshot of theirs instead, though that ends before its own', () => {
+  test("such a server installs the leader's snapshot even if its index is lower", () => {
     const snapshot = { index: 100, term: 3, configuration: votersOf(3), configurationIndex: 1 }
     const script = new Script({ snapshot, hardState: { term: 3, votedTerm: 0, votedFor: '', floor: null } })
     const install = (lastIndex: number, lastTerm: number): RaftRequest => ({
@@ -435,7 +438,7 @@ suite("a user's snapshot in place of the state", () => {
     assert.deepEqual(
       script.asked(install(9, 3)),
       { type: 'install', term: 4, success: true },
-      'which may be its own past',
+      'this snapshot may be a prefix of our own history',
     )
     assert.equal(script.asked(install(9, 4)), undefined)
     const [restore] = script.seen('restore')
@@ -447,7 +450,7 @@ suite("a user's snapshot in place of the state", () => {
       { commitIndex, lastIndex, appliedIndex, snapshotIndex, configurationIndex },
       { commitIndex: 9, lastIndex: 9, appliedIndex: 9, snapshotIndex: 9, configurationIndex: 5 },
     )
-    // One of its own from before, which was still being stored, no longer counts.
+    // A local snapshot of the old state that finishes late is ignored.
     script.tell({ kind: 'snapshot-taken', meta: { ...snapshot, index: 101 } })
     assert.equal(script.status.snapshotIndex, 9)
     const next = script.asked({
@@ -464,7 +467,7 @@ suite("a user's snapshot in place of the state", () => {
     assert.equal(script.status.commitIndex, 10)
   })
 
-  test('a leader sends its state as it stands, though nobody else has what comes after', () => {
+  test('a leader sends a snapshot of its applied state, then the later entries', () => {
     const script = new Script({ entries: [command(2, 1), command(3, 1)] }).leadAll()
     script.tell({ kind: 'applied', index: 4 }).forget()
     script.tell({ kind: 'propose', ticket: 1, data: command(5, 2, 'x').data })

@@ -1,7 +1,7 @@
 /**
- * What callers ask of a leader: to append, to confirm that it leads, to change the servers, to hand over. Whoever is
- * not the leader refuses, and says so at once.
- * Read: Raft paper, section 8; thesis, sections 4.1 (server changes), 3.10 (transfer) and 6.4 (reads).
+ * Requests that only the leader serves: proposals, barriers, leadership verification, configuration changes, snapshot
+ * restores and leadership transfer. Other servers reject them immediately. See the Raft paper, section 8, and the
+ * thesis, sections 4.1 (membership changes), 3.10 (transfer) and 6.4 (reads).
  */
 import { assert } from '../../base/assert.ts'
 import type { Index, ServerId } from '../../base/units.ts'
@@ -12,162 +12,163 @@ import { sendHeartbeat, syncPeers } from './replication.ts'
 import { NO_DATA, type RaftState } from './state.ts'
 
 export function propose(raft: RaftState, ticket: number, data: Uint8Array, extensions: Uint8Array | null): void {
-  const leading = leadingFor(raft, ticket)
-  if (leading === null) return
+  const leaderState = writableLeader(raft, ticket)
+  if (leaderState === null) return
   const index = raft.append('command', data, extensions)
-  leading.proposals.push(index, ticket)
+  leaderState.proposals.push(index, ticket)
   raft.effects.push({ kind: 'accepted', ticket, index, term: raft.term })
 }
 
 export function barrier(raft: RaftState, ticket: number): void {
-  const leading = leadingFor(raft, ticket)
-  if (leading === null) return
-  leading.applying.push({ ticket, index: raft.append('barrier', NO_DATA, null) })
+  const leaderState = writableLeader(raft, ticket)
+  if (leaderState === null) return
+  leaderState.applying.push({ ticket, index: raft.append('barrier', NO_DATA, null) })
 }
 
 export function verify(raft: RaftState, ticket: number): void {
-  const { leading } = raft
-  if (leading === null) {
+  const { leading: leaderState } = raft
+  if (leaderState === null) {
     raft.refuse(ticket, raft.role === 'shutdown' ? 'shutdown' : 'not-leader')
     return
   }
-  // Before our own first entry is committed, entries of earlier terms may be committed without our knowing.
-  leading.verifyNext.push({ ticket, index: Math.max(raft.commitIndex, leading.startIndex) })
-  if (raft.isSoleVoter() && leading.verifyNow.length === 0) beginVerifyRound(raft, leading)
+  // Until an entry of our term commits, our commit index may lag behind what earlier leaders committed.
+  leaderState.verifyNext.push({ ticket, index: Math.max(raft.commitIndex, leaderState.startIndex) })
+  if (raft.isSoleVoter() && leaderState.verifyNow.length === 0) beginVerifyRound(raft, leaderState)
 }
 
-/** Who may add to the log now: a leader with a working disk that is not handing over. Refuses the others. */
-function leadingFor(raft: RaftState, ticket: number): Leading | null {
-  const { leading } = raft
-  if (leading === null) raft.refuse(ticket, raft.role === 'shutdown' ? 'shutdown' : 'not-leader')
-  else if (leading.transfer !== null) raft.refuse(ticket, 'transfer-in-progress')
-  else if (leading.restore !== null) raft.refuse(ticket, 'restore-in-progress')
+/** Returns the leader state if this server may append now. Otherwise rejects the request and returns null. */
+function writableLeader(raft: RaftState, ticket: number): Leading | null {
+  const { leading: leaderState } = raft
+  if (leaderState === null) raft.refuse(ticket, raft.role === 'shutdown' ? 'shutdown' : 'not-leader')
+  else if (leaderState.transfer !== null) raft.refuse(ticket, 'transfer-in-progress')
+  else if (leaderState.restore !== null) raft.refuse(ticket, 'restore-in-progress')
   else if (raft.writes.failing) raft.refuse(ticket, 'disk')
-  else return leading
+  else return leaderState
   return null
 }
 
-/** One round is under way at a time; all who ask meanwhile share the next one. */
-export function beginVerifyRound(raft: RaftState, leading: Leading): void {
-  leading.round++
-  leading.verifyNow = leading.verifyNext
-  leading.verifyNext = []
+/** Only one round is in flight at a time. Requests that arrive meanwhile share the next round. */
+export function beginVerifyRound(raft: RaftState, leaderState: Leading): void {
+  leaderState.round++
+  leaderState.verifyNow = leaderState.verifyNext
+  leaderState.verifyNext = []
   for (const { id } of raft.configurations.voters) {
-    const peer = leading.peers.get(id)
-    if (peer !== undefined) sendHeartbeat(raft, leading, peer)
+    const peer = leaderState.peers.get(id)
+    if (peer !== undefined) sendHeartbeat(raft, leaderState, peer)
   }
-  settleVerifyRound(raft, leading)
+  settleVerifyRound(raft, leaderState)
 }
 
-export function settleVerifyRound(raft: RaftState, leading: Leading): void {
-  if (leading.verifyNow.length === 0 || !leading.roundConfirmed(raft.configurations.voters)) return
-  for (const read of leading.verifyNow) leading.applying.push(read)
-  leading.verifyNow = []
-  settleApplied(raft, leading)
+export function settleVerifyRound(raft: RaftState, leaderState: Leading): void {
+  if (leaderState.verifyNow.length === 0 || !leaderState.roundConfirmed(raft.configurations.voters)) return
+  for (const read of leaderState.verifyNow) leaderState.applying.push(read)
+  leaderState.verifyNow = []
+  settleApplied(raft, leaderState)
 }
 
-export function settleApplied(raft: RaftState, leading: Leading): void {
-  if (leading.applying.length === 0) return
+export function settleApplied(raft: RaftState, leaderState: Leading): void {
+  if (leaderState.applying.length === 0) return
   const waiting: Awaiting[] = []
-  for (const each of leading.applying) {
+  for (const each of leaderState.applying) {
     if (each.index <= raft.appliedIndex) raft.resolve(each.ticket)
     else waiting.push(each)
   }
-  leading.applying = waiting
+  leaderState.applying = waiting
 }
 
 export function changeServers(raft: RaftState, ticket: number, change: ServerChange): void {
-  const leading = leadingFor(raft, ticket)
-  if (leading === null) return
-  if (leading.changes.length >= CHANGES_WAITING_MAX) {
-    raft.refuse(ticket, 'invalid', 'too many server changes are waiting')
+  const leaderState = writableLeader(raft, ticket)
+  if (leaderState === null) return
+  if (leaderState.changes.length >= CHANGES_WAITING_MAX) {
+    raft.refuse(ticket, 'invalid', 'too many pending configuration changes')
     return
   }
-  leading.changes.push({ ticket, change })
-  startChange(raft, leading)
+  leaderState.changes.push({ ticket, change })
+  startChange(raft, leaderState)
 }
 
 /**
- * Begins the next server change when the last one is committed, and an entry of our own term too: without the latter,
- * two leaders could each change one server from different bases (Ongaro, raft-dev, "bug in single-server changes").
+ * Starts the next configuration change once the previous one and an entry of our own term are committed. Without the
+ * second condition, two leaders could each apply a single-server change to different configurations (Ongaro, raft-dev,
+ * "bug in single-server changes").
  */
-export function startChange(raft: RaftState, leading: Leading): void {
+export function startChange(raft: RaftState, leaderState: Leading): void {
   const { configurations } = raft
   while (
-    leading.changes.length > 0 &&
-    leading.transfer === null &&
-    leading.restore === null &&
-    raft.commitIndex >= leading.startIndex &&
+    leaderState.changes.length > 0 &&
+    leaderState.transfer === null &&
+    leaderState.restore === null &&
+    raft.commitIndex >= leaderState.startIndex &&
     raft.commitIndex >= configurations.latestIndex
   ) {
-    const { ticket, change } = leading.changes.shift()!
+    const { ticket, change } = leaderState.changes.shift()!
     const next = changed(configurations.latest, change)
-    const fault = faultOf(next)
-    if (fault !== undefined) {
-      raft.refuse(ticket, 'invalid', fault)
+    const error = faultOf(next)
+    if (error !== undefined) {
+      raft.refuse(ticket, 'invalid', error)
     } else if (next === configurations.latest) {
       raft.resolve(ticket)
     } else {
       raft.say('info', 'updating configuration', {
-        command: CHANGE_WORDS[change.kind],
+        command: CHANGE_NAMES[change.kind],
         'server-id': 'id' in change ? change.id : change.servers.map(({ id }) => id).join(','),
         'server-addr': 'address' in change ? change.address : '',
         servers: describeServers(next.servers),
       })
       const index = raft.append('configuration', raft.codec.encode(next), null)
       configurations.append(index, next)
-      leading.change = { ticket, index }
-      syncPeers(raft, leading)
+      leaderState.change = { ticket, index }
+      syncPeers(raft, leaderState)
     }
   }
 }
 
 /**
- * A user's snapshot shall be the state from now on: as if it had been taken by us just now, beyond the end of our log,
- * so that every follower finds its own log to end before it and is sent it whole (hashicorp/raft, `Restore`). The log
- * has a gap there, and nothing in it can be committed any more. Should we fail before a majority has the snapshot, the
- * others go on with the old state, and we must not count as one of them: `refuseAstray` in follower.ts sees to that.
+ * Replaces the state with a user-supplied snapshot, like `Restore` in hashicorp/raft. The snapshot gets an index beyond
+ * the end of our log, so every follower is behind and receives it by InstallSnapshot. This leaves a gap in the log, and
+ * pending entries can no longer commit. If we fail before a quorum has the snapshot, the others continue with the old
+ * state and we must not acknowledge their entries: see `rejectDiverged` in follower.ts.
  */
 export function restoreSnapshot(raft: RaftState, ticket: number, index: Index): void {
-  const leading = leadingFor(raft, ticket)
-  if (leading === null) return
+  const leaderState = writableLeader(raft, ticket)
+  if (leaderState === null) return
   const { configurations } = raft
-  if (raft.commitIndex < Math.max(configurations.latestIndex, leading.startIndex)) {
-    const waited = `wait until the configuration entry at ${configurations.latestIndex} has been applied`
-    raft.refuse(ticket, 'invalid', `cannot restore snapshot now, ${waited} (have applied ${raft.appliedIndex})`)
+  if (raft.commitIndex < Math.max(configurations.latestIndex, leaderState.startIndex)) {
+    const advice = `wait until the configuration entry at ${configurations.latestIndex} has been applied`
+    raft.refuse(ticket, 'invalid', `cannot restore snapshot now, ${advice} (have applied ${raft.appliedIndex})`)
     return
   }
-  for (const proposed of leading.proposals.drain()) raft.refuse(proposed, 'restored')
+  for (const proposed of leaderState.proposals.drain()) raft.refuse(proposed, 'restored')
   const meta: SnapshotMeta = {
     index: Math.max(raft.log.lastIndex, index) + 1,
     term: raft.term,
     configuration: configurations.latest,
     configurationIndex: configurations.latestIndex,
   }
-  leading.restore = { ticket, meta }
+  leaderState.restore = { ticket, meta }
   raft.replacing = ticket
   raft.effects.push({ kind: 'replace', ticket, meta })
 }
 
-/** The user's snapshot is stored, and stands in place of the state. */
+/** Handles the result of storing a user-supplied snapshot and replacing the state with it. */
 export function replaced(raft: RaftState, ticket: number, ok: boolean): void {
   if (raft.replacing !== ticket) return
   raft.replacing = null
-  const { leading } = raft
-  // Whoever no longer leads has said so, and gave the snapshot up with that.
-  if (leading === null || leading.restore === null) {
+  const { leading: leaderState } = raft
+  // We lost leadership meanwhile, which already rejected the request and discarded the snapshot.
+  if (leaderState === null || leaderState.restore === null) {
     raft.awaitLeader()
     return
   }
-  const { meta } = leading.restore
-  leading.restore = null
+  const { meta } = leaderState.restore
+  leaderState.restore = null
   if (!ok) {
     raft.refuse(ticket, 'disk')
-    startChange(raft, leading)
+    startChange(raft, leaderState)
     return
   }
   const { log, writes, configurations } = raft
-  assert(log.lastIndex < meta.index, 'the log went on while a snapshot was put in its place')
+  assert(log.lastIndex < meta.index, 'the log grew during a snapshot restore')
   writes.replaced(log.firstIndex, meta.index)
   log.reset(meta.index, meta.term)
   configurations.reset(meta.configuration, meta.configurationIndex, Number.POSITIVE_INFINITY)
@@ -176,24 +177,24 @@ export function replaced(raft: RaftState, ticket: number, ok: boolean): void {
   raft.commitKnown = meta.index
   raft.appliedIndex = meta.index
   raft.say('info', 'restored user snapshot', { index: meta.index })
-  // The old state may still win: this one is not read from either before others have it.
-  leading.startIndex = raft.append('noop', NO_DATA, null)
-  leading.applying.push({ ticket, index: leading.startIndex })
-  settleApplied(raft, leading)
+  // The old state can still win, so serve no reads from the new one until a quorum has it.
+  leaderState.startIndex = raft.append('noop', NO_DATA, null)
+  leaderState.applying.push({ ticket, index: leaderState.startIndex })
+  settleApplied(raft, leaderState)
 }
 
 export function transferLeadership(raft: RaftState, ticket: number, to: ServerId | null): void {
-  const leading = leadingFor(raft, ticket)
-  if (leading === null) return
+  const leaderState = writableLeader(raft, ticket)
+  if (leaderState === null) return
   if (to === raft.id) {
     raft.refuse(ticket, 'invalid', 'cannot transfer leadership to itself')
     return
   }
   const peer =
     to === null
-      ? leading.mostCaughtUp(raft.configurations.voters, raft.now - raft.timing.leaderLeaseTimeoutMs)
+      ? leaderState.mostCaughtUp(raft.configurations.voters, raft.now - raft.timing.leaderLeaseTimeoutMs)
       : raft.configurations.isVoter(to)
-        ? leading.peers.get(to)
+        ? leaderState.peers.get(to)
         : undefined
   if (peer === undefined) {
     raft.refuse(ticket, 'invalid', 'cannot find peer')
@@ -201,31 +202,31 @@ export function transferLeadership(raft: RaftState, ticket: number, to: ServerId
   }
   const { id, address } = peer.server
   raft.say('debug', 'starting leadership transfer', { id, address })
-  leading.transfer = { ticket, to: id, deadline: raft.now + raft.timing.electionTimeoutMs, sent: false }
-  pushTransfer(raft, leading)
+  leaderState.transfer = { ticket, to: id, deadline: raft.now + raft.timing.electionTimeoutMs, sent: false }
+  pushTransfer(raft, leaderState)
 }
 
-/** Once the chosen one has all of our log, it is told to stand at once. */
-export function pushTransfer(raft: RaftState, leading: Leading): void {
-  const { transfer } = leading
+/** Sends TimeoutNow once the transfer target has our whole log. */
+export function pushTransfer(raft: RaftState, leaderState: Leading): void {
+  const { transfer } = leaderState
   if (transfer === null || transfer.sent) return
-  const peer = leading.peers.get(transfer.to)
+  const peer = leaderState.peers.get(transfer.to)
   if (peer === undefined || peer.match < raft.log.lastIndex) return
   transfer.sent = true
-  leading.leaseBroken = true
+  leaderState.leaseBroken = true
   raft.send(peer.server, { type: 'timeout-now', term: raft.term }, { kind: 'timeout-now', peer: transfer.to })
 }
 
-export function giveUpTransfer(raft: RaftState, leading: Leading, message: string): void {
-  if (leading.transfer === null) return
+export function giveUpTransfer(raft: RaftState, leaderState: Leading, message: string): void {
+  if (leaderState.transfer === null) return
   raft.say('debug', message, {})
-  raft.refuse(leading.transfer.ticket, 'invalid', message)
-  leading.transfer = null
-  startChange(raft, leading)
+  raft.refuse(leaderState.transfer.ticket, 'invalid', message)
+  leaderState.transfer = null
+  startChange(raft, leaderState)
 }
 
-/** As hashicorp/raft names them in its log. */
-const CHANGE_WORDS: Record<ServerChange['kind'], string> = {
+/** The names that hashicorp/raft logs. */
+const CHANGE_NAMES: Record<ServerChange['kind'], string> = {
   'add-voter': 'AddStaging',
   'add-nonvoter': 'AddNonvoter',
   're-address': 'UpdateAddresses',

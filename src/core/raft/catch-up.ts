@@ -1,18 +1,18 @@
 /**
- * Whether this server's state is as new as what the cluster had committed when we first heard of its leader. After a
- * restart it is not: it begins with a snapshot, and the log behind that counts only once a leader says how far. Whoever
- * reads before that would miss what is there, and what this server itself acknowledged.
+ * Tracks whether this server has applied everything that was committed when it first heard from a leader. After a
+ * restart the state comes from a snapshot, and later entries are applied only once a leader announces its commit index.
+ * A read before that could miss committed writes, even ones that this server acknowledged.
  */
 import type { RaftState } from './state.ts'
 
-/** @param commit how far the leader says that it has committed; 0 says nothing */
+/** @param commit the leader's commit index; 0 means unknown */
 export function toldCommit(raft: RaftState, commit: number): void {
   if (commit > 0) raft.catchUpTo ??= commit
 }
 
 /**
- * Once true it stays so, whatever becomes of the leader. A new leader may not know yet how far the one before it had
- * committed; it does once an entry of its own term is (paper, section 5.4.2).
+ * Once true, this stays true through leader changes. A new leader's commit index is reliable only after an entry of its
+ * own term has committed (paper, section 5.4.2).
  */
 export function isCaughtUp(raft: RaftState): boolean {
   if (raft.abstains) return false

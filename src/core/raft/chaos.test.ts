@@ -1,7 +1,7 @@
 /**
- * Many small histories of clusters of one to seven servers, each drawn from a seed: crashes, partitions, bad networks,
- * full disks, snapshots, changes of servers and of leaders, all at once. The judges watch throughout; when the faults
- * stop, everybody must agree again. To look at one: PROCONSUL_RAFT_SEED=17, and to look longer: PROCONSUL_RAFT_SEEDS=5000.
+ * Seeded chaos runs on clusters of one to seven servers, mixing crashes, partitions, lossy networks, full disks,
+ * snapshots, configuration changes and leadership transfers. Invariants are checked throughout, and the cluster must
+ * converge once the faults stop. Set PROCONSUL_RAFT_SEED=17 to run one seed, or PROCONSUL_RAFT_SEEDS=5000 to run more.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -12,47 +12,47 @@ import { type Node, Simulation, serverOf } from './simulation.suite.ts'
 const SEEDS = Number(process.env.PROCONSUL_RAFT_SEEDS ?? 210)
 const ONLY = process.env.PROCONSUL_RAFT_SEED
 const CHAOS_MS = 15_000
-/** Elections, the longest waiting after failures, and catching up: all fit in well below this. */
+/** Ample time for elections, the maximum backoff and catching up. */
 const RECOVERY_MS = 60_000
 
-type Fault = (world: Simulation, random: Random) => void
+type Fault = (sim: Simulation, random: Random) => void
 
 /** Weights are relative. */
 const FAULTS: [weight: number, Fault][] = [
   [
     60,
-    (world, random) => {
-      const leader = world.leader()
+    (sim, random) => {
+      const leader = sim.leader()
       if (leader === undefined) return
-      for (let n = random.int(20); n >= 0; n--) world.propose(leader, `value ${world.now} ${n}`)
+      for (let n = random.int(20); n >= 0; n--) sim.propose(leader, `value ${sim.now} ${n}`)
     },
   ],
-  [10, (world, random) => world.propose(someone(world, random), 'to whoever')],
-  [15, (world, random) => void world.ask(world.leader() ?? someone(world, random), { kind: 'verify' })],
-  [5, (world, random) => void world.ask(world.leader() ?? someone(world, random), { kind: 'barrier' })],
-  [3, (world, random) => void world.ask(someone(world, random), { kind: 'verify' })],
+  [10, (sim, random) => sim.propose(randomNode(sim, random), 'to any server')],
+  [15, (sim, random) => void sim.ask(sim.leader() ?? randomNode(sim, random), { kind: 'verify' })],
+  [5, (sim, random) => void sim.ask(sim.leader() ?? randomNode(sim, random), { kind: 'barrier' })],
+  [3, (sim, random) => void sim.ask(randomNode(sim, random), { kind: 'verify' })],
   [
     6,
-    (world, random) =>
-      world.crash(random.float() < 0.4 ? (world.leader() ?? someone(world, random)) : someone(world, random)),
+    (sim, random) =>
+      sim.crash(random.float() < 0.4 ? (sim.leader() ?? randomNode(sim, random)) : randomNode(sim, random)),
   ],
-  [9, (world, random) => startOne(world, random)],
-  [3, (world, random) => partition(world, random)],
-  [2, (world, random) => cutOneWay(world, random)],
-  [4, (world) => world.cut.clear()],
-  [3, (world, random) => fillDisk(someone(world, random))],
-  [4, (world) => emptyDisks(world)],
-  [3, (world, random) => slowDisk(someone(world, random), random)],
-  [10, (world, random) => world.snapshot(someone(world, random))],
-  [6, (world, random) => changeServers(world, random)],
-  [3, (world, random) => transfer(world, random)],
-  [4, (world, random) => weather(world, random)],
+  [9, (sim, random) => startOne(sim, random)],
+  [3, (sim, random) => partition(sim, random)],
+  [2, (sim, random) => cutOneWay(sim, random)],
+  [4, (sim) => sim.cut.clear()],
+  [3, (sim, random) => fillDisk(randomNode(sim, random))],
+  [4, (sim) => emptyDisks(sim)],
+  [3, (sim, random) => slowDisk(randomNode(sim, random), random)],
+  [10, (sim, random) => sim.snapshot(randomNode(sim, random))],
+  [6, (sim, random) => changeServers(sim, random)],
+  [3, (sim, random) => transfer(sim, random)],
+  [4, (sim, random) => randomizeNetwork(sim, random)],
 ]
 
 const TOTAL_WEIGHT = FAULTS.reduce((sum, [weight]) => sum + weight, 0)
 
-function someone(world: Simulation, random: Random): Node {
-  return world.nodes[random.int(world.nodes.length)]!
+function randomNode(sim: Simulation, random: Random): Node {
+  return sim.nodes[random.int(sim.nodes.length)]!
 }
 
 function fillDisk({ disk }: Node): void {
@@ -67,35 +67,35 @@ function slowDisk({ disk }: Node, random: Random): void {
   disk.delayMs = random.float() < 0.5 ? 2 : 150
 }
 
-function startOne(world: Simulation, random: Random): void {
-  const down = world.nodes.filter((node) => node.raft === null)
-  if (down.length > 0) world.start(down[random.int(down.length)]!)
+function startOne(sim: Simulation, random: Random): void {
+  const down = sim.nodes.filter((node) => node.raft === null)
+  if (down.length > 0) sim.start(down[random.int(down.length)]!)
 }
 
-function partition(world: Simulation, random: Random): void {
+function partition(sim: Simulation, random: Random): void {
   const ids = shuffle(
-    world.nodes.map((node) => node.server.id),
+    sim.nodes.map((node) => node.server.id),
     random,
   )
-  const there = new Set(ids.slice(0, 1 + random.int(ids.length)))
+  const side = new Set(ids.slice(0, 1 + random.int(ids.length)))
   for (const a of ids) {
-    for (const b of ids) if (there.has(a) !== there.has(b)) world.cut.add(`${a}>${b}`)
+    for (const b of ids) if (side.has(a) !== side.has(b)) sim.cut.add(`${a}>${b}`)
   }
 }
 
-function cutOneWay(world: Simulation, random: Random): void {
-  world.cut.add(`${someone(world, random).server.id}>${someone(world, random).server.id}`)
+function cutOneWay(sim: Simulation, random: Random): void {
+  sim.cut.add(`${randomNode(sim, random).server.id}>${randomNode(sim, random).server.id}`)
 }
 
-function weather(world: Simulation, random: Random): void {
+function randomizeNetwork(sim: Simulation, random: Random): void {
   const bad = random.float() < 0.5
-  world.network.loss = bad ? random.float() * 0.3 : 0
-  world.network.duplicates = bad ? random.float() * 0.3 : 0
-  world.network.delayMsMax = bad ? 5 + random.float() * 200 : 5
+  sim.network.loss = bad ? random.float() * 0.3 : 0
+  sim.network.duplicates = bad ? random.float() * 0.3 : 0
+  sim.network.delayMsMax = bad ? 5 + random.float() * 200 : 5
 }
 
-function changeServers(world: Simulation, random: Random): void {
-  const { id, address } = someone(world, random).server
+function changeServers(sim: Simulation, random: Random): void {
+  const { id, address } = randomNode(sim, random).server
   const changes: ServerChange[] = [
     { kind: 'add-voter', id, address },
     { kind: 'add-voter', id, address },
@@ -104,68 +104,68 @@ function changeServers(world: Simulation, random: Random): void {
     { kind: 'remove', id },
   ]
   const change = changes[random.int(changes.length)]!
-  world.ask(world.leader() ?? someone(world, random), { kind: 'change-servers', change })
+  sim.ask(sim.leader() ?? randomNode(sim, random), { kind: 'change-servers', change })
 }
 
-function transfer(world: Simulation, random: Random): void {
-  const to = random.float() < 0.5 ? null : someone(world, random).server.id
-  world.ask(world.leader() ?? someone(world, random), { kind: 'transfer-leadership', to })
+function transfer(sim: Simulation, random: Random): void {
+  const to = random.float() < 0.5 ? null : randomNode(sim, random).server.id
+  sim.ask(sim.leader() ?? randomNode(sim, random), { kind: 'transfer-leadership', to })
 }
 
 function run(seed: number): Simulation {
   const random = seededRandom(seed * 7919)
   const size = 1 + (seed % 7)
   const spare = random.int(3)
-  const world = new Simulation(random, size + spare)
-  world.trailingLogs = random.int(3) * 10
+  const sim = new Simulation(random, size + spare)
+  sim.trailingLogs = random.int(3) * 10
   const preVote = random.int(3)
-  for (const node of world.nodes) {
+  for (const node of sim.nodes) {
     node.preVote = preVote > 0
     node.knowsPreVote = preVote < 2 || random.float() < 0.5
-    world.start(node)
+    sim.start(node)
   }
-  world.bootstrap(Array.from({ length: size }, (_, n) => serverOf(n + 1)))
+  sim.bootstrap(Array.from({ length: size }, (_, n) => serverOf(n + 1)))
 
-  while (world.now < CHAOS_MS) {
-    world.run(random.float() * 60)
+  while (sim.now < CHAOS_MS) {
+    sim.run(random.float() * 60)
     let draw = random.float() * TOTAL_WEIGHT
     for (const [weight, fault] of FAULTS) {
       draw -= weight
       if (draw < 0) {
-        fault(world, random)
+        fault(sim, random)
         break
       }
     }
   }
-  recover(world)
-  return world
+  recover(sim)
+  return sim
 }
 
-/** The faults stop. Everyone in the configuration must come to the same state, a new entry included. */
-function recover(world: Simulation): void {
-  Object.assign(world.network, { loss: 0, duplicates: 0, delayMsMin: 1, delayMsMax: 5 })
-  world.cut.clear()
-  for (const node of world.nodes) {
+/** Stops all faults. Every member must then converge on the same state, including a new entry. */
+function recover(sim: Simulation): void {
+  Object.assign(sim.network, { loss: 0, duplicates: 0, delayMsMin: 1, delayMsMax: 5 })
+  sim.cut.clear()
+  for (const node of sim.nodes) {
     node.disk.full = false
     node.disk.delayMs = 2
-    if (node.raft === null) world.start(node)
+    if (node.raft === null) sim.start(node)
   }
   let last = -1
-  const agreed = world.runUntil(() => {
-    const leader = world.leader()
+  const converged = sim.runUntil(() => {
+    const leader = sim.leader()
     if (leader === undefined) return false
-    if (last < 0 || (world.judge.outcome(last) !== 'open' && world.judge.outcome(last) !== 'committed')) {
-      last = world.propose(leader, 'after the storm')
+    if (last < 0 || (sim.judge.outcome(last) !== 'open' && sim.judge.outcome(last) !== 'committed')) {
+      last = sim.propose(leader, 'after recovery')
     }
-    if (world.judge.outcome(last) !== 'committed') return false
-    const members = leader.raft!.status(world.now).configuration.servers
-    return members.every(({ id }) => world.node(id).state.index === world.judge.lastCommitted)
+    if (sim.judge.outcome(last) !== 'committed') return false
+    const members = leader.raft!.status(sim.now).configuration.servers
+    return members.every(({ id }) => sim.node(id).state.index === sim.judge.lastCommitted)
   }, RECOVERY_MS)
-  assert(agreed, `no agreement within ${RECOVERY_MS} ms: ${world.nodes.map(describe).join('; ')}`)
-  assert.equal(world.judge.entryAt(world.judge.lastCommitted) !== undefined, true)
-  // Transfers and changes that were under way may still run into their timeouts.
-  world.run(3000)
-  world.judge.assertAllSettled()
+  assert(converged, `did not converge within ${RECOVERY_MS} ms: ${sim.nodes.map(describe).join('; ')}`)
+  assert.equal(sim.judge.entryAt(sim.judge.lastCommitted) !== undefined, true)
+  // Let pending transfers and configuration changes time out.
+  sim.run(3000)
+  sim.judge.assertAllSettled()
 }
 
 function describe({ server, raft, role, state }: Node): string {
@@ -175,7 +175,7 @@ function describe({ server, raft, role, state }: Node): string {
 
 const seeds = ONLY === undefined ? Array.from({ length: SEEDS }, (_, n) => n + 1) : [Number(ONLY)]
 
-test(`${seeds.length} histories keep Raft's promises`, () => {
+test(`${seeds.length} chaos runs preserve Raft's invariants`, () => {
   const totals = { elections: 0, commits: 0, refused: 0, verified: 0, changes: 0 }
   for (const seed of seeds) {
     try {
@@ -185,7 +185,7 @@ test(`${seeds.length} histories keep Raft's promises`, () => {
       throw new Error(`seed ${seed} (PROCONSUL_RAFT_SEED=${seed}): ${String(error)}`, { cause: error })
     }
   }
-  // A storm that elects nobody and commits nothing would prove nothing.
+  // Runs without elections or commits would prove nothing.
   if (ONLY !== undefined) return
   assert(totals.elections > seeds.length * 2, `only ${totals.elections} elections`)
   assert(totals.commits > seeds.length * 100, `only ${totals.commits} commits`)

@@ -1,23 +1,22 @@
 /**
- * Who takes part: which change turns one configuration into the next, and which configurations the log holds.
- * A configuration is in effect from the moment it is appended; the ones not yet committed are kept so that a truncation
- * can fall back. Changes are one server at a time, so that majorities of neighbours overlap.
- * Read: Ongaro's thesis, chapter 4 (single-server changes).
+ * Cluster membership: applies configuration changes and tracks the configurations in the log. A configuration takes
+ * effect as soon as it is appended, so earlier ones are retained until it commits, in case the log is truncated. Each
+ * change affects one server, so that the quorums of consecutive configurations overlap. See Ongaro's thesis, chapter 4.
  */
 import type { Index, ServerId } from '../../base/units.ts'
 import type { Configuration, Server, ServerChange, Suffrage } from './messages.ts'
 
-const NOBODY: Configuration = { servers: [] }
+const EMPTY: Configuration = { servers: [] }
 
-interface Placed {
+interface ConfigurationEntry {
   index: Index
   configuration: Configuration
 }
 
-/** The configurations that the log holds: the newest committed one, then all later ones. */
+/** The latest committed configuration and all later ones in the log. */
 export class Configurations {
   /** Never empty; the first is the committed one. */
-  private placed: Placed[]
+  private placed: ConfigurationEntry[]
   /** Voters of the latest configuration. */
   voters: Server[] = []
 
@@ -47,7 +46,7 @@ export class Configurations {
     this.settle()
   }
 
-  /** The log lost its entries from `index` on. Committed ones are never lost. */
+  /** Call when the log is truncated from `index`. The committed configuration is never removed. */
   truncateFrom(index: Index): void {
     while (this.placed.length > 1 && this.latestIndex >= index) this.placed.pop()
     this.settle()
@@ -59,7 +58,7 @@ export class Configurations {
     this.placed.splice(0, newest)
   }
 
-  /** A snapshot replaced the log up to `upTo`; configurations after that stay. */
+  /** Call when a snapshot replaces the log up to `upTo`. Later configurations are retained. */
   reset(configuration: Configuration, index: Index, upTo: Index): void {
     this.placed = [{ index, configuration }, ...this.placed.filter((each) => each.index > upTo)]
     this.settle()
@@ -78,8 +77,8 @@ export class Configurations {
   }
 
   /**
-   * A voter may stand. So may one that the newest configuration leaves out while that one is not known to be committed:
-   * it may be the only server that has it, and without its entries nobody could be elected (thesis, section 4.2.2).
+   * Voters may campaign. So may a voter whose removal is not yet known to be committed: it may be the only server with
+   * that entry, in which case no other could win (thesis, section 4.2.2).
    */
   mayStand(id: ServerId): boolean {
     if (this.isVoter(id)) return true
@@ -93,16 +92,16 @@ export class Configurations {
 }
 
 export function noConfiguration(): Configurations {
-  return new Configurations(NOBODY, 0)
+  return new Configurations(EMPTY, 0)
 }
 
-/** @returns what is wrong with it, or undefined */
+/** @returns an error message, or undefined if the configuration is valid */
 export function faultOf(configuration: Configuration): string | undefined {
   const ids = new Set<string>()
   const addresses = new Set<string>()
   let voters = 0
   for (const { id, address, suffrage } of configuration.servers) {
-    if (id === '') return 'a server without an ID'
+    if (id === '') return 'a server has no ID'
     if (address === '') return `server ${id} has no address`
     if (ids.has(id)) return `two servers have the ID ${id}`
     if (addresses.has(address)) return `two servers have the address ${address}`
@@ -111,30 +110,31 @@ export function faultOf(configuration: Configuration): string | undefined {
     if (suffrage === 'voter') voters++
   }
   if (voters > 0) return undefined
-  const shown = configuration.servers.map(describeServer).join(' ')
-  return `Need at least one voter in configuration: {[${shown}]}`
+  const servers = configuration.servers.map(describeServer).join(' ')
+  return `Need at least one voter in configuration: {[${servers}]}`
 }
 
 /**
- * The configuration after `change`. Adding a voter promotes and re-addresses; adding a non-voter never demotes.
- * @returns the same object when nothing changes
+ * Returns the configuration after `change`. Adding an existing server as a voter promotes it and updates its address;
+ * adding it as a non-voter never demotes it.
+ * @returns the same object if nothing changes
  */
 export function changed(from: Configuration, change: ServerChange): Configuration {
-  if (change.kind === 're-address') return moved(from, change.servers)
-  const known = from.servers.find((server) => server.id === change.id)
+  if (change.kind === 're-address') return withAddresses(from, change.servers)
+  const existing = from.servers.find((server) => server.id === change.id)
   switch (change.kind) {
     case 'add-voter':
-      return put(from, known, { id: change.id, address: change.address, suffrage: 'voter' })
+      return put(from, existing, { id: change.id, address: change.address, suffrage: 'voter' })
     case 'add-nonvoter':
-      return put(from, known, { id: change.id, address: change.address, suffrage: known?.suffrage ?? 'nonvoter' })
+      return put(from, existing, { id: change.id, address: change.address, suffrage: existing?.suffrage ?? 'nonvoter' })
     case 'demote':
-      return known === undefined ? from : put(from, known, { ...known, suffrage: 'nonvoter' })
+      return existing === undefined ? from : put(from, existing, { ...existing, suffrage: 'nonvoter' })
     case 'remove':
-      return known === undefined ? from : { servers: from.servers.filter((server) => server !== known) }
+      return existing === undefined ? from : { servers: from.servers.filter((server) => server !== existing) }
   }
 }
 
-function moved(from: Configuration, to: readonly Pick<Server, 'id' | 'address'>[]): Configuration {
+function withAddresses(from: Configuration, to: readonly Pick<Server, 'id' | 'address'>[]): Configuration {
   const addresses = new Map(to.map(({ id, address }) => [id, address]))
   const servers = from.servers.map((server) => {
     const address = addresses.get(server.id) ?? server.address
@@ -143,23 +143,23 @@ function moved(from: Configuration, to: readonly Pick<Server, 'id' | 'address'>[
   return servers.every((server, i) => server === from.servers[i]) ? from : { servers }
 }
 
-function put(from: Configuration, known: Server | undefined, server: Server): Configuration {
-  if (known === undefined) return { servers: [...from.servers, server] }
-  if (known.address === server.address && known.suffrage === server.suffrage) return from
-  return { servers: from.servers.map((each) => (each === known ? server : each)) }
+function put(from: Configuration, existing: Server | undefined, server: Server): Configuration {
+  if (existing === undefined) return { servers: [...from.servers, server] }
+  if (existing.address === server.address && existing.suffrage === server.suffrage) return from
+  return { servers: from.servers.map((each) => (each === existing ? server : each)) }
 }
 
-const SUFFRAGE_WORDS: Record<Suffrage, string> = { voter: 'Voter', nonvoter: 'Nonvoter', staging: 'Staging' }
+const SUFFRAGE_NAMES: Record<Suffrage, string> = { voter: 'Voter', nonvoter: 'Nonvoter', staging: 'Staging' }
 
-/** As Consul's log shows a list of servers. */
+/** Formats a list of servers as in Consul's log. */
 export function describeServers(servers: Server[]): string {
-  const words = servers.map(
-    ({ suffrage, id, address }) => `{Suffrage:${SUFFRAGE_WORDS[suffrage]} ID:${id} Address:${address}}`,
+  const parts = servers.map(
+    ({ suffrage, id, address }) => `{Suffrage:${SUFFRAGE_NAMES[suffrage]} ID:${id} Address:${address}}`,
   )
-  return `[${words.join(' ')}]`
+  return `[${parts.join(' ')}]`
 }
 
-/** As Consul's log shows one server. */
+/** Formats a server as in Consul's log. */
 export function describeServer({ suffrage, id, address }: Server): string {
-  return `{${SUFFRAGE_WORDS[suffrage]} ${id} ${address}}`
+  return `{${SUFFRAGE_NAMES[suffrage]} ${id} ${address}}`
 }

@@ -1,6 +1,6 @@
 /**
- * How a leader is found: waiting for one, standing for election, and voting. What follows from winning is in leader.ts.
- * Read: Raft paper, sections 5.2 and 5.4.1; thesis, sections 4.2.3 (disruptive servers) and 9.6 (pre-vote).
+ * Leader election: election timeouts, campaigning and voting. leader.ts takes over after a win. See the Raft paper,
+ * sections 5.2 and 5.4.1, and the thesis, sections 4.2.3 (disruptive servers) and 9.6 (pre-vote).
  */
 import type { ServerId } from '../../base/units.ts'
 import { becomeLeader } from './leader.ts'
@@ -10,7 +10,6 @@ import { majority } from './quorum.ts'
 import type { RaftState, Standing } from './state.ts'
 import { RETRY_MS } from './writes.ts'
 
-/** Time passed, and we do not lead. */
 export function tickWithoutLeading(raft: RaftState): void {
   if (raft.role === 'shutdown' || raft.unsettled || raft.now < raft.electionDeadline) return
   if (raft.role === 'follower') {
@@ -26,7 +25,7 @@ export function tickWithoutLeading(raft: RaftState): void {
     return
   }
   raft.say('warn', 'Election timeout reached, restarting election', {})
-  stand(raft)
+  startCampaign(raft)
 }
 
 function heartbeatTimedOut(raft: RaftState): void {
@@ -47,7 +46,7 @@ function heartbeatTimedOut(raft: RaftState): void {
     return
   }
   raft.say('warn', 'heartbeat timeout reached, starting election', { 'last-leader': lastLeader })
-  stand(raft)
+  startCampaign(raft)
 }
 
 function postponeElection(raft: RaftState): void {
@@ -60,26 +59,26 @@ function warnOnce(raft: RaftState, message: string): void {
   raft.say('warn', message, {})
 }
 
-function stand(raft: RaftState): void {
-  if (raft.preVote && !raft.isSoleVoter()) askForPreVotes(raft)
+function startCampaign(raft: RaftState): void {
+  if (raft.preVote && !raft.isSoleVoter()) requestPreVotes(raft)
   else elect(raft, false)
 }
 
-/** Asks whether an election could be won, before disturbing anyone with a new term (thesis, section 9.6). */
-function askForPreVotes(raft: RaftState): void {
-  const standing = beginBallot(raft, true, false)
-  poll(raft, {
+/** Checks whether we could win before disrupting the cluster with a new term (thesis, section 9.6). */
+function requestPreVotes(raft: RaftState): void {
+  const campaign = newCampaign(raft, true, false)
+  sendToVoters(raft, {
     type: 'pre-vote',
     term: raft.term + 1,
     candidate: raft.address,
     lastIndex: raft.log.lastIndex,
     lastTerm: raft.log.lastTerm,
   })
-  if (raft.configurations.isVoter(raft.id)) countVote(raft, standing, raft.id)
+  if (raft.configurations.isVoter(raft.id)) countVote(raft, campaign, raft.id)
 }
 
 export function elect(raft: RaftState, transfer: boolean): void {
-  beginBallot(raft, false, transfer)
+  newCampaign(raft, false, transfer)
   raft.role = 'candidate'
   raft.leader = ''
   raft.term++
@@ -91,7 +90,7 @@ export function elect(raft: RaftState, transfer: boolean): void {
   raft.announce()
 }
 
-function beginBallot(raft: RaftState, pre: boolean, transfer: boolean): Standing {
+function newCampaign(raft: RaftState, pre: boolean, transfer: boolean): Standing {
   raft.ballot++
   raft.sent.clear()
   raft.electionDeadline = raft.now + raft.timing.electionTimeoutMs * (1 + raft.random.float())
@@ -99,39 +98,39 @@ function beginBallot(raft: RaftState, pre: boolean, transfer: boolean): Standing
   return raft.standing
 }
 
-/** Our own vote is durable: count it, and ask for the others'. */
+/** Once our own vote is durable, counts it and requests the others. */
 export function askForVotes(raft: RaftState): void {
-  const { standing } = raft
-  if (standing === null || standing.asked || !raft.writes.hardStateDurable) return
-  standing.asked = true
-  poll(raft, {
+  const { standing: campaign } = raft
+  if (campaign === null || campaign.asked || !raft.writes.hardStateDurable) return
+  campaign.asked = true
+  sendToVoters(raft, {
     type: 'vote',
     term: raft.term,
     candidate: raft.address,
     lastIndex: raft.log.lastIndex,
     lastTerm: raft.log.lastTerm,
-    leadershipTransfer: standing.transfer,
+    leadershipTransfer: campaign.transfer,
   })
-  if (raft.configurations.isVoter(raft.id)) countVote(raft, standing, raft.id)
+  if (raft.configurations.isVoter(raft.id)) countVote(raft, campaign, raft.id)
 }
 
-function poll(raft: RaftState, body: VoteRequest | PreVoteRequest): void {
+function sendToVoters(raft: RaftState, body: VoteRequest | PreVoteRequest): void {
   for (const voter of raft.configurations.voters) {
     if (voter.id !== raft.id) raft.send(voter, body, { kind: body.type, peer: voter.id, ballot: raft.ballot })
   }
 }
 
-/** A peer gave its vote, or would give it. */
+/** Counts a peer's vote or pre-vote. */
 export function granted(raft: RaftState, peer: ServerId, ballot: number): void {
   if (raft.standing !== null && ballot === raft.ballot) countVote(raft, raft.standing, peer)
 }
 
-function countVote(raft: RaftState, standing: Standing, from: ServerId): void {
-  standing.votes.add(from)
-  const tally = standing.votes.size
-  if (!standing.pre) raft.say('debug', 'vote granted', { from, term: raft.term, tally })
+function countVote(raft: RaftState, campaign: Standing, from: ServerId): void {
+  campaign.votes.add(from)
+  const tally = campaign.votes.size
+  if (!campaign.pre) raft.say('debug', 'vote granted', { from, term: raft.term, tally })
   if (tally < majority(raft.configurations.voters.length)) return
-  if (standing.pre) {
+  if (campaign.pre) {
     elect(raft, false)
     return
   }
@@ -140,19 +139,19 @@ function countVote(raft: RaftState, standing: Standing, from: ServerId): void {
 }
 
 export function onVote(raft: RaftState, id: number, request: VoteRequest): void {
-  // Granting may adopt the candidate's term: the answer names the term after that.
-  const granted = grants(raft, request)
-  raft.answer(id, { type: 'vote', term: raft.term, granted }, 0)
+  // Decide first: that may advance our term, and the response must carry the new one.
+  const onVoteGranted = decideVote(raft, request)
+  raft.answer(id, { type: 'vote', term: raft.term, granted: onVoteGranted }, 0)
 }
 
-function grants(raft: RaftState, request: VoteRequest): boolean {
+function decideVote(raft: RaftState, request: VoteRequest): boolean {
   const { candidate, term } = request
   if (raft.leader !== '' && raft.leader !== candidate && !request.leadershipTransfer) {
-    // Whoever can hear the leader does not help to unseat it, and does not even adopt the term (thesis, 4.2.3).
+    // Leader stickiness: while we have a leader, neither vote nor adopt the candidate's term (thesis, section 4.2.3).
     raft.say('warn', 'rejecting vote request since we have a leader', { from: candidate, leader: raft.leader })
     return false
   }
-  if (isQuiet(raft, candidate) && !request.leadershipTransfer) return false
+  if (isLeaseProtected(raft, candidate) && !request.leadershipTransfer) return false
   if (term < raft.term) return false
   if (term > raft.term) {
     raft.say('debug', 'lost leadership because received a requestVote with a newer term', {})
@@ -172,19 +171,20 @@ function grants(raft: RaftState, request: VoteRequest): boolean {
   return true
 }
 
-/** A leader that we heard of may still read by its lease, also when we no longer know of it. */
-function isQuiet(raft: RaftState, candidate: string): boolean {
+/** A recent leader may still be serving lease reads, even if we no longer know who it is. */
+function isLeaseProtected(raft: RaftState, candidate: string): boolean {
   return raft.now < raft.quietUntil && raft.leader !== candidate
 }
 
-/** Would we vote for it? Changes nothing (thesis, section 9.6). */
+/** Reports whether we would grant the vote, without changing any state (thesis, section 9.6). */
 export function onPreVote(raft: RaftState, id: number, request: PreVoteRequest): void {
-  const unled = raft.leader === '' ? !isQuiet(raft, request.candidate) : raft.leader === request.candidate
-  const granted = unled && request.term >= raft.term && !raft.writes.failing && isUpToDate(raft, request)
-  raft.answer(id, { type: 'pre-vote', term: raft.term, granted }, 0)
+  const noOtherLeader =
+    raft.leader === '' ? !isLeaseProtected(raft, request.candidate) : raft.leader === request.candidate
+  const onVoteGranted = noOtherLeader && request.term >= raft.term && !raft.writes.failing && isUpToDate(raft, request)
+  raft.answer(id, { type: 'pre-vote', term: raft.term, granted: onVoteGranted }, 0)
 }
 
-/** Paper, section 5.4.1: who votes must not know more than the candidate. */
+/** The candidate's log must be at least as up to date as ours (paper, section 5.4.1). */
 function isUpToDate(raft: RaftState, { candidate, lastTerm, lastIndex }: VoteRequest | PreVoteRequest): boolean {
   const { owed } = raft
   if (!endsBefore({ index: lastIndex, term: lastTerm }, owed)) return true
@@ -204,7 +204,9 @@ function isUpToDate(raft: RaftState, { candidate, lastTerm, lastIndex }: VoteReq
   return false
 }
 
-/** Whoever gave up a log for an older state waits for a leader to bring the rest: it would not even vote for itself. */
+/**
+ * A server whose log ends before its floor must wait for a leader to catch it up: it could not even vote for itself.
+ */
 export function mayStand(raft: RaftState): boolean {
   return (
     !raft.abstains && !raft.unsettled && !endsBefore(raft.log.end, raft.owed) && raft.configurations.mayStand(raft.id)
