@@ -1,36 +1,36 @@
 /**
- * Writing an answer to its client: whole in one piece where that can be, or chunk by chunk as fast as the client takes it.
- * Decides nothing about what comes after it on the connection.
+ * Writes an HTTP/1 response: in a single write where possible, or in chunks with backpressure. The caller decides what
+ * happens to the connection afterwards.
  */
 import type { Socket } from 'node:net'
 import { answerHead, dateHeader } from '../../wire/http.ts'
 import type { BodyChunks, HttpResponse } from '../host.ts'
 
-/** Longer bodies go out beside their head, shorter ones in one piece with it. */
+/** Bodies up to this size are copied into one buffer with the headers; larger ones are written separately. */
 const JOINED_BYTES_MAX = 16 << 10
 
-/** What the form of an answer depends on. */
+/** The properties of the request that determine how the response is framed. */
 export interface Manner {
   method: string
-  /** Of HTTP/1.x. */
+  /** Minor version of HTTP/1.x. */
   minor: 0 | 1
-  /** Whether another request may follow. */
+  /** Whether the connection is kept alive. */
   persistent: boolean
 }
 
 export function sendWhole(
   socket: Socket,
-  manner: Manner,
+  framing: Manner,
   { status, headers }: HttpResponse,
   body: string | Uint8Array = '',
 ): void {
   const bodiless = status === 204 || status === 304
   const length = typeof body === 'string' ? Buffer.byteLength(body) : body.byteLength
-  let head = answerHead(status, manner.minor, headers)
+  let head = answerHead(status, framing.minor, headers)
   if (!bodiless) head += `Content-Length: ${length}\r\n`
-  head += lastHeaders(manner)
-  if (bodiless || manner.method === 'HEAD' || length === 0) socket.write(head, 'latin1')
-  // ASCII, as nearly all is: one string, and the cheapest way into the system.
+  head += finalHeaders(framing)
+  if (bodiless || framing.method === 'HEAD' || length === 0) socket.write(head, 'latin1')
+  // Fast path for ASCII bodies, the common case: a single string write.
   else if (typeof body === 'string' && length === body.length) socket.write(head + body, 'latin1')
   else if (length <= JOINED_BYTES_MAX) {
     const joined = Buffer.allocUnsafe(head.length + length)
@@ -46,64 +46,67 @@ export function sendWhole(
   }
 }
 
-/** HTTP/1.1 connections persist unless someone says otherwise, and those before it the other way round. */
-function lastHeaders({ minor, persistent }: Manner): string {
+/**
+ * Returns the Date and Connection headers and the blank line. Keep-alive is the default in HTTP/1.1, and close in
+ * HTTP/1.0.
+ */
+function finalHeaders({ minor, persistent }: Manner): string {
   const date = dateHeader(Date.now())
   if (persistent) return minor === 1 ? `${date}\r\n` : `${date}Connection: keep-alive\r\n\r\n`
   return minor === 1 ? `${date}Connection: close\r\n\r\n` : `${date}\r\n`
 }
 
-/** Whether its chunks can be told to the client, who otherwise takes the end of the connection for the end of the body. */
+/** Whether the client supports chunked encoding. If not, closing the connection ends the body. */
 export function knowsChunks({ minor }: Pick<Manner, 'minor'>): boolean {
   return minor === 1
 }
 
-/** The head alone, of an answer that has chunks which nobody wants. */
-export function sendHeadOfChunks(socket: Socket, manner: Manner, response: HttpResponse): void {
-  socket.write(headOfChunks(manner, response), 'latin1')
+/** Sends only the headers of a chunked response, for HEAD. */
+export function sendHeadOfChunks(socket: Socket, framing: Manner, response: HttpResponse): void {
+  socket.write(chunkedHead(framing, response), 'latin1')
 }
 
-function headOfChunks(manner: Manner, { status, headers }: HttpResponse): string {
-  const coding = knowsChunks(manner) ? 'Transfer-Encoding: chunked\r\n' : ''
-  return answerHead(status, manner.minor, headers) + coding + lastHeaders(manner)
+function chunkedHead(framing: Manner, { status, headers }: HttpResponse): string {
+  const coding = knowsChunks(framing) ? 'Transfer-Encoding: chunked\r\n' : ''
+  return answerHead(status, framing.minor, headers) + coding + finalHeaders(framing)
 }
 
-/** Resolves when all is written, or when nobody is left to write to. Rejects when making the chunks fails. */
+/** Resolves when the body is written or the client has disconnected. Rejects if the chunk iterator throws. */
 export async function sendChunks(
   socket: Socket,
-  manner: Manner,
+  framing: Manner,
   response: HttpResponse,
   chunks: BodyChunks,
 ): Promise<void> {
-  const framed = knowsChunks(manner)
-  let before = headOfChunks(manner, response)
+  const framed = knowsChunks(framing)
+  let prefix = chunkedHead(framing, response)
   if (response.live) {
-    socket.write(before, 'latin1')
-    before = ''
+    socket.write(prefix, 'latin1')
+    prefix = ''
   }
   for await (const chunk of chunks) {
     if (socket.destroyed) return
     const bytes = typeof chunk === 'string' ? Buffer.from(chunk) : chunk
-    // An empty one would end the body.
+    // An empty chunk would terminate the body.
     if (bytes.length === 0) continue
     socket.cork()
-    if (framed) before += `${bytes.length.toString(16)}\r\n`
-    if (before !== '') socket.write(before, 'latin1')
+    if (framed) prefix += `${bytes.length.toString(16)}\r\n`
+    if (prefix !== '') socket.write(prefix, 'latin1')
     socket.write(bytes)
     if (framed) socket.write('\r\n', 'latin1')
     socket.uncork()
-    before = ''
-    await roomIn(socket)
-    // Room is there at once when the system takes all, so a turn does not come by itself.
-    await new Promise<void>((turned) => setImmediate(turned))
+    prefix = ''
+    await waitForDrain(socket)
+    // Yield explicitly: if the kernel accepts everything, waiting for drain never reaches the event loop.
+    await new Promise<void>((resolve) => setImmediate(resolve))
     if (socket.destroyed) return
   }
-  if (framed) before += '0\r\n\r\n'
-  if (before !== '') socket.write(before, 'latin1')
+  if (framed) prefix += '0\r\n\r\n'
+  if (prefix !== '') socket.write(prefix, 'latin1')
 }
 
-/** Resolves when more can be written, or when nobody is left to write to. */
-function roomIn(socket: Socket): Promise<void> | undefined {
+/** Resolves when the socket is writable again, or closed. */
+function waitForDrain(socket: Socket): Promise<void> | undefined {
   if (socket.destroyed || !socket.writableNeedDrain) return undefined
   return new Promise((resolve) => {
     const done = (): void => {

@@ -1,4 +1,4 @@
-/** Real sockets on free ports: framing, bounds, keep-alive, clients that leave, closing. */
+/** The HTTP server on real sockets: framing, limits, keep-alive, disconnects and shutdown. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -24,9 +24,9 @@ async function listen(
 
 interface Client {
   socket: Socket
-  /** All that has come. */
+  /** Everything received so far. */
   seen(): string
-  /** Resolves when what has come matches. */
+  /** Resolves when the received text matches. */
   until(pattern: RegExp): Promise<string>
   closed: Promise<unknown>
 }
@@ -63,8 +63,8 @@ function get(path: string, extra = ''): string {
   return `GET ${path} HTTP/1.1\r\nHost: x\r\n${extra}\r\n`
 }
 
-suite('answers', () => {
-  test('status, headers in order, length and body; no word about the connection', async () => {
+suite('responses', () => {
+  test('have status, headers in order, Content-Length and body, and no Connection header', async () => {
     const c = await client(await listen(echo))
     c.socket.write(get('/a?b=c'))
     const text = await c.until(/GET:$/)
@@ -74,7 +74,7 @@ suite('answers', () => {
     )
   })
 
-  test('the length counts bytes, of text and of bytes, and an empty body has length 0', async () => {
+  test('Content-Length counts bytes for strings and buffers, and is 0 for an empty body', async () => {
     const bodies: (string | Uint8Array | undefined)[] = ['é', new Uint8Array([1, 2, 3]), undefined]
     const listener = await listen(() => ({ status: 200, headers: [], body: bodies.shift() }))
     const lengths: string[] = []
@@ -87,17 +87,17 @@ suite('answers', () => {
     assert.deepEqual(lengths, ['2', '3', '0'])
   })
 
-  test('pipelined requests are answered in order, also when the first answer is late', async () => {
-    const late = Promise.withResolvers<HttpResponse>()
-    const listener = await listen((request) => (request.url === '/late' ? late.promise : echo(request)))
+  test('pipelined responses stay in order when the first one is slow', async () => {
+    const slow = Promise.withResolvers<HttpResponse>()
+    const listener = await listen((request) => (request.url === '/late' ? slow.promise : echo(request)))
     const c = await client(listener)
     c.socket.write(get('/late') + get('/soon'))
-    setImmediate(() => late.resolve({ status: 201, headers: [], body: 'late' }))
+    setImmediate(() => slow.resolve({ status: 201, headers: [], body: 'late' }))
     const text = await c.until(/GET:$/)
     assert.ok(text.indexOf('201 Created') < text.indexOf('/soon'))
   })
 
-  test('one connection serves many requests, and closes when asked to', async () => {
+  test('a connection serves many requests and honors Connection: close', async () => {
     const c = await client(await listen(echo))
     for (let i = 0; i < 5; i++) {
       c.socket.write(get(`/${i}`))
@@ -108,13 +108,13 @@ suite('answers', () => {
     assert.match(c.seen(), /Connection: close/)
   })
 
-  test('an old client that asks to keep the connection is told that it is kept', async () => {
+  test('HTTP/1.0 keep-alive is confirmed in the response', async () => {
     const c = await client(await listen(echo))
     c.socket.write('GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\n')
     await c.until(/Connection: keep-alive[\s\S]*GET:$/i)
   })
 
-  test('a handler that throws or rejects costs one answer, not the server', async () => {
+  test('a handler that throws or rejects fails only its own request', async () => {
     const listener = await listen((request) => {
       if (request.url === '/throw') throw new Error('no')
       if (request.url === '/reject') return Promise.reject(new Error('no'))
@@ -126,7 +126,7 @@ suite('answers', () => {
     assert.equal(text.match(/500 Internal Server Error/g)?.length, 2)
   })
 
-  test('an old client is answered in its own version, and gets chunks as they are up to the end of the connection', async () => {
+  test('an HTTP/1.0 client gets an HTTP/1.0 response, and a streamed body is delimited by closing', async () => {
     const listener = await listen((request) =>
       request.url === '/chunks' ? { status: 200, headers: [], body: ['a', '', 'b'] } : echo(request),
     )
@@ -146,20 +146,20 @@ suite('answers', () => {
     )
   })
 
-  test('HEAD of an answer in chunks makes none of them', async () => {
-    let asked = 0
+  test('HEAD does not generate a streamed body', async () => {
+    let calls = 0
     function* pieces() {
-      asked += 1
+      calls += 1
       yield 'a'
     }
     const c = await client(await listen(() => ({ status: 200, headers: [], body: pieces() })))
     c.socket.write('HEAD / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n')
     await c.closed
     assert.match(c.seen(), /Transfer-Encoding: chunked\r\n[\s\S]*\r\n\r\n$/)
-    assert.equal(asked, 0)
+    assert.equal(calls, 0)
   })
 
-  test('HEAD has headers and length, and no body', async () => {
+  test('HEAD returns headers and Content-Length but no body', async () => {
     const c = await client(await listen(echo))
     c.socket.write('HEAD / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n')
     await c.closed
@@ -168,7 +168,7 @@ suite('answers', () => {
 })
 
 suite('requests', () => {
-  test('headers are found by lower-case name, the first one wins', async () => {
+  test('headers are looked up by lower-case name, and the first value wins', async () => {
     const found: (string | undefined)[] = []
     const listener = await listen((request) => {
       found.push(request.header('x-a'), request.header('x-b'), request.header('x-c'))
@@ -180,7 +180,7 @@ suite('requests', () => {
     assert.deepEqual(found, ['1', '3', undefined])
   })
 
-  test('the asker has an address', async () => {
+  test('the remote address is exposed', async () => {
     const remotes: HttpRequest['remote'][] = []
     const listener = await listen((request) => {
       remotes.push(request.remote)
@@ -193,7 +193,7 @@ suite('requests', () => {
     assert.deepEqual(remotes, [{ host: '127.0.0.1', port: localPort }])
   })
 
-  test('a body comes whole, with a length or in chunks, however it was cut on the way', async () => {
+  test('a fragmented body is reassembled, with Content-Length or chunked encoding', async () => {
     const c = await client(await listen(echo))
     for (const byte of 'PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nhello') c.socket.write(byte)
     await c.until(/PUT:hello$/)
@@ -202,10 +202,10 @@ suite('requests', () => {
     await c.until(/PUT:abcdef$/)
   })
 
-  test('the bound is asked for with method and URL; a body of just that size passes', async () => {
-    const asked: string[] = []
+  test('the body limit depends on method and URL, and is inclusive', async () => {
+    const calls: string[] = []
     const limit = (method: string, url: string) => {
-      asked.push(`${method} ${url}`)
+      calls.push(`${method} ${url}`)
       return 5
     }
     const listener = await listenHttp({ host: '127.0.0.1', port: 0 }, limit, echo, { closeGraceMs: 20 })
@@ -214,10 +214,10 @@ suite('requests', () => {
     c.socket.write('PUT /a?b HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nConnection: close\r\n\r\nhello')
     await c.closed
     assert.match(c.seen(), /X-Too-Large: false[\s\S]*PUT:hello$/)
-    assert.deepEqual(asked, ['PUT /a?b'])
+    assert.deepEqual(calls, ['PUT /a?b'])
   })
 
-  test('a body that is announced too long is answered at once, and the connection goes on after it', async () => {
+  test('an oversized Content-Length gets an immediate response, and the connection stays usable', async () => {
     const c = await client(await listen(echo, 5))
     c.socket.write('PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: 6\r\n\r\n')
     await c.until(/X-Too-Large: true[\s\S]*PUT:$/)
@@ -225,7 +225,7 @@ suite('requests', () => {
     await c.until(/X-Url: \/next/)
   })
 
-  test('a chunked body that grows too long is given up, and not kept', async () => {
+  test('a chunked body that exceeds the limit is discarded', async () => {
     const c = await client(await listen(echo, 5))
     c.socket.write('PUT /a HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n3\r\ndef\r\n')
     await c.until(/X-Too-Large: true[\s\S]*PUT:$/)
@@ -233,7 +233,7 @@ suite('requests', () => {
     await c.until(/X-Url: \/next/)
   })
 
-  test('a client that waits for leave gets it for a body that fits, and the refusal for one that does not', async () => {
+  test('Expect: 100-continue gets a 100 within the limit, and the final response beyond it', async () => {
     const listener = await listen(echo, 5)
     const fits = await client(listener)
     fits.socket.write('PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n')
@@ -246,44 +246,44 @@ suite('requests', () => {
     assert.match(tooLong.seen(), /^HTTP\/1\.1 200 OK\r\n[\s\S]*X-Too-Large: true[\s\S]*Connection: close/)
   })
 
-  test('a GET with a body is answered like one without', async () => {
+  test('the body of a GET is ignored', async () => {
     const c = await client(await listen(echo, 0))
     c.socket.write(`GET /a HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc${get('/b')}`)
     await c.until(/X-Url: \/a[\s\S]*X-Url: \/b/)
   })
 
-  test('whoever leaves before the answer is reported, once; whoever waits for it is not', async () => {
-    const gone: string[] = []
-    const here = Promise.withResolvers<void>()
-    const left = Promise.withResolvers<void>()
+  test('onAbort fires once on a disconnect before the response, and not otherwise', async () => {
+    const aborted: string[] = []
+    const entered = Promise.withResolvers<void>()
+    const disconnected = Promise.withResolvers<void>()
     const listener = await listen((request) => {
       request.onGone(() => {
-        gone.push(request.url)
-        left.resolve()
+        aborted.push(request.url)
+        disconnected.resolve()
       })
       if (request.url === '/stays') return { status: 200, headers: [], body: 'done' }
-      here.resolve()
-      return left.promise.then(() => ({ status: 200, headers: [] }))
+      entered.resolve()
+      return disconnected.promise.then(() => ({ status: 200, headers: [] }))
     })
     const stays = await client(listener)
     stays.socket.write(get('/stays', 'Connection: close\r\n'))
     await stays.closed
     const leaves = await client(listener)
     leaves.socket.write(get('/leaves'))
-    await here.promise
+    await entered.promise
     leaves.socket.destroy()
-    await left.promise
-    assert.deepEqual(gone, ['/leaves'])
+    await disconnected.promise
+    assert.deepEqual(aborted, ['/leaves'])
   })
 
-  test('whoever has said his last word is answered, and taken for gone when that takes long', async () => {
-    const gone = Promise.withResolvers<void>()
+  test('a half-closed client gets its responses, unless they take too long', async () => {
+    const aborted = Promise.withResolvers<void>()
     const listener = await listen(async (request) => {
       if (request.url !== '/never') {
-        await new Promise((turned) => setImmediate(turned))
+        await new Promise((resolve) => setImmediate(resolve))
         return echo(request)
       }
-      request.onGone(gone.resolve)
+      request.onGone(aborted.resolve)
       return new Promise(() => {})
     })
     const c = await client(listener)
@@ -292,12 +292,12 @@ suite('requests', () => {
     assert.match(c.seen(), /X-Url: \/one[\s\S]*X-Url: \/two[\s\S]*GET:$/)
     const waits = await client(listener)
     waits.socket.end(get('/never'))
-    await Promise.all([gone.promise, waits.closed])
+    await Promise.all([aborted.promise, waits.closed])
     assert.equal(waits.seen(), '')
   })
 
-  test('a body without bound is read as fast as the handler wants it, and its breaking off is told', async () => {
-    const taken: string[] = []
+  test("a streamed body is read at the handler's pace, and throws if truncated", async () => {
+    const received: string[] = []
     const broken = Promise.withResolvers<unknown>()
     const listener = await listen(async (request) => {
       let bytes = 0
@@ -306,7 +306,7 @@ suite('requests', () => {
       } catch (error) {
         broken.resolve(error)
       }
-      taken.push(`${request.url} ${bytes}`)
+      received.push(`${request.url} ${bytes}`)
       return echo(request)
     }, Number.POSITIVE_INFINITY)
     const c = await client(listener)
@@ -315,19 +315,19 @@ suite('requests', () => {
     await c.until(/X-Url: \/long/)
     c.socket.write('PUT /half HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n5\r\nabc')
     c.socket.end()
-    assert.match(String(await broken.promise), /closed within the body/)
-    assert.deepEqual(taken, [`/long ${4 << 20}`, '/half 5'])
+    assert.match(String(await broken.promise), /closed before the request body was complete/)
+    assert.deepEqual(received, [`/long ${4 << 20}`, '/half 5'])
   })
 
-  test('a large body waits unread while others fill the room for them, and small ones pass it by', async () => {
-    const [begun, room] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  test('large bodies wait while the memory budget is exhausted, but small ones proceed', async () => {
+    const [started, release] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     const handled: string[] = []
     const listener = await listen(
       async ({ url, body }) => {
         handled.push(`${url} ${body.byteLength}`)
         if (url === '/first') {
-          begun.resolve()
-          await room.promise
+          started.resolve()
+          await release.promise
         }
         return { status: 200, headers: [], body: `${url} is done` }
       },
@@ -339,7 +339,7 @@ suite('requests', () => {
     const large = 3 << 20
     const first = await client(listener)
     first.socket.write(put('/first', large))
-    await begun.promise
+    await started.promise
     const [second, third, small] = [await client(listener), await client(listener), await client(listener)]
     second.socket.write(put('/second', large))
     third.socket.write(put('/third', large))
@@ -351,16 +351,16 @@ suite('requests', () => {
       handled.filter((each) => !each.startsWith('/small')),
       [`/first ${large}`],
     )
-    room.resolve()
+    release.resolve()
     await Promise.all([first.until(/first is done$/), second.until(/second is done$/), third.until(/third is done$/)])
-    // Who leaves in the middle takes nothing with him.
-    const [gone, last] = [await client(listener), await client(listener)]
-    gone.socket.write(put('/gone', large).slice(0, -1000), () => gone.socket.destroy())
+    // A disconnect in mid-body releases its share of the budget.
+    const [aborted, last] = [await client(listener), await client(listener)]
+    aborted.socket.write(put('/gone', large).slice(0, -1000), () => aborted.socket.destroy())
     last.socket.write(put('/last', large))
     await last.until(/last is done$/)
   })
 
-  test('a body without bound that is not wanted is thrown away, and the next request found behind it', async () => {
+  test('an unread streamed body is discarded, and the next request is served', async () => {
     const c = await client(await listen(() => ({ status: 403, headers: [] }), Number.POSITIVE_INFINITY))
     c.socket.write(`PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: ${1 << 20}\r\n\r\n`)
     await c.until(/403/)
@@ -369,7 +369,7 @@ suite('requests', () => {
     await c.until(/403[\s\S]*403/)
   })
 
-  test('many at once from one who reads late are answered in order, and held back meanwhile', async () => {
+  test('pipelined requests of a slow reader are served in order, with backpressure', async () => {
     const handled: number[] = []
     const [count, size] = [400, 100_000]
     const body = 'x'.repeat(size)
@@ -378,31 +378,31 @@ suite('requests', () => {
       handled.push(Number(request.url.slice(1)))
       return { status: 200, headers: [], body }
     })
-    const late = connect(listener.address.port, listener.address.host)
-    late.write(Array.from({ length: count }, (_, i) => get(`/${i}`)).join(''))
-    // Somebody else is served meanwhile.
+    const slow = connect(listener.address.port, listener.address.host)
+    slow.write(Array.from({ length: count }, (_, i) => get(`/${i}`)).join(''))
+    // Other clients are served meanwhile.
     const other = await client(listener)
     other.socket.write(get('/other', 'Connection: close\r\n'))
     await other.closed
     assert.ok(handled.length < count)
     let bytes = 0
-    late.on('data', (chunk) => {
+    slow.on('data', (chunk) => {
       bytes += chunk.length
-      if (bytes > count * size) late.destroy()
+      if (bytes > count * size) slow.destroy()
     })
-    await once(late, 'close')
+    await once(slow, 'close')
     assert.deepEqual(handled, [...Array(count).keys()])
   })
 
-  test('of very many at once only some are answered before others have their turn', async () => {
+  test('a long pipeline yields to the event loop', async () => {
     const count = 1000
     let handled = 0
-    let inOneTurn = 0
+    let inOneTick = 0
     const listener = await listen((request) => {
       handled += 1
       if (handled === 1) {
         setImmediate(() => {
-          inOneTurn = handled
+          inOneTick = handled
         })
       }
       return echo(request)
@@ -411,30 +411,30 @@ suite('requests', () => {
     c.socket.write(Array.from({ length: count }, (_, i) => get(`/${i}`)).join(''))
     await c.until(new RegExp(`X-Url: /${count - 1}\r`))
     assert.equal(handled, count)
-    assert.ok(inOneTurn < 100, String(inOneTurn))
+    assert.ok(inOneTick < 100, String(inOneTick))
   })
 
-  test('a body that is cut off behind a request which waits for its answer is not waited for', async () => {
-    const late = Promise.withResolvers<HttpResponse>()
-    const c = await client(await listen((request) => (request.method === 'GET' ? late.promise : echo(request))))
+  test('a truncated body pipelined behind a pending request closes the connection', async () => {
+    const slow = Promise.withResolvers<HttpResponse>()
+    const c = await client(await listen((request) => (request.method === 'GET' ? slow.promise : echo(request))))
     c.socket.end(`${get('/a')}PUT /b HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\nabc`)
     await once(c.socket, 'finish')
-    setImmediate(() => setImmediate(() => late.resolve({ status: 200, headers: [], body: 'late' })))
+    setImmediate(() => setImmediate(() => slow.resolve({ status: 200, headers: [], body: 'late' })))
     await c.closed
     assert.doesNotMatch(c.seen(), /PUT/)
   })
 
-  test('who cuts off an unwanted body after the answer is not waited for', async () => {
-    const late = Promise.withResolvers<HttpResponse>()
-    const c = await client(await listen(() => late.promise, 5))
+  test('a client that truncates a rejected body gets the response, and the connection closes', async () => {
+    const slow = Promise.withResolvers<HttpResponse>()
+    const c = await client(await listen(() => slow.promise, 5))
     c.socket.end('PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: 1000\r\n\r\nabc')
     await once(c.socket, 'finish')
-    setImmediate(() => late.resolve({ status: 413, headers: [] }))
+    setImmediate(() => slow.resolve({ status: 413, headers: [] }))
     await c.closed
     assert.match(c.seen(), /^HTTP\/1\.1 413 Request Entity Too Large\r\n/)
   })
 
-  test('a client that leaves in the middle of its body is forgotten without a word to the handler', async () => {
+  test('a disconnect in mid-body never reaches the handler', async () => {
     let handled = 0
     const listener = await listen((request) => {
       handled += 1
@@ -450,8 +450,8 @@ suite('requests', () => {
   })
 })
 
-suite('bad clients', () => {
-  test('what is not HTTP is answered 400 in words that Go uses, and cut off', async () => {
+suite('misbehaving clients', () => {
+  test("non-HTTP input gets Go's 400 response, and the connection closes", async () => {
     const c = await client(await listen(echo))
     c.socket.write('GARBAGE\r\n\r\n')
     await c.closed
@@ -461,28 +461,28 @@ suite('bad clients', () => {
     )
   })
 
-  test('headers without end are answered 431', async () => {
+  test('oversized headers get a 431', async () => {
     const c = await client(await listen(echo))
     c.socket.write(get('/', `X: ${'a'.repeat((1 << 20) + 4096)}\r\n`))
     await c.closed
     assert.match(c.seen(), /^HTTP\/1\.1 431 /)
   })
 
-  test('a request line as long as a very long key passes', async () => {
+  test('a request line with a very long key is accepted', async () => {
     const c = await client(await listen(echo))
     c.socket.write(get(`/${'k'.repeat(200_000)}`, 'Connection: close\r\n'))
     await c.closed
     assert.match(c.seen(), /^HTTP\/1\.1 200 /)
   })
 
-  test('a request that does not come to its end in time is answered 408', async () => {
+  test('an incomplete request gets a 408 after the timeout', async () => {
     const c = await client(await listen(echo, 1000, { requestTimeoutMs: 40, closeGraceMs: 20 }))
     c.socket.write('PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nhe')
     await c.closed
     assert.match(c.seen(), /^HTTP\/1\.1 408 /)
   })
 
-  test('connections beyond the limit of one client are answered 429; when one goes, another may come', async () => {
+  test('connections beyond the per-client limit get a 429 until one closes', async () => {
     let handled = 0
     const listener = await listen(
       (request) => {
@@ -502,7 +502,7 @@ suite('bad clients', () => {
     assert.equal(handled, 1)
     first.socket.write(get('/bye', 'Connection: close\r\n'))
     await first.closed
-    // The server may learn of the close a little later than the client.
+    // The server may notice the close slightly later than the client.
     for (let allowed = false; !allowed; ) {
       const third = await client(listener)
       third.socket.write(get('/', 'Connection: close\r\n'))
@@ -512,11 +512,11 @@ suite('bad clients', () => {
   })
 })
 
-suite('unix sockets', () => {
+suite('Unix sockets', () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-http-'))
   after(() => rmSync(folder, { recursive: true }))
 
-  async function ask(path: string): Promise<string> {
+  async function request(path: string): Promise<string> {
     const socket = connect(path)
     socket.end(get('/sock', 'Connection: close\r\n'))
     const chunks: Buffer[] = []
@@ -524,18 +524,18 @@ suite('unix sockets', () => {
     return Buffer.concat(chunks).toString()
   }
 
-  test('take the place of what an agent before has left, with the mode that is asked for', async () => {
+  test('replace a stale file and get the configured mode', async () => {
     const path = join(folder, 'agent.sock')
     writeFileSync(path, 'left behind')
     const socket = { user: '', group: '', mode: '0600' }
     const listener = await listenHttp({ host: `unix://${path}`, port: 0 }, () => 0, echo, { socket, closeGraceMs: 20 })
     assert.deepEqual(listener.address, { host: `unix://${path}`, port: 0 })
-    assert.match(await ask(path), /^HTTP\/1.1 200 OK[\s\S]*GET:$/)
+    assert.match(await request(path), /^HTTP\/1.1 200 OK[\s\S]*GET:$/)
     assert.equal(statSync(path).mode & 0o777, 0o600)
     await listener.close()
   })
 
-  test('in a folder that is not there are not to be had', async () => {
+  test('fail with ENOENT in a missing directory', async () => {
     const bind = { host: `unix://${join(folder, 'none', 'x.sock')}`, port: 0 }
     await assert.rejects(
       listenHttp(bind, () => 0, echo),
@@ -543,13 +543,13 @@ suite('unix sockets', () => {
     )
   })
 
-  test('say what is wrong with the wish', async () => {
+  test('report an invalid user, group or mode', async () => {
     const bind = { host: `unix://${join(folder, 'x.sock')}`, port: 0 }
-    const wish = { user: '', group: '', mode: '' }
+    const defaults = { user: '', group: '', mode: '' }
     for (const [socket, message] of [
-      [{ ...wish, mode: '9' }, 'Failed setting up socket: invalid mode specified: 9'],
-      [{ ...wish, group: 'x' }, 'Failed setting up socket: invalid group specified: x'],
-      [{ ...wish, user: 'no-one-here' }, /failed to look up user no-one-here/],
+      [{ ...defaults, mode: '9' }, 'Failed setting up socket: invalid mode specified: 9'],
+      [{ ...defaults, group: 'x' }, 'Failed setting up socket: invalid group specified: x'],
+      [{ ...defaults, user: 'no-one-here' }, /failed to look up user no-one-here/],
     ] as const) {
       await assert.rejects(
         listenHttp(bind, () => 0, echo, { socket }),
@@ -559,8 +559,8 @@ suite('unix sockets', () => {
   })
 })
 
-suite('closing', () => {
-  test('idle connections go at once, and nobody new gets in', async () => {
+suite('shutdown', () => {
+  test('closes idle connections immediately and refuses new ones', async () => {
     const listener = await listenHttp({ host: '127.0.0.1', port: 0 }, () => 0, echo)
     const idle = await client(listener)
     idle.socket.write(get('/'))
@@ -570,47 +570,47 @@ suite('closing', () => {
     await assert.rejects(client(listener))
   })
 
-  test('what is in flight may finish, and is told that it is the last', async () => {
-    const late = Promise.withResolvers<HttpResponse>()
-    const here = Promise.withResolvers<void>()
+  test('lets an in-flight request finish, with Connection: close', async () => {
+    const slow = Promise.withResolvers<HttpResponse>()
+    const entered = Promise.withResolvers<void>()
     const listener = await listenHttp(
       { host: '127.0.0.1', port: 0 },
       () => 0,
       () => {
-        here.resolve()
-        return late.promise
+        entered.resolve()
+        return slow.promise
       },
     )
     const c = await client(listener)
     c.socket.write(get('/'))
-    await here.promise
+    await entered.promise
     const closed = listener.close()
-    late.resolve({ status: 200, headers: [], body: 'late' })
+    slow.resolve({ status: 200, headers: [], body: 'late' })
     await closed
     await c.closed
     assert.match(c.seen(), /Connection: close[\s\S]*late$/)
   })
 
-  test('what does not finish is cut, and its handler told', async () => {
-    const here = Promise.withResolvers<void>()
-    const gone = Promise.withResolvers<void>()
+  test('aborts a request that outlasts the grace period and notifies its handler', async () => {
+    const entered = Promise.withResolvers<void>()
+    const aborted = Promise.withResolvers<void>()
     const listener = await listenHttp(
       { host: '127.0.0.1', port: 0 },
       () => 0,
       (request) => {
-        request.onGone(gone.resolve)
-        here.resolve()
+        request.onGone(aborted.resolve)
+        entered.resolve()
         return new Promise(() => {})
       },
       { closeGraceMs: 5 },
     )
     const c = await client(listener)
     c.socket.write(get('/'))
-    await here.promise
-    await Promise.all([listener.close(), c.closed, gone.promise])
+    await entered.promise
+    await Promise.all([listener.close(), c.closed, aborted.promise])
   })
 
-  test('a port in use is an error of the listener', async () => {
+  test('listening on a port in use rejects with EADDRINUSE', async () => {
     const listener = await listen(echo)
     await assert.rejects(
       listenHttp(listener.address, () => 0, echo),

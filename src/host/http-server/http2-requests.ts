@@ -1,7 +1,7 @@
 /**
- * One client's connection that speaks HTTP/2: each of its streams is a request, given to the listener's handler when it is
- * whole, and answered as the handler says, whichever is ready first. What goes for a connection of HTTP/1.1
- * (connection.ts) goes for a stream here. By Node's own `http2`, which is loaded with the first such connection.
+ * One HTTP/2 server connection. Each stream is a request that goes to the listener's handler when it is complete;
+ * responses are sent as they become ready. The rules for an HTTP/1.1 connection (connection.ts) apply to each stream.
+ * Uses `node:http2`, which is loaded with the first such connection.
  */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
 import type { TLSSocket } from 'node:tls'
@@ -11,28 +11,28 @@ import { BodyStream } from './body-stream.ts'
 import type { Client, Site } from './connection.ts'
 import { HTTP_LIMITS } from './limits.ts'
 
-/** Requests of one client at a time, as Go's server has it. */
+/** Maximum concurrent streams per connection, as in Go's server. */
 const STREAMS_MAX = 250
-/** Handlers still running for one connection. Only a client that resets streams faster than they finish gets here. */
+/** Maximum running handlers per connection. Only a client that resets streams faster than they finish reaches it. */
 const HANDLERS_MAX = 4 * STREAMS_MAX
-/** What a stream may send before it is read: enough for any value of the key/value store in one go. */
+/** Initial flow control window of a stream; large enough for any KV value. */
 const WINDOW_BYTES = 1 << 20
 
-/** As much as large bodies may take together; Node refuses further streams beyond that. */
+/** Memory limit of a session, equal to the budget for large bodies. Node refuses new streams beyond it. */
 const SESSION_MEGABYTES_MAX = 64
 
-/** They mean something only between two ends of HTTP/1.1 (RFC 9113 section 8.2.2). */
-const UNFIT = new Set(['connection', 'keep-alive', 'transfer-encoding', 'upgrade'])
+/** Connection-specific headers, which HTTP/2 forbids (RFC 9113 section 8.2.2). */
+const HTTP1_ONLY_HEADERS = new Set(['connection', 'keep-alive', 'transfer-encoding', 'upgrade'])
 
 export class Http2Connection implements Client {
-  readonly #site: Site
+  readonly #listener: Site
   readonly #session: ServerHttp2Session
   readonly #streams = new Set<Exchange>()
   readonly #handlers = { running: 0 }
 
-  /** @param begun called once the client has spoken */
-  constructor(site: Site, socket: TLSSocket, begun: () => void) {
-    this.#site = site
+  /** @param onSettings called when the client's first SETTINGS frame arrives */
+  constructor(listener: Site, socket: TLSSocket, onSettings: () => void) {
+    this.#listener = listener
     const remote: Address = { host: socket.remoteAddress ?? '', port: socket.remotePort ?? 0 }
     const http2 = process.getBuiltinModule('node:http2')
     this.#session = http2.performServerHandshake(socket, {
@@ -42,19 +42,19 @@ export class Http2Connection implements Client {
       maxSessionMemory: SESSION_MEGABYTES_MAX,
     })
     closeWithPeer(socket)
-    site.connections.add(this)
-    // A client that breaks off, or speaks something else, is nobody else's concern.
+    listener.connections.add(this)
+    // A disconnect or protocol error affects only this connection.
     this.#session.on('error', () => {})
-    this.#session.once('remoteSettings', begun)
-    socket.once('close', () => site.connections.delete(this))
+    this.#session.once('remoteSettings', onSettings)
+    socket.once('close', () => listener.connections.delete(this))
     this.#session.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
       stream.on('error', () => {})
       const overloaded = this.#handlers.running >= HANDLERS_MAX
       if (overloaded || this.#streams.size + 1 >= STREAMS_MAX) {
-        site.reportLimit(HTTP_LIMITS.streams, { client: remote.host, max: STREAMS_MAX })
+        listener.reportLimit(HTTP_LIMITS.streams, { client: remote.host, max: STREAMS_MAX })
       }
       if (overloaded) return stream.close(http2.constants.NGHTTP2_REFUSED_STREAM)
-      const exchange = new Exchange(site, stream, headers, remote, this.#handlers)
+      const exchange = new Exchange(listener, stream, headers, remote, this.#handlers)
       this.#streams.add(exchange)
       stream.once('close', () => this.#streams.delete(exchange))
       exchange.begin()
@@ -69,16 +69,16 @@ export class Http2Connection implements Client {
     this.#session.destroy()
   }
 
-  expire(_head: number, whole: number): void {
+  expire(_headerSweeps: number, requestSweeps: number): void {
     for (const exchange of this.#streams) {
-      if (exchange.comingSince === 0 || this.#site.sweeps - exchange.comingSince <= whole) continue
-      this.#site.reportLimit(HTTP_LIMITS.requestTimeout, { client: exchange.remote.host })
+      if (exchange.comingSince === 0 || this.#listener.sweeps - exchange.comingSince <= requestSweeps) continue
+      this.#listener.reportLimit(HTTP_LIMITS.requestTimeout, { client: exchange.remote.host })
       exchange.cancel()
     }
   }
 }
 
-/** A request and its answer. */
+/** One request and its response. */
 class Exchange implements HttpRequest {
   readonly method: string
   readonly url: string
@@ -86,30 +86,30 @@ class Exchange implements HttpRequest {
   body: Uint8Array = new Uint8Array(0)
   tooLarge = false
   chunks: BodyStream | undefined
-  /** The sweep at which it began, while more of it is to come; else 0. */
+  /** The sweep count at the start of the request, or at the last chunk of a streamed body; 0 once it is complete. */
   comingSince: number
-  readonly #site: Site
+  readonly #listener: Site
   readonly #stream: ServerHttp2Stream
   readonly #headers: IncomingHttpHeaders
   readonly #handlers: { running: number }
-  #gone: (() => void)[] = []
-  #answered = false
+  #abortListeners: (() => void)[] = []
+  #dispatched = false
 
   constructor(
-    site: Site,
+    listener: Site,
     stream: ServerHttp2Stream,
     headers: IncomingHttpHeaders,
     remote: Address,
     handlers: { running: number },
   ) {
-    this.#site = site
+    this.#listener = listener
     this.#handlers = handlers
     this.#stream = stream
     this.#headers = headers
     this.remote = remote
     this.method = String(headers[':method'])
     this.url = String(headers[':path'] ?? '')
-    this.comingSince = site.sweeps
+    this.comingSince = listener.sweeps
     stream.once('close', () => this.#close())
   }
 
@@ -125,72 +125,72 @@ class Exchange implements HttpRequest {
   }
 
   onGone(run: () => void): void {
-    this.#gone.push(run)
+    this.#abortListeners.push(run)
   }
 
   cancel(): void {
     this.#stream.close(process.getBuiltinModule('node:http2').constants.NGHTTP2_CANCEL)
   }
 
-  /** There may be room for more of the body. */
+  /** Resumes reading the body if the budget allows. */
   roomier(): void {
-    this.#flow()
+    this.#updateBackpressure()
   }
 
   begin(): void {
     const stream = this.#stream
-    const bytesMax = this.#site.bodyBytesMax(this.method, this.url)
-    if (Number(this.header('content-length') ?? 0) > bytesMax) return this.#refuseBody()
+    const bytesMax = this.#listener.bodyBytesMax(this.method, this.url)
+    if (Number(this.header('content-length') ?? 0) > bytesMax) return this.#rejectBody()
     if (this.header('expect') === '100-continue') stream.additionalHeaders({ ':status': 100 })
     if (bytesMax === Number.POSITIVE_INFINITY) {
-      const chunks = new BodyStream(() => this.#flow())
+      const chunks = new BodyStream(() => this.#updateBackpressure())
       this.chunks = chunks
       stream.on('data', (chunk: Buffer) => {
-        this.comingSince = this.#site.sweeps
+        this.comingSince = this.#listener.sweeps
         chunks.push(chunk)
-        this.#flow()
+        this.#updateBackpressure()
       })
       stream.once('end', () => {
         this.comingSince = 0
         chunks.end()
       })
-      return this.#answer()
+      return this.#dispatch()
     }
     const parts: Buffer[] = []
     let bytes = 0
     stream.on('data', (chunk: Buffer) => {
-      if (this.#answered) return
+      if (this.#dispatched) return
       bytes += chunk.length
-      if (bytes > bytesMax) return this.#refuseBody()
+      if (bytes > bytesMax) return this.#rejectBody()
       parts.push(chunk)
-      this.#site.held.hold(this, bytes)
-      this.#flow()
+      this.#listener.held.hold(this, bytes)
+      this.#updateBackpressure()
     })
     stream.once('end', () => {
-      if (this.#answered) return
+      if (this.#dispatched) return
       this.comingSince = 0
       this.body = parts.length === 1 ? parts[0]! : Buffer.concat(parts, bytes)
-      this.#answer()
+      this.#dispatch()
     })
   }
 
-  #flow(): void {
-    if (this.chunks?.full || !this.#site.held.mayGrow(this)) this.#stream.pause()
+  #updateBackpressure(): void {
+    if (this.chunks?.full || !this.#listener.held.mayGrow(this)) this.#stream.pause()
     else this.#stream.resume()
   }
 
-  #refuseBody(): void {
+  #rejectBody(): void {
     this.tooLarge = true
-    this.#site.reportLimit(HTTP_LIMITS.bodySize, { client: this.remote.host })
-    this.#site.held.release(this)
-    this.#answer()
+    this.#listener.reportLimit(HTTP_LIMITS.bodySize, { client: this.remote.host })
+    this.#listener.held.release(this)
+    this.#dispatch()
   }
 
-  #answer(): void {
-    this.#answered = true
+  #dispatch(): void {
+    this.#dispatched = true
     const failed = (): void => this.#reply({ status: 500, headers: [] })
     try {
-      const result = this.#site.handle(this)
+      const result = this.#listener.handle(this)
       if (!(result instanceof Promise)) return this.#reply(result)
       this.#handlers.running += 1
       result
@@ -220,20 +220,20 @@ class Exchange implements HttpRequest {
       stream.respond(head, { endStream: empty })
       if (!empty) stream.end(bytes)
     }
-    // Of a body that nobody wants, no more needs to come.
+    // Tell the client to stop sending the rejected body.
     if (this.tooLarge) stream.once('finish', () => stream.close())
     if (close) stream.session?.close()
   }
 
   #close(): void {
-    this.#site.held.release(this)
-    this.chunks?.fail(new Error('the request was broken off within its body'))
-    for (const run of this.#gone.splice(0)) run()
+    this.#listener.held.release(this)
+    this.chunks?.fail(new Error('stream closed before the request body was complete'))
+    for (const run of this.#abortListeners.splice(0)) run()
   }
 }
 
 function add(head: OutgoingHttpHeaders, name: string, value: string): void {
-  if (UNFIT.has(name)) return
+  if (HTTP1_ONLY_HEADERS.has(name)) return
   const before = head[name]
   head[name] = before === undefined ? value : [before, value].flat().map(String)
 }
@@ -242,8 +242,8 @@ function add(head: OutgoingHttpHeaders, name: string, value: string): void {
 async function sendChunks(stream: ServerHttp2Stream, chunks: BodyChunks): Promise<void> {
   for await (const chunk of chunks) {
     if (stream.destroyed) return
-    const room = stream.write(chunk)
-    if (!room) {
+    const writable = stream.write(chunk)
+    if (!writable) {
       await new Promise<void>((done) => {
         const resume = () => {
           stream.off('drain', resume).off('close', resume)
@@ -252,7 +252,7 @@ async function sendChunks(stream: ServerHttp2Stream, chunks: BodyChunks): Promis
         stream.on('drain', resume).on('close', resume)
       })
     }
-    await new Promise<void>((turned) => setImmediate(turned))
+    await new Promise<void>((resolve) => setImmediate(resolve))
   }
   stream.end()
 }

@@ -1,7 +1,6 @@
 /**
- * Connections to an HTTP listener that must begin with a TLS handshake. Decides how long a client may take until its first
- * request, and what one is told that speaks plainly; then HTTP/2 or HTTP/1.1 goes on as the client wishes.
- * Source: Consul's agent/agent.go (setupHTTPS); Go's net/http/server.go.
+ * Accepts HTTPS connections: enforces the timeout until the first request, rejects plaintext HTTP, and continues with
+ * HTTP/2 or HTTP/1.1 as negotiated by ALPN. Source: Consul's agent/agent.go (setupHTTPS); Go's net/http/server.go.
  */
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
@@ -10,55 +9,55 @@ import { type Client, HttpConnection, type Site } from './connection.ts'
 import { Http2Connection } from './http2-requests.ts'
 import { HTTP_LIMITS } from './limits.ts'
 
-/** The first byte of a handshake. */
+/** The first byte of a TLS handshake record. */
 const HANDSHAKE = 0x16
 const PLAIN_HTTP = /^(?:GET \/|HEAD |POST |PUT \/|OPTIO)/
-const PLAIN_ANSWER = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n'
-/** A client that has too many connections is told so, if it is quick. */
-const TURN_AWAY_MS = 500
+const PLAINTEXT_RESPONSE = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n'
+/** Handshake timeout for a client over its connection limit, which only gets a 429. */
+const REJECT_TIMEOUT_MS = 500
 
-/** @param refusal what to tell the client instead of serving it */
-export function serveSecurely(site: Site, socket: Socket, secure: SecureHttp, refusal: string | undefined): void {
-  // What goes wrong is told by its close.
+/** @param rejection the response to send instead of serving the client */
+export function serveSecurely(listener: Site, socket: Socket, secure: SecureHttp, rejection: string | undefined): void {
+  // `close` follows every error.
   socket.on('error', () => {})
   const pending: Client = {
-    // Nothing has been asked yet.
+    // No request is in flight yet.
     closeWhenIdle: () => void socket.destroy(),
     destroy: () => void socket.destroy(),
     expire() {},
   }
-  site.connections.add(pending)
+  listener.connections.add(pending)
   const expire = () => {
-    if (refusal === undefined) site.reportLimit(HTTP_LIMITS.handshakeTimeout, { client: socket.remoteAddress })
+    if (rejection === undefined) listener.reportLimit(HTTP_LIMITS.handshakeTimeout, { client: socket.remoteAddress })
     socket.destroy()
   }
-  const timer = setTimeout(expire, refusal === undefined ? secure.handshakeMs : TURN_AWAY_MS)
-  const begun = () => clearTimeout(timer)
+  const timer = setTimeout(expire, rejection === undefined ? secure.handshakeMs : REJECT_TIMEOUT_MS)
+  const onFirstRequest = () => clearTimeout(timer)
   socket.once('close', () => {
     clearTimeout(timer)
-    site.connections.delete(pending)
+    listener.connections.delete(pending)
   })
 
-  const go = (secured: TLSSocket): void => {
-    site.connections.delete(pending)
-    if (refusal !== undefined) new HttpConnection(site, secured).turnAway(refusal)
-    else if (secured.alpnProtocol === 'h2') new Http2Connection(site, secured, begun)
+  const serve = (tlsSocket: TLSSocket): void => {
+    listener.connections.delete(pending)
+    if (rejection !== undefined) new HttpConnection(listener, tlsSocket).turnAway(rejection)
+    else if (tlsSocket.alpnProtocol === 'h2') new Http2Connection(listener, tlsSocket, onFirstRequest)
     else {
-      new HttpConnection(site, secured)
-      secured.once('data', begun)
+      new HttpConnection(listener, tlsSocket)
+      tlsSocket.once('data', onFirstRequest)
     }
   }
   socket.once('data', (chunk: Buffer) => {
     socket.pause()
     if (chunk[0] !== HANDSHAKE && PLAIN_HTTP.test(chunk.toString('latin1', 0, 5))) {
-      socket.end(PLAIN_ANSWER)
+      socket.end(PLAINTEXT_RESPONSE)
       return
     }
     socket.unshift(chunk)
     secure
       .server()
       .accept(socket)
-      .then(go, () => socket.destroy())
+      .then(serve, () => socket.destroy())
   })
   socket.once('end', () => socket.destroy())
 }

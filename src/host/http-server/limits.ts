@@ -1,4 +1,4 @@
-/** The limits of the HTTP listeners, as they are reported when reached. */
+/** The limits of the HTTP listeners, with the message that is logged when each is reached. */
 import type { Limit } from '../../base/limits.ts'
 
 export const HTTP_LIMITS = {

@@ -1,4 +1,7 @@
-/** A request as its handler sees it. Headers are looked up in the flat list as it came: few are asked for, once each. */
+/**
+ * An HTTP/1 request as passed to the handler. Headers stay in a flat list and are searched linearly, since handlers
+ * look up only a few, once each.
+ */
 import type { Socket } from 'node:net'
 import type { RequestHead } from '../../wire/http.ts'
 import type { Address, HttpRequest } from '../host.ts'
@@ -9,14 +12,14 @@ const NO_BODY = new Uint8Array(0)
 export class Request implements HttpRequest {
   readonly method: string
   readonly url: string
-  /** Of HTTP/1.x. */
+  /** Minor version of HTTP/1.x. */
   readonly minor: 0 | 1
   body: Uint8Array = NO_BODY
   tooLarge = false
   chunks: BodyStream | undefined
   readonly #headers: readonly string[]
   readonly #socket: Socket
-  #gone: (() => void)[] | undefined
+  #abortListeners: (() => void)[] | undefined
 
   constructor({ method, url, minor, headers }: RequestHead, socket: Socket) {
     this.method = method
@@ -33,8 +36,9 @@ export class Request implements HttpRequest {
   header(name: string): string | undefined {
     const headers = this.#headers
     for (let i = 0; i < headers.length; i += 2) {
-      const given = headers[i]!
-      if (given.length === name.length && (given === name || given.toLowerCase() === name)) return headers[i + 1]
+      const candidate = headers[i]!
+      if (candidate.length === name.length && (candidate === name || candidate.toLowerCase() === name))
+        return headers[i + 1]
     }
     return undefined
   }
@@ -44,14 +48,14 @@ export class Request implements HttpRequest {
   }
 
   onGone(run: () => void): void {
-    if (this.#gone === undefined) this.#gone = [run]
-    else this.#gone.push(run)
+    if (this.#abortListeners === undefined) this.#abortListeners = [run]
+    else this.#abortListeners.push(run)
   }
 
-  /** Tells the handler that nobody waits for it any more. */
+  /** Notifies the handler that the response is no longer needed. */
   leave(): void {
-    const gone = this.#gone
-    this.#gone = undefined
-    for (const run of gone ?? []) run()
+    const listeners = this.#abortListeners
+    this.#abortListeners = undefined
+    for (const run of listeners ?? []) run()
   }
 }

@@ -1,4 +1,4 @@
-/** Calls of HTTP/2 over a connection that is open already: the other end of http2.ts. */
+/** HTTP/2 client for gRPC calls over an established connection; the counterpart of http2.ts. */
 
 import type { ClientHttp2Session } from 'node:http2'
 import type { Conn } from '../host.ts'
@@ -6,25 +6,25 @@ import { duplexOf } from '../net/conn-duplex.ts'
 import { closeWithPeer } from './session.ts'
 
 export interface AnswerHandler {
-  /** The headers, before anything else. */
+  /** The response headers; always the first event. */
   head?(headers: Readonly<Record<string, string | string[] | undefined>>): void
-  /** The chunk is the owner's from now on. */
+  /** The handler takes ownership of the chunk. */
   data(chunk: Uint8Array): void
-  /** Last, and once. @param trailers undefined when the call broke off */
+  /** The final event, delivered once. @param trailers undefined if the call was aborted */
   close(trailers: Record<string, string> | undefined): void
 }
 
 export interface Http2Answer {
-  /** Holds the peer back, until `resume`. */
+  /** Applies backpressure until `resume`. */
   pause(): void
   resume(): void
-  /** It is not wanted any more. */
+  /** Cancels the call. */
   cancel(): void
 }
 
-/** What calls at one peer may hold together, in megabytes, before new ones are refused: one for each service followed. */
+/** Memory limit of a session in megabytes; new calls are refused beyond it. There is one call per watched service. */
 const SESSION_MEGABYTES_MAX = 256
-/** So much may be on its way to us without our word: large answers then do not stop at each round trip. */
+/** Flow control windows, large enough that big responses do not stall on every round trip. */
 const STREAM_WINDOW_BYTES = 1 << 20
 const SESSION_WINDOW_BYTES = 8 << 20
 /**
@@ -35,22 +35,22 @@ const PING_MS = 30_000
 const PONG_MS = 10_000
 
 export interface Http2Peer {
-  /** Takes no calls any more. */
+  /** True once the session accepts no new calls. */
   readonly closed: boolean
-  /** It has spoken HTTP/2. Whoever closes before that does not know what the connection is for. */
+  /** True once the peer has sent its SETTINGS. A peer that closes earlier does not support gRPC on this port. */
   readonly greeted: boolean
-  /** @param body all that is said */
+  /** @param body the entire request body */
   call(path: string, headers: Record<string, string>, body: Uint8Array, handler: AnswerHandler): Http2Answer
   destroy(): void
 }
 
-/** @param first goes before all that HTTP/2 says, to tell the port what the connection is for */
-export function openHttp2(conn: Conn, first: Uint8Array): Http2Peer {
+/** @param prefix sent before the HTTP/2 preface, to select the protocol on a multiplexed port */
+export function openHttp2(conn: Conn, prefix: Uint8Array): Http2Peer {
   const { duplex, handler } = duplexOf(conn)
   conn.open(handler)
-  conn.write(first)
+  conn.write(prefix)
   closeWithPeer(duplex)
-  let greeted = false
+  let handshakeDone = false
   let calls = 0
   const session: ClientHttp2Session = process.getBuiltinModule('node:http2').connect('http://server', {
     createConnection: () => duplex,
@@ -60,38 +60,38 @@ export function openHttp2(conn: Conn, first: Uint8Array): Http2Peer {
   session.on('error', () => {})
   session.once('connect', () => session.setLocalWindowSize(SESSION_WINDOW_BYTES))
   session.once('remoteSettings', () => {
-    greeted = true
+    handshakeDone = true
   })
-  let silent: NodeJS.Timeout | undefined
-  const pinging = setInterval(() => {
+  let pongTimer: NodeJS.Timeout | undefined
+  const pingTimer = setInterval(() => {
     if (calls === 0 || session.destroyed) return
     // Destroying only the session would wait for its GOAWAY to be written.
-    silent = setTimeout(() => conn.destroy(), PONG_MS)
-    session.ping(() => clearTimeout(silent))
+    pongTimer = setTimeout(() => conn.destroy(), PONG_MS)
+    session.ping(() => clearTimeout(pongTimer))
   }, PING_MS)
   session.once('close', () => {
-    clearInterval(pinging)
-    clearTimeout(silent)
+    clearInterval(pingTimer)
+    clearTimeout(pongTimer)
   })
   return {
     get closed() {
       return session.closed || session.destroyed
     },
     get greeted() {
-      return greeted
+      return handshakeDone
     },
     call(path, headers, body, { head, data, close }) {
       const stream = session.request({ ':method': 'POST', ':path': path, ...headers })
       let trailers: Record<string, string> | undefined
-      // An answer without a body has all it says in its headers.
-      const told = (given: object) => {
-        if ('grpc-status' in given) trailers = { ...given } as Record<string, string>
+      // A trailers-only response carries its status in the headers.
+      const captureTrailers = (received: object) => {
+        if ('grpc-status' in received) trailers = { ...received } as Record<string, string>
       }
-      stream.on('response', (given) => {
-        head?.(given)
-        told(given)
+      stream.on('response', (received) => {
+        head?.(received)
+        captureTrailers(received)
       })
-      stream.on('trailers', told)
+      stream.on('trailers', captureTrailers)
       stream.on('error', () => {})
       stream.on('data', data)
       calls += 1

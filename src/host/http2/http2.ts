@@ -1,6 +1,6 @@
 /**
- * HTTP/2 over connections that are open already, as gRPC uses it: calls with headers, bytes both ways, and trailers at the
- * end. By Node's own `http2`, which is loaded with the first connection: most agents never have one.
+ * HTTP/2 server for gRPC over established connections: calls with headers, bidirectional data and trailers. Uses
+ * `node:http2`, which is loaded with the first connection because most agents never need it.
  */
 
 import type { Http2Server, Http2Stream, IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2'
@@ -9,58 +9,63 @@ import type { Conn, ConnHandler } from '../host.ts'
 import { duplexOf } from '../net/conn-duplex.ts'
 import { closeWithPeer } from './session.ts'
 
-/** Calls of one peer at a time: a client agent has one for each service that it follows. */
+/** Maximum concurrent calls per connection. A client agent has one per watched service. */
 const CALLS_MAX = 10_000
-const CALLS: Limit = {
+const STREAM_LIMIT: Limit = {
   name: 'grpc_max_streams',
   message: 'gRPC connection is at its stream limit: further calls wait or are refused; spread watches over more agents',
 }
-/** Cancelled calls per connection: every open one at once, several times over, and then a steady rate per second. */
+/**
+ * Rate limit on stream resets per connection: a burst of several times all open calls, then a steady rate per second.
+ */
 const RESETS = { streamResetBurst: 10 * CALLS_MAX, streamResetRate: CALLS_MAX }
-/** The peer must have spoken HTTP/2 by then. */
+/** Timeout for the peer's first SETTINGS frame. */
 const HANDSHAKE_MS = 10_000
-/** What a peer's calls may hold together, in megabytes, before new ones are refused: a large service's instances, many times. */
+/**
+ * Memory limit of a session in megabytes; new calls are refused beyond it. Fits many copies of a large service's
+ * instances.
+ */
 const SESSION_MEGABYTES_MAX = 256
 
-/** What the owner of a call is told. */
+/** The events of a call. */
 export interface CallHandler {
-  /** The chunk is the owner's from now on. */
+  /** The handler takes ownership of the chunk. */
   data(chunk: Uint8Array): void
-  /** The peer will send no more. */
+  /** The peer has finished sending. */
   end(): void
-  /** There is room again, after a `write` that found none. */
+  /** The stream is writable again after `write` returned false. */
   drain(): void
-  /** Last, and once, however it came. */
+  /** The final event, delivered exactly once. */
   close(): void
 }
 
-/** A call that a peer makes. */
+/** An incoming call. */
 export interface Http2Call {
   readonly path: string
-  /** Whom the peer means to ask, for whoever passes the call on. */
+  /** The `:authority` of the request, needed to forward the call. */
   readonly authority: string
   readonly headers: Readonly<Record<string, string | string[] | undefined>>
   open(handler: CallHandler): void
   /**
-   * @param more headers, with the first bytes
-   * @returns false when the peer takes no more for now; nothing is lost if the writer goes on
+   * @param extraHeaders additional response headers, sent with the first write
+   * @returns false to signal backpressure; nothing is lost if the writer continues
    */
-  write(bytes: Uint8Array, more?: Record<string, string>): boolean
-  /** Nothing may follow. */
+  write(bytes: Uint8Array, extraHeaders?: Record<string, string>): boolean
+  /** Ends the call. */
   end(trailers: Record<string, string>): void
 }
 
-/** How long peers may take to hear the end of their calls when the server closes. */
-const FAREWELL_MS = 500
+/** Grace period at shutdown for peers to receive the end of their calls. */
+const CLOSE_GRACE_MS = 500
 
 export interface Http2Door {
-  /** Takes over a connection. @returns what its events must be given to */
+  /** Takes over a connection. @returns the handler for the connection's events */
   accept(conn: Conn): ConnHandler
-  /** Takes no more calls; resolves when those that are ending have ended, or were given up. */
+  /** Stops accepting calls. Resolves when the open ones have ended or the grace period has expired. */
   close(): Promise<void>
 }
 
-/** @param headers of every answer */
+/** @param headers sent with every response */
 export function serveHttp2(
   headers: Record<string, string>,
   onCall: (call: Http2Call) => void,
@@ -81,7 +86,7 @@ export function serveHttp2(
       for (const session of sessions) session.close()
       const timer = setTimeout(() => {
         for (const session of sessions) session.destroy()
-      }, FAREWELL_MS)
+      }, CLOSE_GRACE_MS)
       await Promise.all(closed)
       clearTimeout(timer)
     },
@@ -106,7 +111,7 @@ function makeServer(
     let calls = 0
     session.on('stream', (stream) => {
       calls += 1
-      if (calls >= CALLS_MAX) reportLimit(CALLS, { max: CALLS_MAX })
+      if (calls >= CALLS_MAX) reportLimit(STREAM_LIMIT, { max: CALLS_MAX })
       stream.once('close', () => {
         calls -= 1
       })
@@ -116,24 +121,30 @@ function makeServer(
       sessions.delete(session)
     })
   })
-  // A peer that breaks off, or speaks something else: its connection is closed, and nobody else is concerned.
+  // A disconnect or protocol error closes only that connection.
   server.on('sessionError', () => {})
-  server.on('stream', (stream: ServerHttp2Stream, asked: IncomingHttpHeaders) => onCall(callOf(stream, asked, headers)))
+  server.on('stream', (stream: ServerHttp2Stream, requestHeaders: IncomingHttpHeaders) =>
+    onCall(callOf(stream, requestHeaders, headers)),
+  )
   return server
 }
 
-function callOf(stream: ServerHttp2Stream, asked: IncomingHttpHeaders, headers: Record<string, string>): Http2Call {
+function callOf(
+  stream: ServerHttp2Stream,
+  requestHeaders: IncomingHttpHeaders,
+  headers: Record<string, string>,
+): Http2Call {
   stream.on('error', () => {})
   let trailers: Record<string, string> = {}
   return {
-    path: asked[':path'] ?? '',
-    authority: asked[':authority'] ?? '',
-    headers: asked,
+    path: requestHeaders[':path'] ?? '',
+    authority: requestHeaders[':authority'] ?? '',
+    headers: requestHeaders,
     open: (handler) => listen(stream, handler),
-    write(bytes, more) {
+    write(bytes, extraHeaders) {
       if (stream.destroyed) return false
       if (!stream.headersSent) {
-        stream.respond({ ':status': 200, ...headers, ...more }, { waitForTrailers: true })
+        stream.respond({ ':status': 200, ...headers, ...extraHeaders }, { waitForTrailers: true })
         stream.once('wantTrailers', () => stream.sendTrailers(trailers))
       }
       return stream.writable && stream.write(bytes)

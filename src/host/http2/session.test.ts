@@ -15,14 +15,14 @@ import { serveHttp2 } from './http2.ts'
 
 const LOCAL = { host: '127.0.0.1', port: 0 }
 const OK: HttpResponse = { status: 200, headers: [], body: 'ok' }
-/** Fewer than a client may have open. */
+/** Below the limit of concurrent streams. */
 const BATCH = 200
 
 async function https(t: TestContext, handle: HttpHandler) {
   const authority = await makeAuthority()
-  const own = await authority.issue(serverNames())
+  const serverCert = await authority.issue(serverNames())
   const server = makeTlsServer(
-    { ...own, ca: [], minVersion: 'TLSv1.2', ciphers: [] },
+    { ...serverCert, ca: [], minVersion: 'TLSv1.2', ciphers: [] },
     { verify: false, protocols: ['h2'] },
   )
   const reached: string[] = []
@@ -116,7 +116,7 @@ test('the gRPC client pings only while a call is open, and closes if no reply co
   await call('/now')
   assert.equal(pings, 1)
 
-  // No reply can be read between these.
+  // No reply can be read between these two ticks.
   t.mock.timers.tick(30_000)
   t.mock.timers.tick(10_000)
   assert.equal(await open, undefined)

@@ -1,8 +1,8 @@
-/** A connection as one of Node's own streams, for those of Node's modules that want one. */
+/** Wraps a `Conn` in a Node `Duplex`, for Node modules that need a stream. */
 import { Duplex } from 'node:stream'
 import type { Conn, ConnHandler } from '../host.ts'
 
-/** @returns the stream, and what the connection's events must be given to */
+/** @returns the stream, and the handler to pass to `conn.open` */
 export function duplexOf(conn: Conn): { duplex: Duplex; handler: ConnHandler } {
   let drained: (() => void) | undefined
   let closed = false

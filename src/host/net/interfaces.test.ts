@@ -11,13 +11,13 @@ tun0\t00000000\t00000000\t0001\t0\t0\t0\t00000080\t0\t0\t0
 `
 
 suite('interfaces', () => {
-  test('the default route with the lowest metric says which one leads out', () => {
+  test('the default route with the lowest metric selects the interface', () => {
     assert.equal(defaultInterface(ROUTES), 'eth1')
     assert.equal(defaultInterface(ROUTES.split('\n').slice(0, 1).join('\n')), undefined)
     assert.equal(defaultInterface(''), undefined)
   })
 
-  test('of this machine have addresses and sizes', () => {
+  test('local interfaces have valid addresses and prefix lengths', () => {
     for (const { address, family, bits } of interfaces()) {
       assert.equal(isIP(address), family)
       assert.ok(bits >= 0 && bits <= 128)

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { lookUp } from './lookup.ts'
 
-test('numbers are names of nobody, but for four that fit', async () => {
-  const asked: string[] = []
-  const ask = async (name: string) => {
-    asked.push(name)
+test('numeric names do not resolve, except a valid dotted quad', async () => {
+  const lookups: string[] = []
+  const resolve = async (name: string) => {
+    lookups.push(name)
     return ['10.0.0.1']
   }
   for (const name of [
@@ -20,12 +20,12 @@ test('numbers are names of nobody, but for four that fit', async () => {
     '1.2.3.0x4',
     '0x',
   ]) {
-    await assert.rejects(lookUp(name, ask), { code: 'ENOTFOUND' }, name)
+    await assert.rejects(lookUp(name, resolve), { code: 'ENOTFOUND' }, name)
   }
-  assert.deepEqual(await lookUp('010.0.0.08', ask), ['10.0.0.8'])
-  assert.deepEqual(asked, [])
+  assert.deepEqual(await lookUp('010.0.0.08', resolve), ['10.0.0.8'])
+  assert.deepEqual(lookups, [])
   for (const name of ['a', '1a', '1.2.3.4.5', '1.example', 'x0', '.1', '1.', '']) {
-    assert.deepEqual(await lookUp(name, ask), ['10.0.0.1'], name)
+    assert.deepEqual(await lookUp(name, resolve), ['10.0.0.1'], name)
   }
-  assert.equal(asked.length, 8)
+  assert.equal(lookups.length, 8)
 })

@@ -1,4 +1,4 @@
-/** Real sockets on loopback: whole messages whatever the pieces, and peers that are silent, slow, rude or gone. */
+/** UDP and TCP message listeners on loopback: reassembly, and silent, slow or disconnecting peers. */
 import assert from 'node:assert/strict'
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { once } from 'node:events'
@@ -21,7 +21,7 @@ async function udpClient(type: 'udp4' | 'udp6' = 'udp4'): Promise<UdpSocket> {
 
 suite('udp', () => {
   for (const host of ['127.0.0.1', '::1']) {
-    test(`packets come in, answers go out: ${host}`, async () => {
+    test(`receives packets and sends replies: ${host}`, async () => {
       const port = await listenUdp({ host, port: 0 }, (bytes, from, udp) => udp.send(bytes, from))
       const client = await udpClient(host === '::1' ? 'udp6' : 'udp4')
       client.send('ping', port.address.port, host)
@@ -33,7 +33,7 @@ suite('udp', () => {
     })
   }
 
-  test('what cannot be sent is lost, and harms nothing', async () => {
+  test('send errors are ignored', async () => {
     const port = await listenUdp(LOOPBACK, (_bytes, from, udp) => {
       udp.send(new Uint8Array(70_000), from)
       udp.send(text('to nobody'), { host: '127.0.0.1', port: 0 })
@@ -53,7 +53,7 @@ suite('udp', () => {
     await port.close()
   })
 
-  test('a port in use is refused with the reason', async () => {
+  test('a port in use rejects with EADDRINUSE', async () => {
     const port = await listenUdp(LOOPBACK, () => {})
     await assert.rejects(
       listenUdp(port.address, () => {}),
@@ -63,7 +63,7 @@ suite('udp', () => {
   })
 })
 
-/** Collects whole messages from a connection. */
+/** Collects complete messages from a connection. */
 function messagesOf(socket: Socket): { next(): Promise<string> } {
   const waiting: ((message: string) => void)[] = []
   const ready: string[] = []
@@ -92,13 +92,13 @@ async function open(port: number): Promise<Socket> {
   return socket
 }
 
-/** Closed, whether in peace or by a reset. */
-const gone = (socket: Socket) => new Promise((resolve) => socket.once('close', resolve))
+/** Resolves when the socket is closed, cleanly or by a reset. */
+const waitClosed = (socket: Socket) => new Promise((resolve) => socket.once('close', resolve))
 
 const echo: MessageHandler = (message) => message.slice()
 
 suite('messages over tcp', () => {
-  test('messages are whole however the stream is cut', () => {
+  test('messages are reassembled however the stream is fragmented', () => {
     const messages = fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 8 })
     fc.assert(
       fc.property(messages, fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 }), (sent, cuts) => {
@@ -118,7 +118,7 @@ suite('messages over tcp', () => {
     )
   })
 
-  test('a stop leaves the rest of the chunk', () => {
+  test('stopping returns the rest of the chunk', () => {
     const received: string[] = []
     const read = makeFrames((message) => received.push(Buffer.from(message).toString()) % 2 === 1)
     const chunk = Buffer.concat(['a', 'b', 'c', 'd'].map((word) => frame(text(word))))
@@ -128,7 +128,7 @@ suite('messages over tcp', () => {
     assert.deepEqual(received, ['a', 'b', 'c', 'd'])
   })
 
-  test('many questions on one connection, answered as the answers are ready', async () => {
+  test('pipelined queries are answered as their answers become ready', async () => {
     const held: (() => void)[] = []
     const listener = await listenMessages(LOOPBACK, (message) => {
       const bytes = message.slice()
@@ -139,15 +139,15 @@ suite('messages over tcp', () => {
     const answers = messagesOf(socket)
     socket.write(Buffer.concat(['held', 'one', 'two'].map((word) => frame(text(word)))))
     assert.deepEqual([await answers.next(), await answers.next()], ['one', 'two'])
-    // The asker has no more questions, and still gets its answer.
+    // The client half-closes and still gets its answer.
     socket.end()
     held[0]!()
     assert.equal(await answers.next(), 'held')
-    await gone(socket)
+    await waitClosed(socket)
     await listener.close()
   })
 
-  test('a question without an answer leaves the connection as it is', async () => {
+  test('an unanswered query leaves the connection open', async () => {
     const listener = await listenMessages(LOOPBACK, (message) => (message.length === 0 ? undefined : message.slice()))
     const socket = await open(listener.address.port)
     const answers = messagesOf(socket)
@@ -157,7 +157,7 @@ suite('messages over tcp', () => {
     await listener.close()
   })
 
-  test('a connection that asks nothing, or never ends its question, is closed', async () => {
+  test('a connection that is idle or never completes a query is closed', async () => {
     const listener = await listenMessages(LOOPBACK, echo, 30)
     const silent = await open(listener.address.port)
     const slow = await open(listener.address.port)
@@ -165,39 +165,39 @@ suite('messages over tcp', () => {
     slow.resume()
     const drip = setInterval(() => slow.write('\0'), 5)
     slow.write(Buffer.from([0xff, 0xff]))
-    await Promise.all([gone(silent), gone(slow)])
+    await Promise.all([waitClosed(silent), waitClosed(slow)])
     clearInterval(drip)
     await listener.close()
   })
 
-  test('while an answer is being made, its connection stays', async () => {
+  test('a connection stays open while a query is in flight', async () => {
     let finish = () => {}
-    const asked = Promise.withResolvers<void>()
+    const queried = Promise.withResolvers<void>()
     const listener = await listenMessages(
       LOOPBACK,
       () => {
-        asked.resolve()
+        queried.resolve()
         return new Promise((resolve) => (finish = () => resolve(text('late'))))
       },
       300,
     )
-    const ask = async () => {
+    const query = async () => {
       const socket = await open(listener.address.port)
       socket.write(frame(text('x')))
       return socket
     }
-    let socket = await ask()
+    let socket = await query()
     let answers = messagesOf(socket)
-    // A process that stands still may find the question only when the connection's time is up: then it asks again.
-    while ((await Promise.race([asked.promise.then(() => 'asked'), gone(socket)])) !== 'asked') {
-      socket = await ask()
+    // If the process stalls, the idle timeout can fire before the query is read; retry in that case.
+    while ((await Promise.race([queried.promise.then(() => 'queried'), waitClosed(socket)])) !== 'queried') {
+      socket = await query()
       answers = messagesOf(socket)
     }
-    // Idle ones that came later go by their time; the waiting one does not.
+    // Later idle connections time out, but the waiting one does not.
     for (let i = 0; i < 3; i++) {
       const idle = await open(listener.address.port)
       idle.resume()
-      await gone(idle)
+      await waitClosed(idle)
     }
     finish()
     assert.equal(await answers.next(), 'late')
@@ -205,7 +205,7 @@ suite('messages over tcp', () => {
     await listener.close()
   })
 
-  test('a peer that takes no answers is not read from without end, and is closed', async () => {
+  test('a peer that does not read its answers gets backpressure and is closed', async () => {
     let handled = 0
     const answer = new Uint8Array(60_000)
     const listener = await listenMessages(
@@ -218,11 +218,11 @@ suite('messages over tcp', () => {
     )
     const socket = await open(listener.address.port)
     socket.pause()
-    // 400,000 questions ask for 24 GB of answers.
+    // 400,000 queries would produce 24 GB of answers.
     const questions = Buffer.concat(Array.from({ length: 1000 }, () => frame(text('q'))))
     for (let i = 0; i < 400; i++) socket.write(questions)
-    const closed = gone(socket)
-    // Not reading, the peer would never learn of the end: writing tells it.
+    const closed = waitClosed(socket)
+    // The peer does not read, so only a failed write reveals the close.
     const nudge = setInterval(() => socket.write('\0\0'), 10)
     await closed
     clearInterval(nudge)
@@ -230,7 +230,7 @@ suite('messages over tcp', () => {
     await listener.close()
   })
 
-  test('a handler that fails costs its connection, not the listener', async () => {
+  test('a failing handler closes its connection but not the listener', async () => {
     const listener = await listenMessages(LOOPBACK, (message) => {
       if (message[0] === 1) throw new Error('at once')
       if (message[0] === 2) return Promise.reject(new Error('later'))
@@ -240,20 +240,20 @@ suite('messages over tcp', () => {
       const socket = await open(listener.address.port)
       socket.resume()
       socket.write(frame(Uint8Array.of(bad)))
-      await gone(socket)
+      await waitClosed(socket)
     }
     const socket = await open(listener.address.port)
     const answers = messagesOf(socket)
     socket.write(frame(text('fine')))
     assert.equal(await answers.next(), 'fine')
-    // Closing ends what is open.
-    const closed = gone(socket)
+    // Closing the listener closes open connections.
+    const closed = waitClosed(socket)
     await listener.close()
     await closed
     await assert.rejects(once(connect(listener.address.port, '127.0.0.1'), 'connect'), { code: 'ECONNREFUSED' })
   })
 
-  test('a port in use is refused with the reason', async () => {
+  test('a port in use rejects with EADDRINUSE', async () => {
     const listener = await listenMessages(LOOPBACK, echo)
     await assert.rejects(listenMessages(listener.address, echo), { code: 'EADDRINUSE' })
     await listener.close()

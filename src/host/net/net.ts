@@ -1,6 +1,6 @@
 /**
- * UDP ports, and TCP listeners of whole messages. Decides how sockets are tuned and bounded: no peer's packet, error or
- * slowness ends the process, or holds more than a named share of it. What a message means is its handler's affair.
+ * UDP sockets, and TCP listeners for length-prefixed messages. Tunes and limits the sockets so that no peer's packets,
+ * errors or slowness can crash the process or use unbounded resources. The handler interprets the messages.
  */
 
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
@@ -10,19 +10,22 @@ import type { Address, Listener, MessageHandler, StreamLimits, UdpPort } from '.
 import { shedConnection } from '../process/descriptors.ts'
 import { limitConnections } from './stream.ts'
 
-/** Bursts wait in the kernel while we think: about a thousand small packets. The system may allow less. */
+/** Kernel buffer size for bursts: about a thousand small packets. The system may cap it. */
 const UDP_BUFFER_BYTES = 2 * 1024 * 1024
-/** Open connections of one listener; more are closed at once. Each may hold one partial message of 64 KiB. */
+/**
+ * Maximum open connections per listener; further ones are closed immediately. Each can hold one partial message of 64
+ * KiB.
+ */
 const CONNECTIONS_MAX = 1024
-/** A connection without a whole new question for so long is closed; half a question does not count. As miekg/dns. */
+/** Idle timeout of a connection; only a complete query resets it. Same as in miekg/dns. */
 const IDLE_MS = 8000
-/** Questions of one connection that are being answered; reading waits while there are more. */
+/** Maximum queries in flight per connection; reading pauses beyond it. */
 const IN_FLIGHT_MAX = 64
-/** Answers that the peer has not taken; reading waits while there are more. */
+/** Maximum unsent answer bytes per connection; reading pauses beyond it. */
 const UNSENT_BYTES_MAX = 128 * 1024
 const LENGTH_BYTES = 2
 
-/** Resolves when bound; rejects with the system's error (EADDRINUSE, EACCES, EADDRNOTAVAIL). */
+/** Resolves when bound. Rejects with the system error (EADDRINUSE, EACCES, EADDRNOTAVAIL). */
 export async function listenUdp(
   bind: Address,
   receive: (bytes: Uint8Array, from: Address, port: UdpPort) => void,
@@ -30,10 +33,10 @@ export async function listenUdp(
   const family = isIPv6(bind.host) ? 6 : 4
   const socket = createSocket({
     type: `udp${family}`,
-    // Addresses are IP addresses already. The default would put each send off to a later turn.
+    // Hosts are already IP addresses. The default lookup would defer each send to a later tick.
     lookup: (host, _options, callback) => callback(null, host, family),
   })
-  // Rejects on 'error'. Asked for first: with a lookup that answers at once, binding is over when `bind` returns.
+  // Rejects on 'error'. Registered first, because with a synchronous lookup `bind` completes before it returns.
   const listening = once(socket, 'listening')
   socket.bind(bind.port, bind.host)
   await listening.catch((error: unknown) => {
@@ -46,9 +49,9 @@ export async function listenUdp(
   const udp: UdpPort = {
     address: { host: address, port },
     send(bytes, to) {
-      // A forged packet may come from port 0, to which none can be sent.
+      // A spoofed packet can have source port 0, which is not a valid destination.
       if (!open || to.port < 1 || to.port > 65535) return
-      // Without a callback, failures (too long, unreachable, refused) are as lost as the packet.
+      // Without a callback, send errors (too long, unreachable, refused) are dropped silently, like a lost packet.
       socket.send(bytes, to.port, to.host)
     },
     async close() {
@@ -59,7 +62,7 @@ export async function listenUdp(
       await closed
     },
   }
-  // An ICMP answer to an earlier packet, or no memory: neither concerns the packets to come.
+  // An ICMP error for an earlier packet, or ENOMEM: neither affects later packets.
   socket.on('error', () => {})
   socket.on('message', (bytes, from) => receive(bytes, { host: from.address, port: from.port }, udp))
   return udp
@@ -70,11 +73,11 @@ function enlargeBuffers(socket: UdpSocket): void {
     socket.setRecvBufferSize(UDP_BUFFER_BYTES)
     socket.setSendBufferSize(UDP_BUFFER_BYTES)
   } catch {
-    // The system's own sizes will do.
+    // Keep the system's default sizes.
   }
 }
 
-/** Messages behind a 16-bit length, many on one connection, answered in the order in which their answers are ready. */
+/** Serves messages with a 16-bit length prefix. They can be pipelined, and answers are sent as they become ready. */
 export async function listenMessages(
   bind: Address,
   handle: MessageHandler,
@@ -91,7 +94,7 @@ export async function listenMessages(
   limitConnections(server, { connectionsMax: CONNECTIONS_MAX, ...limits })
   server.listen({ host: bind.host, port: bind.port })
   await once(server, 'listening')
-  // A connection that could not be accepted (no file descriptors left) is its peer's loss alone.
+  // A failed accept (out of file descriptors) affects only that connection.
   server.on('error', () => {})
   const bound = server.address()
   const address = bound !== null && typeof bound === 'object' ? { host: bound.address, port: bound.port } : bind
@@ -110,7 +113,7 @@ export async function listenMessages(
 function serve(socket: Socket, handle: MessageHandler, idleMs: number): void {
   const from: Address = { host: socket.remoteAddress ?? '', port: socket.remotePort ?? 0 }
   const read = makeFrames(onMessage)
-  /** What was received and is not yet looked at: the asker must take answers first. */
+  /** Received bytes that are held back until the client reads its answers. */
   let rest: Uint8Array | undefined
   let inFlight = 0
   let ended = false
@@ -121,7 +124,7 @@ function serve(socket: Socket, handle: MessageHandler, idleMs: number): void {
 
   const isFull = () => inFlight >= IN_FLIGHT_MAX || socket.writableLength > UNSENT_BYTES_MAX
 
-  /** @returns true when the next message may follow */
+  /** @returns true if the next message may be processed */
   function onMessage(message: Uint8Array): boolean {
     timer.refresh()
     const answer = handle(message, from)
@@ -147,10 +150,10 @@ function serve(socket: Socket, handle: MessageHandler, idleMs: number): void {
     socket.write(framed)
   }
 
-  /** Reads on, waits, or ends, as the outstanding answers allow. */
+  /** Resumes, pauses or ends the connection, depending on the outstanding answers. */
   function proceed(): void {
     if (rest !== undefined && !isFull()) {
-      // The answers to one chunk's questions leave together.
+      // Coalesce the answers to one chunk's queries.
       socket.cork()
       try {
         rest = read(rest)
@@ -179,11 +182,11 @@ function serve(socket: Socket, handle: MessageHandler, idleMs: number): void {
 }
 
 /**
- * Cuts a stream into messages. A message that comes in pieces is gathered in one buffer of its own length.
- * @param onMessage false stops: what is left of the chunk is returned, to be given again
+ * Splits a stream into length-prefixed messages. A fragmented message is assembled in a buffer of its exact length.
+ * @param onMessage returns false to stop; the rest of the chunk is then returned and must be passed in again
  */
 export function makeFrames(onMessage: (message: Uint8Array) => boolean): (chunk: Uint8Array) => Uint8Array | undefined {
-  /** First byte of a length whose second byte has not come yet, or -1. */
+  /** First byte of an incomplete length prefix, or -1. */
   let lengthHigh = -1
   let partial: Uint8Array | undefined
   let filled = 0

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { servicesOf } from './ports.ts'
 
-test('ports have names and other names, for each protocol', () => {
+test('parses service names and aliases per protocol', () => {
   const ports = servicesOf('# comment\nhttp-alt\t8080/tcp\twebcache\t# WWW\nhttp-alt 8081/udp\nbroken\nodd x/tcp\n')
   assert.equal(ports.get('http-alt/tcp'), 8080)
   assert.equal(ports.get('webcache/tcp'), 8080)
   assert.equal(ports.get('http-alt/udp'), 8081)
   assert.equal(ports.get('odd/tcp'), undefined)
-  // Known without any file.
+  // Built in.
   assert.equal(ports.get('https/tcp'), 443)
 })

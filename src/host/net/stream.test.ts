@@ -1,4 +1,4 @@
-/** Real sockets on loopback: bytes in order under backpressure, halves that end apart, deadlines, refusals, closing. */
+/** TCP streams on loopback: ordering, backpressure, half-close, deadlines, limits and shutdown. */
 import assert from 'node:assert/strict'
 import { performance } from 'node:perf_hooks'
 import { suite, test } from 'node:test'
@@ -18,7 +18,7 @@ async function pair(): Promise<{ ours: Conn; theirs: Conn; close(): Promise<void
   return { ours, theirs: await accepted, close: () => listener.close() }
 }
 
-/** Resolves with all that came, when the peer has ended or the connection broke. */
+/** Resolves with all received bytes when the connection closes. */
 function readAll(conn: Conn, atEnd = () => conn.end()): Promise<{ bytes: Buffer; error: Error | undefined }> {
   const chunks: Uint8Array[] = []
   return new Promise((resolve) => {
@@ -32,7 +32,7 @@ function readAll(conn: Conn, atEnd = () => conn.end()): Promise<{ bytes: Buffer;
 
 suite('streams', () => {
   for (const host of ['127.0.0.1', '::1']) {
-    test(`both ends know each other: ${host}`, async () => {
+    test(`both ends report matching addresses: ${host}`, async () => {
       let accept = (_conn: Conn) => {}
       const accepted = new Promise<Conn>((resolve) => {
         accept = resolve
@@ -47,22 +47,22 @@ suite('streams', () => {
     })
   }
 
-  test('bytes come in order, whole, and each half ends by itself', async () => {
+  test('bytes arrive complete and in order, and each side half-closes independently', async () => {
     const { ours, theirs, close } = await pair()
-    const question = Buffer.alloc(3_000_000, 'abcdefg')
-    const answered = readAll(ours, () => {})
-    const asked = readAll(theirs, () => {
+    const request = Buffer.alloc(3_000_000, 'abcdefg')
+    const clientRead = readAll(ours, () => {})
+    const serverRead = readAll(theirs, () => {
       theirs.write(Buffer.from('answer'))
       theirs.end()
     })
-    for (let at = 0; at < question.length; at += 65_536) ours.write(question.subarray(at, at + 65_536))
+    for (let at = 0; at < request.length; at += 65_536) ours.write(request.subarray(at, at + 65_536))
     ours.end()
-    assert.ok((await asked).bytes.equals(question))
-    assert.equal((await answered).bytes.toString(), 'answer')
+    assert.ok((await serverRead).bytes.equals(request))
+    assert.equal((await clientRead).bytes.toString(), 'answer')
     await close()
   })
 
-  test('a writer is told to wait while the reader pauses, and when to go on', async () => {
+  test('write signals backpressure while the reader is paused, and drain follows', async () => {
     const { ours, theirs, close } = await pair()
     let received = 0
     const closed = new Promise<void>((resolve) => {
@@ -92,7 +92,7 @@ suite('streams', () => {
     await close()
   })
 
-  test('nothing is read before the owner opens', async () => {
+  test('nothing is read before open', async () => {
     const { ours, theirs, close } = await pair()
     ours.write(Buffer.from('early'))
     ours.end()
@@ -101,19 +101,19 @@ suite('streams', () => {
     await close()
   })
 
-  test('a deadline breaks a silent connection, on both ends', async () => {
+  test('a deadline closes an idle connection on both ends', async () => {
     const { ours, theirs, close } = await pair()
-    const mine = readAll(ours)
+    const clientRead = readAll(ours)
     const other = readAll(theirs)
     ours.deadline(performance.now() + 60_000)
     ours.deadline(null)
     ours.deadline(performance.now() - 1)
-    assert.equal(((await mine).error as NodeJS.ErrnoException).code, 'ETIMEDOUT')
+    assert.equal(((await clientRead).error as NodeJS.ErrnoException).code, 'ETIMEDOUT')
     await other
     await close()
   })
 
-  test('destroying gives the reason to whoever waits; later words are harmless', async () => {
+  test('destroy passes its error to close, and later calls are harmless', async () => {
     const { ours, theirs, close } = await pair()
     const read = readAll(ours)
     void readAll(theirs)
@@ -128,13 +128,13 @@ suite('streams', () => {
     await close()
   })
 
-  test('closing a listener breaks its connections and frees its port', async () => {
+  test('closing a listener closes its connections and frees its port', async () => {
     const { ours, theirs, close } = await pair()
-    const mine = readAll(ours)
+    const clientRead = readAll(ours)
     void readAll(theirs)
     const port = theirs.local.port
     await close()
-    await mine
+    await clientRead
     await assert.rejects(dialStream({ host: '127.0.0.1', port }), { code: 'ECONNREFUSED' })
     const again = await listenStream({ host: '127.0.0.1', port }, () => {})
     await assert.rejects(

@@ -1,6 +1,6 @@
 /**
- * Byte streams over TCP: listeners and dialers of `Conn`. Decides how sockets are tuned and bounded; what the bytes mean
- * is their owner's affair. Both sides may end their half; a connection breaks at its deadline, on errors, or when told.
+ * TCP listeners and dialers that produce a `Conn`. Tunes and limits the sockets; the owner interprets the bytes. Either
+ * side can half-close. A connection is destroyed at its deadline, on an error, or on request.
  */
 
 import { once } from 'node:events'
@@ -8,29 +8,33 @@ import { connect, createServer, type Server, type Socket } from 'node:net'
 import type { Address, Conn, ConnHandler, Listener, StreamLimits } from '../host.ts'
 import { shedConnection } from '../process/descriptors.ts'
 
-/** Open connections of one listener, unless it is told otherwise; more are closed at once. */
+/** Default maximum of open connections per listener; further ones are closed immediately. */
 const CONNECTIONS_MAX = 8192
-/** How long a dial may take, unless it is told otherwise. Consul's own for RPC and for gossip streams. */
-const DIAL_MS = 10_000
-/** Small messages leave at once; a peer that vanished without a word is found out within minutes. Both as Go does. */
-const TUNING = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 15_000 }
-/** Node's timers hold 31 bits of milliseconds. */
+/** Default dial timeout; the same as Consul's for RPC and gossip streams. */
+const DIAL_TIMEOUT_MS = 10_000
+/** As in Go: small writes are sent immediately, and TCP keepalive detects a dead peer within minutes. */
+const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 15_000 }
+/** Node's timers are limited to 31 bits of milliseconds. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
-/** Resolves when bound; rejects with the system's error (EADDRINUSE, EACCES, EADDRNOTAVAIL). */
-export async function listenStream(bind: Address, on: (conn: Conn) => void, limits?: StreamLimits): Promise<Listener> {
+/** Resolves when bound. Rejects with the system error (EADDRINUSE, EACCES, EADDRNOTAVAIL). */
+export async function listenStream(
+  bind: Address,
+  onConnection: (conn: Conn) => void,
+  limits?: StreamLimits,
+): Promise<Listener> {
   const conns = new Set<Conn>()
-  const server = createServer({ allowHalfOpen: true, ...TUNING }, (socket) => {
+  const server = createServer({ allowHalfOpen: true, ...SOCKET_OPTIONS }, (socket) => {
     if (shedConnection(socket, 'agent', limits?.reportLimit)) return
     const conn = makeConn(socket)
     conns.add(conn)
     socket.on('close', () => conns.delete(conn))
-    on(conn)
+    onConnection(conn)
   })
   limitConnections(server, limits ?? {})
   server.listen({ host: bind.host, port: bind.port })
   await once(server, 'listening')
-  // A connection that could not be accepted (no file descriptors left) is its peer's loss alone.
+  // A failed accept (out of file descriptors) affects only that connection.
   server.on('error', () => {})
   return {
     address: addressOf(server, bind),
@@ -52,10 +56,10 @@ export function limitConnections(server: Server, limits: StreamLimits): void {
   server.on('drop', (peer) => reportLimit?.(connectionsLimit, { client: peer?.remoteAddress, max }))
 }
 
-/** Resolves when connected; rejects with the system's error, or ETIMEDOUT after `timeoutMs`. */
-export function dialStream(to: Address, timeoutMs = DIAL_MS): Promise<Conn> {
+/** Resolves when connected. Rejects with the system error, or with ETIMEDOUT after `timeoutMs`. */
+export function dialStream(to: Address, timeoutMs = DIAL_TIMEOUT_MS): Promise<Conn> {
   return new Promise((resolve, reject) => {
-    const socket = connect({ host: to.host, port: to.port, allowHalfOpen: true, ...TUNING })
+    const socket = connect({ host: to.host, port: to.port, allowHalfOpen: true, ...SOCKET_OPTIONS })
     const timer = setTimeout(() => {
       const error: NodeJS.ErrnoException = new Error(`connect ETIMEDOUT ${to.host}:${to.port}`)
       error.code = 'ETIMEDOUT'
@@ -79,13 +83,13 @@ function addressOf(server: Server, bind: Address): Address {
   return bound !== null && typeof bound === 'object' ? { host: bound.address, port: bound.port } : bind
 }
 
-/** How a connection gives up its socket. */
+/** For each connection, the function that detaches its socket. */
 const RELEASES = new WeakMap<Conn, () => Socket>()
 
 /**
- * Takes the socket out of a connection of this file, so that something else can be spoken over it. Nothing but its `close`
- * is told to the owner from then on, and its deadline still holds.
- * @param unread what has come already and belongs to what follows
+ * Detaches the socket from a connection made by this module, so that another protocol can use it. The owner then
+ * receives only `close`, and the deadline still applies.
+ * @param unread bytes already received that belong to the next protocol
  */
 export function takeSocket(conn: Conn, unread?: Uint8Array): Socket {
   const socket = RELEASES.get(conn)!()
@@ -117,18 +121,18 @@ export function makeConn(socket: Socket): Conn {
   const conn: Conn = {
     remote,
     local,
-    open(given) {
-      handler = given
+    open(newHandler) {
+      handler = newHandler
       if (closed) {
-        // Gone before its owner was ready: told in a later turn, as all else.
-        queueMicrotask(() => given.close(failure))
+        // Closed before it was opened: report it asynchronously, like every other event.
+        queueMicrotask(() => newHandler.close(failure))
         return
       }
       socket.on('data', data)
       // Node emits a FIN without data even while nobody reads.
       if (socket.readableEnded) queueMicrotask(end)
       else socket.on('end', end)
-      if (given.drain !== undefined) socket.on('drain', drain)
+      if (newHandler.drain !== undefined) socket.on('drain', drain)
     },
     pause: () => void socket.pause(),
     resume: () => void socket.resume(),
@@ -163,7 +167,7 @@ export function makeConn(socket: Socket): Conn {
   return conn
 }
 
-/** An IPv4 address that came over an IPv6 socket, as IPv4. */
+/** Converts an IPv4-mapped IPv6 address to IPv4. */
 function plainIp(address: string): string {
   return address.startsWith('::ffff:') && address.includes('.') ? address.slice(7) : address
 }

@@ -1,16 +1,16 @@
 /**
- * Datagrams to Unix sockets, as systemd and syslog take them. Node has no such sockets, so the system's library is asked
- * directly, where Node gives it out (`node:ffi`, since version 26) and the system is Linux.
+ * Unix datagram sockets, as used by systemd and syslog. Node has no API for them, so libc is called directly through
+ * `node:ffi` (Node 26 and later), on Linux only.
  */
 export const AF_UNIX = 1
 export const SOCK_DGRAM = 2
 const SOCK_CLOEXEC = 0o2000000
-/** Whoever listens may be too busy to empty its queue; nobody waits here for that. */
+/** Never block on a receiver whose queue is full. */
 const MSG_DONTWAIT = 0x40
-/** Of struct sockaddr_un. */
+/** Size of `sun_path` in struct sockaddr_un. */
 const PATH_BYTES_MAX = 108
 
-/** What is used of `node:ffi`. */
+/** The libc functions called through `node:ffi`. */
 export interface SystemLibrary {
   socket(family: number, type: number, protocol: number): number
   sendto(fd: number, bytes: Uint8Array, length: bigint, flags: number, to: Uint8Array, toLength: number): bigint
@@ -18,7 +18,7 @@ export interface SystemLibrary {
   recv(fd: number, into: Uint8Array, length: bigint, flags: number): bigint
   close(fd: number): number
   fcntl(fd: number, command: number, argument: number): number
-  /** Of a child that has ended, its id; 0 for one that has not. */
+  /** Returns the PID if the child has exited, and 0 if it has not. */
   waitpid(pid: number, status: Uint8Array, flags: number): number
 }
 
@@ -27,37 +27,37 @@ interface Ffi {
 }
 
 export interface DatagramSocket {
-  /** @returns false when nobody takes it now */
+  /** @returns false if the datagram was not accepted */
   send(path: string, bytes: Uint8Array): boolean
   close(): void
 }
 
-/** @throws Error when the process has no socket left */
-export function openDatagrams(library: SystemLibrary): DatagramSocket {
-  const fd = library.socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)
-  if (fd < 0) throw new Error('no socket available')
+/** @throws Error if the socket cannot be created */
+export function openDatagrams(libc: SystemLibrary): DatagramSocket {
+  const fd = libc.socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)
+  if (fd < 0) throw new Error('failed to create a Unix datagram socket')
   return {
     send(path, bytes) {
       const to = unixAddress(path)
-      return Number(library.sendto(fd, bytes, BigInt(bytes.length), MSG_DONTWAIT, to, to.length)) === bytes.length
+      return Number(libc.sendto(fd, bytes, BigInt(bytes.length), MSG_DONTWAIT, to, to.length)) === bytes.length
     },
-    close: () => void library.close(fd),
+    close: () => void libc.close(fd),
   }
 }
 
-/** A `struct sockaddr_un`, as long as it says something. @throws Error when the path is too long */
+/** Builds a `struct sockaddr_un` without trailing padding. @throws Error if the path is too long */
 export function unixAddress(path: string): Uint8Array {
   const abstract = path.startsWith('@')
   const name = Buffer.from(abstract ? `\0${path.slice(1)}` : `${path}\0`)
-  if (name.length > PATH_BYTES_MAX) throw new Error(`the path is too long for a socket: ${path}`)
+  if (name.length > PATH_BYTES_MAX) throw new Error(`Unix socket path is too long: ${path}`)
   const family = new Uint8Array(new Uint16Array([AF_UNIX]).buffer)
   return Buffer.concat([family, name])
 }
 
-/** Undefined where Node does not give it out, or the system is not Linux. */
+/** Returns undefined if `node:ffi` is unavailable or the platform is not Linux. */
 export function systemLibrary(): SystemLibrary | undefined {
   if (process.platform !== 'linux') return undefined
-  const ffi = unwarned(() => process.getBuiltinModule('node:ffi') as unknown as Ffi | undefined)
+  const ffi = withoutWarnings(() => process.getBuiltinModule('node:ffi') as unknown as Ffi | undefined)
   return ffi?.dlopen(null, {
     socket: { arguments: ['i32', 'i32', 'i32'], return: 'i32' },
     sendto: { arguments: ['i32', 'buffer', 'u64', 'i32', 'buffer', 'u32'], return: 'i64' },
@@ -69,8 +69,8 @@ export function systemLibrary(): SystemLibrary | undefined {
   }).functions
 }
 
-/** Node warns that this part of it may still change, which is no news to an operator. */
-function unwarned<T>(run: () => T): T {
+/** Suppresses Node's experimental-feature warning, which is of no use to an operator. */
+function withoutWarnings<T>(run: () => T): T {
   const { emitWarning } = process
   process.emitWarning = () => {}
   try {

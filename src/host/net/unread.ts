@@ -1,14 +1,11 @@
-/**
- * Bytes that have come and nobody has taken. Pieces are put together in room that doubles, so that what comes byte by byte
- * costs no more than its length.
- */
+/** A buffer of received but unconsumed bytes. Its capacity doubles, so appending byte by byte takes linear time. */
 
-const NOTHING = Buffer.alloc(0)
+const EMPTY = Buffer.alloc(0)
 
 export class Unread {
-  /** Views of it that were handed out stay as they are: new bytes go behind them. */
-  bytes: Buffer = NOTHING
-  /** What `bytes` is a part of, when it was put together here; there may be room behind it. */
+  /** Views handed out earlier stay valid, because new bytes are only appended after them. */
+  bytes: Buffer = EMPTY
+  /** The backing buffer of `bytes`, if it was assembled here. It may have spare capacity. */
   #store: Buffer | undefined
 
   append(chunk: Buffer): void {
@@ -22,7 +19,7 @@ export class Unread {
     let store = this.#store
     let start = store === undefined ? 0 : bytes.byteOffset - store.byteOffset
     if (store === undefined || store.length < start + length) {
-      // Memory of its own: a part of the shared pool would keep all of that alive.
+      // Not pooled: a slice of Node's shared pool would keep the whole pool alive.
       store = Buffer.allocUnsafeSlow(length * 2)
       store.set(bytes)
       start = 0
@@ -32,14 +29,14 @@ export class Unread {
     this.bytes = store.subarray(start, start + length)
   }
 
-  /** Takes so many from the front. */
+  /** Removes `length` bytes from the front. */
   take(length: number): void {
     if (length === this.bytes.length) this.clear()
     else if (length > 0) this.bytes = this.bytes.subarray(length)
   }
 
   clear(): void {
-    this.bytes = NOTHING
+    this.bytes = EMPTY
     this.#store = undefined
   }
 }

@@ -12,20 +12,20 @@ export type Credentials = Pick<TlsTerms, 'ca' | 'cert' | 'key'>
 /** Not configurable, as in Go. AES-128 comes first: it is the fastest on common processors. */
 const TLS13_CIPHERS = 'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256'
 
-/** Those of Go 1.20, with which Consul 1.16.4 is built. */
+/** The signature algorithms of Go 1.20, with which Consul 1.16.4 is built. */
 const GO_SIGNATURES =
   'RSA-PSS+SHA256:ECDSA+SHA256:ed25519:RSA-PSS+SHA384:RSA-PSS+SHA512:RSA+SHA256:RSA+SHA384:RSA+SHA512:ECDSA+SHA384:ECDSA+SHA512:RSA+SHA1:ECDSA+SHA1'
 
 /** For the agent's listeners and its connections to servers. */
-export function agentContext(terms: TlsTerms): SecureContext {
-  const { minVersion, ciphers } = terms
-  const older = ciphers.length === 0 ? DEFAULT_CIPHERS : ciphers.map(opensslName).join(':')
+export function agentContext(options: TlsTerms): SecureContext {
+  const { minVersion, ciphers } = options
+  const tls12Ciphers = ciphers.length === 0 ? DEFAULT_CIPHERS : ciphers.map(opensslName).join(':')
   // TLS 1.0 and 1.1 need SHA-1 in the handshake.
-  const outdated = minVersion === 'TLSv1' || minVersion === 'TLSv1.1' ? ':@SECLEVEL=0' : ''
+  const securityLevel = minVersion === 'TLSv1' || minVersion === 'TLSv1.1' ? ':@SECLEVEL=0' : ''
   return createSecureContext({
-    ...credentialOptions(terms),
+    ...credentialOptions(options),
     minVersion,
-    ciphers: `${TLS13_CIPHERS}:${older}${outdated}`,
+    ciphers: `${TLS13_CIPHERS}:${tls12Ciphers}${securityLevel}`,
     honorCipherOrder: true,
     // Renegotiation could replace the certificate that was verified.
     secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
@@ -44,16 +44,21 @@ export function outboundContext(credentials: Credentials, skipVerify = false): S
   })
 }
 
-/** For both ends of a mesh connection. @param own the program's options, which cannot replace the credentials */
-export function meshContextOptions(credentials: Credentials, own: SecureContextOptions = {}): SecureContextOptions {
+/**
+ * For both ends of a mesh connection. @param overrides the application's options, which cannot replace the credentials
+ */
+export function meshContextOptions(
+  credentials: Credentials,
+  overrides: SecureContextOptions = {},
+): SecureContextOptions {
   return {
     minVersion: 'TLSv1.2',
     ciphers: `TLS_AES_128_GCM_SHA256:${DEFAULT_CIPHERS}`,
     honorCipherOrder: true,
-    ...own,
+    ...overrides,
     ...credentialOptions(credentials),
     // A resumed session lacks the client's intermediates, and the server may be one of several that share ticket keys.
-    secureOptions: (own.secureOptions ?? 0) | constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
+    secureOptions: (overrides.secureOptions ?? 0) | constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
   }
 }
 

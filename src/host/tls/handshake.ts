@@ -70,7 +70,7 @@ export function connectTls(plain: Socket, options: ConnectOptions): Promise<Conn
   })
 }
 
-/** An error that nobody listens for would end the process. */
+/** An 'error' event without a listener would crash the process. */
 function ignore(): void {}
 
 /**
