@@ -8,7 +8,7 @@ import { Watches } from './watch.ts'
 const TABLES = ['kvs', 'index'] as const
 const text = fc.string({ unit: fc.constantFrom('a', 'b'), maxLength: 3 })
 const part = fc.tuple(fc.constantFrom(...TABLES), text).map(([table, key]) => `${table}\0${key}`)
-const footprint = fc.record({
+const watchSet = fc.record({
   keys: fc.uniqueArray(part, { maxLength: 3 }),
   prefixes: fc.uniqueArray(part, { maxLength: 3 }),
 })
@@ -21,7 +21,7 @@ type Step =
   | { do: 'wake' }
 
 const step: fc.Arbitrary<Step> = fc.oneof(
-  { weight: 4, arbitrary: footprint.map((parts) => ({ do: 'add' as const, ...parts })) },
+  { weight: 4, arbitrary: watchSet.map((parts) => ({ do: 'add' as const, ...parts })) },
   { weight: 2, arbitrary: fc.nat({ max: 20 }).map((which) => ({ do: 'stop' as const, which })) },
   { weight: 4, arbitrary: part.map((changed) => ({ do: 'touch' as const, changed })) },
   { weight: 1, arbitrary: fc.constant({ do: 'touch all' as const }) },
@@ -34,25 +34,25 @@ function change(changed: string): Change {
 }
 
 suite('watches', () => {
-  test('those are woken, each once, whom a plain list would name', () => {
+  test('wakes the same watchers as a naive model, each once', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const watches = new Watches()
-        const plain: { footprint: Footprint; state: 'watching' | 'touched' | 'over'; stop: () => void }[] = []
+        const model: { footprint: Footprint; state: 'watching' | 'touched' | 'over'; stop: () => void }[] = []
         const woken: number[] = []
         for (const next of steps) {
           if (next.do === 'add') {
             const watched = { keys: new Set(next.keys), prefixes: new Set(next.prefixes) }
-            const at = plain.length
-            plain.push({ footprint: watched, state: 'watching', stop: watches.add(watched, () => woken.push(at)) })
+            const at = model.length
+            model.push({ footprint: watched, state: 'watching', stop: watches.add(watched, () => woken.push(at)) })
           } else if (next.do === 'stop') {
-            const one = plain[next.which]
+            const one = model[next.which]
             one?.stop()
             if (one !== undefined) one.state = 'over'
           } else if (next.do === 'touch' || next.do === 'touch all') {
             if (next.do === 'touch') watches.touch([change(next.changed)])
             else watches.touchAll()
-            for (const one of plain) {
+            for (const one of model) {
               if (one.state !== 'watching') continue
               const { keys, prefixes } = one.footprint
               const hit =
@@ -63,14 +63,14 @@ suite('watches', () => {
             }
           } else {
             watches.wake()
-            const expected = plain.flatMap((one, at) => (one.state === 'touched' ? [at] : []))
+            const expected = model.flatMap((one, at) => (one.state === 'touched' ? [at] : []))
             assert.deepEqual(
               woken.splice(0).sort((a, b) => a - b),
               expected,
             )
-            for (const at of expected) plain[at]!.state = 'over'
+            for (const at of expected) model[at]!.state = 'over'
           }
-          assert.equal(watches.size, plain.filter(({ state }) => state !== 'over').length)
+          assert.equal(watches.size, model.filter(({ state }) => state !== 'over').length)
         }
       }),
     )

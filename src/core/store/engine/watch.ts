@@ -1,15 +1,15 @@
 /**
- * Who waits for which rows. A commit looks up what it changed: each key in a table of watched keys, and for ranges the
- * key's beginnings of the lengths at which anybody watches. So waking costs changes times distinct lengths, however many
- * wait; and nothing at all when nobody does.
+ * Tracks which blocking queries watch which rows. For each changed key, a commit looks up the key itself and its
+ * prefixes of every watched length. The cost is changes times distinct prefix lengths, regardless of the number of
+ * watchers, and zero when there are none.
  */
 import type { Change, Indexes, IndexName, RangeGone, ReadTxn, TableName, Tables } from './rows.ts'
 import { counterKey } from './tables.ts'
 
 /**
- * What a read depended on. Only `kvs` and the counters of `index` are noted: every other row changes together with a
- * counter that the reads of it name (docs/internals/fsm-and-snapshots.md). The counters `kvs` and `tombstones` are left out:
- * they move with every key, and whoever asks them has noted the very keys that he read.
+ * The rows that a read depended on. Only `kvs` and `index` are recorded: every other row changes together with a table
+ * index that its readers access (docs/internals/fsm-and-snapshots.md). The table indexes `kvs` and `tombstones` are
+ * excluded, because they change with every key and their readers already watch the exact keys.
  */
 export interface Footprint {
   /** `table \0 key` of each single row read, present or not. */
@@ -18,10 +18,10 @@ export interface Footprint {
   prefixes: Set<string>
 }
 
-/** These move with every key; see `Footprint`. */
-const NOT_NOTED = new Set(['kvs', 'tombstones'])
+/** Table indexes that change with every key; see `WatchSet`. */
+const UNWATCHED_INDEXES = new Set(['kvs', 'tombstones'])
 
-/** A read that notes what it depended on. */
+/** A read transaction that records its watch set. */
 export class TracingTxn implements ReadTxn {
   readonly footprint: Footprint = { keys: new Set(), prefixes: new Set() }
   private readonly txn: ReadTxn
@@ -35,9 +35,9 @@ export class TracingTxn implements ReadTxn {
     return this.txn.get(table, key)
   }
 
-  prefix<T extends TableName>(table: T, prefix: string, behind?: string): Iterable<Tables[T]> {
+  prefix<T extends TableName>(table: T, prefix: string, after?: string): Iterable<Tables[T]> {
     if (table === 'kvs' || table === 'index') this.footprint.prefixes.add(`${table}\0${prefix}`)
-    return this.txn.prefix(table, prefix, behind)
+    return this.txn.prefix(table, prefix, after)
   }
 
   highestUnder(prefix: string, known: number): number | undefined {
@@ -49,7 +49,7 @@ export class TracingTxn implements ReadTxn {
     return this.txn.by(index, prefix)
   }
 
-  /** See the function of that name. */
+  /** See the exported `watchNearestPrefix`. */
   noteBeside(prefix: string): void {
     const isEmpty = (length: number) => {
       return this.txn.prefix('kvs', prefix.slice(0, length))[Symbol.iterator]().next().done === true
@@ -66,15 +66,15 @@ export class TracingTxn implements ReadTxn {
 
   counter(name: string): number {
     const key = counterKey(name)
-    if (!NOT_NOTED.has(key)) this.footprint.keys.add(`index\0${key}`)
+    if (!UNWATCHED_INDEXES.has(key)) this.footprint.keys.add(`index\0${key}`)
     return this.txn.counter(name)
   }
 }
 
 /**
- * For a range that was found empty. Consul wakes whoever waits for such a one by writes beside it too: it watches the node of
- * its radix tree where the way to that range ends (go-immutable-radix: SeekPrefixWatch). Programs that wait for several
- * prefixes, one after another, live on it (Spring Cloud Consul). Beside it is what shares as much of its beginning as any key has.
+ * Widens the watch on an empty range to the longest prefix that it shares with an existing key. Consul does the same by
+ * watching the radix tree node where the search ends (go-immutable-radix: SeekPrefixWatch). Clients that block on
+ * several prefixes in turn, such as Spring Cloud Consul, rely on these extra wake-ups.
  */
 export function noteBeside(txn: ReadTxn, prefix: string): void {
   if (txn instanceof TracingTxn) txn.noteBeside(prefix)
@@ -83,35 +83,35 @@ export function noteBeside(txn: ReadTxn, prefix: string): void {
 class Watcher {
   readonly footprint: Footprint
   readonly wake: (replaced: boolean) => void
-  /** Whoever watches but one thing needs no look at what it was when that was touched. */
+  /** Whether it watches a single key or prefix, and so needs no removal from other groups when it fires. */
   readonly single: boolean
   over = false
 
-  constructor(footprint: Footprint, wake: (replaced: boolean) => void) {
-    this.footprint = footprint
+  constructor(watchSet: Footprint, wake: (replaced: boolean) => void) {
+    this.footprint = watchSet
     this.wake = wake
-    this.single = footprint.keys.size + footprint.prefixes.size === 1
+    this.single = watchSet.keys.size + watchSet.prefixes.size === 1
   }
 }
 
-/** All who watch the same key, or the same range. */
-type Crowd = Set<Watcher>
+/** The watchers of one key or prefix. */
+type WatcherGroup = Set<Watcher>
 
 /** Watchers of one table. */
 class TableWatchers {
-  private readonly keys = new Map<string, Crowd>()
-  private readonly prefixes = new Map<string, Crowd>()
-  /** Lengths of the watched prefixes, in rising order, and how many prefixes have each. */
+  private readonly keys = new Map<string, WatcherGroup>()
+  private readonly prefixes = new Map<string, WatcherGroup>()
+  /** The lengths of the watched prefixes in ascending order, with the number of prefixes of each length. */
   private readonly lengths: { length: number; prefixes: number }[] = []
 
   add(watcher: Watcher, text: string, isPrefix: boolean): void {
-    const crowds = isPrefix ? this.prefixes : this.keys
-    const crowd = crowds.get(text)
-    if (crowd !== undefined) {
-      crowd.add(watcher)
+    const groups = isPrefix ? this.prefixes : this.keys
+    const group = groups.get(text)
+    if (group !== undefined) {
+      group.add(watcher)
       return
     }
-    crowds.set(text, new Set([watcher]))
+    groups.set(text, new Set([watcher]))
     if (!isPrefix) return
     const at = this.lengths.findIndex((entry) => entry.length >= text.length)
     if (at >= 0 && this.lengths[at]!.length === text.length) this.lengths[at]!.prefixes += 1
@@ -119,37 +119,40 @@ class TableWatchers {
   }
 
   remove(watcher: Watcher, text: string, isPrefix: boolean): void {
-    const crowd = (isPrefix ? this.prefixes : this.keys).get(text)
-    if (crowd?.delete(watcher) && crowd.size === 0) this.forget(text, isPrefix)
+    const group = (isPrefix ? this.prefixes : this.keys).get(text)
+    if (group?.delete(watcher) && group.size === 0) this.forget(text, isPrefix)
   }
 
-  /** Takes out all who watch something that went. Looks at each text that is watched: they are fewer than what goes at once. */
-  takeRange(range: RangeGone, into: Crowd[]): void {
+  /**
+   * Removes the groups affected by a bulk deletion. Scans the watched keys and prefixes, which are fewer than the
+   * deleted rows.
+   */
+  takeRange(range: RangeGone, into: WatcherGroup[]): void {
     for (const key of this.keys.keys()) if (range.held(key)) this.take(key, false, into)
     for (const prefix of this.prefixes.keys()) if (range.heldUnder(prefix)) this.take(prefix, true, into)
   }
 
-  /** Takes out all whom that key concerns. */
-  takeKey(key: string, into: Crowd[]): void {
+  /** Removes the groups that watch the key or one of its prefixes. */
+  takeKey(key: string, into: WatcherGroup[]): void {
     if (this.keys.size > 0) this.take(key, false, into)
-    // From the longest on: what is taken makes the list shorter behind the place looked at.
+    // Iterate backwards, because `take` may remove the current element.
     for (let i = this.lengths.length - 1; i >= 0; i--) {
       const { length } = this.lengths[i]!
       if (length <= key.length) this.take(key.slice(0, length), true, into)
     }
   }
 
-  takeAll(into: Crowd[]): void {
-    for (const crowds of [this.keys, this.prefixes]) for (const crowd of crowds.values()) into.push(crowd)
+  takeAll(into: WatcherGroup[]): void {
+    for (const groups of [this.keys, this.prefixes]) for (const group of groups.values()) into.push(group)
     this.keys.clear()
     this.prefixes.clear()
     this.lengths.length = 0
   }
 
-  private take(text: string, isPrefix: boolean, into: Crowd[]): void {
-    const crowd = (isPrefix ? this.prefixes : this.keys).get(text)
-    if (crowd === undefined) return
-    into.push(crowd)
+  private take(text: string, isPrefix: boolean, into: WatcherGroup[]): void {
+    const group = (isPrefix ? this.prefixes : this.keys).get(text)
+    if (group === undefined) return
+    into.push(group)
     this.forget(text, isPrefix)
   }
 
@@ -167,18 +170,18 @@ class TableWatchers {
 
 export class Watches {
   private readonly tables = new Map<string, TableWatchers>()
-  /** Of those whom nothing has touched yet; with them, until they are woken, those who are in `touched`. */
+  /** Number of active watchers, including those in `touched` that have not been woken yet. */
   private watching = 0
-  /** Crowds that something has touched, taken out whole: waking many costs no look at each before its turn. */
-  private touched: Crowd[] = []
+  /** Groups waiting to be woken. They are moved here whole, so a commit does no work per watcher. */
+  private touched: WatcherGroup[] = []
 
   get size(): number {
     return this.watching
   }
 
-  /** @returns how to stop watching, which may be called at any time */
-  add(footprint: Footprint, wake: (replaced: boolean) => void): () => void {
-    const watcher = new Watcher(footprint, wake)
+  /** @returns a function that cancels the watch and is safe to call at any time */
+  add(watchSet: Footprint, wake: (replaced: boolean) => void): () => void {
+    const watcher = new Watcher(watchSet, wake)
     this.watching += 1
     this.eachPart(watcher, (table, text, isPrefix) => {
       let watchers = this.tables.get(table)
@@ -193,7 +196,7 @@ export class Watches {
     }
   }
 
-  /** Marks those whom these changes concern. */
+  /** Marks the watchers affected by these changes. */
   touch(changes: readonly Change[]): void {
     for (const { table, key, range } of changes) {
       const watchers = this.tables.get(table)
@@ -207,15 +210,15 @@ export class Watches {
   }
 
   /**
-   * Wakes the marked, each once.
-   * @param replaced the whole state gave way to another: what they know of it counts no more
+   * Wakes each marked watcher once.
+   * @param replaced whether the whole state was replaced, which invalidates anything derived from it
    */
   wake(replaced = false): void {
     if (this.touched.length === 0) return
     const { touched } = this
     this.touched = []
-    for (const crowd of touched) {
-      for (const watcher of crowd) {
+    for (const group of touched) {
+      for (const watcher of group) {
         if (watcher.over) continue
         if (watcher.single) this.end(watcher)
         else this.leave(watcher)
@@ -229,7 +232,7 @@ export class Watches {
     this.watching -= 1
   }
 
-  /** Takes it out of all crowds but those that were taken out whole. */
+  /** Ends the watcher and removes it from all groups that are still registered. */
   private leave(watcher: Watcher): void {
     this.end(watcher)
     this.eachPart(watcher, (table, text, isPrefix) => this.tables.get(table)?.remove(watcher, text, isPrefix))
@@ -237,12 +240,12 @@ export class Watches {
 
   private eachPart(watcher: Watcher, run: (table: string, text: string, isPrefix: boolean) => void): void {
     for (const part of watcher.footprint.keys) {
-      const cut = part.indexOf('\0')
-      run(part.slice(0, cut), part.slice(cut + 1), false)
+      const separator = part.indexOf('\0')
+      run(part.slice(0, separator), part.slice(separator + 1), false)
     }
     for (const part of watcher.footprint.prefixes) {
-      const cut = part.indexOf('\0')
-      run(part.slice(0, cut), part.slice(cut + 1), true)
+      const separator = part.indexOf('\0')
+      run(part.slice(0, separator), part.slice(separator + 1), true)
     }
   }
 }

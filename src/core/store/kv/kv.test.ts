@@ -22,20 +22,20 @@ function newStore(): Store {
   return store
 }
 
-/** One command at the next index; short forms for what a case names. */
-function kv(store: Store, op: KVOp, key: string, more: Partial<DirEntry> & { text?: string } = {}): Result {
-  const { text, ...rest } = more
+/** Applies one KV command at the next index. `text` is shorthand for the value. */
+function kv(store: Store, op: KVOp, key: string, overrides: Partial<DirEntry> & { text?: string } = {}): Result {
+  const { text, ...rest } = overrides
   const entry = sampleEntry(key, text === undefined ? rest : { ...rest, Value: bytes(text) })
   return store.apply(store.applied + 1, { type: 'KVS', body: { Op: op, DirEnt: entry } }).result
 }
 
 const entry = (store: Store, key: string) => store.read((txn) => txn.get('kvs', byteKey(key)))
-const counters = (store: Store) => store.read((txn) => [txn.counter('kvs'), txn.counter('tombstones')])
+const tableIndexes = (store: Store) => store.read((txn) => [txn.counter('kvs'), txn.counter('tombstones')])
 const DONE: Result = { kind: 'done' }
 const bool = (value: boolean): Result => ({ kind: 'bool', value })
 const failed = (message: string): Result => ({ kind: 'failed', message })
 
-/** What is left of an entry in a case: value, flags, lock index, session, create and modify index. */
+/** Formats an entry: value, flags, lock index, session, create index and modify index. */
 function show(row: DirEntry | undefined): string {
   if (row === undefined) return '-'
   const value = row.Value === null ? 'null' : new TextDecoder().decode(row.Value)
@@ -45,7 +45,7 @@ function show(row: DirEntry | undefined): string {
 type Step = [op: KVOp, more: Partial<DirEntry> & { text?: string }, result: Result, entry: string, counters: number[]]
 
 const CASES: Record<string, Step[]> = {
-  'set makes, changes, and leaves alone what is equal': [
+  'set creates, updates, and ignores an identical write': [
     ['set', { text: 'a' }, DONE, 'a f0 l0 s c2 m2', [2, 0]],
     ['set', { text: 'b', Flags: 9n }, DONE, 'b f9 l0 s c2 m3', [3, 0]],
     ['set', { text: 'b', Flags: 9n }, DONE, 'b f9 l0 s c2 m3', [3, 0]],
@@ -55,7 +55,7 @@ const CASES: Record<string, Step[]> = {
     ['set', {}, DONE, 'null f0 l0 s c2 m2', [2, 0]],
     ['set', { text: '' }, DONE, 'null f0 l0 s c2 m2', [2, 0]],
   ],
-  'the session of a set is not believed': [['set', { text: 'a', Session: S1 }, DONE, 'a f0 l0 s c2 m2', [2, 0]]],
+  'set ignores the session field': [['set', { text: 'a', Session: S1 }, DONE, 'a f0 l0 s c2 m2', [2, 0]]],
   'cas by index, 0 for absent': [
     ['cas', { text: 'a', ModifyIndex: 7 }, bool(false), '-', [0, 0]],
     ['cas', { text: 'a' }, bool(true), 'a f0 l0 s c3 m3', [3, 0]],
@@ -64,20 +64,20 @@ const CASES: Record<string, Step[]> = {
     ['cas', { text: 'b', ModifyIndex: 3 }, bool(true), 'b f0 l0 s c3 m6', [6, 0]],
     ['cas', { text: 'b', ModifyIndex: 6 }, bool(true), 'b f0 l0 s c3 m6', [6, 0]],
   ],
-  'delete leaves a tombstone, but only of what was there': [
+  'delete leaves a tombstone only if the key existed': [
     ['delete', {}, DONE, '-', [0, 0]],
     ['set', { text: 'a' }, DONE, 'a f0 l0 s c3 m3', [3, 0]],
     ['delete', {}, DONE, '-', [4, 4]],
     ['delete', {}, DONE, '-', [4, 4]],
     ['set', { text: 'a' }, DONE, 'a f0 l0 s c6 m6', [6, 4]],
   ],
-  'delete-cas is content with an absent key': [
+  'delete-cas succeeds on a missing key': [
     ['delete-cas', { ModifyIndex: 5 }, bool(true), '-', [0, 0]],
     ['set', { text: 'a' }, DONE, 'a f0 l0 s c3 m3', [3, 0]],
     ['delete-cas', {}, bool(false), 'a f0 l0 s c3 m3', [3, 0]],
     ['delete-cas', { ModifyIndex: 3 }, bool(true), '-', [5, 5]],
   ],
-  'lock counts those who took it': [
+  'the lock index counts acquisitions': [
     ['lock', { text: 'a', Session: S1 }, bool(true), 'a f0 l1 s1 c2 m2', [2, 0]],
     ['lock', { text: 'b', Session: S1 }, bool(true), 'b f0 l1 s1 c2 m3', [3, 0]],
     ['lock', { text: 'b', Session: S1 }, bool(true), 'b f0 l1 s1 c2 m3', [3, 0]],
@@ -87,7 +87,7 @@ const CASES: Record<string, Step[]> = {
     ['unlock', { text: 'd', Session: S1 }, bool(false), 'd f4 l1 s c2 m7', [7, 0]],
     ['lock', { text: 'e', Session: S2 }, bool(true), 'e f0 l2 s2 c2 m9', [9, 0]],
   ],
-  'a set on a locked key keeps the session and forgets the count': [
+  'a set on a locked key keeps the session and resets the lock index': [
     ['lock', { text: 'a', Session: S1 }, bool(true), 'a f0 l1 s1 c2 m2', [2, 0]],
     ['set', { text: 'a' }, DONE, 'a f0 l0 s1 c2 m3', [3, 0]],
     ['lock', { text: 'a', Session: S1 }, bool(true), 'a f0 l0 s1 c2 m3', [3, 0]],
@@ -95,47 +95,47 @@ const CASES: Record<string, Step[]> = {
     ['lock', { text: 'a', Session: S1 }, bool(true), 'a f0 l1 s1 c2 m6', [6, 0]],
     ['delete', {}, DONE, '-', [7, 7]],
   ],
-  'locks that cannot be': [
+  'lock and unlock need a valid session': [
     ['lock', {}, failed('missing session'), '-', [0, 0]],
     ['unlock', {}, failed('missing session'), '-', [0, 0]],
     ['lock', { Session: S1.replaceAll('1', '9') }, failed(`invalid session "${S1.replaceAll('1', '9')}"`), '-', [0, 0]],
     ['lock', { Session: 'x' }, failed('invalid session "x"'), '-', [0, 0]],
     ['unlock', { Session: 'x' }, bool(false), '-', [0, 0]],
   ],
-  'an operation that nobody knows': [
+  'an unknown operation fails': [
     ['bogus' as KVOp, { text: 'a' }, failed("Invalid KVS operation 'bogus'"), '-', [0, 0]],
   ],
 }
 
-suite('kv rules', () => {
+suite('KV commands', () => {
   for (const [title, steps] of Object.entries(CASES)) {
     test(title, () => {
       const store = newStore()
-      for (const [at, [op, more, result, row, moved]] of steps.entries()) {
-        const said = `step ${at + 1}, ${op}`
-        assert.deepEqual(kv(store, op, 'k', more), result, said)
-        assert.equal(show(entry(store, 'k')), row, said)
-        assert.deepEqual(counters(store), moved, said)
+      for (const [at, [op, overrides, result, row, expectedIndexes]] of steps.entries()) {
+        const label = `step ${at + 1}, ${op}`
+        assert.deepEqual(kv(store, op, 'k', overrides), result, label)
+        assert.equal(show(entry(store, 'k')), row, label)
+        assert.deepEqual(tableIndexes(store), expectedIndexes, label)
       }
     })
   }
 
-  test('delete-tree leaves one tombstone for the prefix, none for the whole tree', () => {
+  test('delete-tree leaves one tombstone for the prefix, and none for the empty prefix', () => {
     const store = newStore()
     for (const key of ['a', 'a/1', 'a/2', 'b']) kv(store, 'set', key)
     kv(store, 'delete-tree', 'x/')
-    assert.deepEqual(counters(store), [5, 0])
+    assert.deepEqual(tableIndexes(store), [5, 0])
     kv(store, 'delete-tree', 'a/')
-    const stones = () => store.read((txn) => [...txn.prefix('tombstones', '')])
-    assert.deepEqual(stones(), [{ Key: 'a/', Index: 7 }])
-    assert.deepEqual(counters(store), [7, 7])
+    const tombstones = () => store.read((txn) => [...txn.prefix('tombstones', '')])
+    assert.deepEqual(tombstones(), [{ Key: 'a/', Index: 7 }])
+    assert.deepEqual(tableIndexes(store), [7, 7])
     assert.deepEqual(store.read((txn) => kvKeys(txn, '', '')).Keys, ['a', 'b'])
     kv(store, 'delete-tree', '')
-    assert.deepEqual(stones(), [{ Key: 'a/', Index: 7 }])
-    assert.deepEqual(counters(store), [8, 7])
+    assert.deepEqual(tombstones(), [{ Key: 'a/', Index: 7 }])
+    assert.deepEqual(tableIndexes(store), [8, 7])
   })
 
-  test('reaping takes the tombstones up to an index, and moves no counter', () => {
+  test('reaping deletes tombstones up to an index and changes no table index', () => {
     const store = newStore()
     for (const key of ['a', 'b', 'c']) kv(store, 'set', key)
     for (const key of ['a', 'b', 'c']) kv(store, 'delete', key)
@@ -145,10 +145,10 @@ suite('kv rules', () => {
       store.read((txn) => [...txn.prefix('tombstones', '')]),
       [{ Key: 'c', Index: 7 }],
     )
-    assert.deepEqual(counters(store), [7, 7])
+    assert.deepEqual(tableIndexes(store), [7, 7])
   })
 
-  test('the value is a copy: what the command was cut from may be used again', () => {
+  test("the value is copied, so the command's buffer can be reused", () => {
     const store = newStore()
     const page = bytes('xxvaluexx')
     kv(store, 'set', 'k', { Value: page.subarray(2, 7) })
@@ -164,7 +164,7 @@ suite('kv reads', () => {
     return [found.Index, ...(found.Entries ?? []).map((row) => row.Key)]
   }
 
-  test("get answers the entry's own index, or the store's when there is none", () => {
+  test("get returns the entry's index, or the table index for a missing key", () => {
     const store = newStore()
     assert.equal(indexOf(store, 'a'), 0)
     kv(store, 'set', 'a')
@@ -176,7 +176,7 @@ suite('kv reads', () => {
     assert.equal(indexOf(store, 'a'), 4)
   })
 
-  test('list answers the highest of its matches and their tombstones', () => {
+  test('list returns the highest index of its entries and tombstones', () => {
     const store = newStore()
     for (const key of ['a/1', 'a/2', 'b/1', 'c']) kv(store, 'set', key)
     assert.deepEqual(list(store, 'a/'), [3, 'a/1', 'a/2'])
@@ -188,12 +188,12 @@ suite('kv reads', () => {
     kv(store, 'delete-tree', 'a/')
     kv(store, 'set', 'c', { Flags: 1n })
     assert.deepEqual(list(store, 'a/'), [7])
-    assert.deepEqual(list(store, 'a/2'), [8], 'a tombstone of the tree does not match what is longer')
+    assert.deepEqual(list(store, 'a/2'), [8], 'a tree tombstone does not match a longer prefix')
     store.apply(9, { type: 'Tombstone', body: { Op: 'reap', ReapIndex: 8 } })
     assert.deepEqual(list(store, 'a/'), [8])
   })
 
-  test('keys fold at the separator, and count what they leave out', () => {
+  test('keys collapse at the separator, and collapsed keys count towards the index', () => {
     const store = newStore()
     for (const key of ['a', 'a/1', 'a/2/x', 'a/2/y', 'a/é/z', 'b//c', 'c']) kv(store, 'set', key)
     const keys = (prefix: string, separator: string) => store.read((txn) => kvKeys(txn, prefix, separator))
@@ -205,11 +205,11 @@ suite('kv reads', () => {
     assert.deepEqual(keys('none', '/').Keys, null)
   })
 
-  test('folded keys and their index are those of a look at every entry, whatever is left out', () => {
+  test('collapsed keys and their index match a full scan', () => {
     const random = seededRandom(7)
     const pick = random.int
     const store = newStore()
-    /** Few branches with many keys, so that most of them is left out. */
+    /** Few branches with many keys each, so that most keys are skipped. */
     const aKey = () => `${'abé'[pick(3)]}/${'xy'[pick(2)]}/${pick(200)}`
     const same = (view: Pick<Store, 'read'>, prefix: string) =>
       view.read((txn) => {
@@ -226,15 +226,15 @@ suite('kv reads', () => {
       else if (dice < 998) kv(store, 'delete-tree', aKey().slice(0, 2 + pick(3)))
       else
         store.apply(store.applied + 1, { type: 'Tombstone', body: { Op: 'reap', ReapIndex: store.applied - pick(50) } })
-      // Some are not touched for longer than the latest writes go back.
+      // Push some prefixes' last writes out of the recent-writes buffer.
       if (n > 3000 && pick(3) > 0)
-        for (let more = 0; more < 3; more++) kv(store, 'set', 'busy', { text: `${n}.${more}` })
+        for (let overrides = 0; overrides < 3; overrides++) kv(store, 'set', 'busy', { text: `${n}.${overrides}` })
       if (n % 7 === 0) for (const prefix of ['', 'a/', 'b', 'é/x', 'b/y/', 'none']) same(store, prefix)
     }
   })
 })
 
-test('session ids that no lookup accepts', () => {
+test("malformed session IDs get Consul's error messages", () => {
   assert.equal(sessionIdError(S1), undefined)
   assert.equal(sessionIdError(S1.toUpperCase()), undefined)
   assert.match(sessionIdError('')!, /36 characters/)

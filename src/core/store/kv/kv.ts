@@ -1,6 +1,6 @@
 /**
- * The rules and reads of the key/value store: what each KVS operation does to the rows, and the index each read answers.
- * Reads: docs/internals/fsm-and-snapshots.md; Consul's agent/consul/state/kvs.go and graveyard.go.
+ * Applies KV commands and implements KV reads with their indexes. See docs/internals/fsm-and-snapshots.md. Source:
+ * Consul's agent/consul/state/kvs.go and graveyard.go.
  */
 
 import { byteKey } from '../../../base/text.ts'
@@ -39,18 +39,21 @@ export function applyKVS(txn: WriteTxn, index: Index, body: KVSRequest): Result 
     case 'unlock':
       return kvUnlock(txn, index, entry)
     default:
-      // The log is the peers': an operation that we do not know fails the command, as it does in theirs.
+      // Other servers may have written the log. An unknown operation fails the command, as it does in Consul.
       return { kind: 'failed', message: `Invalid KVS operation '${String(body.Op)}'` }
   }
 }
 
-/** Sets the value and flags. The session stays; the lock index becomes the request's, which for a plain set is 0. */
+/** Sets the value and flags. Keeps the session, and takes the lock index from the request (0 for a plain set). */
 export function kvSet(txn: WriteTxn, index: Index, entry: DirEntry): void {
   const existing = txn.get('kvs', kvKey(entry.Key))
   store(txn, index, existing, entry, entry.LockIndex, existing === undefined ? '' : existing.Session)
 }
 
-/** @returns whether the entry was as `entry.ModifyIndex` says; 0 stands for "absent" */
+/**
+ * Sets the entry if its ModifyIndex matches; 0 means that the key must not exist.
+ * @returns whether it was set
+ */
 export function kvCas(txn: WriteTxn, index: Index, entry: DirEntry): boolean {
   const existing = txn.get('kvs', kvKey(entry.Key))
   if ((existing === undefined ? 0 : existing.ModifyIndex) !== entry.ModifyIndex) return false
@@ -61,12 +64,12 @@ export function kvCas(txn: WriteTxn, index: Index, entry: DirEntry): boolean {
 export function kvDelete(txn: WriteTxn, index: Index, key: string): void {
   const row = kvKey(key)
   if (txn.get('kvs', row) === undefined) return
-  bury(txn, index, key)
+  addTombstone(txn, index, key)
   txn.delete('kvs', row)
   setCounter(txn, 'kvs', index)
 }
 
-/** @returns true also when the key is absent, whatever index was asked for */
+/** @returns whether the key is now absent; true for a missing key regardless of the index */
 export function kvDeleteCas(txn: WriteTxn, index: Index, entry: DirEntry): boolean {
   const existing = txn.get('kvs', kvKey(entry.Key))
   if (existing === undefined) return true
@@ -75,12 +78,12 @@ export function kvDeleteCas(txn: WriteTxn, index: Index, entry: DirEntry): boole
   return true
 }
 
-/** One tombstone stands for the whole prefix; none is left for the empty one, whose index is the table's anyway. */
+/** Leaves one tombstone for the whole prefix. The empty prefix needs none, since its reads return the table index. */
 export function kvDeleteTree(txn: WriteTxn, index: Index, prefix: string): void {
-  const under = kvKey(prefix)
-  if (txn.prefix('kvs', under)[Symbol.iterator]().next().done === true) return
-  txn.deleteUnder('kvs', under)
-  if (prefix !== '') bury(txn, index, prefix)
+  const keyPrefix = kvKey(prefix)
+  if (txn.prefix('kvs', keyPrefix)[Symbol.iterator]().next().done === true) return
+  txn.deleteUnder('kvs', keyPrefix)
+  if (prefix !== '') addTombstone(txn, index, prefix)
   setCounter(txn, 'kvs', index)
 }
 
@@ -111,12 +114,12 @@ export function kvUnlock(txn: WriteTxn, index: Index, entry: DirEntry): Result {
   return TRUE
 }
 
-/** Takes the lock from an entry whose session went away. */
+/** Releases the lock of an entry whose session was destroyed. */
 export function kvRelease(txn: WriteTxn, index: Index, existing: DirEntry): void {
   store(txn, index, existing, existing, existing.LockIndex, '')
 }
 
-/** Writes the entry unless nothing differs: then neither the row nor any index moves. */
+/** Writes the entry unless it is unchanged, in which case no index advances either. */
 function store(
   txn: WriteTxn,
   index: Index,
@@ -146,12 +149,12 @@ function store(
   setCounter(txn, 'kvs', index)
 }
 
-function bury(txn: WriteTxn, index: Index, key: string): void {
+function addTombstone(txn: WriteTxn, index: Index, key: string): void {
   txn.put('tombstones', { Key: key, Index: index })
   setCounter(txn, 'tombstones', index)
 }
 
-/** Null and empty are equal here, as for Consul: overwriting one by the other changes nothing. */
+/** As in Consul, null equals empty: overwriting one with the other is not a change. */
 function bytesEqual(a: Uint8Array | null, b: Uint8Array | null): boolean {
   if (a === null || b === null) return (a === null ? 0 : a.length) === (b === null ? 0 : b.length)
   if (a.length !== b.length) return false
@@ -159,25 +162,25 @@ function bytesEqual(a: Uint8Array | null, b: Uint8Array | null): boolean {
   return true
 }
 
-/** Forgets the tombstones up to an index. No counter moves. */
+/** Deletes tombstones up to and including an index. No table index changes. */
 export function reapTombstones(txn: WriteTxn, upTo: Index): void {
-  for (const stone of txn.prefix('tombstones', '')) {
-    if (stone.Index <= upTo) txn.delete('tombstones', kvKey(stone.Key))
+  for (const tombstone of txn.prefix('tombstones', '')) {
+    if (tombstone.Index <= upTo) txn.delete('tombstones', kvKey(tombstone.Key))
   }
 }
 
-/** The highest index the store as a whole moved at, for reads that find nothing. */
-function tableIndex(txn: ReadTxn): Index {
+/** The index of the last KV write or deletion, returned by reads that find nothing. */
+function kvTableIndex(txn: ReadTxn): Index {
   return Math.max(txn.counter('kvs'), txn.counter('tombstones'))
 }
 
 export function kvGet(txn: ReadTxn, key: string): Found<IndexedDirEntries> {
   const entry = txn.get('kvs', kvKey(key))
-  if (entry === undefined) return { Index: tableIndex(txn), Entries: null }
+  if (entry === undefined) return { Index: kvTableIndex(txn), Entries: null }
   return { Index: entry.ModifyIndex, Entries: [entry] }
 }
 
-/** Entries that are not `visible` are left out, but count for the index. */
+/** Entries that are not `visible` are omitted but still count towards the index. */
 export function* kvListSlices(
   txn: ReadTxn,
   prefix: string,
@@ -185,18 +188,18 @@ export function* kvListSlices(
 ): Slices<Found<IndexedDirEntries>> {
   const entries: DirEntry[] = []
   const slice = new SliceCounter()
-  let high = 0
+  let highestIndex = 0
   for (const entry of txn.prefix('kvs', kvKey(prefix))) {
     if (slice.full(entry.Value === null ? 0 : entry.Value.length)) yield
-    if (entry.ModifyIndex > high) high = entry.ModifyIndex
+    if (entry.ModifyIndex > highestIndex) highestIndex = entry.ModifyIndex
     if (visible === undefined || visible(entry.Key)) entries.push(entry)
   }
-  return { Index: listIndex(txn, prefix, high), Entries: entries.length === 0 ? null : entries }
+  return { Index: listIndex(txn, prefix, highestIndex), Entries: entries.length === 0 ? null : entries }
 }
 
 /**
- * Keys with the prefix; with a separator, all that share the text up to its first occurrence after the prefix are one.
- * Left-out keys count for the index, and so do keys that are not `visible`.
+ * Lists the keys under a prefix. With a separator, keys are truncated after its first occurrence past the prefix and
+ * deduplicated. Collapsed keys and keys that are not `visible` still count towards the index.
  */
 export function* kvKeysSlices(
   txn: ReadTxn,
@@ -206,23 +209,24 @@ export function* kvKeysSlices(
 ): Slices<Found<IndexedKeyList>> {
   const keys: string[] = []
   const slice = new SliceCounter()
-  const under = kvKey(prefix)
-  let high = 0
+  const keyPrefix = kvKey(prefix)
+  let highestIndex = 0
   let branch: string | undefined
-  /** Entries of that branch seen so far. */
+  /** Number of entries seen in the current branch. */
   let seen = 0
-  /** Once it is known, what is left out need not be looked at; null where only a look at all tells it. */
+  /** Once the index is known, collapsed keys can be skipped. Null if only a full scan can determine it. */
   let index: Index | null | undefined
-  let rows = txn.prefix('kvs', under)[Symbol.iterator]()
+  let rows = txn.prefix('kvs', keyPrefix)[Symbol.iterator]()
   for (let step = rows.next(); step.done !== true; step = rows.next()) {
     const entry = step.value
     if (slice.full(entry.Value === null ? 0 : entry.Value.length)) yield
-    if (entry.ModifyIndex > high) high = entry.ModifyIndex
+    if (entry.ModifyIndex > highestIndex) highestIndex = entry.ModifyIndex
     if (branch !== undefined && entry.Key.startsWith(branch)) {
       seen += 1
-      if (seen < WORTH_A_LEAP || index === null) continue
-      index ??= prefix === '' ? tableIndex(txn) : (txn.highestUnder(under, highestStone(txn, prefix)) ?? null)
-      if (index !== null) rows = txn.prefix('kvs', under, kvKey(branch))[Symbol.iterator]()
+      if (seen < SEEK_THRESHOLD || index === null) continue
+      index ??=
+        prefix === '' ? kvTableIndex(txn) : (txn.highestUnder(keyPrefix, highestTombstoneIndex(txn, prefix)) ?? null)
+      if (index !== null) rows = txn.prefix('kvs', keyPrefix, kvKey(branch))[Symbol.iterator]()
       continue
     }
     if (visible !== undefined && !visible(entry.Key)) continue
@@ -235,31 +239,32 @@ export function* kvKeysSlices(
     seen = 0
     keys.push(branch)
   }
-  return { Index: index ?? listIndex(txn, prefix, high), Keys: keys.length === 0 ? null : keys }
+  return { Index: index ?? listIndex(txn, prefix, highestIndex), Keys: keys.length === 0 ? null : keys }
 }
 
-/** To leave the rest of a branch out costs a search. */
-const WORTH_A_LEAP = 16
+/** Number of entries in a branch after which it pays to seek past the rest. */
+const SEEK_THRESHOLD = 16
 
-function highestStone(txn: ReadTxn, prefix: string): Index {
-  let high = 0
-  for (const stone of txn.prefix('tombstones', byteKey(prefix))) if (stone.Index > high) high = stone.Index
-  return high
+function highestTombstoneIndex(txn: ReadTxn, prefix: string): Index {
+  let highestIndex = 0
+  for (const tombstone of txn.prefix('tombstones', byteKey(prefix)))
+    if (tombstone.Index > highestIndex) highestIndex = tombstone.Index
+  return highestIndex
 }
 
 function listIndex(txn: ReadTxn, prefix: string, highest: Index): Index {
-  if (prefix === '') return tableIndex(txn)
-  const high = Math.max(highest, highestStone(txn, prefix))
-  if (high > 0) return high
+  if (prefix === '') return kvTableIndex(txn)
+  const highestIndex = Math.max(highest, highestTombstoneIndex(txn, prefix))
+  if (highestIndex > 0) return highestIndex
   noteBeside(txn, kvKey(prefix))
-  return tableIndex(txn)
+  return kvTableIndex(txn)
 }
 
 const HEX_PAIRS = /^(?:[0-9a-fA-F]{2})*$/
 
 /**
- * Why Consul's store refuses to look up this session id at all, in its own words; undefined when the id is well formed.
- * Source: go-memdb's UUIDFieldIndex, on which the session tables are keyed.
+ * Returns Consul's error message for a malformed session ID, or undefined if it is well formed. Source: go-memdb's
+ * UUIDFieldIndex, on which the session tables are keyed.
  */
 export function sessionIdError(id: string): string | undefined {
   if (id.length !== 36) return 'index error: UUID must be 36 characters'
@@ -272,7 +277,7 @@ export function sessionIdError(id: string): string | undefined {
   return `index error: Invalid UUID: encoding/hex: invalid byte: ${describeByte(digits.charCodeAt(bad))}`
 }
 
-/** A byte as Go's `%#U` shows it. */
+/** Formats a byte like Go's `%#U`. */
 function describeByte(code: number): string {
   const hex = code.toString(16).toUpperCase().padStart(4, '0')
   return code >= 0x20 && code !== 0x7f ? `U+${hex} '${String.fromCharCode(code)}'` : `U+${hex}`

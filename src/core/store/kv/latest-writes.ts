@@ -1,22 +1,22 @@
 /**
- * The latest writes of the key/value store. The highest index under a prefix is that of the last write there whose entry is
- * still as it was written, so that whoever was woken by a write finds it here, without a look at all entries under the prefix.
+ * A buffer of recent KV writes. The highest index under a prefix is that of the last write there whose entry is
+ * unchanged since, so a blocking query woken by a write finds its index here without scanning the prefix.
  */
 
-/** Of each, the key and an index are kept. Looking through them takes some microseconds. */
+/** Number of writes retained, as key and index. Scanning them takes a few microseconds. */
 const WRITES_MAX = 1024
 
 export class LatestWrites {
   private readonly keys: string[] = []
-  /** Never falling. */
+  /** In non-decreasing order. */
   private readonly indexes: number[] = []
-  /** No entry whose last write is not kept here has a higher one. */
+  /** Upper bound on the index of any entry whose last write is not in the buffer. */
   private bound = 0
   private highest = 0
 
   note(key: string, index: number): void {
     if (index < this.highest) {
-      // A restored state comes in the order of its keys, and what is taken back had an older index.
+      // Indexes go backwards during a restore, which loads in key order, and during a rollback.
       this.forget(this.keys.length)
       this.bound = this.highest
       return
@@ -28,9 +28,9 @@ export class LatestWrites {
   }
 
   /**
-   * @param known an index that counts as well
-   * @param indexOf the entry's, now or in the snapshot that is read
-   * @returns the highest of `known` and all entries under the prefix; undefined when the latest writes do not tell
+   * @param known a lower bound for the result
+   * @param indexOf returns an entry's ModifyIndex in the state or snapshot being read
+   * @returns the maximum of `known` and all indexes under the prefix, or undefined if the buffer cannot determine it
    */
   highestUnder(prefix: string, known: number, indexOf: (key: string) => number | undefined): number | undefined {
     for (let at = this.keys.length - 1; at >= 0; at--) {

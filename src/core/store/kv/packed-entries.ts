@@ -1,15 +1,15 @@
 /**
- * The table `kvs` in memory: entries as bytes in an arena, found by a hash of the key, ordered by a tree of keys. A
- * million keys then cost the collector a million strings and nothing more, and a write to a key that is there touches
- * neither tree nor heap: it goes over the old bytes, unless a snapshot shows them.
+ * The in-memory `kvs` table. Entries are bytes in an arena, looked up by a hash table and ordered by a tree of keys. A
+ * million keys cost the garbage collector only a million strings. Updating a key touches neither the tree nor the heap:
+ * it overwrites the bytes in place, unless a snapshot is open.
  *
- * An entry's bytes: create, modify and lock index (three doubles), flags (low, high), length of the value plus one (0
- * for null), length of the session, length of the key and whether it is plain ASCII (32 bits each), then key, session,
- * and from the next multiple of four on the value: it can then be copied four bytes at a time.
+ * Entry layout: create, modify and lock index (three doubles); flags (low, high), value length plus one (0 for null),
+ * session length, key length with an ASCII flag (32 bits each); key; session; and the value, aligned to four bytes so
+ * that it can be copied in words.
  *
- * Very many entries under one prefix go at once: the tree lets go of whole nodes, and that is all that a reader can see.
- * Their places stay in the hash for a while, known for dead by the cut that they belong to; each later write clears some
- * of them away.
+ * Large prefixes are deleted in bulk: the tree drops whole nodes, which makes the deletion visible at once. The hash
+ * table keeps the addresses for a while, recognized as dead by their pending range, and each later write reclaims some
+ * of them.
  */
 import { Arena, Page, sizeClass } from '../../../base/arena.ts'
 import { assert } from '../../../base/assert.ts'
@@ -22,32 +22,38 @@ import type { RangeGone } from '../engine/rows.ts'
 import { LatestWrites } from './latest-writes.ts'
 
 const HEADER_BYTES = 44
-/** Values up to here are handed out as parts of a shared page: a typed array with memory of its own costs ten times that. */
+/**
+ * Values up to this size are returned as views of a shared page. A typed array with its own buffer costs ten times as
+ * much.
+ */
 const POOLED_BYTES_MAX = 1024
 const POOL_BYTES = 16 * 1024
-/** Beside the key's length: the key is its own text. */
+/** Flag in the key length field: the key is ASCII and needs no decoding. */
 const ASCII_KEY = 0x8000_0000
 const KEY_LENGTH = 0x7fff_ffff
 
-/** How many entries go at once. Tests take less. */
+/** Limits of bulk deletion. Tests use smaller ones. */
 export interface Cutting {
-  /** So many entries under a prefix are worth a cut; fewer are as well deleted one by one. */
+  /** Minimum number of entries under a prefix for a bulk deletion. */
   entriesMin: number
-  /** Dead entries that one write clears away. */
+  /** Number of dead entries that each write reclaims. */
   tidyEntries: number
 }
 
-/** A cut is worth it from where deleting one by one takes some milliseconds; clearing away costs a write some 50 microseconds. */
-const CUTTING: Cutting = { entriesMin: 2048, tidyEntries: 64 }
+/**
+ * Bulk deletion starts where deleting one by one would take milliseconds. Reclaiming adds about 50 microseconds to a
+ * write.
+ */
+const BULK_DELETE_LIMITS: Cutting = { entriesMin: 2048, tidyEntries: 64 }
 
-/** A range that went at once, and is not cleared away yet. */
-interface Cut {
+/** A range that was deleted in bulk and is not fully reclaimed yet. */
+interface PendingRange {
   prefix: string
-  /** The tree as it was: what it has under the prefix is dead. */
+  /** The tree before the deletion. Its entries under the prefix are dead. */
   before: OrderedSnapshot<number>
-  /** How far that is cleared away. */
+  /** Progress of reclaiming. */
   cursor: Cursor<number>
-  /** Places under the prefix that were taken since: their entries live. */
+  /** Addresses allocated under the prefix since the deletion; their entries are live. */
   fresh: Set<number>
 }
 
@@ -59,39 +65,39 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
   private readonly order = new OrderedMap<number>()
   private readonly reader = new EntryReader(this.arena)
   private readonly places = new KeyHash(this)
-  private readonly cuts: Cut[] = []
+  private readonly cuts: PendingRange[] = []
   private readonly latest = new LatestWrites()
   private readonly cutting: Cutting
   private snapshots = 0
-  /** What was looked for last, and found: rules read an entry before they write it. */
+  /** Cache of the last lookup, since commands read an entry before they write it. */
   private lastKey: string | undefined = undefined
   private lastHash = 0
   private lastPlace = -1
   private last: DirEntry | undefined = undefined
-  /** Places that a snapshot may still show: handle and size in turn. */
+  /** Freed allocations that a snapshot may still read, as alternating address and size. */
   private readonly retired: number[] = []
 
-  constructor(cutting = CUTTING) {
-    this.cutting = cutting
+  constructor(limits = BULK_DELETE_LIMITS) {
+    this.cutting = limits
   }
 
   get size(): number {
     return this.order.size
   }
 
-  /** For the hash: whether the living entry of that key is at `place`. */
-  holds(place: number, key: string): boolean {
-    return this.reader.holds(place, key) && (this.cuts.length === 0 || !this.isDead(place, key))
+  /** For the hash table: whether the key's live entry is at `address`. */
+  holds(address: number, key: string): boolean {
+    return this.reader.holds(address, key) && (this.cuts.length === 0 || !this.isDead(address, key))
   }
 
   get(key: string): DirEntry | undefined {
-    const place = this.find(key)
-    if (place < 0) return undefined
-    this.last ??= this.reader.entry(key, place)
+    const address = this.find(key)
+    if (address < 0) return undefined
+    this.last ??= this.reader.entry(key, address)
     return this.last
   }
 
-  /** @returns the place, or -1 */
+  /** @returns the entry's address, or -1 */
   private find(key: string): number {
     if (this.lastKey === key) return this.lastPlace
     this.lastHash = hashKey(key)
@@ -101,8 +107,8 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
     return this.lastPlace
   }
 
-  under(prefix: string, behind?: string): Iterable<DirEntry> {
-    return new Entries(this.order, this.reader, prefix, behind)
+  under(prefix: string, after?: string): Iterable<DirEntry> {
+    return new Entries(this.order, this.reader, prefix, after)
   }
 
   highestUnder(prefix: string, known: number): number | undefined {
@@ -113,8 +119,8 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
     this.latest.note(key, row.ModifyIndex)
     const session = byteKey(row.Session)
     const size = padded(HEADER_BYTES + key.length + session.length) + (row.Value === null ? 0 : row.Value.length)
-    const place = this.find(key)
-    if (place < 0) {
+    const address = this.find(key)
+    if (address < 0) {
       const fresh = this.take(key, size)
       this.write(fresh, key, row, session)
       this.places.add(this.lastHash, fresh)
@@ -122,41 +128,41 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
       this.lastKey = undefined
       return undefined
     }
-    const before = this.last ?? this.reader.entry(key, place)
-    const sizeBefore = this.reader.size(place)
+    const before = this.last ?? this.reader.entry(key, address)
+    const sizeBefore = this.reader.size(address)
     const kind = sizeClass(size)
     if (this.snapshots === 0 && kind >= 0 && kind === sizeClass(sizeBefore)) {
-      this.write(place, key, row, session)
+      this.write(address, key, row, session)
     } else {
       const fresh = this.take(key, size)
       this.write(fresh, key, row, session)
       this.places.move(key, this.lastHash, fresh)
       this.order.set(key, fresh)
-      this.retire(place, sizeBefore)
+      this.retire(address, sizeBefore)
     }
     this.lastKey = undefined
     return before
   }
 
   delete(key: string): DirEntry | undefined {
-    const place = this.find(key)
-    if (place < 0) return undefined
-    const before = this.last ?? this.reader.entry(key, place)
+    const address = this.find(key)
+    if (address < 0) return undefined
+    const before = this.last ?? this.reader.entry(key, address)
     this.places.remove(key, this.lastHash)
     this.order.delete(key)
-    this.retire(place, this.reader.size(place))
+    this.retire(address, this.reader.size(address))
     this.lastKey = undefined
     return before
   }
 
-  deleteUnder(prefix: string, gone: (key: string, row: DirEntry) => void): void {
+  deleteUnder(prefix: string, onDelete: (key: string, row: DirEntry) => void): void {
     const cursor = this.order.cursor(prefix)
     while (cursor.next()) {
       const { key } = cursor
-      const place = cursor.value!
-      gone(key, this.reader.entry(key, place))
-      this.places.removePlace(hashKey(key), place)
-      this.retire(place, this.reader.size(place))
+      const address = cursor.value!
+      onDelete(key, this.reader.entry(key, address))
+      this.places.removePlace(hashKey(key), address)
+      this.retire(address, this.reader.size(address))
     }
     this.order.deleteUnder(prefix)
     this.lastKey = undefined
@@ -167,14 +173,14 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
     for (let count = 0; count < this.cutting.entriesMin; count++) if (!counting.next()) return undefined
     const before = this.order.snapshot()
     this.order.deleteUnder(prefix)
-    const cut: Cut = { prefix, before, cursor: before.cursor(prefix), fresh: new Set() }
-    this.cuts.push(cut)
+    const range: PendingRange = { prefix, before, cursor: before.cursor(prefix), fresh: new Set() }
+    this.cuts.push(range)
     this.lastKey = undefined
     return {
       held: (key) => key.startsWith(prefix) && before.get(key) !== undefined,
       heldUnder: (wider) => prefix.startsWith(wider) || (wider.startsWith(prefix) && before.cursor(wider).next()),
       undo: () => {
-        assert(this.cuts.pop() === cut, 'cuts are undone the last one first')
+        assert(this.cuts.pop() === range, 'bulk deletions must be rolled back in reverse order')
         const cursor = before.cursor(prefix)
         while (cursor.next()) this.order.set(cursor.key, cursor.value!)
         before.release()
@@ -191,9 +197,9 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
     for (let left = this.cutting.tidyEntries; left > 0 && this.cuts.length > 0; left--) {
       const { before, cursor } = this.cuts[0]!
       if (cursor.next()) {
-        const place = cursor.value!
-        this.places.removePlace(hashKey(cursor.key), place)
-        this.retire(place, this.reader.size(place))
+        const address = cursor.value!
+        this.places.removePlace(hashKey(cursor.key), address)
+        this.retire(address, this.reader.size(address))
       } else {
         before.release()
         this.cuts.shift()
@@ -202,15 +208,15 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
     return this.cuts.length > 0
   }
 
-  private isDead(place: number, key: string): boolean {
-    for (const { prefix, fresh } of this.cuts) if (key.startsWith(prefix) && !fresh.has(place)) return true
+  private isDead(address: number, key: string): boolean {
+    for (const { prefix, fresh } of this.cuts) if (key.startsWith(prefix) && !fresh.has(address)) return true
     return false
   }
 
   private take(key: string, size: number): number {
-    const place = this.arena.take(size)
-    for (const { prefix, fresh } of this.cuts) if (key.startsWith(prefix)) fresh.add(place)
-    return place
+    const address = this.arena.take(size)
+    for (const { prefix, fresh } of this.cuts) if (key.startsWith(prefix)) fresh.add(address)
+    return address
   }
 
   snapshot(): RowMapSnapshot<DirEntry> {
@@ -223,14 +229,14 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
     })
   }
 
-  private retire(place: number, size: number): void {
-    if (this.snapshots === 0) this.arena.give(place, size)
-    else this.retired.push(place, size)
+  private retire(address: number, size: number): void {
+    if (this.snapshots === 0) this.arena.give(address, size)
+    else this.retired.push(address, size)
   }
 
-  private write(place: number, key: string, row: DirEntry, session: string): void {
-    const { u8, u32, f64 } = this.arena.page(place)
-    const at = this.arena.offset(place)
+  private write(address: number, key: string, row: DirEntry, session: string): void {
+    const { u8, u32, f64 } = this.arena.page(address)
+    const at = this.arena.offset(address)
     f64[at >>> 3] = row.CreateIndex
     f64[(at >>> 3) + 1] = row.ModifyIndex
     f64[(at >>> 3) + 2] = row.LockIndex
@@ -246,7 +252,7 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
   }
 }
 
-/** Makes entries of their bytes. */
+/** Decodes entries from the arena. */
 class EntryReader {
   private readonly arena: Arena
   private pool = new Page(0)
@@ -256,26 +262,26 @@ class EntryReader {
     this.arena = arena
   }
 
-  size(place: number): number {
-    const { u32 } = this.arena.page(place)
-    const at = this.arena.offset(place) >>> 2
+  size(address: number): number {
+    const { u32 } = this.arena.page(address)
+    const at = this.arena.offset(address) >>> 2
     return padded(HEADER_BYTES + (u32[at + 10]! & KEY_LENGTH) + u32[at + 9]!) + Math.max(0, u32[at + 8]! - 1)
   }
 
-  holds(place: number, key: string): boolean {
-    const { u8, u32 } = this.arena.page(place)
-    const at = this.arena.offset(place)
+  holds(address: number, key: string): boolean {
+    const { u8, u32 } = this.arena.page(address)
+    const at = this.arena.offset(address)
     if ((u32[(at >>> 2) + 10]! & KEY_LENGTH) !== key.length) return false
-    // From the end: keys that differ, differ there more often than in front.
+    // Compare from the end, since keys usually share a prefix.
     const body = at + HEADER_BYTES
     for (let i = key.length - 1; i >= 0; i--) if (u8[body + i] !== key.charCodeAt(i)) return false
     return true
   }
 
-  entry(key: string, place: number): DirEntry {
-    const page = this.arena.page(place)
+  entry(key: string, address: number): DirEntry {
+    const page = this.arena.page(address)
     const { u32, f64 } = page
-    const at = this.arena.offset(place)
+    const at = this.arena.offset(address)
     const low = u32[(at >>> 2) + 6]!
     const high = u32[(at >>> 2) + 7]!
     const length = u32[(at >>> 2) + 8]! - 1
@@ -292,7 +298,7 @@ class EntryReader {
     }
   }
 
-  /** A copy: what the arena holds may be written over. */
+  /** Returns a copy, because the arena's bytes may be overwritten. */
   private bytes(from: Page, at: number, length: number): Uint8Array {
     if (length > POOLED_BYTES_MAX) return from.u8.slice(at, at + length)
     const words = (length + 3) >>> 2
@@ -321,11 +327,11 @@ class Entries implements Iterable<DirEntry>, Iterator<DirEntry> {
   private readonly behind: string | undefined
   private cursor: Cursor<number> | undefined = undefined
 
-  constructor(view: OrderedView<number>, reader: EntryReader, prefix: string, behind: string | undefined) {
+  constructor(view: OrderedView<number>, reader: EntryReader, prefix: string, after: string | undefined) {
     this.view = view
     this.reader = reader
     this.prefix = prefix
-    this.behind = behind
+    this.behind = after
   }
 
   [Symbol.iterator](): Iterator<DirEntry> {
@@ -355,12 +361,12 @@ class PackedSnapshot implements RowMapSnapshot<DirEntry> {
   }
 
   get(key: string): DirEntry | undefined {
-    const place = this.view.get(key)
-    return place === undefined ? undefined : this.reader.entry(key, place)
+    const address = this.view.get(key)
+    return address === undefined ? undefined : this.reader.entry(key, address)
   }
 
-  under(prefix: string, behind?: string): Iterable<DirEntry> {
-    return new Entries(this.view, this.reader, prefix, behind)
+  under(prefix: string, after?: string): Iterable<DirEntry> {
+    return new Entries(this.view, this.reader, prefix, after)
   }
 
   highestUnder(prefix: string, known: number): number | undefined {

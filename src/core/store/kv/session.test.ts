@@ -22,10 +22,10 @@ function newStore(): Store {
   return store
 }
 
-function apply(store: Store, op: 'create' | 'destroy', id: string, more: Partial<Session> = {}): Commit {
+function apply(store: Store, op: 'create' | 'destroy', id: string, overrides: Partial<Session> = {}): Commit {
   return store.apply(store.applied + 1, {
     type: 'Session',
-    body: { Op: op, Session: sampleSession(id, 'node1', more) },
+    body: { Op: op, Session: sampleSession(id, 'node1', overrides) },
   })
 }
 
@@ -38,10 +38,10 @@ function lock(store: Store, key: string, session: string): Commit {
   return commit
 }
 
-suite('session rules', () => {
-  const REFUSED: [string, string, Partial<Session>, string][] = [
+suite('sessions', () => {
+  const REJECTED: [string, string, Partial<Session>, string][] = [
     ['no id', '', {}, 'Missing session ID'],
-    ['an id that is none', 'x', {}, 'failed inserting session: index error: UUID must be 36 characters'],
+    ['a malformed id', 'x', {}, 'failed inserting session: index error: UUID must be 36 characters'],
     ['an unknown behaviour', S1, { Behavior: 'keep' }, 'Invalid session behavior: keep'],
     ['an unknown node', S1, { Node: 'n2' }, 'Missing node registration'],
     ['an unknown check', S1, { Checks: ['no'] }, "Missing check 'no' registration"],
@@ -53,10 +53,10 @@ suite('session rules', () => {
       "Check 'sick' is in critical state",
     ],
   ]
-  for (const [title, id, more, message] of REFUSED) {
-    test(`refuses ${title}`, () => {
+  for (const [title, id, overrides, message] of REJECTED) {
+    test(`rejects ${title}`, () => {
       const store = newStore()
-      const commit = apply(store, 'create', id, more)
+      const commit = apply(store, 'create', id, overrides)
       assert.deepEqual(commit.result, { kind: 'failed', message } satisfies Result)
       assert.deepEqual(commit.changes, [])
       assert.equal(store.applied, 11)
@@ -64,7 +64,7 @@ suite('session rules', () => {
     })
   }
 
-  test('create keeps the row, its checks in any case, and answers the id', () => {
+  test('create stores the session, matches checks case-insensitively, and returns the ID', () => {
     const store = newStore()
     const commit = apply(store, 'create', S1, { Behavior: '', NodeChecks: ['SerfHealth'], Checks: ['warned'] })
     assert.deepEqual(commit.result, { kind: 'text', value: S1 })
@@ -86,7 +86,7 @@ suite('session rules', () => {
     })
   })
 
-  test('reads answer the sessions counter', () => {
+  test('reads return the sessions table index', () => {
     const store = newStore()
     apply(store, 'create', S2)
     apply(store, 'create', S1)
@@ -106,7 +106,7 @@ suite('session rules', () => {
     })
   })
 
-  test('the end of a session releases its locks, and unties its checks', () => {
+  test("destroy releases the session's locks and removes its check mappings", () => {
     const store = newStore()
     apply(store, 'create', S1, { LockDelay: 15 * NANOS_PER_SECOND, NodeChecks: ['serfHealth'] })
     apply(store, 'create', S2)
@@ -130,7 +130,7 @@ suite('session rules', () => {
     ])
   })
 
-  test('or deletes the keys, with tombstones', () => {
+  test('destroy with the delete behavior deletes the keys and leaves tombstones', () => {
     const store = newStore()
     apply(store, 'create', S1, { Behavior: 'delete', LockDelay: 300 * NANOS_PER_SECOND })
     lock(store, 'a', S1)
@@ -142,7 +142,7 @@ suite('session rules', () => {
     assert.deepEqual(lockDelays(commit.changes), [{ Key: 'a', delay: 60e9 }], 'a minute at most')
   })
 
-  test('no delay where none was asked, nor when a lock is given back', () => {
+  test('there is no lock delay if it is zero or the lock is released explicitly', () => {
     const store = newStore()
     apply(store, 'create', S1)
     lock(store, 'a', S1)
@@ -156,7 +156,7 @@ suite('session rules', () => {
     assert.deepEqual(lockDelays(unlock.changes), [])
   })
 
-  test('ending what is not there does nothing', () => {
+  test('destroying a missing session does nothing', () => {
     const store = newStore()
     const commit = apply(store, 'destroy', S1)
     assert.deepEqual([commit.result, commit.changes], [{ kind: 'done' }, []])
@@ -166,7 +166,7 @@ suite('session rules', () => {
     )
   })
 
-  test('an operation that nobody knows', () => {
+  test('an unknown operation fails', () => {
     const store = newStore()
     const commit = apply(store, 'renew' as 'create', S1)
     assert.deepEqual(commit.result, { kind: 'failed', message: "Invalid Session operation 'renew'" })

@@ -1,8 +1,8 @@
 /**
- * The rules and reads of sessions: creating one against the node's checks, and all that its end takes with it.
- * Reads: docs/internals/fsm-and-snapshots.md; Consul's agent/consul/state/session.go.
+ * Creates, destroys and reads sessions. See docs/internals/fsm-and-snapshots.md. Source: Consul's
+ * agent/consul/state/session.go.
  *
- * Lock delays run on every server's own clock and are no part of the state: `lockDelays` reads them off a commit.
+ * Lock delays run on each server's own clock and are not part of the state: `lockDelays` derives them from a commit.
  */
 
 import type { Index, Nanos } from '../../../base/units.ts'
@@ -25,7 +25,7 @@ import {
 } from '../engine/tables.ts'
 import { kvDelete, kvRelease, sessionIdError } from './kv.ts'
 
-/** However long a session asks a lock to rest, it rests no longer (structs.MaxLockDelay). */
+/** Maximum lock delay (Consul's structs.MaxLockDelay). */
 const LOCK_DELAY_MAX: Nanos = 60 * NANOS_PER_SECOND
 
 export function applySession(txn: WriteTxn, index: Index, body: SessionRequest): Result {
@@ -40,29 +40,29 @@ export function applySession(txn: WriteTxn, index: Index, body: SessionRequest):
   }
 }
 
-function createSession(txn: WriteTxn, index: Index, asked: Session): Result {
-  if (asked.ID === '') return { kind: 'failed', message: 'Missing session ID' }
-  const behavior = asked.Behavior === '' ? 'release' : asked.Behavior
+function createSession(txn: WriteTxn, index: Index, requested: Session): Result {
+  if (requested.ID === '') return { kind: 'failed', message: 'Missing session ID' }
+  const behavior = requested.Behavior === '' ? 'release' : requested.Behavior
   if (behavior !== 'release' && behavior !== 'delete') {
     return { kind: 'failed', message: `Invalid session behavior: ${behavior}` }
   }
-  if (txn.get('nodes', nodeKey(asked.Node)) === undefined) {
+  if (txn.get('nodes', nodeKey(requested.Node)) === undefined) {
     return { kind: 'failed', message: 'Missing node registration' }
   }
-  const checks = checkIds(asked)
+  const checks = checkIds(requested)
   for (const id of checks) {
-    const check = txn.get('checks', checkKey(asked.Node, id))
+    const check = txn.get('checks', checkKey(requested.Node, id))
     if (check === undefined) return { kind: 'failed', message: `Missing check '${id}' registration` }
     if (check.Status === 'critical') return { kind: 'failed', message: `Check '${id}' is in critical state` }
   }
-  const malformed = sessionIdError(asked.ID)
+  const malformed = sessionIdError(requested.ID)
   if (malformed !== undefined) return { kind: 'failed', message: `failed inserting session: ${malformed}` }
-  putSession(txn, { ...asked, Behavior: behavior, CreateIndex: index, ModifyIndex: index })
+  putSession(txn, { ...requested, Behavior: behavior, CreateIndex: index, ModifyIndex: index })
   setCounter(txn, 'sessions', index)
-  return { kind: 'text', value: asked.ID }
+  return { kind: 'text', value: requested.ID }
 }
 
-/** Stores the row and its check mappings, and moves no counter: for creating, and for restoring a snapshot. */
+/** Stores a session and its check mappings without raising a table index. Also used to restore snapshots. */
 export function putSession(txn: WriteTxn, session: Session): void {
   txn.put('sessions', session)
   for (const id of checkIds(session)) {
@@ -70,14 +70,14 @@ export function putSession(txn: WriteTxn, session: Session): void {
   }
 }
 
-/** All checks a session stands on; service checks are looked up on its node by id like the others. */
+/** Returns the IDs of all checks that a session depends on, node and service checks alike. */
 function checkIds(session: Session): string[] {
   const ids = [...(session.Checks ?? []), ...(session.NodeChecks ?? [])]
   for (const check of session.ServiceChecks ?? []) ids.push(check.ID)
   return ids
 }
 
-/** Ends a session: its row, its locks, what tied it to checks, the queries bound to it. Nothing happens when there is none. */
+/** Destroys a session, if it exists, with its locks, check mappings and prepared queries. */
 export function destroySession(txn: WriteTxn, index: Index, id: string): void {
   const session = txn.get('sessions', sessionKey(id))
   if (session === undefined) return
@@ -88,20 +88,23 @@ export function destroySession(txn: WriteTxn, index: Index, id: string): void {
     if (session.Behavior === 'delete') kvDelete(txn, index, entry.Key)
     else kvRelease(txn, index, entry)
   }
-  for (const tie of [...txn.by('session-checks-by-session', sessionPrefix(id))]) {
-    txn.delete('session-checks', sessionCheckKey(tie.Node, tie.CheckID, tie.Session))
+  for (const mapping of [...txn.by('session-checks-by-session', sessionPrefix(id))]) {
+    txn.delete('session-checks', sessionCheckKey(mapping.Node, mapping.CheckID, mapping.Session))
   }
   deleteQueriesOf(txn, index, id)
 }
 
-/** Ids of the sessions that stand on a check, in order; safe to destroy while going through them. */
+/**
+ * Returns the IDs of the sessions that depend on a check. The array is a copy, so they can be destroyed while
+ * iterating.
+ */
 export function sessionsOfCheck(txn: ReadTxn, node: string, checkId: string): string[] {
   const ids: string[] = []
-  for (const tie of txn.prefix('session-checks', checkPrefix(node, checkId))) ids.push(tie.Session)
+  for (const mapping of txn.prefix('session-checks', checkPrefix(node, checkId))) ids.push(mapping.Session)
   return ids
 }
 
-/** The sessions of a node, in order of their ids; safe to destroy while going through them. */
+/** Returns a node's sessions by ID. The array is a copy, so they can be destroyed while iterating. */
 export function sessionsOfNode(txn: ReadTxn, node: string): Session[] {
   return [...txn.by('sessions-by-node', nodePrefix(node))]
 }
@@ -121,14 +124,14 @@ export function nodeSessions(txn: ReadTxn, node: string): Found<IndexedSessions>
   return { Index: txn.counter('sessions'), Sessions: sessions.length === 0 ? null : sessions }
 }
 
-/** A key that must rest before it can be locked again. */
+/** A key that cannot be locked again until the delay has passed. */
 export interface LockDelay {
   Key: string
   /** At most `LOCK_DELAY_MAX`, above 0. */
   delay: Nanos
 }
 
-/** The locks that sessions which ended in this commit let go, for the servers' own clocks to hold back. */
+/** Returns the lock delays for keys released by sessions destroyed in this commit. */
 export function lockDelays(changes: readonly Change[]): LockDelay[] {
   let ended: Map<string, Nanos> | undefined
   for (const change of changes) {

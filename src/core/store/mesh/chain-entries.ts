@@ -1,4 +1,7 @@
-/** Which entries the discovery chain of a service needs, with one that is proposed in place of the stored one. */
+/**
+ * Collects the config entries that a service's discovery chain needs, optionally with a proposed entry in place of the
+ * stored one.
+ */
 import {
   type ConfigEntry,
   type ConfigKind,
@@ -19,23 +22,23 @@ import {
 import type { ReadTxn } from '../engine/rows.ts'
 import { configKey, configPrefix } from '../engine/tables.ts'
 
-/** Neither shows in what is checked of a chain, so any will do. */
+/** Placeholders: neither value affects chain validation. */
 const ANY_DATACENTER = 'dc1'
 const ANY_TRUST_DOMAIN = 'b6fc9da3-03d4-4b5a-9134-c045e9b20152.consul'
 
-/** Of which the discovery chain of a service is made. */
+/** The config entry kinds that make up a discovery chain. */
 export const CHAIN_KINDS = ['service-router', 'service-splitter', 'service-resolver'] as const
 
-/** An entry as it is to become, in place of the stored one; `next` undefined for a deletion. */
+/** A proposed change of a config entry. `next` is undefined for a deletion. */
 export interface Proposal {
   kind: ConfigKind
   name: string
   next: ConfigEntry | undefined
-  /** Whether the protocol in proposed proxy-defaults counts, as it does for Consul 1.8 and no later version. */
+  /** Whether to use the protocol in the `Config` of proposed proxy-defaults, as only Consul 1.8 does. */
   strict?: boolean
 }
 
-/** For who wants to know whether a chain can be, not where it leads. */
+/** Returns a compile request that is only suitable for validating a chain. */
 export function questionFor(service: string): ChainQuestion {
   return {
     service,
@@ -46,7 +49,7 @@ export function questionFor(service: string): ChainQuestion {
   }
 }
 
-/** The other services that an entry leads to; a router leads to itself as well. */
+/** Returns the services that an entry refers to. Only a router includes itself. */
 export function relatedServices(entry: ConfigEntry): string[] {
   const found = new Set<string>()
   switch (entry.Kind) {
@@ -63,7 +66,7 @@ export function relatedServices(entry: ConfigEntry): string[] {
       if (entry.Redirect !== null) found.add(entry.Redirect.Service || entry.Name)
       for (const { Service, Targets } of Object.values(entry.Failover ?? {})) {
         if (Targets === null || Targets.length === 0) found.add(Service || entry.Name)
-        // Of services in other clusters nothing is known here.
+        // Targets in peered clusters cannot be validated here.
         else for (const target of Targets) if (target.Peer === '') found.add(target.Service || entry.Name)
       }
       found.delete(entry.Name)
@@ -78,18 +81,18 @@ export function relatedServices(entry: ConfigEntry): string[] {
   return [...found].sort()
 }
 
-/** All entries of one kind, in the order of their names. */
+/** Lists all entries of a kind by name. */
 export function* entriesOf<K extends ConfigKind>(txn: ReadTxn, kind: K): Iterable<EntryOf<K>> {
   for (const entry of txn.prefix('config-entries', configPrefix(kind))) yield entry as EntryOf<K>
 }
 
-/** The proposed entry as chains see it. */
+/** Returns the proposed entry as chain compilation sees it. */
 export function proposedEntry({ next, strict }: Proposal): ConfigEntry | undefined {
-  // What is proposed says its protocol only once it is stored, unless it comes from another datacenter.
+  // `Protocol` is only filled in when the entry is stored, unless it was replicated from another datacenter.
   return next?.Kind === 'proxy-defaults' && !strict ? { ...next, Config: { protocol: next.Protocol } } : next
 }
 
-/** The entries that the chain of a service may need, with the proposed one in place of the stored one. */
+/** Collects the entries that a service's chain may need, with the proposal in place of the stored entry. */
 export function chainEntries(txn: ReadTxn, service: string, proposal?: Proposal): ChainEntries {
   function entry<K extends ConfigKind>(kind: K, name: string): EntryOf<K> | undefined {
     const proposed = proposal !== undefined && proposal.kind === kind && proposal.name === name
@@ -114,7 +117,7 @@ export function chainEntries(txn: ReadTxn, service: string, proposal?: Proposal)
     splitters.clear()
     for (const name of relatedServices(router)) splitters.add(name)
   }
-  // A set that grows while it is walked gives what was added as well.
+  // Iterating a Set also visits the items added meanwhile.
   for (const name of splitters) {
     defaults.add(name)
     resolvers.add(name)
@@ -143,7 +146,10 @@ export interface ChainSummary {
   top: string
 }
 
-/** Most services have no router, splitter or resolver: their chain is not compiled. @throws ConsulError refused */
+/**
+ * Skips compilation for services without a router, splitter or resolver, which are the majority. @throws ConsulError
+ * refused
+ */
 export function summarizeChain(service: string, entries: ChainEntries): ChainSummary {
   const { routers, splitters, resolvers, services, globalProxy } = entries
   if (service !== '' && routers.size + splitters.size + resolvers.size === 0) {
@@ -154,7 +160,7 @@ export function summarizeChain(service: string, entries: ChainEntries): ChainSum
   return { protocol: chain.Protocol, top: chain.Nodes![chain.StartNode]!.Type }
 }
 
-/** The protocol of a service by its own defaults and those of all; nothing else is asked. */
+/** Returns a service's protocol from service-defaults and proxy-defaults alone. */
 export function protocolOf(txn: ReadTxn, service: string): string {
   const own = txn.get('config-entries', configKey('service-defaults', service)) as ServiceDefaults | undefined
   const all = txn.get('config-entries', configKey('proxy-defaults', PROXY_CONFIG_GLOBAL)) as ProxyDefaults | undefined

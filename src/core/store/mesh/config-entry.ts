@@ -1,4 +1,4 @@
-/** The rules of the log command ConfigEntry. Source: Consul's agent/consul/state/config_entry.go. */
+/** Applies the ConfigEntry command. Source: Consul's agent/consul/state/config_entry.go. */
 
 import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
@@ -40,27 +40,27 @@ export function applyConfigEntry(txn: WriteTxn, index: Index, { Op, Entry }: Con
 }
 
 /**
- * @param withStatus what became of the entry is told by it too: only Consul's own controllers do so
+ * @param withStatus also writes the entry's `Status`, which only Consul's controllers do
  * @throws ConsulError refused
  */
-export function upsertEntry(txn: WriteTxn, index: Index, asked: ConfigEntry, withStatus = false): void {
-  const before = txn.get('config-entries', configKey(asked.Kind, asked.Name))
-  let entry: ConfigEntry = { ...asked, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index }
+export function upsertEntry(txn: WriteTxn, index: Index, requested: ConfigEntry, withStatus = false): void {
+  const before = txn.get('config-entries', configKey(requested.Kind, requested.Name))
+  let entry: ConfigEntry = { ...requested, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index }
   if ('Status' in entry && !withStatus) {
     const Status = before !== undefined && 'Status' in before ? before.Status : { Conditions: null }
     entry = { ...entry, Status }
   }
   if (entry.Kind === 'service-intentions' && before?.Kind === 'service-intentions')
     entry = withCreateTimes(entry, before)
-  // Consul's table cannot hold it; its own words for that.
+  // Consul's table rejects an empty name with this message.
   if (entry.Name === '') throw new ConsulError('refused', 'failed inserting config entry: object missing primary index')
   if (isKnown(entry)) checkGraph(txn, { kind: entry.Kind, name: entry.Name, next: entry })
-  // Whatever the writer says of it, all servers read it there; the check above goes by the writer's word.
+  // Every server derives `Protocol` from `Config` when storing. The validation above uses the value as submitted.
   if (entry.Kind === 'proxy-defaults') entry = { ...entry, Protocol: globalProtocol(entry) }
   putConfigEntry(txn, index, entry)
 }
 
-/** With all that follows from it. Also for entries of a snapshot, whose index is their own. */
+/** Stores an entry and updates all derived rows. Also used to restore snapshots, with the entry's own index. */
 export function putConfigEntry(txn: WriteTxn, index: Index, entry: ConfigEntry): void {
   assignToEntry(txn, index, entry)
   if (entry.Kind === 'ingress-gateway' || entry.Kind === 'terminating-gateway') updateGateway(txn, index, entry)
@@ -90,12 +90,12 @@ export function storedEntry(txn: ReadTxn, { Kind, Name }: Pick<ConfigEntry, 'Kin
   return txn.get('config-entries', configKey(Kind, Name))
 }
 
-/** As users see it: intentions that are rows of their own stand in an entry too. */
+/** Returns an entry as users see it: service-intentions entries include legacy intentions stored as separate rows. */
 export function standingEntry(txn: ReadTxn, kind: string, name: string): ConfigEntry | undefined {
   return kind === 'service-intentions' ? serviceIntentions(txn, name) : txn.get('config-entries', configKey(kind, name))
 }
 
-/** Of what `standingEntry` and lists of a kind read. */
+/** Returns the index for `effectiveEntry` and for lists of a kind. */
 export function configIndex(txn: ReadTxn, kind: string): Index {
   const entries = txn.counter(CONFIG_COUNTER)
   return kind === 'service-intentions' ? Math.max(entries, txn.counter(INTENTION_COUNTER)) : entries
@@ -106,7 +106,10 @@ export function hasEntries(txn: ReadTxn, kind: string): boolean {
   return false
 }
 
-/** @param kind "" for all; in the order of kinds and names */
+/**
+ * Lists entries by kind and name.
+ * @param kind "" for all kinds
+ */
 export function configEntries(txn: ReadTxn, kind: string): { Index: Index; Entries: ConfigEntry[] } {
   const Index = txn.counter(CONFIG_COUNTER)
   return { Index, Entries: [...txn.prefix('config-entries', kind === '' ? '' : configPrefix(kind))] }

@@ -1,7 +1,7 @@
 /**
- * Whether a configuration entry may be set or deleted beside all others: every discovery chain that it touches must
- * still compile, and ingress gateways must find the protocols that their listeners speak. Every server of a cluster
- * refuses alike. Source: Consul's agent/consul/state/config_entry.go.
+ * Validates the write or deletion of a config entry against all others. Every affected discovery chain must still
+ * compile, and the services of ingress listeners must have the listener's protocol. All servers of a cluster must agree
+ * on the result. Source: Consul's agent/consul/state/config_entry.go.
  */
 import {
   type ConfigKind,
@@ -53,11 +53,11 @@ export function checkGraph(txn: ReadTxn, proposal: Proposal): void {
       refusePermissive(txn, next as ProxyDefaults | undefined)
       return checkServices(txn, proposal)
     case 'ingress-gateway':
-      refuseClash(txn, name, kind, 'terminating-gateway')
+      rejectNameClash(txn, name, kind, 'terminating-gateway')
       if (next !== undefined) checkServices(txn, proposal)
       return
     case 'terminating-gateway':
-      refuseClash(txn, name, kind, 'ingress-gateway')
+      rejectNameClash(txn, name, kind, 'ingress-gateway')
       return checkServices(txn, proposal)
     case 'service-intentions':
       if (next === undefined) return
@@ -76,7 +76,7 @@ export function checkGraph(txn: ReadTxn, proposal: Proposal): void {
   }
 }
 
-/** What the proposal touches: chains, gateways that lead to them, and intentions that look into their requests. */
+/** Validates the affected chains, the ingress gateways that route to them, and their L7 intentions. */
 function checkServices(txn: ReadTxn, proposal: Proposal): void {
   const { kind, name, next } = proposal
   const chains = new Set<string>()
@@ -97,15 +97,15 @@ function checkServices(txn: ReadTxn, proposal: Proposal): void {
     gateways = entriesReferencing(txn, 'ingress-gateway', name)
     intentions = intentionsToValidate(txn, proposal, exported)
   }
-  // Services with intentions count too, whatever is proposed: so it is in Consul. Without entries, nothing can be wrong.
+  // Like Consul, validate the services with intentions for any proposal. Those without chain entries cannot fail.
   for (const each of CHAIN_KINDS) {
     for (const { Name } of intentions)
       if (txn.get('config-entries', configKey(each, Name)) !== undefined) chains.add(Name)
   }
   if (kind === 'service-intentions') chains.add(name)
-  const looking = intentions.filter(hasL7Permissions)
+  const withL7 = intentions.filter(hasL7Permissions)
   for (const gateway of gateways) for (const service of relatedServices(gateway)) chains.add(service)
-  for (const entry of looking) chains.add(entry.Name)
+  for (const entry of withL7) chains.add(entry.Name)
 
   const compiled = new Map<string, ChainSummary>()
   for (const service of chains) {
@@ -116,9 +116,9 @@ function checkServices(txn: ReadTxn, proposal: Proposal): void {
     refuseCrossing(service, entries)
     if (!isHttpLike(summary.protocol)) refuseNewTargets(txn, service, entries)
   }
-  // Who edits the gateway itself is held to its protocols more strictly than who edits a service behind it.
+  // Protocols are checked more strictly when the gateway is edited than when one of its services is.
   for (const gateway of gateways) checkListeners(gateway, compiled, kind === 'ingress-gateway')
-  for (const { Name } of looking) {
+  for (const { Name } of withL7) {
     const { protocol } = compiled.get(Name)!
     if (isHttpLike(protocol)) continue
     throw new ConsulError(
@@ -128,7 +128,7 @@ function checkServices(txn: ReadTxn, proposal: Proposal): void {
   }
 }
 
-function refuseClash(txn: ReadTxn, name: string, kind: ConfigKind, other: ConfigKind): void {
+function rejectNameClash(txn: ReadTxn, name: string, kind: ConfigKind, other: ConfigKind): void {
   if (txn.get('config-entries', configKey(other, name)) === undefined) return
   throw new ConsulError(
     'refused',

@@ -141,7 +141,7 @@ function validateByScan(txn: ReadTxn, proposal: Proposal): void {
   }
 }
 
-/** @returns the refusal, or "" */
+/** @returns the error message, or "" */
 function outcome(run: () => void): string {
   try {
     run()
@@ -155,7 +155,7 @@ function outcome(run: () => void): string {
 const derived = (rows: Rows) =>
   rows.read((txn) => [[...txn.prefix('config-references', '')], [...txn.prefix('chain-problems', '')]])
 
-test('validation accepts and refuses as a full scan does, with the same message', () => {
+test('validation gives the same result and message as a full scan', () => {
   const seen = { accepted: 0, refused: 0, withProblems: 0 }
   for (let seed = SEED; seed < SEED + ROUNDS; seed++) {
     const pick = picker(seed)

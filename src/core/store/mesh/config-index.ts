@@ -33,7 +33,7 @@ import { storedIntentions } from './service-intentions.ts'
 /** Besides proxy-defaults, the kinds that chains are compiled from. */
 const CHAIN_INPUTS: ReadonlySet<string> = new Set([...CHAIN_KINDS, 'service-defaults'])
 
-/** Call after an entry was stored, replaced or deleted. */
+/** Updates the derived tables. Call after an entry is stored, replaced or deleted. */
 export function reindexEntry(txn: WriteTxn, before: ConfigEntry | undefined, after: ConfigEntry | undefined): void {
   for (const row of referencesOf(before)) txn.delete('config-references', TABLES['config-references'].key(row))
   for (const row of referencesOf(after)) txn.put('config-references', row)
@@ -45,7 +45,7 @@ export function reindexEntry(txn: WriteTxn, before: ConfigEntry | undefined, aft
   }
 }
 
-/** The entries of a kind that lead directly to a service, in the order of their names. */
+/** Returns the entries of a kind that refer directly to a service, ordered by name. */
 export function entriesReferencing<K extends ConfigKind>(txn: ReadTxn, kind: K, service: string): EntryOf<K>[] {
   return [...txn.prefix('config-references', serviceNamePrefix(service))]
     .filter(({ Kind }) => Kind === kind)
@@ -53,7 +53,10 @@ export function entriesReferencing<K extends ConfigKind>(txn: ReadTxn, kind: K, 
     .filter((entry) => relatedServices(entry).includes(service))
 }
 
-/** In the order of their names; the chains of all other service-intentions entries are valid under the proposal. */
+/**
+ * Returns the service-intentions entries to validate, ordered by name. The chains of all others remain valid under the
+ * proposal.
+ */
 export function intentionsToValidate(
   txn: ReadTxn,
   proposal: Proposal,
@@ -79,7 +82,7 @@ function referencesOf(entry: ConfigEntry | undefined): Tables['config-references
   return relatedServices(entry).map((Service) => ({ Service, Kind: entry.Kind, Name: entry.Name }))
 }
 
-/** The service, and all whose chains may read its entries. */
+/** Returns the service and all services whose chains may read its entries. */
 function dependentsOf(txn: ReadTxn, service: string): Set<string> {
   const found = new Set([service])
   // A set that grows during iteration also yields the added items.
@@ -91,7 +94,7 @@ function dependentsOf(txn: ReadTxn, service: string): Set<string> {
   return found
 }
 
-/** Of proxy-defaults, only the protocol decides whether a chain is valid. */
+/** The protocol is the only field of proxy-defaults that affects a chain's validity. */
 function sameProtocol(one: ConfigEntry | undefined, other: ConfigEntry | undefined): boolean {
   return globalProtocol(one as ProxyDefaults | undefined) === globalProtocol(other as ProxyDefaults | undefined)
 }

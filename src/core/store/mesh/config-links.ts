@@ -1,6 +1,6 @@
 /**
- * What entries say of each other besides discovery chains: what the mesh allows proxies, which providers of tokens
- * intentions need, and what services that peers use may do.
+ * Validates references between config entries other than discovery chains: permissive mTLS, the JWT providers of
+ * intentions, and the restrictions on exported services.
  */
 import {
   type ExportedServices,
@@ -18,7 +18,7 @@ import type { ReadTxn } from '../engine/rows.ts'
 import { configKey } from '../engine/tables.ts'
 import { CHAIN_KINDS, chainEntries, entriesOf, type Proposal, questionFor } from './chain-entries.ts'
 
-/** Proxies may only begin to take plain connections where the mesh's own entry allows it. */
+/** Permissive mTLS can only be switched on if the mesh config entry allows it. */
 export function refusePermissive(txn: ReadTxn, next: ServiceDefaults | ProxyDefaults | undefined): void {
   if (next?.MutualTLSMode !== 'permissive') return
   const before = txn.get('config-entries', configKey(next.Kind, next.Name)) as typeof next | undefined
@@ -31,8 +31,8 @@ export function refusePermissive(txn: ReadTxn, next: ServiceDefaults | ProxyDefa
 }
 
 function providersOf({ JWT, Sources }: ServiceIntentions): Set<string> {
-  const demands = (Sources ?? []).flatMap(({ Permissions }) => (Permissions ?? []).map((each) => each.JWT))
-  return new Set([JWT, ...demands].flatMap((each) => (each?.Providers ?? []).map(({ Name }) => Name)))
+  const requirements = (Sources ?? []).flatMap(({ Permissions }) => (Permissions ?? []).map((each) => each.JWT))
+  return new Set([JWT, ...requirements].flatMap((each) => (each?.Providers ?? []).map(({ Name }) => Name)))
 }
 
 export function refuseMissingProviders(txn: ReadTxn, entry: ServiceIntentions): void {
@@ -50,7 +50,7 @@ export function refuseUsedProvider(txn: ReadTxn, name: string): void {
   }
 }
 
-/** Whether a service is exported to some peer, once the proposal is in force. */
+/** Returns a predicate for whether a service is exported to a peer once the proposal is applied. */
 export function exportedNames(txn: ReadTxn, { name, next }: Proposal): (service: string) => boolean {
   const entry = txn.get('config-entries', configKey('exported-services', 'default')) as ExportedServices | undefined
   const names = namedExports(entry)
@@ -65,12 +65,12 @@ function namedExports(entry: ExportedServices | undefined): Set<string> {
   return new Set(toPeer.map(({ Name }) => Name))
 }
 
-/** To peers: named one by one, or all that have a discovery chain. */
+/** Returns the services exported to peers: those listed and, with a wildcard, all that have a discovery chain. */
 function exportsOf(txn: ReadTxn, entry: ExportedServices): Set<string> {
   const names = namedExports(entry)
   if (!names.delete(WILDCARD)) return names
   for (const kind of CHAIN_KINDS) for (const { Name } of entriesOf(txn, kind)) names.add(Name)
-  // Whatever kind is proposed, its name counts: so it is in Consul.
+  // Like Consul, include the proposed entry's name regardless of its kind.
   return names.add(entry.Name)
 }
 
@@ -78,26 +78,26 @@ export function checkExported(txn: ReadTxn, entry: ExportedServices): void {
   for (const name of exportsOf(txn, entry)) refuseCrossing(name, chainEntries(txn, name))
 }
 
-/** Peers reach what is in this datacenter and no further. */
+/** The chain of an exported service must stay within this datacenter. */
 export function refuseCrossing(service: string, entries: ChainEntries): void {
   const what = crossingOf(entries)
   if (what !== undefined) throw new ConsulError('refused', `peer exported service "${service}" contains ${what}`)
 }
 
-/** How a chain leaves this datacenter, if it does. */
+/** Describes how a chain leaves this datacenter, if it does. */
 export function crossingOf({ resolvers }: ChainEntries): string | undefined {
   for (const { Redirect, Failover } of resolvers.values()) {
     if (Redirect?.Datacenter) return 'cross-datacenter resolver redirect'
     if (Redirect?.Peer) return 'cross-peer resolver redirect'
-    const ways = Object.values(Failover ?? {})
-    if (ways.some(({ Datacenters, Targets }) => Datacenters?.length || Targets?.some((each) => each.Datacenter))) {
+    const failovers = Object.values(Failover ?? {})
+    if (failovers.some(({ Datacenters, Targets }) => Datacenters?.length || Targets?.some((each) => each.Datacenter))) {
       return 'cross-datacenter failover'
     }
   }
   return undefined
 }
 
-/** Peers know a service whose requests nobody looks into by the identities behind it, which must stay the same. */
+/** Peers identify an exported L4 service by the SPIFFE identities of its targets, so no new targets may be added. */
 export function refuseNewTargets(txn: ReadTxn, service: string, entries: ChainEntries): void {
   const chain = compileChain(questionFor(service), entries)
   const before = identities(compileChain(questionFor(service), chainEntries(txn, service)))
@@ -110,10 +110,12 @@ export function refuseNewTargets(txn: ReadTxn, service: string, entries: ChainEn
   }
 }
 
-/** With a target of each; those that only failover leads to do not count. */
+/** Maps each target identity to one of its target IDs, ignoring failover targets. */
 function identities({ Nodes, Targets }: CompiledDiscoveryChain): Map<string, string> {
-  const spare = new Set(Object.values(Nodes ?? {}).flatMap(({ Resolver }) => Resolver?.Failover?.Targets ?? []))
-  const main = Object.values(Targets ?? {}).filter(({ ID }) => !spare.has(ID))
+  const failoverTargets = new Set(
+    Object.values(Nodes ?? {}).flatMap(({ Resolver }) => Resolver?.Failover?.Targets ?? []),
+  )
+  const main = Object.values(Targets ?? {}).filter(({ ID }) => !failoverTargets.has(ID))
   return new Map(
     main.map(({ ID, Peer, Datacenter, Namespace, Service }) => [[Peer, Datacenter, Namespace, Service].join('\0'), ID]),
   )

@@ -1,4 +1,4 @@
-/** The rules of the log commands of the mesh's certificate authority. Source: Consul's agent/consul/state/connect_ca.go. */
+/** Applies the Connect CA commands. Source: Consul's agent/consul/state/connect_ca.go. */
 
 import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
@@ -7,15 +7,15 @@ import { setCounter } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { CA_CONFIG_KEY, exactKey } from '../engine/tables.ts'
 
-const ROOTS_COUNTER = 'connect-ca-roots'
-const PROVIDER_COUNTER = 'connect-ca-builtin'
-/** A plain counter rather than an index: the last serial number given to a certificate. */
-const SERIAL_COUNTER = 'connect-ca-builtin-serial'
+const ROOTS_INDEX_KEY = 'connect-ca-roots'
+const PROVIDER_INDEX_KEY = 'connect-ca-builtin'
+/** Holds the last certificate serial number, not a Raft index. */
+const SERIAL_KEY = 'connect-ca-builtin-serial'
 
-/** Indexes are of the roots and of the configuration, whichever is later. */
+/** The index is the higher of the roots' and the configuration's. */
 export function rootsAndConfig(txn: ReadTxn): { Index: Index; roots: CaRoot[]; config: CaConfiguration | undefined } {
   const config = txn.get('ca-config', CA_CONFIG_KEY)
-  const Index = Math.max(txn.counter(ROOTS_COUNTER), config?.ModifyIndex ?? 0)
+  const Index = Math.max(txn.counter(ROOTS_INDEX_KEY), config?.ModifyIndex ?? 0)
   return { Index, roots: [...txn.prefix('ca-roots', '')], config }
 }
 
@@ -23,7 +23,7 @@ export function applyConnectCA(txn: WriteTxn, index: Index, body: CaRequest): Re
   switch (body.Op) {
     case 'set-config':
       if (body.Config === null) return missing('configuration')
-      if (body.Config.ModifyIndex !== 0) return setConfigIf(txn, index, body.Config)
+      if (body.Config.ModifyIndex !== 0) return setConfigCas(txn, index, body.Config)
       setConfig(txn, index, body.Config)
       return { kind: 'done' }
     case 'set-roots':
@@ -33,8 +33,8 @@ export function applyConnectCA(txn: WriteTxn, index: Index, body: CaRequest): Re
       const result = setRoots(txn, index, body)
       if (result.kind !== 'bool') return result
       if (body.Config === null) return missing('configuration')
-      // Each is written by itself, and stays if the other cannot be: so it is in Consul.
-      const isSet = setConfigIf(txn, index, body.Config, known)
+      // As in Consul, roots and configuration are written independently: one is kept if the other's CAS fails.
+      const isSet = setConfigCas(txn, index, body.Config, known)
       return result.value ? isSet : result
     }
     case 'set-provider-state':
@@ -44,8 +44,8 @@ export function applyConnectCA(txn: WriteTxn, index: Index, body: CaRequest): Re
       deleteProviderState(txn, index, body.ProviderState.ID)
       return { kind: 'bool', value: true }
     case 'increment-provider-serial': {
-      const serial = (txn.counter(SERIAL_COUNTER) || txn.counter(PROVIDER_COUNTER)) + 1
-      setCounter(txn, SERIAL_COUNTER, serial)
+      const serial = (txn.counter(SERIAL_KEY) || txn.counter(PROVIDER_INDEX_KEY)) + 1
+      setCounter(txn, SERIAL_KEY, serial)
       return { kind: 'number', value: serial }
     }
     default:
@@ -54,8 +54,8 @@ export function applyConnectCA(txn: WriteTxn, index: Index, body: CaRequest): Re
 }
 
 /**
- * The counter that should move with it does not: 1.8.7 never commits its transaction. Only the proposer learns an
- * index, so that it may put an order on certificates.
+ * Returns the Raft index, by which the proposer orders certificates. No table index is raised, because Consul 1.8.7
+ * never commits that transaction.
  */
 export function applyConnectCALeaf(index: Index, body: CaLeafRequest): Result {
   if (body.Op === 'increment-index') return { kind: 'number', value: index }
@@ -66,21 +66,21 @@ function missing(what: string): Result {
   return { kind: 'failed', message: `missing CA ${what}` }
 }
 
-function setConfigIf(txn: WriteTxn, index: Index, config: CaConfiguration, known = expectedIndex(txn)): Result {
+function setConfigCas(txn: WriteTxn, index: Index, config: CaConfiguration, known = expectedIndex(txn)): Result {
   const before = txn.get('ca-config', CA_CONFIG_KEY)
-  const isMeant = (before?.ModifyIndex ?? 0) === config.ModifyIndex || config.ModifyIndex === known
-  if (!isMeant) return { kind: 'bool', value: false }
+  const matches = (before?.ModifyIndex ?? 0) === config.ModifyIndex || config.ModifyIndex === known
+  if (!matches) return { kind: 'bool', value: false }
   setConfig(txn, index, config)
   return { kind: 'bool', value: true }
 }
 
 /**
- * What a change of the configuration names as the index that it knows. Servers of 1.8 count one more where roots were
- * written with it. Later ones do not, and have put metadata into the log.
+ * Returns the index that a CAS update of the configuration must name. Consul 1.8 servers add one if the roots were
+ * written together with it. Later versions do not, and are recognized by having written system metadata.
  */
 export function expectedIndex(txn: ReadTxn): Index {
   const ModifyIndex = txn.get('ca-config', CA_CONFIG_KEY)?.ModifyIndex ?? 0
-  if (ModifyIndex === 0 || ModifyIndex !== txn.counter(ROOTS_COUNTER)) return ModifyIndex
+  if (ModifyIndex === 0 || ModifyIndex !== txn.counter(ROOTS_INDEX_KEY)) return ModifyIndex
   for (const _later of txn.prefix('system-metadata', '')) return ModifyIndex
   return ModifyIndex + 1
 }
@@ -95,13 +95,13 @@ function setConfig(txn: WriteTxn, index: Index, config: CaConfiguration): void {
   })
 }
 
-/** All roots at once, if the table stands where the proposer saw it. */
+/** Replaces all roots if the table index still matches the request's. */
 function setRoots(txn: WriteTxn, index: Index, { Roots, Index: seen }: CaRequest): Result {
   const roots = (Roots ?? []).filter((root) => root !== null)
   if (roots.filter(({ Active }) => Active).length !== 1) {
     return { kind: 'failed', message: 'there must be exactly one active CA' }
   }
-  if (txn.counter(ROOTS_COUNTER) !== seen) return { kind: 'bool', value: false }
+  if (txn.counter(ROOTS_INDEX_KEY) !== seen) return { kind: 'bool', value: false }
   if (roots.some(({ ID }) => ID === '')) return { kind: 'failed', message: 'Missing CA Root ID' }
   const known = new Map([...txn.prefix('ca-roots', '')].map((root) => [exactKey(root.ID), root]))
   for (const key of known.keys()) txn.delete('ca-roots', key)
@@ -113,7 +113,7 @@ function setRoots(txn: WriteTxn, index: Index, { Roots, Index: seen }: CaRequest
     }
     txn.put('ca-roots', created)
   }
-  setCounter(txn, ROOTS_COUNTER, index)
+  setCounter(txn, ROOTS_INDEX_KEY, index)
   return { kind: 'bool', value: true }
 }
 
@@ -122,12 +122,12 @@ function setProviderState(txn: WriteTxn, index: Index, state: CaProviderState): 
     return { kind: 'failed', message: 'failed updating built-in CA state: object missing primary index' }
   const before = txn.get('ca-provider-state', exactKey(state.ID))
   txn.put('ca-provider-state', { ...state, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
-  setCounter(txn, PROVIDER_COUNTER, index)
+  setCounter(txn, PROVIDER_INDEX_KEY, index)
   return { kind: 'bool', value: true }
 }
 
 function deleteProviderState(txn: WriteTxn, index: Index, id: string): void {
   if (txn.get('ca-provider-state', exactKey(id)) === undefined) return
   txn.delete('ca-provider-state', exactKey(id))
-  setCounter(txn, PROVIDER_COUNTER, index)
+  setCounter(txn, PROVIDER_INDEX_KEY, index)
 }

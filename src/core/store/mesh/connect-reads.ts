@@ -1,6 +1,6 @@
 /**
- * Who can be reached through the mesh in place of a service: its sidecar proxies, its own instances that speak for
- * themselves, the gateways before it. Source: Consul's agent/consul/state/catalog.go, the reads with `connect`.
+ * Finds the mesh endpoints of a service: its sidecar proxies, its Connect-native instances and its gateways. Source:
+ * Consul's agent/consul/state/catalog.go, the reads with `connect`.
  */
 import type { Index } from '../../../base/units.ts'
 import type { IndexedServiceNodes, ServiceRow } from '../../../model/catalog.ts'
@@ -18,9 +18,9 @@ import { GATEWAY_COUNTER, gatewayMappings, gatewaysOf } from './gateway-services
 
 const WILDCARD = '*'
 
-/** As the catalog lists them, without their checks. */
+/** Lists the endpoints in catalog form, without checks. */
 export function connectNodes(txn: ReadTxn, name: string, meta?: MetaFilters): Found<IndexedServiceNodes> {
-  noteArrivals(txn)
+  watchAllServices(txn)
   const gateways = gatewayRows(txn, name, 'terminating-gateway')
   const rows = [...txn.by('services-by-destination', serviceNamePrefix(name)), ...gateways.rows]
   const Index = Math.max(
@@ -33,25 +33,25 @@ export function connectNodes(txn: ReadTxn, name: string, meta?: MetaFilters): Fo
   return { Index, ServiceNodes: orNull(found) }
 }
 
-/** With their checks. */
+/** Lists the endpoints with their checks. */
 export function connectInstances(txn: ReadTxn, name: string, meta?: MetaFilters): Found<IndexedCheckServiceNodes> {
   const { Index, rows } = connectRows(txn, name)
   const found = rows.map((row) => instanceOf(txn, row))
   return { Index, Nodes: filtered(found, meta) }
 }
 
-/** As they are stored; the index is that of them with their checks. */
+/** Returns the endpoints' stored rows, with an index that covers their checks. */
 export function connectRows(txn: ReadTxn, name: string): { Index: Index; rows: ServiceRow[] } {
-  noteArrivals(txn)
+  watchAllServices(txn)
   const gateways = gatewayRows(txn, name, 'terminating-gateway')
   const rows = [...txn.by('services-by-destination', serviceNamePrefix(name)), ...gateways.rows]
   const own = rows.length > 0 ? namesIndex(txn, rows, true) : serviceIndex(txn, name, false, true)
   return { Index: Math.max(gateways.index, own), rows }
 }
 
-/** The ingress gateways that lead to a service. */
+/** Lists the instances of the ingress gateways that route to a service. */
 export function ingressInstances(txn: ReadTxn, name: string, meta?: MetaFilters): Found<IndexedCheckServiceNodes> {
-  noteArrivals(txn)
+  watchAllServices(txn)
   const gateways = gatewayRows(txn, name, 'ingress-gateway')
   let Index = Math.max(gateways.index, namesIndex(txn, gateways.rows, false))
   const found: CheckServiceNode[] = []
@@ -62,7 +62,10 @@ export function ingressInstances(txn: ReadTxn, name: string, meta?: MetaFilters)
   return { Index, Nodes: filtered(found, meta) }
 }
 
-/** The services behind a gateway. What "*" met counts only if it speaks the listener's protocol. */
+/**
+ * Lists the services behind a gateway. Wildcard matches of an ingress gateway count only if they have the listener's
+ * protocol.
+ */
 export function gatewayServices(txn: ReadTxn, gateway: string): Found<IndexedGatewayServices> {
   let Index = txn.counter(GATEWAY_COUNTER)
   const found: GatewayService[] = []
@@ -77,7 +80,7 @@ export function gatewayServices(txn: ReadTxn, gateway: string): Found<IndexedGat
   return { Index, Services: orNull(found) }
 }
 
-/** The instances of the services behind a gateway; of a service without any, that it is behind it. */
+/** Lists the instances of the services behind a gateway. A service without instances appears with its mapping only. */
 export function gatewayInstances(txn: ReadTxn, gateway: string): Found<IndexedServiceDump> {
   const { Index: listed, Services } = gatewayServices(txn, gateway)
   let Index = listed
@@ -91,13 +94,16 @@ export function gatewayInstances(txn: ReadTxn, gateway: string): Found<IndexedSe
   return { Index, Dump: orNull(found) }
 }
 
-/** A proxy may come under any name, so a reader is woken by all: its index says whether it was for him. */
-function noteArrivals(txn: ReadTxn): void {
+/**
+ * A proxy can be registered under any name, so watch all services. The read's index then tells whether the change was
+ * relevant.
+ */
+function watchAllServices(txn: ReadTxn): void {
   txn.counter('services')
   txn.counter(GATEWAY_COUNTER)
 }
 
-/** Instances of the gateways of one kind before a service, and the index of what says so. */
+/** Returns the instances of a service's gateways of one kind, with the index of those rows and their mappings. */
 function gatewayRows(txn: ReadTxn, name: string, kind: string): { index: Index; rows: ServiceRow[] } {
   let index = 0
   const rows: ServiceRow[] = []

@@ -1,4 +1,7 @@
-/** What datacenters tell of their mesh gateways. Source: Consul's agent/consul/state/federation_state.go. */
+/**
+ * Federation states, in which datacenters publish their mesh gateways. Source: Consul's
+ * agent/consul/state/federation_state.go.
+ */
 
 import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
@@ -7,7 +10,7 @@ import { setCounter } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { fold } from '../engine/tables.ts'
 
-const COUNTER = 'federation-states'
+const INDEX_KEY = 'federation-states'
 
 export function applyFederationState(txn: WriteTxn, index: Index, { Op, State }: FederationStateRequest): Result {
   const datacenter = State?.Datacenter ?? ''
@@ -21,15 +24,15 @@ export function applyFederationState(txn: WriteTxn, index: Index, { Op, State }:
         ...State,
         CreateIndex: existing?.CreateIndex ?? index,
         ModifyIndex: index,
-        // Only what was replicated from the primary says where it stands there.
+        // Only a state replicated from the primary already has this index.
         PrimaryModifyIndex: State.PrimaryModifyIndex || index,
       })
-      setCounter(txn, COUNTER, index)
+      setCounter(txn, INDEX_KEY, index)
       return { kind: 'bool', value: true }
     case 'delete':
       if (existing === undefined) return { kind: 'done' }
       txn.delete('federation-states', fold(datacenter))
-      setCounter(txn, COUNTER, index)
+      setCounter(txn, INDEX_KEY, index)
       return { kind: 'done' }
     default:
       return { kind: 'failed', message: `invalid federation state operation type: ${String(Op)}` }
@@ -37,10 +40,10 @@ export function applyFederationState(txn: WriteTxn, index: Index, { Op, State }:
 }
 
 export function federationState(txn: ReadTxn, datacenter: string): { Index: Index; State: FederationState | null } {
-  return { Index: txn.counter(COUNTER), State: txn.get('federation-states', fold(datacenter)) ?? null }
+  return { Index: txn.counter(INDEX_KEY), State: txn.get('federation-states', fold(datacenter)) ?? null }
 }
 
-/** In the order of datacenters. */
+/** Ordered by datacenter. */
 export function federationStates(txn: ReadTxn): { Index: Index; States: FederationState[] } {
-  return { Index: txn.counter(COUNTER), States: [...txn.prefix('federation-states', '')] }
+  return { Index: txn.counter(INDEX_KEY), States: [...txn.prefix('federation-states', '')] }
 }
