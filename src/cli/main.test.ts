@@ -129,7 +129,7 @@ suite('every command', () => {
       if (isGroup(name)) assert.ok(err.startsWith(`Usage: consul ${name}`))
       else if (NOT_IMPLEMENTED.test(err)) assert.equal(NOT_IMPLEMENTED.exec(err)?.[1], name)
       // A removed command prints the same notice for any arguments.
-      else if (name === 'acl translate-rules') assert.match(err, /are gone since Consul 1\.11/)
+      else if (name === 'acl translate-rules') assert.match(err, /were removed in Consul 1\.11/)
       else assert.match(err, /^flag provided but not defined: -bogus-flag\nUsage:\n/)
     })
   }

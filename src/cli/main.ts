@@ -97,8 +97,8 @@ export async function main(argv: readonly string[], io: Io): Promise<number> {
 function autocompleteAction(argv: readonly string[]): 'install' | 'uninstall' | undefined {
   const end = argv.indexOf('--')
   const words = end < 0 ? argv : argv.slice(0, end)
-  const actions = (['install', 'uninstall'] as const).filter((options) =>
-    words.some((word) => /^--?autocomplete-/.test(word) && word.endsWith(`-${options}`)),
+  const actions = (['install', 'uninstall'] as const).filter((action) =>
+    words.some((word) => /^--?autocomplete-/.test(word) && word.endsWith(`-${action}`)),
   )
   return actions[0]
 }

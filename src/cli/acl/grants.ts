@@ -1,4 +1,4 @@
-/** What tokens and roles are given on the command line: policies, roles, and identities, as links and as `NAME:PLACE`. */
+/** Parses the policies, roles and identities that flags attach to tokens and roles. */
 import type { AclLink, AclNodeIdentity, AclServiceIdentity } from '../../api/acl.ts'
 import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
@@ -8,18 +8,24 @@ import { policyId, roleId } from './ids.ts'
 
 type Link = Partial<AclLink>
 
-/** @throws Failure */
-export function serviceIdentities(given: readonly string[] = []): AclServiceIdentity[] {
-  return given.map((text) => {
+/**
+ * Parses `NAME[:DATACENTER,...]`.
+ * @throws CommandError
+ */
+export function serviceIdentities(values: readonly string[] = []): AclServiceIdentity[] {
+  return values.map((text) => {
     const [ServiceName = '', datacenters, more] = text.split(':')
     if (more !== undefined) throw new Failure(`Malformed -service-identity argument: ${quoteGo(text)}`)
     return datacenters === undefined ? { ServiceName } : { ServiceName, Datacenters: datacenters.split(',') }
   })
 }
 
-/** @throws Failure */
-export function nodeIdentities(given: readonly string[] = []): AclNodeIdentity[] {
-  return given.map((text) => {
+/**
+ * Parses `NAME:DATACENTER`.
+ * @throws CommandError
+ */
+export function nodeIdentities(values: readonly string[] = []): AclNodeIdentity[] {
+  return values.map((text) => {
     const [NodeName = '', Datacenter, more] = text.split(':')
     if (Datacenter === undefined || more !== undefined) {
       throw new Failure(`Malformed -node-identity argument: ${quoteGo(text)}`)
@@ -28,38 +34,38 @@ export function nodeIdentities(given: readonly string[] = []): AclNodeIdentity[]
   })
 }
 
-/** Links to policies: the servers find what is named, ids may be cut short. */
+/** Builds policy links. Names are resolved by the servers; ID prefixes are expanded here. */
 export function policyLinks(
   consul: Consul,
   names: readonly string[] = [],
   ids: readonly string[] = [],
 ): Promise<Link[]> {
-  return links(names, ids, 'policy', (begin) => policyId(consul, begin))
+  return links(names, ids, 'policy', (prefix) => policyId(consul, prefix))
 }
 
 export function roleLinks(consul: Consul, names: readonly string[] = [], ids: readonly string[] = []): Promise<Link[]> {
-  return links(names, ids, 'role', (begin) => roleId(consul, begin))
+  return links(names, ids, 'role', (prefix) => roleId(consul, prefix))
 }
 
 async function links(
   names: readonly string[],
   ids: readonly string[],
   noun: string,
-  find: (begin: string) => Promise<string>,
+  find: (prefix: string) => Promise<string>,
 ): Promise<Link[]> {
   const found: Link[] = names.map((Name) => ({ Name }))
-  for (const begin of ids) found.push({ ID: await during(`Error resolving ${noun} ID ${begin}`, find(begin)) })
+  for (const prefix of ids) found.push({ ID: await during(`Error resolving ${noun} ID ${prefix}`, find(prefix)) })
   return found
 }
 
-/** Those that are there, and of the others those that are not. */
+/** Appends the links that are not already present. */
 export function joinedLinks(before: readonly Link[] = [], more: readonly Link[]): Link[] {
-  const isThere = ({ ID, Name }: Link) =>
+  const isLinked = ({ ID, Name }: Link) =>
     before.some((link) => (ID === undefined ? link.Name === Name : link.ID === ID))
-  return [...before, ...more.filter((link) => !isThere(link))]
+  return [...before, ...more.filter((link) => !isLinked(link))]
 }
 
-/** One for a service that is there already takes the place of that. */
+/** Merges service identities; a new identity replaces an existing one for the same service. */
 export function joinedServices(
   before: readonly AclServiceIdentity[] = [],
   more: readonly AclServiceIdentity[],
@@ -77,12 +83,12 @@ export function joinedNodes(
 /** @param owner `role` or `token` */
 export function grantFlags(owner: string) {
   return [
-    texts('node-identity', `A node identity of the ${owner}, as NODENAME:DATACENTER. May be repeated.`),
-    texts('policy-id', `Id of a policy of the ${owner}; its beginning is enough. May be repeated.`),
-    texts('policy-name', `Name of a policy of the ${owner}. May be repeated.`),
+    texts('node-identity', `Node identity to attach to the ${owner}, as NODENAME:DATACENTER. May be repeated.`),
+    texts('policy-id', `ID or unique ID prefix of a policy to attach to the ${owner}. May be repeated.`),
+    texts('policy-name', `Name of a policy to attach to the ${owner}. May be repeated.`),
     texts(
       'service-identity',
-      `A service identity of the ${owner}, as SERVICENAME or SERVICENAME:DATACENTER1,DATACENTER2,... May be repeated.`,
+      `Service identity to attach to the ${owner}, as SERVICENAME or SERVICENAME:DATACENTER1,DATACENTER2,... May be repeated.`,
     ),
   ] as const
 }

@@ -1,35 +1,35 @@
-/** Things named by the beginning of their ids, as people type them, or by their names. */
+/** Resolves ID prefixes and names of ACL objects to full IDs. */
 import type { Consul } from '../../api/index.ts'
 import { ANONYMOUS_TOKEN_ID } from '../../model/acl.ts'
 import { BUILTIN_POLICIES } from '../../model/acl-policies.ts'
 import { Failure } from './ask.ts'
 
-/** Of a UUID, which is taken as it is. */
+/** Length of a full UUID, which needs no lookup. */
 const ID_LENGTH = 36
 
-/** @throws Failure when none begins so, or several */
-async function whole(begin: string, noun: string, ids: () => Promise<string[]>): Promise<string> {
-  if (begin.length === ID_LENGTH) return begin
-  const [found, another] = (await ids()).filter((id) => id.startsWith(begin))
+/** @throws CommandError unless exactly one ID has the prefix */
+async function expandPrefix(prefix: string, noun: string, ids: () => Promise<string[]>): Promise<string> {
+  if (prefix.length === ID_LENGTH) return prefix
+  const [found, another] = (await ids()).filter((id) => id.startsWith(prefix))
   if (another !== undefined) throw new Failure(`Partial ${noun} ID is not unique`)
-  if (found === undefined) throw new Failure(`No such ${noun} ID with prefix: ${begin}`)
+  if (found === undefined) throw new Failure(`No such ${noun} ID with prefix: ${prefix}`)
   return found
 }
 
-export async function tokenAccessor({ acl }: Consul, begin: string): Promise<string> {
-  if (begin === 'anonymous') return ANONYMOUS_TOKEN_ID
-  return whole(begin, 'token', async () => (await acl.tokens.list()).value.map(({ AccessorID }) => AccessorID))
+export async function tokenAccessor({ acl }: Consul, prefix: string): Promise<string> {
+  if (prefix === 'anonymous') return ANONYMOUS_TOKEN_ID
+  return expandPrefix(prefix, 'token', async () => (await acl.tokens.list()).value.map(({ AccessorID }) => AccessorID))
 }
 
-/** The built-in policies have names that count everywhere. */
-export async function policyId({ acl }: Consul, begin: string): Promise<string> {
-  const builtin = BUILTIN_POLICIES.find(({ Name }) => Name === begin)
+/** Also accepts the name of a built-in policy. */
+export async function policyId({ acl }: Consul, prefix: string): Promise<string> {
+  const builtin = BUILTIN_POLICIES.find(({ Name }) => Name === prefix)
   if (builtin !== undefined) return builtin.ID
-  return whole(begin, 'policy', async () => (await acl.policies.list()).value.map(({ ID }) => ID))
+  return expandPrefix(prefix, 'policy', async () => (await acl.policies.list()).value.map(({ ID }) => ID))
 }
 
-export function roleId({ acl }: Consul, begin: string): Promise<string> {
-  return whole(begin, 'role', async () => (await acl.roles.list()).value.map(({ ID }) => ID))
+export function roleId({ acl }: Consul, prefix: string): Promise<string> {
+  return expandPrefix(prefix, 'role', async () => (await acl.roles.list()).value.map(({ ID }) => ID))
 }
 
 export async function roleIdNamed({ acl }: Consul, name: string): Promise<string> {
@@ -38,6 +38,6 @@ export async function roleIdNamed({ acl }: Consul, name: string): Promise<string
   return found.ID
 }
 
-export function bindingRuleId({ acl }: Consul, begin: string): Promise<string> {
-  return whole(begin, 'rule', async () => (await acl.bindingRules.list()).value.map(({ ID }) => ID))
+export function bindingRuleId({ acl }: Consul, prefix: string): Promise<string> {
+  return expandPrefix(prefix, 'rule', async () => (await acl.bindingRules.list()).value.map(({ ID }) => ID))
 }

@@ -1,14 +1,16 @@
-/** How `consul acl` tells of things in lines: labels, aligned values, and what tokens and roles are given. */
+/**
+ * Text formatting shared by `consul acl` commands: labels, aligned values, and attached policies, roles and identities.
+ */
 import type { AclLink, AclNodeIdentity, AclServiceIdentity } from '../../api/acl.ts'
 
 export type Row = [label: string, value: string | number | boolean]
 
-/** @param width of the labels with what fills them up */
+/** @param width width of the label column, including padding */
 export function labelled(rows: readonly Row[], width: number, indent = ''): string {
   return rows.map(([label, value]) => `${indent}${`${label}:`.padEnd(width)}${value}\n`).join('')
 }
 
-/** Where a thing is, in Consul Enterprise. */
+/** Partition and namespace rows, which only Consul Enterprise sets. */
 export function placeRows({ Namespace, Partition }: { Namespace?: string; Partition?: string }): Row[] {
   return [
     ...(Partition ? [['Partition', Partition] as Row] : []),
@@ -16,12 +18,12 @@ export function placeRows({ Namespace, Partition }: { Namespace?: string; Partit
   ]
 }
 
-/** What `-meta` adds. */
+/** The rows added by `-meta`. */
 export function metaRows(
-  isWanted: boolean | undefined,
+  showMeta: boolean | undefined,
   { Hash, CreateIndex, ModifyIndex }: { Hash?: string | null; CreateIndex: number; ModifyIndex: number },
 ): Row[] {
-  if (!isWanted) return []
+  if (!showMeta) return []
   const hash: Row[] = Hash === undefined ? [] : [['Hash', Buffer.from(Hash ?? '', 'base64').toString('hex')]]
   return [...hash, ['Create Index', CreateIndex], ['Modify Index', ModifyIndex]]
 }
@@ -56,7 +58,10 @@ export function nodeText({ NodeName, Datacenter }: AclNodeIdentity): string {
   return `${NodeName} (Datacenter: ${Datacenter})`
 }
 
-/** A moment as Go prints it: `2023-05-01 10:20:30.4 +0000 UTC`. @param time RFC 3339 */
+/**
+ * Formats a timestamp as Go does: `2023-05-01 10:20:30.4 +0000 UTC`.
+ * @param time in RFC 3339 format
+ */
 export function momentText(time: string): string {
   const [, date, clock, zone] = /^(.+?)T([\d:.]+)(.+)$/.exec(time) ?? []
   if (zone === undefined) return time

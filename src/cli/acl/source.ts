@@ -1,4 +1,4 @@
-/** Text that a command is given itself, in a file (`@path`), or on standard input (`-`), as editors save it. */
+/** Reads text given as a literal, as `@path` or as `-` for stdin, and decodes it like a text file. */
 import { textOfFile } from '../../base/file-text.ts'
 import type { Io } from '../command-types.ts'
 import { readArgument } from '../input.ts'

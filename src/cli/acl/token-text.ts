@@ -1,29 +1,39 @@
-/** Tokens as `consul acl` shows them. */
+/** Formats tokens for `consul acl`. */
 import type { AclToken, AclTokenListed } from '../../api/acl.ts'
 import type { Io } from '../command-types.ts'
 import { grantedLines, labelled, metaRows, momentText, placeRows, type Row } from './lines.ts'
 import { type Fields, type OutputFlags, ordered, show } from './output.ts'
 
-/** Of the labels, and what fills them up. */
+/** Width of the label column. */
 const WIDTH = 18
-/** Go's zero time is none. */
-const NEVER = /^0001-01-01T00:00:00Z$/
+/** Go's zero time, which means no expiration. */
+const ZERO_TIME = /^0001-01-01T00:00:00Z$/
 
 const HEAD = ['CreateIndex', 'ModifyIndex', 'AccessorID', 'SecretID', 'Description'] as const
 const GRANTS = ['Policies?', 'Roles?', 'ServiceIdentities?', 'NodeIdentities?'] as const
-const PLACE = ['Namespace?', 'Partition?'] as const
+const TENANCY = ['Namespace?', 'Partition?'] as const
 
 export const TOKEN_FIELDS = [
-  ...[...HEAD, ...GRANTS, 'Local', 'AuthMethod?', 'ExpirationTTL?', 'ExpirationTime?', 'CreateTime', 'Hash?', ...PLACE],
+  ...[
+    ...HEAD,
+    ...GRANTS,
+    'Local',
+    'AuthMethod?',
+    'ExpirationTTL?',
+    'ExpirationTime?',
+    'CreateTime',
+    'Hash?',
+    ...TENANCY,
+  ],
 ] as Fields<AclToken>
 const LISTED_FIELDS = [
-  ...[...HEAD, ...GRANTS, 'Local', 'AuthMethod?', 'ExpirationTime?', 'CreateTime', 'Hash', ...PLACE],
+  ...[...HEAD, ...GRANTS, 'Local', 'AuthMethod?', 'ExpirationTime?', 'CreateTime', 'Hash', ...TENANCY],
 ] as Fields<AclTokenListed>
 
-/** All but what the token is given. */
+/** The token's fields, without its policies, roles and identities. */
 export function tokenHead(token: AclTokenListed, meta?: boolean): string {
   const { AccessorID, SecretID, Description, Local, AuthMethod, CreateTime, ExpirationTime } = token
-  const expires = ExpirationTime !== undefined && !NEVER.test(ExpirationTime)
+  const expires = ExpirationTime !== undefined && !ZERO_TIME.test(ExpirationTime)
   const rows: Row[] = [
     ['AccessorID', AccessorID],
     ['SecretID', SecretID],

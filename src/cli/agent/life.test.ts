@@ -3,8 +3,8 @@ import { suite, test } from 'node:test'
 import { makeLog } from '../../base/log.ts'
 import { type Life, live, type RunningAgent, type Signal } from './life.ts'
 
-/** A life whose agent, signals and timers the test plays. */
-function play(
+/** Runs the lifecycle with a fake agent, signals and timer. */
+function runFake(
   options: {
     leaveOn?: Life['leaveOn']
     agent?: Partial<RunningAgent>
@@ -71,16 +71,16 @@ function play(
   }
 }
 
-/** Until all that can happen without a new event has happened. */
+/** Waits until pending promise callbacks have run. */
 const settle = () => new Promise<void>((resolve) => setImmediate(resolve))
 
-suite('a signal', () => {
-  test('lets the agent leave, when it is told to, and the exit code is 0', async () => {
-    const life = play()
-    await life.whenRunning
-    life.signal('SIGINT')
-    assert.equal(await life.code, 0)
-    assert.deepEqual(life.seen, [
+suite('on a signal', () => {
+  test('leaves gracefully if configured, and exits with 0', async () => {
+    const lifecycle = runFake()
+    await lifecycle.whenRunning
+    lifecycle.signal('SIGINT')
+    assert.equal(await lifecycle.code, 0)
+    assert.deepEqual(lifecycle.seen, [
       '(running)',
       'Caught interrupt',
       'Gracefully shutting down agent...',
@@ -89,14 +89,14 @@ suite('a signal', () => {
       '(stop)',
       'Exit code 0',
     ])
-    assert.equal(life.armed(), false)
+    assert.equal(lifecycle.armed(), false)
   })
-  test('without leaving it is exit code 1, and the agent is stopped all the same', async () => {
-    const life = play()
-    await life.whenRunning
-    life.signal('SIGTERM')
-    assert.equal(await life.code, 1)
-    assert.deepEqual(life.seen, [
+  test('otherwise stops the agent without leaving, and exits with 1', async () => {
+    const lifecycle = runFake()
+    await lifecycle.whenRunning
+    lifecycle.signal('SIGTERM')
+    assert.equal(await lifecycle.code, 1)
+    assert.deepEqual(lifecycle.seen, [
       '(running)',
       'Caught terminated',
       'Graceful shutdown disabled. Exiting',
@@ -104,95 +104,95 @@ suite('a signal', () => {
       'Exit code 1',
     ])
   })
-  test('a second one does not wait for the leave', async () => {
-    const life = play({ agent: { leave: () => new Promise(() => {}) } })
-    await life.whenRunning
-    life.signal('SIGINT')
+  test('a second signal interrupts the leave', async () => {
+    const lifecycle = runFake({ agent: { leave: () => new Promise(() => {}) } })
+    await lifecycle.whenRunning
+    lifecycle.signal('SIGINT')
     await settle()
-    life.signal('SIGTERM')
-    assert.equal(await life.code, 1)
-    assert.deepEqual(life.seen.slice(-3), ['Caught second signal, Exiting terminated', '(stop)', 'Exit code 1'])
+    lifecycle.signal('SIGTERM')
+    assert.equal(await lifecycle.code, 1)
+    assert.deepEqual(lifecycle.seen.slice(-3), ['Caught second signal, Exiting terminated', '(stop)', 'Exit code 1'])
   })
-  test('a leave that takes too long is given up', async () => {
-    const life = play({ agent: { leave: () => new Promise(() => {}) } })
-    await life.whenRunning
-    life.signal('SIGINT')
+  test('a slow leave times out', async () => {
+    const lifecycle = runFake({ agent: { leave: () => new Promise(() => {}) } })
+    await lifecycle.whenRunning
+    lifecycle.signal('SIGINT')
     await settle()
-    life.timeUp()
-    assert.equal(await life.code, 1)
-    assert.deepEqual(life.seen.slice(-3), ['Timeout on graceful leave. Exiting', '(stop)', 'Exit code 1'])
+    lifecycle.timeUp()
+    assert.equal(await lifecycle.code, 1)
+    assert.deepEqual(lifecycle.seen.slice(-3), ['Timeout on graceful leave. Exiting', '(stop)', 'Exit code 1'])
   })
-  test('a leave that fails is told, and waits for the time or another signal', async () => {
-    const life = play({ agent: { leave: () => Promise.reject(new Error('no leader')) } })
-    await life.whenRunning
-    life.signal('SIGINT')
+  test('a failed leave is logged, then waits for the timeout or another signal', async () => {
+    const lifecycle = runFake({ agent: { leave: () => Promise.reject(new Error('no leader')) } })
+    await lifecycle.whenRunning
+    lifecycle.signal('SIGINT')
     await settle()
-    assert.equal(life.seen.at(-1), 'Error on leave no leader')
-    life.signal('SIGINT')
-    assert.equal(await life.code, 1)
+    assert.equal(lifecycle.seen.at(-1), 'Error on leave no leader')
+    lifecycle.signal('SIGINT')
+    assert.equal(await lifecycle.code, 1)
   })
-  test('a further one does not wait for the stop', async () => {
-    const life = play({ agent: { stop: () => new Promise(() => {}) } })
-    await life.whenRunning
-    life.signal('SIGTERM')
+  test('another signal interrupts the stop', async () => {
+    const lifecycle = runFake({ agent: { stop: () => new Promise(() => {}) } })
+    await lifecycle.whenRunning
+    lifecycle.signal('SIGTERM')
     await settle()
-    life.signal('SIGTERM')
-    assert.equal(await life.code, 1)
+    lifecycle.signal('SIGTERM')
+    assert.equal(await lifecycle.code, 1)
   })
-  test('a hangup makes it read its configuration again', async () => {
-    const life = play()
-    await life.whenRunning
-    life.signal('SIGHUP')
+  test('SIGHUP reloads the configuration', async () => {
+    const lifecycle = runFake()
+    await lifecycle.whenRunning
+    lifecycle.signal('SIGHUP')
     await settle()
-    assert.deepEqual(life.seen.slice(1), ['Caught hangup', 'Reloading configuration...', '(reload)'])
-    life.signal('SIGTERM')
-    assert.equal(await life.code, 1)
+    assert.deepEqual(lifecycle.seen.slice(1), ['Caught hangup', 'Reloading configuration...', '(reload)'])
+    lifecycle.signal('SIGTERM')
+    assert.equal(await lifecycle.code, 1)
   })
-  test('a configuration that cannot be read is told, and does not end it', async () => {
-    const life = play({ agent: { reload: () => Promise.reject(new Error('data_dir cannot be empty')) } })
-    await life.whenRunning
-    life.signal('SIGHUP')
+  test('a failed reload is logged and the agent keeps running', async () => {
+    const lifecycle = runFake({ agent: { reload: () => Promise.reject(new Error('data_dir cannot be empty')) } })
+    await lifecycle.whenRunning
+    lifecycle.signal('SIGHUP')
     await settle()
-    assert.equal(life.seen.at(-1), 'Reload config failed data_dir cannot be empty')
-    life.signal('SIGTERM')
-    assert.equal(await life.code, 1)
+    assert.equal(lifecycle.seen.at(-1), 'Reload config failed data_dir cannot be empty')
+    lifecycle.signal('SIGTERM')
+    assert.equal(await lifecycle.code, 1)
   })
-  test('two in one moment: none is lost', async () => {
-    const life = play({ agent: { leave: () => new Promise(() => {}) } })
-    await life.whenRunning
-    life.signal('SIGINT')
-    life.signal('SIGINT')
-    assert.equal(await life.code, 1)
-    assert.ok(life.seen.includes('Caught second signal, Exiting interrupt'))
+  test('two signals in the same tick are both handled', async () => {
+    const lifecycle = runFake({ agent: { leave: () => new Promise(() => {}) } })
+    await lifecycle.whenRunning
+    lifecycle.signal('SIGINT')
+    lifecycle.signal('SIGINT')
+    assert.equal(await lifecycle.code, 1)
+    assert.ok(lifecycle.seen.includes('Caught second signal, Exiting interrupt'))
   })
 })
 
-suite('without a signal', () => {
-  test('a start that fails is exit code 1', async () => {
-    const life = play({ fail: 'listen tcp 127.0.0.1:8500: bind: address already in use' })
-    assert.equal(await life.code, 1)
-    assert.deepEqual(life.seen, [
+suite('startup and exit', () => {
+  test('a failed startup exits with 1', async () => {
+    const lifecycle = runFake({ fail: 'listen tcp 127.0.0.1:8500: bind: address already in use' })
+    assert.equal(await lifecycle.code, 1)
+    assert.deepEqual(lifecycle.seen, [
       'Error starting agent listen tcp 127.0.0.1:8500: bind: address already in use',
       'Exit code 1',
     ])
   })
-  test('a signal during the start stops what was started', async () => {
+  test('a signal during startup stops the agent once it has started', async () => {
     let started = () => {}
     const starting = new Promise<void>((resolve) => {
       started = resolve
     })
-    let calledOff = false
+    let cancelled = false
     const callOff = () => {
-      calledOff = true
+      cancelled = true
     }
-    const life = play({ starting, callOff })
-    life.signal('SIGHUP')
-    life.signal('SIGINT')
+    const lifecycle = runFake({ starting, callOff })
+    lifecycle.signal('SIGHUP')
+    lifecycle.signal('SIGINT')
     await settle()
-    assert.ok(calledOff)
+    assert.ok(cancelled)
     started()
-    assert.equal(await life.code, 1)
-    assert.deepEqual(life.seen, [
+    assert.equal(await lifecycle.code, 1)
+    assert.deepEqual(lifecycle.seen, [
       'Caught hangup',
       'Reload config failed cannot reload before agent started',
       'Caught interrupt',
@@ -200,15 +200,15 @@ suite('without a signal', () => {
       'Exit code 1',
     ])
   })
-  test('a signal in the moment of the start is not lost', async () => {
-    const life = play({ leaveOn: { SIGINT: false, SIGTERM: false } })
-    life.signal('SIGINT')
-    assert.equal(await life.code, 1)
-    assert.ok(life.seen.includes('(stop)'))
+  test('a signal in the same tick as startup is handled', async () => {
+    const lifecycle = runFake({ leaveOn: { SIGINT: false, SIGTERM: false } })
+    lifecycle.signal('SIGINT')
+    assert.equal(await lifecycle.code, 1)
+    assert.ok(lifecycle.seen.includes('(stop)'))
   })
-  test('an agent that has ended by itself is exit code 0', async () => {
-    const life = play({ agent: { ended: Promise.resolve() } })
-    assert.equal(await life.code, 0)
-    assert.deepEqual(life.seen, ['(running)', '(stop)', 'Exit code 0'])
+  test('an agent that stops by itself exits with 0', async () => {
+    const lifecycle = runFake({ agent: { ended: Promise.resolve() } })
+    assert.equal(await lifecycle.code, 0)
+    assert.deepEqual(lifecycle.seen, ['(running)', '(stop)', 'Exit code 0'])
   })
 })

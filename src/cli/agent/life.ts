@@ -1,84 +1,96 @@
 /**
- * The life of the agent's process: started, then told by signals (or by itself) to end, and the exit code it ends with. It
- * is given the agent and the signals, so that a test can play both. Source: Consul's command/agent/agent.go (run).
+ * Lifecycle of the agent process: startup, signal handling, shutdown and exit code. The agent and the signals are
+ * injected so that tests can fake them. Source: Consul's command/agent/agent.go (run).
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 
-/** What the process needs of an agent that runs. */
+/** The operations that the lifecycle needs from a running agent. */
 export interface RunningAgent {
-  /** Leaves the cluster in good order. The doors stay open until `stop`. */
+  /** Leaves the cluster gracefully. Listeners stay open until `stop`. */
   leave(): Promise<void>
-  /** Reads the configuration again and takes up what can change. Rejects with what is wrong with it. */
+  /** Reloads the configuration and applies the reloadable settings. Rejects if it is invalid. */
   reload(): Promise<void>
-  /** Closes the doors and lets go of the disk; what was acknowledged stays. */
+  /** Closes the listeners and releases the data directory. Acknowledged writes are preserved. */
   stop(): Promise<void>
-  /** Resolves when the agent has ended by itself, after `consul leave` for instance. */
+  /** Resolves when the agent has stopped by itself, for example after `consul leave`. */
   ended: Promise<void>
 }
 
 export type Signal = 'SIGINT' | 'SIGTERM' | 'SIGHUP'
 
-/** Go's names for them, as they stand in logs. */
+/** Go's signal names, as they appear in logs. */
 const SIGNAL_TEXT: Record<Signal, string> = { SIGINT: 'interrupt', SIGTERM: 'terminated', SIGHUP: 'hangup' }
 
 export interface Life {
   log: Log
-  /** Which signals make the agent leave its cluster before it ends. */
+  /** Which signals cause a graceful leave before shutdown. */
   leaveOn: { SIGINT: boolean; SIGTERM: boolean }
   start(): Promise<RunningAgent>
-  /** Ends a start that waits for others; it then fails, or runs all the same. */
+  /** Cancels a startup that is waiting for other agents. `start` may still succeed. */
   callOff(): void
-  /** Called once the agent runs. */
+  /** Called once the agent is running. */
   running(): void
-  /** Calls back at each signal, from now on. */
+  /** Registers a handler for all later signals. */
   onSignal(run: (signal: Signal) => void): void
-  /** A timer of the host's. @returns what cancels it */
+  /**
+   * Starts a host timer.
+   * @returns a function that cancels it
+   */
   after(ms: number, run: () => void): () => void
 }
 
-/** How long leaving may take. */
+/** Timeout of a graceful leave. */
 const LEAVE_MS_MAX = 15_000
 
-/** @returns the exit code, once all is closed */
-export async function live(life: Life): Promise<number> {
-  const signals = signalQueue(life)
-  const code = await liveUntilEnd(life, signals)
-  life.log.info('Exit code', { code })
+/**
+ * Runs the agent until it has shut down.
+ * @returns the exit code
+ */
+export async function live(lifecycle: Life): Promise<number> {
+  const signals = signalQueue(lifecycle)
+  const code = await runUntilExit(lifecycle, signals)
+  lifecycle.log.info('Exit code', { code })
   return code
 }
 
-async function liveUntilEnd(life: Life, signals: Signals): Promise<number> {
-  const { log } = life
-  const starting = life.start()
-  // One listener for start and run alike: a second one could be handed a signal that nobody looks at any more.
+async function runUntilExit(lifecycle: Life, signals: Signals): Promise<number> {
+  const { log } = lifecycle
+  const starting = lifecycle.start()
+  // Startup and normal operation share one waiter: with two, the abandoned one could consume a signal.
   let running: RunningAgent | undefined
-  const told = nextEnd(life, signals, () => running)
-  const first = await Promise.race([outcome(starting), told])
+  const shutdownSignal = nextShutdownSignal(lifecycle, signals, () => running)
+  const first = await Promise.race([outcome(starting), shutdownSignal])
   if (first.kind === 'failed') {
     log.error('Error starting agent', { error: first.why })
     return 1
   }
   if (first.kind === 'signal') {
-    // It cannot be ended just anywhere: it is stopped as soon as it runs, or forgotten if it fails now.
-    life.callOff()
+    // Startup cannot be interrupted at an arbitrary point: wait for it, and stop the agent if it succeeds.
+    lifecycle.callOff()
     const started = await outcome(starting)
-    if (started.kind === 'done') await stopAgent(life, started.value, signals)
+    if (started.kind === 'done') await stopAgent(lifecycle, started.value, signals)
     return 1
   }
   const agent = first.value
   running = agent
-  life.running()
-  const last = await Promise.race([outcome(agent.ended), told])
-  const code = last.kind === 'signal' ? await end(life, agent, last.signal, signals) : last.kind === 'done' ? 0 : 1
+  lifecycle.running()
+  const last = await Promise.race([outcome(agent.ended), shutdownSignal])
+  const code =
+    last.kind === 'signal' ? await leaveOnSignal(lifecycle, agent, last.signal, signals) : last.kind === 'done' ? 0 : 1
   if (last.kind === 'failed') log.error('agent failed', { error: last.why })
-  await stopAgent(life, agent, signals)
+  await stopAgent(lifecycle, agent, signals)
   return code
 }
 
-async function end(life: Life, agent: RunningAgent, signal: 'SIGINT' | 'SIGTERM', signals: Signals): Promise<number> {
-  const { log } = life
-  if (!life.leaveOn[signal]) {
+async function leaveOnSignal(
+  lifecycle: Life,
+  agent: RunningAgent,
+  signal: 'SIGINT' | 'SIGTERM',
+  signals: Signals,
+): Promise<number> {
+  const { log } = lifecycle
+  if (!lifecycle.leaveOn[signal]) {
     log.info('Graceful shutdown disabled. Exiting')
     return 1
   }
@@ -86,12 +98,12 @@ async function end(life: Life, agent: RunningAgent, signal: 'SIGINT' | 'SIGTERM'
   const leaving = outcome(agent.leave())
   let cancel = () => {}
   const timeout = new Promise<{ kind: 'timeout' }>((resolve) => {
-    cancel = life.after(LEAVE_MS_MAX, () => resolve({ kind: 'timeout' }))
+    cancel = lifecycle.after(LEAVE_MS_MAX, () => resolve({ kind: 'timeout' }))
   })
   const result = await Promise.race([
     leaving.then(async (left) => {
       if (left.kind === 'done') return left
-      // As with Consul, an agent that cannot leave stays until it is told again, or the time is up.
+      // As in Consul, after a failed leave the agent keeps running until another signal or the timeout.
       log.error('Error on leave', { error: left.why })
       return new Promise<never>(() => {})
     }),
@@ -111,31 +123,31 @@ async function end(life: Life, agent: RunningAgent, signal: 'SIGINT' | 'SIGTERM'
   return 0
 }
 
-/** Stops it, unless another signal has no patience even for that. */
-async function stopAgent(life: Life, agent: RunningAgent, signals: Signals): Promise<void> {
+/** Stops the agent. Another signal ends the wait. */
+async function stopAgent(lifecycle: Life, agent: RunningAgent, signals: Signals): Promise<void> {
   const stopped = await Promise.race([
     outcome(agent.stop()),
     signals.next().then((signal) => ({ kind: 'signal', signal }) as const),
   ])
-  if (stopped.kind === 'failed') life.log.error('error while stopping', { error: stopped.why })
-  if (stopped.kind === 'signal') life.log.warn('Stopped waiting', { signal: SIGNAL_TEXT[stopped.signal] })
+  if (stopped.kind === 'failed') lifecycle.log.error('error while stopping', { error: stopped.why })
+  if (stopped.kind === 'signal') lifecycle.log.warn('Stopped waiting', { signal: SIGNAL_TEXT[stopped.signal] })
 }
 
-/** The next signal that ends the agent; a hangup makes it read its configuration again. */
-async function nextEnd(life: Life, signals: Signals, running: () => RunningAgent | undefined) {
+/** Waits for the next shutdown signal, and reloads the configuration on each SIGHUP. */
+async function nextShutdownSignal(lifecycle: Life, signals: Signals, running: () => RunningAgent | undefined) {
   for (;;) {
     const signal = await signals.next()
-    life.log.info('Caught', { signal: SIGNAL_TEXT[signal] })
+    lifecycle.log.info('Caught', { signal: SIGNAL_TEXT[signal] })
     if (signal !== 'SIGHUP') return { kind: 'signal', signal } as const
     const agent = running()
     if (agent === undefined) {
-      life.log.error('Reload config failed', { error: 'cannot reload before agent started' })
+      lifecycle.log.error('Reload config failed', { error: 'cannot reload before agent started' })
       continue
     }
-    life.log.info('Reloading configuration...')
-    // Not waited for: another signal may end the agent meanwhile.
+    lifecycle.log.info('Reloading configuration...')
+    // Not awaited, so that a shutdown signal is handled during the reload.
     void outcome(agent.reload()).then((reloaded) => {
-      if (reloaded.kind === 'failed') life.log.error('Reload config failed', { error: reloaded.why })
+      if (reloaded.kind === 'failed') lifecycle.log.error('Reload config failed', { error: reloaded.why })
     })
   }
 }
@@ -144,21 +156,21 @@ interface Signals {
   next(): Promise<Signal>
 }
 
-/** Signals in order, none lost, given to the newest who waits: an earlier one has lost its race by then. */
-function signalQueue(life: Life): Signals {
-  const waiting: Signal[] = []
-  let give: ((signal: Signal) => void) | null = null
-  life.onSignal((signal) => {
-    if (give === null) waiting.push(signal)
-    else give(signal)
-    give = null
+/** Queues signals in order. Each goes to the most recent waiter, since earlier ones have lost their `Promise.race`. */
+function signalQueue(lifecycle: Life): Signals {
+  const pending: Signal[] = []
+  let waiter: ((signal: Signal) => void) | null = null
+  lifecycle.onSignal((signal) => {
+    if (waiter === null) pending.push(signal)
+    else waiter(signal)
+    waiter = null
   })
   return {
     next() {
-      const first = waiting.shift()
+      const first = pending.shift()
       if (first !== undefined) return Promise.resolve(first)
       return new Promise((resolve) => {
-        give = resolve
+        waiter = resolve
       })
     },
   }

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { type LogFileOptions, openLogFile } from './log-file.ts'
 
-suite('the log in files', () => {
+suite('log file', () => {
   let root = ''
   let now = 1_600_000_000_000
   before(() => {
@@ -32,7 +32,7 @@ suite('the log in files', () => {
     }
   }
 
-  test('the file has the name that was given, and a start adds to it', () => {
+  test('uses the configured name and appends after a restart', () => {
     for (const [given, shown] of [
       ['a.txt', 'a.txt'],
       ['a', 'a'],
@@ -48,7 +48,7 @@ suite('the log in files', () => {
     }
   })
 
-  test('a full file is renamed after the moment, and the oldest go; at a start too', () => {
+  test('rotates by size, and prunes old files on rotation and at startup', () => {
     const { file, texts, folder } = open('a.log', { rotateBytes: 8, maxFiles: 2 })
     for (let i = 0; i < 10; i++) file.write(`line ${i}`)
     file.close()
@@ -65,7 +65,7 @@ suite('the log in files', () => {
     )
   })
 
-  test('two that are renamed in one moment are both kept', () => {
+  test('keeps both files when two rotations have the same timestamp', () => {
     const { file, texts } = open('a', { rotateBytes: 1, clock: () => 5 })
     for (const text of ['one', 'two', 'three']) file.write(text)
     file.close()
@@ -75,7 +75,7 @@ suite('the log in files', () => {
     )
   })
 
-  test('a new file begins after its time; with fewer than no old ones, none is kept', () => {
+  test('rotates by age, and keeps no old files if maxFiles is negative', () => {
     const { file, texts } = open('a.log', { rotateMs: 60_000, maxFiles: -1 })
     file.write('old')
     now += 60_000
@@ -84,7 +84,7 @@ suite('the log in files', () => {
     assert.deepEqual(texts(), [['a.log', 'new\n']])
   })
 
-  test('a file that somebody took away begins anew when its time has come', () => {
+  test('recreates a moved file at the next rotation', () => {
     const { file, texts, folder } = open('a.log', { rotateMs: 60_000 })
     file.write('old')
     renameSync(join(folder, 'a.log'), join(folder, 'b'))
@@ -97,7 +97,7 @@ suite('the log in files', () => {
     ])
   })
 
-  test('a folder that is not there is told', () => {
+  test('reports a missing directory', () => {
     assert.throws(
       () => openLogFile({ path: `${root}/none/a.log`, rotateBytes: 0, rotateMs: 0, maxFiles: 0, clock: () => 0 }),
       /^Error: Failed to setup logging: open .*: no such file or directory$/,

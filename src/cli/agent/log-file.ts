@@ -1,7 +1,7 @@
 /**
- * The agent's log in a file: always the one that was named, to which each start adds. When it is full or old enough it is
- * renamed after that moment, and a new one begins; the oldest of the renamed ones go. A file that cannot be written never
- * ends the agent. Source: Consul's logging/logfile.go.
+ * The agent's log file, with rotation. The active file always has the configured name and is appended to across
+ * restarts. When it reaches its size or age limit it is renamed with a timestamp, and the oldest rotated files are
+ * deleted. Write errors never stop the agent. Source: Consul's logging/logfile.go.
  */
 
 import { closeSync, existsSync, fstatSync, openSync, readdirSync, renameSync, rmSync, writeSync } from 'node:fs'
@@ -9,15 +9,15 @@ import { basename, dirname, extname, join } from 'node:path'
 import { openError } from '../../base/system-words.ts'
 
 export interface LogFileOptions {
-  /** With a final slash, a folder. */
+  /** File path, or a directory if it ends with a slash. */
   path: string
-  /** 0: whatever the size. */
+  /** Size limit; 0 for none. */
   rotateBytes: number
-  /** 0: a day. */
+  /** Age limit; 0 means 24 hours. */
   rotateMs: number
-  /** Old files that are kept: 0 for all, below 0 for none. */
+  /** Number of rotated files to keep: 0 keeps all, a negative number keeps none. */
   maxFiles: number
-  /** Wall time in milliseconds, with fractions. */
+  /** Wall-clock time in fractional milliseconds. */
   clock(): number
 }
 
@@ -36,8 +36,8 @@ export function openLogFile(options: LogFileOptions): LogFile {
   const folder = path.endsWith('/') ? path : dirname(path)
   const name = path.endsWith('/') ? DEFAULT_NAME : basename(path)
   const active = join(folder, name)
-  const ending = extname(name) || '.log'
-  const stem = name.endsWith(ending) ? name.slice(0, -ending.length) : name
+  const extension = extname(name) || '.log'
+  const stem = name.endsWith(extension) ? name.slice(0, -extension.length) : name
   const rotateMs = options.rotateMs || DAY_MS
   let lastNanos = 0n
   let file = open()
@@ -47,7 +47,7 @@ export function openLogFile(options: LogFileOptions): LogFile {
     try {
       const fd = openSync(active, 'a', MODE)
       const { size, birthtimeMs } = fstatSync(fd)
-      // What earlier starts wrote is as old as it is: agents that start daily rotate, too.
+      // An existing file keeps its age, so that agents that restart daily still rotate.
       return { fd, since: size === 0 ? clock() : birthtimeMs || clock(), bytes: size }
     } catch (error) {
       throw new Error(`Failed to setup logging: ${openError(error, active)}`, { cause: error })
@@ -57,15 +57,15 @@ export function openLogFile(options: LogFileOptions): LogFile {
   function rotate(): void {
     const nanos = BigInt(Math.round(clock() * 1000)) * 1000n
     lastNanos = nanos > lastNanos ? nanos : lastNanos + 1000n
-    // Somebody may have taken it away already.
-    if (existsSync(active)) renameSync(active, join(folder, `${stem}-${lastNanos}${ending}`))
+    // The file may have been moved or deleted.
+    if (existsSync(active)) renameSync(active, join(folder, `${stem}-${lastNanos}${extension}`))
     prune()
     const { fd } = file
     file = open()
     closeSync(fd)
   }
 
-  /** The names are as long as one another, so their order is that of their times. */
+  /** Deletes the oldest rotated files. Their names have equal length, so they sort by time. */
   function prune(): void {
     if (maxFiles === 0) return
     const old = readdirSync(folder).filter(isRotated).sort()
@@ -75,7 +75,9 @@ export function openLogFile(options: LogFileOptions): LogFile {
 
   function isRotated(one: string): boolean {
     return (
-      one.startsWith(`${stem}-`) && one.endsWith(ending) && /^\d+$/.test(one.slice(stem.length + 1, -ending.length))
+      one.startsWith(`${stem}-`) &&
+      one.endsWith(extension) &&
+      /^\d+$/.test(one.slice(stem.length + 1, -extension.length))
     )
   }
 
@@ -86,17 +88,17 @@ export function openLogFile(options: LogFileOptions): LogFile {
       try {
         if (full || clock() - file.since >= rotateMs) rotate()
       } catch {
-        // The folder may be gone, or ours no more: what is open goes on.
+        // The directory may be missing or not writable: keep using the open file.
       }
       try {
-        // A write may be short, as when the disk fills up.
+        // A write may be partial, for example when the disk fills up.
         for (let at = 0; at < bytes.length; ) {
           const written = writeSync(file.fd, bytes, at)
           at += written
           file.bytes += written
         }
       } catch {
-        // The disk may be full: the log on standard output goes on.
+        // The disk may be full. Logging to stdout continues.
       }
     },
     close() {

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { Registry } from '../../base/metrics.ts'
 import { metricsText } from './metrics-text.ts'
 
-test('gauges, counters and samples, a line each', () => {
+test('prints one line per gauge, counter and sample', () => {
   const date = Date.UTC(2026, 10, 23, 4, 42, 0)
   const registry = new Registry({ prefix: 'consul', host: '', allow: [], block: [], otherwise: true }, date)
   registry.gauge('runtime.alloc_bytes', () => 12.5)

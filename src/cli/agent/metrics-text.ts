@@ -1,6 +1,6 @@
 /**
- * What the agent has measured, as text for an operator: printed to the standard error when the process is sent SIGUSR1. The
- * form is that of github.com/armon/go-metrics (inmem_signal.go), a line for each gauge [G], counter [C] and sample [S].
+ * Formats the metrics dump that is printed to stderr on SIGUSR1. The format is that of github.com/armon/go-metrics
+ * (inmem_signal.go): one line per gauge [G], counter [C] and sample [S].
  */
 import { type Aggregate, INTERVAL_MS, type Interval, type Series, standardDeviation } from '../../base/metrics.ts'
 

@@ -31,7 +31,7 @@ const record = (fields: LogRecord['fields'], more: Partial<LogRecord> = {}): Log
   ...more,
 })
 
-/** A time that prints alike wherever the test runs. */
+/** Runs `read` in a fixed time zone. */
 function inZone<T>(zone: string, read: () => T): T {
   const before = process.env.TZ
   process.env.TZ = zone
@@ -45,10 +45,10 @@ function inZone<T>(zone: string, read: () => T): T {
 
 suite('text', () => {
   const line = (what: LogRecord) => inZone('UTC', () => textLine(what, AT))
-  test('a message alone', () => {
+  test('a message without fields', () => {
     assert.equal(line(record({})), '2026-11-22T14:46:55.529Z [INFO]  agent.server: Adding LAN server')
   })
-  test('values with white space stand in quotes, as they are', () => {
+  test('values with whitespace are quoted but not escaped', () => {
     assert.equal(
       line(record({ server: 'x (Addr: tcp/1.2.3.4:8300) (DC: dc1)', count: 3, error: 'parsing "foo": bad', none: '' })),
       '2026-11-22T14:46:55.529Z [INFO]  agent.server: Adding LAN server: server="x (Addr: tcp/1.2.3.4:8300) (DC: dc1)" count=3 error="parsing "foo": bad" none=',
@@ -73,7 +73,7 @@ suite('text', () => {
 })
 
 suite('JSON', () => {
-  test('names in order, microseconds, numbers as numbers', () => {
+  test('has sorted keys, microsecond timestamps and unquoted numbers', () => {
     const line = inZone('UTC', () => jsonLine(record({ tally: 1, from: 'a<b', ok: true }), AT + 0.123))
     assert.equal(
       line,
@@ -87,17 +87,17 @@ suite('JSON', () => {
       /"@timestamp":"2026-11-22T20:16:55\.529000\+05:30"/,
     )
   })
-  test('64 bits stay whole', () => {
+  test('64-bit integers keep their precision', () => {
     assert.match(jsonLine(record({ flags: 2n ** 64n - 1n }), AT), /"flags":18446744073709551615\}/)
   })
 })
 
-suite('what is printed', () => {
+suite('agent output', () => {
   const make = (json: boolean) => {
     const printed: string[] = []
     return { printed, output: makeAgentOutput({ json, clock: () => AT, print: (line) => printed.push(line) }) }
   }
-  test('the banner, then the log that was held back, then the log as it comes', () => {
+  test('prints the banner, then the buffered log, then new records', () => {
     const { printed, output } = make(false)
     output.sink(record({}, { message: 'early' }))
     assert.deepEqual(printed, [])
@@ -130,7 +130,7 @@ suite('what is printed', () => {
     assert.match(late!, /: late$/)
     assert.deepEqual(none, [])
   })
-  test('with JSON there is nothing but records', () => {
+  test('prints only log records in JSON mode', () => {
     const { printed, output } = make(true)
     output.sink(record({}))
     output.banner(INFO)
@@ -139,7 +139,7 @@ suite('what is printed', () => {
     assert.match(printed[0]!, /^\{/)
     assert.equal(JSON.parse(printed[0]!)['@message'], 'Adding LAN server')
   })
-  test('what is held back has an end: the newest are kept', () => {
+  test('bounds the buffer and keeps the newest records', () => {
     const { printed, output } = make(false)
     for (let count = 0; count < 3000; count++) output.sink(record({ count }))
     output.banner(INFO)
@@ -147,7 +147,7 @@ suite('what is printed', () => {
     assert.ok(kept.length < 3000)
     assert.match(kept.at(-1)!, /count=2999$/)
   })
-  test('several addresses stand beside each other', () => {
+  test('lists multiple client addresses', () => {
     assert.match(bannerLines({ ...INFO, clientAddrs: ['1.1.1.1', '::1'] })[6]!, /: \[1\.1\.1\.1 ::1\] \(/)
   })
 })

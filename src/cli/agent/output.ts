@@ -1,7 +1,6 @@
 /**
- * What `consul agent` prints: the banner, and the log in Consul's text form or as JSON, held back until the banner has
- * been shown. It forms lines and hands them on; what is logged, and when the agent starts or ends, is not decided here.
- * Source of the forms: hashicorp/go-hclog (intlogger.go), Consul's command/agent.
+ * Output of `consul agent`: the startup banner, and the log in Consul's text or JSON format. Log lines are buffered
+ * until the banner has been printed. Sources of the formats: hashicorp/go-hclog (intlogger.go), Consul's command/agent.
  */
 import type { Level, Sink } from '../../base/log.ts'
 import { jsonLine, textLine } from '../../base/log-lines.ts'
@@ -14,12 +13,12 @@ export interface BannerInfo {
   nodeId: string
   nodeName: string
   datacenter: string
-  /** Of the network; servers are in all of them. */
+  /** Network segment; servers belong to all of them. */
   segment: string
   server: boolean
   bootstrap: boolean
   clientAddrs: readonly string[]
-  /** The address that other agents know. */
+  /** The advertised address. */
   clusterAddr: string
   ports: { http: number; https: number; grpc: number; grpcTls: number; dns: number; serfLan: number; serfWan: number }
   gossipEncrypted: boolean
@@ -38,47 +37,50 @@ export interface TlsInfo {
 
 export interface AgentOutput {
   sink: Sink
-  /** A line for people, marked with an arrow; none with JSON logs. */
+  /** Prints a status line prefixed with an arrow. Suppressed with JSON logs. */
   say(text: string): void
-  /** Shows the banner and lets the log through. */
+  /** Prints the banner and flushes the buffered log. */
   banner(info: BannerInfo): void
 }
 
-/** Before every line of the banner. */
+/** Indentation of the banner lines. */
 const INDENT = '    '
 const ARROW = '==> '
-/** Records that wait for the banner. More of them than a start gives: a fault, of which the newest tell most. */
-const HELD_MAX = 1000
+/**
+ * Maximum number of records buffered before the banner. A normal startup logs fewer; beyond the limit the newest are
+ * kept.
+ */
+const BUFFERED_MAX = 1000
 
-/** @param clock wall time in milliseconds, with fractions */
+/** @param clock wall-clock time in fractional milliseconds */
 export function makeAgentOutput(options: {
   json: boolean
   clock(): number
   print(line: string): void
-  /** Where the log goes besides: each record at once, as one line. */
+  /** Additional log destination, which receives each record immediately as one line. */
   also?(line: string, level: Level): void
 }): AgentOutput {
   const { json, clock, print, also } = options
-  const form = json ? jsonLine : textLine
-  let held: string[] | null = []
+  const format = json ? jsonLine : textLine
+  let buffered: string[] | null = []
   const say = (text: string) => {
     if (!json) print(text === '' ? '' : ARROW + text)
   }
   return {
     say,
     sink(record) {
-      const text = form(record, clock())
+      const text = format(record, clock())
       also?.(text, record.level)
-      if (held === null) print(text)
-      else if (held.push(text) > HELD_MAX) held.shift()
+      if (buffered === null) print(text)
+      else if (buffered.push(text) > BUFFERED_MAX) buffered.shift()
     },
     banner(info) {
       say('Starting Consul agent...')
       if (!json) for (const line of bannerLines(info)) print(INDENT + line)
       say('')
       say('Log data will now stream in as it occurs:\n')
-      for (const line of held ?? []) print(line)
-      held = null
+      for (const line of buffered ?? []) print(line)
+      buffered = null
     },
   }
 }
@@ -87,19 +89,19 @@ const LABEL_WIDTH = 18
 
 export function bannerLines(info: BannerInfo): string[] {
   const { ports, acl, tls } = info
-  const doors = `HTTP: ${ports.http}, HTTPS: ${ports.https}, gRPC: ${ports.grpc}, gRPC-TLS: ${ports.grpcTls}, DNS: ${ports.dns}`
+  const clientPorts = `HTTP: ${ports.http}, HTTPS: ${ports.https}, gRPC: ${ports.grpc}, gRPC-TLS: ${ports.grpcTls}, DNS: ${ports.dns}`
   const incoming = ({ VerifyIncoming }: TlsInfo) => `Verify Incoming: ${VerifyIncoming}`
   const outgoing = ({ VerifyOutgoing }: TlsInfo) => `Verify Outgoing: ${VerifyOutgoing}`
   const version = ({ TLSMinVersion }: TlsInfo) => `Min Version: ${TLSMinVersion}`
   const rpc = tls.InternalRPC
-  const facts: (readonly [label: string, fact: string])[] = [
+  const rows: (readonly [label: string, fact: string])[] = [
     ['Version', `'${info.version}'`],
     ['Build Date', `'${info.buildDate}'`],
     ['Node ID', `'${info.nodeId}'`],
     ['Node name', `'${info.nodeName}'`],
     ['Datacenter', `'${info.datacenter}' (Segment: '${info.segment}')`],
     ['Server', `${info.server} (Bootstrap: ${info.bootstrap})`],
-    ['Client Addr', `[${info.clientAddrs.join(' ')}] (${doors})`],
+    ['Client Addr', `[${info.clientAddrs.join(' ')}] (${clientPorts})`],
     ['Cluster Addr', `${info.clusterAddr} (LAN: ${ports.serfLan}, WAN: ${ports.serfWan})`],
     ['Gossip Encryption', String(info.gossipEncrypted)],
     ['Auto-Encrypt-TLS', String(info.autoEncrypt)],
@@ -113,5 +115,5 @@ export function bannerLines(info: BannerInfo): string[] {
       `${incoming(rpc)}, ${outgoing(rpc)} (Verify Hostname: ${rpc.VerifyServerHostname}), ${version(rpc)}`,
     ],
   ]
-  return facts.map(([label, fact]) => `${label.padStart(LABEL_WIDTH)}: ${fact}`)
+  return rows.map(([label, value]) => `${label.padStart(LABEL_WIDTH)}: ${value}`)
 }

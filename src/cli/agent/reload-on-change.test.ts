@@ -5,14 +5,14 @@ import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { reloadOnChange } from './reload-on-change.ts'
 
-suite('configuration that changes', () => {
+suite('reloadOnChange', () => {
   let folder = ''
   before(() => {
     folder = mkdtempSync(join(tmpdir(), 'proconsul-changes-'))
   })
   after(() => rmSync(folder, { recursive: true }))
 
-  /** Each look waits for the test. */
+  /** Starts a watcher whose polls are triggered by the test. */
   function watch(...paths: string[]) {
     let changes = 0
     let waiting = Promise.withResolvers<() => void>()
@@ -36,7 +36,7 @@ suite('configuration that changes', () => {
     return { look, stop }
   }
 
-  test('is told of once it rests: a new file, a changed one, one that is gone, a folder swapped by a link', async () => {
+  test('reports added, changed and deleted files and a swapped symlink once they are stable', async () => {
     const conf = join(folder, 'conf')
     const single = join(folder, 'one.json')
     mkdirSync(conf)

@@ -1,60 +1,60 @@
 /**
- * `auto_reload_config`: looks at the files of the configuration, those of folders too, and says when they have changed. They
- * are looked at rather than watched by the system, whose notices do not come from network drives and miss folders that are
- * swapped by a link, as Kubernetes does it. Source of the behaviour: Consul's agent/config/file_watcher.go.
+ * `auto_reload_config`: polls the configuration files and directories for changes. Polling is used because file system
+ * notifications do not work on network mounts and miss directories swapped by symlink, as Kubernetes does. Source of
+ * the behaviour: Consul's agent/config/file_watcher.go.
  */
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 
-/** Half of it passes before a change is seen, on average, and all of it until the files rest. */
-const LOOK_MS = 700
+/** Polling interval. A change is detected after half of it on average, and reported one interval later. */
+const POLL_INTERVAL_MS = 700
 
 export interface ChangeParts {
-  /** Files and folders, as on the command line. */
+  /** Files and directories, as given on the command line. */
   paths: readonly string[]
-  /** Called once the files have rested from one look to the next, so that no half-written one is read. */
+  /** Called once the files are unchanged between two polls, so that no partly written file is read. */
   changed(): void
-  /** @returns what cancels it */
+  /** @returns a function that cancels the timer */
   after(ms: number, run: () => void): () => void
 }
 
-/** @returns what ends it */
+/** @returns a function that stops polling */
 export function reloadOnChange({ paths, changed, after }: ChangeParts): () => void {
   let stopped = false
   let cancel = () => {}
   let known: string | undefined
-  let before: string | undefined
-  const look = async () => {
-    const now = await printOf(paths)
+  let previous: string | undefined
+  const poll = async () => {
+    const now = await fingerprint(paths)
     if (stopped) return
     known ??= now
-    if (now !== known && now === before) {
+    if (now !== known && now === previous) {
       known = now
       changed()
     }
-    before = now
-    cancel = after(LOOK_MS, () => void look())
+    previous = now
+    cancel = after(POLL_INTERVAL_MS, () => void poll())
   }
-  void look()
+  void poll()
   return () => {
     stopped = true
     cancel()
   }
 }
 
-/** What differs when any file does. A file that is not there is as good as any other state of it. */
-async function printOf(paths: readonly string[]): Promise<string> {
-  const prints = await Promise.all(
+/** Returns a string that changes when any file changes, appears or disappears. */
+async function fingerprint(paths: readonly string[]): Promise<string> {
+  const fingerprints = await Promise.all(
     paths.map(async (path) => {
       const names = await readdir(path).catch(() => undefined)
       const files = names === undefined ? [path] : names.sort().map((name) => join(path, name))
-      return Promise.all(files.map(printOfFile))
+      return Promise.all(files.map(fileFingerprint))
     }),
   )
-  return prints.flat().join('\n')
+  return fingerprints.flat().join('\n')
 }
 
-async function printOfFile(path: string): Promise<string> {
+async function fileFingerprint(path: string): Promise<string> {
   const found = await stat(path, { bigint: true }).catch(() => undefined)
   return found === undefined ? path : `${path} ${found.ino} ${found.size} ${found.mtimeNs}`
 }

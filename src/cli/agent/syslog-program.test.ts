@@ -1,7 +1,4 @@
-/**
- * The agent's log through the real `logger`, as syslog receives it at a socket of the test's own. A wrapper of the same
- * name leads it there, since `/dev/log` belongs to the machine.
- */
+/** Tests with the real `logger`. A wrapper script redirects it from the system's `/dev/log` to a socket of the test. */
 import assert from 'node:assert/strict'
 import { chmodSync, existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:net'
@@ -11,24 +8,24 @@ import { after, before, suite, test } from 'node:test'
 import { openLogger } from './syslog-program.ts'
 
 const LOGGER = '/usr/bin/logger'
-const skip = !existsSync(LOGGER) && `${LOGGER} is not here`
-/** local3, notice: eight to a facility, of which the first of the local ones is the sixteenth. */
+const skip = !existsSync(LOGGER) && `${LOGGER} is not installed`
+/** Priority of local3.notice: local0 is facility 16, and each facility has eight severities. */
 const LOCAL3_NOTICE = (16 + 3) * 8 + 5
 
-suite('the log for syslog by a program', { skip }, () => {
+suite('syslog through logger', { skip }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-syslog-'))
   const socket = join(folder, 'log')
   const path = process.env.PATH
   let server: Server
   let received = ''
-  let heard = (): void => {}
+  let onReceived = (): void => {}
 
   before(async () => {
     server = createServer((conn) => {
       conn.on('error', () => {})
       conn.on('data', (bytes) => {
         received += bytes
-        heard()
+        onReceived()
       })
     })
     await new Promise<void>((done) => server.listen(socket, done))
@@ -42,21 +39,21 @@ suite('the log for syslog by a program', { skip }, () => {
     rmSync(folder, { recursive: true })
   })
 
-  /** @returns what stands before each line: the priority, and the tag with what is between */
+  /** Waits for the given number of messages and returns them, including priority and tag. */
   async function written(lines: number): Promise<string[]> {
     const found = () => [...received.matchAll(/<\d+>[^<]*/g)].map(([each]) => each.replaceAll('\0', '').trimEnd())
     while (found().length < lines) {
       await new Promise<void>((resolve) => {
-        heard = resolve
+        onReceived = resolve
       })
     }
     return found()
   }
 
-  test('each line comes with the facility that was asked for, and the tag', async () => {
+  test('sends each line with the configured facility and tag', async () => {
     process.env.PATH = `${folder}${delimiter}${path}`
-    const faults: string[] = []
-    const log = openLogger('LOCAL3', 'consul[7]', (why) => faults.push(why))
+    const errors: string[] = []
+    const log = openLogger('LOCAL3', 'consul[7]', (why) => errors.push(why))
     log.write('[INFO]  agent: first — é')
     log.write('[WARN]  agent: second')
     const lines = await written(2)
@@ -66,10 +63,10 @@ suite('the log for syslog by a program', { skip }, () => {
       assert.match(lines[i]!, new RegExp(`^<${LOCAL3_NOTICE}>.*\\bconsul\\[7\\]: `))
       assert.ok(lines[i]!.endsWith(text), lines[i]!)
     }
-    assert.deepEqual(faults, [])
+    assert.deepEqual(errors, [])
   })
 
-  test('a program that is not there is told', async () => {
+  test('reports a missing logger program', async () => {
     process.env.PATH = join(folder, 'nowhere')
     const why = await new Promise<string>((resolve) => openLogger('LOCAL0', 'consul', resolve).write('lost'))
     assert.match(why, /ENOENT/)

@@ -1,35 +1,35 @@
 /**
- * The log for syslog where this process cannot reach it itself (older Node.js, or no Linux): through the standard program
- * `logger`, one for the agent's life, which knows no severities and cuts long lines into several.
+ * Fallback for syslog on older Node.js and on systems other than Linux: pipes the log to one long-running `logger`
+ * process. All lines get the same severity, and `logger` splits long ones.
  */
 import { spawn } from 'node:child_process'
 import type { Writable } from 'node:stream'
 
 const SEVERITY = 'notice'
-/** A `logger` that hangs must not fill the memory: beyond so many bytes that wait, lines are dropped. */
-const WAITING_BYTES_MAX = 1024 * 1024
+/** Lines are dropped beyond this many buffered bytes, so that a stuck `logger` cannot exhaust memory. */
+const BUFFERED_BYTES_MAX = 1024 * 1024
 
-/** @param failed called once when the program is not there or ends */
-export function openLogger(facility: string, tag: string, failed: (why: string) => void) {
+/** @param onError called once if the program is missing or exits */
+export function openLogger(facility: string, tag: string, onError: (reason: string) => void) {
   const child = spawn('logger', ['-t', tag, '-p', `${facility.toLowerCase()}.${SEVERITY}`], {
     stdio: ['pipe', 'ignore', 'ignore'],
-    // Ctrl-C is for the agent, which still has something to say then.
+    // Keeps Ctrl-C from killing `logger` while the agent logs its shutdown.
     detached: true,
   })
   child.unref()
   let open = true
-  const end = (why: string) => {
-    if (open) failed(why)
+  const end = (reason: string) => {
+    if (open) onError(reason)
     open = false
   }
   child.on('error', (error) => end(error.message))
-  child.on('exit', (code) => end(`logger ended with exit code ${code}`))
-  // A child that could not get descriptors has no stdin.
+  child.on('exit', (code) => end(`logger exited with code ${code}`))
+  // stdin is missing if spawning ran out of file descriptors.
   const stdin: Writable | undefined = child.stdin
   stdin?.on('error', (error: Error) => end(error.message))
   return {
     write(line: string) {
-      if (open && stdin !== undefined && stdin.writableLength < WAITING_BYTES_MAX) stdin.write(`${line}\n`)
+      if (open && stdin !== undefined && stdin.writableLength < BUFFERED_BYTES_MAX) stdin.write(`${line}\n`)
     },
     close() {
       open = false

@@ -7,11 +7,11 @@ import { AF_UNIX, SOCK_DGRAM, systemLibrary, unixAddress } from '../../host/net/
 import { openSyslog } from './syslog.ts'
 
 const MSG_DONTWAIT = 0x40
-/** local3: eight severities to a facility, and the first of the local ones is the sixteenth. */
+/** Priority base of local3: local0 is facility 16, and each facility has eight severities. */
 const LOCAL3 = (16 + 3) * 8
 const library = systemLibrary()
 
-suite('the log for syslog', { skip: library === undefined && 'this Node cannot ask the system' }, () => {
+suite('syslog', { skip: library === undefined && 'this Node.js cannot call the C library' }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-syslog-'))
   after(() => rmSync(folder, { recursive: true }))
 
@@ -20,8 +20,8 @@ suite('the log for syslog', { skip: library === undefined && 'this Node cannot a
     const address = unixAddress(path)
     assert.equal(library!.bind(fd, address, address.length), 0)
     return {
-      /** What has come; a datagram is there as soon as it is sent. */
-      heard(): string[] {
+      /** Returns the datagrams received so far. Delivery is synchronous. */
+      received(): string[] {
         const bytes = new Uint8Array(1 << 17)
         const lines: string[] = []
         for (;;) {
@@ -35,11 +35,11 @@ suite('the log for syslog', { skip: library === undefined && 'this Node cannot a
   }
 
   function open(path: string) {
-    const told: string[] = []
+    const errors: string[] = []
     let wake = () => {}
     const log = openSyslog({
       facility: 'local3',
-      failed: (why) => told.push(why),
+      failed: (why) => errors.push(why),
       clock: () => new Date(2026, 0, 2, 15, 4, 5).getTime(),
       after(_, run) {
         wake = run
@@ -49,56 +49,56 @@ suite('the log for syslog', { skip: library === undefined && 'this Node cannot a
       },
       sockets: ['/nowhere/at/all', path],
     })
-    return { log, told, wake: () => wake() }
+    return { log, errors, wake: () => wake() }
   }
 
-  test('each line has its severity, its process, and its whole length', () => {
+  test('sends each line untruncated, with its severity and PID', () => {
     const path = join(folder, 'log')
-    const { heard, close } = listen(path)
-    const { log, told } = open(path)
+    const { received, close } = listen(path)
+    const { log, errors } = open(path)
     const long = 'x'.repeat(20_000)
     log.write('2026-01-02T15:04:05.000Z [INFO]  agent: first — é', 'info')
     log.write(`2026-01-02T15:04:05.000+0100 [ERROR] agent: ${long}`, 'error')
     log.write('{"@message":"[x] y"}', 'debug')
     const head = (severity: number) => `<${LOCAL3 + severity}>Jan  2 15:04:05 consul[${process.pid}]: `
-    assert.deepEqual(heard(), [
+    assert.deepEqual(received(), [
       `${head(5)}agent: first — é\n`,
       `${head(3)}agent: ${long}\n`,
       `${head(6)}{"@message":"[x] y"}\n`,
     ])
-    assert.deepEqual(told, [])
+    assert.deepEqual(errors, [])
     log.close()
     close()
   })
 
-  test('lines wait for a syslog that starts later, in their order, and that is told once', () => {
+  test('queues lines in order until syslog starts, and reports that once', () => {
     const path = join(folder, 'late')
-    const { log, told, wake } = open(path)
+    const { log, errors, wake } = open(path)
     for (const text of ['one', 'two']) log.write(text, 'info')
     wake()
-    const { heard, close } = listen(path)
+    const { received, close } = listen(path)
     log.write('three', 'info')
-    assert.deepEqual(heard(), [])
+    assert.deepEqual(received(), [])
     wake()
     log.write('four', 'info')
     assert.deepEqual(
-      heard().map((line) => line.trim().split(' ').at(-1)),
+      received().map((line) => line.trim().split(' ').at(-1)),
       ['one', 'two', 'three', 'four'],
     )
-    assert.equal(told.length, 1)
-    assert.match(told[0]!, /nobody takes it at .*late/)
+    assert.equal(errors.length, 1)
+    assert.match(errors[0]!, /syslog is not reachable at .*late/)
     log.close()
     close()
   })
 
-  test('a burst that fills the queue loses nothing', () => {
+  test('loses no lines in a burst that fills the socket buffer', () => {
     const path = join(folder, 'busy')
-    const { heard, close } = listen(path)
+    const { received, close } = listen(path)
     const { log, wake } = open(path)
     const lines = Array.from({ length: 2000 }, (_, i) => `line-${i}`)
     for (const line of lines) log.write(line, 'info')
     const got: string[] = []
-    for (let more = heard(); more.length > 0; more = heard()) {
+    for (let more = received(); more.length > 0; more = received()) {
       got.push(...more.map((line) => line.trim().split(' ').at(-1)!))
       wake()
     }
@@ -107,8 +107,8 @@ suite('the log for syslog', { skip: library === undefined && 'this Node cannot a
     close()
   })
 
-  test('a facility that there is not is refused', () => {
-    const parts = { failed() {}, clock: () => 0, after: () => () => {} }
-    assert.throws(() => openSyslog({ ...parts, facility: 'LOCAL9' }), /^Error: invalid syslog facility: LOCAL9$/)
+  test('rejects an unknown facility', () => {
+    const deps = { failed() {}, clock: () => 0, after: () => () => {} }
+    assert.throws(() => openSyslog({ ...deps, facility: 'LOCAL9' }), /^Error: invalid syslog facility: LOCAL9$/)
   })
 })

@@ -1,6 +1,6 @@
 /**
- * The agent's log for syslog, in the form and with the priorities that Consul gives it. Lines wait while nobody takes them:
- * syslog may start later than the agent, or anew. Source: Consul's logging/logger.go, logging/syslog.go; go-syslog.
+ * Sends the agent's log to syslog, with Consul's format and priorities. Lines are queued while syslog is unavailable,
+ * since it may start after the agent or restart. Source: Consul's logging/logger.go, logging/syslog.go; go-syslog.
  */
 import type { Level } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -14,11 +14,11 @@ for (let i = 0; i < 8; i++) FACILITIES[`LOCAL${i}`] = 16 + i
 const SEVERITIES: Record<Level, number> = { trace: 7, debug: 6, info: 5, warn: 4, error: 3 }
 const TAG = 'consul'
 const SOCKETS = ['/dev/log', '/var/run/syslog', '/var/run/log']
-/** The system takes no datagram much longer than 200 kB, and whoever reads syslog wants none. */
+/** Maximum message size. The kernel rejects datagrams above about 200 kB. */
 const LINE_BYTES_MAX = 64 * 1024
-/** Of lines that wait; beyond, the oldest go. */
-const WAITING_BYTES_MAX = 1024 * 1024
-/** A full queue is read in a moment, and a syslog that starts is not waited for much longer than that. */
+/** Maximum size of the queue; the oldest lines are dropped beyond it. */
+const QUEUE_BYTES_MAX = 1024 * 1024
+/** Retry interval when the socket buffer is full or syslog is not running. */
 const RETRY_MS = 1000
 
 export interface Syslog {
@@ -28,44 +28,45 @@ export interface Syslog {
 
 export interface SyslogParts {
   facility: string
-  /** Told when lines wait in vain, or cannot go there at all. */
-  failed(why: string): void
+  /** Called when the queue is stalled or lines cannot be sent at all. */
+  failed(reason: string): void
   clock(): number
-  /** @returns what cancels it */
+  /** @returns a function that cancels the timer */
   after(ms: number, run: () => void): () => void
-  /** The first of them that takes a line gets it. */
+  /** Socket paths, tried in order for each line. */
   sockets?: readonly string[]
 }
 
-/** @throws Error for a facility that there is not */
-export function openSyslog(parts: SyslogParts): Syslog {
-  const facility = FACILITIES[parts.facility.toUpperCase()]
-  if (facility === undefined) throw new Error(`invalid syslog facility: ${parts.facility}`)
+/** @throws Error if the facility is unknown */
+export function openSyslog(options: SyslogParts): Syslog {
+  const facility = FACILITIES[options.facility.toUpperCase()]
+  if (facility === undefined) throw new Error(`invalid syslog facility: ${options.facility}`)
   const library = systemLibrary()
-  if (library === undefined) return openLogger(parts.facility, `${TAG}[${process.pid}]`, parts.failed)
-  return openSender({ ...parts, number: facility, socket: openDatagrams(library) })
+  if (library === undefined) return openLogger(options.facility, `${TAG}[${process.pid}]`, options.failed)
+  return openSender({ ...options, number: facility, socket: openDatagrams(library) })
 }
 
-function openSender(parts: SyslogParts & { number: number; socket: ReturnType<typeof openDatagrams> }): Syslog {
-  const { number, socket, sockets = SOCKETS, failed, clock, after } = parts
-  const waiting: Uint8Array[] = []
-  let waitingBytes = 0
+function openSender(options: SyslogParts & { number: number; socket: ReturnType<typeof openDatagrams> }): Syslog {
+  const { number, socket, sockets = SOCKETS, failed, clock, after } = options
+  const queue: Uint8Array[] = []
+  let queuedBytes = 0
   let retry: (() => void) | undefined
-  let told = false
+  let reported = false
 
-  const sent = (bytes: Uint8Array) => sockets.some((path) => socket.send(path, bytes))
+  const trySend = (bytes: Uint8Array) => sockets.some((path) => socket.send(path, bytes))
 
   function drain(): void {
-    const before = waiting.length
-    for (let next = waiting[0]; next !== undefined && sent(next); next = waiting[0]) {
-      waitingBytes -= next.length
-      waiting.shift()
+    const before = queue.length
+    for (let next = queue[0]; next !== undefined && trySend(next); next = queue[0]) {
+      queuedBytes -= next.length
+      queue.shift()
     }
-    retry = waiting.length === 0 ? undefined : after(RETRY_MS, drain)
-    // A queue that is merely full moves on.
-    const stuck = waiting.length === before
-    if (stuck && !told) failed(`nobody takes it at ${sockets.join(', ')}; the last lines wait until somebody does`)
-    told = stuck
+    retry = queue.length === 0 ? undefined : after(RETRY_MS, drain)
+    // Report only if nothing was sent: a full socket buffer still makes progress.
+    const stuck = queue.length === before
+    if (stuck && !reported)
+      failed(`syslog is not reachable at ${sockets.join(', ')}; queueing recent log lines until it is`)
+    reported = stuck
   }
 
   return {
@@ -73,24 +74,24 @@ function openSender(parts: SyslogParts & { number: number; socket: ReturnType<ty
       const head = `<${number * 8 + SEVERITIES[level]}>${stamp(clock())} ${TAG}[${process.pid}]: `
       const bytes = Buffer.from(`${head}${withoutTime(line)}\n`).subarray(0, LINE_BYTES_MAX)
       try {
-        if (retry === undefined && sent(bytes)) return
+        if (retry === undefined && trySend(bytes)) return
       } catch (error) {
         return failed(messageOf(error))
       }
-      waiting.push(bytes)
-      waitingBytes += bytes.length
-      while (waitingBytes > WAITING_BYTES_MAX) waitingBytes -= waiting.shift()?.length ?? waitingBytes
+      queue.push(bytes)
+      queuedBytes += bytes.length
+      while (queuedBytes > QUEUE_BYTES_MAX) queuedBytes -= queue.shift()?.length ?? queuedBytes
       retry ??= after(RETRY_MS, drain)
     },
     close() {
-      for (const bytes of waiting) if (!sent(bytes)) break
+      for (const bytes of queue) if (!trySend(bytes)) break
       retry?.()
       socket.close()
     },
   }
 }
 
-/** Syslog has a time and a severity of its own. A line in JSON stays whole. */
+/** Strips the timestamp and level, which syslog adds itself. JSON lines are left unchanged. */
 function withoutTime(line: string): string {
   return line.replace(/^\d\S+ \[[A-Z]+\] +/, '')
 }

@@ -13,25 +13,25 @@ const log = makeLog(
   () => 'warn',
 )
 
-interface Told {
+interface HandlerRequest {
   path: string
   headers: IncomingHttpHeaders
 }
 
-suite('watches of the configuration', () => {
+suite('configured watches', () => {
   let server: Server
   let address = ''
-  const told: Told[] = []
-  let heard = () => {}
+  const requests: HandlerRequest[] = []
+  let onReceived = () => {}
   let running: RunningWatches
 
-  // An agent whose keys never change, and the one whom the handlers tell.
+  // One server acts as both an agent whose keys never change and the target of the HTTP handlers.
   before(async () => {
     server = createServer((request, response) => {
       if (request.method === 'POST') {
-        told.push({ path: request.url!, headers: request.headers })
+        requests.push({ path: request.url!, headers: request.headers })
         response.end()
-        heard()
+        onReceived()
       } else if (!request.url!.includes('index=7')) {
         response.setHeader('X-Consul-Index', '7')
         response.end('[{"Key":"k","Value":"dg==","LockIndex":0,"Flags":0,"CreateIndex":7,"ModifyIndex":7}]')
@@ -55,16 +55,16 @@ suite('watches of the configuration', () => {
     handler_type: 'http',
     http_handler_config: { path: `${address}/${name}`, ...(header && { header }) },
   })
-  async function replace(watches: Record<string, unknown>[], expected: number): Promise<Told[]> {
+  async function replace(watches: Record<string, unknown>[], expected: number): Promise<HandlerRequest[]> {
     const all = new Promise<void>((done) => {
-      heard = () => told.length >= expected && done()
+      onReceived = () => requests.length >= expected && done()
     })
     running.replace(compileWatches(watches, log, true))
     await all
-    return told.splice(0)
+    return requests.splice(0)
   }
 
-  test("a handler's own headers take the place of ours", async () => {
+  test('configured headers override the defaults, except X-Consul-Index', async () => {
     const [one, two] = await replace(
       [watch('one'), watch('two', { 'content-type': ['text/plain'], 'X-Many': ['a', 'b'], 'x-consul-index': ['1'] })],
       2,
@@ -76,16 +76,16 @@ suite('watches of the configuration', () => {
     assert.equal(two!.headers['x-consul-index'], '7')
   })
 
-  test('those that stay hear nothing again, also when there are equal ones', async () => {
+  test('unchanged watches do not fire again on reload, even with duplicates', async () => {
     const two = watch('two', { 'content-type': ['text/plain'], 'X-Many': ['a', 'b'], 'x-consul-index': ['1'] })
-    const told = await replace([watch('three'), watch('one'), watch('one'), two], 2)
-    assert.deepEqual(told.map(({ path }) => path).sort(), ['/one', '/three'])
+    const requests = await replace([watch('three'), watch('one'), watch('one'), two], 2)
+    assert.deepEqual(requests.map(({ path }) => path).sort(), ['/one', '/three'])
   })
 
-  test('the user that the address names is told to the server', async () => {
+  test('credentials in the URL are sent as basic auth', async () => {
     const secret = watch('secret')
     secret.http_handler_config.path = secret.http_handler_config.path.replace('//', '//me:pw@')
-    const [told] = await replace([secret], 1)
-    assert.equal(told!.headers.authorization, `Basic ${btoa('me:pw')}`)
+    const [requests] = await replace([secret], 1)
+    assert.equal(requests!.headers.authorization, `Basic ${btoa('me:pw')}`)
   })
 })

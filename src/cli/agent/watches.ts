@@ -1,7 +1,7 @@
 /**
- * Watches of the agent's configuration: each asks the agent's own HTTP door, and at a change runs a program or sends a
- * request. They are compiled before the agent starts or reloads, so that a wrong one is told before anything changes.
- * What a handler says is logged, and how it fails. Source: agent/agent.go (reloadWatches), agent/watch_handler.go.
+ * Watches defined in the agent's configuration. Each queries the agent's own HTTP API and runs a program or sends an
+ * HTTP request on changes. They are compiled before startup or reload, so that an invalid watch fails before anything
+ * changes. Handler output and errors are logged. Source: agent/agent.go (reloadWatches), agent/watch_handler.go.
  */
 import { connect, type Plain, parseWatch, type WatchPlan, writePlain } from '../../api/index.ts'
 import { parseGoDuration } from '../../base/go-duration.ts'
@@ -19,27 +19,27 @@ type Handler =
 export interface ConfiguredWatch {
   plan: WatchPlan
   handler: Handler
-  /** As it stands in the configuration: equal for those that do the same. */
+  /** The serialized definition, used to recognize unchanged watches on reload. */
   definition: string
 }
 
 export interface RunningWatches {
-  /** Ends those that are gone. What stands there as before runs on, and hears no old event again. */
+  /** Stops removed watches and starts new ones. Unchanged watches keep running and do not fire again. */
   replace(watches: readonly ConfiguredWatch[]): void
 }
 
-/** So much of what a handler says is kept, the end of it. */
+/** Maximum handler output that is logged; the end is kept. */
 const OUTPUT_BYTES_MAX = 4096
 const TIMEOUT_MS = 10_000
-const OWN = ['handler', 'args', 'handler_type', 'http_handler_config']
+const HANDLER_KEYS = ['handler', 'args', 'handler_type', 'http_handler_config']
 
-/** @throws Error for the first that cannot be */
+/** @throws Error for the first invalid watch */
 export function compileWatches(
   watches: readonly Record<string, unknown>[],
   log: Log,
-  hasDoor: boolean,
+  hasHttpListener: boolean,
 ): ConfiguredWatch[] {
-  if (watches.length > 0 && !hasDoor) throw new Error('watch plans require an HTTP or HTTPS endpoint')
+  if (watches.length > 0 && !hasHttpListener) throw new Error('watch plans require an HTTP or HTTPS endpoint')
   return watches.map((given) => ({
     ...compileWatch(given as Record<string, Plain>, log),
     definition: JSON.stringify(given),
@@ -56,7 +56,7 @@ function compileWatch(params: Record<string, Plain>, log: Log): Omit<ConfiguredW
   let request: Handler | undefined
   try {
     if (type === 'http') request = readRequest(params.http_handler_config)
-    plan = parseWatch(params, OWN)
+    plan = parseWatch(params, HANDLER_KEYS)
   } catch (error) {
     throw new Error(`Failed to parse watch (${JSON.stringify(params)}): ${messageOf(error)}`)
   }
@@ -85,7 +85,7 @@ function readArgs(args: Plain): string[] {
 
 function readRequest(given: Plain | undefined): Handler {
   if (given === undefined) throw new Error("Handler type 'http' requires 'http_handler_config' to be set")
-  const fail = (why: string) => new Error(`Failed to parse 'http_handler_config': ${why}`)
+  const fail = (reason: string) => new Error(`Failed to parse 'http_handler_config': ${reason}`)
   const one = Array.isArray(given) && given.length === 1 ? given[0] : given
   if (typeof one !== 'object' || one === null || Array.isArray(one)) throw fail('expected a map')
   const text = (name: string) => {
@@ -110,7 +110,7 @@ function readRequest(given: Plain | undefined): Handler {
   }
 }
 
-/** @param address of the agent's HTTP door */
+/** @param address the agent's HTTP address */
 export function runWatches(address: string, log: Log): RunningWatches {
   const consul = connect({ address, transport: nodeTransport({}) })
   let running: { definition: string; stop: AbortController }[] = []
@@ -152,7 +152,10 @@ function runWatch(consul: ReturnType<typeof connect>, { plan, handler }: Configu
   return stop
 }
 
-/** The next change waits for it, as with the real agent. It ends by itself when the watch is called off. */
+/**
+ * Runs a script handler. As in Consul, the next change waits for it. Cancelling the watch ends the wait but does not
+ * kill the program.
+ */
 async function runProgram(
   { args, shown }: Handler & { kind: 'program' },
   index: string,
@@ -166,15 +169,15 @@ async function runProgram(
   const run = async () => {
     try {
       const { ended } = await runChild(args, { env, input: `${writePlain(value)}\n` }, output.add)
-      const fault = childFault(await ended)
-      if (fault !== undefined) failed(fault)
+      const failure = childFault(await ended)
+      if (failure !== undefined) failed(failure)
       log.debug('watch handler output', { watch_handler: shown, output: output.text() })
     } catch (error) {
       failed(messageOf(error))
     }
   }
-  const calledOff = new Promise<void>((done) => signal.addEventListener('abort', () => done(), { once: true }))
-  await Promise.race([run(), calledOff])
+  const cancelled = new Promise<void>((done) => signal.addEventListener('abort', () => done(), { once: true }))
+  await Promise.race([run(), cancelled])
 }
 
 async function sendRequest(
@@ -210,14 +213,14 @@ async function sendRequest(
 }
 
 function makeTail() {
-  let kept = Buffer.alloc(0)
+  let tail = Buffer.alloc(0)
   let total = 0
   return {
     add(bytes: Uint8Array) {
       total += bytes.length
-      kept = Buffer.concat([kept, bytes]).subarray(-OUTPUT_BYTES_MAX)
+      tail = Buffer.concat([tail, bytes]).subarray(-OUTPUT_BYTES_MAX)
     },
     text: () =>
-      total > OUTPUT_BYTES_MAX ? `Captured ${OUTPUT_BYTES_MAX} of ${total} bytes\n...\n${kept}` : kept.toString(),
+      total > OUTPUT_BYTES_MAX ? `Captured ${OUTPUT_BYTES_MAX} of ${total} bytes\n...\n${tail}` : tail.toString(),
   }
 }

@@ -1,4 +1,4 @@
-/** `consul acl auth-method`: whom the servers trust to tell who somebody is. */
+/** `consul acl auth-method`: manages the external identity sources that logins are validated against. */
 import type { AclAuthMethod } from '../../api/acl.ts'
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
@@ -10,31 +10,28 @@ import { command, group, type Io } from '../command.ts'
 import { duration, FORMAT, text, yes } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
-const META = yes('meta', "Show each method's Raft indexes too.")
+const META = yes('meta', "Also show each auth method's Raft indexes.")
 const SETTINGS = [
-  text(
-    'config',
-    'Settings of the method, as JSON; @ and the name of a file, or - for standard input, to read them from there.',
-  ),
-  text('description', 'What the method is for.'),
-  text('display-name', 'Name to show to people in place of the method name.'),
+  text('config', 'Auth method configuration as JSON. Use @FILE to read it from a file, or - for standard input.'),
+  text('description', 'Description of the auth method.'),
+  text('display-name', 'Name to display in user interfaces instead of the auth method name.'),
   text(
     'kubernetes-ca-cert',
-    'Certificate of the CA of the Kubernetes API, as PEM or as @ and the name of a file. Required for kubernetes.',
+    'CA certificate of the Kubernetes API server, as PEM text or @FILE. Required for -type=kubernetes.',
   ),
-  text('kubernetes-host', 'Address of the Kubernetes API. Required for kubernetes.'),
+  text('kubernetes-host', 'Address of the Kubernetes API server. Required for -type=kubernetes.'),
   text(
     'kubernetes-service-account-jwt',
-    "Token of the Kubernetes service account that may review others' tokens. Required for kubernetes.",
+    'JWT of a Kubernetes service account that is allowed to call the TokenReview API. Required for -type=kubernetes.',
   ),
-  duration('max-token-ttl', 'How long tokens from this method are valid.'),
+  duration('max-token-ttl', 'Lifetime of tokens created by this auth method.'),
   text(
     'token-locality',
-    "Where tokens from this method are valid: 'local', in this datacenter, or 'global'. Local when not said.",
+    "Scope of tokens created by this auth method: 'local' (this datacenter, the default) or 'global'.",
   ),
 ] as const
 
-const NAME = 'Name of the method'
+const NAME = 'Name of the auth method'
 
 interface Settings {
   config?: string
@@ -43,17 +40,20 @@ interface Settings {
   'kubernetes-service-account-jwt'?: string
 }
 
-/** What the flags say of a cluster of Kubernetes, in the names of its configuration. @throws Failure */
-function kubernetes(io: Io, flags: Settings): Record<string, string> {
+/**
+ * Converts the -kubernetes-* flags to auth method configuration keys.
+ * @throws CommandError
+ */
+function kubernetesConfig(io: Io, flags: Settings): Record<string, string> {
   const certificate = flags['kubernetes-ca-cert'] ?? ''
-  const CACert = certificate === '' ? '' : given(io, certificate, "Invalid '-kubernetes-ca-cert' value")
+  const CACert = certificate === '' ? '' : readValue(io, certificate, "Invalid '-kubernetes-ca-cert' value")
   if (certificate !== '' && CACert === '') throw new Failure('Kubernetes CA Cert is empty')
-  const said = {
+  const settings = {
     Host: flags['kubernetes-host'],
     CACert,
     ServiceAccountJWT: flags['kubernetes-service-account-jwt'],
   }
-  return Object.fromEntries(Object.entries(said).filter((entry): entry is [string, string] => Boolean(entry[1])))
+  return Object.fromEntries(Object.entries(settings).filter((entry): entry is [string, string] => Boolean(entry[1])))
 }
 
 const REQUIRED = {
@@ -62,12 +62,15 @@ const REQUIRED = {
   ServiceAccountJWT: 'kubernetes-service-account-jwt',
 }
 
-/** The whole configuration as the flags say it; undefined where they say none. @throws Failure */
-function configured(io: Io, flags: Settings, type: string): AclAuthMethod['Config'] | undefined {
-  const fromFlags = kubernetes(io, flags)
+/**
+ * Builds the complete configuration from the flags; undefined if they give none.
+ * @throws CommandError
+ */
+function configFromFlags(io: Io, flags: Settings, type: string): AclAuthMethod['Config'] | undefined {
+  const fromFlags = kubernetesConfig(io, flags)
   if (flags.config) {
     if (Object.keys(fromFlags).length > 0) throw new Failure("Cannot use command line arguments with '-config' flags")
-    return parsed(given(io, flags.config, 'Error loading configuration file'))
+    return parseConfig(readValue(io, flags.config, 'Error loading configuration file'))
   }
   if (type !== 'kubernetes') return undefined
   const missing = Object.entries(REQUIRED).find(([name]) => fromFlags[name] === undefined)
@@ -75,23 +78,23 @@ function configured(io: Io, flags: Settings, type: string): AclAuthMethod['Confi
   return fromFlags
 }
 
-function given(io: Io, text: string, failed: string): string {
+function readValue(io: Io, text: string, errorPrefix: string): string {
   try {
     return givenText(io, text)
   } catch (error) {
-    throw new Failure(`${failed}: ${messageOf(error)}`)
+    throw new Failure(`${errorPrefix}: ${messageOf(error)}`)
   }
 }
 
-function parsed(text: string): AclAuthMethod['Config'] {
-  const failed = 'Error parsing JSON configuration file'
+function parseConfig(text: string): AclAuthMethod['Config'] {
+  const errorPrefix = 'Error parsing JSON configuration file'
   let config: unknown
   try {
     config = JSON.parse(text)
   } catch (error) {
-    throw new Failure(`${failed}: ${messageOf(error)}`)
+    throw new Failure(`${errorPrefix}: ${messageOf(error)}`)
   }
-  if (typeof config !== 'object' || Array.isArray(config)) throw new Failure(`${failed}: it is no object`)
+  if (typeof config !== 'object' || Array.isArray(config)) throw new Failure(`${errorPrefix}: expected a JSON object`)
   return config as AclAuthMethod['Config']
 }
 
@@ -99,14 +102,14 @@ const ttlOf = (nanos = 0) => (nanos > 0 ? formatGoDuration(nanos) : undefined)
 
 const create = command({
   usage: 'consul acl auth-method create -name NAME -type TYPE [options]',
-  about: 'Makes an auth method.',
+  about: 'Creates an auth method.',
   flags: [
     ...ALL_HTTP_FLAGS,
     ...SETTINGS,
     FORMAT,
     META,
     text('name', `${NAME}. Required.`),
-    text('type', 'Type of the method: kubernetes, jwt or oidc. Required.'),
+    text('type', 'Type of the auth method: kubernetes, jwt or oidc. Required.'),
   ],
   async run(io, flags, _args, help) {
     const { type: Type = '', name: Name = '', description: Description } = flags
@@ -115,13 +118,17 @@ const create = command({
       return help()
     }
     return asking(io, flags, async ({ acl }) => {
-      const wish = {
+      const request = {
         ...{ Name, Type, Description, DisplayName: flags['display-name'] },
         MaxTokenTTL: ttlOf(flags['max-token-ttl']),
         TokenLocality: flags['token-locality'] as AclAuthMethod['TokenLocality'],
-        Config: configured(io, flags, Type),
+        Config: configFromFlags(io, flags, Type),
       }
-      return showAuthMethod(io, flags, await during('Failed to create new auth method', acl.authMethods.create(wish)))
+      return showAuthMethod(
+        io,
+        flags,
+        await during('Failed to create new auth method', acl.authMethods.create(request)),
+      )
     })
   },
 })
@@ -149,23 +156,27 @@ const read = command({
     }
     return asking(io, flags, async ({ acl }) => {
       const found = acl.authMethods.read(name, { stale })
-      return showAuthMethod(io, flags, await existing(`Error reading auth method ${quoteGo(name)}`, none(name), found))
+      return showAuthMethod(
+        io,
+        flags,
+        await existing(`Error reading auth method ${quoteGo(name)}`, notFound(name), found),
+      )
     })
   },
 })
 
-const none = (name: string) => `Auth method not found with name ${quoteGo(name)}`
+const notFound = (name: string) => `Auth method not found with name ${quoteGo(name)}`
 
 const update = command({
   usage: 'consul acl auth-method update -name NAME [options]',
-  about: 'Changes an auth method. What is not given stays as it is, unless -no-merge is.',
+  about: 'Updates an auth method. Fields that are not specified keep their values, unless -no-merge is set.',
   flags: [
     ...ALL_HTTP_FLAGS,
     ...SETTINGS,
     FORMAT,
     META,
-    text('name', `${NAME} to change.`),
-    yes('no-merge', 'What is not given becomes empty. Only the name stays.'),
+    text('name', `${NAME} to update.`),
+    yes('no-merge', 'Clear the fields that are not specified. Only the name and type are kept.'),
   ],
   async run(io, flags) {
     const { name = '', description = '', 'display-name': display = '', 'token-locality': locality = '' } = flags
@@ -175,17 +186,20 @@ const update = command({
     }
     return asking(io, flags, async ({ acl }) => {
       const found = acl.authMethods.read(name)
-      const before = await existing('Error when retrieving current auth method', none(name), found)
+      const before = await existing('Error when retrieving current auth method', notFound(name), found)
       const { Name, Type } = before
-      const isWhole = flags['no-merge']
-      const kept: Partial<AclAuthMethod> = isWhole ? {} : before
-      const wish = {
-        ...{ Name, Type, Description: description || kept.Description, DisplayName: display || kept.DisplayName },
-        MaxTokenTTL: ttlOf(flags['max-token-ttl']) ?? kept.MaxTokenTTL,
-        TokenLocality: (locality || kept.TokenLocality) as AclAuthMethod['TokenLocality'],
-        Config: isWhole || flags.config ? configured(io, flags, Type) : { ...before.Config, ...kubernetes(io, flags) },
+      const noMerge = flags['no-merge']
+      const base: Partial<AclAuthMethod> = noMerge ? {} : before
+      const request = {
+        ...{ Name, Type, Description: description || base.Description, DisplayName: display || base.DisplayName },
+        MaxTokenTTL: ttlOf(flags['max-token-ttl']) ?? base.MaxTokenTTL,
+        TokenLocality: (locality || base.TokenLocality) as AclAuthMethod['TokenLocality'],
+        Config:
+          noMerge || flags.config
+            ? configFromFlags(io, flags, Type)
+            : { ...before.Config, ...kubernetesConfig(io, flags) },
       }
-      const updated = acl.authMethods.update(name, wish)
+      const updated = acl.authMethods.update(name, request)
       return showAuthMethod(io, flags, await during(`Error updating auth method ${quoteGo(name)}`, updated))
     })
   },
@@ -193,8 +207,8 @@ const update = command({
 
 const remove = command({
   usage: 'consul acl auth-method delete -name NAME [options]',
-  about: 'Removes an auth method, and with it the tokens that it gave.',
-  flags: [...ALL_HTTP_FLAGS, text('name', `${NAME} to remove.`)],
+  about: 'Deletes an auth method and all tokens created by it.',
+  flags: [...ALL_HTTP_FLAGS, text('name', `${NAME} to delete.`)],
   async run(io, flags) {
     const { name = '' } = flags
     if (name === '') {
@@ -212,7 +226,7 @@ const remove = command({
 export const commands = {
   'acl auth-method': group(
     'consul acl auth-method <subcommand> [options] [args]',
-    `Manages the methods by which "consul login" finds out who is asking.
+    `Manages the auth methods that "consul login" uses to authenticate callers.
 
     $ consul acl auth-method create -name=minikube -type=kubernetes -kubernetes-host=https://10.0.0.1:8443 ...
     $ consul acl auth-method list

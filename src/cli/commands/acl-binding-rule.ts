@@ -1,4 +1,4 @@
-/** `consul acl binding-rule`: what somebody gets who logs in by an auth method. */
+/** `consul acl binding-rule`: manages the rules that map a login's identity to roles and identities. */
 import type { AclBindingRule } from '../../api/acl.ts'
 import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
@@ -9,27 +9,26 @@ import { command, group } from '../command.ts'
 import { FORMAT, text, yes } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
-const META = yes('meta', "Show each rule's Raft indexes too.")
+const META = yes('meta', "Also show each binding rule's Raft indexes.")
 const RULE = [
   text(
     'bind-name',
-    `Name of the service identity or role that is given. \${var} stands for what the method found out. Required.`,
+    `Name of the service identity or role to bind. \${var} is replaced with an identity attribute from the auth method. Required.`,
   ),
-  text('bind-type', 'What is given: a "service" identity or a "role".', '"service"'),
-  text('description', 'What the rule is for.'),
-  text('selector', 'Expression over what the method found out: the rule counts when it is true.'),
+  text('bind-type', 'What to bind to the token: a "service" identity or a "role".', '"service"'),
+  text('description', 'Description of the binding rule.'),
+  text('selector', 'Expression over the identity attributes from the auth method. The rule applies if it matches.'),
 ] as const
-const id = (what: string) =>
-  text('id', `Id of the rule to ${what}. Its beginning is enough while no other rule's begins so.`)
+const id = (what: string) => text('id', `ID of the binding rule to ${what}. A unique prefix is accepted.`)
 
 type BindTypeName = AclBindingRule['BindType']
 
-const idOf = (consul: Consul, begin: string) =>
-  during('Error determining binding rule ID', bindingRuleId(consul, begin))
+const idOf = (consul: Consul, prefix: string) =>
+  during('Error determining binding rule ID', bindingRuleId(consul, prefix))
 
 const create = command({
   usage: 'consul acl binding-rule create [options]',
-  about: 'Makes a binding rule.',
+  about: 'Creates a binding rule.',
   flags: [
     ...ALL_HTTP_FLAGS,
     ...RULE,
@@ -46,9 +45,9 @@ const create = command({
       return help()
     }
     return asking(io, flags, async ({ acl }) => {
-      const wish = { AuthMethod, Description, Selector, BindType: BindType as BindTypeName, BindName }
-      const made = acl.bindingRules.create(wish)
-      return showBindingRule(io, flags, await during('Failed to create new binding rule', made))
+      const request = { AuthMethod, Description, Selector, BindType: BindType as BindTypeName, BindName }
+      const created = acl.bindingRules.create(request)
+      return showBindingRule(io, flags, await during('Failed to create new binding rule', created))
     })
   },
 })
@@ -73,13 +72,13 @@ const read = command({
   about: 'Shows one binding rule.',
   flags: [...ALL_HTTP_FLAGS, FORMAT, META, id('show')],
   async run(io, flags) {
-    const { id: begin = '', stale } = flags
-    if (begin === '') {
+    const { id: prefix = '', stale } = flags
+    if (prefix === '') {
       io.err('Must specify the -id parameter.')
       return 1
     }
     return asking(io, flags, async (consul) => {
-      const ID = await idOf(consul, begin)
+      const ID = await idOf(consul, prefix)
       const found = consul.acl.bindingRules.read(ID, { stale })
       const missing = `Binding rule not found with ID ${quoteGo(ID)}`
       return showBindingRule(io, flags, await existing(`Error reading binding rule ${quoteGo(ID)}`, missing, found))
@@ -90,41 +89,41 @@ const read = command({
 const update = command({
   usage: 'consul acl binding-rule update -id ID [options]',
   about:
-    'Changes a binding rule. What is not given stays as it is, unless -no-merge is; the bind type is then a service.',
+    'Updates a binding rule. Fields that are not specified keep their values. With -no-merge they are cleared, and the bind type defaults to "service".',
   flags: [
     ...ALL_HTTP_FLAGS,
     ...RULE,
     FORMAT,
     META,
-    id('change'),
-    yes('no-merge', 'What is not given becomes empty. Only the id stays.'),
+    id('update'),
+    yes('no-merge', 'Clear the fields that are not specified. Only the ID and auth method are kept.'),
   ],
   async run(io, flags, _args, help) {
-    const { id: begin = '', description = '', selector } = flags
-    const { 'bind-type': type, 'bind-name': name = '', 'no-merge': isWhole } = flags
-    if (begin === '') {
+    const { id: prefix = '', description = '', selector } = flags
+    const { 'bind-type': type, 'bind-name': name = '', 'no-merge': noMerge } = flags
+    if (prefix === '') {
       io.err('Cannot update a binding rule without specifying the -id parameter')
       return 1
     }
     return asking(io, flags, async (consul) => {
       const { bindingRules } = consul.acl
-      const ID = await idOf(consul, begin)
+      const ID = await idOf(consul, prefix)
       const missing = `Binding rule not found with ID ${quoteGo(ID)}`
       const before = await existing('Error when retrieving current binding rule', missing, bindingRules.read(ID))
-      const unsaid = isWhole ? missingBinding(type ?? 'service', name) : undefined
-      if (unsaid !== undefined) {
-        io.err(`Missing required '-${unsaid}' flag`)
+      const missingFlag = noMerge ? missingBinding(type ?? 'service', name) : undefined
+      if (missingFlag !== undefined) {
+        io.err(`Missing required '-${missingFlag}' flag`)
         return help()
       }
-      const wish = {
+      const request = {
         ID,
         AuthMethod: before.AuthMethod,
-        Description: isWhole ? description : description || before.Description,
-        BindType: (type || (isWhole ? 'service' : before.BindType)) as BindTypeName,
+        Description: noMerge ? description : description || before.Description,
+        BindType: (type || (noMerge ? 'service' : before.BindType)) as BindTypeName,
         BindName: name || before.BindName,
-        Selector: selector ?? (isWhole ? '' : before.Selector),
+        Selector: selector ?? (noMerge ? '' : before.Selector),
       }
-      const updated = bindingRules.update(ID, wish)
+      const updated = bindingRules.update(ID, request)
       return showBindingRule(io, flags, await during(`Error updating binding rule ${quoteGo(ID)}`, updated))
     })
   },
@@ -132,16 +131,16 @@ const update = command({
 
 const remove = command({
   usage: 'consul acl binding-rule delete -id ID [options]',
-  about: 'Removes a binding rule.',
-  flags: [...ALL_HTTP_FLAGS, id('remove')],
+  about: 'Deletes a binding rule.',
+  flags: [...ALL_HTTP_FLAGS, id('delete')],
   async run(io, flags) {
-    const { id: begin = '' } = flags
-    if (begin === '') {
+    const { id: prefix = '' } = flags
+    if (prefix === '') {
       io.err('Must specify the -id parameter')
       return 1
     }
     return asking(io, flags, async (consul) => {
-      const ID = await idOf(consul, begin)
+      const ID = await idOf(consul, prefix)
       await during(`Error deleting binding rule ${quoteGo(ID)}`, consul.acl.bindingRules.delete(ID))
       io.out(`Binding rule ${quoteGo(ID)} deleted successfully`)
       return 0
@@ -152,7 +151,7 @@ const remove = command({
 export const commands = {
   'acl binding-rule': group(
     'consul acl binding-rule <subcommand> [options] [args]',
-    `Manages the rules that say what a token gets that "consul login" makes.
+    `Manages binding rules, which determine the roles and identities of tokens created by "consul login".
 
     $ consul acl binding-rule create -method=minikube -bind-name='k8s-\${serviceaccount.name}' -selector='serviceaccount.namespace==default'
     $ consul acl binding-rule list

@@ -1,4 +1,4 @@
-/** `consul acl policy`: named sets of rules. */
+/** `consul acl policy`: manages named sets of ACL rules. */
 import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { asking, during, existing } from '../acl/ask.ts'
@@ -9,27 +9,26 @@ import { command, group } from '../command.ts'
 import { FORMAT, text, texts, yes } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
-const META = yes('meta', "Show each policy's hash and Raft indexes too.")
-const RULES = text('rules', 'The rules; @ and the name of a file, or - for standard input, to read them from there.')
-const DATACENTERS = texts('valid-datacenter', 'A datacenter where the policy counts. May be repeated.')
-const DESCRIPTION = text('description', 'What the policy is for.')
-const id = (what: string) =>
-  text('id', `Id of the policy to ${what}. Its beginning is enough while no other policy's begins so.`)
-const NEITHER = 'Must specify either the -id or -name parameters'
+const META = yes('meta', "Also show each policy's hash and Raft indexes.")
+const RULES = text('rules', 'Policy rules. Use @FILE to read them from a file, or - for standard input.')
+const DATACENTERS = texts('valid-datacenter', 'Datacenter in which the policy applies. May be repeated.')
+const DESCRIPTION = text('description', 'Description of the policy.')
+const id = (what: string) => text('id', `ID of the policy to ${what}. A unique prefix is accepted.`)
+const MISSING_ID_OR_NAME = 'Must specify either the -id or -name parameters'
 
 /** @throws Failure */
-async function idOf(consul: Consul, { id: begin = '', name = '' }: { id?: string; name?: string }): Promise<string> {
-  return during('Error determining policy ID', begin === '' ? idNamed(consul, name) : policyId(consul, begin))
+async function idOf(consul: Consul, { id: prefix = '', name = '' }: { id?: string; name?: string }): Promise<string> {
+  return during('Error determining policy ID', prefix === '' ? idByName(consul, name) : policyId(consul, prefix))
 }
 
-async function idNamed({ acl }: Consul, name: string): Promise<string> {
+async function idByName({ acl }: Consul, name: string): Promise<string> {
   const found = acl.policies.readByName(name)
   return (await existing(`Failed to find policy with name ${name}`, `No such policy with name: ${name}`, found)).ID
 }
 
 const create = command({
   usage: 'consul acl policy create -name NAME [options]',
-  about: 'Makes a policy from rules.',
+  about: 'Creates a policy.',
   flags: [
     ...ALL_HTTP_FLAGS,
     FORMAT,
@@ -47,8 +46,8 @@ const create = command({
     }
     return asking(io, flags, async ({ acl }) => {
       const Rules = await during('Error loading rules', (async () => givenText(io, flags.rules))())
-      const made = acl.policies.create({ Name, Description, Rules, Datacenters })
-      return showPolicy(io, flags, await during('Failed to create new policy', made))
+      const created = acl.policies.create({ Name, Description, Rules, Datacenters })
+      return showPolicy(io, flags, await during('Failed to create new policy', created))
     })
   },
 })
@@ -69,16 +68,16 @@ const read = command({
   about: 'Shows one policy.',
   flags: [...ALL_HTTP_FLAGS, FORMAT, META, id('show'), text('name', 'Name of the policy to show.')],
   async run(io, flags) {
-    const { id: begin = '', name = '' } = flags
-    if (begin === '' && name === '') {
-      io.err(NEITHER)
+    const { id: prefix = '', name = '' } = flags
+    if (prefix === '' && name === '') {
+      io.err(MISSING_ID_OR_NAME)
       return 1
     }
     return asking(io, flags, async (consul) => {
       const { policies } = consul.acl
       const options = { stale: flags.stale }
       const found = async () => {
-        if (begin === '') {
+        if (prefix === '') {
           const step = `Error reading policy ${quoteGo(`name:${name}`)}: Failed to find policy with name ${name}`
           return existing(step, `Error policy not found: ${name}`, policies.readByName(name, options))
         }
@@ -92,7 +91,7 @@ const read = command({
 
 const update = command({
   usage: 'consul acl policy update [options]',
-  about: 'Changes a policy. What is not given stays as it is, unless -no-merge is.',
+  about: 'Updates a policy. Fields that are not specified keep their values, unless -no-merge is set.',
   flags: [
     ...ALL_HTTP_FLAGS,
     FORMAT,
@@ -100,14 +99,14 @@ const update = command({
     RULES,
     DATACENTERS,
     DESCRIPTION,
-    id('change'),
-    text('name', "The policy's name: a new one together with -id, else the one to change."),
-    yes('no-merge', 'What is not given becomes empty. Only the id stays.'),
+    id('update'),
+    text('name', "Name of the policy to update. With -id, the policy's new name."),
+    yes('no-merge', 'Clear the fields that are not specified. Only the ID is kept.'),
   ],
   async run(io, flags) {
-    const { id: begin = '', name = '', description, 'valid-datacenter': Datacenters } = flags
-    if (begin === '' && name === '') {
-      io.err(NEITHER)
+    const { id: prefix = '', name = '', description, 'valid-datacenter': Datacenters } = flags
+    if (prefix === '' && name === '') {
+      io.err(MISSING_ID_OR_NAME)
       return 1
     }
     return asking(io, flags, async (consul) => {
@@ -134,11 +133,11 @@ const update = command({
 
 const remove = command({
   usage: 'consul acl policy delete [options] -id POLICY',
-  about: 'Removes a policy.',
-  flags: [...ALL_HTTP_FLAGS, id('remove'), text('name', 'Name of the policy to remove.')],
+  about: 'Deletes a policy.',
+  flags: [...ALL_HTTP_FLAGS, id('delete'), text('name', 'Name of the policy to delete.')],
   async run(io, flags) {
     if (!flags.id && !flags.name) {
-      io.err(NEITHER)
+      io.err(MISSING_ID_OR_NAME)
       return 1
     }
     return asking(io, flags, async (consul) => {
@@ -153,7 +152,7 @@ const remove = command({
 export const commands = {
   'acl policy': group(
     'consul acl policy <subcommand> [options] [args]',
-    `Manages the policies of the access control system.
+    `Manages ACL policies.
 
     $ consul acl policy create -name=web -rules=@web.hcl
     $ consul acl policy list

@@ -1,4 +1,4 @@
-/** `consul acl role`: named sets of policies and identities. */
+/** `consul acl role`: manages named sets of policies and identities. */
 import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { asking, during, existing } from '../acl/ask.ts'
@@ -17,11 +17,10 @@ import { command, group } from '../command.ts'
 import { FORMAT, text, yes } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
-const META = yes('meta', "Show each role's hash and Raft indexes too.")
-const DESCRIPTION = text('description', 'What the role is for.')
+const META = yes('meta', "Also show each role's hash and Raft indexes.")
+const DESCRIPTION = text('description', 'Description of the role.')
 const GRANTS = grantFlags('role')
-const id = (what: string) =>
-  text('id', `Id of the role to ${what}. Its beginning is enough while no other role's begins so.`)
+const id = (what: string) => text('id', `ID of the role to ${what}. A unique prefix is accepted.`)
 
 interface GrantValues {
   'policy-name'?: string[]
@@ -41,7 +40,7 @@ async function granted(consul: Consul, flags: GrantValues) {
 
 const create = command({
   usage: 'consul acl role create -name NAME [options]',
-  about: 'Makes a role.',
+  about: 'Creates a role.',
   flags: [...ALL_HTTP_FLAGS, ...GRANTS, FORMAT, META, DESCRIPTION, text('name', 'Name of the role. Required.')],
   async run(io, flags, _args, help) {
     const { name: Name = '', description: Description = '' } = flags
@@ -56,8 +55,8 @@ const create = command({
       return 1
     }
     return asking(io, flags, async (consul) => {
-      const wish = { Name, Description, ...(await granted(consul, flags)) }
-      return showRole(io, flags, await during('Failed to create new role', consul.acl.roles.create(wish)))
+      const request = { Name, Description, ...(await granted(consul, flags)) }
+      return showRole(io, flags, await during('Failed to create new role', consul.acl.roles.create(request)))
     })
   },
 })
@@ -78,19 +77,19 @@ const read = command({
   about: 'Shows one role.',
   flags: [...ALL_HTTP_FLAGS, FORMAT, META, id('show'), text('name', 'Name of the role to show.')],
   async run(io, flags) {
-    const { id: begin = '', name = '', stale } = flags
-    if (begin === '' && name === '') {
+    const { id: prefix = '', name = '', stale } = flags
+    if (prefix === '' && name === '') {
       io.err('Must specify either the -id or -name parameters')
       return 1
     }
     return asking(io, flags, async (consul) => {
       const { roles } = consul.acl
       const found = async () => {
-        if (begin === '') {
+        if (prefix === '') {
           const missing = `Role not found with name ${quoteGo(name)}`
           return existing(`Error reading role ${quoteGo(name)}`, missing, roles.readByName(name, { stale }))
         }
-        const ID = await during('Error determining role ID', roleId(consul, begin))
+        const ID = await during('Error determining role ID', roleId(consul, prefix))
         const missing = `Role not found with ID ${quoteGo(ID)}`
         return existing(`Error reading role ${quoteGo(ID)}`, missing, roles.read(ID, { stale }))
       }
@@ -101,30 +100,31 @@ const read = command({
 
 const update = command({
   usage: 'consul acl role update -id ID [options]',
-  about: 'Changes a role. What is given is added, and what is not given stays as it is, unless -no-merge is.',
+  about:
+    'Updates a role. The given policies and identities are added and other fields keep their values, unless -no-merge is set.',
   flags: [
     ...ALL_HTTP_FLAGS,
     ...GRANTS,
     FORMAT,
     META,
     DESCRIPTION,
-    id('change'),
+    id('update'),
     text('name', "The role's new name."),
-    yes('no-merge', 'What is not given becomes empty. Only the id stays.'),
+    yes('no-merge', 'Clear the fields that are not specified. Only the ID is kept.'),
   ],
   async run(io, flags) {
-    const { id: begin = '', name = '', description = '' } = flags
-    if (begin === '') {
+    const { id: prefix = '', name = '', description = '' } = flags
+    if (prefix === '') {
       io.err('Cannot update a role without specifying the -id parameter')
       return 1
     }
     return asking(io, flags, async (consul) => {
       const { roles } = consul.acl
-      const ID = await during('Error determining role ID', roleId(consul, begin))
+      const ID = await during('Error determining role ID', roleId(consul, prefix))
       const more = await granted(consul, flags)
       const missing = `Role not found with ID ${quoteGo(ID)}`
       const before = await existing('Error when retrieving current role', missing, roles.read(ID))
-      const wish = flags['no-merge']
+      const request = flags['no-merge']
         ? { ID, Name: name, Description: description, ...more }
         : {
             ...before,
@@ -134,23 +134,23 @@ const update = command({
             ServiceIdentities: joinedServices(before.ServiceIdentities, more.ServiceIdentities),
             NodeIdentities: joinedNodes(before.NodeIdentities, more.NodeIdentities),
           }
-      return showRole(io, flags, await during(`Error updating role ${quoteGo(ID)}`, roles.update(ID, wish)))
+      return showRole(io, flags, await during(`Error updating role ${quoteGo(ID)}`, roles.update(ID, request)))
     })
   },
 })
 
 const remove = command({
   usage: 'consul acl role delete [options] -id ROLE',
-  about: 'Removes a role.',
-  flags: [...ALL_HTTP_FLAGS, id('remove'), text('name', 'Name of the role to remove.')],
+  about: 'Deletes a role.',
+  flags: [...ALL_HTTP_FLAGS, id('delete'), text('name', 'Name of the role to delete.')],
   async run(io, flags) {
-    const { id: begin = '', name = '' } = flags
-    if (begin === '' && name === '') {
+    const { id: prefix = '', name = '' } = flags
+    if (prefix === '' && name === '') {
       io.err('Must specify the -id or -name parameters')
       return 1
     }
     return asking(io, flags, async (consul) => {
-      const found = begin === '' ? roleIdNamed(consul, name) : roleId(consul, begin)
+      const found = prefix === '' ? roleIdNamed(consul, name) : roleId(consul, prefix)
       const ID = await during('Error determining role ID', found)
       await during(`Error deleting role ${quoteGo(ID)}`, consul.acl.roles.delete(ID))
       io.out(`Role ${quoteGo(ID)} deleted successfully`)
@@ -162,7 +162,7 @@ const remove = command({
 export const commands = {
   'acl role': group(
     'consul acl role <subcommand> [options] [args]',
-    `Manages the roles of the access control system.
+    `Manages ACL roles.
 
     $ consul acl role create -name=front -policy-name=web -service-identity=web
     $ consul acl role list

@@ -1,4 +1,4 @@
-/** `consul acl token`: the tokens that callers show. How one is changed is in acl-token-update.ts. */
+/** `consul acl token`: manages ACL tokens. The `update` subcommand is in acl-token-update.ts. */
 import { quoteGo } from '../../base/go-quote.ts'
 import { asking, during, Failure } from '../acl/ask.ts'
 import { showExpanded } from '../acl/expanded-text.ts'
@@ -15,17 +15,17 @@ const GRANTS = [...grantFlags('token'), ...ROLE_FLAGS] as const
 
 const create = command({
   usage: 'consul acl token create [options]',
-  about: 'Makes a token that carries the given policies, roles and identities, and prints it.',
+  about: 'Creates a token with the given policies, roles and identities, and prints it.',
   flags: [
     ...ALL_HTTP_FLAGS,
     ...GRANTS,
     FORMAT,
     TOKEN_META,
-    text('accessor', 'Accessor id of the new token, a UUID. Without one it is made.'),
-    text('description', 'What the token is for.'),
-    duration('expires-ttl', 'How long the token is valid.'),
-    yes('local', 'The token is valid in this datacenter alone.'),
-    text('secret', 'Secret id of the new token, a UUID. Without one it is made.'),
+    text('accessor', 'Accessor ID of the new token, as a UUID. Generated if omitted.'),
+    text('description', 'Description of the token.'),
+    duration('expires-ttl', 'Time until the token expires.'),
+    yes('local', 'Create a local token, which is valid only in this datacenter.'),
+    text('secret', 'Secret ID of the new token, as a UUID. Generated if omitted.'),
   ],
   async run(io, flags) {
     if (!GRANTS.some(({ name }) => flags[name] !== undefined)) {
@@ -37,7 +37,7 @@ const create = command({
     return asking(io, flags, async (consul) => {
       const { accessor: AccessorID, secret: SecretID, description: Description, local: Local } = flags
       const ttl = flags['expires-ttl'] ?? 0
-      const wish = {
+      const request = {
         ...{ AccessorID, SecretID, Description, Local },
         ...(ttl > 0 && { ExpirationTTL: `${ttl}ns` }),
         ServiceIdentities: serviceIdentities(flags['service-identity']),
@@ -45,27 +45,27 @@ const create = command({
         Policies: await policyLinks(consul, flags['policy-name'], flags['policy-id']),
         Roles: await roleLinks(consul, flags['role-name'], flags['role-id']),
       }
-      return showToken(io, flags, await during('Failed to create new token', consul.acl.tokens.create(wish)))
+      return showToken(io, flags, await during('Failed to create new token', consul.acl.tokens.create(request)))
     })
   },
 })
 
 const clone = command({
   usage: 'consul acl token clone [options]',
-  about: 'Makes a new token that carries what another one carries.',
+  about: 'Creates a token with the same policies, roles and identities as an existing one.',
   flags: [
     ...ALL_HTTP_FLAGS,
     FORMAT,
-    text('description', 'What the new token is for.'),
-    ...accessorFlags('copy, or anonymous'),
+    text('description', 'Description of the new token.'),
+    ...accessorFlags('clone, or "anonymous"'),
   ],
   async run(io, flags) {
-    const begin = namedToken(io, flags, 'Cannot update a token without specifying the -accessor-id parameter')
-    if (begin === undefined) return 1
+    const prefix = namedToken(io, flags, 'Cannot update a token without specifying the -accessor-id parameter')
+    if (prefix === undefined) return 1
     return asking(io, flags, async (consul) => {
-      const accessor = await during('Error determining token Accessor ID', tokenAccessor(consul, begin))
-      const wish = flags.description ? { Description: flags.description } : {}
-      return showToken(io, flags, await during('Error cloning token', consul.acl.tokens.clone(accessor, wish)))
+      const accessor = await during('Error determining token Accessor ID', tokenAccessor(consul, prefix))
+      const request = flags.description ? { Description: flags.description } : {}
+      return showToken(io, flags, await during('Error cloning token', consul.acl.tokens.clone(accessor, request)))
     })
   },
 })
@@ -89,38 +89,40 @@ const read = command({
     FORMAT,
     TOKEN_META,
     ...accessorFlags('show'),
-    yes('expanded', 'Show what its policies and roles allow too. Not with -self.'),
-    yes('self', 'Show the token that this command asks with.'),
+    yes(
+      'expanded',
+      "Also show the rules of the token's policies, roles and identities. Cannot be combined with -self.",
+    ),
+    yes('self', 'Show the token that this command runs with.'),
   ],
   async run(io, flags) {
     const { self, expanded, stale } = flags
-    const begin = self ? '' : namedToken(io, flags, 'Must specify the -accessor-id parameter')
-    if (begin === undefined) return 1
+    const prefix = self ? '' : namedToken(io, flags, 'Must specify the -accessor-id parameter')
+    if (prefix === undefined) return 1
     return asking(io, flags, async (consul) => {
       const { tokens } = consul.acl
       if (self) {
-        if (expanded)
-          throw new Failure('Cannot use both -expanded and -self. Name the token by -accessor-id to expand it.')
+        if (expanded) throw new Failure('Cannot use both -expanded and -self. Use -accessor-id to expand a token.')
         return showToken(io, flags, await during('Error reading token', tokens.self({ stale })))
       }
-      const accessor = await during('Error determining token ID', tokenAccessor(consul, begin))
-      const failed = `Error reading token ${quoteGo(accessor)}`
+      const accessor = await during('Error determining token ID', tokenAccessor(consul, prefix))
+      const errorPrefix = `Error reading token ${quoteGo(accessor)}`
       return expanded
-        ? showExpanded(io, flags, await during(failed, tokens.readExpanded(accessor, { stale })))
-        : showToken(io, flags, await during(failed, tokens.read(accessor, { stale })))
+        ? showExpanded(io, flags, await during(errorPrefix, tokens.readExpanded(accessor, { stale })))
+        : showToken(io, flags, await during(errorPrefix, tokens.read(accessor, { stale })))
     })
   },
 })
 
 const remove = command({
   usage: 'consul acl token delete [options] -accessor-id TOKEN',
-  about: 'Removes a token.',
-  flags: [...ALL_HTTP_FLAGS, ...accessorFlags('remove')],
+  about: 'Deletes a token.',
+  flags: [...ALL_HTTP_FLAGS, ...accessorFlags('delete')],
   async run(io, flags) {
-    const begin = namedToken(io, flags, 'Must specify the -accessor-id parameter')
-    if (begin === undefined) return 1
+    const prefix = namedToken(io, flags, 'Must specify the -accessor-id parameter')
+    if (prefix === undefined) return 1
     return asking(io, flags, async (consul) => {
-      const accessor = await during('Error determining token ID', tokenAccessor(consul, begin))
+      const accessor = await during('Error determining token ID', tokenAccessor(consul, prefix))
       await during(`Error deleting token ${quoteGo(accessor)}`, consul.acl.tokens.delete(accessor))
       io.out(`Token ${quoteGo(accessor)} deleted successfully`)
       return 0
@@ -131,7 +133,7 @@ const remove = command({
 export const commands = {
   'acl token': group(
     'consul acl token <subcommand> [options] [args]',
-    `Manages the tokens of the access control system.
+    `Manages ACL tokens.
 
     $ consul acl token create -description="web front" -policy-name=web
     $ consul acl token list

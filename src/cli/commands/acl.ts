@@ -1,4 +1,4 @@
-/** `consul acl`: the access control system as a whole. Tokens, policies, roles and the rest have files of their own. */
+/** `consul acl` and its direct subcommands. Tokens, policies, roles and the other objects have their own files. */
 import type { AgentTokenKind } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -14,7 +14,7 @@ const HTTP = [...CLIENT_FLAGS, ...SERVER_FLAGS] as const
 const bootstrap = command({
   usage: 'consul acl bootstrap [options] [SECRET]',
   about:
-    'Makes the first management token of a cluster. It works once; after that only a reset on the servers allows it again. SECRET is the name of a file with the secret that the token shall have, a UUID, or - for standard input. Without it, one is made.',
+    "Creates the cluster's first management token. This works only once, unless the bootstrap is reset on the servers. SECRET is the path of a file, or - for standard input, containing the UUID to use as the token's secret ID. If it is omitted, a secret ID is generated.",
   flags: [...HTTP, FORMAT],
   async run(io, flags, args) {
     if (args.length > 1) {
@@ -23,19 +23,19 @@ const bootstrap = command({
     }
     return asking(io, flags, async ({ acl }) => {
       const [source] = args
-      const secret = source === undefined ? '' : await during('Error reading provided token', secretIn(io, source))
+      const secret = source === undefined ? '' : await during('Error reading provided token', readSecret(io, source))
       return showToken(io, flags, await during('Failed ACL bootstrapping', acl.bootstrap({ secret })))
     })
   },
 })
 
-/** Never the secret itself: others could read it among the processes. */
-async function secretIn(io: Io, source: string): Promise<string> {
+/** Reads the secret from a file or stdin. It is never an argument, which other users could see in the process list. */
+async function readSecret(io: Io, source: string): Promise<string> {
   if (source === '') throw new Failure("Failed to load data: must specify a file path or '-' for stdin")
   return givenText(io, source === '-' ? source : `@${source}`).trim()
 }
 
-/** What people call the tokens, and what the agent does. */
+/** Maps the command's token types to the names in the agent API. */
 const AGENT_TOKENS: Readonly<Record<string, AgentTokenKind>> = {
   default: 'default',
   agent: 'agent',
@@ -47,21 +47,21 @@ const AGENT_TOKENS: Readonly<Record<string, AgentTokenKind>> = {
 
 const setAgentToken = command({
   usage: 'consul acl set-agent-token [options] TYPE TOKEN',
-  about: `Gives the asked agent a token to work with, until it restarts or for good, as its configuration says. TOKEN may be @ and the name of a file, or - for standard input. The types are:
+  about: `Sets one of the agent's own ACL tokens. The token survives a restart only if acl.enable_token_persistence is enabled. TOKEN may be a literal, @FILE, or - for standard input. The types are:
 
-    default      for requests that show no token, and for what the agent does itself
-    agent        for what the agent does itself, in place of the default one
-    recovery     whoever shows it may manage the agent, even while no server can be reached
-    replication  for taking over tokens, policies and roles from the primary datacenter
+    default      for requests without a token, and as the fallback for the agent token
+    agent        for the agent's internal operations, instead of the default token
+    recovery     grants access to the agent API, even when no server is reachable
+    replication  for replicating tokens, policies and roles from the primary datacenter
     config_file_service_registration
-                 for services and checks that the agent's configuration defines
-    dns          for DNS, in place of the default one`,
+                 for registering services and checks defined in configuration files
+    dns          for DNS queries, instead of the default token`,
   flags: HTTP,
   async run(io, flags, args) {
     const [type = '', token = ''] = args
-    const fault = argumentFault(args)
-    if (fault !== undefined) {
-      io.err(`Error! ${fault}`)
+    const problem = argumentError(args)
+    if (problem !== undefined) {
+      io.err(`Error! ${problem}`)
       return 1
     }
     let secret: string
@@ -81,21 +81,21 @@ const setAgentToken = command({
   },
 })
 
-function argumentFault(args: readonly string[]): string | undefined {
+function argumentError(args: readonly string[]): string | undefined {
   if (args.length === 0) return 'Missing TYPE and TOKEN arguments'
   if (args.length === 1) return `Missing ${Object.hasOwn(AGENT_TOKENS, args[0]!) ? 'TOKEN' : 'TYPE'} argument`
   return args.length === 2 ? undefined : `Too many arguments: expected 2 got ${args.length}`
 }
 
-const GONE =
-  'Rules of before Consul 1.4 are gone since Consul 1.11, and cannot be translated here: do it with the older version, before you replace it.'
+const REMOVED_NOTICE =
+  'Legacy ACL rules (before Consul 1.4) were removed in Consul 1.11 and cannot be translated by this version. Translate them with the older version before upgrading.'
 
 const translateRules: Command = {
   usage: 'consul acl translate-rules',
-  about: GONE,
+  about: REMOVED_NOTICE,
   flags: [],
   async run(io) {
-    io.err(GONE)
+    io.err(REMOVED_NOTICE)
     return 1
   },
 }
@@ -103,13 +103,13 @@ const translateRules: Command = {
 export const commands = {
   acl: group(
     'consul acl <subcommand> [options] [args]',
-    `Manages access control: tokens, the policies and roles that they carry, and how others log in for one.
+    `Manages the ACL system: tokens, policies, roles, auth methods and binding rules.
 
-Make the first token, of a cluster that has none yet:
+Create the first token of a new cluster:
 
     $ consul acl bootstrap
 
-List the policies, or make a token with one of them:
+List the policies, or create a token with one of them:
 
     $ consul acl policy list
     $ consul acl token create -description="web front" -policy-name=web
