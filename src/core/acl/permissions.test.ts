@@ -6,7 +6,7 @@ import type { Access, Resource } from './authorizer.ts'
 import { type DefaultPolicy, makeAuthorizer, Permissions } from './permissions.ts'
 import { LEVELS, type Level, parseRules, type Rule } from './rules.ts'
 
-function authorizer(rules: string, otherwise: DefaultPolicy = 'deny') {
+function authorizerFor(rules: string, otherwise: DefaultPolicy = 'deny') {
   return makeAuthorizer(new Permissions(parseRules(rules)), otherwise, 'a')
 }
 
@@ -85,7 +85,7 @@ suite('permissions', () => {
   })
 
   test('to write a whole tree need no rule below that forbids it', () => {
-    const can = authorizer('key_prefix "a/" { policy = "write" } key "a/b/c" { policy = "read" }')
+    const can = authorizerFor('key_prefix "a/" { policy = "write" } key "a/b/c" { policy = "read" }')
     assert.equal(can.allowed('key', 'write-prefix', 'a/'), false)
     assert.equal(can.allowed('key', 'write-prefix', 'a/b/'), false)
     assert.equal(can.allowed('key', 'write-prefix', 'a/c'), true)
@@ -93,7 +93,7 @@ suite('permissions', () => {
   })
 
   test('of intentions follow those of services, and of mesh and peering those of operators, unless they have their own', () => {
-    const can = authorizer(`
+    const can = authorizerFor(`
       service "seen" { policy = "write" }
       service "own" { policy = "read" intentions = "write" }
       operator = "read"
@@ -116,22 +116,22 @@ suite('permissions', () => {
   })
 
   test('for some service, and for all', () => {
-    assert.equal(authorizer('service "web" { policy = "write" }').allowed('service', 'write-any', ''), true)
-    assert.equal(authorizer('service_prefix "" { policy = "read" }').allowed('service', 'write-any', ''), false)
-    assert.equal(authorizer('service_prefix "" { policy = "read" }').allowed('service', 'read-all', ''), true)
+    assert.equal(authorizerFor('service "web" { policy = "write" }').allowed('service', 'write-any', ''), true)
+    assert.equal(authorizerFor('service_prefix "" { policy = "read" }').allowed('service', 'write-any', ''), false)
+    assert.equal(authorizerFor('service_prefix "" { policy = "read" }').allowed('service', 'read-all', ''), true)
     const but = 'service_prefix "" { policy = "read" } service "x" { policy = "deny" }'
-    assert.equal(authorizer(but).allowed('service', 'read-all', ''), false)
+    assert.equal(authorizerFor(but).allowed('service', 'read-all', ''), false)
   })
 
   test('by default never reach tokens themselves', () => {
-    const can = authorizer('', 'allow')
+    const can = authorizerFor('', 'allow')
     assert.equal(can.allowed('key', 'write', 'a'), true)
     assert.equal(can.allowed('acl', 'read', ''), false)
     assert.equal(can.all, false)
   })
 
   test('of the built-in policies: one allows all, the other reads all', () => {
-    const [management, readOnly] = BUILTIN_POLICIES.map(({ Rules }) => authorizer(Rules))
+    const [management, readOnly] = BUILTIN_POLICIES.map(({ Rules }) => authorizerFor(Rules))
     assert.equal(management!.all, true)
     assert.equal(readOnly!.all, false)
     for (const resource of ['acl', 'intention', 'key', 'peering'] as const) {
