@@ -6,20 +6,20 @@ import type { Access, Resource } from './authorizer.ts'
 import { type DefaultPolicy, makeAuthorizer, Permissions } from './permissions.ts'
 import { LEVELS, type Level, parseRules, type Rule } from './rules.ts'
 
-function authorizerFor(rules: string, otherwise: DefaultPolicy = 'deny') {
-  return makeAuthorizer(new Permissions(parseRules(rules)), otherwise, 'a')
+function authorizerFor(rules: string, defaultPolicy: DefaultPolicy = 'deny') {
+  return makeAuthorizer(new Permissions(parseRules(rules)), defaultPolicy, 'a')
 }
 
-/** What one name may be used for, by looking at every rule: the plainest way to say it. */
-function naive(rules: Rule[], resource: Resource, access: Access, name: string, otherwise: DefaultPolicy): boolean {
+/** Reference implementation: decides access to one name by scanning every rule. */
+function naive(rules: Rule[], resource: Resource, access: Access, name: string, defaultPolicy: DefaultPolicy): boolean {
   const strongest = (found: Rule[]): Level | undefined =>
     (['deny', 'write', 'list', 'read'] as const).find((level) => found.some((rule) => rule.level === level))
-  const mine = rules.filter((rule) => rule.resource === resource)
-  let level = strongest(mine.filter((rule) => !rule.prefix && rule.name === name))
+  const ofResource = rules.filter((rule) => rule.resource === resource)
+  let level = strongest(ofResource.filter((rule) => !rule.prefix && rule.name === name))
   for (let length = name.length; length >= 0 && level === undefined; length--) {
-    level = strongest(mine.filter((rule) => rule.prefix && rule.name === name.slice(0, length)))
+    level = strongest(ofResource.filter((rule) => rule.prefix && rule.name === name.slice(0, length)))
   }
-  if (level === undefined) return otherwise === 'allow'
+  if (level === undefined) return defaultPolicy === 'allow'
   const granted: Record<Level, Access[]> = {
     deny: [],
     read: ['read'],
@@ -29,8 +29,8 @@ function naive(rules: Rule[], resource: Resource, access: Access, name: string, 
   return granted[level].includes(access)
 }
 
-/** Whether all that begins so may be written: what holds above it, and each rule of its own below. */
-function naiveTree(rules: Rule[], prefix: string, otherwise: DefaultPolicy): boolean {
+/** Reference implementation of `write-prefix`: checks the rule for the prefix and every rule under it. */
+function naiveTree(rules: Rule[], prefix: string, defaultPolicy: DefaultPolicy): boolean {
   const levelOf = (name: string, isPrefix: boolean) =>
     (['deny', 'write', 'list', 'read'] as const).find((level) =>
       rules.some((rule) => rule.level === level && rule.name === name && rule.prefix === isPrefix),
@@ -40,12 +40,12 @@ function naiveTree(rules: Rule[], prefix: string, otherwise: DefaultPolicy): boo
     above = levelOf(prefix.slice(0, length), true)
   }
   const below = rules.filter(({ name }) => name.startsWith(prefix))
-  const isOpen = above === undefined ? otherwise === 'allow' : above === 'write'
+  const isOpen = above === undefined ? defaultPolicy === 'allow' : above === 'write'
   return isOpen && below.every((rule) => levelOf(rule.name, rule.prefix) === 'write')
 }
 
 suite('permissions', () => {
-  test('are what a look at every rule gives', () => {
+  test('match the reference implementation', () => {
     const name = fc.string({ unit: fc.constantFrom('a', 'b', '/'), maxLength: 4 })
     const rule = fc.record({
       resource: fc.constantFrom<Resource>('key', 'node'),
@@ -60,10 +60,13 @@ suite('permissions', () => {
         access,
         name,
         fc.constantFrom<DefaultPolicy>('allow', 'deny'),
-        (rules, asked, of, otherwise) => {
-          const can = makeAuthorizer(new Permissions(rules), otherwise, 'a')
+        (rules, requested, target, defaultPolicy) => {
+          const authorizer = makeAuthorizer(new Permissions(rules), defaultPolicy, 'a')
           for (const resource of ['key', 'node'] as const) {
-            assert.equal(can.allowed(resource, asked, of), naive(rules, resource, asked, of, otherwise))
+            assert.equal(
+              authorizer.allowed(resource, requested, target),
+              naive(rules, resource, requested, target, defaultPolicy),
+            )
           }
         },
       ),
@@ -71,37 +74,42 @@ suite('permissions', () => {
     )
   })
 
-  test('to write a whole tree are what a look at every rule gives', () => {
+  test('write-prefix matches the reference implementation', () => {
     const name = fc.string({ unit: fc.constantFrom('a', '/'), maxLength: 3 })
     const level = fc.constantFrom<Level>('write', 'write', 'write', 'read', 'deny')
     const rule = fc.record({ resource: fc.constant<Resource>('key'), prefix: fc.boolean(), name, level })
     fc.assert(
-      fc.property(fc.array(rule), name, fc.constantFrom<DefaultPolicy>('allow', 'deny'), (rules, of, otherwise) => {
-        const can = makeAuthorizer(new Permissions(rules), otherwise, 'a')
-        assert.equal(can.allowed('key', 'write-prefix', of), naiveTree(rules, of, otherwise))
-      }),
+      fc.property(
+        fc.array(rule),
+        name,
+        fc.constantFrom<DefaultPolicy>('allow', 'deny'),
+        (rules, target, defaultPolicy) => {
+          const authorizer = makeAuthorizer(new Permissions(rules), defaultPolicy, 'a')
+          assert.equal(authorizer.allowed('key', 'write-prefix', target), naiveTree(rules, target, defaultPolicy))
+        },
+      ),
       { numRuns: 500 },
     )
   })
 
-  test('to write a whole tree need no rule below that forbids it', () => {
-    const can = authorizerFor('key_prefix "a/" { policy = "write" } key "a/b/c" { policy = "read" }')
-    assert.equal(can.allowed('key', 'write-prefix', 'a/'), false)
-    assert.equal(can.allowed('key', 'write-prefix', 'a/b/'), false)
-    assert.equal(can.allowed('key', 'write-prefix', 'a/c'), true)
-    assert.equal(can.allowed('key', 'write-prefix', ''), false, 'nothing is said of what stands beside it')
+  test('write-prefix is denied by any rule under the prefix that forbids writes', () => {
+    const authorizer = authorizerFor('key_prefix "a/" { policy = "write" } key "a/b/c" { policy = "read" }')
+    assert.equal(authorizer.allowed('key', 'write-prefix', 'a/'), false)
+    assert.equal(authorizer.allowed('key', 'write-prefix', 'a/b/'), false)
+    assert.equal(authorizer.allowed('key', 'write-prefix', 'a/c'), true)
+    assert.equal(authorizer.allowed('key', 'write-prefix', ''), false, 'no rule covers the other keys')
   })
 
-  test('of intentions follow those of services, and of mesh and peering those of operators, unless they have their own', () => {
-    const can = authorizerFor(`
+  test('intentions inherit from services, and mesh and peering from operator, unless set explicitly', () => {
+    const authorizer = authorizerFor(`
       service "seen" { policy = "write" }
       service "own" { policy = "read" intentions = "write" }
       operator = "read"
       peering = "deny"`)
     assert.deepEqual(
       (['seen', 'own', 'none'] as const).map((name) => [
-        can.allowed('intention', 'read', name),
-        can.allowed('intention', 'write', name),
+        authorizer.allowed('intention', 'read', name),
+        authorizer.allowed('intention', 'write', name),
       ]),
       [
         [true, false],
@@ -109,28 +117,28 @@ suite('permissions', () => {
         [false, false],
       ],
     )
-    assert.equal(can.allowed('intention', 'read', '*'), true, 'some may be seen')
-    assert.equal(can.allowed('intention', 'write', '*'), false, 'not all may be written')
-    assert.equal(can.allowed('mesh', 'read', ''), true)
-    assert.equal(can.allowed('peering', 'read', ''), false)
+    assert.equal(authorizer.allowed('intention', 'read', '*'), true, 'some are readable')
+    assert.equal(authorizer.allowed('intention', 'write', '*'), false, 'not all are writable')
+    assert.equal(authorizer.allowed('mesh', 'read', ''), true)
+    assert.equal(authorizer.allowed('peering', 'read', ''), false)
   })
 
-  test('for some service, and for all', () => {
+  test('write-any and read-all', () => {
     assert.equal(authorizerFor('service "web" { policy = "write" }').allowed('service', 'write-any', ''), true)
     assert.equal(authorizerFor('service_prefix "" { policy = "read" }').allowed('service', 'write-any', ''), false)
     assert.equal(authorizerFor('service_prefix "" { policy = "read" }').allowed('service', 'read-all', ''), true)
-    const but = 'service_prefix "" { policy = "read" } service "x" { policy = "deny" }'
-    assert.equal(authorizerFor(but).allowed('service', 'read-all', ''), false)
+    const withException = 'service_prefix "" { policy = "read" } service "x" { policy = "deny" }'
+    assert.equal(authorizerFor(withException).allowed('service', 'read-all', ''), false)
   })
 
-  test('by default never reach tokens themselves', () => {
-    const can = authorizerFor('', 'allow')
-    assert.equal(can.allowed('key', 'write', 'a'), true)
-    assert.equal(can.allowed('acl', 'read', ''), false)
-    assert.equal(can.all, false)
+  test('the default policy never grants ACL access', () => {
+    const authorizer = authorizerFor('', 'allow')
+    assert.equal(authorizer.allowed('key', 'write', 'a'), true)
+    assert.equal(authorizer.allowed('acl', 'read', ''), false)
+    assert.equal(authorizer.all, false)
   })
 
-  test('of the built-in policies: one allows all, the other reads all', () => {
+  test('the built-in policies grant full access and read-only access', () => {
     const [management, readOnly] = BUILTIN_POLICIES.map(({ Rules }) => authorizerFor(Rules))
     assert.equal(management!.all, true)
     assert.equal(readOnly!.all, false)

@@ -4,8 +4,8 @@ import fc from 'fast-check'
 import { ConsulError } from '../../model/errors.ts'
 import { parseRules } from './rules.ts'
 
-suite('rules of policies', () => {
-  test('say the same in HCL and in JSON', () => {
+suite('parseRules', () => {
+  test('parses HCL and JSON to the same rules', () => {
     const hcl = `
       acl = "read"
       key_prefix "app/" { policy = "list" }
@@ -31,14 +31,14 @@ suite('rules of policies', () => {
     assert.deepEqual(parseRules(json), rules)
   })
 
-  test('may be empty, repeat a block, be written in capitals, and speak of what is not known here', () => {
+  test('accepts empty rules, repeated blocks, upper case and unknown blocks', () => {
     assert.deepEqual(parseRules(''), [])
     assert.deepEqual(parseRules('namespace "x" { policy = "read" }'), [])
     const twice = parseRules('NODE "a" { Policy = "READ" }\nnode "a" { policy = "write" }')
     assert.deepEqual(new Set(twice.map(({ level }) => level)), new Set(['read', 'write']))
   })
 
-  for (const [rules, named] of [
+  for (const [rules, expectedError] of [
     ['key "a" { policy = "all" }', /Invalid key policy: "all" for "a"/],
     ['key "a" { }', /Invalid key policy: "" for "a"/],
     ['node_prefix "" { policy = "list" }', /Invalid node_prefix policy: "list" for ""/],
@@ -50,15 +50,15 @@ suite('rules of policies', () => {
     ['{"key":{"a":"read"}}', /Invalid key policy: "" for "a"/],
     ['key = "read"', /Failed to parse ACL rules: key must be a block/],
   ] as const) {
-    test(`refuse ${rules}`, () => {
+    test(`rejects ${rules}`, () => {
       assert.throws(
         () => parseRules(rules),
-        (error) => error instanceof ConsulError && named.test(error.message),
+        (error) => error instanceof ConsulError && expectedError.test(error.message),
       )
     })
   }
 
-  test('say the same however they are written and saved', () => {
+  test('ignores formatting, comments and line endings', () => {
     const name = fc.string({ unit: fc.constantFrom('a', 'é', '/', ' ', '-', '"', '\\'), maxLength: 4 })
     const rule = fc.record({
       block: fc.constantFrom('key', 'key_prefix', 'node', 'service_prefix', 'session'),
@@ -73,9 +73,9 @@ suite('rules of policies', () => {
           .map((each) => `${each.block} ${quoted(each.name)} {\n  policy = "${each.policy}"\n}`)
           .join('\n')
         const blocks = Map.groupBy(rules, ({ block }) => block)
-        const objects = [...blocks].map(([block, own]) => [
+        const objects = [...blocks].map(([block, ofBlock]) => [
           block,
-          Object.fromEntries(own.map((each) => [each.name, { policy: each.policy }])),
+          Object.fromEntries(ofBlock.map((each) => [each.name, { policy: each.policy }])),
         ])
         const json = JSON.stringify(Object.fromEntries(objects), null, 2)
         const written = [
@@ -86,17 +86,17 @@ suite('rules of policies', () => {
           hcl.replaceAll('policy', 'Policy'),
           ...(rules.length === 0 ? [] : [json, json.replaceAll('\n', '\r\n'), ` \n${json}\n`]),
         ]
-        const said = (text: string) => new Set(parseRules(text).map((each) => JSON.stringify(each)))
+        const parsed = (text: string) => new Set(parseRules(text).map((each) => JSON.stringify(each)))
         const expected = rules.map(({ block, name, policy }) => {
           const resource = block.replace('_prefix', '')
           return JSON.stringify({ resource, prefix: block !== resource, name, level: policy })
         })
-        for (const text of written) assert.deepEqual(said(text), new Set(expected), JSON.stringify(text))
+        for (const text of written) assert.deepEqual(parsed(text), new Set(expected), JSON.stringify(text))
       }),
     )
   })
 
-  test('any text is read or refused', () => {
+  test('throws only ConsulError on arbitrary input', () => {
     const pieces = fc.array(
       fc.constantFrom('key', '_prefix', ' "a"', '{', '}', '[', ']', 'policy', '=', '"read"', '\n', ',', '1', 'acl'),
     )

@@ -1,7 +1,7 @@
 /**
- * The language of rules, in HCL or JSON: `key_prefix "app/" { policy = "read" }`. Consul's own reader passes over blocks
- * that it does not know, and so does this one: policies that were stored with them must go on working.
- * Reference: https://developer.hashicorp.com/consul/docs/security/acl/acl-rules
+ * Parses ACL rules in HCL or JSON: `key_prefix "app/" { policy = "read" }`. Like Consul, it ignores unknown blocks, so
+ * that stored policies that contain them keep working. Reference:
+ * https://developer.hashicorp.com/consul/docs/security/acl/acl-rules
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { HclError, type HclObject, type HclValue, hiddenAfterCr, parseHcl } from '../../base/hcl/hcl.ts'
@@ -11,38 +11,38 @@ import type { Resource } from './authorizer.ts'
 export const LEVELS = ['read', 'list', 'write', 'deny'] as const
 export type Level = (typeof LEVELS)[number]
 
-/** One thing that a policy says. What has no names (`operator = "read"`) is said of the prefix "". */
+/** One rule of a policy. A resource without names (`operator = "read"`) is represented as a rule for the prefix "". */
 export interface Rule {
   resource: Resource
-  /** Of this name alone, or of all that begin with it. */
+  /** Whether `name` is a prefix rather than an exact name. */
   prefix: boolean
   name: string
   level: Level
 }
 
-/** Resources that rules speak of as a whole. */
-const WHOLE = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const
-/** Resources that have names. */
+/** Resources without names. */
+const UNNAMED = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const
+/** Resources whose rules match names. */
 const NAMED = ['agent', 'event', 'key', 'node', 'query', 'service', 'session'] as const
 
 /**
- * @param onRepeatedKey called with a description if a block assigns a key different values; the last value counts
- * @throws ConsulError refused, that names what is wrong and where
+ * @param onRepeatedKey called with a description if a block assigns a key different values; the last value wins
+ * @throws ConsulError refused, with the problem and its position
  */
 export function parseRules(text: string, onRepeatedKey?: (problem: string) => void): Rule[] {
   if (text === '') return []
   const found = byLowerName(read(text, onRepeatedKey))
   const rules: Rule[] = []
-  for (const resource of WHOLE) {
-    const said = last(found.get(resource))
-    if (said === undefined || said === '') continue
-    rules.push({ resource, prefix: true, name: '', level: levelOf(said, resource, undefined) })
+  for (const resource of UNNAMED) {
+    const configured = last(found.get(resource))
+    if (configured === undefined || configured === '') continue
+    rules.push({ resource, prefix: true, name: '', level: levelOf(configured, resource, undefined) })
   }
   for (const resource of NAMED) {
     for (const prefix of [false, true]) {
       const block = prefix ? `${resource}_prefix` : resource
       for (const value of found.get(block) ?? [])
-        for (const rule of named(resource, prefix, block, value)) rules.push(rule)
+        for (const rule of labeledRules(resource, prefix, block, value)) rules.push(rule)
     }
   }
   return rules
@@ -65,7 +65,7 @@ export function validateNewRules(text: string): void {
   })
 }
 
-/** For a stored policy, which keeps working. */
+/** The warning for a stored policy that repeats a key. The policy keeps working. */
 export function repeatedKeyWarning(policyName: string, problem: string): string {
   return `ACL policy ${quoteGo(policyName)} repeats a key (${problem}): the last value counts; remove the others`
 }
@@ -90,7 +90,7 @@ function parsing<T>(parse: () => T): T {
   }
 }
 
-/** Names of blocks count in any case. */
+/** Groups values by lowercased key, since block names are case-insensitive. */
 function byLowerName(object: HclObject): Map<string, HclValue[]> {
   const found = new Map<string, HclValue[]>()
   for (const [name, value] of Object.entries(object)) {
@@ -105,20 +105,21 @@ function last(values: HclValue[] | undefined): HclValue | undefined {
   return values?.at(-1)
 }
 
-/** A block with its label: `{ "app/": [{ policy: "read" }] }`. */
-function named(resource: Resource, prefix: boolean, block: string, labelled: HclValue): Rule[] {
-  if (typeof labelled !== 'object' || Array.isArray(labelled)) throw misshapen(block)
+/** Parses a labeled block: `{ "app/": [{ policy: "read" }] }`. */
+function labeledRules(resource: Resource, prefix: boolean, block: string, labelled: HclValue): Rule[] {
+  if (typeof labelled !== 'object' || Array.isArray(labelled)) throw malformedBlock(block)
   return Object.entries(labelled).flatMap(([name, value]) => {
-    // A block without a name is taken for one named as its field: `key { policy = "read" }` is about the key `policy`.
+    // In a block without a label, the field name serves as the label: `key { policy = "read" }` is a rule for the key
+    // `policy`.
     const bodies = Array.isArray(value) ? value : [{ [name]: value }]
     return bodies.flatMap((body) => {
-      if (typeof body !== 'object' || Array.isArray(body)) throw misshapen(block)
-      return spoken(resource, prefix, block, name, byLowerName(body))
+      if (typeof body !== 'object' || Array.isArray(body)) throw malformedBlock(block)
+      return rulesOfBody(resource, prefix, block, name, byLowerName(body))
     })
   })
 }
 
-function spoken(
+function rulesOfBody(
   resource: Resource,
   prefix: boolean,
   block: string,
@@ -133,14 +134,14 @@ function spoken(
   return rules
 }
 
-function levelOf(said: HclValue, block: string, name: string | undefined): Level {
-  const level = typeof said === 'string' ? LEVELS.find((each) => each === said.toLowerCase()) : undefined
+function levelOf(configured: HclValue, block: string, name: string | undefined): Level {
+  const level = typeof configured === 'string' ? LEVELS.find((each) => each === configured.toLowerCase()) : undefined
   if (level !== undefined && (level !== 'list' || block.startsWith('key_prefix') || block === 'key')) return level
   const where = name === undefined ? '' : ` for ${quoteGo(name)}`
-  throw refused(`Invalid ${block} policy: ${quoteGo(String(said))}${where}`)
+  throw refused(`Invalid ${block} policy: ${quoteGo(String(configured))}${where}`)
 }
 
-function misshapen(block: string): ConsulError {
+function malformedBlock(block: string): ConsulError {
   return refused(`Failed to parse ACL rules: ${block} must be a block with a name and a policy`)
 }
 

@@ -1,4 +1,7 @@
-/** What tokens and roles are given: links to policies and roles, and identities. Source: Consul's agent/consul/auth/token_writer.go. */
+/**
+ * Validates and normalizes the policy links, role links and identities of tokens and roles. Source: Consul's
+ * agent/consul/auth/token_writer.go.
+ */
 import { quoteGo } from '../../base/go-quote.ts'
 import type { AclLink, AclNodeIdentity, AclServiceIdentity } from '../../model/acl.ts'
 import { IDENTITY_NAME } from '../acl/names.ts'
@@ -15,8 +18,8 @@ const KINDS = {
 } as const
 
 /**
- * Links by id alone, since names may change, and each once.
- * @throws ConsulError refused, when one leads nowhere
+ * Deduplicates the links and reduces them to IDs, since names may change.
+ * @throws ConsulError refused if a link's target does not exist
  */
 export function settledLinks(
   txn: ReadTxn,
@@ -29,7 +32,7 @@ export function settledLinks(
   for (const { ID: id, Name } of links ?? []) {
     const row = id === '' ? named(txn, Name) : txn.get(table, fold(id))
     if (row === undefined && id === '') throw refused(`No such ACL ${kind} with name ${quoteGo(Name)}`)
-    // Whether the ids of a role lead somewhere is checked when the role is stored.
+    // A role's policy IDs are checked by the state store when the role is written.
     if (row === undefined && owner === 'token') throw refused(`No such ACL ${kind} with ID ${quoteGo(id)}`)
     const ID = row?.ID ?? id
     found.set(ID, { ID, Name: '' })
@@ -37,7 +40,10 @@ export function settledLinks(
   return found.size === 0 ? null : [...found.values()]
 }
 
-/** @param owner in messages; @param local a local token counts in its own datacenter alone */
+/**
+ * @param owner used in error messages
+ * @param local a local token is valid only in its own datacenter, so it cannot list others
+ */
 export function settledServices(
   identities: AclServiceIdentity[] | null,
   owner: 'token' | 'role',
@@ -52,8 +58,11 @@ export function settledServices(
     if (!IDENTITY_NAME.test(ServiceName)) {
       throw refused(`Service identity ${quoteGo(ServiceName)} has an invalid name. ${NAME_RULE}`)
     }
-    const places = [...(found.get(ServiceName)?.Datacenters ?? []), ...(Datacenters ?? [])]
-    found.set(ServiceName, { ServiceName, Datacenters: places.length === 0 ? null : [...new Set(places)].sort() })
+    const datacenters = [...(found.get(ServiceName)?.Datacenters ?? []), ...(Datacenters ?? [])]
+    found.set(ServiceName, {
+      ServiceName,
+      Datacenters: datacenters.length === 0 ? null : [...new Set(datacenters)].sort(),
+    })
   }
   return found.size === 0 ? null : [...found.values()]
 }

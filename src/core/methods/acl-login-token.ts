@@ -1,4 +1,7 @@
-/** The token of whoever an auth method has let in: it may do what the method's binding rules say of him, and nothing else. */
+/**
+ * Builds the token for a successful login. Its permissions come only from the auth method's binding rules that match
+ * the identity.
+ */
 import type { AclAuthMethod, AclToken } from '../../model/acl.ts'
 import type { Command } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -11,7 +14,7 @@ import { fold } from '../store/engine/tables.ts'
 import { newToken } from './acl-token.ts'
 import type { Env } from './table.ts'
 
-/** @throws ConsulError permission-denied, when no rule is for him */
+/** @throws ConsulError permission-denied if no binding rule matches */
 export function loginCommand(
   txn: ReadTxn,
   method: AclAuthMethod,
@@ -23,13 +26,13 @@ export function loginCommand(
   const rules = all.filter(({ AuthMethod }) => fold(AuthMethod) === fold(method.Name))
   const bindings = bindingsFor(rules, identity, env.datacenter, (name) => roleNamed(txn, name)?.ID)
   if (Object.values(bindings).every(({ length }) => length === 0)) throw new ConsulError('permission-denied')
-  const asked: AclToken = {
+  const draft: AclToken = {
     ...{ AccessorID: '', SecretID: '', Description, Policies: null, ...bindings, Type: '', Rules: '' },
     ...{ Local: method.TokenLocality !== 'global', AuthMethod: method.Name },
     ...{ ExpirationTime: null, ExpirationTTL: method.MaxTokenTTL, CreateTime: ZERO_TIME, Hash: null },
     ...{ CreateIndex: 0, ModifyIndex: 0 },
   }
-  // A role may go meanwhile; a token that is left with nothing is refused.
+  // A role may be deleted before the command is applied. A token left without any permission is rejected.
   const options = { CAS: false, AllowMissingLinks: true, ProhibitUnprivileged: true, FromReplication: false }
-  return { type: 'ACLTokenSet', body: { ...options, Tokens: [newToken(txn, asked, env)] } }
+  return { type: 'ACLTokenSet', body: { ...options, Tokens: [newToken(txn, draft, env)] } }
 }

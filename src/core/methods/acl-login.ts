@@ -1,6 +1,6 @@
 /**
- * The methods of auth methods, by whose word people and programs log in, and of binding rules, which say what they get for
- * it. Source: Consul's agent/consul/acl_endpoint.go.
+ * RPC methods for auth methods, which authenticate logins, and binding rules, which determine the permissions of a
+ * login. Source: Consul's agent/consul/acl_endpoint.go.
  */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
@@ -22,8 +22,8 @@ const METHOD_TYPES: readonly string[] = ['jwt', 'kubernetes', 'oidc']
 export const aclLoginMethods = {
   'ACL.BindingRuleRead': {
     kind: 'read',
-    run(txn, { BindingRuleID }, can) {
-      demand(can, 'acl', 'read', '')
+    run(txn, { BindingRuleID }, authorizer) {
+      demand(authorizer, 'acl', 'read', '')
       vetId('binding rule', BindingRuleID)
       return { Index: txn.counter('acl-binding-rules'), BindingRule: rule(txn, BindingRuleID) ?? null }
     },
@@ -33,12 +33,12 @@ export const aclLoginMethods = {
     kind: 'write',
     inTurn: true,
     refusal: 'Failed to apply binding rule upsert request: ',
-    propose(txn, { BindingRule: asked }, can, env) {
-      demand(can, 'acl', 'write', '')
+    propose(txn, { BindingRule: requested }, authorizer, env) {
+      demand(authorizer, 'acl', 'write', '')
       refuseUnlessTokens(env)
-      return { command: { type: 'ACLBindingRuleSet', body: { BindingRules: [settledRule(txn, asked, env)] } } }
+      return { command: { type: 'ACLBindingRuleSet', body: { BindingRules: [normalizeRule(txn, requested, env)] } } }
     },
-    reply(_result, command, _index, _can, state) {
+    reply(_result, command, _index, _authorizer, state) {
       const id = command.type === 'ACLBindingRuleSet' ? (command.body.BindingRules?.[0]?.ID ?? '') : ''
       const row = state.read((txn) => rule(txn, id))
       if (row === undefined) throw notFound('binding rule does not exist')
@@ -49,8 +49,8 @@ export const aclLoginMethods = {
   'ACL.BindingRuleDelete': {
     kind: 'write',
     refusal: 'Failed to apply binding rule delete request: ',
-    propose(txn, { BindingRuleID }, can, env) {
-      demand(can, 'acl', 'write', '')
+    propose(txn, { BindingRuleID }, authorizer, env) {
+      demand(authorizer, 'acl', 'write', '')
       refuseUnlessTokens(env)
       vetId('binding rule', BindingRuleID)
       if (rule(txn, BindingRuleID) === undefined) throw notFound('binding rule does not exist')
@@ -61,8 +61,8 @@ export const aclLoginMethods = {
 
   'ACL.BindingRuleList': {
     kind: 'read',
-    run(txn, { AuthMethod = '' }, can) {
-      demand(can, 'acl', 'read', '')
+    run(txn, { AuthMethod = '' }, authorizer) {
+      demand(authorizer, 'acl', 'read', '')
       const all = [...txn.prefix('acl-binding-rules', '')]
       const BindingRules = all.filter((each) => AuthMethod === '' || fold(each.AuthMethod) === fold(AuthMethod))
       return { Index: txn.counter('acl-binding-rules'), BindingRules }
@@ -71,8 +71,8 @@ export const aclLoginMethods = {
 
   'ACL.AuthMethodRead': {
     kind: 'read',
-    run(txn, { AuthMethodName }, can) {
-      demand(can, 'acl', 'read', '')
+    run(txn, { AuthMethodName }, authorizer) {
+      demand(authorizer, 'acl', 'read', '')
       return { Index: txn.counter('acl-auth-methods'), AuthMethod: method(txn, AuthMethodName) ?? null }
     },
   },
@@ -81,19 +81,19 @@ export const aclLoginMethods = {
     kind: 'write',
     inTurn: true,
     refusal: 'Failed to apply auth method upsert request: ',
-    async before(state, { AuthMethod: asked }, can, env) {
-      demand(can, 'acl', 'write', '')
+    async before(state, { AuthMethod: requested }, authorizer, env) {
+      demand(authorizer, 'acl', 'write', '')
       refuseUnlessTokens(env)
-      const settled = state.read((txn) => settledMethod(txn, asked, env))
-      const fault = await env.authMethodFault?.(settled)
-      if (fault !== undefined) throw refused(`Invalid Auth Method: ${fault}`)
+      const normalized = state.read((txn) => normalizeMethod(txn, requested, env))
+      const problem = await env.authMethodFault?.(normalized)
+      if (problem !== undefined) throw refused(`Invalid Auth Method: ${problem}`)
     },
-    propose(txn, { AuthMethod: asked }, can, env) {
-      demand(can, 'acl', 'write', '')
+    propose(txn, { AuthMethod: requested }, authorizer, env) {
+      demand(authorizer, 'acl', 'write', '')
       refuseUnlessTokens(env)
-      return { command: { type: 'ACLAuthMethodSet', body: { AuthMethods: [settledMethod(txn, asked, env)] } } }
+      return { command: { type: 'ACLAuthMethodSet', body: { AuthMethods: [normalizeMethod(txn, requested, env)] } } }
     },
-    reply(_result, command, _index, _can, state) {
+    reply(_result, command, _index, _authorizer, state) {
       const name = command.type === 'ACLAuthMethodSet' ? (command.body.AuthMethods?.[0]?.Name ?? '') : ''
       const row = state.read((txn) => method(txn, name))
       if (row === undefined) throw notFound('auth method does not exist')
@@ -104,8 +104,8 @@ export const aclLoginMethods = {
   'ACL.AuthMethodDelete': {
     kind: 'write',
     refusal: 'Failed to apply auth method delete request: ',
-    propose(txn, { AuthMethodName }, can, env) {
-      demand(can, 'acl', 'write', '')
+    propose(txn, { AuthMethodName }, authorizer, env) {
+      demand(authorizer, 'acl', 'write', '')
       refuseUnlessTokens(env)
       if (method(txn, AuthMethodName) === undefined) throw notFound('auth method does not exist')
       return { command: { type: 'ACLAuthMethodDelete', body: { AuthMethodNames: [AuthMethodName] } } }
@@ -115,8 +115,8 @@ export const aclLoginMethods = {
 
   'ACL.AuthMethodList': {
     kind: 'read',
-    run(txn, _args, can) {
-      demand(can, 'acl', 'read', '')
+    run(txn, _args, authorizer) {
+      demand(authorizer, 'acl', 'read', '')
       const AuthMethods = Array.from(txn.prefix('acl-auth-methods', ''), ({ Config: _config, ...rest }) => rest)
       return { Index: txn.counter('acl-auth-methods'), AuthMethods }
     },
@@ -131,43 +131,43 @@ export const aclLoginMethods = {
 const rule = (txn: ReadTxn, id: string): AclBindingRule | undefined => txn.get('acl-binding-rules', fold(id))
 const method = (txn: ReadTxn, name: string): AclAuthMethod | undefined => txn.get('acl-auth-methods', fold(name))
 
-/** Who logs in gets a token that is written where he does. */
+/** A login creates a token in the local datacenter, so that datacenter must store tokens. */
 export function refuseUnlessTokens({ tokens = 'all' }: Pick<Env, 'tokens'>): void {
   if (tokens === 'none') throw refused('Token replication is required for auth methods to function')
 }
 
-function settledRule(txn: ReadTxn, asked: AclBindingRule, env: Env): AclBindingRule {
-  const { ID } = asked
+function normalizeRule(txn: ReadTxn, requested: AclBindingRule, env: Env): AclBindingRule {
+  const { ID } = requested
   if (ID !== '' && uuidFault(ID) !== undefined) throw refused('Binding Rule ID invalid UUID')
   const before = ID === '' ? undefined : rule(txn, ID)
   if (ID !== '' && before === undefined) throw refused(`cannot find binding rule ${ID}`)
-  const AuthMethod = asked.AuthMethod || (before?.AuthMethod ?? '')
+  const AuthMethod = requested.AuthMethod || (before?.AuthMethod ?? '')
   if (before !== undefined && before.AuthMethod !== AuthMethod) {
     throw refused('the AuthMethod field of an Binding Rule is immutable')
   }
   if (AuthMethod === '') throw refused('Invalid Binding Rule: no AuthMethod is set')
-  const by = method(txn, AuthMethod)
-  if (by === undefined) throw refused(`cannot find auth method with name ${quoteGo(AuthMethod)}`)
-  const config = configOf(by)
+  const authMethod = method(txn, AuthMethod)
+  if (authMethod === undefined) throw refused(`cannot find auth method with name ${quoteGo(AuthMethod)}`)
+  const config = configOf(authMethod)
   if (typeof config === 'string') {
-    throw refused(`auth method validator for ${quoteGo(by.Name)} could not be initialized: ${config}`)
+    throw refused(`auth method validator for ${quoteGo(authMethod.Name)} could not be initialized: ${config}`)
   }
-  const fault = ruleFault(asked, blankIdentity(config))
-  if (fault !== undefined) throw refused(fault)
-  return { ...asked, ID: ID === '' ? env.uuid() : ID, AuthMethod }
+  const problem = ruleFault(requested, blankIdentity(config))
+  if (problem !== undefined) throw refused(problem)
+  return { ...requested, ID: ID === '' ? env.uuid() : ID, AuthMethod }
 }
 
-function settledMethod(txn: ReadTxn, asked: AclAuthMethod, env: Env): AclAuthMethod {
-  const { Name, MaxTokenTTL: ttl, TokenLocality } = asked
+function normalizeMethod(txn: ReadTxn, requested: AclAuthMethod, env: Env): AclAuthMethod {
+  const { Name, MaxTokenTTL: ttl, TokenLocality } = requested
   if (Name === '') throw refused('Invalid Auth Method: no Name is set')
   if (!METHOD_NAME.test(Name)) {
     throw refused("Invalid Auth Method: invalid Name. Only alphanumeric characters, '-' and '_' are allowed")
   }
   const before = method(txn, Name)
-  const Type = asked.Type || (before?.Type ?? '')
+  const Type = requested.Type || (before?.Type ?? '')
   if (before !== undefined && before.Type !== Type) throw refused('the Type field of an Auth Method is immutable')
   if (Type === 'aws-iam') {
-    throw refused('Invalid Auth Method: methods of type "aws-iam" are not supported: they need Amazon\'s own services')
+    throw refused('Invalid Auth Method: methods of type "aws-iam" are not supported: they depend on AWS services')
   }
   if (!METHOD_TYPES.includes(Type)) {
     throw refused(`Invalid Auth Method: Type should be one of: [${METHOD_TYPES.join(' ')}]`)
@@ -181,7 +181,7 @@ function settledMethod(txn: ReadTxn, asked: AclAuthMethod, env: Env): AclAuthMet
   if (TokenLocality === 'global' && env.tokens === 'local') {
     throw refused("Invalid Auth Method: TokenLocality 'global' can only be used in the primary datacenter")
   }
-  const config = configOf({ ...asked, Type })
+  const config = configOf({ ...requested, Type })
   if (typeof config === 'string') throw refused(`Invalid Auth Method: ${config}`)
-  return { ...asked, Type }
+  return { ...requested, Type }
 }

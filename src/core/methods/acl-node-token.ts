@@ -1,4 +1,4 @@
-/** The token of an agent that its servers configure: it counts in this datacenter alone, and is its node's. */
+/** Builds the token that auto-config issues to an agent: a local token with the agent's node identity. */
 import type { AclToken } from '../../model/acl.ts'
 import type { Command } from '../../model/command.ts'
 import { ZERO_TIME } from '../../model/time.ts'
@@ -6,14 +6,14 @@ import type { ReadTxn } from '../store/engine/rows.ts'
 import { newToken } from './acl-token.ts'
 import type { Env } from './table.ts'
 
-/** @throws ConsulError refused, where no tokens are written */
+/** @throws ConsulError refused if this datacenter does not store tokens */
 export function nodeTokenCommand(txn: ReadTxn, node: string, Description: string, env: Env): Command {
-  const asked: AclToken = {
+  const draft: AclToken = {
     ...{ AccessorID: '', SecretID: '', Description, Local: true, AuthMethod: '', Type: '', Rules: '' },
     ...{ Policies: null, Roles: null, ServiceIdentities: null },
     NodeIdentities: [{ NodeName: node, Datacenter: env.datacenter }],
     ...{ ExpirationTime: null, ExpirationTTL: 0, CreateTime: ZERO_TIME, Hash: null, CreateIndex: 0, ModifyIndex: 0 },
   }
   const options = { CAS: false, AllowMissingLinks: false, ProhibitUnprivileged: false, FromReplication: false }
-  return { type: 'ACLTokenSet', body: { ...options, Tokens: [newToken(txn, asked, env)] } }
+  return { type: 'ACLTokenSet', body: { ...options, Tokens: [newToken(txn, draft, env)] } }
 }

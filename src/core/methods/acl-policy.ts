@@ -1,4 +1,4 @@
-/** The methods of policies and roles. Source: Consul's agent/consul/acl_endpoint.go. */
+/** RPC methods for ACL policies and roles. Source: Consul's agent/consul/acl_endpoint.go. */
 import { quoteGo } from '../../base/go-quote.ts'
 import { uuidFault } from '../../base/uuid.ts'
 import type { AclPolicy, AclRole } from '../../model/acl.ts'
@@ -21,8 +21,8 @@ const POLICY_NAME = /^[A-Za-z0-9_-]+\/?[A-Za-z0-9_-]*$/
 export const aclPolicyMethods = {
   'ACL.PolicyRead': {
     kind: 'read',
-    run(txn, { PolicyID = '', PolicyName = '' }, can) {
-      demand(can, 'acl', 'read', '')
+    run(txn, { PolicyID = '', PolicyName = '' }, authorizer) {
+      demand(authorizer, 'acl', 'read', '')
       if (PolicyID !== '') vetId('policy', PolicyID)
       const Policy = PolicyID === '' ? policyNamed(txn, PolicyName) : policy(txn, PolicyID)
       return { Index: txn.counter('acl-policies'), Policy: Policy ?? null }
@@ -33,17 +33,17 @@ export const aclPolicyMethods = {
     kind: 'write',
     inTurn: true,
     refusal: 'Failed to apply policy upsert request: ',
-    propose(txn, { Policy: asked }, can, env) {
-      demand(can, 'acl', 'write', '')
-      const ID = vetPolicy(txn, asked, env)
-      const unchanged = policy(txn, ID)?.Rules === asked.Rules
-      const Rules = asked.Rules.replace(BYTE_ORDER_MARK, '')
-      if (unchanged) parseRules(Rules, (problem) => env.warn?.(repeatedKeyWarning(asked.Name, problem)))
+    propose(txn, { Policy: requested }, authorizer, env) {
+      demand(authorizer, 'acl', 'write', '')
+      const ID = vetPolicy(txn, requested, env)
+      const unchanged = policy(txn, ID)?.Rules === requested.Rules
+      const Rules = requested.Rules.replace(BYTE_ORDER_MARK, '')
+      if (unchanged) parseRules(Rules, (problem) => env.warn?.(repeatedKeyWarning(requested.Name, problem)))
       else validateNewRules(Rules)
-      const Policy = { ...asked, ID, Rules }
+      const Policy = { ...requested, ID, Rules }
       return { command: { type: 'ACLPolicySet', body: { Policies: [{ ...Policy, Hash: policyHash(Policy) }] } } }
     },
-    reply(_result, command, _index, _can, state) {
+    reply(_result, command, _index, _authorizer, state) {
       const id = command.type === 'ACLPolicySet' ? (command.body.Policies?.[0]?.ID ?? '') : ''
       const row = state.read((txn) => policy(txn, id))
       if (row === undefined) throw notFound('policy does not exist')
@@ -54,8 +54,8 @@ export const aclPolicyMethods = {
   'ACL.PolicyDelete': {
     kind: 'write',
     refusal: 'Failed to apply policy delete request: ',
-    propose(txn, { PolicyID }, can) {
-      demand(can, 'acl', 'write', '')
+    propose(txn, { PolicyID }, authorizer) {
+      demand(authorizer, 'acl', 'write', '')
       vetId('policy', PolicyID)
       const row = policy(txn, PolicyID)
       if (row === undefined) throw notFound('policy does not exist')
@@ -68,8 +68,8 @@ export const aclPolicyMethods = {
 
   'ACL.PolicyList': {
     kind: 'read',
-    run(txn, _args, can) {
-      demand(can, 'acl', 'read', '')
+    run(txn, _args, authorizer) {
+      demand(authorizer, 'acl', 'read', '')
       const rows = txn.by('acl-policies-by-name', '')
       const Policies = Array.from(rows, ({ Rules: _rules, Syntax: _syntax, ...rest }) => rest)
       return { Index: txn.counter('acl-policies'), Policies }
@@ -78,8 +78,10 @@ export const aclPolicyMethods = {
 
   'ACL.PolicyBatchRead': {
     kind: 'read',
-    run(txn, { PolicyIDs }, can) {
-      const Policies = can.allowed('acl', 'read', '') ? (PolicyIDs ?? []).flatMap((id) => policy(txn, id) ?? []) : []
+    run(txn, { PolicyIDs }, authorizer) {
+      const Policies = authorizer.allowed('acl', 'read', '')
+        ? (PolicyIDs ?? []).flatMap((id) => policy(txn, id) ?? [])
+        : []
       return { Index: txn.counter('acl-policies'), Policies }
     },
   },
@@ -90,8 +92,8 @@ export const aclPolicyMethods = {
 export const aclRoleMethods = {
   'ACL.RoleRead': {
     kind: 'read',
-    run(txn, { RoleID = '', RoleName = '' }, can) {
-      demand(can, 'acl', 'read', '')
+    run(txn, { RoleID = '', RoleName = '' }, authorizer) {
+      demand(authorizer, 'acl', 'read', '')
       if (RoleID !== '') vetId('role', RoleID)
       const row = RoleID === '' ? roleNamed(txn, RoleName) : role(txn, RoleID)
       return { Index: txn.counter('acl-roles'), Role: row === undefined ? null : shownRole(txn, row) }
@@ -102,19 +104,19 @@ export const aclRoleMethods = {
     kind: 'write',
     inTurn: true,
     refusal: 'Failed to apply role upsert request: ',
-    propose(txn, { Role: asked }, can, env) {
-      demand(can, 'acl', 'write', '')
-      const settled = {
-        ...asked,
-        ID: vetRole(txn, asked, env),
-        Policies: settledLinks(txn, 'policy', asked.Policies, 'role'),
-        ServiceIdentities: settledServices(asked.ServiceIdentities, 'role'),
-        NodeIdentities: settledNodes(asked.NodeIdentities, 'role'),
+    propose(txn, { Role: requested }, authorizer, env) {
+      demand(authorizer, 'acl', 'write', '')
+      const normalized = {
+        ...requested,
+        ID: vetRole(txn, requested, env),
+        Policies: settledLinks(txn, 'policy', requested.Policies, 'role'),
+        ServiceIdentities: settledServices(requested.ServiceIdentities, 'role'),
+        NodeIdentities: settledNodes(requested.NodeIdentities, 'role'),
       }
-      const Roles = [{ ...settled, Hash: roleHash(settled) }]
+      const Roles = [{ ...normalized, Hash: roleHash(normalized) }]
       return { command: { type: 'ACLRoleSet', body: { Roles, AllowMissingLinks: false } } }
     },
-    reply(_result, command, _index, _can, state) {
+    reply(_result, command, _index, _authorizer, state) {
       const id = command.type === 'ACLRoleSet' ? (command.body.Roles?.[0]?.ID ?? '') : ''
       return state.read((txn) => {
         const row = role(txn, id)
@@ -127,8 +129,8 @@ export const aclRoleMethods = {
   'ACL.RoleDelete': {
     kind: 'write',
     refusal: 'Failed to apply role delete request: ',
-    propose(txn, { RoleID }, can) {
-      demand(can, 'acl', 'write', '')
+    propose(txn, { RoleID }, authorizer) {
+      demand(authorizer, 'acl', 'write', '')
       vetId('role', RoleID)
       const row = role(txn, RoleID)
       if (row === undefined) throw notFound('role does not exist')
@@ -139,8 +141,8 @@ export const aclRoleMethods = {
 
   'ACL.RoleList': {
     kind: 'read',
-    run(txn, { Policy = '' }, can) {
-      demand(can, 'acl', 'read', '')
+    run(txn, { Policy = '' }, authorizer) {
+      demand(authorizer, 'acl', 'read', '')
       const has = ({ Policies }: AclRole) => Policies?.some(({ ID }) => fold(ID) === fold(Policy)) === true
       if (Policy !== '') vetId('role', Policy)
       const found = Policy === '' ? [...txn.by('acl-roles-by-name', '')] : [...txn.prefix('acl-roles', '')].filter(has)
@@ -150,8 +152,8 @@ export const aclRoleMethods = {
 
   'ACL.RoleBatchRead': {
     kind: 'read',
-    run(txn, { RoleIDs }, can) {
-      const found = can.allowed('acl', 'read', '') ? (RoleIDs ?? []).flatMap((id) => role(txn, id) ?? []) : []
+    run(txn, { RoleIDs }, authorizer) {
+      const found = authorizer.allowed('acl', 'read', '') ? (RoleIDs ?? []).flatMap((id) => role(txn, id) ?? []) : []
       return { Index: txn.counter('acl-roles'), Roles: found.map((each) => shownRole(txn, each)) }
     },
   },
@@ -162,38 +164,38 @@ export const aclRoleMethods = {
 const policy = (txn: ReadTxn, id: string): AclPolicy | undefined => txn.get('acl-policies', fold(id))
 const role = (txn: ReadTxn, id: string): AclRole | undefined => txn.get('acl-roles', fold(id))
 
-/** Consul's servers reject rules that begin with one. */
+/** Stripped because Consul servers reject rules that begin with a byte order mark. */
 const BYTE_ORDER_MARK = /^\ufeff/
 
-/** @returns its id, a new one where it has none */
-function vetPolicy(txn: ReadTxn, asked: AclPolicy, env: Env): string {
-  const { ID, Name } = asked
-  const nameFault = policyNameFault(Name)
-  const standing = ID === '' ? undefined : policy(txn, ID)
-  if (nameFault !== undefined) throw refused(`Invalid Policy: ${nameFault}`)
-  const namesake = policyNamed(txn, Name)
+/** @returns the policy's ID, newly generated if it has none */
+function vetPolicy(txn: ReadTxn, requested: AclPolicy, env: Env): string {
+  const { ID, Name } = requested
+  const nameError = policyNameError(Name)
+  const existing = ID === '' ? undefined : policy(txn, ID)
+  if (nameError !== undefined) throw refused(`Invalid Policy: ${nameError}`)
+  const sameName = policyNamed(txn, Name)
   if (ID === '') {
-    if (namesake !== undefined) throw refused(`Invalid Policy: A Policy with Name ${quoteGo(Name)} already exists`)
+    if (sameName !== undefined) throw refused(`Invalid Policy: A Policy with Name ${quoteGo(Name)} already exists`)
     return env.uuid()
   }
   if (uuidFault(ID) !== undefined) throw refused('Policy ID invalid UUID')
-  if (standing === undefined) throw refused(`cannot find policy ${ID}`)
-  if (standing.Name !== Name && namesake !== undefined) {
+  if (existing === undefined) throw refused(`cannot find policy ${ID}`)
+  if (existing.Name !== Name && sameName !== undefined) {
     throw refused(`Invalid Policy: A policy with name ${quoteGo(Name)} already exists`)
   }
-  const builtin = BUILTIN_POLICIES.find((each) => each.ID === standing.ID)
+  const builtin = BUILTIN_POLICIES.find((each) => each.ID === existing.ID)
   if (builtin !== undefined) {
-    if (asked.Datacenters !== null && asked.Datacenters.length > 0) {
+    if (requested.Datacenters !== null && requested.Datacenters.length > 0) {
       throw refused(`Changing the Datacenters of the ${builtin.Name} policy is not permitted`)
     }
-    if (asked.Rules !== standing.Rules) {
+    if (requested.Rules !== existing.Rules) {
       throw refused(`Changing the Rules for the builtin ${builtin.Name} policy is not permitted`)
     }
   }
-  return standing.ID
+  return existing.ID
 }
 
-function policyNameFault(name: string): string | undefined {
+function policyNameError(name: string): string | undefined {
   if (name === '') return 'no Name is set'
   if (name.length > POLICY_NAME_MAX) {
     return `invalid Name. Length must be greater than 0 and less than ${POLICY_NAME_MAX}`
@@ -206,22 +208,22 @@ function policyNameFault(name: string): string | undefined {
     : "invalid Name. Only alphanumeric characters, a single '/', '-' and '_' are allowed"
 }
 
-/** @returns its id, a new one where it has none */
+/** @returns the role's ID, newly generated if it has none */
 function vetRole(txn: ReadTxn, { ID, Name }: AclRole, env: Env): string {
   if (Name === '') throw refused('Invalid Role: no Name is set')
   if (!ROLE_NAME.test(Name)) {
     throw refused("Invalid Role: invalid Name. Only alphanumeric characters, '-' and '_' are allowed")
   }
-  const namesake = roleNamed(txn, Name)
+  const sameName = roleNamed(txn, Name)
   if (ID === '') {
-    if (namesake !== undefined) throw refused(`Invalid Role: A Role with Name ${quoteGo(Name)} already exists`)
+    if (sameName !== undefined) throw refused(`Invalid Role: A Role with Name ${quoteGo(Name)} already exists`)
     return env.uuid()
   }
   if (uuidFault(ID) !== undefined) throw refused('Role ID invalid UUID')
-  const standing = role(txn, ID)
-  if (standing === undefined) throw refused(`cannot find role ${ID}`)
-  if (standing.Name !== Name && namesake !== undefined) {
+  const existing = role(txn, ID)
+  if (existing === undefined) throw refused(`cannot find role ${ID}`)
+  if (existing.Name !== Name && sameName !== undefined) {
     throw refused(`Invalid Role: A role with name ${quoteGo(Name)} already exists`)
   }
-  return standing.ID
+  return existing.ID
 }

@@ -1,6 +1,6 @@
 /**
- * The methods of tokens. What needs more than the state (the first token, logins, what a token stands for) is done by the
- * server. Source: Consul's agent/consul/acl_endpoint.go and auth/token_writer.go.
+ * RPC methods for ACL tokens. Those that need more than the state (bootstrap, login, token resolution) are handlers in
+ * the agent. Source: Consul's agent/consul/acl_endpoint.go and auth/token_writer.go.
  */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
@@ -26,12 +26,12 @@ import { vetId } from './acl-ids.ts'
 import { demand, refused } from './refuse.ts'
 import { type Env, type MethodTable, type Read, sliced } from './table.ts'
 
-/** Ids that begin so are Consul's own. */
+/** Prefix of the IDs reserved for Consul's built-in tokens. */
 const RESERVED = '00000000-0000-0000-0000-0000000000'
 export const TOKEN_TTL_MIN: Nanos = 60 * NANOS_PER_SECOND
-/** Stands where a secret would, for whoever may read tokens but not write them. */
+/** Replaces the secret for callers that have `acl:read` but not `acl:write`. */
 export const HIDDEN = '<hidden>'
-/** These say by themselves what may be done, so no token is called so. */
+/** Names of Consul's root authorizers, which cannot be used as token secrets. */
 export const ROOT_SECRETS: ReadonlySet<string> = new Set(['allow', 'deny', 'manage'])
 
 export const aclTokenMethods = {
@@ -42,39 +42,39 @@ export const aclTokenMethods = {
     kind: 'write',
     inTurn: true,
     refusal: 'Failed to apply token write request: ',
-    propose(txn, { ACLToken, Create }, can, env) {
-      demand(can, 'acl', 'write', '')
-      const fresh = ACLToken.AccessorID === '' || Create === true
-      if (fresh && ACLToken.AuthMethod !== '') throw refused('AuthMethod field is disallowed outside of login')
-      const token = fresh ? newToken(txn, ACLToken, env) : changedToken(txn, ACLToken, env)
+    propose(txn, { ACLToken, Create }, authorizer, env) {
+      demand(authorizer, 'acl', 'write', '')
+      const isNew = ACLToken.AccessorID === '' || Create === true
+      if (isNew && ACLToken.AuthMethod !== '') throw refused('AuthMethod field is disallowed outside of login')
+      const token = isNew ? newToken(txn, ACLToken, env) : changedToken(txn, ACLToken, env)
       return { command: tokenWrite(token) }
     },
-    reply: (_result, command, _index, _can, state) => writtenToken(state, command),
+    reply: (_result, command, _index, _authorizer, state) => writtenToken(state, command),
   },
 
   'ACL.TokenClone': {
     kind: 'write',
     inTurn: true,
     refusal: 'Failed to apply token write request: ',
-    propose(txn, { ACLToken: asked }, can, env) {
-      demand(can, 'acl', 'write', '')
-      vetId('token', asked.AccessorID)
-      const token = tokenByAccessor(txn, asked.AccessorID)
+    propose(txn, { ACLToken: requested }, authorizer, env) {
+      demand(authorizer, 'acl', 'write', '')
+      vetId('token', requested.AccessorID)
+      const token = tokenByAccessor(txn, requested.AccessorID)
       if (token === undefined) throw notFound('token does not exist')
       if (isExpired(token, env.now)) throw notFound('token is expired')
       if (token.AuthMethod !== '') throw refused('Cannot clone a token created from an auth method')
-      const Description = asked.Description === '' ? token.Description : asked.Description
+      const Description = requested.Description === '' ? token.Description : requested.Description
       const clone = { ...token, AccessorID: '', SecretID: '', Description, Hash: null, Type: '', Rules: '' }
       return { command: tokenWrite(newToken(txn, clone, env)) }
     },
-    reply: (_result, command, _index, _can, state) => writtenToken(state, command),
+    reply: (_result, command, _index, _authorizer, state) => writtenToken(state, command),
   },
 
   'ACL.TokenDelete': {
     kind: 'write',
     refusal: 'Failed to apply token delete request: ',
-    propose(txn, { TokenID, Token }, can) {
-      demand(can, 'acl', 'write', '')
+    propose(txn, { TokenID, Token }, authorizer) {
+      demand(authorizer, 'acl', 'write', '')
       if (uuidFault(TokenID) !== undefined) throw refused('Accessor ID is missing or an invalid UUID')
       if (TokenID === ANONYMOUS_TOKEN_ID) throw refused('Delete operation not permitted on the anonymous token')
       const token = tokenByAccessor(txn, TokenID)
@@ -89,66 +89,67 @@ export const aclTokenMethods = {
 
   'ACL.TokenBatchRead': {
     kind: 'read',
-    run(txn, { AccessorIDs }, can) {
+    run(txn, { AccessorIDs }, authorizer) {
       const Index = txn.counter('acl-tokens')
       const found = (AccessorIDs ?? []).flatMap((id) => tokenByAccessor(txn, id) ?? [])
-      if (!can.allowed('acl', 'read', '')) return { Index, Tokens: [], Redacted: false, Removed: found.length > 0 }
-      const Tokens = found.map((token) => visibleToken(shownToken(txn, token), can))
+      if (!authorizer.allowed('acl', 'read', ''))
+        return { Index, Tokens: [], Redacted: false, Removed: found.length > 0 }
+      const Tokens = found.map((token) => visibleToken(shownToken(txn, token), authorizer))
       return { Index, Tokens, Redacted: Tokens.some(({ SecretID }) => SecretID === HIDDEN), Removed: false }
     },
   },
 } satisfies Partial<MethodTable>
 
-/** What a server adds to a token that is asked for with all that it may. */
+/** Server settings that are included in an expanded token response. */
 export interface Answering {
   defaultPolicy: string
   downPolicy: string
   nodeName: string
   datacenter: string
-  /** The wall clock: tokens that have expired are not shown. */
+  /** Wall clock, used to hide expired tokens. */
   now(): WallMs
 }
 
-/** The reads of tokens that need to know who answers. */
+/** The token read methods that depend on server settings. */
 export function answeringTokens(server: Answering) {
   return { 'ACL.TokenRead': tokenRead(server), 'ACL.TokenList': tokenList(server) }
 }
 
 function tokenList({ now }: Answering): Read<'ACL.TokenList'> {
-  return sliced(function* (txn, args, can) {
-    demand(can, 'acl', 'read', '')
-    const secrets = quietly(can).allowed('acl', 'write', '')
-    const isAsked = filterOf(args)
+  return sliced(function* (txn, args, authorizer) {
+    demand(authorizer, 'acl', 'read', '')
+    const showSecrets = quietly(authorizer).allowed('acl', 'write', '')
+    const matches = filterOf(args)
     const date = now()
     const Index = txn.counter('acl-tokens')
     const Tokens: AclTokenListed[] = []
     const slice = new SliceCounter()
     for (const token of txn.prefix('acl-tokens', '')) {
-      if (isAsked(token) && !isExpired(token, date)) Tokens.push(tokenListed(shownToken(txn, token), secrets))
+      if (matches(token) && !isExpired(token, date)) Tokens.push(tokenListEntry(shownToken(txn, token), showSecrets))
       if (slice.full()) yield
     }
     return { Index, Tokens }
   })
 }
 
-/** Who has the secret may read the token by it. */
+/** Reading a token by its secret requires no permission. */
 function tokenRead(server: Answering): Read<'ACL.TokenRead'> {
   return {
     kind: 'read',
-    run(txn, { TokenID, TokenIDType, Expanded }, can) {
+    run(txn, { TokenID, TokenIDType, Expanded }, authorizer) {
       const byAccessor = TokenIDType === 'accessor'
       if (byAccessor) {
-        demand(can, 'acl', 'read', '')
+        demand(authorizer, 'acl', 'read', '')
         vetId('token', TokenID)
       }
       const found = byAccessor ? tokenByAccessor(txn, TokenID) : tokenBySecret(txn, TokenID)
       if (found === undefined) throw notFound('token does not exist')
       if (isExpired(found, server.now())) throw notFound('token has expired')
       const shown = shownToken(txn, found)
-      const Token = byAccessor ? visibleToken(shown, can) : shown
+      const Token = byAccessor ? visibleToken(shown, authorizer) : shown
       const Redacted = Token.SecretID === HIDDEN
-      const more = Expanded === true ? expanded(txn, found, server) : NOT_EXPANDED
-      return { Index: txn.counter('acl-tokens'), Token, Redacted, SourceDatacenter: server.datacenter, ...more }
+      const expansion = Expanded === true ? expanded(txn, found, server) : NOT_EXPANDED
+      return { Index: txn.counter('acl-tokens'), Token, Redacted, SourceDatacenter: server.datacenter, ...expansion }
     },
   }
 }
@@ -159,12 +160,12 @@ const NOT_EXPANDED: ExpandedToken = {
   ...{ AgentACLDefaultPolicy: '', AgentACLDownPolicy: '', ResolvedByAgent: '' },
 }
 
-/** Policies for other datacenters are shown, too. */
+/** Includes policies that are scoped to other datacenters. */
 function expanded(txn: ReadTxn, token: AclToken, server: Answering): ExpandedToken {
   const role = (id: string) => txn.get('acl-roles', fold(id))
   const roles = (token.Roles ?? []).flatMap(({ ID }) => role(ID) ?? []).map((each) => shownRole(txn, each))
   const policies = policiesOf(token, { policy: (id) => txn.get('acl-policies', fold(id)), role })
-  // Those that stand for identities are stored nowhere, and have none yet.
+  // The synthetic policies of identities are not stored, so they have no hash yet.
   const hashed = policies.map((policy) => ({ ...policy, Hash: policy.Hash ?? policyHash(policy) }))
   return {
     ExpandedPolicies: hashed.length === 0 ? null : hashed,
@@ -181,13 +182,13 @@ export function notFound(what: string): ConsulError {
   return new ConsulError('acl-not-found', `${what}: ACL not found`)
 }
 
-/** @param now of the wall clock */
+/** @param now wall clock time */
 export function isExpired({ ExpirationTime }: AclToken, now: number): boolean {
   return ExpirationTime !== null && msOf(ExpirationTime) <= now
 }
 
-export function visibleToken(token: AclToken, can: Authorizer): AclToken {
-  return quietly(can).allowed('acl', 'write', '') ? token : { ...token, SecretID: HIDDEN }
+export function visibleToken(token: AclToken, authorizer: Authorizer): AclToken {
+  return quietly(authorizer).allowed('acl', 'write', '') ? token : { ...token, SecretID: HIDDEN }
 }
 
 function tokenWrite(token: AclToken): Command {
@@ -195,7 +196,7 @@ function tokenWrite(token: AclToken): Command {
   return { type: 'ACLTokenSet', body: { ...options, Tokens: [token] } }
 }
 
-/** As the state has it once the command is done. */
+/** Reads back the token that an applied command has written. */
 export function writtenToken(state: Pick<Store, 'read'>, command: Command): AclToken {
   const secret = command.type === 'ACLTokenSet' ? (command.body.Tokens?.[0]?.SecretID ?? '') : ''
   const token = state.read((txn) => {
@@ -207,57 +208,67 @@ export function writtenToken(state: Pick<Store, 'read'>, command: Command): AclT
 }
 
 /**
- * A token that is to be made, whole. Ids that are not given are made.
+ * Validates and completes a new token, generating the IDs that are not set.
  * @throws ConsulError refused
  */
-export function newToken(txn: ReadTxn, asked: AclToken, env: Env): AclToken {
-  refuseForeign(asked, env)
-  const AccessorID = freshId(txn, asked.AccessorID, 'AccessorID', env)
-  const SecretID = freshId(txn, asked.SecretID, 'SecretID', env)
-  const ExpirationTime = expiration(asked, env.now)
-  return settled(txn, { ...asked, AccessorID, SecretID, CreateTime: timeOf(env.now), ExpirationTime, ExpirationTTL: 0 })
+export function newToken(txn: ReadTxn, requested: AclToken, env: Env): AclToken {
+  requireWritableHere(requested, env)
+  const AccessorID = unusedId(txn, requested.AccessorID, 'AccessorID', env)
+  const SecretID = unusedId(txn, requested.SecretID, 'SecretID', env)
+  const ExpirationTime = expiration(requested, env.now)
+  return normalizeToken(txn, {
+    ...requested,
+    AccessorID,
+    SecretID,
+    CreateTime: timeOf(env.now),
+    ExpirationTime,
+    ExpirationTTL: 0,
+  })
 }
 
-function changedToken(txn: ReadTxn, asked: AclToken, env: Env): AclToken {
-  refuseForeign(asked, env)
-  const { AccessorID } = asked
+function changedToken(txn: ReadTxn, requested: AclToken, env: Env): AclToken {
+  requireWritableHere(requested, env)
+  const { AccessorID } = requested
   if (uuidFault(AccessorID) !== undefined) throw refused('AccessorID is not a valid UUID')
-  if (ROOT_SECRETS.has(asked.SecretID)) {
+  if (ROOT_SECRETS.has(requested.SecretID)) {
     throw new ConsulError('permission-denied', 'Permission denied: Cannot modify root ACL')
   }
   const before = tokenByAccessor(txn, AccessorID)
   if (before === undefined || isExpired(before, env.now)) throw refused(`Cannot find token ${quoteGo(AccessorID)}`)
-  if (asked.SecretID !== '' && asked.SecretID !== before.SecretID) {
+  if (requested.SecretID !== '' && requested.SecretID !== before.SecretID) {
     throw refused("Changing a token's SecretID is not permitted")
   }
-  if (asked.Local !== before.Local) throw refused(`Cannot toggle local mode of ${AccessorID}`)
-  if (asked.AuthMethod !== '' && asked.AuthMethod !== before.AuthMethod) {
+  if (requested.Local !== before.Local) throw refused(`Cannot toggle local mode of ${AccessorID}`)
+  if (requested.AuthMethod !== '' && requested.AuthMethod !== before.AuthMethod) {
     throw refused(`Cannot change AuthMethod of ${AccessorID}`)
   }
-  if (asked.ExpirationTTL !== 0 || !sameMoment(asked.ExpirationTime ?? before.ExpirationTime, before.ExpirationTime)) {
+  if (
+    requested.ExpirationTTL !== 0 ||
+    !sameTime(requested.ExpirationTime ?? before.ExpirationTime, before.ExpirationTime)
+  ) {
     throw refused(`Cannot change expiration time of ${AccessorID}`)
   }
   const { SecretID, AuthMethod, ExpirationTime, CreateTime } = before
-  return settled(txn, { ...asked, SecretID, AuthMethod, ExpirationTime, CreateTime })
+  return normalizeToken(txn, { ...requested, SecretID, AuthMethod, ExpirationTime, CreateTime })
 }
 
-function settled(txn: ReadTxn, token: AclToken): AclToken {
-  const whole = {
+function normalizeToken(txn: ReadTxn, token: AclToken): AclToken {
+  const normalized = {
     ...token,
     Roles: settledLinks(txn, 'role', token.Roles, 'token'),
     Policies: settledLinks(txn, 'policy', token.Policies, 'token'),
     ServiceIdentities: settledServices(token.ServiceIdentities, 'token', token.Local),
     NodeIdentities: settledNodes(token.NodeIdentities, 'token'),
   }
-  return { ...whole, Hash: tokenHash(whole) }
+  return { ...normalized, Hash: tokenHash(normalized) }
 }
 
-function refuseForeign({ Local }: AclToken, { tokens = 'all' }: Env): void {
+function requireWritableHere({ Local }: AclToken, { tokens = 'all' }: Env): void {
   if (tokens === 'none') throw refused('Cannot upsert tokens within this datacenter')
   if (tokens === 'local' && !Local) throw refused('Cannot upsert global tokens within this datacenter')
 }
 
-function freshId(txn: ReadTxn, given: string, name: 'AccessorID' | 'SecretID', env: Env): string {
+function unusedId(txn: ReadTxn, given: string, name: 'AccessorID' | 'SecretID', env: Env): string {
   const inUse = (id: string) => tokenByAccessor(txn, id) !== undefined || tokenBySecret(txn, id) !== undefined
   if (given === '') {
     let id = env.uuid()
@@ -285,11 +296,11 @@ function expiration({ ExpirationTTL: ttl, ExpirationTime: time }: AclToken, now:
   return time ?? timeOf(now + ttl / NANOS_PER_MS)
 }
 
-function sameMoment(one: GoTime | null, other: GoTime | null): boolean {
+function sameTime(one: GoTime | null, other: GoTime | null): boolean {
   return one?.seconds === other?.seconds && one?.nanos === other?.nanos
 }
 
-/** @throws ConsulError refused, when more than one thing is asked for, or what can be no id */
+/** @throws ConsulError refused if more than one filter is set, or an ID is malformed */
 function filterOf(args: AclTokenListRequest): (token: AclToken) => boolean {
   const { Policy = '', Role = '', AuthMethod = '', ServiceName = '', IncludeLocal, IncludeGlobal } = args
   if ([Policy, Role, AuthMethod, ServiceName].filter((text) => text !== '').length > 1) {
@@ -307,7 +318,7 @@ function filterOf(args: AclTokenListRequest): (token: AclToken) => boolean {
     (ServiceName === '' || serves(token))
 }
 
-function tokenListed(token: AclToken, secrets: boolean): AclTokenListed {
+function tokenListEntry(token: AclToken, showSecrets: boolean): AclTokenListed {
   const { Type: _type, Rules: _rules, ExpirationTTL: _ttl, ...rest } = token
-  return secrets ? rest : { ...rest, SecretID: HIDDEN }
+  return showSecrets ? rest : { ...rest, SecretID: HIDDEN }
 }

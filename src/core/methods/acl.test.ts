@@ -7,22 +7,22 @@ import { allowAll } from '../acl/authorizer.ts'
 import { makeCompiler } from '../acl/compile.ts'
 import { answeringTokens } from './acl-token.ts'
 
-const NOTHING = { Policies: null, Roles: null, ServiceIdentities: null, NodeIdentities: null, Hash: null }
+const NO_LINKS = { Policies: null, Roles: null, ServiceIdentities: null, NodeIdentities: null, Hash: null }
 const INDEXES = { CreateIndex: 0, ModifyIndex: 0 }
 const POLICY = { ID: '', Name: 'p', Description: '', Syntax: 0, Datacenters: null, Hash: null, ...INDEXES }
 const TOKEN: AclToken = {
-  ...{ AccessorID: '', SecretID: '', Description: '', ...NOTHING, Type: '', Rules: '', Local: false, AuthMethod: '' },
+  ...{ AccessorID: '', SecretID: '', Description: '', ...NO_LINKS, Type: '', Rules: '', Local: false, AuthMethod: '' },
   ...{ ExpirationTime: null, ExpirationTTL: 0, CreateTime: ZERO_TIME, ...INDEXES },
 }
 
 suite('tokens and policies', () => {
-  test('the mark that editors put before a text is not kept with the rules', () => {
+  test('a byte order mark is stripped from the rules', () => {
     const { call } = makeCluster()
     const { Rules } = call('ACL.PolicySet', { Policy: { ...POLICY, Rules: '\ufeffacl = "read"' } })
     assert.equal(Rules, 'acl = "read"')
   })
 
-  test('new rules that give a key different values are refused', () => {
+  test('new rules that give a key different values are rejected', () => {
     const { call } = makeCluster()
     const set = (Rules: string) => call('ACL.PolicySet', { Policy: { ...POLICY, Rules } })
     for (const rules of [
@@ -69,7 +69,7 @@ suite('tokens and policies', () => {
     )
   })
 
-  test('new rules are refused if a comment that ends in CR alone hides some of them', () => {
+  test('new rules are rejected if a comment that ends in CR alone hides some of them', () => {
     for (const Rules of [
       '# secrets\rkey "a" { policy = "write" }\r',
       'key_prefix "" { policy = "write" }\n// secrets\rkey "a" { policy = "deny" }\n',
@@ -103,21 +103,21 @@ suite('tokens and policies', () => {
     assert.equal(makeCompiler('deny')([renamed], '').allowed('key', 'write', 'a'), false)
   })
 
-  test('tokens that have expired are shown to nobody, though they are still there', () => {
+  test('expired tokens are not returned, even before they are deleted', () => {
     const { call, store } = makeCluster()
     const minute = 60e9
     const { AccessorID } = call('ACL.TokenSet', { ACLToken: { ...TOKEN, ExpirationTTL: minute } })
     call('ACL.TokenSet', { ACLToken: TOKEN })
-    const shownAt = (now: number) => {
+    const readAt = (now: number) => {
       const server = { defaultPolicy: 'deny', downPolicy: 'deny', nodeName: 'n', datacenter: 'dc1', now: () => now }
       const { 'ACL.TokenList': list, 'ACL.TokenRead': read } = answeringTokens(server)
       const all = store.read((txn) => list.run(txn, { IncludeLocal: true, IncludeGlobal: true }, allowAll))
       const one = () => store.read((txn) => read.run(txn, { TokenID: AccessorID, TokenIDType: 'accessor' }, allowAll))
       return { count: all.Tokens!.length, one }
     }
-    assert.equal(shownAt(59_999).count, 2)
-    assert.equal(shownAt(59_999).one().Token!.AccessorID, AccessorID)
-    assert.equal(shownAt(60_000).count, 1)
-    assert.throws(shownAt(60_000).one, /token has expired: ACL not found/)
+    assert.equal(readAt(59_999).count, 2)
+    assert.equal(readAt(59_999).one().Token!.AccessorID, AccessorID)
+    assert.equal(readAt(60_000).count, 1)
+    assert.throws(readAt(60_000).one, /token has expired: ACL not found/)
   })
 })

@@ -1,4 +1,4 @@
-/** The methods of access control, from their nouns. */
+/** The table of all ACL methods. */
 import { ConsulError } from '../../model/errors.ts'
 import { aclLoginMethods } from './acl-login.ts'
 import { aclPolicyMethods, aclRoleMethods } from './acl-policy.ts'
@@ -15,13 +15,13 @@ export const aclMethods = {
   'ACL.WatchChanges': { kind: 'act' },
 } satisfies Partial<MethodTable>
 
-/** Those of servers where access control is off. How far its replication is may be asked all the same. */
+/** Replaces the ACL methods when ACLs are disabled. Only the replication status stays available. */
 export const aclOff: Partial<MethodTable> = Object.fromEntries(
   Object.keys(aclMethods)
     .filter((method) => method !== 'ACL.ReplicationStatus')
-    .map((method) => [method, { kind: 'once', run: refuse }]),
+    .map((method) => [method, { kind: 'once', run: throwAclDisabled }]),
 )
 
-function refuse(): never {
+function throwAclDisabled(): never {
   throw new ConsulError('acl-disabled')
 }

@@ -1,7 +1,6 @@
 /**
- * Every method asks for the rights that the table (core/acl/needs.ts) says, and for no others; and whoever lacks them is
- * refused, or sees nothing of what is there. What a server does outside of the state is asked of a running agent, in
- * test/e2e/acl/endpoint-permissions.test.ts.
+ * Tests that every method checks exactly the permissions listed in core/acl/needs.ts, and denies or filters without
+ * them. Handlers are tested against a running agent, in test/e2e/acl/endpoint-permissions.test.ts.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
@@ -20,9 +19,9 @@ import { METHOD_NEEDS, type Needs, type Right } from '../acl/needs.ts'
 import { methods } from './index.ts'
 
 const SECRET = 'hidden'
-const GATE = 'gate'
-/** A gateway into the mesh. */
-const DOOR = 'door'
+const GATEWAY = 'gate'
+/** Name of the ingress gateway. */
+const INGRESS = 'door'
 const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 const UUID = '5e0ff3d2-0000-4111-8222-333344445555'
 
@@ -31,29 +30,29 @@ function entryOf(Key: string): DirEntry {
   return { Key, Value, Flags: 0n, Session: '', LockIndex: 0, CreateIndex: 0, ModifyIndex: 0 }
 }
 
-const query = (more: Partial<PreparedQuery> = {}): PreparedQuery => ({
+const query = (overrides: Partial<PreparedQuery> = {}): PreparedQuery => ({
   ...NO_QUERY,
   Name: SECRET,
   Service: { ...NO_QUERY.Service, Service: SECRET },
-  ...more,
+  ...overrides,
 })
-const intention = (more: Partial<Intention> = {}): Intention => ({
+const intention = (overrides: Partial<Intention> = {}): Intention => ({
   ...NO_INTENTION,
-  ...{ SourceName: SECRET, DestinationName: SECRET, Action: 'allow', ...more },
+  ...{ SourceName: SECRET, DestinationName: SECRET, Action: 'allow', ...overrides },
 })
 const ENTRIES: readonly ConfigEntry[] = [
   completeEntry({ Kind: 'service-defaults', Name: SECRET, Protocol: 'http' }),
   completeEntry({ Kind: 'exported-services', Name: 'default', Services: [] }),
-  completeEntry({ Kind: 'terminating-gateway', Name: GATE, Services: [{ Name: SECRET }] }),
+  completeEntry({ Kind: 'terminating-gateway', Name: GATEWAY, Services: [{ Name: SECRET }] }),
 ]
 
-/** One of each that can be seen, all of one name. */
+/** A cluster with one object of each readable kind, all with the same name. */
 function withData() {
   const cluster = makeCluster({ applied: 9 })
   for (const Kind of ['', 'terminating-gateway'] as const) {
     cluster.call('Catalog.Register', {
       ...aRegistration({ Node: SECRET, Address: '10.0.0.1' }),
-      Service: aService({ ID: Kind || SECRET, Service: Kind ? GATE : SECRET, Kind, Port: 1 }),
+      Service: aService({ ID: Kind || SECRET, Service: Kind ? GATEWAY : SECRET, Kind, Port: 1 }),
       Check: aCheck({ CheckID: Kind || SECRET, Name: SECRET, ServiceID: Kind || SECRET, Status: 'passing' }),
     })
   }
@@ -65,8 +64,8 @@ function withData() {
   for (const Entry of ENTRIES) cluster.call('ConfigEntry.Apply', { Op: 'upsert', Entry })
   const provider = completeEntry({ Kind: 'jwt-provider', Name: SECRET })
   const Listeners = [{ Port: 1, Protocol: 'http', Services: [{ Name: SECRET }] }]
-  const door = completeEntry({ Kind: 'ingress-gateway', Name: DOOR, Listeners })
-  for (const Entry of [provider, door]) cluster.apply({ type: 'ConfigEntry', body: { Op: 'upsert', Entry } })
+  const ingress = completeEntry({ Kind: 'ingress-gateway', Name: INGRESS, Listeners })
+  for (const Entry of [provider, ingress]) cluster.apply({ type: 'ConfigEntry', body: { Op: 'upsert', Entry } })
   cluster.call('PreparedQuery.Apply', { Op: 'create', Query: query({ Name: 'without a token' }) })
   cluster.call('Intention.Apply', { Op: 'upsert', Intention: intention() })
   cluster.apply({
@@ -93,8 +92,8 @@ const TOKEN: AclToken = {
   ...{ AccessorID: '', SecretID: '', Description: '', Local: false, Type: '', Rules: '', AuthMethod: '', Hash: null },
   ...{ ExpirationTime: null, ExpirationTTL: 0, CreateTime: ZERO_TIME, CreateIndex: 0, ModifyIndex: 0, ...LINKS },
 }
-const Match = { Type: 'destination' as const, Entries: [{ Namespace: 'default', Name: GATE }] }
-const IntentionEnds = { SourceNS: '', SourceName: SECRET, SourcePeer: '', DestinationNS: '', DestinationName: SECRET }
+const Match = { Type: 'destination' as const, Entries: [{ Namespace: 'default', Name: GATEWAY }] }
+const intentionKey = { SourceNS: '', SourceName: SECRET, SourcePeer: '', DestinationNS: '', DestinationName: SECRET }
 const Check = {
   SourceNS: '',
   SourceName: SECRET,
@@ -113,7 +112,7 @@ function aRegistrationNode() {
   return { ID: '', Address: '', Datacenter: '', TaggedAddresses: null, Meta: null, CreateIndex: 0, ModifyIndex: 0 }
 }
 
-/** Together they ask for all that the method may ask for. Without one, a method is asked with `ANY`. */
+/** Requests that together trigger every permission check of a method. Methods without samples are called with `ANY`. */
 const SAMPLES: Samples = {
   'ACL.TokenRead': ({ token: TokenID }) => [{ TokenID, TokenIDType: 'accessor' }],
   'ACL.TokenBatchRead': ({ token: id }) => [{ AccessorIDs: [id] }],
@@ -132,7 +131,7 @@ const SAMPLES: Samples = {
     { ...aRegistration({ Node: SECRET, Address: '10.0.0.2' }), Service: aService({ Service: SECRET }) },
   ],
   'Catalog.Deregister': () => [{ Node: SECRET, ServiceID: SECRET }],
-  'Catalog.GatewayServices': () => [{ ServiceName: GATE }],
+  'Catalog.GatewayServices': () => [{ ServiceName: GATEWAY }],
   'Session.Apply': ({ session }) => [
     { Op: 'create', Session: aSession({ Node: SECRET }) },
     { Op: 'destroy', Session: aSession({ ID: session }) },
@@ -142,7 +141,7 @@ const SAMPLES: Samples = {
     ...ENTRIES.map((Entry) => ({ Op: 'upsert' as const, Entry })),
     {
       Op: 'upsert',
-      Entry: completeEntry({ Kind: 'service-intentions', Name: SECRET, Sources: [{ Name: GATE, Action: 'deny' }] }),
+      Entry: completeEntry({ Kind: 'service-intentions', Name: SECRET, Sources: [{ Name: GATEWAY, Action: 'deny' }] }),
     },
     { Op: 'upsert', Entry: completeEntry({ Kind: 'service-resolver', Name: 'other', Redirect: { Service: SECRET } }) },
   ],
@@ -157,7 +156,7 @@ const SAMPLES: Samples = {
     { Kind: 'jwt-provider', Name: SECRET },
   ],
   'Intention.Apply': () => [{ Op: 'upsert', Intention: intention({ Action: 'deny' }) }],
-  'Intention.Get': () => [{ Exact: IntentionEnds }],
+  'Intention.Get': () => [{ Exact: intentionKey }],
   'Intention.Match': () => [{ Match }],
   'Intention.Check': () => [{ Check }],
   'Txn.Apply': ({ session }) => [
@@ -177,13 +176,13 @@ const SAMPLES: Samples = {
   'PreparedQuery.Execute': () => [{ QueryIDOrName: 'without a token' }],
   'PreparedQuery.ExecuteRemote': () => [{ Query: query() }],
   'Internal.GatewayIntentions': () => [{ Match }],
-  'Internal.GatewayServiceDump': () => [{ ServiceName: GATE }],
-  'Internal.ServiceTopology': () => [{ ServiceName: DOOR, ServiceKind: 'ingress-gateway' }],
+  'Internal.GatewayServiceDump': () => [{ ServiceName: GATEWAY }],
+  'Internal.ServiceTopology': () => [{ ServiceName: INGRESS, ServiceKind: 'ingress-gateway' }],
 }
 const ANY = { Node: SECRET, Key: SECRET, Prefix: SECRET, ServiceName: SECRET, State: 'any', Name: SECRET, Kind: '' }
 
-/** Lets everything be seen and done but for one right, or nothing, and tells what it was asked for. */
-class Judge implements Authorizer {
+/** Allows everything except one permission (or denies everything), and records the permissions checked. */
+class RecordingAuthorizer implements Authorizer {
   readonly all = false
   readonly asked = new Set<string>()
   readonly #denied: Right | 'everything' | undefined
@@ -193,9 +192,9 @@ class Judge implements Authorizer {
   }
 
   allowed(resource: string, access: string): boolean {
-    const right = `${resource}:${access.replace(/-.*/, '')}`
-    this.asked.add(right)
-    return this.#denied !== 'everything' && this.#denied !== right
+    const permission = `${resource}:${access.replace(/-.*/, '')}`
+    this.asked.add(permission)
+    return this.#denied !== 'everything' && this.#denied !== permission
   }
 }
 
@@ -206,7 +205,7 @@ function samplesOf<M extends Method>(method: M, ids: Ids): Args<M>[] {
   return SAMPLES[method]?.(ids) ?? [ANY as unknown as Args<M>]
 }
 
-/** Arguments that are sound only as far as the question for rights do: what else is wrong with them comes later. */
+/** Captures errors, because the samples only need to be valid enough to reach the permission checks. */
 function outcomeOf(run: () => unknown): { reply?: unknown; error?: unknown } {
   try {
     return { reply: run() }
@@ -215,38 +214,41 @@ function outcomeOf(run: () => unknown): { reply?: unknown; error?: unknown } {
   }
 }
 
-suite('the rights that methods ask for', () => {
-  const ofState = (Object.keys(methods) as Method[]).filter((method) => methods[method].kind !== 'act')
+suite('method permissions', () => {
+  const stateMethods = (Object.keys(methods) as Method[]).filter((method) => methods[method].kind !== 'act')
   const all = ({ refused = [], filtered = [], secrets = [] }: Needs) => [
     ...new Set([...refused, ...filtered, ...secrets]),
   ]
 
-  for (const method of ofState) {
+  for (const method of stateMethods) {
     test(`${method}: ${all(METHOD_NEEDS[method]).join(', ') || 'none'}`, () => {
-      const rights = all(METHOD_NEEDS[method])
-      // What is asked where another right is missing shows when it is.
-      const judges = [new Judge(), ...rights.map((right) => new Judge(right))]
+      const permissions = all(METHOD_NEEDS[method])
+      // Some permissions are checked only after another one is denied.
+      const recorders = [
+        new RecordingAuthorizer(),
+        ...permissions.map((permission) => new RecordingAuthorizer(permission)),
+      ]
       const count = samplesOf(method, withData().ids).length
-      for (const judge of judges) {
+      for (const recorder of recorders) {
         for (let i = 0; i < count; i++) {
           const { cluster, ids } = withData()
-          outcomeOf(() => cluster.call(method, samplesOf(method, ids)[i]!, judge))
+          outcomeOf(() => cluster.call(method, samplesOf(method, ids)[i]!, recorder))
         }
       }
-      const asked = new Set(judges.flatMap((judge) => [...judge.asked]))
-      assert.deepEqual([...asked].sort(), rights.sort())
+      const checked = new Set(recorders.flatMap((recorder) => [...recorder.asked]))
+      assert.deepEqual([...checked].sort(), permissions.sort())
     })
 
-    test(`${method} hides what it may not show, and does nothing`, () => {
+    test(`${method} reveals and writes nothing without permissions`, () => {
       const { cluster, ids } = withData()
       const before = cluster.store.applied
       for (const args of samplesOf(method, ids)) {
-        const { reply, error } = outcomeOf(() => cluster.call(method, args, new Judge('everything')))
+        const { reply, error } = outcomeOf(() => cluster.call(method, args, new RecordingAuthorizer('everything')))
         const { refused } = METHOD_NEEDS[method]
         if (refused !== undefined && !method.startsWith('Txn.')) {
           assert.equal(error instanceof ConsulError && error.code, 'permission-denied')
         }
-        // For which service a query looks, it says itself.
+        // A prepared query's response always names its service.
         const shown = textOf(reply).replace(/^(.*"KnownLeader":true,)"Service":"hidden"/, '$1')
         assert.ok(!shown.includes(`"${SECRET}"`), shown)
       }
@@ -254,12 +256,14 @@ suite('the rights that methods ask for', () => {
     })
   }
 
-  test('whoever has all rights sees what is hidden from others', () => {
-    const lists = ofState.filter((method) => METHOD_NEEDS[method].filtered !== undefined && !method.startsWith('ACL.'))
+  test('a token with all permissions sees the filtered data', () => {
+    const lists = stateMethods.filter(
+      (method) => METHOD_NEEDS[method].filtered !== undefined && !method.startsWith('ACL.'),
+    )
     assert.ok(lists.length > 20)
     for (const method of lists) {
       const { cluster, ids } = withData()
-      const shown = samplesOf(method, ids).map((args) => textOf(cluster.call(method, args, new Judge())))
+      const shown = samplesOf(method, ids).map((args) => textOf(cluster.call(method, args, new RecordingAuthorizer())))
       assert.ok(
         shown.some((text) => text.includes(`"${SECRET}"`)),
         `${method}: ${shown}`,
@@ -267,8 +271,8 @@ suite('the rights that methods ask for', () => {
     }
   })
 
-  test('those that ask for none do not look at the token', () => {
-    const open = ofState.filter((method) => all(METHOD_NEEDS[method]).length === 0)
+  test('methods without permissions skip token resolution', () => {
+    const open = stateMethods.filter((method) => all(METHOD_NEEDS[method]).length === 0)
     assert.deepEqual(open, ['ConnectCA.Roots'])
     for (const method of open) assert.equal('anyToken' in methods[method], true)
   })

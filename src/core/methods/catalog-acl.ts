@@ -21,22 +21,27 @@ import { demand, refused } from './refuse.ts'
  * A registration that leaves the node as it is needs no permission for the node. The caller has authorized the new service.
  * @throws ConsulError
  */
-export function vetRegistration(txn: ReadTxn, can: Authorizer, body: RegisterRequest): void {
-  for (const check of body.Checks ?? []) refuseStranger(txn, body, check)
-  if (can.all) return
-  if (changesNode(body, txn.get('nodes', nodeKey(body.Node)))) demandNodeSet(txn, can, body)
+export function vetRegistration(txn: ReadTxn, authorizer: Authorizer, body: RegisterRequest): void {
+  for (const check of body.Checks ?? []) rejectForeignCheck(txn, body, check)
+  if (authorizer.all) return
+  if (changesNode(body, txn.get('nodes', nodeKey(body.Node)))) demandNodeSet(txn, authorizer, body)
   const { Service: service } = body
-  if (service) demandStoredService(txn, can, body.Node, service.ID)
+  if (service) demandStoredService(txn, authorizer, body.Node, service.ID)
   for (const check of body.Checks ?? []) {
     if (check.ServiceID !== '' && check.ServiceID !== service?.ID) {
-      demand(can, 'service', 'write', txn.get('services', serviceKey(body.Node, check.ServiceID))!.Service.Service)
+      demand(
+        authorizer,
+        'service',
+        'write',
+        txn.get('services', serviceKey(body.Node, check.ServiceID))!.Service.Service,
+      )
     }
-    demandCheckSet(txn, can, check)
+    demandCheckSet(txn, authorizer, check)
   }
 }
 
-/** A check is of this node, and of a service that is on it under just that id. */
-function refuseStranger(txn: ReadTxn, body: RegisterRequest, { Node, CheckID, ServiceID }: HealthCheck): void {
+/** A check must belong to the request's node, and to a service on that node with exactly that ID. */
+function rejectForeignCheck(txn: ReadTxn, body: RegisterRequest, { Node, CheckID, ServiceID }: HealthCheck): void {
   if (fold(Node) !== fold(body.Node)) {
     throw refused(`Node '${Node}' for check '${CheckID}' doesn't match register request node '${body.Node}'`)
   }
@@ -49,26 +54,26 @@ function refuseStranger(txn: ReadTxn, body: RegisterRequest, { Node, CheckID, Se
  * Write permission on a node suffices to remove anything from it.
  * @throws ConsulError
  */
-export function vetDeregistration(txn: ReadTxn, can: Authorizer, body: DeregisterRequest): void {
-  if (can.all) return
-  if (body.PeerName) return demandImported(can, body)
-  if (can.allowed('node', 'write', storedNodeName(txn, body.Node))) return
+export function vetDeregistration(txn: ReadTxn, authorizer: Authorizer, body: DeregisterRequest): void {
+  if (authorizer.all) return
+  if (body.PeerName) return demandImported(authorizer, body)
+  if (authorizer.allowed('node', 'write', storedNodeName(txn, body.Node))) return
   if (body.ServiceID) {
     const row = txn.get('services', serviceKey(body.Node, body.ServiceID))
     if (row === undefined) throw refused(`Unknown service ID '${body.ServiceID}'`)
-    demand(can, 'service', 'write', row.Service.Service)
+    demand(authorizer, 'service', 'write', row.Service.Service)
   } else if (body.CheckID) {
     const check = txn.get('checks', checkKey(body.Node, body.CheckID))
     if (check === undefined) throw refused(`Unknown check ID '${body.CheckID}'`)
-    demand(can, ...checkOwner(txn, check))
+    demand(authorizer, ...checkOwner(txn, check))
   } else {
-    demand(can, 'node', 'write', storedNodeName(txn, body.Node))
+    demand(authorizer, 'node', 'write', storedNodeName(txn, body.Node))
   }
 }
 
 /** Rules name local nodes and services only, so rows imported from a peer belong to the peering. */
-export function demandImported(can: Authorizer, { PeerName }: Imported): void {
-  if (PeerName) demand(can, 'peering', 'write', '')
+export function demandImported(authorizer: Authorizer, { PeerName }: Imported): void {
+  if (PeerName) demand(authorizer, 'peering', 'write', '')
 }
 
 /** The spelling that rules are matched against: that of the stored node, if there is one. */
@@ -77,41 +82,45 @@ export function storedNodeName(txn: ReadTxn, name: string): string {
 }
 
 /** Write permission on a node, as the request spells its name and as it is stored. */
-export function demandNode(txn: ReadTxn, can: Authorizer, name: string): void {
-  demand(can, 'node', 'write', name)
-  demandStored(can, 'node', 'write', storedNodeName(txn, name), `node name ${quoteGo(name)}`)
+export function demandNode(txn: ReadTxn, authorizer: Authorizer, name: string): void {
+  demand(authorizer, 'node', 'write', name)
+  demandStored(authorizer, 'node', 'write', storedNodeName(txn, name), `node name ${quoteGo(name)}`)
 }
 
 /** A known ID under a new name is a rename, which deletes the node of the old name. */
-export function demandNodeSet(txn: ReadTxn, can: Authorizer, { Node, ID }: { Node: string; ID?: Node['ID'] }): void {
-  demandNode(txn, can, Node)
+export function demandNodeSet(
+  txn: ReadTxn,
+  authorizer: Authorizer,
+  { Node, ID }: { Node: string; ID?: Node['ID'] },
+): void {
+  demandNode(txn, authorizer, Node)
   const renamed = ID ? nodeById(txn, ID) : undefined
-  if (renamed !== undefined) demandStored(can, 'node', 'write', renamed.Node, `node ID "${ID}"`)
+  if (renamed !== undefined) demandStored(authorizer, 'node', 'write', renamed.Node, `node ID "${ID}"`)
 }
 
 /** Write permission on the service instance with this ID, if there is one. */
-export function demandStoredService(txn: ReadTxn, can: Authorizer, node: string, id: string): void {
+export function demandStoredService(txn: ReadTxn, authorizer: Authorizer, node: string, id: string): void {
   const stored = txn.get('services', serviceKey(node, id))
-  if (stored === undefined || can.all) return
-  demandStored(can, 'service', 'write', stored.Service.Service, `service ID ${quoteGo(id)}`)
+  if (stored === undefined || authorizer.all) return
+  demandStored(authorizer, 'service', 'write', stored.Service.Service, `service ID ${quoteGo(id)}`)
 }
 
 /** Write permission on the check with this ID, if there is one. */
-export function demandStoredCheck(txn: ReadTxn, can: Authorizer, node: string, id: string): void {
+export function demandStoredCheck(txn: ReadTxn, authorizer: Authorizer, node: string, id: string): void {
   const stored = txn.get('checks', checkKey(node, id))
-  if (stored === undefined || can.all) return
-  demandStored(can, ...checkOwner(txn, stored), `check ID ${quoteGo(id)}`)
+  if (stored === undefined || authorizer.all) return
+  demandStored(authorizer, ...checkOwner(txn, stored), `check ID ${quoteGo(id)}`)
 }
 
 /** A service that is not stored yet comes with the same request, and is authorized there. */
-export function demandCheckSet(txn: ReadTxn, can: Authorizer, check: HealthCheck): void {
+export function demandCheckSet(txn: ReadTxn, authorizer: Authorizer, check: HealthCheck): void {
   const { Node, CheckID, ServiceID, ServiceName } = check
   // The leader deregisters a node that has serfHealth and is no gossip member.
-  if (ServiceID === '' || fold(CheckID) === fold(SERF_HEALTH)) demandNode(txn, can, Node)
-  if (ServiceID !== '') demandStoredService(txn, can, Node, ServiceID)
+  if (ServiceID === '' || fold(CheckID) === fold(SERF_HEALTH)) demandNode(txn, authorizer, Node)
+  if (ServiceID !== '') demandStoredService(txn, authorizer, Node, ServiceID)
   // A node check keeps the service name of the request, and is listed among that service's checks.
-  else if (ServiceName !== '') demand(can, 'service', 'write', ServiceName)
-  demandStoredCheck(txn, can, Node, CheckID)
+  else if (ServiceName !== '') demand(authorizer, 'service', 'write', ServiceName)
+  demandStoredCheck(txn, authorizer, Node, CheckID)
 }
 
 /** A check belongs to its service, whose name may have changed since the check was written, or else to its node. */
@@ -122,9 +131,9 @@ function checkOwner(txn: ReadTxn, check: HealthCheck): ['node' | 'service', 'wri
 }
 
 /** Agents register a proxy with the central defaults merged in, so the overrides of those count as approved too. */
-export function demandProxyOverrides(txn: ReadTxn, can: Authorizer, node: string, service: NodeService): void {
-  if (can.all) return
-  demandOverrides(can, proxyOverrides(service.Proxy), () => [
+export function demandProxyOverrides(txn: ReadTxn, authorizer: Authorizer, node: string, service: NodeService): void {
+  if (authorizer.all) return
+  demandOverrides(authorizer, proxyOverrides(service.Proxy), () => [
     ...proxyOverrides(txn.get('services', serviceKey(node, service.ID))?.Service.Proxy),
     ...entryOverrides(standingEntry(txn, 'proxy-defaults', 'global')),
     ...entryOverrides(standingEntry(txn, 'service-defaults', defaultsName(service))),

@@ -18,17 +18,18 @@ import { connectRows } from '../store/mesh/connect-reads.ts'
 import { storedNodeName } from './catalog-acl.ts'
 
 /**
- * For catalog reads that the state store has narrowed by content.
- * @param candidates the rows before that narrowing
- * @param mayRead asks `can`, which records a denial
- * @returns whether any is hidden. The list must then be empty rather than nil, as it would be had a hidden row matched.
+ * Sets the flag for catalog reads that the state store has already filtered by content.
+ * @param candidates the rows before that filtering
+ * @param mayRead checks the authorizer, which records a denial
+ * @returns whether any row is hidden. The list must then be empty rather than nil, as it would be had a hidden row
+ *   matched.
  */
 export function* flagHidden<Row>(
-  can: Authorizer,
+  authorizer: Authorizer,
   candidates: () => Iterable<Row>,
   mayRead: (row: Row) => boolean,
 ): Slices<boolean> {
-  if (readsAll(can, 'node') && readsAll(can, 'service')) return false
+  if (readsAll(authorizer, 'node') && readsAll(authorizer, 'service')) return false
   const slice = new SliceCounter()
   for (const row of candidates()) {
     if (!mayRead(row)) return true
@@ -41,28 +42,28 @@ export function hasMeta({ NodeMetaFilters }: { NodeMetaFilters?: MetaFilters }):
   return pairs(NodeMetaFilters).length > 0
 }
 
-/** All instances of a service, or with `connect` all that take its mesh connections. */
+/** All instances of a service or, with `connect`, all that accept its mesh connections. */
 export function instanceRows(txn: ReadTxn, name: string, connect: boolean | undefined): Iterable<ServiceRow> {
   return connect ? connectRows(txn, name).rows : txn.by('services-by-name', serviceNamePrefix(name))
 }
 
 /** Services and checks store the node's name as their writer spelled it; rules match the node's own spelling. */
-export function nodeReader(txn: ReadTxn, can: Authorizer): (name: string) => boolean {
-  if (readsAll(can, 'node')) return () => true
-  return (name) => can.allowed('node', 'read', storedNodeName(txn, name))
+export function nodeReader(txn: ReadTxn, authorizer: Authorizer): (name: string) => boolean {
+  if (readsAll(authorizer, 'node')) return () => true
+  return (name) => authorizer.allowed('node', 'read', storedNodeName(txn, name))
 }
 
-export function serviceRowReader(txn: ReadTxn, can: Authorizer): (row: ServiceRow) => boolean {
-  const mayReadNode = nodeReader(txn, can)
-  return ({ Node, Service }) => mayReadNode(Node) && can.allowed('service', 'read', Service.Service)
+export function serviceRowReader(txn: ReadTxn, authorizer: Authorizer): (row: ServiceRow) => boolean {
+  const mayReadNode = nodeReader(txn, authorizer)
+  return ({ Node, Service }) => mayReadNode(Node) && authorizer.allowed('service', 'read', Service.Service)
 }
 
-export function checkReader(txn: ReadTxn, can: Authorizer): (check: HealthCheck) => boolean {
-  const mayReadNode = nodeReader(txn, can)
+export function checkReader(txn: ReadTxn, authorizer: Authorizer): (check: HealthCheck) => boolean {
+  const mayReadNode = nodeReader(txn, authorizer)
   return ({ Node, ServiceName }) =>
-    mayReadNode(Node) && (ServiceName === '' || can.allowed('service', 'read', ServiceName))
+    mayReadNode(Node) && (ServiceName === '' || authorizer.allowed('service', 'read', ServiceName))
 }
 
-function readsAll(can: Authorizer, resource: 'node' | 'service'): boolean {
-  return can.all || quietly(can).allowed(resource, 'read-all', '')
+function readsAll(authorizer: Authorizer, resource: 'node' | 'service'): boolean {
+  return authorizer.all || quietly(authorizer).allowed(resource, 'read-all', '')
 }

@@ -1,6 +1,6 @@
 /**
- * The methods of the catalog: defaults and refusals of a registration before it reaches the log, and the reads.
- * Source: Consul's agent/consul/catalog_endpoint.go; who may register what: its agent/consul/acl.go.
+ * Catalog RPC methods: validation and defaults of a registration before it is proposed, and the reads. Source: Consul's
+ * agent/consul/catalog_endpoint.go, and agent/consul/acl.go for authorization.
  */
 import { uuidFault } from '../../base/uuid.ts'
 import type {
@@ -51,10 +51,11 @@ const DONE: Empty = {}
 export const catalogMethods = alsoOfPeers({
   'Catalog.Register': {
     kind: 'write',
-    propose(txn, args, can, env) {
-      const body = registration(args, can, env.datacenter)
-      vetRegistration(txn, can, body)
-      if (body.Service && !env.envoyOverridesUnrestricted) demandProxyOverrides(txn, can, body.Node, body.Service)
+    propose(txn, args, authorizer, env) {
+      const body = registration(args, authorizer, env.datacenter)
+      vetRegistration(txn, authorizer, body)
+      if (body.Service && !env.envoyOverridesUnrestricted)
+        demandProxyOverrides(txn, authorizer, body.Node, body.Service)
       return { command: { type: 'Register', body } }
     },
     reply: () => DONE,
@@ -62,9 +63,9 @@ export const catalogMethods = alsoOfPeers({
 
   'Catalog.Deregister': {
     kind: 'write',
-    propose(txn, args, can, env) {
+    propose(txn, args, authorizer, env) {
       if (!args.Node) throw refused('Must provide node')
-      vetDeregistration(txn, can, args)
+      vetDeregistration(txn, authorizer, args)
       const body: DeregisterRequest = args.Datacenter ? args : { ...args, Datacenter: env.datacenter }
       return { command: { type: 'Deregister', body } }
     },
@@ -73,37 +74,38 @@ export const catalogMethods = alsoOfPeers({
 
   'Catalog.ListDatacenters': { kind: 'act' },
 
-  'Catalog.ListNodes': sliced<'Catalog.ListNodes'>(function* (txn, args, can) {
-    const wanted = makeFilter(args.Filter, NODE_FIELDS)
+  'Catalog.ListNodes': sliced<'Catalog.ListNodes'>(function* (txn, args, authorizer) {
+    const filter = makeFilter(args.Filter, NODE_FIELDS)
     const found = yield* nodes(txn, args.NodeMetaFilters)
-    const mayRead = (node: Node) => can.allowed('node', 'read', node.Node)
-    if (hasMeta(args) && (yield* flagHidden(can, () => txn.prefix('nodes', ''), mayRead))) found.Nodes ??= []
+    const mayRead = (node: Node) => authorizer.allowed('node', 'read', node.Node)
+    if (hasMeta(args) && (yield* flagHidden(authorizer, () => txn.prefix('nodes', ''), mayRead))) found.Nodes ??= []
     if (found.Nodes === null) return found
-    if (!can.all) found.Nodes = found.Nodes.filter(mayRead)
-    if (wanted !== undefined) found.Nodes = found.Nodes.filter(wanted)
+    if (!authorizer.all) found.Nodes = found.Nodes.filter(mayRead)
+    if (filter !== undefined) found.Nodes = found.Nodes.filter(filter)
     sortByDistance(txn, args, found.Nodes, (node) => node.Node)
     return found
   }),
 
-  'Catalog.ListServices': sliced<'Catalog.ListServices'>(function* (txn, args, can) {
+  'Catalog.ListServices': sliced<'Catalog.ListServices'>(function* (txn, args, authorizer) {
     if (args.PeerName) throw refused('listing service names imported from a peer is not supported')
-    const wanted = makeFilter(args.Filter, SERVICE_NODE_FIELDS)
-    if (can.all) return yield* services(txn, args.NodeMetaFilters, wanted)
-    if (wanted !== undefined || hasMeta(args)) return yield* selectedServices(txn, can, args.NodeMetaFilters, wanted)
+    const filter = makeFilter(args.Filter, SERVICE_NODE_FIELDS)
+    if (authorizer.all) return yield* services(txn, args.NodeMetaFilters, filter)
+    if (filter !== undefined || hasMeta(args))
+      return yield* selectedServices(txn, authorizer, args.NodeMetaFilters, filter)
     const found = yield* services(txn)
-    const seen: Record<string, string[]> = Object.create(null)
+    const visibleRows: Record<string, string[]> = Object.create(null)
     for (const [name, tags] of Object.entries(found.Services)) {
-      if (can.allowed('service', 'read', name)) seen[name] = tags
+      if (authorizer.allowed('service', 'read', name)) visibleRows[name] = tags
     }
-    return { Index: found.Index, Services: seen }
+    return { Index: found.Index, Services: visibleRows }
   }),
 
-  'Catalog.ServiceNodes': sliced<'Catalog.ServiceNodes'>(function* (txn, args, can) {
+  'Catalog.ServiceNodes': sliced<'Catalog.ServiceNodes'>(function* (txn, args, authorizer) {
     if (!args.ServiceName && !args.ServiceAddress) throw refused('Must provide service name')
-    if (args.Connect && !quietly(can).allowed('service', 'read', args.ServiceName)) {
+    if (args.Connect && !quietly(authorizer).allowed('service', 'read', args.ServiceName)) {
       return { Index: 0, ServiceNodes: null }
     }
-    const wanted = makeFilter(args.Filter, SERVICE_NODE_FIELDS)
+    const filter = makeFilter(args.Filter, SERVICE_NODE_FIELDS)
     const meta = args.NodeMetaFilters
     const found = args.Connect
       ? connectNodes(txn, args.ServiceName, meta)
@@ -114,34 +116,34 @@ export const catalogMethods = alsoOfPeers({
     if (byAddress || args.TagFilter || hasMeta(args)) {
       const candidates = () =>
         byAddress ? txn.prefix('services', '') : instanceRows(txn, args.ServiceName, args.Connect)
-      if (yield* flagHidden(can, candidates, serviceRowReader(txn, can))) found.ServiceNodes ??= []
+      if (yield* flagHidden(authorizer, candidates, serviceRowReader(txn, authorizer))) found.ServiceNodes ??= []
     }
     if (found.ServiceNodes === null) return found
-    if (!can.all) {
-      const mayReadNode = nodeReader(txn, can)
+    if (!authorizer.all) {
+      const mayReadNode = nodeReader(txn, authorizer)
       found.ServiceNodes = found.ServiceNodes.filter(
-        ({ Node, ServiceName }) => mayReadNode(Node) && can.allowed('service', 'read', ServiceName),
+        ({ Node, ServiceName }) => mayReadNode(Node) && authorizer.allowed('service', 'read', ServiceName),
       )
     }
     if (args.MergeCentralConfig) {
       found.Index = mergedIndex(txn, found.Index)
       found.ServiceNodes = mergedServiceNodes(txn, found.ServiceNodes)
     }
-    if (wanted !== undefined) found.ServiceNodes = found.ServiceNodes.filter(wanted)
+    if (filter !== undefined) found.ServiceNodes = found.ServiceNodes.filter(filter)
     sortByDistance(txn, args, found.ServiceNodes, (instance) => instance.Node)
     return found
   }),
 
   'Catalog.NodeServices': {
     kind: 'read',
-    run(txn, args, can) {
-      const wanted = nodeFilter(args)
+    run(txn, args, authorizer) {
+      const filter = nodeFilter(args)
       const found = nodeServices(txn, args.Node)
-      if ((can.all && wanted === undefined) || found.NodeServices === null) return found
+      if ((authorizer.all && filter === undefined) || found.NodeServices === null) return found
       const { Node, Services } = found.NodeServices
-      if (!can.allowed('node', 'read', Node.Node)) return { Index: found.Index, NodeServices: null }
+      if (!authorizer.allowed('node', 'read', Node.Node)) return { Index: found.Index, NodeServices: null }
       for (const [id, service] of Object.entries(Services)) {
-        if (!can.allowed('service', 'read', service.Service) || wanted?.(service) === false) delete Services[id]
+        if (!authorizer.allowed('service', 'read', service.Service) || filter?.(service) === false) delete Services[id]
       }
       return found
     },
@@ -149,34 +151,37 @@ export const catalogMethods = alsoOfPeers({
 
   'Catalog.GatewayServices': {
     kind: 'read',
-    run(txn, args, can) {
-      demandServiceRead(txn, can, args.ServiceName)
+    run(txn, args, authorizer) {
+      demandServiceRead(txn, authorizer, args.ServiceName)
       const found = gatewayServices(txn, args.ServiceName)
-      // Real agents show their users what they get, and never get a null.
+      // Consul agents pass this list on to HTTP clients, which never get null.
       const Services = found.Services ?? []
-      if (can.all) return { ...found, Services }
-      return { ...found, Services: Services.filter(({ Service }) => can.allowed('service', 'read', Service.Name)) }
+      if (authorizer.all) return { ...found, Services }
+      return {
+        ...found,
+        Services: Services.filter(({ Service }) => authorizer.allowed('service', 'read', Service.Name)),
+      }
     },
   },
 
   'Catalog.NodeServiceList': {
     kind: 'read',
-    run(txn, args, can) {
-      const wanted = nodeFilter(args)
+    run(txn, args, authorizer) {
+      const filter = nodeFilter(args)
       const found = nodeServiceList(txn, args.Node)
       if (args.MergeCentralConfig && found.NodeServices.Services !== null) {
         found.Index = mergedIndex(txn, found.Index)
         found.NodeServices.Services = mergedServices(txn, found.NodeServices.Services)
       }
       const { Node, Services } = found.NodeServices
-      if ((can.all && wanted === undefined) || Node === null) return found
-      if (!can.allowed('node', 'read', Node.Node)) {
+      if ((authorizer.all && filter === undefined) || Node === null) return found
+      if (!authorizer.allowed('node', 'read', Node.Node)) {
         return { Index: found.Index, NodeServices: { Node: null, Services: null } }
       }
-      const maySee = (service: NodeService) =>
-        can.allowed('service', 'read', service.Service) && wanted?.(service) !== false
-      const seen = Services?.filter(maySee) ?? null
-      return { Index: found.Index, NodeServices: { Node, Services: seen } }
+      const isVisible = (service: NodeService) =>
+        authorizer.allowed('service', 'read', service.Service) && filter?.(service) !== false
+      const visibleRows = Services?.filter(isVisible) ?? null
+      return { Index: found.Index, NodeServices: { Node, Services: visibleRows } }
     },
   },
 } satisfies Partial<MethodTable>)
@@ -189,28 +194,28 @@ function nodeFilter(args: NodeSpecificRequest): ReturnType<typeof makeFilter> {
 /** Listing a service needs no permission for its nodes, so a filter sees a hidden node as one that has only a name. */
 function* selectedServices(
   txn: ReadTxn,
-  can: Authorizer,
+  authorizer: Authorizer,
   meta: MetaFilters,
-  wanted: ReturnType<typeof makeFilter>,
+  filter: ReturnType<typeof makeFilter>,
 ): Slices<Found<IndexedServices>> {
   const required = pairs(meta)
-  const mayReadNode = nodeReader(txn, required.length > 0 ? can : quietly(can))
+  const mayReadNode = nodeReader(txn, required.length > 0 ? authorizer : quietly(authorizer))
   return yield* services(txn, null, (instance) => {
-    if (!can.allowed('service', 'read', instance.ServiceName)) return false
-    const seen = mayReadNode(instance.Node) ? instance : { ...instance, ...HIDDEN_NODE }
-    return satisfies(seen.NodeMeta, required) && wanted?.(seen) !== false
+    if (!authorizer.allowed('service', 'read', instance.ServiceName)) return false
+    const visibleRows = mayReadNode(instance.Node) ? instance : { ...instance, ...HIDDEN_NODE }
+    return satisfies(visibleRows.NodeMeta, required) && filter?.(visibleRows) !== false
   })
 }
 
-/** The registration as the log will hold it: checked, its defaults filled in, the single check among the others. */
-function registration(args: RegisterRequest, can: Authorizer, datacenter: string): RegisterRequest {
+/** Validates a registration, fills in its defaults and merges `Check` into `Checks`, as the log stores it. */
+function registration(args: RegisterRequest, authorizer: Authorizer, datacenter: string): RegisterRequest {
   const parts = [args, args.Service, args.Check, ...(args.Checks ?? [])]
   if (parts.some((part) => part?.PeerName)) throw refused('cannot register requests with PeerName in them')
   if (!args.Node) throw refused('Must provide node')
-  const idFault = args.ID ? uuidFault(args.ID) : undefined
-  if (idFault !== undefined) throw refused(`Bad node ID: ${idFault}`)
+  const idError = args.ID ? uuidFault(args.ID) : undefined
+  if (idError !== undefined) throw refused(`Bad node ID: ${idError}`)
   if (!args.Address && !args.SkipNodeUpdate) throw refused('Must provide address if SkipNodeUpdate is not set')
-  const service = args.Service ? vetOwnService(args.Service, can) : null
+  const service = args.Service ? vetOwnService(args.Service, authorizer) : null
   const checks = args.Check ? [...(args.Checks ?? []), args.Check] : (args.Checks ?? null)
   return {
     ...args,
@@ -222,34 +227,35 @@ function registration(args: RegisterRequest, can: Authorizer, datacenter: string
 }
 
 /**
- * The service as it may be stored by whoever asks. A proxy is found as an instance of the service that it stands for.
+ * Validates and authorizes a service. A proxy also needs write access to its destination, because it is discovered as
+ * an instance of that service.
  * @throws ConsulError
  */
-export function vetOwnService(asked: NodeService, can: Authorizer): NodeService {
-  const service = vetService(asked)
-  demand(can, 'service', 'write', service.Service)
-  if (service.Kind === 'connect-proxy') demand(can, 'service', 'write', service.Proxy.DestinationServiceName)
+export function vetOwnService(requested: NodeService, authorizer: Authorizer): NodeService {
+  const service = vetService(requested)
+  demand(authorizer, 'service', 'write', service.Service)
+  if (service.Kind === 'connect-proxy') demand(authorizer, 'service', 'write', service.Proxy.DestinationServiceName)
   return service
 }
 
 /**
- * The service as it may be stored, its id filled in.
+ * Validates a service and defaults its ID to its name.
  * @throws ConsulError refused
  */
-export function vetService(asked: NodeService): NodeService {
-  const fault = serviceFault(asked)
-  if (fault !== undefined) throw refused(fault)
-  const service = asked.ID === '' && asked.Service !== '' ? { ...asked, ID: asked.Service } : asked
+export function vetService(requested: NodeService): NodeService {
+  const problem = serviceFault(requested)
+  if (problem !== undefined) throw refused(problem)
+  const service = requested.ID === '' && requested.Service !== '' ? { ...requested, ID: requested.Service } : requested
   if (service.ID !== '' && service.Service === '') throw refused('Must provide service name with ID')
   if (ANY_ADDRESS.has(service.Address)) throw refused('Invalid service address')
   return service
 }
 
-function checkOf(asked: HealthCheck, node: string): HealthCheck {
+function checkOf(requested: HealthCheck, node: string): HealthCheck {
   return {
-    ...asked,
-    Node: asked.Node || node,
-    CheckID: asked.CheckID || asked.Name,
-    Type: asked.Type || checkType(asked.Definition),
+    ...requested,
+    Node: requested.Node || node,
+    CheckID: requested.CheckID || requested.Name,
+    Type: requested.Type || checkType(requested.Definition),
   }
 }

@@ -1,4 +1,7 @@
-/** What is done with configuration entries before the log: what is refused, what is not written, and what older servers allow. */
+/**
+ * Tests the handling of config entries before they are proposed: validation, skipped writes, and compatibility with
+ * older servers.
+ */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeCluster } from '../../../test/support/cluster.ts'
@@ -9,32 +12,32 @@ const web = completeEntry({ Kind: 'service-defaults', Name: 'web', Protocol: 'HT
 const mesh = completeEntry({ Kind: 'mesh', Name: 'mesh' })
 
 function cluster() {
-  const made = makeCluster()
+  const base = makeCluster()
   const set = (Entry: ConfigEntry, Op: 'upsert' | 'upsert-cas' = 'upsert') =>
-    made.call('ConfigEntry.Apply', { Op, Entry })
+    base.call('ConfigEntry.Apply', { Op, Entry })
   const remove = (Entry: ConfigEntry, Op: 'delete' | 'delete-cas' = 'delete') =>
-    made.call('ConfigEntry.Delete', { Op, Entry }).Deleted
-  const get = ({ Kind, Name }: ConfigEntry) => made.call('ConfigEntry.Get', { Kind, Name }).Entry
-  return { ...made, set, remove, get }
+    base.call('ConfigEntry.Delete', { Op, Entry }).Deleted
+  const get = ({ Kind, Name }: ConfigEntry) => base.call('ConfigEntry.Get', { Kind, Name }).Entry
+  return { ...base, set, remove, get }
 }
 
-suite('configuration entries', () => {
-  test('are kept in their usual form, with the hash of what they say', () => {
+suite('config entries', () => {
+  test('are stored normalized, with a content hash', () => {
     const { set, get } = cluster()
     assert.equal(set(web), true)
-    const kept = get(web)!
-    const said = { ...web, Protocol: 'http', CreateIndex: 1, ModifyIndex: 1 }
-    assert.deepEqual(kept, { ...said, Hash: contentHash(said) })
+    const stored = get(web)!
+    const content = { ...web, Protocol: 'http', CreateIndex: 1, ModifyIndex: 1 }
+    assert.deepEqual(stored, { ...content, Hash: contentHash(content) })
   })
 
-  test('equal to what is kept are not written again, whatever index was expected', () => {
+  test('are not written again if unchanged, whatever the CAS index', () => {
     const { set, store } = cluster()
     set(web)
     assert.equal(set({ ...web, ModifyIndex: 99 }, 'upsert-cas'), true)
     assert.equal(store.applied, 1)
   })
 
-  test('are written and deleted only at the expected index where one is given', () => {
+  test('honor the CAS index on write and delete', () => {
     const { set, remove, get } = cluster()
     const other = { ...web, Protocol: 'grpc' }
     assert.equal(set({ ...web, ModifyIndex: 5 }, 'upsert-cas'), false)
@@ -44,11 +47,11 @@ suite('configuration entries', () => {
     assert.equal(remove({ ...web, ModifyIndex: 1 }, 'delete-cas'), false)
     assert.equal(remove({ ...web, ModifyIndex: 2 }, 'delete-cas'), true)
     assert.equal(get(web), null)
-    // What is gone is gone, at whatever index.
+    // Deleting a missing entry succeeds with any index.
     assert.equal(remove({ ...web, ModifyIndex: 7 }, 'delete-cas'), true)
   })
 
-  test('of kinds that only later versions know are read, listed and deleted, and never written by users', () => {
+  test('of unknown kinds can be read, listed and deleted once stored, but not written', () => {
     const { call, apply, set, remove, get } = cluster()
     const limit = {
       Kind: 'rate-limit',
@@ -64,15 +67,15 @@ suite('configuration entries', () => {
     assert.throws(() => set(limit), /invalid config entry kind: rate-limit/)
     const Entry = { ...limit, others: { Reads: 5n } } as ConfigEntry
     apply({ type: 'ConfigEntry', body: { Op: 'upsert', Entry } })
-    const kept = { ...Entry, CreateIndex: 1, ModifyIndex: 1 }
-    assert.deepEqual(get(limit), kept)
-    assert.deepEqual(list(), [kept])
+    const stored = { ...Entry, CreateIndex: 1, ModifyIndex: 1 }
+    assert.deepEqual(get(limit), stored)
+    assert.deepEqual(list(), [stored])
     assert.throws(() => set(limit), /invalid config entry kind: rate-limit/)
     assert.equal(remove(limit), true)
     assert.throws(list, /invalid config entry kind: rate-limit/)
   })
 
-  test('of new kinds wait for the last server that would end at them', () => {
+  test('of new kinds are rejected while a server is too old for them', () => {
     const { set, env, propose } = cluster()
     env.olderServer = () => 'old-1'
     assert.equal(set(web), true)
@@ -83,7 +86,7 @@ suite('configuration entries', () => {
     assert.equal(set(mesh), true)
   })
 
-  test('name keys by an address that may still have the gap of an example in it', () => {
+  test('accept a JWKS URI that still contains a placeholder', () => {
     const { set } = cluster()
     const okta = (URI: string) => {
       const JSONWebKeySet = { Remote: { URI } }
@@ -93,7 +96,7 @@ suite('configuration entries', () => {
     assert.throws(() => set(okta('x y')), /Remote.URI is invalid: x y/)
   })
 
-  test('route requests by methods that there are, in any case of their letters', () => {
+  test('accept only valid HTTP methods in routes, case-insensitively', () => {
     const { set } = cluster()
     set(completeEntry({ Kind: 'service-defaults', Name: 'web', Protocol: 'http' }))
     const router = (...Methods: string[]) =>
@@ -107,7 +110,7 @@ suite('configuration entries', () => {
     assert.throws(() => set(router('GET', 'get')), /more than once/)
   })
 
-  test('of kinds that nobody knows are refused', () => {
+  test('of invalid kinds are rejected', () => {
     const { call } = cluster()
     assert.throws(() => call('ConfigEntry.Get', { Kind: 'nope', Name: 'x' }), /invalid config entry kind: nope/)
     assert.throws(() => call('ConfigEntry.List', { Kind: 'mesh', Filter: 'Name == ""' }), /filtering not supported/)

@@ -1,4 +1,4 @@
-/** The methods of configuration entries. Source: Consul's agent/consul/config_endpoint.go. */
+/** RPC methods for config entries. Source: Consul's agent/consul/config_endpoint.go. */
 import {
   type ConfigEntry,
   type ConfigEntryRequest,
@@ -31,33 +31,33 @@ export const configEntryMethods = {
   'ConfigEntry.Apply': {
     kind: 'write',
     inTurn: true,
-    propose(txn, args, can, env) {
-      // Its own controllers write these.
+    propose(txn, args, authorizer, env) {
+      // Only Consul's internal controllers write this kind.
       if (args.Entry.Kind === 'bound-api-gateway') {
         throw new ConsulError('permission-denied', 'Permission denied: only writeable by controller')
       }
-      // Before validation, unlike in Consul: compiling the filters and patterns of a large entry takes long.
-      demandWrite(txn, can, args.Entry)
+      // Authorize before validating, unlike Consul: compiling the filters and patterns of a large entry is slow.
+      demandWrite(txn, authorizer, args.Entry)
       const normalized = normalizedEntry(args.Entry)
-      const fault = entryFault(normalized) ?? subsetsFault(normalized) ?? certificateFault(normalized, env)
-      if (fault !== undefined) throw refused(fault)
+      const problem = entryFault(normalized) ?? subsetsError(normalized) ?? certificateError(normalized, env)
+      if (problem !== undefined) throw refused(problem)
       for (const warning of entryWarnings(args.Entry)) env.warn?.(warning)
       const before = standingEntry(txn, normalized.Kind, normalized.Name)
       if (!env.envoyOverridesUnrestricted)
-        demandOverrides(can, entryOverrides(normalized), () => entryOverrides(before))
+        demandOverrides(authorizer, entryOverrides(normalized), () => entryOverrides(before))
       const Entry =
         normalized.Kind === 'service-intentions'
           ? withKeptIds(normalized, before as ServiceIntentions | undefined, timeOf(env.now))
           : normalized
-      if (before !== undefined && saysTheSame(before, Entry)) return { answer: true }
+      if (before !== undefined && sameContent(before, Entry)) return { answer: true }
       if (!FIRST_KINDS.includes(Entry.Kind)) refuseOlder(env, `entries of kind ${Entry.Kind}`)
       if (Entry.Kind === 'proxy-defaults' && env.olderServer?.() !== undefined) {
-        // A server of 1.8 would refuse where the others accept.
+        // Use the strict validation of Consul 1.8, which would otherwise reject an entry that the other servers apply.
         checkGraph(txn, { kind: Entry.Kind, name: Entry.Name, next: Entry, strict: true })
       }
       const Op = args.Op === 'upsert-cas' ? args.Op : 'upsert'
       if (Op === 'upsert-cas' && (before?.ModifyIndex ?? 0) !== args.Entry.ModifyIndex) return { answer: false }
-      // Intentions that are only seen as an entry so far are none yet for the log.
+      // An entry synthesized from legacy intentions is not stored yet, so its index in the log is 0.
       const ModifyIndex = storedEntry(txn, Entry)?.ModifyIndex ?? 0
       const body: ConfigEntryRequest = {
         ...args,
@@ -73,37 +73,38 @@ export const configEntryMethods = {
   'ConfigEntry.Delete': {
     kind: 'write',
     inTurn: true,
-    propose(txn, args, can, env) {
-      const asked = normalizedEntry(args.Entry)
-      refuseKind(txn, asked.Kind)
-      demandWrite(txn, can, asked)
-      const before = standingEntry(txn, asked.Kind, asked.Name)
+    propose(txn, args, authorizer, env) {
+      const requested = normalizedEntry(args.Entry)
+      rejectUnknownKind(txn, requested.Kind)
+      demandWrite(txn, authorizer, requested)
+      const before = standingEntry(txn, requested.Kind, requested.Name)
       if (before === undefined) return { answer: { Deleted: true } }
       const cas = args.Op === 'delete-cas'
       if (cas && before.ModifyIndex !== args.Entry.ModifyIndex) return { answer: { Deleted: false } }
       const Datacenter = env.datacenter
-      if (storedEntry(txn, asked) === undefined) {
-        const rows = intentionsTo(txn, asked.Name)
+      if (storedEntry(txn, requested) === undefined) {
+        const rows = intentionsTo(txn, requested.Name)
         const Ops = rows.map((row) => ({ ...NO_OP, Intention: { Op: 'delete' as const, Intention: row } }))
         return { command: { type: 'Txn', body: { Datacenter, Ops } } }
       }
-      // Servers of 1.8 do not know the other operation; nothing comes between the look and this one here.
+      // Consul 1.8 does not know `delete-cas`. A plain delete is safe because this write is serialized with the check
+      // above.
       const Op = cas && env.olderServer?.() === undefined ? 'delete-cas' : 'delete'
-      return { command: { type: 'ConfigEntry', body: { ...args, Datacenter, Op, Entry: asked } } }
+      return { command: { type: 'ConfigEntry', body: { ...args, Datacenter, Op, Entry: requested } } }
     },
     reply: (result) => ({ Deleted: result.kind !== 'bool' || result.value }),
   },
 
   'ConfigEntry.Get': {
     kind: 'read',
-    run(txn, args, can) {
+    run(txn, args, authorizer) {
       const Name = args.Name ?? ''
-      refuseKind(txn, args.Kind)
+      rejectUnknownKind(txn, args.Kind)
       const Entry = standingEntry(txn, args.Kind, Name) ?? null
       for (const name of [Name, Entry?.Name ?? Name]) {
-        if (mayRead(can, args.Kind, name)) continue
-        const [resource, segment] = readsOf(args.Kind, name)
-        throw denied(can, resource, 'read', segment)
+        if (mayRead(authorizer, args.Kind, name)) continue
+        const [resource, segment] = readPermission(args.Kind, name)
+        throw denied(authorizer, resource, 'read', segment)
       }
       return { Index: configIndex(txn, args.Kind), Entry }
     },
@@ -111,104 +112,111 @@ export const configEntryMethods = {
 
   'ConfigEntry.List': {
     kind: 'read',
-    run(txn, args, can) {
+    run(txn, args, authorizer) {
       const { Kind, Filter = '' } = args
-      if (Kind !== '') refuseKind(txn, Kind)
+      if (Kind !== '') rejectUnknownKind(txn, Kind)
       if (Filter !== '' && Kind !== 'service-defaults') {
         throw refused(`filtering not supported for config entry kind=${Kind}`)
       }
-      const wanted = makeFilter(Filter, SERVICE_DEFAULTS_FIELDS)
+      const filter = makeFilter(Filter, SERVICE_DEFAULTS_FIELDS)
       const Entries = configEntries(txn, Kind).Entries
       const all = Kind === 'service-intentions' ? allServiceIntentions(txn) : Entries
-      const seen = visible(all, can)
-      return { Index: configIndex(txn, Kind), Kind, Entries: wanted === undefined ? seen : seen.filter(wanted) }
+      const visibleRows = visible(all, authorizer)
+      return {
+        Index: configIndex(txn, Kind),
+        Kind,
+        Entries: filter === undefined ? visibleRows : visibleRows.filter(filter),
+      }
     },
   },
 
   'ConfigEntry.ListAll': {
     kind: 'read',
-    run(txn, args, can) {
+    run(txn, args, authorizer) {
       const { Index, Entries } = configEntries(txn, '')
       const kinds = args.Kinds !== undefined && args.Kinds !== null && args.Kinds.length > 0 ? args.Kinds : FIRST_KINDS
-      return { Index, Entries: visible(Entries, can).filter(({ Kind }) => kinds.includes(Kind)) }
+      return { Index, Entries: visible(Entries, authorizer).filter(({ Kind }) => kinds.includes(Kind)) }
     },
   },
 
   'ConfigEntry.ResolveServiceConfig': {
     kind: 'read',
-    run(txn, args, can) {
-      demandServiceRead(txn, can, args.Name)
+    run(txn, args, authorizer) {
+      demandServiceRead(txn, authorizer, args.Name)
       return serviceConfig(txn, args)
     },
   },
 } satisfies Partial<MethodTable>
 
-/** But for what is not the writer's to say. */
-function saysTheSame(a: ConfigEntry, b: ConfigEntry): boolean {
-  const said = (entry: ConfigEntry) => ({ ...entry, CreateIndex: 0, ModifyIndex: 0, Hash: 0n, Status: null })
-  return deepEqual(said(a), said(b))
+/** Compares two entries, ignoring the fields that the server sets. */
+function sameContent(a: ConfigEntry, b: ConfigEntry): boolean {
+  const content = (entry: ConfigEntry) => ({ ...entry, CreateIndex: 0, ModifyIndex: 0, Hash: 0n, Status: null })
+  return deepEqual(content(a), content(b))
 }
 
-function subsetsFault(entry: ConfigEntry): string | undefined {
+function subsetsError(entry: ConfigEntry): string | undefined {
   if (entry.Kind !== 'service-resolver') return undefined
   for (const [name, { Filter }] of Object.entries(entry.Subsets ?? {})) {
-    const fault = syntaxFault(Filter)
-    if (fault !== undefined) return `Filter for subset "${name}" is not a valid expression: ${fault}`
+    const problem = syntaxFault(Filter)
+    if (problem !== undefined) return `Filter for subset "${name}" is not a valid expression: ${problem}`
   }
   return undefined
 }
 
-function certificateFault(entry: ConfigEntry, env: Env): string | undefined {
+function certificateError(entry: ConfigEntry, env: Env): string | undefined {
   return entry.Kind === 'inline-certificate' ? env.keyPairFault?.(entry.Certificate, entry.PrivateKey) : undefined
 }
 
 const NO_OP = { KV: null, Node: null, Service: null, Check: null, Session: null }
 
-/** Kinds of later versions are there once entries of them are. */
-function refuseKind(txn: ReadTxn, kind: string): void {
+/** A kind from a newer version is accepted if entries of that kind are stored. */
+function rejectUnknownKind(txn: ReadTxn, kind: string): void {
   if (!isConfigKind(kind) && kind !== SAMENESS_GROUP && !hasEntries(txn, kind))
     throw refused(`invalid config entry kind: ${kind}`)
 }
 
 const JWT_PROVIDER = 'jwt-provider'
 const OPEN_KINDS = ['proxy-defaults', 'mesh', SAMENESS_GROUP]
-/** What concerns the whole mesh is its operators' business. */
+/** Mesh-wide kinds, which require `mesh:read`. */
 const MESH_KINDS = ['exported-services', 'http-route', 'tcp-route', 'inline-certificate', JWT_PROVIDER]
 
-/** Defaults for all are no secret; everything else is its service's. Proxies look up whose tokens they are to trust. */
-function mayRead(can: Authorizer, kind: string, name: string): boolean {
-  if (can.all || OPEN_KINDS.includes(kind)) return true
-  return judged(can, (asked) => {
-    if (kind === JWT_PROVIDER && asked.allowed('service', 'write-any', '')) return true
-    const [resource, segment] = readsOf(kind, name)
-    return asked.allowed(resource, 'read', segment)
+/**
+ * Global defaults are readable by anyone, and other entries follow their service or the mesh. Any service's proxy may
+ * read JWT providers.
+ */
+function mayRead(authorizer: Authorizer, kind: string, name: string): boolean {
+  if (authorizer.all || OPEN_KINDS.includes(kind)) return true
+  return judged(authorizer, (inner) => {
+    if (kind === JWT_PROVIDER && inner.allowed('service', 'write-any', '')) return true
+    const [resource, segment] = readPermission(kind, name)
+    return inner.allowed(resource, 'read', segment)
   })
 }
 
-function readsOf(kind: string, name: string): [resource: Resource, segment: string] {
+function readPermission(kind: string, name: string): [resource: Resource, segment: string] {
   if (MESH_KINDS.includes(kind) || !isConfigKind(kind)) return ['mesh', '']
   return [kind === 'service-intentions' ? 'intention' : 'service', name]
 }
 
-function visible(entries: ConfigEntry[], can: Authorizer): ConfigEntry[] {
-  return can.all ? entries : entries.filter(({ Kind, Name }) => mayRead(can, Kind, Name))
+function visible(entries: ConfigEntry[], authorizer: Authorizer): ConfigEntry[] {
+  return authorizer.all ? entries : entries.filter(({ Kind, Name }) => mayRead(authorizer, Kind, Name))
 }
 
-/** Whoever leads a service's requests elsewhere must be allowed to know where to. */
-function demandWrite(txn: ReadTxn, can: Authorizer, entry: ConfigEntry): void {
+/** Redirecting a service's traffic also requires read access to the target services. */
+function demandWrite(txn: ReadTxn, authorizer: Authorizer, entry: ConfigEntry): void {
   switch (entry.Kind) {
     case 'service-intentions':
-      demandIntentions(txn, can, 'write', entry.Name)
+      demandIntentions(txn, authorizer, 'write', entry.Name)
       return
     case 'service-defaults':
     case 'service-router':
     case 'service-splitter':
     case 'service-resolver':
-      demand(can, 'service', 'write', entry.Name)
-      demandStored(can, 'service', 'write', storedEntry(txn, entry)?.Name ?? entry.Name)
-      for (const name of relatedServices(entry)) if (name !== entry.Name) demand(can, 'service', 'read', name)
+      demand(authorizer, 'service', 'write', entry.Name)
+      demandStored(authorizer, 'service', 'write', storedEntry(txn, entry)?.Name ?? entry.Name)
+      for (const name of relatedServices(entry)) if (name !== entry.Name) demand(authorizer, 'service', 'read', name)
       return
     default:
-      demand(can, 'mesh', 'write', '')
+      demand(authorizer, 'mesh', 'write', '')
   }
 }

@@ -1,4 +1,4 @@
-/** What may be asked of the mesh's certificate authority. Source: Consul's agent/consul/connect_ca_endpoint.go. */
+/** RPC methods of the Connect CA. Source: Consul's agent/consul/connect_ca_endpoint.go. */
 
 import type { CaRoot } from '../../model/connect-ca.ts'
 import { ZERO_TIME } from '../../model/time.ts'
@@ -24,9 +24,9 @@ export const connectCaMethods = {
 
   'ConnectCA.ConfigurationGet': {
     kind: 'read',
-    run(txn, _args, can) {
-      // Providers keep their secrets here.
-      demand(can, 'operator', 'write', '')
+    run(txn, _args, authorizer) {
+      // Requires write permission because the provider configuration contains secrets.
+      demand(authorizer, 'operator', 'write', '')
       const { config } = rootsAndConfig(txn)
       if (config === undefined) throw refused('CA has not finished initializing')
       return config
@@ -40,7 +40,7 @@ export const connectCaMethods = {
   'AutoConfig.InitialConfiguration': { kind: 'act' },
 } satisfies Partial<MethodTable>
 
-/** Those of servers whose configuration turns the mesh off. */
+/** Replaces the CA's read methods when Connect is disabled. */
 export const connectOff: Pick<MethodTable, 'ConnectCA.Roots' | 'ConnectCA.ConfigurationGet'> = {
   'ConnectCA.Roots': { kind: 'read', run: refuse },
   'ConnectCA.ConfigurationGet': { kind: 'read', run: refuse },

@@ -1,4 +1,4 @@
-/** The methods of network coordinates. Source: Consul's agent/consul/coordinate_endpoint.go. */
+/** RPC methods for network coordinates. Source: Consul's agent/consul/coordinate_endpoint.go. */
 import type { Coordinate, CoordinateUpdateRequest, NodeCoordinate } from '../../model/coordinate.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { demandStored } from '../acl/denied.ts'
@@ -14,42 +14,42 @@ export const coordinateMethods = {
 
   'Coordinate.ListNodes': {
     kind: 'read',
-    run(txn, _args, can) {
+    run(txn, _args, authorizer) {
       const found = coordinateList(txn)
-      if (can.all || found.Coordinates === null) return found
-      const seen = found.Coordinates.filter(({ Node }) => can.allowed('node', 'read', Node))
-      return { Index: found.Index, Coordinates: seen }
+      if (authorizer.all || found.Coordinates === null) return found
+      const visibleRows = found.Coordinates.filter(({ Node }) => authorizer.allowed('node', 'read', Node))
+      return { Index: found.Index, Coordinates: visibleRows }
     },
   },
 
   'Coordinate.Node': {
     kind: 'read',
-    run(txn, args, can) {
-      demand(can, 'node', 'read', args.Node)
-      demandStored(can, 'node', 'read', storedNodeName(txn, args.Node))
+    run(txn, args, authorizer) {
+      demand(authorizer, 'node', 'read', args.Node)
+      demandStored(authorizer, 'node', 'read', storedNodeName(txn, args.Node))
       return nodeCoordinates(txn, args.Node)
     },
   },
 } satisfies Partial<MethodTable>
 
 /**
- * What an update says, for the leader to gather.
- * @param own the coordinate of the server that judges: others of another dimension are of no use
+ * Validates and authorizes a coordinate update, for the leader's next batch.
+ * @param own this server's coordinate; an update with another dimensionality is rejected
  * @throws ConsulError refused, permission-denied
  */
 export function coordinateUpdate(
   txn: ReadTxn,
   args: CoordinateUpdateRequest,
   own: Coordinate,
-  can: Authorizer,
+  authorizer: Authorizer,
 ): NodeCoordinate {
   const { Node, Segment, Coord } = args
-  if (Coord === null || !isSound(Coord)) throw refused('invalid coordinate')
+  if (Coord === null || !isValid(Coord)) throw refused('invalid coordinate')
   if (Coord.Vec?.length !== own.Vec?.length) throw refused('incompatible coordinate')
-  demandNode(txn, can, Node)
+  demandNode(txn, authorizer, Node)
   return { Node, Segment: Segment ?? '', Coord }
 }
 
-function isSound(coord: Coordinate): boolean {
+function isValid(coord: Coordinate): boolean {
   return [...(coord.Vec ?? []), coord.Error, coord.Adjustment, coord.Height].every(Number.isFinite)
 }

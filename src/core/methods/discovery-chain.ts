@@ -1,4 +1,4 @@
-/** The method of discovery chains. Source: Consul's agent/consul/discovery_chain_endpoint.go. */
+/** RPC method for discovery chains. Source: Consul's agent/consul/discovery_chain_endpoint.go. */
 
 import { compileChain, DEFAULT_NAMESPACE } from '../discovery-chain/discovery-chain.ts'
 import { CA_CONFIG_KEY } from '../store/engine/tables.ts'
@@ -9,22 +9,22 @@ import { refused } from './refuse.ts'
 import { demandServiceRead } from './stored-names.ts'
 import type { MethodTable } from './table.ts'
 
-/** Until the cluster has a certificate authority nobody can connect by these names, but routes may be looked at. */
+/** Placeholder until the CA is initialized. The resulting names cannot be dialed, but the chain can be inspected. */
 const NO_CLUSTER_ID = '00000000-0000-0000-0000-000000000000'
 
-/** Where a call says no datacenter. A server only ever serves calls to its own. */
+/** Used if the request names no datacenter. A server only executes requests for its own. */
 const DEFAULT_DATACENTER = 'dc1'
 
 export const discoveryChainMethods = {
   'DiscoveryChain.Get': {
     kind: 'read',
-    run(txn, args, can) {
-      demandServiceRead(txn, can, args.Name)
+    run(txn, args, authorizer) {
+      demandServiceRead(txn, authorizer, args.Name)
       if (args.Name === '') throw refused('Must provide service name')
       const Index = txn.counter(CONFIG_COUNTER)
       const datacenter = args.Datacenter || DEFAULT_DATACENTER
       const clusterId = txn.get('ca-config', CA_CONFIG_KEY)?.ClusterID || NO_CLUSTER_ID
-      const question = {
+      const request = {
         service: args.Name,
         namespace: DEFAULT_NAMESPACE,
         datacenter: args.EvaluateInDatacenter || datacenter,
@@ -34,7 +34,7 @@ export const discoveryChainMethods = {
         overrideProtocol: args.OverrideProtocol,
         overrideConnectTimeout: args.OverrideConnectTimeout,
       }
-      const Chain = compileChain(question, chainEntries(txn, args.Name))
+      const Chain = compileChain(request, chainEntries(txn, args.Name))
       const row = virtualIp(txn, args.Name)
       if (row === undefined) return { Index, Chain }
       const ManualVirtualIPs = row.ManualIPs ?? []

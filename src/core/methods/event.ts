@@ -1,4 +1,4 @@
-/** What goes by gossip: any server can do it, and nothing of it is in the replicated state. */
+/** RPC methods that use gossip. Any server can handle them, and they do not touch the replicated state. */
 import type { MethodTable } from './table.ts'
 
 export const eventMethods = {

@@ -1,6 +1,6 @@
 /**
- * What datacenters tell each other of their mesh gateways: written in the primary one, taken over by the others.
- * Source: Consul's agent/consul/federation_state_endpoint.go.
+ * RPC methods for federation states, which publish each datacenter's mesh gateways. They are written in the primary
+ * datacenter and replicated to the others. Source: Consul's agent/consul/federation_state_endpoint.go.
  */
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { isZeroTime, timeOf } from '../../model/time.ts'
@@ -12,8 +12,8 @@ import type { MethodTable } from './table.ts'
 export const federationStateMethods = {
   'FederationState.Apply': {
     kind: 'write',
-    propose(_txn, args, can, env) {
-      demand(can, 'operator', 'write', '')
+    propose(_txn, args, authorizer, env) {
+      demand(authorizer, 'operator', 'write', '')
       const { Op, State } = args
       if (State === null || State.Datacenter === '') {
         throw refused('invalid request: missing federation state datacenter')
@@ -27,28 +27,30 @@ export const federationStateMethods = {
 
   'FederationState.Get': {
     kind: 'read',
-    run(txn, args, can) {
-      demand(can, 'operator', 'read', '')
+    run(txn, args, authorizer) {
+      demand(authorizer, 'operator', 'read', '')
       return federationState(txn, args.Datacenter)
     },
   },
 
   'FederationState.List': {
     kind: 'read',
-    run(txn, _args, can) {
-      demand(can, 'operator', 'read', '')
+    run(txn, _args, authorizer) {
+      demand(authorizer, 'operator', 'read', '')
       return federationStates(txn)
     },
   },
 
   'FederationState.ListMeshGateways': {
     kind: 'read',
-    run(txn, _args, can) {
+    run(txn, _args, authorizer) {
       const { Index, States } = federationStates(txn)
       const DatacenterNodes: Record<string, CheckServiceNode[]> = {}
       for (const { Datacenter, MeshGateways } of States) {
-        const seen = (MeshGateways ?? []).filter((gateway) => can.all || mayReadInstance(can, gateway))
-        if (seen.length > 0) DatacenterNodes[Datacenter] = seen
+        const visibleRows = (MeshGateways ?? []).filter(
+          (gateway) => authorizer.all || mayReadInstance(authorizer, gateway),
+        )
+        if (visibleRows.length > 0) DatacenterNodes[Datacenter] = visibleRows
       }
       return { Index, DatacenterNodes }
     },

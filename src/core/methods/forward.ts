@@ -1,12 +1,12 @@
 /**
- * Which methods may be called again when it is unknown whether the first call was carried out: a caller that lost its
- * server asks the next. Real agents go by the request's type (Consul's agent/structs, RPCInfo.IsRead); so does this.
+ * Decides which methods may be retried on another server when the outcome of the first call is unknown. Like Consul, it
+ * goes by the type of request (agent/structs, RPCInfo.IsRead).
  */
 import type { Method } from '../../model/rpc.ts'
 import { methods } from './index.ts'
 
-/** Done by the server itself, and no different when done twice. */
-const SAFE_ACTS: ReadonlySet<Method> = new Set<Method>([
+/** Handlers that are idempotent. */
+const IDEMPOTENT_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'Status.Ping',
   'Status.Leader',
   'Status.Peers',
@@ -23,5 +23,5 @@ const SAFE_ACTS: ReadonlySet<Method> = new Set<Method>([
 
 export function isSafe(method: Method): boolean {
   const { kind } = methods[method]
-  return kind === 'read' || kind === 'once' || SAFE_ACTS.has(method)
+  return kind === 'read' || kind === 'once' || IDEMPOTENT_HANDLERS.has(method)
 }

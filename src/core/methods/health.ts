@@ -1,4 +1,4 @@
-/** The methods of health. Source: Consul's agent/consul/health_endpoint.go. */
+/** Health RPC methods. Source: Consul's agent/consul/health_endpoint.go. */
 import type { ServiceSpecificRequest } from '../../model/catalog.ts'
 import type { CheckServiceNode, IndexedCheckServiceNodes, IndexedHealthChecks } from '../../model/health-methods.ts'
 import type { Found, QueryOptions, QuerySource, ToDatacenter } from '../../model/query.ts'
@@ -18,60 +18,62 @@ import { demand, refused } from './refuse.ts'
 import { type MethodTable, sliced } from './table.ts'
 
 export const healthMethods = alsoOfPeers({
-  'Health.ChecksInState': sliced<'Health.ChecksInState'>(function* (txn, args, can) {
-    const wanted = checkFilter(args)
+  'Health.ChecksInState': sliced<'Health.ChecksInState'>(function* (txn, args, authorizer) {
+    const filter = checkFilter(args)
     const found = yield* checksInState(txn, args.State, args.NodeMetaFilters)
     if (args.State !== 'any' || hasMeta(args)) {
-      if (yield* flagHidden(can, () => txn.prefix('checks', ''), checkReader(txn, can))) found.HealthChecks ??= []
+      if (yield* flagHidden(authorizer, () => txn.prefix('checks', ''), checkReader(txn, authorizer)))
+        found.HealthChecks ??= []
     }
-    return arranged(txn, args, visible(txn, found, can, wanted))
+    return sortChecks(txn, args, visible(txn, found, authorizer, filter))
   }),
 
   'Health.NodeChecks': {
     kind: 'read',
-    run(txn, args, can) {
-      const wanted = checkFilter(args)
-      return visible(txn, nodeChecks(txn, args.Node), can, wanted)
+    run(txn, args, authorizer) {
+      const filter = checkFilter(args)
+      return visible(txn, nodeChecks(txn, args.Node), authorizer, filter)
     },
   },
 
-  'Health.ServiceChecks': sliced<'Health.ServiceChecks'>(function* (txn, args, can) {
+  'Health.ServiceChecks': sliced<'Health.ServiceChecks'>(function* (txn, args, authorizer) {
     if (args.TagFilter) throw refused('Tag filtering is not supported')
-    const wanted = checkFilter(args)
+    const filter = checkFilter(args)
     const found = yield* serviceChecks(txn, args.ServiceName, args.NodeMetaFilters)
     if (hasMeta(args)) {
       const candidates = () => txn.by('checks-by-service', serviceNamePrefix(args.ServiceName))
-      if (yield* flagHidden(can, candidates, checkReader(txn, can))) found.HealthChecks ??= []
+      if (yield* flagHidden(authorizer, candidates, checkReader(txn, authorizer))) found.HealthChecks ??= []
     }
-    return arranged(txn, args, visible(txn, found, can, wanted))
+    return sortChecks(txn, args, visible(txn, found, authorizer, filter))
   }),
 
   'Health.ServiceNodes': {
     kind: 'read',
-    run(txn, args, can) {
+    run(txn, args, authorizer) {
       if (args.ServiceName === '') throw refused('Must provide service name')
-      if (args.Connect === true || args.Ingress === true) demand(can, 'service', 'read', args.ServiceName)
-      const wanted = makeFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS)
+      if (args.Connect === true || args.Ingress === true) demand(authorizer, 'service', 'read', args.ServiceName)
+      const filter = makeFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS)
       const found = instancesFor(txn, args)
       if (args.TagFilter || hasMeta(args)) {
         const unfiltered = { ...args, NodeMetaFilters: null, ServiceTag: '', ServiceTags: [] }
         const candidates = () => instancesFor(txn, unfiltered).Nodes ?? []
-        if (drain(flagHidden(can, candidates, (instance) => mayReadInstance(can, instance)))) found.Nodes ??= []
+        if (drain(flagHidden(authorizer, candidates, (instance) => mayReadInstance(authorizer, instance))))
+          found.Nodes ??= []
       }
       if (found.Nodes === null) return found
-      if (!can.all) found.Nodes = found.Nodes.filter((instance) => mayReadInstance(can, instance))
+      if (!authorizer.all) found.Nodes = found.Nodes.filter((instance) => mayReadInstance(authorizer, instance))
       if (args.MergeCentralConfig) {
         found.Index = mergedIndex(txn, found.Index)
         found.Nodes = mergedInstances(txn, found.Nodes)
       }
-      if (wanted !== undefined) found.Nodes = found.Nodes.filter(wanted)
+      if (filter !== undefined) found.Nodes = found.Nodes.filter(filter)
       sortByDistance(txn, args, found.Nodes, (instance) => instance.Node.Node)
       return found
     },
   },
 } satisfies Partial<MethodTable>)
 
-/** Of the three ways to ask, the mesh goes before tags, and tags before ingress gateways, as in Consul. */
+/** As in Consul, a Connect query takes precedence over a tag filter, and a tag filter over an ingress query. */
 function instancesFor(txn: ReadTxn, args: ServiceSpecificRequest): Found<IndexedCheckServiceNodes> {
   const { ServiceName: name, NodeMetaFilters: meta } = args
   if (args.Connect) return connectInstances(txn, name, meta)
@@ -80,8 +82,9 @@ function instancesFor(txn: ReadTxn, args: ServiceSpecificRequest): Found<Indexed
 }
 
 /**
- * Which of a service's instances are asked for, for whoever holds them all. Throws as the method does.
- * @returns undefined when all are
+ * The request's filters as a predicate, for callers that hold all instances of the service. Throws the same errors as
+ * the method.
+ * @returns undefined if nothing is filtered
  */
 export function selectionOf(args: ServiceSpecificRequest): ((instance: CheckServiceNode) => boolean) | undefined {
   const matches = makeFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS)
@@ -92,14 +95,17 @@ export function selectionOf(args: ServiceSpecificRequest): ((instance: CheckServ
     hasTags(instance.Service, tags) && satisfies(instance.Node.Meta, meta) && (matches?.(instance) ?? true)
 }
 
-/** The tags that an instance must carry; senders before 1.3 name a single one. */
+/** The tags that an instance must have. Clients before 1.3 send a single `ServiceTag`. */
 export function wantedTags(args: ServiceSpecificRequest): string[] | undefined {
   if (!args.TagFilter) return undefined
   return args.ServiceTag ? [args.ServiceTag] : (args.ServiceTags ?? [])
 }
 
-export function mayReadInstance(can: Authorizer, instance: CheckServiceNode): boolean {
-  return can.allowed('node', 'read', instance.Node.Node) && can.allowed('service', 'read', instance.Service.Service)
+export function mayReadInstance(authorizer: Authorizer, instance: CheckServiceNode): boolean {
+  return (
+    authorizer.allowed('node', 'read', instance.Node.Node) &&
+    authorizer.allowed('service', 'read', instance.Service.Service)
+  )
 }
 
 function checkFilter({ Filter }: QueryOptions): ReturnType<typeof makeFilter> {
@@ -109,16 +115,16 @@ function checkFilter({ Filter }: QueryOptions): ReturnType<typeof makeFilter> {
 function visible(
   txn: ReadTxn,
   found: Found<IndexedHealthChecks>,
-  can: Authorizer,
-  wanted: ReturnType<typeof makeFilter>,
+  authorizer: Authorizer,
+  filter: ReturnType<typeof makeFilter>,
 ): Found<IndexedHealthChecks> {
-  if ((can.all && wanted === undefined) || found.HealthChecks === null) return found
-  const mayRead = checkReader(txn, can)
-  const HealthChecks = found.HealthChecks.filter((check) => mayRead(check) && wanted?.(check) !== false)
+  if ((authorizer.all && filter === undefined) || found.HealthChecks === null) return found
+  const mayRead = checkReader(txn, authorizer)
+  const HealthChecks = found.HealthChecks.filter((check) => mayRead(check) && filter?.(check) !== false)
   return { Index: found.Index, HealthChecks }
 }
 
-function arranged(
+function sortChecks(
   txn: ReadTxn,
   args: ToDatacenter & { Source?: QuerySource },
   found: Found<IndexedHealthChecks>,

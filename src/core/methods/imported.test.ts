@@ -4,23 +4,23 @@ import { aRegistration, makeCluster } from '../../../test/support/cluster.ts'
 import type { Access, Authorizer, Resource } from '../acl/authorizer.ts'
 import { rightsToImported } from './imported.ts'
 
-function may(...rights: [Resource, Access, string][]): Authorizer {
-  const known = new Set(rights.map((right) => right.join(' ')))
-  return { all: false, allowed: (...right) => known.has(right.join(' ')) }
+function allowing(...permissions: [Resource, Access, string][]): Authorizer {
+  const known = new Set(permissions.map((permission) => permission.join(' ')))
+  return { all: false, allowed: (...permission) => known.has(permission.join(' ')) }
 }
 
-test('what a peer shares is seen by whoever may write a service, or see all of the like', () => {
-  const seen = (can: Authorizer) =>
-    (['node', 'service'] as const).map((kind) => rightsToImported(can).allowed(kind, 'read', 'web'))
-  assert.deepEqual(seen(may(['service', 'write-any', ''])), [true, true])
-  assert.deepEqual(seen(may(['service', 'read-all', ''])), [false, true])
-  assert.deepEqual(seen(may(['node', 'read-all', ''])), [true, false])
-  // A rule for a name is about what has that name here.
-  assert.deepEqual(seen(may(['service', 'read', 'web'], ['node', 'read', 'web'])), [false, false])
-  assert.equal(rightsToImported(may(['operator', 'read', ''])).allowed('operator', 'read', ''), true)
+test('imported data requires write access to any service, or read access to all of its kind', () => {
+  const visibleRows = (authorizer: Authorizer) =>
+    (['node', 'service'] as const).map((kind) => rightsToImported(authorizer).allowed(kind, 'read', 'web'))
+  assert.deepEqual(visibleRows(allowing(['service', 'write-any', ''])), [true, true])
+  assert.deepEqual(visibleRows(allowing(['service', 'read-all', ''])), [false, true])
+  assert.deepEqual(visibleRows(allowing(['node', 'read-all', ''])), [true, false])
+  // A rule for a name applies only to the local object of that name.
+  assert.deepEqual(visibleRows(allowing(['service', 'read', 'web'], ['node', 'read', 'web'])), [false, false])
+  assert.equal(rightsToImported(allowing(['operator', 'read', ''])).allowed('operator', 'read', ''), true)
 })
 
-test('a read with the name of a peering is one of what that cluster shares', () => {
+test('a read with PeerName returns the data imported from that peer', () => {
   const cluster = makeCluster()
   cluster.call('Catalog.Register', aRegistration({ Node: 'n', Address: '10.0.0.1' }))
   const PeerName = 'west'

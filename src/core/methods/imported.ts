@@ -1,6 +1,6 @@
 /**
- * Reads of the catalog that may be asked of what another cluster shares, by the name of its peering: the same read, of that
- * cluster's catalog, by other rights. Source: `PeerName` in Consul's agent/consul/catalog_endpoint.go and health_endpoint.go.
+ * Adds `PeerName` support to catalog reads: the same read runs against the catalog imported from that peer, with
+ * different permission rules. Source: `PeerName` in Consul's agent/consul/catalog_endpoint.go and health_endpoint.go.
  */
 import type { Imported } from '../../model/query.ts'
 import type { Args, Method } from '../../model/rpc.ts'
@@ -9,48 +9,51 @@ import { judged } from '../acl/noting.ts'
 import { catalogOf } from '../store/peering/imported.ts'
 import type { MethodTable, Read } from './table.ts'
 
-/** Lets each read of a table be asked so. */
+/** Adds `PeerName` support to every read method of a table. */
 export function alsoOfPeers<T extends Partial<MethodTable>>(table: T): T {
   const entries = Object.entries(table).map(([name, method]) => [
     name,
-    method.kind === 'read' ? ofAnyCluster(method as Read<Method>) : method,
+    method.kind === 'read' ? withPeerRead(method as Read<Method>) : method,
   ])
   return Object.fromEntries(entries) as T
 }
 
-function ofAnyCluster<M extends Method>(read: Read<M>): Read<M> {
+function withPeerRead<M extends Method>(read: Read<M>): Read<M> {
   const peerOf = (args: Args<M>) => (args as Imported).PeerName
   const { run, slices } = read
   return {
     ...read,
-    run(txn, args, can) {
+    run(txn, args, authorizer) {
       const peer = peerOf(args)
-      return peer ? run(catalogOf(txn, peer), args, rightsToImported(can)) : run(txn, args, can)
+      return peer ? run(catalogOf(txn, peer), args, rightsToImported(authorizer)) : run(txn, args, authorizer)
     },
     ...(slices && {
-      slices(txn, args, can) {
+      slices(txn, args, authorizer) {
         const peer = peerOf(args)
-        return peer ? slices(catalogOf(txn, peer), args, rightsToImported(can)) : slices(txn, args, can)
+        return peer ? slices(catalogOf(txn, peer), args, rightsToImported(authorizer)) : slices(txn, args, authorizer)
       },
     }),
   }
 }
 
 /**
- * No rule names what is in another cluster. It is seen by whoever may write a service here, as all that call others do, and
- * by whoever may see all of the like here.
+ * ACL rules cannot name imported nodes or services. Reading them requires write access to any local service (which
+ * every mesh service has), or read access to all local nodes or services respectively.
  */
-export function rightsToImported(can: Authorizer): Authorizer {
-  if (can.all) return can
+export function rightsToImported(authorizer: Authorizer): Authorizer {
+  if (authorizer.all) return authorizer
   return {
     all: false,
-    ...(can.accessor !== undefined && { accessor: can.accessor }),
-    ...(can.connects !== undefined && { connects: can.connects }),
+    ...(authorizer.accessor !== undefined && { accessor: authorizer.accessor }),
+    ...(authorizer.connects !== undefined && { connects: authorizer.connects }),
     allowed(resource, access, segment) {
       if (access !== 'read' || (resource !== 'node' && resource !== 'service')) {
-        return can.allowed(resource, access, segment)
+        return authorizer.allowed(resource, access, segment)
       }
-      return judged(can, (each) => each.allowed('service', 'write-any', '') || each.allowed(resource, 'read-all', ''))
+      return judged(
+        authorizer,
+        (each) => each.allowed('service', 'write-any', '') || each.allowed(resource, 'read-all', ''),
+      )
     },
   }
 }

@@ -1,4 +1,4 @@
-/** The method table, assembled from its nouns. */
+/** The complete RPC method table. */
 import { aclMethods } from './acl.ts'
 import { catalogMethods } from './catalog.ts'
 import { configEntryMethods } from './config-entry.ts'
