@@ -247,7 +247,7 @@ suite('the authority', { timeout: 60_000 }, () => {
     await refused({ Config: { LeafCertTTL: '30m' } }, /^error configuring provider: leaf cert TTL must be greater/)
     await refused({ Config: { LeafCertTTL: ['72h'] } }, /'LeafCertTTL' is no duration: \["72h"\]$/)
     await refused({ Config: { SkipValidate: 'perhaps' } }, /cannot parse 'SkipValidate' as true or false$/)
-    await refused({ Config: { PrivateKey: 'x' } }, /^the private key is none in PEM$/)
+    await refused({ Config: { PrivateKey: 'x' } }, /^failed to parse the private key as PEM$/)
     await refused({ State: { a: 'b' } }, /^CA Provider State is read-only$/)
     await refused({ Config: { LeafCertTTL: '80h' }, ModifyIndex: 999 }, /^ModifyIndex did not match existing$/)
     assert.deepEqual(roots(), before)

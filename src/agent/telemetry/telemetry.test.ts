@@ -114,7 +114,7 @@ test('dogstatsd may listen at a Unix socket, and come later than the agent', {
   }
   assert.match(Buffer.from(bytes.subarray(0, length)).toString(), /^consul\.fsm\.kvs:2\|ms\|#op:set$/m)
   assert.deepEqual(warned, ['Metrics are lost, as nobody takes them'])
-  await assert.rejects(started(t, { dogstatsdAddress: `unix:///${'x'.repeat(200)}` }), /too long for a socket/)
+  await assert.rejects(started(t, { dogstatsdAddress: `unix:///${'x'.repeat(200)}` }), /socket path is too long/)
 })
 
 test('dogstatsd gets gauges without the name of the host, which it knows itself; statsd with it', async (t) => {

@@ -43,6 +43,6 @@ suite('telling that all is ready', { skip: library === undefined && 'this Node c
     tellReady(`/${'x'.repeat(200)}`, (why) => told.push(why.slice(0, 24)))
     tellReady(undefined, (why) => told.push(why))
     tellReady('', (why) => told.push(why))
-    assert.deepEqual(told, ['nobody listens at /nowhere/at/all', 'the path is too long for'])
+    assert.deepEqual(told, ['nobody listens at /nowhere/at/all', 'Unix socket path is too long'])
   })
 })

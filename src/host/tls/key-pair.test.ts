@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { makeAuthority, selfSigned } from '../../../test/support/certificates.ts'
 import { keyPairFault } from './key-pair.ts'
 
-test('a certificate and its key go together, and speak for names that can exist', async () => {
+test('the key must match the certificate, and its names must be valid hostnames', async () => {
   const good = await selfSigned({ names: ['a.b', 'a.b.'], ips: ['127.0.0.1'] })
   assert.equal(keyPairFault(good.cert, good.key), undefined)
   const other = await selfSigned()

@@ -1,10 +1,10 @@
-/** Whether a certificate and a private key belong together, as whoever is to serve with them must know beforehand. */
+/** Validates a certificate and its private key before they are used for serving. */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 
-/** Envoy silently refuses shorter ones. */
+/** Envoy silently rejects shorter keys. */
 const RSA_BITS_MIN = 2048
 
-/** @param certificate and its key, both in PEM. @returns what is wrong */
+/** @param certificate PEM, as is `key`. @returns an error message, or undefined if the pair is valid */
 export function keyPairFault(certificate: string, key: string): string | undefined {
   let privateKey: KeyObject
   try {
@@ -21,11 +21,11 @@ export function keyPairFault(certificate: string, key: string): string | undefin
     return 'failed to parse certificate PEM'
   }
   if (!parsed.checkPrivateKey(privateKey)) return 'private key does not match public key'
-  const wrong = hostsOf(parsed).find((host) => !isDomainName(host))
-  return wrong === undefined ? undefined : `host "${wrong}" must be a valid DNS hostname`
+  const invalid = hostsOf(parsed).find((host) => !isDomainName(host))
+  return invalid === undefined ? undefined : `host "${invalid}" must be a valid DNS hostname`
 }
 
-/** Whom the certificate speaks for: its subject, also where that says nothing, and its other names. */
+/** The certificate's host names: its Common Name, even if empty, and its DNS SANs. */
 function hostsOf({ subject, subjectAltName = '' }: X509Certificate): string[] {
   const common = /^CN=(.*)$/m.exec(subject ?? '')?.[1] ?? ''
   return [common, ...Array.from(subjectAltName.matchAll(/DNS:([^,]*)/g), ([, name]) => name!)]

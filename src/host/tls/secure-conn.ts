@@ -12,36 +12,39 @@ import type { FailureHandler, TlsTerms } from './tls-terms.ts'
 export interface SecureConn extends Conn {
   /** As negotiated by ALPN; "" for none. */
   readonly protocol: string
-  /** Whether the client's certificate chains to one of these CAs (PEM), which may be fewer than the listener trusts, and has the name. */
-  isCertified(authorities: readonly string[], name: string): boolean
+  /**
+   * Whether the client's certificate is valid for `name` and chains to one of these CAs (PEM), which may be a subset of
+   * those the listener trusts.
+   */
+  isCertified(cas: readonly string[], name: string): boolean
 }
 
 export interface SecureDoor {
   /**
    * @param first bytes of the handshake that were already read
-   * @returns after the handshake. Rejects if it fails, and closes the connection.
+   * @returns the connection after the handshake. On failure it closes the connection and rejects.
    */
   accept(conn: Conn, first: Uint8Array): Promise<SecureConn>
 }
 
 export interface SecureDialer {
-  /** The same as a client; the server's certificate must be valid for `name`, unless that is undefined. */
+  /** The client side of the handshake. The server's certificate must be valid for `name`, unless that is undefined. */
   connect(conn: Conn, name: string | undefined): Promise<Conn>
 }
 
-export function secureDoor(terms: TlsTerms, options: ServerOptions): SecureDoor {
-  const server = makeTlsServer(terms, options)
+export function secureDoor(tlsOptions: TlsTerms, options: ServerOptions): SecureDoor {
+  const server = makeTlsServer(tlsOptions, options)
   return { accept: (conn, first) => server.accept(takeSocket(conn, first)).then(secureConn) }
 }
 
 /** @param verify false accepts any server */
-export function secureDialer(terms: TlsTerms, verify = true, failed?: FailureHandler): SecureDialer {
-  const context = agentContext(terms)
+export function secureDialer(tlsOptions: TlsTerms, verify = true, onFailure?: FailureHandler): SecureDialer {
+  const context = agentContext(tlsOptions)
   return {
     async connect(conn, name) {
-      const report = (error: Error) => failed?.(error, conn.remote)
+      const report = (error: Error) => onFailure?.(error, conn.remote)
       try {
-        const trust = verify ? trustStoreOf(terms.ca) : undefined
+        const trust = verify ? trustStoreOf(tlsOptions.ca) : undefined
         const { socket } = await connectTls(takeSocket(conn), { context, trust, name })
         watchForRejection(socket, report)
         return makeConn(socket)
@@ -71,9 +74,9 @@ function watchForRejection(socket: TLSSocket, report: (error: Error) => void): v
 function secureConn(socket: TLSSocket): SecureConn {
   return Object.assign(makeConn(socket), {
     protocol: socket.alpnProtocol || '',
-    isCertified(authorities: readonly string[], name: string) {
+    isCertified(cas: readonly string[], name: string) {
       try {
-        trustStoreOf(authorities).verify(clientChainOf(socket), { usage: 'client', name })
+        trustStoreOf(cas).verify(clientChainOf(socket), { usage: 'client', name })
         return true
       } catch (error) {
         if (error instanceof CertificateError) return false

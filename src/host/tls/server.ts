@@ -15,7 +15,7 @@ export interface ServerOptions {
   failed?: FailureHandler
 }
 
-/** Distinct intermediates remembered for resumed sessions. More invalidate all session tickets. */
+/** Maximum distinct intermediates retained for resumed sessions. Exceeding it invalidates all session tickets. */
 const INTERMEDIATES_MAX = 32
 
 const chains = new WeakMap<TLSSocket, readonly Buffer[]>()
@@ -25,18 +25,18 @@ export function clientChainOf(socket: TLSSocket): readonly Buffer[] {
   return chains.get(socket) ?? []
 }
 
-/** The owner of a socket enforces the handshake timeout, by closing it. */
-export function makeTlsServer(terms: TlsTerms, { verify, protocols, failed }: ServerOptions): TlsServer {
+/** The socket's owner enforces the handshake timeout by closing it. */
+export function makeTlsServer(tlsOptions: TlsTerms, { verify, protocols, failed }: ServerOptions): TlsServer {
   /**
    * A session ticket holds only the client's leaf. To verify resumed sessions like new ones, the intermediates of verified
    * clients are kept for as long as the context, which owns the ticket keys.
    */
-  const newSessions = () => ({ context: agentContext(terms), intermediates: [] as Buffer[] })
+  const newSessions = () => ({ context: agentContext(tlsOptions), intermediates: [] as Buffer[] })
   let sessions = newSessions()
 
   function verifyClient(socket: TLSSocket, { intermediates }: typeof sessions): void {
     const chain = [...peerChain(socket), ...(socket.isSessionReused() ? intermediates : [])]
-    const path = verifyPeer(trustStoreOf(terms.ca), chain, { usage: 'client' })
+    const path = verifyPeer(trustStoreOf(tlsOptions.ca), chain, { usage: 'client' })
     chains.set(socket, chain)
     for (const { der } of path.slice(1, -1)) {
       if (intermediates.some((known) => known.equals(der))) continue
@@ -53,7 +53,8 @@ export function makeTlsServer(terms: TlsTerms, { verify, protocols, failed }: Se
         const issuing = sessions
         const socket = serverSocket(plain, {
           secureContext: issuing.context,
-          // Together they make OpenSSL send an alert to a client without a certificate. Only `tls.Server` acts on its verdict.
+          // Together they make OpenSSL send an alert to a client without a certificate. Only `tls.Server` acts on
+          // OpenSSL's verification result.
           requestCert: verify,
           rejectUnauthorized: verify,
           ...(protocols.length > 0 && { ALPNProtocols: [...protocols] }),

@@ -1,9 +1,9 @@
-/** Whether OpenSSL will work with a certificate and its key: it refuses short keys and old signatures. */
+/** Checks that OpenSSL accepts a certificate and its key; it rejects short keys and weak signatures. */
 
-/** @param cert and its key, both in PEM. @returns what is wrong, in OpenSSL's words */
+/** @param cert PEM, as is `key`. @returns OpenSSL's error message, or undefined if the pair is usable */
 export function pairFault(cert: string, key: string): string | undefined {
   try {
-    // Loaded with the first certificate: most agents have none.
+    // Loaded lazily, since most agents have no certificate.
     process.getBuiltinModule('node:tls').createSecureContext({ cert, key })
     return undefined
   } catch (error) {

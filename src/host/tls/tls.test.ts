@@ -1,7 +1,7 @@
 /**
- * Whom probes over TLS trust: real handshakes with certificates for every way of being wrong, in the words of Consul 1.16.4
- * (taken from a run of it against the same certificates, which are in testdata/tls and good until 2126). What the machine
- * trusts is read once a process, so each list of trusted ones is a process of its own.
+ * Certificate verification of TLS probes, with real handshakes and every kind of invalid certificate. The expected
+ * messages were recorded from Consul 1.16.4 with the same certificates (testdata/tls, valid until 2126). A process
+ * reads the system's CAs only once, so each trust configuration runs in its own process.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -20,17 +20,17 @@ const FOLDER = resolve(import.meta.dirname, '../testdata/tls')
 const AUTHORITY = join(FOLDER, 'authority.pem')
 const CERTIFICATES = ['good', 'other-names', 'common-name', 'expired', 'not-yet', 'self', 'self-other-name'] as const
 type Certificate = (typeof CERTIFICATES)[number]
-/** For dozens of handshakes at once, however busy the machine. */
-const AMPLE_MS = 120_000
+/** Long enough for dozens of concurrent handshakes on a busy machine. */
+const LONG_TIMEOUT_MS = 120_000
 
-/** Tries the probes of its argument, and prints what they say. */
+/** Runs the probes given as its argument and prints their results. */
 const PROGRAM = `
   const { tryProbe } = await import(${JSON.stringify(new URL('../probes/probes.ts', import.meta.url).href)})
   const never = new AbortController().signal
   const results = await Promise.all(JSON.parse(process.argv[1]).map((probe) => tryProbe(probe, never)))
   console.log(JSON.stringify(results))`
 
-async function tried(probes: Probe[], env: NodeJS.ProcessEnv): Promise<ProbeResult[]> {
+async function runProbes(probes: Probe[], env: NodeJS.ProcessEnv): Promise<ProbeResult[]> {
   const args = ['--input-type=module', '--eval', PROGRAM, JSON.stringify(probes)]
   const { stdout } = await promisify(execFile)(process.execPath, args, { env: { ...process.env, ...env } })
   return JSON.parse(stdout) as ProbeResult[]
@@ -66,15 +66,19 @@ suite('probes over TLS', () => {
   const url = (host: string, name: Certificate) => `https://${host}:${ports.get(`http ${name}`)}/`
   const at = (host: string, name: Certificate) => `${host}:${ports.get(`http2 ${name}`)}`
 
-  /** One of each kind. */
-  function probes(host: string, name: Certificate, more: { skipVerify?: boolean; serverName?: string } = {}): Probe[] {
-    const tls = { skipVerify: false, serverName: '', ...more }
+  /** One probe of each kind. */
+  function probes(
+    host: string,
+    name: Certificate,
+    overrides: { skipVerify?: boolean; serverName?: string } = {},
+  ): Probe[] {
+    const tls = { skipVerify: false, serverName: '', ...overrides }
     const http = { method: 'GET', headers: {}, body: '', redirects: true, outputMax: 4096 }
     return [
-      { kind: 'http', url: url(host, name), ...http, tls, timeout: AMPLE_MS },
-      { kind: 'grpc', target: at(host, name), tls, timeout: AMPLE_MS },
-      { kind: 'h2ping', address: at(host, name), tls, timeout: AMPLE_MS },
-      { kind: 'tcp', address: at(host, name), tls, timeout: AMPLE_MS },
+      { kind: 'http', url: url(host, name), ...http, tls, timeout: LONG_TIMEOUT_MS },
+      { kind: 'grpc', target: at(host, name), tls, timeout: LONG_TIMEOUT_MS },
+      { kind: 'h2ping', address: at(host, name), tls, timeout: LONG_TIMEOUT_MS },
+      { kind: 'tcp', address: at(host, name), tls, timeout: LONG_TIMEOUT_MS },
     ]
   }
 
@@ -87,38 +91,38 @@ suite('probes over TLS', () => {
     ]
   }
 
-  function refused(host: string, name: Certificate, why: string): ProbeResult[] {
-    const handshake = `transport: authentication handshake failed: tls: failed to verify certificate: x509: ${why}`
+  function refused(host: string, name: Certificate, reason: string): ProbeResult[] {
+    const handshake = `transport: authentication handshake failed: tls: failed to verify certificate: x509: ${reason}`
     return [
-      { status: 'critical', output: `Get "${url(host, name)}": tls: failed to verify certificate: x509: ${why}` },
+      { status: 'critical', output: `Get "${url(host, name)}": tls: failed to verify certificate: x509: ${reason}` },
       {
         status: 'critical',
         output: `rpc error: code = Unavailable desc = connection error: desc = "${handshake}"`,
       },
       {
         status: 'critical',
-        output: `Failed to dial to ${at(host, name)}: tls: failed to verify certificate: x509: ${why}`,
+        output: `Failed to dial to ${at(host, name)}: tls: failed to verify certificate: x509: ${reason}`,
       },
-      { status: 'critical', output: `tls: failed to verify certificate: x509: ${why}` },
+      { status: 'critical', output: `tls: failed to verify certificate: x509: ${reason}` },
     ]
   }
 
-  /** The time of the trial itself is not known beforehand. */
-  const timeless = (results: ProbeResult[]) =>
+  /** Masks the current time in the output. */
+  const maskTime = (results: ProbeResult[]) =>
     results.map(({ status, output }) => ({ status, output: output.replace(/(current time )\S+/, '$1T') }))
 
   const UNKNOWN = 'certificate signed by unknown authority'
 
-  test('of whom the machine trusts nobody is taken for good, unless nobody asks', async () => {
+  test('certificates from an untrusted CA are rejected unless verification is skipped', async () => {
     const env = { SSL_CERT_FILE: join(FOLDER, 'other-names.pem'), SSL_CERT_DIR: empty }
-    const asked = [
+    const cases = [
       ...probes('127.0.0.1', 'good'),
       ...probes('localhost', 'self'),
       ...probes('localhost', 'self', { skipVerify: true }),
       ...probes('127.0.0.1', 'expired', { skipVerify: true }),
       ...probes('127.0.0.1', 'other-names', { skipVerify: true, serverName: 'nobody.example' }),
     ]
-    assert.deepEqual(await tried(asked, env), [
+    assert.deepEqual(await runProbes(cases, env), [
       ...refused('127.0.0.1', 'good', UNKNOWN),
       ...refused('localhost', 'self', UNKNOWN),
       ...passing('localhost', 'self'),
@@ -127,10 +131,10 @@ suite('probes over TLS', () => {
     ])
   })
 
-  test('whom SSL_CERT_FILE names is taken for good, for its own names and in its time', async () => {
+  test('certificates from the CA in SSL_CERT_FILE are accepted for their names and validity period', async () => {
     const env = { SSL_CERT_FILE: AUTHORITY, SSL_CERT_DIR: empty }
     const name = (serverName: string) => ({ serverName })
-    const asked = [
+    const cases = [
       ...probes('127.0.0.1', 'good'),
       ...probes('localhost', 'good'),
       ...probes('127.0.0.1', 'good', name('web.example')),
@@ -142,12 +146,12 @@ suite('probes over TLS', () => {
       ...probes('127.0.0.1', 'expired'),
       ...probes('127.0.0.1', 'not-yet'),
       ...probes('127.0.0.1', 'self'),
-      // Its names are looked at before its signature.
+      // Names are checked before the signature.
       ...probes('127.0.0.1', 'self-other-name'),
     ]
     const legacy = 'certificate relies on legacy Common Name field, use SANs instead'
     const time = 'certificate has expired or is not yet valid: current time T is'
-    assert.deepEqual(timeless(await tried(asked, env)), [
+    assert.deepEqual(maskTime(await runProbes(cases, env)), [
       ...passing('127.0.0.1', 'good'),
       ...passing('localhost', 'good'),
       ...passing('127.0.0.1', 'good'),
@@ -169,7 +173,7 @@ suite('probes over TLS', () => {
     ])
   })
 
-  test('whoever trusts anybody also gets on with old signatures', async (t) => {
+  test('skipping verification also allows legacy signature algorithms', async (t) => {
     const pem = readFileSync(join(FOLDER, 'good.pem'))
     const old = { maxVersion: 'TLSv1.2', sigalgs: 'RSA+SHA1:ECDSA+SHA1', ciphers: 'DEFAULT@SECLEVEL=0' } as const
     const server = createHttps({ key: pem, cert: pem, ...old }, (_, response) => response.end('fine'))
@@ -177,37 +181,41 @@ suite('probes over TLS', () => {
     t.after(() => server.close())
     const address = `127.0.0.1:${(server.address() as AddressInfo).port}`
     const tls = { skipVerify: true, serverName: '' }
-    const [{ status }] = (await tried([{ kind: 'tcp', address, tls, timeout: AMPLE_MS }], {})) as [ProbeResult]
+    const [{ status }] = (await runProbes([{ kind: 'tcp', address, tls, timeout: LONG_TIMEOUT_MS }], {})) as [
+      ProbeResult,
+    ]
     assert.equal(status, 'passing')
   })
 
-  test('what the other side says before it hangs up is told', async () => {
+  test('a TLS alert from the peer is reported', async () => {
     const tls = { skipVerify: true, serverName: '' }
     const target = `127.0.0.1:${ports.get('http good')}`
-    const [{ output }] = (await tried([{ kind: 'grpc', target, tls, timeout: AMPLE_MS }], {})) as [ProbeResult]
+    const [{ output }] = (await runProbes([{ kind: 'grpc', target, tls, timeout: LONG_TIMEOUT_MS }], {})) as [
+      ProbeResult,
+    ]
     assert.match(output, /"transport: authentication handshake failed: remote error: tls: no application protocol"$/)
   })
 
-  test('a file that holds no certificate spoils nothing, nor does one whose certificate is broken', async () => {
+  test('files without a valid certificate are ignored', async () => {
     const folder = join(empty, 'folder')
     mkdirSync(folder)
     writeFileSync(join(folder, 'broken.pem'), '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n')
     writeFileSync(join(folder, 'readme'), 'nothing')
     writeFileSync(join(folder, 'ours.pem'), readFileSync(AUTHORITY))
     const env = { SSL_CERT_FILE: join(empty, 'nowhere'), SSL_CERT_DIR: folder }
-    assert.deepEqual(await tried(probes('127.0.0.1', 'good'), env), passing('127.0.0.1', 'good'))
+    assert.deepEqual(await runProbes(probes('127.0.0.1', 'good'), env), passing('127.0.0.1', 'good'))
   })
 })
 
-test('each certificate counts once, from files and folders alike; links by hash are passed over', async (t) => {
+test('system certificates are deduplicated across files and directories, and hash links are skipped', async (t) => {
   if (process.platform === 'darwin' || process.platform === 'win32') return t.skip('the list is the key chain')
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-certificates-'))
   t.after(() => rmSync(folder, { recursive: true }))
-  const [own, other] = [AUTHORITY, join(FOLDER, 'self.pem')].map((path) => readFileSync(path, 'utf8'))
-  writeFileSync(join(folder, 'both.pem'), own! + other!)
-  writeFileSync(join(folder, 'again.pem'), own!.replaceAll('\n', '\r\n'))
+  const [caPem, other] = [AUTHORITY, join(FOLDER, 'self.pem')].map((path) => readFileSync(path, 'utf8'))
+  writeFileSync(join(folder, 'both.pem'), caPem! + other!)
+  writeFileSync(join(folder, 'again.pem'), caPem!.replaceAll('\n', '\r\n'))
   symlinkSync('again.pem', join(folder, '0123abcd.0'))
   const found = await systemCertificates({ SSL_CERT_FILE: AUTHORITY, SSL_CERT_DIR: `${folder}:${folder}/nowhere` })
-  assert.deepEqual(found, [own!.trim(), /-----BEGIN CERT.*?END CERTIFICATE-----/s.exec(other!)![0]])
+  assert.deepEqual(found, [caPem!.trim(), /-----BEGIN CERT.*?END CERTIFICATE-----/s.exec(other!)![0]])
   assert.deepEqual(await systemCertificates({ SSL_CERT_FILE: `${folder}/nowhere`, SSL_CERT_DIR: '/nowhere' }), [])
 })

@@ -14,41 +14,42 @@ import { systemCertificates } from './system-certificates.ts'
 
 export interface TlsWish {
   host: string
-  /** The name that the certificate must carry; "" for the host. */
+  /** The name to verify the certificate against; "" for the host. */
   serverName: string
   skipVerify: boolean
-  /** Trust anchors in place of the system's: PEM. */
+  /** Trust anchors (PEM) to use instead of the system's. */
   ca?: string
-  /** A client certificate, and trust anchors in place of `ca`. Each object is read once. */
+  /** A client certificate, and trust anchors that take precedence over `ca`. Parsed once per object. */
   papers?: ProbePapers
   /** For ALPN: "h2", "http/1.1"; "" for none. */
   protocol: string
 }
 
-/** @throws the error of connecting, or as `connectTls` does */
+/** @throws the dial error, or the errors of `connectTls` */
 export async function dialTls(
   target: TlsWish & { port: number },
-  patience: Millis,
+  timeoutMs: Millis,
   signal: AbortSignal,
 ): Promise<TLSSocket> {
-  return secured(await dialTcp(target, patience, signal), target, signal)
+  return secured(await dialTcp(target, timeoutMs, signal), target, signal)
 }
 
-/** The same over an open connection, which is closed on failure. */
-export async function secured(plain: Socket, wish: TlsWish, signal: AbortSignal): Promise<TLSSocket> {
+/** Performs the handshake on an open connection, which is closed on failure. */
+export async function secured(plain: Socket, options: TlsWish, signal: AbortSignal): Promise<TLSSocket> {
   try {
-    const trust = wish.skipVerify ? undefined : await trustOf(wish)
-    const name = wish.serverName || wish.host
-    return (await connectTls(plain, { context: contextOf(wish), trust, name, protocol: wish.protocol, signal })).socket
+    const trust = options.skipVerify ? undefined : await trustOf(options)
+    const name = options.serverName || options.host
+    return (await connectTls(plain, { context: contextOf(options), trust, name, protocol: options.protocol, signal }))
+      .socket
   } catch (error) {
     plain.destroy()
     throw error
   }
 }
 
-/** With the variables that say where its certificates are. */
+/** The cached system trust store, keyed by the values of SSL_CERT_FILE and SSL_CERT_DIR. */
 let system: { source: string; store: Promise<TrustStore> } | undefined
-/** By PEM text: each auth method may have its own CA. */
+/** Trust stores by PEM text: each auth method can have its own CA. */
 const stores = new Map<string, TrustStore>()
 const STORES_MAX = 64
 
@@ -63,7 +64,7 @@ function trustOf({ ca, papers }: TlsWish): TrustStore | Promise<TrustStore> {
   if (system?.source !== source) {
     const store = systemCertificates().then((found) => makeTrustStore(found.length > 0 ? found : nodeCertificates()))
     system = { source, store }
-    // Out of descriptors: the next connection reads them again.
+    // Out of file descriptors: the next connection retries.
     store.catch(() => {
       system = undefined
     })
@@ -71,7 +72,10 @@ function trustOf({ ca, papers }: TlsWish): TrustStore | Promise<TrustStore> {
   return system.store
 }
 
-/** For a system without certificates. Node before 22.15 lacks the function, which includes NODE_EXTRA_CA_CERTS. */
+/**
+ * Fallback for a system without certificates. `getCACertificates` includes NODE_EXTRA_CA_CERTS, but Node before 22.15
+ * lacks it.
+ */
 function nodeCertificates(): readonly string[] {
   return tls.getCACertificates?.('default') ?? tls.rootCertificates
 }
@@ -83,8 +87,8 @@ const contexts = {
 }
 
 function contextOf({ papers = ANONYMOUS, skipVerify }: TlsWish): SecureContext {
-  const known = skipVerify ? contexts.lax : contexts.verifying
-  const context = known.get(papers) ?? outboundContext(papers, skipVerify)
-  known.set(papers, context)
+  const cache = skipVerify ? contexts.lax : contexts.verifying
+  const context = cache.get(papers) ?? outboundContext(papers, skipVerify)
+  cache.set(papers, context)
   return context
 }

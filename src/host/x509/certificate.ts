@@ -1,6 +1,6 @@
 /**
- * Makes X.509 certificates by @peculiar/x509, with the extensions that Consul's own have, in their order. The library takes
- * 25 MB and some 200 ms to load: whoever runs on uses it in a process of its own (certifier.ts).
+ * Issues X.509 certificates with @peculiar/x509, with the same extensions in the same order as Consul. The library
+ * needs 25 MB and about 200 ms to load, so long-running programs use it in a child process (certifier.ts).
  */
 import { createHash, createPublicKey, type KeyObject, randomBytes, webcrypto } from 'node:crypto'
 import { AsnConvert } from '@peculiar/asn1-schema'
@@ -28,7 +28,10 @@ import {
   X509CertificateGenerator,
 } from './library.ts'
 
-/** What a certificate is good for, beside proving who somebody is. */
+/**
+ * The role of a certificate, which determines its key usage. A `last-authority` is a CA that can sign only leaf
+ * certificates.
+ */
 export type Use = 'agent' | 'service' | 'authority' | 'last-authority'
 
 export interface AlternativeName {
@@ -38,28 +41,28 @@ export interface AlternativeName {
 
 export interface Signer {
   key: KeyObject
-  /** PEM; absent where it signs its own. */
+  /** PEM; absent for a self-signed certificate. */
   certificate?: string
 }
 
 export interface CertificateWish {
-  /** A common name, or what another certificate or a request has. Nobody, where the alternative names say all. */
+  /** A common name, or the subject of another certificate or a CSR. Absent if the SANs are the only names. */
   subject?: string | Name
   serial: bigint
   notBefore: WallMs
   notAfter: WallMs
-  /** Whose certificate it is. */
+  /** The subject's public key. */
   publicKey: KeyObject
   signer: Signer
   use: Use
   purposes?: readonly ('server' | 'client')[]
   names?: readonly AlternativeName[]
-  /** What an authority signs for: these domains and all below them. */
+  /** Name constraints of a CA: it may sign only for these domains and their subdomains. */
   permittedDomains?: readonly string[]
 }
 
 const { digitalSignature, keyEncipherment, dataEncipherment, keyAgreement, keyCertSign, cRLSign } = KeyUsageFlags
-const USES: Record<Use, number> = {
+const KEY_USAGES: Record<Use, number> = {
   agent: digitalSignature | keyEncipherment,
   service: digitalSignature | keyEncipherment | dataEncipherment | keyAgreement,
   authority: digitalSignature | keyCertSign | cRLSign,
@@ -67,34 +70,34 @@ const USES: Record<Use, number> = {
 }
 const SERIAL_BYTES = 16
 
-/** A random number that no other certificate has. */
+/** Returns a random, unique serial number. */
 export function newSerial(): bigint {
   return BigInt(`0x${randomBytes(SERIAL_BYTES).toString('hex')}`)
 }
 
 /** @returns PEM */
-export async function makeCertificate(wish: CertificateWish): Promise<string> {
-  const { signer } = wish
-  const subject = typeof wish.subject === 'string' ? named(wish.subject) : wish.subject
-  const publicKey = derOf(wish.publicKey)
+export async function makeCertificate(options: CertificateWish): Promise<string> {
+  const { signer } = options
+  const subject = typeof options.subject === 'string' ? subjectOf(options.subject) : options.subject
+  const publicKey = derOf(options.publicKey)
   const parent = signer.certificate === undefined ? undefined : new X509Certificate(signer.certificate)
-  const made = await X509CertificateGenerator.create({
-    serialNumber: evenHex(wish.serial),
+  const issued = await X509CertificateGenerator.create({
+    serialNumber: evenHex(options.serial),
     subject,
     issuer: parent === undefined ? subject : parent.subjectName,
-    notBefore: new Date(wish.notBefore),
-    notAfter: new Date(wish.notAfter),
-    publicKey: await webcrypto.subtle.importKey('spki', publicKey, algorithmOf(wish.publicKey), true, ['verify']),
+    notBefore: new Date(options.notBefore),
+    notAfter: new Date(options.notAfter),
+    publicKey: await webcrypto.subtle.importKey('spki', publicKey, algorithmOf(options.publicKey), true, ['verify']),
     signingKey: await signingKey(signer.key),
     signingAlgorithm: { ...algorithmOf(signer.key), hash: hashOf(signer.key) },
-    extensions: extensionsOf(wish, keyId(publicKey), parent),
+    extensions: extensionsOf(options, keyId(publicKey), parent),
   })
-  return `${made.toString('pem')}\n`
+  return `${issued.toString('pem')}\n`
 }
 
 /**
- * A CA's certificate under another issuer. Its subject, key and extensions stay: OpenSSL finds an issuer by the key identifier
- * that its leaves name, however the CA computed it.
+ * Reissues a CA certificate under another issuer. Subject, key and extensions are preserved, because OpenSSL finds an
+ * issuer by the key identifier in its leaves, however the CA computed it.
  * @returns PEM
  */
 export async function reissue(
@@ -104,7 +107,7 @@ export async function reissue(
   const original = new X509Certificate(certificate)
   const parent = new X509Certificate(signer.certificate ?? certificate)
   const signerId = parent.getExtension(SubjectKeyIdentifierExtension)?.keyId
-  const made = await X509CertificateGenerator.create({
+  const issued = await X509CertificateGenerator.create({
     serialNumber: evenHex(serial),
     subject: original.subjectName,
     issuer: parent.subjectName,
@@ -120,40 +123,44 @@ export async function reissue(
       ...(signerId === undefined ? [] : [new AuthorityKeyIdentifierExtension(signerId)]),
     ],
   })
-  return `${made.toString('pem')}\n`
+  return `${issued.toString('pem')}\n`
 }
 
-function extensionsOf(wish: CertificateWish, ownId: string, parent: X509Certificate | undefined): Extension[] {
-  const { use, names = [], purposes = [], permittedDomains = [] } = wish
-  const signerId = parent === undefined ? ownId : parent.getExtension(SubjectKeyIdentifierExtension)?.keyId
-  const isAuthority = use === 'authority' || use === 'last-authority'
+function extensionsOf(
+  options: CertificateWish,
+  subjectKeyId: string,
+  parent: X509Certificate | undefined,
+): Extension[] {
+  const { use, names = [], purposes = [], permittedDomains = [] } = options
+  const signerId = parent === undefined ? subjectKeyId : parent.getExtension(SubjectKeyIdentifierExtension)?.keyId
+  const isCa = use === 'authority' || use === 'last-authority'
   return [
-    new KeyUsagesExtension(USES[use], true),
+    new KeyUsagesExtension(KEY_USAGES[use], true),
     ...(purposes.length > 0
       ? [new ExtendedKeyUsageExtension(purposes.map((each) => ExtendedKeyUsage[`${each}Auth`]))]
       : []),
-    new BasicConstraintsExtension(isAuthority, use === 'last-authority' ? 0 : undefined, true),
-    new SubjectKeyIdentifierExtension(ownId),
+    new BasicConstraintsExtension(isCa, use === 'last-authority' ? 0 : undefined, true),
+    new SubjectKeyIdentifierExtension(subjectKeyId),
     ...(signerId === undefined ? [] : [new AuthorityKeyIdentifierExtension(signerId)]),
-    // Whoever has no other name than these must have them understood.
-    ...(names.length > 0 ? [new SubjectAlternativeNameExtension([...names], wish.subject === undefined)] : []),
-    ...(permittedDomains.length > 0 ? [permitting(permittedDomains)] : []),
+    // The SAN extension must be critical if the subject is empty.
+    ...(names.length > 0 ? [new SubjectAlternativeNameExtension([...names], options.subject === undefined)] : []),
+    ...(permittedDomains.length > 0 ? [nameConstraints(permittedDomains)] : []),
   ]
 }
 
-/** Given as a plain string, the library would look for quotes and escapes in it. */
-function named(commonName: string): Name {
+/** The library would interpret quotes and escapes in a plain string. */
+function subjectOf(commonName: string): Name {
   const kind = Name.isPrintableString(commonName) ? 'printableString' : 'utf8String'
   return new Name([{ CN: [{ [kind]: commonName }] }])
 }
 
-function permitting(domains: readonly string[]): Extension {
+function nameConstraints(domains: readonly string[]): Extension {
   const trees = domains.map((dNSName) => new GeneralSubtree({ base: new GeneralName({ dNSName }) }))
   const constraints = new NameConstraints({ permittedSubtrees: new GeneralSubtrees(trees) })
   return new Extension(id_ce_nameConstraints, true, AsnConvert.serialize(constraints))
 }
 
-/** Go's form of a public key, by whose hash Consul names it. */
+/** The public key as SubjectPublicKeyInfo DER. Consul uses its hash as the key ID. */
 export function derOf(key: KeyObject): Uint8Array<ArrayBuffer> {
   const publicKey = key.type === 'private' ? createPublicKey(key) : key
   return Uint8Array.from(publicKey.export({ type: 'spki', format: 'der' }))
@@ -163,7 +170,7 @@ export function keyId(publicKey: Uint8Array): string {
   return createHash('sha256').update(publicKey).digest('hex')
 }
 
-/** The same key signs many. */
+/** Cached, since one key signs many certificates. */
 const imported = new WeakMap<KeyObject, Promise<webcrypto.CryptoKey>>()
 
 export function signingKey(key: KeyObject): Promise<webcrypto.CryptoKey> {

@@ -5,14 +5,14 @@ import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { PROGRAM } from './program.ts'
 
-test('the program that makes certificates ends in silence when its agent has gone', async () => {
+test('the signing process exits silently when its agent is gone', async () => {
   const script = fileURLToPath(new URL('certifier.ts', import.meta.url))
   const child = spawn(process.execPath, [script, PROGRAM], {
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     env: {},
   })
-  const said = child.stderr!.setEncoding('utf8').toArray()
+  const stderr = child.stderr!.setEncoding('utf8').toArray()
   child.send({ id: 1, task: 'no such task', wish: {} }, () => child.disconnect())
   assert.deepEqual(await once(child, 'exit'), [0, null])
-  assert.equal((await said).join(''), '')
+  assert.equal((await stderr).join(''), '')
 })

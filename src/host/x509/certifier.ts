@@ -1,7 +1,7 @@
 /**
- * Whoever makes certificates. What is asked for each service is done here (quick.ts); the rest in a process of its own: what it
- * needs is large (certificate.ts), and holds up a thread that heartbeats run on. That process starts at the first question, and
- * ends when nobody has asked for a while.
+ * Creates keys, CSRs and certificates. The frequent per-service operations run in this process (quick.ts). Everything
+ * else runs in a child process, because the library (certificate.ts) is large and would block the thread that sends
+ * heartbeats. The child starts with the first request and exits when it is idle.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -18,58 +18,58 @@ export type Task = keyof Tasks
 export type Wish<T extends Task> = Parameters<Tasks[T]>[0]
 export type Made<T extends Task> = Awaited<ReturnType<Tasks[T]>>
 
-/** Long keys take seconds, on a busy machine many. */
-const TIME_MS_MAX: Millis = 120_000
+/** Timeout of a task. Generating a long key takes seconds, and much longer on a busy machine. */
+const TASK_TIMEOUT_MS: Millis = 120_000
 const IDLE_MS: Millis = 30_000
 
 export interface Certifier {
-  /** Rejects when the wish makes no sense, or is of a kind that cannot be made. */
-  make<T extends Task>(task: T, wish: Wish<T>): Promise<Made<T>>
+  /** Rejects if the input is invalid or unsupported. */
+  make<T extends Task>(task: T, input: Wish<T>): Promise<Made<T>>
   stop(): void
 }
 
-interface Waiting {
-  resolve(made: unknown): void
+interface PendingTask {
+  resolve(result: unknown): void
   reject(error: Error): void
   timer: NodeJS.Timeout
 }
 
-type Question = { id: number; task: Task; wish: unknown }
-type Answer = { id: number; made?: unknown; fault?: string }
+type TaskRequest = { id: number; task: Task; wish: unknown }
+type TaskResponse = { id: number; made?: unknown; fault?: string }
 
 export function makeCertifier(): Certifier {
   let child: ChildProcess | undefined
   let idle: NodeJS.Timeout | undefined
-  let asked = 0
-  const waiting = new Map<number, Waiting>()
+  let lastId = 0
+  const pending = new Map<number, PendingTask>()
 
   function start(): ChildProcess {
     const [program, ...script] = isSea() ? [ownFile()] : [process.execPath, fileURLToPath(import.meta.url)]
     const started = spawn(program!, [...script, PROGRAM], {
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
-      // What users tell Node.js is for programs of their own.
+      // The user's NODE_* settings are meant for their own programs.
       env: Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('NODE_'))),
     })
-    const ended = (why: string) => {
+    const onExit = (reason: string) => {
       if (child !== started) return
       child = undefined
-      for (const id of waiting.keys()) settle({ id, fault: why })
+      for (const id of pending.keys()) settle({ id, fault: reason })
     }
-    started.on('message', (answer) => settle(answer as Answer))
-    started.on('error', (error) => ended(error.message))
-    started.on('exit', () => ended('the program that makes certificates was ended'))
+    started.on('message', (response) => settle(response as TaskResponse))
+    started.on('error', (error) => onExit(error.message))
+    started.on('exit', () => onExit('the certificate signing process exited unexpectedly'))
     return started
   }
 
-  function settle({ id, made, fault }: Answer): void {
-    const one = waiting.get(id)
-    if (one === undefined) return
-    waiting.delete(id)
-    clearTimeout(one.timer)
-    if (fault === undefined) one.resolve(made)
-    else one.reject(new Error(fault))
-    if (waiting.size > 0) return
-    // Nobody's program is kept from ending by one that waits for work.
+  function settle({ id, made: result, fault: failure }: TaskResponse): void {
+    const entry = pending.get(id)
+    if (entry === undefined) return
+    pending.delete(id)
+    clearTimeout(entry.timer)
+    if (failure === undefined) entry.resolve(result)
+    else entry.reject(new Error(failure))
+    if (pending.size > 0) return
+    // An idle child must not keep the parent process alive.
     child?.unref()
     child?.channel?.unref()
     idle = setTimeout(stop, IDLE_MS).unref()
@@ -80,77 +80,78 @@ export function makeCertifier(): Certifier {
     const former = child
     child = undefined
     former?.kill('SIGKILL')
-    for (const id of waiting.keys()) settle({ id, fault: 'stopped' })
+    for (const id of pending.keys()) settle({ id, fault: 'stopped' })
     clearTimeout(idle)
   }
 
-  function ask<T extends Task>(task: T, wish: Wish<T>): Promise<Made<T>> {
+  function runInChild<T extends Task>(task: T, input: Wish<T>): Promise<Made<T>> {
     return new Promise<Made<T>>((resolve, reject) => {
       clearTimeout(idle)
       child ??= start()
       child.ref()
       child.channel?.ref()
-      const id = ++asked
+      const id = ++lastId
       const timer = setTimeout(
-        () => settle({ id, fault: `no certificate within ${TIME_MS_MAX / 1000} s` }),
-        TIME_MS_MAX,
+        () =>
+          settle({ id, fault: `the certificate signing process did not respond within ${TASK_TIMEOUT_MS / 1000} s` }),
+        TASK_TIMEOUT_MS,
       )
-      waiting.set(id, { resolve: resolve as (made: unknown) => void, reject, timer })
-      // A child that could not get descriptors has no channel; its `error` event fails the request.
-      if (child.connected) child.send({ id, task, wish } satisfies Question)
+      pending.set(id, { resolve: resolve as (result: unknown) => void, reject, timer })
+      // A child that ran out of file descriptors has no IPC channel; its `error` event fails the request.
+      if (child.connected) child.send({ id, task, wish: input } satisfies TaskRequest)
     })
   }
 
   return {
-    make: <T extends Task>(task: T, wish: Wish<T>) =>
-      QUICK[task] === undefined
-        ? ask(task, wish)
-        : makeQuickly(task, wish).then<Made<T>>((made) => made ?? ask(task, wish)),
+    make: <T extends Task>(task: T, input: Wish<T>) =>
+      FAST_PATHS[task] === undefined
+        ? runInChild(task, input)
+        : runFastPath(task, input).then<Made<T>>((result) => result ?? runInChild(task, input)),
     stop,
   }
 }
 
-/** Linux finds the very file that runs, also when an upgrade has put another in its place. */
+/** On Linux, /proc/self/exe is the running binary even after an upgrade has replaced the file. */
 function ownFile(): string {
   const running = '/proc/self/exe'
   return existsSync(running) ? running : process.execPath
 }
 
-const QUICK: { [T in Task]?: (wish: Wish<T>) => Promise<Made<T> | undefined> } = {
+const FAST_PATHS: { [T in Task]?: (input: Wish<T>) => Promise<Made<T> | undefined> } = {
   request: quick.request,
   readNames: quick.readNames,
   signLeaf: quick.signLeaf,
   factsOf: async (pem) => quick.factsOf(pem),
 }
 
-/** @returns undefined for what is not done here, or is of no kind that is understood here */
-async function makeQuickly<T extends Task>(task: T, wish: Wish<T>): Promise<Made<T> | undefined> {
+/** @returns undefined if the fast path does not support the task or its input */
+async function runFastPath<T extends Task>(task: T, input: Wish<T>): Promise<Made<T> | undefined> {
   try {
-    return await QUICK[task]?.(wish)
+    return await FAST_PATHS[task]?.(input)
   } catch {
-    // The other way will say what is wrong.
+    // The child process will report the error.
     return undefined
   }
 }
 
-/** Nobody waits for the answer where the agent has ended meanwhile. */
-function tell(answer: Answer): void {
-  process.send!(answer, undefined, undefined, () => {})
+/** Ignores send errors: the agent may have exited meanwhile. */
+function respond(response: TaskResponse): void {
+  process.send!(response, undefined, undefined, () => {})
 }
 
 async function serve(): Promise<void> {
   const tasks = import('./mesh.ts')
-  process.on('message', async (question) => {
-    const { id, task, wish } = question as Question
+  process.on('message', async (request) => {
+    const { id, task, wish: input } = request as TaskRequest
     try {
-      const run = (await tasks)[task] as (wish: unknown) => unknown
-      tell({ id, made: await run(wish) })
+      const run = (await tasks)[task] as (input: unknown) => unknown
+      respond({ id, made: await run(input) })
     } catch (error) {
-      tell({ id, fault: messageOf(error) })
+      respond({ id, fault: messageOf(error) })
     }
   })
 }
 
-// Where all is one file, its own name stands in the place of a script's, and may be that of a file that is gone.
+// In a single executable, argv[1] is the executable's path, which may no longer exist.
 const isMain = () => isSea() || process.argv[1] === fileURLToPath(import.meta.url)
 if (process.argv[2] === PROGRAM && isMain()) void serve()

@@ -1,4 +1,4 @@
-/** Certificates of CAs that others have made: cross-signing them, signing with them, and reading their serial numbers. */
+/** External CA certificates: cross-signing them, signing with them, and reading their serial numbers. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
@@ -21,14 +21,14 @@ const skip = openssl('version').status === 0 ? false : 'openssl is not installed
 const SERIAL = '4a0102030405060708090a0b0c0d0e0f10111213'
 const KEY = { keyType: 'ec', keyBits: 256 }
 
-/** Like Vault's, it has a SHA-1 key identifier and a serial number of 20 bytes. */
+/** Like a Vault root, it has a SHA-1 key identifier and a 20-byte serial number. */
 function foreignRoot() {
-  const made = openssl(
+  const result = openssl(
     `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-384 -nodes -keyout key.pem -out root.pem -set_serial 0x${SERIAL} ` +
       '-utf8 -multivalue-rdn -subj /C=DE/O=Müller,+OU=PKI/CN=root -addext basicConstraints=critical,CA:true,pathlen:1 ' +
       '-addext subjectKeyIdentifier=hash -addext nameConstraints=permitted;URI:.consul',
   )
-  assert.equal(made.status, 0, made.stderr)
+  assert.equal(result.status, 0, result.stderr)
   const read = (name: string) => readFileSync(join(folder, name), 'utf8')
   return { certificate: read('root.pem'), privateKey: read('key.pem') }
 }
@@ -51,10 +51,10 @@ test('leaves of a cross-signed root verify against the old root', { skip }, asyn
     assert.equal(path.length, 3)
   }
   // The old root grants no more than the new root claims for itself.
-  const [own, granted] = certificatesIn(authority.certificate + crossed).map(parseCertificate)
+  const [original, granted] = certificatesIn(authority.certificate + crossed).map(parseCertificate)
   for (const field of ['subjectKeyId', 'basicConstraints', 'nameConstraints'] as const) {
-    assert.ok(own![field])
-    assert.deepEqual(granted![field], own![field], field)
+    assert.ok(original![field])
+    assert.deepEqual(granted![field], original![field], field)
   }
 })
 

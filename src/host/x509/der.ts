@@ -13,7 +13,7 @@ const GENERALIZED_TIME = 0x18
 export interface Value {
   tag: number
   body: Buffer
-  /** With its tag and length. */
+  /** The full encoding, including tag and length. */
   whole: Buffer
 }
 
@@ -21,7 +21,7 @@ export function der(tag: number, ...parts: readonly Uint8Array[]): Buffer {
   const length = parts.reduce((sum, part) => sum + part.length, 0)
   const head =
     length < 0x80 ? [tag, length] : length < 0x100 ? [tag, 0x81, length] : [tag, 0x82, length >> 8, length & 0xff]
-  if (length > 0xffff) throw new Error('too long for a certificate')
+  if (length > 0xffff) throw new Error('DER value exceeds 65535 bytes')
   return Buffer.concat([Buffer.from(head), ...parts])
 }
 
@@ -51,7 +51,7 @@ export class DerError extends Error {
   override name = 'DerError'
 }
 
-/** @param what names the field in the error. @throws DerError unless the value is there and has the tag */
+/** @param what names the field in the error. @throws DerError unless the value is present and has the tag */
 export function bodyOf(value: Value | undefined, tag: number, what: string): Buffer {
   if (value?.tag !== tag) throw new DerError(`malformed ${what}`)
   return value.body
@@ -124,14 +124,14 @@ export function timeOf(value: Value | undefined): number {
   return date.getTime()
 }
 
-/** Of a positive number. */
+/** Encodes a positive integer. */
 export function integer(value: bigint): Buffer {
   const hex = value.toString(16)
   const bytes = Buffer.from(hex.length % 2 === 0 ? hex : `0${hex}`, 'hex')
   return der(INTEGER, ...(bytes[0]! >= 0x80 ? [Buffer.of(0)] : []), bytes)
 }
 
-/** A moment of a certificate, in whole seconds: RFC 5280 has two forms, by the year. */
+/** Encodes a time in whole seconds. RFC 5280 requires UTCTime before 2050 and GeneralizedTime from then on. */
 export function moment(ms: number): Buffer {
   const text = `${new Date(ms).toISOString().replace(/\.\d+|[-:T]/g, '')}`
   return text < '2050' ? der(UTC_TIME, Buffer.from(text.slice(2))) : der(GENERALIZED_TIME, Buffer.from(text))
@@ -142,7 +142,7 @@ export function pem(kind: string, bytes: Buffer): string {
   return `-----BEGIN ${kind}-----\n${lines.join('\n')}\n-----END ${kind}-----\n`
 }
 
-/** @returns undefined when the text does not begin with such a block */
+/** @returns undefined if the text does not start with a block of that kind */
 export function fromPem(kind: string, text: string): Buffer | undefined {
   const begin = `-----BEGIN ${kind}-----\n`
   const end = text.indexOf(`\n-----END ${kind}-----`)

@@ -1,15 +1,15 @@
-/** What is asked of whoever signs certificates, and what is told of them: the same by either way, mesh.ts and quick.ts. */
+/** Inputs and results of certificate signing, shared by mesh.ts and quick.ts. */
 import type { Millis, WallMs } from '../../base/units.ts'
 
-/** What a certificate says of itself. Ids are hexadecimal, a colon between bytes. */
+/** Metadata read from a certificate. IDs are colon-separated hex. */
 export interface CertificateFacts {
   /** PEM. */
   certificate: string
-  /** SHA-1 of the certificate. */
+  /** SHA-1 fingerprint. */
   id: string
   /** In decimal; up to 20 bytes. */
   serial: string
-  /** Of the key that it is for, and of that which signed it. */
+  /** The subject key ID; `signerId` is the authority key ID. */
   keyId: string
   signerId: string
   notBefore: WallMs
@@ -18,14 +18,14 @@ export interface CertificateFacts {
   keyBits: number
 }
 
-/** A certificate's signer, in PEM. */
+/** A CA's certificate and private key, as PEM. */
 export interface Authority {
   certificate: string
   privateKey: string
 }
 
 export interface SigningWish {
-  /** PEM. */
+  /** The CSR, as PEM. */
   request: string
   authority: Authority
   serial: number
@@ -33,5 +33,5 @@ export interface SigningWish {
   lifeMs: Millis
 }
 
-/** Clocks of a cluster differ: certificates hold from a little before they are made. */
+/** Certificates are backdated by this much to tolerate clock drift. */
 export const DRIFT_MS: Millis = 60_000

@@ -1,4 +1,4 @@
-/** @peculiar/x509, after what it wants to find loaded. */
+/** Re-exports @peculiar/x509 after loading the polyfill that it requires. */
 import 'reflect-metadata'
 
 export * from '@peculiar/x509'

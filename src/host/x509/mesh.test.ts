@@ -1,4 +1,4 @@
-/** Certificates of the mesh say what a real Consul's say, and say it in the same way. */
+/** Mesh certificates have the same content and encoding as Consul's. */
 import assert from 'node:assert/strict'
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
@@ -9,9 +9,9 @@ import { crossSign, factsOf, makeRoot, type RootWish, readNames, request, signAu
 
 const FILE = new URL('../../wire/json/testdata/ca-roots.json', import.meta.url)
 const [recorded] = (JSON.parse(readFileSync(FILE, 'utf8')) as { Roots: Record<string, string | number>[] }).Roots
-const theirs = String(recorded!.RootCert)
+const consulRoot = String(recorded!.RootCert)
 
-const WISH: RootWish = {
+const OPTIONS: RootWish = {
   ...{ privateKey: '', keyType: 'ec', keyBits: 256, certificate: '' },
   clusterId: String(recorded!.ExternalTrustDomain),
   serial: 7,
@@ -19,77 +19,77 @@ const WISH: RootWish = {
   now: Date.UTC(2026, 0, 1),
 }
 
-/** Each extension's kind, whether it must be understood, and how long it is. */
+/** OID, criticality and length of each extension. */
 const shapeOf = (pem: string) =>
   new x509.X509Certificate(pem).extensions.map(({ type, critical, value }) => [type, critical, value.byteLength])
 
 suite('a root certificate', () => {
-  test('is made as Consul makes it', async () => {
-    const root = await makeRoot(WISH)
-    const made = new X509Certificate(root.certificate)
-    assert.ok(made.ca && made.verify(made.publicKey))
-    assert.equal(made.subjectAltName, new X509Certificate(theirs).subjectAltName)
-    assert.match(made.subject, /^CN=pri-[0-9a-z]{8}\.consul\.ca\.\w{8}\.consul$/)
-    assert.deepEqual(shapeOf(root.certificate), shapeOf(theirs))
-    assert.deepEqual([root.serial, root.notBefore, root.notAfter - root.notBefore], ['7', WISH.now, WISH.lifeMs])
+  test("is generated like Consul's", async () => {
+    const root = await makeRoot(OPTIONS)
+    const parsed = new X509Certificate(root.certificate)
+    assert.ok(parsed.ca && parsed.verify(parsed.publicKey))
+    assert.equal(parsed.subjectAltName, new X509Certificate(consulRoot).subjectAltName)
+    assert.match(parsed.subject, /^CN=pri-[0-9a-z]{8}\.consul\.ca\.\w{8}\.consul$/)
+    assert.deepEqual(shapeOf(root.certificate), shapeOf(consulRoot))
+    assert.deepEqual([root.serial, root.notBefore, root.notAfter - root.notBefore], ['7', OPTIONS.now, OPTIONS.lifeMs])
     assert.match(root.privateKey, /^-----BEGIN EC PRIVATE KEY-----/)
   })
 
-  test('that is there already is read as Consul reads it', () => {
-    const root = factsOf(theirs)
+  test('recorded from Consul is parsed as Consul parses it', () => {
+    const root = factsOf(consulRoot)
     const { ID, SerialNumber, SigningKeyID, NotBefore, NotAfter, RootCert, PrivateKeyType, PrivateKeyBits } = recorded!
     assert.deepEqual([root.id, root.serial, root.keyId], [ID, String(SerialNumber), SigningKeyID])
     assert.deepEqual([root.notBefore, root.notAfter].map(goTime), [NotBefore, NotAfter])
     assert.deepEqual([root.certificate, root.keyType, root.keyBits], [RootCert, PrivateKeyType, PrivateKeyBits])
   })
 
-  test('is refused with another key than its own', async () => {
-    const { privateKey, certificate } = await makeRoot(WISH)
-    assert.equal((await makeRoot({ ...WISH, privateKey, certificate })).certificate, certificate)
-    const refused = (given: Partial<typeof WISH>, message: RegExp) =>
-      assert.rejects(makeRoot({ ...WISH, privateKey, certificate, ...given }), { message })
-    await refused({ certificate: theirs }, /^the private key is not that of the root certificate$/)
-    await refused({ certificate: 'x' }, /^the root certificate is none in PEM$/)
-    await refused({ privateKey: 'x' }, /^the private key is none in PEM$/)
+  test('is rejected if it is malformed or does not match the key', async () => {
+    const { privateKey, certificate } = await makeRoot(OPTIONS)
+    assert.equal((await makeRoot({ ...OPTIONS, privateKey, certificate })).certificate, certificate)
+    const refused = (overrides: Partial<typeof OPTIONS>, message: RegExp) =>
+      assert.rejects(makeRoot({ ...OPTIONS, privateKey, certificate, ...overrides }), { message })
+    await refused({ certificate: consulRoot }, /^the private key does not match the root certificate$/)
+    await refused({ certificate: 'x' }, /^failed to parse the root certificate as PEM$/)
+    await refused({ privateKey: 'x' }, /^failed to parse the private key as PEM$/)
   })
 
-  test('of an RSA key is signed with it; a key of no use is refused', async () => {
-    const root = await makeRoot({ ...WISH, keyType: 'rsa', keyBits: 2048 })
+  test('can use an RSA key; an unsupported curve is rejected', async () => {
+    const root = await makeRoot({ ...OPTIONS, keyType: 'rsa', keyBits: 2048 })
     assert.deepEqual([root.keyType, root.keyBits], ['rsa', 2048])
-    await assert.rejects(makeRoot({ ...WISH, keyBits: 224 }), /224 bits are not supported/)
+    await assert.rejects(makeRoot({ ...OPTIONS, keyBits: 224 }), /224 bits are not supported/)
   })
 })
 
-suite('an authority', () => {
+suite('a CA', () => {
   const id = (host: string) => ({ type: 'url', value: `spiffe://${host}/ns/default/dc/dc1/svc/web` }) as const
-  const at = { serial: 8, now: WISH.now, lifeMs: 3_600_000 }
-  const asked = { authority: false, keyType: 'ec', keyBits: 256 }
+  const at = { serial: 8, now: OPTIONS.now, lifeMs: 3_600_000 }
+  const csrOptions = { authority: false, keyType: 'ec', keyBits: 256 }
 
-  test('signs for services', async () => {
-    const root = await makeRoot(WISH)
-    const { request: pem, privateKey } = await request({ ...asked, names: [id('a.consul')] })
+  test('signs leaf certificates', async () => {
+    const root = await makeRoot(OPTIONS)
+    const { request: pem, privateKey } = await request({ ...csrOptions, names: [id('a.consul')] })
     assert.deepEqual(await readNames({ request: pem }), [id('a.consul')])
     const leaf = await signLeaf({ ...at, request: pem, authority: root, names: [id('b.consul')] })
-    const made = new X509Certificate(leaf.certificate)
-    assert.ok(made.checkIssued(new X509Certificate(root.certificate)))
-    assert.ok(made.checkPrivateKey(createPrivateKey(privateKey)))
-    assert.deepEqual([made.subject, made.subjectAltName], [undefined, `URI:${id('b.consul').value}`])
+    const parsed = new X509Certificate(leaf.certificate)
+    assert.ok(parsed.checkIssued(new X509Certificate(root.certificate)))
+    assert.ok(parsed.checkPrivateKey(createPrivateKey(privateKey)))
+    assert.deepEqual([parsed.subject, parsed.subjectAltName], [undefined, `URI:${id('b.consul').value}`])
     assert.deepEqual([leaf.serial, leaf.signerId], ['8', root.keyId])
-    assert.deepEqual([leaf.notBefore, leaf.notAfter], [WISH.now - 60_000, WISH.now + 3_540_000])
+    assert.deepEqual([leaf.notBefore, leaf.notAfter], [OPTIONS.now - 60_000, OPTIONS.now + 3_540_000])
   })
 
-  test('signs for that of another datacenter, and for its own successor', async () => {
-    const root = await makeRoot(WISH)
-    const authority = { type: 'url', value: `spiffe://${WISH.clusterId}.consul` } as const
-    const wish = { ...asked, authority: true, names: [authority] }
-    const { request: pem, privateKey } = await request(wish)
+  test('signs an intermediate for a secondary datacenter, and cross-signs its successor', async () => {
+    const root = await makeRoot(OPTIONS)
+    const authority = { type: 'url', value: `spiffe://${OPTIONS.clusterId}.consul` } as const
+    const options = { ...csrOptions, authority: true, names: [authority] }
+    const { request: pem, privateKey } = await request(options)
     const certificate = await signAuthority({ ...at, request: pem, authority: root })
-    const other = await request({ ...asked, names: [id('a.consul')] })
+    const other = await request({ ...csrOptions, names: [id('a.consul')] })
     const leaf = await signLeaf({ ...at, request: other.request, authority: { certificate, privateKey }, names: [] })
     assert.ok(new X509Certificate(leaf.certificate).checkIssued(new X509Certificate(certificate)))
     assert.ok(new X509Certificate(certificate).checkIssued(new X509Certificate(root.certificate)))
 
-    const next = await makeRoot(WISH)
+    const next = await makeRoot(OPTIONS)
     const crossed = new X509Certificate(await crossSign({ ...at, certificate: next.certificate, authority: root }))
     const nextRoot = new X509Certificate(next.certificate)
     assert.ok(crossed.checkIssued(new X509Certificate(root.certificate)))
@@ -99,24 +99,24 @@ suite('an authority', () => {
     )
   })
 
-  test('is asked in a process of its own, and told what is wrong', async () => {
-    const certifier = makeCertifier()
+  test('runs in a child process that reports errors', async () => {
+    const signer = makeCertifier()
     try {
-      const root = await certifier.make('makeRoot', WISH)
-      assert.equal(certifier.make('factsOf', root.certificate).constructor, Promise)
-      await assert.rejects(certifier.make('readNames', { request: 'x' }), { message: 'no PEM-encoded data found' })
-      const { request: pem } = await certifier.make('request', { ...asked, names: [] })
+      const root = await signer.make('makeRoot', OPTIONS)
+      assert.equal(signer.make('factsOf', root.certificate).constructor, Promise)
+      await assert.rejects(signer.make('readNames', { request: 'x' }), { message: 'no PEM-encoded data found' })
+      const { request: pem } = await signer.make('request', { ...csrOptions, names: [] })
       const forged = pem.replace(
         /(.)(.{3}\n-----END)/s,
-        (_, one: string, rest: string) => (one === 'A' ? 'B' : 'A') + rest,
+        (_, char: string, rest: string) => (char === 'A' ? 'B' : 'A') + rest,
       )
-      await assert.rejects(certifier.make('readNames', { request: forged }))
+      await assert.rejects(signer.make('readNames', { request: forged }))
     } finally {
-      certifier.stop()
+      signer.stop()
     }
-    const late = certifier.make('makeRoot', WISH)
-    certifier.stop()
-    await assert.rejects(late, { message: 'stopped' })
+    const inFlight = signer.make('makeRoot', OPTIONS)
+    signer.stop()
+    await assert.rejects(inFlight, { message: 'stopped' })
   })
 })
 

@@ -1,4 +1,4 @@
-/** Certificates of the service mesh, as Consul's own provider makes them. Source: agent/connect/ca/provider_consul.go. */
+/** Issues service mesh certificates like Consul's built-in CA provider. Source: agent/connect/ca/provider_consul.go. */
 import {
   createHash,
   createPrivateKey,
@@ -16,15 +16,15 @@ import { makeRequest, readRequest } from './request.ts'
 
 export type { CertificateFacts } from './facts.ts'
 
-/** What the root certificate is to be, and what of it there is already. */
+/** Parameters of a root certificate, with the parts that already exist. */
 export interface RootWish {
-  /** PEM; '' has one made, of this type ("ec", "rsa") and so many bits. */
+  /** PEM; '' generates a key of `keyType` ("ec" or "rsa") and `keyBits`. */
   privateKey: string
   keyType: string
   keyBits: number
-  /** PEM; '' has one made for the key. */
+  /** PEM; '' generates a self-signed certificate for the key. */
   certificate: string
-  /** The cluster's id, which its trust domain begins with. */
+  /** The cluster ID, which is the first label of the trust domain. */
   clusterId: string
   serial: number
   lifeMs: Millis
@@ -35,33 +35,34 @@ export interface Root extends CertificateFacts {
   privateKey: string
 }
 
-/** Longer than certificates live that a former root signed. */
+/** Lifetime of a cross-signed certificate; longer than that of the leaf certificates signed by the old root. */
 const CROSS_SIGNED_MS: Millis = 7 * 86_400_000
 
-export async function makeRoot(wish: RootWish): Promise<Root> {
-  const key = wish.privateKey === '' ? await newKey(wish.keyType, wish.keyBits) : givenKey(wish.privateKey)
-  if (wish.certificate !== '') checkGiven(wish.certificate, key)
-  const certificate = wish.certificate || (await selfSigned(key, wish))
-  return { ...factsOf(certificate), privateKey: wish.privateKey || pemOfKey(key) }
+export async function makeRoot(options: RootWish): Promise<Root> {
+  const key =
+    options.privateKey === '' ? await newKey(options.keyType, options.keyBits) : parsePrivateKey(options.privateKey)
+  if (options.certificate !== '') checkRootMatchesKey(options.certificate, key)
+  const certificate = options.certificate || (await selfSigned(key, options))
+  return { ...factsOf(certificate), privateKey: options.privateKey || pemOfKey(key) }
 }
 
-function givenKey(pem: string): KeyObject {
+function parsePrivateKey(pem: string): KeyObject {
   try {
     return createPrivateKey(pem)
   } catch (error) {
-    throw new Error('the private key is none in PEM', { cause: error })
+    throw new Error('failed to parse the private key as PEM', { cause: error })
   }
 }
 
-/** @throws for a certificate by which nobody would believe what the key signs */
-function checkGiven(pem: string, key: KeyObject): void {
-  let given: Parsed
+/** @throws if the certificate is malformed or does not match the key */
+function checkRootMatchesKey(pem: string, key: KeyObject): void {
+  let root: Parsed
   try {
-    given = new Parsed(pem)
+    root = new Parsed(pem)
   } catch (error) {
-    throw new Error('the root certificate is none in PEM', { cause: error })
+    throw new Error('failed to parse the root certificate as PEM', { cause: error })
   }
-  if (!given.checkPrivateKey(key)) throw new Error('the private key is not that of the root certificate')
+  if (!root.checkPrivateKey(key)) throw new Error('the private key does not match the root certificate')
 }
 
 function selfSigned(key: KeyObject, { clusterId, serial, lifeMs, now }: RootWish): Promise<string> {
@@ -77,10 +78,10 @@ function selfSigned(key: KeyObject, { clusterId, serial, lifeMs, now }: RootWish
   })
 }
 
-/** Some programs keep certificates by their names, so each has one of its own. */
+/** Some programs index certificates by name, so each root gets a unique one. */
 function commonName(clusterId: string): string {
-  const own = Array.from({ length: 8 }, () => randomInt(36).toString(36)).join('')
-  return `pri-${own}.consul.ca.${clusterId.slice(0, 8)}.consul`
+  const suffix = Array.from({ length: 8 }, () => randomInt(36).toString(36)).join('')
+  return `pri-${suffix}.consul.ca.${clusterId.slice(0, 8)}.consul`
 }
 
 export function factsOf(pem: string): CertificateFacts {
@@ -99,73 +100,76 @@ export function factsOf(pem: string): CertificateFacts {
   }
 }
 
-/** Who asks, before anything is signed. */
+/** Returns the SANs of a CSR, so that they can be authorized before signing. */
 export async function readNames({ request }: { request: string }): Promise<AlternativeName[]> {
   return (await readRequest(request)).names
 }
 
-/** For a service or an agent. @param names in place of the request's */
-export async function signLeaf(wish: SigningWish & { names: AlternativeName[] }): Promise<CertificateFacts> {
-  const { publicKey } = await readRequest(wish.request)
-  const notBefore = wish.now - DRIFT_MS
+/** Signs a service or agent certificate. @param names replace the SANs of the CSR */
+export async function signLeaf(options: SigningWish & { names: AlternativeName[] }): Promise<CertificateFacts> {
+  const { publicKey } = await readRequest(options.request)
+  const notBefore = options.now - DRIFT_MS
   return factsOf(
     await makeCertificate({
-      serial: BigInt(wish.serial),
+      serial: BigInt(options.serial),
       notBefore,
-      notAfter: notBefore + wish.lifeMs,
+      notAfter: notBefore + options.lifeMs,
       publicKey,
-      signer: signerOf(wish.authority),
+      signer: signerOf(options.authority),
       use: 'service',
       purposes: ['client', 'server'],
-      names: wish.names,
+      names: options.names,
     }),
   )
 }
 
-/** For the authority of another datacenter, which signs leaves and nothing else. */
-export async function signAuthority(wish: SigningWish): Promise<string> {
-  const { subject, publicKey, names } = await readRequest(wish.request)
-  const notBefore = wish.now - DRIFT_MS
+/** Signs the intermediate CA of a secondary datacenter, which can sign only leaf certificates. */
+export async function signAuthority(options: SigningWish): Promise<string> {
+  const { subject, publicKey, names } = await readRequest(options.request)
+  const notBefore = options.now - DRIFT_MS
   return makeCertificate({
     subject: subject.toString() === '' ? undefined : subject,
-    serial: BigInt(wish.serial),
+    serial: BigInt(options.serial),
     notBefore,
-    notAfter: notBefore + wish.lifeMs,
+    notAfter: notBefore + options.lifeMs,
     publicKey,
-    signer: signerOf(wish.authority),
+    signer: signerOf(options.authority),
     use: 'last-authority',
     names,
   })
 }
 
-/** A new root, signed by the one before it: whoever knows only that one believes what the new one signs. */
-export async function crossSign(wish: {
+/**
+ * Cross-signs a new root with the old one, so that peers that trust only the old root accept the new one's
+ * certificates.
+ */
+export async function crossSign(options: {
   certificate: string
   authority: Authority
   serial: number
   now: WallMs
 }): Promise<string> {
-  const notBefore = wish.now - DRIFT_MS
-  return reissue(wish.certificate, {
-    serial: BigInt(wish.serial),
+  const notBefore = options.now - DRIFT_MS
+  return reissue(options.certificate, {
+    serial: BigInt(options.serial),
     notBefore,
     notAfter: notBefore + CROSS_SIGNED_MS,
-    signer: signerOf(wish.authority),
+    signer: signerOf(options.authority),
   })
 }
 
-/** A key, and the request for its certificate. */
-export async function request(wish: {
+/** Generates a private key and a CSR for it. */
+export async function request(options: {
   names: AlternativeName[]
   authority: boolean
   keyType: string
   keyBits: number
 }): Promise<{ request: string; privateKey: string }> {
-  const key = await newKey(wish.keyType, wish.keyBits)
-  return { request: await makeRequest({ ...wish, key }), privateKey: pemOfKey(key) }
+  const key = await newKey(options.keyType, options.keyBits)
+  return { request: await makeRequest({ ...options, key }), privateKey: pemOfKey(key) }
 }
 
-/** Parsed once: the same authority signs many. */
+/** Cached, since one CA signs many certificates. */
 let last: { pem: string; signer: Signer } | undefined
 
 function signerOf({ certificate, privateKey }: Authority): Signer {

@@ -9,7 +9,7 @@ export interface NameConstraints {
   excluded: GeneralNames
 }
 
-/** Names times constraints, for one certificate and one CA. */
+/** Maximum number of name-to-constraint comparisons for one certificate and one CA. */
 const COMPARISONS_MAX = 250_000
 /** Without quoted local parts, which no CA issues. */
 const MAILBOX = /^([\w!#$%&'*+/=?^`{|}~-]+(?:\.[\w!#$%&'*+/=?^`{|}~-]+)*)@(.*)$/
@@ -27,13 +27,13 @@ export function parseNameConstraints(value: Value): NameConstraints {
     return parseGeneralNames(bases, what)
   }
   const [permitted, excluded] = [subtrees(0xa0), subtrees(0xa1)]
-  if (count === 0 || fields.length > 0 || !areSound(permitted) || !areSound(excluded)) {
+  if (count === 0 || fields.length > 0 || !areWellFormed(permitted) || !areWellFormed(excluded)) {
     throw new DerError(`malformed ${what}`)
   }
   return { permitted, excluded }
 }
 
-function areSound({ dns, ip, uri, email }: GeneralNames): boolean {
+function areWellFormed({ dns, ip, uri, email }: GeneralNames): boolean {
   const isBase = (base: string) => isDomain(base.replace(/^\./, ''))
   const isRange = (range: Buffer) => {
     const mask = Array.from(range.subarray(range.length / 2), (byte) => byte.toString(2).padStart(8, '0'))
@@ -87,7 +87,7 @@ export function nameConstraintError({ permitted, excluded }: NameConstraints, na
 
 function domainError(type: string, name: string, domain: string, permitted: string[], excluded: string[]) {
   if (permitted.length > 0 && !permitted.some((base) => isInDomain(domain, base))) return notPermitted(type, name)
-  // A wildcard is excluded as soon as one of the names that it stands for is.
+  // A wildcard is excluded if any name that it matches is.
   const parentOf = (text: string) => text.toLowerCase().replace(/^[^.]*/, '')
   const covers = (base: string) => domain.startsWith('*') && base.includes('.') && parentOf(base) === parentOf(domain)
   const base = excluded.find((each) => isInDomain(domain, each) || covers(each))

@@ -78,10 +78,10 @@ export function parseGeneralNames(values: readonly Value[], what: string): Gener
 export function parseAlternativeNames(value: Value): GeneralNames {
   const what = 'subject alternative name'
   const names = parseGeneralNames(membersOf(value, what), what)
-  const isSound =
+  const isWellFormed =
     names.ip.every(({ length }) => length === 4 || length === 16) &&
     names.uri.every((uri) => uriHostOf(uri) !== undefined)
-  if (!isSound) throw new DerError(`malformed ${what}`)
+  if (!isWellFormed) throw new DerError(`malformed ${what}`)
   return names
 }
 
@@ -141,7 +141,10 @@ export function hostnameError(
     : `x509: certificate is not valid for any names, but wanted to match ${host}`
 }
 
-/** A wildcard is the entire first label and stands for one label. Names that are no valid hostnames must be equal. */
+/**
+ * A wildcard must be the entire first label and matches one label. Names that are not valid hostnames must match
+ * exactly.
+ */
 function matchesHost(pattern: string, host: string): boolean {
   const [wanted, offered] = [lowerAscii(host), lowerAscii(pattern)]
   if (wanted === offered) return wanted !== '' && wanted !== '.'

@@ -95,7 +95,7 @@ export function subjectIdOf(der: Buffer): string {
   return fields[fields[0]?.tag === 0xa0 ? 5 : 4]?.whole.toString('latin1') ?? ''
 }
 
-/** Of a certificate or a CSR, by object identifier. @throws DerError */
+/** Parses the extensions of a certificate or CSR into a map by OID. @throws DerError */
 export function parseExtensions(list: Value | undefined): Map<string, Extension> {
   const found = new Map<string, Extension>()
   for (const each of membersOf(list, 'extensions')) {
@@ -122,7 +122,7 @@ function interpret(extensions: Map<string, Extension>): Extensions {
 /** Subject and authority key identifier, authority info access. */
 const NEVER_CRITICAL = new Set(['551d0e', '551d23', '2b06010505070101'])
 
-/** Each stores what it reads, and returns whether it handles all of it. */
+/** Extension parsers by OID. Each stores its result and returns whether it handled the extension completely. */
 const READERS: Record<string, (value: Value, into: Extensions) => boolean> = {
   '551d0e': function subjectKeyId(value, into) {
     into.subjectKeyId = bodyOf(value, OCTETS, 'subject key identifier')

@@ -20,16 +20,16 @@ export interface PathOptions {
   now: WallMs
 }
 
-/** Issuer candidates tried per search; certificates of one name can be ordered in factorially many ways. */
+/** Maximum issuer candidates per search; certificates with the same name have factorially many orderings. */
 const CANDIDATES_MAX = 1000
-/** Signatures verified per search. A real chain needs two to five. */
+/** Maximum signatures verified per search. A real chain needs two to five. */
 const SIGNATURES_MAX = 32
 
 const USAGES = { server: '2b06010505070301', client: '2b06010505070302', any: '551d2500' }
 const UNKNOWN_AUTHORITY = 'x509: certificate signed by unknown authority'
 const SEARCH_LIMIT = 'x509: signature check attempts limit reached while verifying certificate chain'
 
-/** @param leaf already checked with `certificateError`. @returns the path, leaf first, or why there is none */
+/** @param leaf already checked with `certificateError`. @returns the path, leaf first, or an error message */
 export function findPath(leaf: Certificate, options: PathOptions): Certificate[] | string {
   const { intermediates, anchorsNamed, usage, now } = options
   if (anchorsNamed(leaf.subject.id).some(({ der }) => der.equals(leaf.der))) return pathError([leaf], usage) ?? [leaf]

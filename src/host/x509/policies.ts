@@ -8,7 +8,7 @@ const ANY_POLICY = '551d2000'
 
 /** @param path from the leaf to the trust anchor, whose own policy extensions are ignored */
 export function arePoliciesValid(path: readonly Certificate[]): boolean {
-  /** Valid policy to the policies expected of the next certificate. */
+  /** Maps each valid policy to the policies expected in the next certificate. */
   let level = new Map([[ANY_POLICY, [ANY_POLICY]]])
   let [explicit, mapping, anyPolicy] = [Infinity, Infinity, Infinity]
   let allHavePolicies = true

@@ -1,2 +1,2 @@
-/** The first argument of the process that makes certificates (certifier.ts). */
+/** The first argument of the certificate signing process (certifier.ts). */
 export const PROGRAM = 'make-certificates'

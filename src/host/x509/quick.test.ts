@@ -1,4 +1,4 @@
-/** The quick way to certificates of services makes the same as the other, byte by byte, and leaves to it what it does not know. */
+/** The fast path produces the same certificates as the library, byte for byte, and falls back for unsupported input. */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { suite, test } from 'node:test'
@@ -16,26 +16,26 @@ const NAMES: AlternativeName[] = [
 const ROOT = { privateKey: '', certificate: '', clusterId: 'a', serial: 200, lifeMs: 1e12, now: NOW }
 const SERVICE = { authority: false, keyType: 'ec', keyBits: 256 }
 
-/** All but the signature, which no two have in common. */
+/** The certificate without its signature, which differs each time. */
 function contentOf(pem: string): string {
-  const [whole] = valuesOf(new X509Certificate(pem).raw)!
-  return valuesOf(whole!.body)![0]!.whole.toString('hex')
+  const [certificate] = valuesOf(new X509Certificate(pem).raw)!
+  return valuesOf(certificate!.body)![0]!.whole.toString('hex')
 }
 
-suite('certificates of services', () => {
+suite('service certificates', () => {
   for (const [keyType, keyBits] of [
     ['ec', 256],
     ['ec', 521],
     ['rsa', 2048],
   ] as const) {
-    test(`are the same either way, signed with ${keyType} of ${keyBits} bits`, async () => {
+    test(`are identical on both paths with a ${keyType} CA key of ${keyBits} bits`, async () => {
       const authority = await mesh.makeRoot({ ...ROOT, keyType, keyBits })
       const { request } = (await quick.request({ ...SERVICE, names: NAMES }))!
       assert.deepEqual(await mesh.readNames({ request }), NAMES)
-      // The second is of a time that certificates write in another form.
+      // The second lifetime needs GeneralizedTime.
       for (const lifeMs of [3_600_000, 1e12]) {
-        const wish = { request, names: NAMES, authority, serial: 255, now: NOW, lifeMs }
-        const [one, other] = [(await quick.signLeaf(wish))!, await mesh.signLeaf(wish)]
+        const options = { request, names: NAMES, authority, serial: 255, now: NOW, lifeMs }
+        const [one, other] = [(await quick.signLeaf(options))!, await mesh.signLeaf(options)]
         assert.equal(contentOf(one.certificate), contentOf(other.certificate))
         assert.ok(new X509Certificate(one.certificate).verify(new X509Certificate(authority.certificate).publicKey))
         assert.deepEqual(quick.factsOf(other.certificate), mesh.factsOf(other.certificate))
@@ -43,7 +43,7 @@ suite('certificates of services', () => {
     })
   }
 
-  test('are asked for by requests of either kind, and by none that others have signed', async () => {
+  test("the fast path reads the library's CSRs and rejects corrupted ones", async () => {
     const { request } = await mesh.request({ ...SERVICE, names: NAMES })
     assert.deepEqual(await quick.readNames({ request }), NAMES)
     const bytes = Buffer.from(request.split('\n').slice(1, -2).join(''), 'base64')
@@ -63,7 +63,7 @@ suite('certificates of services', () => {
     }
   })
 
-  test('of other kinds are left to others', async () => {
+  test('the fast path declines unsupported CSRs', async () => {
     assert.equal(await quick.request({ ...SERVICE, authority: true, names: NAMES }), undefined)
     assert.equal(await quick.request({ ...SERVICE, keyType: 'rsa', keyBits: 2048, names: NAMES }), undefined)
     assert.equal(await quick.request({ ...SERVICE, names: [{ type: 'dns', value: 'é' }] }), undefined)

@@ -1,6 +1,6 @@
 /**
- * What is done for each certificate of a service, by hand and by OpenSSL alone: @peculiar/x509 takes thirty times as long.
- * Each does as the function of its name in mesh.ts, or returns undefined: then that one must see to it.
+ * Fast path for service certificates, with hand-written DER and `node:crypto`; @peculiar/x509 is thirty times slower.
+ * Each function is equivalent to the one of the same name in mesh.ts, or returns undefined to fall back to it.
  */
 import {
   createHash,
@@ -42,85 +42,89 @@ import { parseCertificate, parseExtensions } from './parse.ts'
 import { parsePublicKey } from './signature.ts'
 
 const generate = promisify(generateKeyPair)
-const signLater = promisify(sign)
+const signAsync = promisify(sign)
 const hex = (text: string) => Buffer.from(text, 'hex')
 const TRUE = hex('0101ff')
 const EMPTY = der(SEQUENCE)
-/** What stands before the point of a public key on this curve. */
-const P256_KEY = hex('3059301306072a8648ce3d020106082a8648ce3d030107034200')
+/** The SubjectPublicKeyInfo prefix of a P-256 key; the point follows it. */
+const P256_SPKI_PREFIX = hex('3059301306072a8648ce3d020106082a8648ce3d030107034200')
 const POINT_BYTES = 65
-/** Bits by the ids of curves. */
+/** Key size by curve OID. */
 const CURVES: Record<string, number> = { '2a8648ce3d030107': 256, '2b81040022': 384, '2b81040023': 521 }
 const PRINTABLE = /^[\x20-\x7e]+$/
 const REQUEST = 'CERTIFICATE REQUEST'
 
-/** By the names of OpenSSL: how a key of this kind signs. */
-const SIGNS: Record<string, { hash: string; algorithm: Buffer }> = {
+/** Signature algorithm by OpenSSL's name of the curve or key type. */
+const SIGNATURE_ALGORITHMS: Record<string, { hash: string; algorithm: Buffer }> = {
   prime256v1: { hash: 'sha256', algorithm: hex('300a06082a8648ce3d040302') },
   secp384r1: { hash: 'sha384', algorithm: hex('300a06082a8648ce3d040303') },
   secp521r1: { hash: 'sha512', algorithm: hex('300a06082a8648ce3d040304') },
   rsa: { hash: 'sha256', algorithm: hex('300d06092a864886f70d01010b0500') },
 }
-const OWN_KEY_ID = '551d0e'
-const SIGNER_KEY_ID = '551d23'
-const NAMES = '551d11'
+const SUBJECT_KEY_ID = '551d0e'
+const AUTHORITY_KEY_ID = '551d23'
+const SUBJECT_ALT_NAME = '551d11'
 const REQUESTED_EXTENSIONS = '2a864886f70d01090e'
-/** For what, for whom (clients, servers), and not for others. */
-const SERVICE = [
+/** Fixed extensions of a service certificate: key usage, extended key usage (client and server), and not a CA. */
+const SERVICE_EXTENSIONS = [
   extension('551d0f', true, hex('030203b8')),
   extension('551d25', false, hex('301406082b0601050507030206082b06010505070301')),
   extension('551d13', true, EMPTY),
 ]
 const NAME_TAGS: Record<AlternativeName['type'], number> = { email: 0x81, dns: 0x82, url: 0x86, ip: 0x87 }
 
-export async function request(wish: {
+export async function request(options: {
   names: AlternativeName[]
   authority: boolean
   keyType: string
   keyBits: number
 }): Promise<{ request: string; privateKey: string } | undefined> {
-  const names = namesExtension(wish.names)
-  if (wish.authority || wish.keyType !== 'ec' || wish.keyBits !== 256 || names === undefined) return undefined
+  const names = namesExtension(options.names)
+  if (options.authority || options.keyType !== 'ec' || options.keyBits !== 256 || names === undefined) return undefined
   const { privateKey } = await generate('ec', { namedCurve: 'P-256' })
-  const own = privateKey.export({ type: 'sec1', format: 'der' })
-  // The key's public half stands at its end.
-  const spki = Buffer.concat([P256_KEY, own.subarray(-POINT_BYTES)])
+  const sec1 = privateKey.export({ type: 'sec1', format: 'der' })
+  // The SEC 1 encoding ends with the public point.
+  const spki = Buffer.concat([P256_SPKI_PREFIX, sec1.subarray(-POINT_BYTES)])
   const attribute = der(SEQUENCE, der(OBJECT_ID, hex(REQUESTED_EXTENSIONS)), der(SET, der(SEQUENCE, names)))
   const info = der(SEQUENCE, hex('020100'), EMPTY, spki, der(0xa0, attribute))
-  const made = pem(REQUEST, await signed(info, privateKey))
-  // The leader may be of this process, and need not check what was signed here.
-  remember(made, Promise.resolve({ spki, names: [...wish.names] }))
-  return { request: made, privateKey: pem('EC PRIVATE KEY', own) }
+  const csrPem = pem(REQUEST, await signed(info, privateKey))
+  // If this process is the leader, it need not verify a CSR that it generated itself.
+  cacheCsr(csrPem, Promise.resolve({ spki, names: [...options.names] }))
+  return { request: csrPem, privateKey: pem('EC PRIVATE KEY', sec1) }
 }
 
-export async function readNames(wish: { request: string }): Promise<AlternativeName[] | undefined> {
-  return (await readRequest(wish.request))?.names
+export async function readNames(options: { request: string }): Promise<AlternativeName[] | undefined> {
+  return (await readRequest(options.request))?.names
 }
 
 export async function signLeaf(
-  wish: SigningWish & { names: AlternativeName[] },
+  options: SigningWish & { names: AlternativeName[] },
 ): Promise<CertificateFacts | undefined> {
-  const [asked, signer, names] = [await readRequest(wish.request), signerOf(wish.authority), namesExtension(wish.names)]
-  if (asked === undefined || signer === undefined || names === undefined) return undefined
-  const notBefore = wish.now - DRIFT_MS
-  const notAfter = notBefore + wish.lifeMs
-  const ownId = createHash('sha256').update(asked.spki).digest()
+  const [csr, signer, names] = [
+    await readRequest(options.request),
+    signerOf(options.authority),
+    namesExtension(options.names),
+  ]
+  if (csr === undefined || signer === undefined || names === undefined) return undefined
+  const notBefore = options.now - DRIFT_MS
+  const notAfter = notBefore + options.lifeMs
+  const subjectKeyId = createHash('sha256').update(csr.spki).digest()
   const content = der(
     SEQUENCE,
     hex('a003020102'),
-    integer(BigInt(wish.serial)),
+    integer(BigInt(options.serial)),
     signer.algorithm,
     signer.name,
     der(SEQUENCE, moment(notBefore), moment(notAfter)),
     EMPTY,
-    asked.spki,
+    csr.spki,
     der(
       0xa3,
       der(
         SEQUENCE,
-        ...SERVICE,
-        extension(OWN_KEY_ID, false, der(OCTETS, ownId)),
-        extension(SIGNER_KEY_ID, false, der(SEQUENCE, der(0x80, signer.keyId))),
+        ...SERVICE_EXTENSIONS,
+        extension(SUBJECT_KEY_ID, false, der(OCTETS, subjectKeyId)),
+        extension(AUTHORITY_KEY_ID, false, der(SEQUENCE, der(0x80, signer.keyId))),
         names,
       ),
     ),
@@ -151,72 +155,80 @@ function extension(id: string, critical: boolean, value: Buffer): Buffer {
   return der(SEQUENCE, der(OBJECT_ID, hex(id)), ...(critical ? [TRUE] : []), der(OCTETS, value))
 }
 
-/** Whoever has no other name than these must have them understood. */
+/** The SAN extension is critical because the subject is empty. */
 function namesExtension(names: readonly AlternativeName[]): Buffer | undefined {
   const isPlain = ({ type, value }: AlternativeName) => (type === 'ip' ? isIP(value) === 4 : PRINTABLE.test(value))
   if (names.length === 0 || !names.every(isPlain)) return undefined
   const bytes = ({ type, value }: AlternativeName) =>
     type === 'ip' ? Buffer.from(value.split('.').map(Number)) : Buffer.from(value)
-  return extension(NAMES, true, der(SEQUENCE, ...names.map((each) => der(NAME_TAGS[each.type], bytes(each)))))
+  return extension(
+    SUBJECT_ALT_NAME,
+    true,
+    der(SEQUENCE, ...names.map((each) => der(NAME_TAGS[each.type], bytes(each)))),
+  )
 }
 
-function signsAs(key: KeyObject) {
-  return SIGNS[key.asymmetricKeyDetails?.namedCurve ?? key.asymmetricKeyType ?? '']
+function signatureAlgorithmOf(key: KeyObject) {
+  return SIGNATURE_ALGORITHMS[key.asymmetricKeyDetails?.namedCurve ?? key.asymmetricKeyType ?? '']
 }
 
-/** Long keys take long, and have a thread of their own for it; for short ones that would take longer than the signature. */
+/** RSA signatures are slow and go to the thread pool. For EC keys the handoff would cost more than the signature. */
 async function signed(content: Buffer, key: KeyObject): Promise<Buffer> {
-  const { hash, algorithm } = signsAs(key)!
-  const signature = key.asymmetricKeyType === 'ec' ? sign(hash, content, key) : await signLater(hash, content, key)
+  const { hash, algorithm } = signatureAlgorithmOf(key)!
+  const signature = key.asymmetricKeyType === 'ec' ? sign(hash, content, key) : await signAsync(hash, content, key)
   return der(SEQUENCE, content, algorithm, der(BITS, Buffer.of(0), signature))
 }
 
-interface Asked {
+interface ParsedCsr {
   spki: Buffer
   names: AlternativeName[]
 }
 
-/** Whoever asks is looked at first, and then given a certificate. */
-const looked = new Map<string, Promise<Asked | undefined>>()
-const LOOKED_MAX = 256
+/** Cache of parsed CSRs: each is read twice, first to authorize its names and then to sign it. */
+const csrCache = new Map<string, Promise<ParsedCsr | undefined>>()
+const CSR_CACHE_MAX = 256
 
-function readRequest(text: string): Promise<Asked | undefined> {
-  const known = looked.get(text)
-  if (known !== undefined) return known
-  const found = understand(text)
-  remember(text, found)
+function readRequest(text: string): Promise<ParsedCsr | undefined> {
+  const cached = csrCache.get(text)
+  if (cached !== undefined) return cached
+  const found = tryParseRequest(text)
+  cacheCsr(text, found)
   return found
 }
 
-function remember(text: string, found: Promise<Asked | undefined>): void {
-  looked.set(text, found)
-  for (const oldest of looked.keys()) if (looked.size > LOOKED_MAX) looked.delete(oldest)
+function cacheCsr(text: string, found: Promise<ParsedCsr | undefined>): void {
+  csrCache.set(text, found)
+  for (const oldest of csrCache.keys()) if (csrCache.size > CSR_CACHE_MAX) csrCache.delete(oldest)
 }
 
-async function understand(text: string): Promise<Asked | undefined> {
+async function tryParseRequest(text: string): Promise<ParsedCsr | undefined> {
   try {
     return parseRequest(fromPem(REQUEST, text) ?? Buffer.of())
   } catch {
-    // The library will say what is wrong.
+    // The library will report the error.
     return undefined
   }
 }
 
-/** @returns undefined for a CSR that asks for more than SANs, or is not signed as usual for its key. @throws if malformed */
-function parseRequest(bytes: Buffer): Asked | undefined {
+/**
+ * @returns undefined for a CSR that requests more than SANs, or has an invalid or unusual signature. @throws if
+ *   malformed
+ */
+function parseRequest(bytes: Buffer): ParsedCsr | undefined {
   const [info, algorithm, signature] = exactly(3, onlyValue(bytes, 'CSR'))
   const [version, subject, publicKey, attributes] = exactly(4, info)
   parseDistinguishedName(subject, 'subject')
   const [id, values] = exactly(2, exactly(1, attributes, 0xa0)[0])
   const extensions = parseExtensions(exactly(1, values, SET)[0])
   if (countOf(version, 'version') !== 0 || oidOf(id, 'attribute') !== REQUESTED_EXTENSIONS) return undefined
-  const names = extensions.size === 1 ? requestedNames(extensions.get(NAMES)?.value ?? Buffer.of()) : undefined
+  const names =
+    extensions.size === 1 ? requestedNames(extensions.get(SUBJECT_ALT_NAME)?.value ?? Buffer.of()) : undefined
   const { spki, type } = parsePublicKey(publicKey)
   if (names === undefined || type === undefined) return undefined
   const key = createPublicKey({ key: spki, format: 'der', type: 'spki' })
-  const signs = signsAs(key)
-  if (!signs?.algorithm.equals(algorithm!.whole)) return undefined
-  return verify(signs.hash, info!.whole, key, bitBytesOf(signature, 'signature')) ? { spki, names } : undefined
+  const scheme = signatureAlgorithmOf(key)
+  if (!scheme?.algorithm.equals(algorithm!.whole)) return undefined
+  return verify(scheme.hash, info!.whole, key, bitBytesOf(signature, 'signature')) ? { spki, names } : undefined
 }
 
 function exactly(count: number, value: Value | undefined, tag = SEQUENCE): Value[] {
@@ -240,12 +252,12 @@ function requestedNames(extension: Buffer): AlternativeName[] | undefined {
 interface Signer {
   key: KeyObject
   algorithm: Buffer
-  /** As it stands in its certificate. */
+  /** The CA's subject, as encoded in its certificate. */
   name: Buffer
   keyId: Buffer
 }
 
-/** Read once: the same authority signs many. */
+/** Cached, since one CA signs many certificates. */
 let last: { pem: string; signer: Signer | undefined } | undefined
 
 function signerOf({ certificate, privateKey }: SigningWish['authority']): Signer | undefined {
@@ -257,7 +269,7 @@ function signerOf({ certificate, privateKey }: SigningWish['authority']): Signer
 function readSigner(certificate: string, privateKey: string): Signer | undefined {
   const { subject, subjectKeyId: keyId } = parseCertificate(new Parsed(certificate).raw)
   const key = createPrivateKey(privateKey)
-  const algorithm = signsAs(key)?.algorithm
+  const algorithm = signatureAlgorithmOf(key)?.algorithm
   if (algorithm === undefined || keyId === undefined) return undefined
   return { key, algorithm, name: Buffer.from(subject.id, 'latin1'), keyId }
 }

@@ -31,7 +31,7 @@ interface Node {
   padded?: boolean
 }
 
-/** Octet strings are opened too: they hold the values of extensions. */
+/** Also descends into octet strings, which hold the values of extensions. */
 function treeOf(bytes: Buffer): Node[] {
   return valuesOf(bytes)!.map(({ tag, body }) => ({ tag, content: tag & 0x20 || tag === OCTETS ? treeOf(body) : body }))
 }
@@ -46,19 +46,19 @@ function copy(node: Node): Node {
 }
 
 /** Every node below the root, as its siblings and its position among them. */
-function placesIn({ content }: Node): [Node[], number][] {
+function positionsIn({ content }: Node): [Node[], number][] {
   return Array.isArray(content)
-    ? content.flatMap((child, at) => [[content, at] as [Node[], number], ...placesIn(child)])
+    ? content.flatMap((child, at) => [[content, at] as [Node[], number], ...positionsIn(child)])
     : []
 }
 
 function mutate(root: Node, random: Random): void {
   const pick = <T>(list: readonly T[]) => list[random.int(list.length)]!
-  const places = placesIn(root)
-  if (places.length === 0) return
-  const [siblings, at] = pick(places)
+  const positions = positionsIn(root)
+  if (positions.length === 0) return
+  const [siblings, at] = pick(positions)
   const node = siblings[at]!
-  const [others, other] = pick(places)
+  const [others, other] = pick(positions)
   pick([
     () => siblings.splice(at, 1),
     () => siblings.splice(at, 0, copy(node)),
@@ -101,17 +101,17 @@ test('every CSR that the fast path accepts has the same names and yields the sam
     const names = await quick.readNames({ request })
     if (names === undefined) continue
     accepted++
-    const shown = `seed ${SEED}, round ${round}:\n${request}`
-    assert.deepEqual(await mesh.readNames({ request }).catch((error: Error) => error.message), names, shown)
-    const wish = { request, names: NAMES, authority, serial: 2, now: NOW, lifeMs: 3_600_000 }
-    const [fast, slow] = [(await quick.signLeaf(wish))!, await mesh.signLeaf(wish)]
-    assert.deepEqual(tbsOf(fast.certificate), tbsOf(slow.certificate), shown)
+    const context = `seed ${SEED}, round ${round}:\n${request}`
+    assert.deepEqual(await mesh.readNames({ request }).catch((error: Error) => error.message), names, context)
+    const options = { request, names: NAMES, authority, serial: 2, now: NOW, lifeMs: 3_600_000 }
+    const [fast, slow] = [(await quick.signLeaf(options))!, await mesh.signLeaf(options)]
+    assert.deepEqual(tbsOf(fast.certificate), tbsOf(slow.certificate), context)
   }
   t.diagnostic(`${accepted} of ${ROUNDS} accepted`)
   assert.ok(accepted > ROUNDS / 50)
 })
 
-test('a CSR with two lists of names is refused on both paths', async () => {
+test('a CSR with two SAN lists is rejected on both paths', async () => {
   const { request, privateKey } = (await quick.request({
     keyType: 'ec',
     keyBits: 256,

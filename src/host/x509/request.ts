@@ -1,4 +1,4 @@
-/** Requests for certificates (PKCS #10): who asks for what name, and proves to have the key. */
+/** Creates and parses certificate signing requests (CSRs, PKCS #10). */
 import { createPublicKey, type KeyObject, webcrypto } from 'node:crypto'
 import { type AlternativeName, derOf, signingKey } from './certificate.ts'
 import { algorithmOf, hashOf } from './keys.ts'
@@ -19,7 +19,7 @@ const CSR_CHARS_MAX = 128 << 10
 export interface RequestWish {
   key: KeyObject
   names: readonly AlternativeName[]
-  /** It shall sign others. */
+  /** Request a CA certificate. */
   authority: boolean
 }
 
@@ -32,7 +32,7 @@ export interface CertificateRequest {
 /** @returns PEM */
 export async function makeRequest({ key, names, authority }: RequestWish): Promise<string> {
   const publicKey = await webcrypto.subtle.importKey('spki', derOf(key), algorithmOf(key), true, ['verify'])
-  const made = await Pkcs10CertificateRequestGenerator.create({
+  const csr = await Pkcs10CertificateRequestGenerator.create({
     keys: { privateKey: await signingKey(key), publicKey },
     signingAlgorithm: { ...algorithmOf(key), hash: hashOf(key) },
     extensions: [
@@ -40,18 +40,18 @@ export async function makeRequest({ key, names, authority }: RequestWish): Promi
       new SubjectAlternativeNameExtension([...names], true),
     ],
   })
-  return `${made.toString('pem')}\n`
+  return `${csr.toString('pem')}\n`
 }
 
-/** @throws Error for what is no request, or is not signed by the key that it names */
+/** @throws Error if the CSR is malformed or its signature is invalid */
 export async function readRequest(pem: string): Promise<CertificateRequest> {
   if (pem.length > CSR_CHARS_MAX) throw new Error(`the CSR is longer than ${CSR_CHARS_MAX} characters`)
   const type = /-----BEGIN ([^-\r\n]+)-----/.exec(pem)?.[1]
   if (type === undefined) throw new Error('no PEM-encoded data found')
   if (type !== 'CERTIFICATE REQUEST') throw new Error('first PEM-block should be CERTIFICATE REQUEST type')
   const request = new Pkcs10CertificateRequest(pem)
-  if (!(await request.verify())) throw new Error('the certificate request is not signed by its own key')
-  // A CA that is handed the request might read the other one, whose names were not authorized.
+  if (!(await request.verify())) throw new Error('invalid CSR signature')
+  // An external CA might read the second list, whose names were not authorized.
   if (request.getAttributes(EXTENSION_REQUEST).flatMap(({ values }) => values).length > 1) {
     throw new Error('the certificate request lists its extensions more than once')
   }
