@@ -115,7 +115,7 @@ export class Cursor<V> {
   }
 
   /** Positions the cursor on the first entry at or after `key`, or strictly after it if `exclusive`. */
-  private seek(root: Node<V>, key: string, prefixEnd: boolean): void {
+  private seek(root: Node<V>, key: string, exclusive: boolean): void {
     this.path.length = 0
     this.at.length = 0
     let node = root
@@ -127,7 +127,7 @@ export class Cursor<V> {
     }
     const at = lastUpTo(node, key)
     this.path.push(node)
-    this.at.push(at >= 0 && !prefixEnd && node.keys[at] === key ? at : at + 1)
+    this.at.push(at >= 0 && !exclusive && node.keys[at] === key ? at : at + 1)
   }
 
   /** If the cursor is past the end of its leaf, advances to the next non-empty leaf. */

@@ -34,7 +34,7 @@ test('what makes no sense is refused with a reason', () => {
     [['10.0.0.1:8300'], /an object with "id" and "address"/],
     [[{ id: 5, address: 'x' }], /which are texts/],
     [[{ id: 'a', address: 'x', non_voter: 'no' }], /true or false/],
-    [[{ id: '', address: 'x' }], /without an ID/],
+    [[{ id: '', address: 'x' }], /has no ID/],
     [[{ id: 'a', address: 'x', non_voter: true }], /Need at least one voter/],
     [
       [

@@ -1,15 +1,15 @@
-/** Single rules of elections, each told as a short script. The script plays s1; s2 and s3 are its peers. */
+/** Election rules, one short script each. The server under test is s1; s2 and s3 are its peers. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { appendOf, command, configurationEntry, heartbeatOf, Script, voteFor, votersOf } from './script.suite.ts'
 import { serverOf, TIMING } from './simulation.suite.ts'
 
-/** Started long ago: what it heard of before that no longer matters. */
-const awake = { options: { now: 0 } }
+/** A server that started long enough ago for any lease from before its restart to have expired. */
+const longRunning = { options: { now: 0 } }
 
 suite('votes (paper, sections 5.2 and 5.4.1)', () => {
-  test('a vote is on disk before it is given', () => {
-    const script = new Script(awake)
+  test('a vote is persisted before it is granted', () => {
+    const script = new Script(longRunning)
     script.durable = false
     assert.equal(script.asked(voteFor(2, 2, [1, 1])), undefined)
     const [write] = script.seen('persist')
@@ -18,8 +18,8 @@ suite('votes (paper, sections 5.2 and 5.4.1)', () => {
     assert.deepEqual(script.answerTo(1), { type: 'vote', term: 2, granted: true })
   })
 
-  test('a vote that could not be written is not given', () => {
-    const script = new Script(awake)
+  test('a vote that cannot be persisted is not granted', () => {
+    const script = new Script(longRunning)
     script.durable = false
     script.asked(voteFor(2, 2, [1, 1]))
     script.tell({ kind: 'persist-failed', write: script.seen('persist')[0]!.write, why: 'full' })
@@ -27,9 +27,9 @@ suite('votes (paper, sections 5.2 and 5.4.1)', () => {
     assert.deepEqual(script.asked(voteFor(2, 2, [1, 1])), { type: 'vote', term: 2, granted: false })
   })
 
-  test('one vote a term, also after a restart; the same candidate may ask again', () => {
+  test('grants one vote per term, across restarts, and repeats it for the same candidate', () => {
     const script = new Script({
-      ...awake,
+      ...longRunning,
       hardState: { term: 2, votedTerm: 2, votedFor: serverOf(2).address, floor: null },
     })
     assert.deepEqual(script.asked(voteFor(3, 2, [9, 1])), { type: 'vote', term: 2, granted: false })
@@ -37,21 +37,21 @@ suite('votes (paper, sections 5.2 and 5.4.1)', () => {
     assert.deepEqual(script.asked(voteFor(3, 3, [9, 1])), { type: 'vote', term: 3, granted: true })
   })
 
-  test('nobody votes for a candidate who knows less, but its term is adopted', () => {
+  test('rejects a candidate with an outdated log but adopts its term', () => {
     const entries = [command(2, 1), command(3, 2)]
-    const ask = (last: [number, number]) => new Script({ ...awake, entries }).asked(voteFor(2, 5, last))
+    const ask = (last: [number, number]) => new Script({ ...longRunning, entries }).asked(voteFor(2, 5, last))
     assert.deepEqual(ask([9, 1]), { type: 'vote', term: 5, granted: false })
     assert.deepEqual(ask([2, 2]), { type: 'vote', term: 5, granted: false })
     assert.deepEqual(ask([3, 2]), { type: 'vote', term: 5, granted: true })
     assert.deepEqual(ask([2, 3]), { type: 'vote', term: 5, granted: true })
   })
 
-  test('an older term gets nothing', () => {
+  test('rejects a candidate with an older term', () => {
     const script = new Script({ hardState: { term: 4, votedTerm: 0, votedFor: '', floor: null } })
     assert.deepEqual(script.asked(voteFor(2, 3, [9, 3])), { type: 'vote', term: 4, granted: false })
   })
 
-  test('who hears a leader refuses others without even adopting their term (thesis, section 4.2.3)', () => {
+  test('a server with a live leader rejects candidates without adopting their term (thesis, section 4.2.3)', () => {
     const script = new Script()
     script.asked(heartbeatOf(2))
     assert.deepEqual(script.asked(voteFor(3, 7, [9, 2])), { type: 'vote', term: 2, granted: false })
@@ -62,7 +62,7 @@ suite('votes (paper, sections 5.2 and 5.4.1)', () => {
         ` from=${serverOf(3).address} leader=${serverOf(2).address}`,
       ].join(''),
     )
-    // Not so when the leader itself asked for the election, or has fallen silent.
+    // The exceptions: a leadership transfer, and a leader that has timed out.
     assert.deepEqual(script.asked(voteFor(3, 7, [9, 2], true)), { type: 'vote', term: 7, granted: true })
     const silent = new Script()
     silent.asked(heartbeatOf(2))
@@ -72,8 +72,8 @@ suite('votes (paper, sections 5.2 and 5.4.1)', () => {
   })
 })
 
-suite('standing for election (paper, section 5.2)', () => {
-  test('a follower stands after one to two timeouts of silence, and counts its vote when it is on disk', () => {
+suite('campaigning (paper, section 5.2)', () => {
+  test('a follower campaigns after one to two heartbeat timeouts, once its own vote is durable', () => {
     const script = new Script()
     script.asked(heartbeatOf(2))
     script.durable = false
@@ -86,7 +86,7 @@ suite('standing for election (paper, section 5.2)', () => {
       `[INFO] entering candidate state: node=Node at ${serverOf(1).address} [Candidate] term=3`,
       '[DEBUG] votes: needed=2',
     ])
-    assert.deepEqual(script.sentTo('s2'), [], 'nobody is asked before that')
+    assert.deepEqual(script.sentTo('s2'), [], 'no votes are requested before that')
     script.tell({ kind: 'persisted', write: script.seen('persist').at(-1)!.write })
     assert.deepEqual(script.sentTo('s2')[0]?.body, {
       type: 'vote',
@@ -98,18 +98,18 @@ suite('standing for election (paper, section 5.2)', () => {
     })
   })
 
-  test('a majority makes a leader, whose first entry is of its own term', () => {
+  test('a quorum of votes elects a leader, which appends a no-op in its term', () => {
     const script = new Script({ voters: 5 })
     script.wait(2000)
     const { term } = script.status
-    const ballots = ['s2', 's3', 's4'].map((peer) => script.sentTo(peer)[0]!.id)
+    const voteRequests = ['s2', 's3', 's4'].map((peer) => script.sentTo(peer)[0]!.id)
     const grant = (id: number, granted: boolean) =>
       script.tell({ kind: 'reply', id, body: { type: 'vote', term, granted } })
-    grant(ballots[0]!, true)
-    grant(ballots[0]!, true)
-    grant(ballots[1]!, false)
+    grant(voteRequests[0]!, true)
+    grant(voteRequests[0]!, true)
+    grant(voteRequests[1]!, false)
     assert.equal(script.status.role, 'candidate', 'two of five, one of them twice')
-    grant(ballots[2]!, true)
+    grant(voteRequests[2]!, true)
     assert.equal(script.status.role, 'leader')
     const entries = script.seen('persist').at(-1)?.entries
     assert.deepEqual(
@@ -127,7 +127,7 @@ suite('standing for election (paper, section 5.2)', () => {
     assert.equal(script.lines()[0], '[WARN] Election timeout reached, restarting election')
   })
 
-  test('votes of an earlier election count for nothing', () => {
+  test('votes from an earlier election are ignored', () => {
     const script = new Script()
     script.wait(2000)
     const [stale] = script.sentTo('s2')
@@ -137,7 +137,7 @@ suite('standing for election (paper, section 5.2)', () => {
     assert.equal(script.status.role, 'candidate')
   })
 
-  test('a candidate follows whoever leads its term, and whoever knows a newer one', () => {
+  test('a candidate steps down for a leader of its term or for a newer term', () => {
     const script = new Script()
     script.wait(2000)
     script.asked(heartbeatOf(script.status.term))
@@ -152,7 +152,7 @@ suite('standing for election (paper, section 5.2)', () => {
     assert.equal(other.seen('persist').at(-1)?.hardState?.term, 9)
   })
 
-  test('a non-voter does not stand, and says so once', () => {
+  test('a non-voter does not campaign, and warns once', () => {
     const script = new Script({ configuration: votersOf(3), self: serverOf(9) })
     script.wait(20_000)
     assert.equal(script.status.role, 'follower')
@@ -160,18 +160,18 @@ suite('standing for election (paper, section 5.2)', () => {
     assert.deepEqual(warnings, ['[WARN] not part of stable configuration, aborting election'])
   })
 
-  test('who is left out by a configuration that may not be committed still stands (thesis, section 4.2.2)', () => {
+  test('a voter whose removal may be uncommitted still campaigns (thesis, section 4.2.2)', () => {
     const without = { servers: [serverOf(2)] }
     const script = new Script({ voters: 2, entries: [configurationEntry(2, 1, without)] })
     script.lead()
-    assert.deepEqual(script.lines().includes('[INFO] election won: tally=1'), true, 'with the other’s vote alone')
+    assert.deepEqual(script.lines().includes('[INFO] election won: tally=1'), true, 'wins with the vote of s2 alone')
   })
 })
 
 suite('pre-votes (thesis, section 9.6)', () => {
   const options = { preVote: true }
 
-  test('no new term before a majority would vote for it', () => {
+  test('the term is not incremented until a quorum grants the pre-vote', () => {
     const script = new Script({ options })
     script.wait(2000)
     assert.equal(script.status.term, 1)
@@ -183,7 +183,7 @@ suite('pre-votes (thesis, section 9.6)', () => {
     assert.equal(script.status.role, 'candidate')
   })
 
-  test('a peer that does not know them does not stand in the way', () => {
+  test('a peer that does not support pre-vote counts as granting it', () => {
     const script = new Script({ options })
     script.wait(2000)
     script.tell({ kind: 'lost', id: script.sentTo('s2')[0]!.id, unknownType: true })
@@ -194,8 +194,8 @@ suite('pre-votes (thesis, section 9.6)', () => {
     assert.equal(dead.status.role, 'follower')
   })
 
-  test('they are granted as a vote would be, and change nothing', () => {
-    const script = new Script(awake)
+  test('a pre-vote follows the rules of a vote and changes no state', () => {
+    const script = new Script(longRunning)
     const ask = (term: number, lastIndex: number) =>
       script.asked({ type: 'pre-vote', term, candidate: serverOf(3).address, lastIndex, lastTerm: 1 })
     assert.deepEqual(ask(2, 1), { type: 'pre-vote', term: 1, granted: true })
@@ -207,9 +207,9 @@ suite('pre-votes (thesis, section 9.6)', () => {
   })
 })
 
-suite('the lease by which a leader reads (thesis, section 6.4.1)', () => {
+suite('leader leases (thesis, section 6.4.1)', () => {
   const lease = TIMING.leaderLeaseTimeoutMs
-  const answered = (script: Script, { id, body }: { id: number; body: { type: string } }) => {
+  const acknowledge = (script: Script, { id, body }: { id: number; body: { type: string } }) => {
     assert.equal(body.type, 'append')
     const { term } = script.status
     script.tell({
@@ -219,21 +219,21 @@ suite('the lease by which a leader reads (thesis, section 6.4.1)', () => {
     })
   }
 
-  test('it counts from when a follower was asked, not from when its answer came', () => {
+  test('the lease starts when the request is sent, not when the response arrives', () => {
     const script = new Script().leadAll()
     script.wait(lease - 100)
     const asked = script.now
     script.tell({ kind: 'verify', ticket: 1 })
     const heartbeat = script.heartbeatsTo('s2').at(-1)!
     script.wait(90)
-    answered(script, heartbeat)
+    acknowledge(script, heartbeat)
     script.now = asked + lease - 1
     assert.equal(script.raft.leaseHolds(script.now), true)
-    assert.equal(script.raft.leaseHolds(asked + lease), false, 'the leader still leads, but may not read alone')
+    assert.equal(script.raft.leaseHolds(asked + lease), false, 'still leader, but without a lease')
     assert.equal(script.status.role, 'leader')
   })
 
-  test('a leader that stood still does not read by it, though it has not noticed yet that it lost office', () => {
+  test('a paused leader has no lease even before it steps down', () => {
     const script = new Script().leadAll()
     assert.equal(script.raft.leaseHolds(script.now), true)
     script.now += 10 * lease
@@ -241,14 +241,14 @@ suite('the lease by which a leader reads (thesis, section 6.4.1)', () => {
     assert.equal(script.raft.leaseHolds(script.now), false)
   })
 
-  test('it is over when somebody is told to stand at once', () => {
+  test('sending TimeoutNow ends the lease', () => {
     const script = new Script().leadAll()
     script.tell({ kind: 'transfer-leadership', ticket: 1, to: 's2' })
     assert.equal(script.status.role, 'leader')
     assert.equal(script.raft.leaseHolds(script.now), false)
   })
 
-  test('after a restart nobody is voted for until leases that were given have run out', () => {
+  test('a restarted server grants no votes until earlier leases have expired', () => {
     const script = new Script()
     const ask = () => script.asked(voteFor(3, 7, [9, 2]))
     assert.deepEqual(ask(), { type: 'vote', term: 1, granted: false })
@@ -257,17 +257,21 @@ suite('the lease by which a leader reads (thesis, section 6.4.1)', () => {
     script.now += lease
     assert.deepEqual(ask(), { type: 'vote', term: 7, granted: true })
     const fresh = new Script({ hardState: { term: 0, votedTerm: 0, votedFor: '', floor: null } })
-    assert.deepEqual(fresh.asked(voteFor(3, 7, [9, 2])), { type: 'vote', term: 7, granted: true }, 'it owes nobody')
+    assert.deepEqual(
+      fresh.asked(voteFor(3, 7, [9, 2])),
+      { type: 'vote', term: 7, granted: true },
+      'a new server has granted no lease',
+    )
   })
 
-  test('a follower owes it also when it has lost sight of its leader over a newer term', () => {
+  test('a follower honours the lease after a newer term makes it forget the leader', () => {
     const script = new Script()
     script.wait(2000)
-    const [ballot] = script.sentTo('s3')
+    const [voteRequest] = script.sentTo('s3')
     const { term } = script.status
     script.asked(heartbeatOf(term))
-    // A late answer to its own candidacy brings a newer term; the leader's lease stands all the same.
-    script.tell({ kind: 'reply', id: ballot!.id, body: { type: 'vote', term: term + 3, granted: false } })
+    // A late response to its own campaign carries a newer term, but the leader's lease is still valid.
+    script.tell({ kind: 'reply', id: voteRequest!.id, body: { type: 'vote', term: term + 3, granted: false } })
     assert.equal(script.status.leader, null)
     const ask = () => script.asked(voteFor(3, term + 4, [9, 2]))
     assert.deepEqual(ask(), { type: 'vote', term: term + 3, granted: false })
@@ -276,8 +280,8 @@ suite('the lease by which a leader reads (thesis, section 6.4.1)', () => {
   })
 })
 
-suite('losing office', () => {
-  test('a leader without a majority steps down when its lease is over (thesis, section 6.2)', () => {
+suite('stepping down', () => {
+  test('a leader without a quorum steps down when its lease expires (thesis, section 6.2)', () => {
     const script = new Script().leadAll()
     script.tell({ kind: 'propose', ticket: 1, data: new Uint8Array(1) })
     assert.equal(script.status.leaseValid, true)
@@ -287,7 +291,7 @@ suite('losing office', () => {
     assert.deepEqual(script.seen('refused'), [{ kind: 'refused', ticket: 1, why: 'lost-leadership' }])
   })
 
-  test('the answer of one follower in three keeps it in office', () => {
+  test('a leader of three stays in office while one follower responds', () => {
     const script = new Script().leadAll()
     for (let n = 0; n < 20; n++) {
       script.wait(100)
@@ -305,7 +309,7 @@ suite('losing office', () => {
     assert.equal(script.status.role, 'leader')
   })
 
-  test('a newer term ends it, in a request and in a reply', () => {
+  test('a leader steps down on a newer term in a request or a response', () => {
     const asked = new Script().leadAll()
     asked.asked(appendOf(7, [1, 1], []))
     assert.deepEqual([asked.status.role, asked.status.term, asked.status.leader?.id], ['follower', 7, 's2'])

@@ -1,6 +1,7 @@
 /**
- * A state that was given up for an older one of the leader's: what was acknowledged before, and now is not here, still
- * bounds the votes. The script plays s1, which holds a user's snapshot that was lost with its leader of term 3.
+ * The vote floor: when a server replaces its diverged state with an older snapshot from the leader, the entries it had
+ * acknowledged still restrict its votes. The server under test is s1. It holds a user-supplied snapshot that the leader
+ * of term 3 never committed.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
@@ -25,19 +26,19 @@ const installOf = (index: number, term: number): InstallRequest => ({
   size: 0,
 })
 
-const holder = () => new Script({ snapshot: LOST, hardState: { term: 3, ...NO_VOTE } })
+const withLostSnapshot = () => new Script({ snapshot: LOST, hardState: { term: 3, ...NO_VOTE } })
 const success = (reply: RaftReply | undefined) =>
   (reply?.type === 'append' || reply?.type === 'install') && reply.success
-const asksForVotes = (script: Script) =>
+const requestsVotes = (script: Script) =>
   script.seen('send').some(({ body }) => body.type === 'pre-vote' || body.type === 'vote')
 
-/** The leader of term 4 says what contradicts the lost snapshot. */
-const contradicted = (script: Script) => script.asked(appendOf(4, [99, 3], [command(100, 4, 'theirs')]))
+/** The leader of term 4 sends an entry that conflicts with the lost snapshot. */
+const sendConflictingAppend = (script: Script) => script.asked(appendOf(4, [99, 3], [command(100, 4, 'theirs')]))
 
-/** It has taken a snapshot of that leader's which ends before what it had. */
+/** A server that has installed the new leader's snapshot, which is older than its former state. */
 function withOlderState(): Script {
-  const script = holder()
-  contradicted(script)
+  const script = withLostSnapshot()
+  sendConflictingAppend(script)
   assert.equal(script.asked(installOf(90, 2)), undefined)
   const [restore] = script.seen('restore')
   script.tell({ kind: 'restored', id: restore!.id, ok: true })
@@ -45,25 +46,25 @@ function withOlderState(): Script {
   return script
 }
 
-suite('a state given up for an older one', () => {
-  test('is told to the leader when the bound of the votes is durable', () => {
-    const script = holder()
+suite('a server whose state has diverged', () => {
+  test('asks the leader for a snapshot only once the floor is durable', () => {
+    const script = withLostSnapshot()
     script.durable = false
-    assert.equal(contradicted(script), undefined)
-    const asked = script.lastRequest
+    assert.equal(sendConflictingAppend(script), undefined)
+    const requestId = script.lastRequest
     const [write] = script.seen('persist')
     assert.deepEqual(write?.hardState?.floor, FLOOR)
     script.tell({ kind: 'persisted', write: write!.write })
-    const answer = script.answerTo(asked)
-    assert(answer?.type === 'append')
-    assert.deepEqual([answer.success, answer.lastIndex, answer.noRetryBackoff], [false, 0, false])
+    const response = script.answerTo(requestId)
+    assert(response?.type === 'append')
+    assert.deepEqual([response.success, response.lastIndex, response.noRetryBackoff], [false, 0, false])
   })
 
-  test('makes room for any snapshot of the leader that was told, and for no other', () => {
-    const script = holder()
-    assert(success(script.asked(installOf(90, 2))), 'it was not contradicted yet: that is old news')
+  test('installs an older snapshot only after a conflict with that leader', () => {
+    const script = withLostSnapshot()
+    assert(success(script.asked(installOf(90, 2))), 'without a conflict, an older snapshot is only acknowledged')
     assert.deepEqual(script.seen('restore'), [])
-    contradicted(script)
+    sendConflictingAppend(script)
     assert.equal(script.asked(installOf(90, 2)), undefined)
     const [restore] = script.seen('restore')
     assert.equal(restore?.alone, true)
@@ -71,29 +72,29 @@ suite('a state given up for an older one', () => {
     assert.deepEqual([script.status.commitIndex, script.status.lastIndex], [90, 90])
     assert(success(script.asked(appendOf(4, [90, 2], [command(91, 4, 'theirs')], 91))))
     assert.deepEqual(script.committed(), ['theirs'])
-    assert(success(script.asked(installOf(90, 2))), 'old news again')
+    assert(success(script.asked(installOf(90, 2))), 'a repeated snapshot is only acknowledged')
     assert.deepEqual(script.seen('restore'), [])
   })
 
-  test('is not given up for another leader’s without asking that one', () => {
-    const script = holder()
-    contradicted(script)
+  test('does not install an older snapshot from another leader without a new conflict', () => {
+    const script = withLostSnapshot()
+    sendConflictingAppend(script)
     assert(success(script.asked({ ...installOf(90, 2), term: 5 })))
     assert.deepEqual(script.seen('restore'), [])
   })
 
-  test('stays as it was when the snapshot did not arrive', () => {
-    const script = holder()
-    contradicted(script)
+  test('keeps its state if the snapshot transfer fails', () => {
+    const script = withLostSnapshot()
+    sendConflictingAppend(script)
     script.asked(installOf(90, 2))
     const [restore] = script.seen('restore')
     script.tell({ kind: 'restored', id: restore!.id, ok: false })
     assert.equal(script.status.lastIndex, 100)
     script.asked(installOf(90, 2))
-    assert.equal(script.seen('restore').length, 1, 'the next try is taken')
+    assert.equal(script.seen('restore').length, 1, 'the retry is accepted')
   })
 
-  test('still bounds whom it votes for', () => {
+  test('votes only for candidates that reach its floor', () => {
     for (const [last, granted] of [
       [[200, 2], false],
       [[99, 3], false],
@@ -107,34 +108,34 @@ suite('a state given up for an older one', () => {
     }
   })
 
-  test('also after a restart', () => {
+  test('keeps the floor across a restart', () => {
     const snapshot = { ...LOST, index: 90, term: 2 }
     const script = new Script({ snapshot, hardState: { term: 4, ...NO_VOTE, floor: FLOOR } })
     script.wait(LONG_MS)
-    assert.equal(asksForVotes(script), false)
+    assert.equal(requestsVotes(script), false)
     const reply = script.asked(voteFor(3, 9, [99, 3]))
     assert.deepEqual(reply, { type: 'vote', term: 9, granted: false })
   })
 
-  test('is missing in it: it does not stand for election before the leader has brought the rest', () => {
+  test('does not campaign until its log reaches the floor', () => {
     const script = withOlderState().forget()
     script.wait(LONG_MS)
-    assert.equal(asksForVotes(script), false)
+    assert.equal(requestsVotes(script), false)
     script.asked({ type: 'timeout-now', term: null })
     assert.equal(script.status.role, 'follower')
     script.asked(appendOf(4, [90, 2], [command(91, 4, 'theirs')]))
     script.forget().wait(LONG_MS)
-    assert.equal(asksForVotes(script), true)
+    assert.equal(requestsVotes(script), true)
   })
 
-  test('is forgotten when something newer is committed, and not before', () => {
+  test('drops the floor only when a newer entry is committed', () => {
     const script = withOlderState()
     const floors = () =>
       script.seen('persist').flatMap(({ hardState }) => (hardState === null ? [] : [hardState.floor]))
     floors()
     script.asked(appendOf(4, [90, 2], [command(91, 2, 'older'), command(92, 4, 'newer')], 91))
     assert.deepEqual(floors(), [])
-    // A newer leader without the last one: the bound counts again.
+    // A newer leader overwrites the last entry, so the floor applies again.
     script.asked(appendOf(5, [91, 2], [command(92, 3, 'another')]))
     script.wait(LONG_MS)
     assert.deepEqual(script.asked(voteFor(3, 8, [99, 3])), { type: 'vote', term: 8, granted: false })
@@ -144,7 +145,7 @@ suite('a state given up for an older one', () => {
   })
 })
 
-suite('a log whose end was lost in term 3', () => {
+suite('a server that lost the end of its log in term 3', () => {
   const floor = { index: UNKNOWN_INDEX, term: 3 }
   const damaged = () => new Script({ entries: [command(2, 3, 'left')], hardState: { term: 3, ...NO_VOTE, floor } })
   const votes = (script: Script, term: number, last: [number, number]) => {
@@ -152,15 +153,15 @@ suite('a log whose end was lost in term 3', () => {
     return reply?.type === 'vote' && reply.granted
   }
 
-  test('neither stands nor votes for a log of that term, whatever heartbeats it gets', () => {
+  test('neither campaigns nor votes for a log ending in that term, even after heartbeats', () => {
     const script = damaged()
     script.asked(heartbeatOf(3))
     assert.equal(votes(script, 4, [1_000_000, 3]), false)
-    assert.equal(asksForVotes(script), false)
+    assert.equal(requestsVotes(script), false)
     assert.equal(votes(script, 5, [3, 4]), true)
   })
 
-  test('learns its floor from the first append of that term, durably, before the leader backs off', () => {
+  test('persists its floor from the first append of that term before the leader backs off', () => {
     const script = damaged()
     script.durable = false
     assert.equal(script.asked(appendOf(3, [70, 3], [], 60)), undefined)

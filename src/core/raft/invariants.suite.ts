@@ -1,7 +1,7 @@
 /**
- * The judges of a simulated cluster. They see what the servers do and hold it against what Raft promises (paper, figure
- * 3), knowing nothing of the scenario: one leader a term, logs that agree, committed entries that stay, states that are
- * equal, reads that are not stale, and an outcome for everyone who asked.
+ * Invariant checker for a simulated cluster. Independently of the scenario, it checks Raft's guarantees (paper, figure
+ * 3): one leader per term, matching logs, durable commits and identical states. It also checks that reads are not stale
+ * and that every request gets an outcome.
  */
 import assert from 'node:assert/strict'
 import type { Index, ServerId, Term } from '../../base/units.ts'
@@ -11,7 +11,7 @@ import { type Asked, applyTo, codec, type Node, type State } from './simulation.
 interface Ticket {
   node: Node
   input: Asked
-  /** The highest index that anybody had committed when it was asked. */
+  /** The highest index committed by any server when the request was made. */
   committedThen: Index
   index: Index | null
   term: Term
@@ -19,16 +19,16 @@ interface Ticket {
 }
 
 export class Invariants {
-  /** What was committed, by index; [0] stands for the empty log. */
+  /** The committed entries by index; [0] represents the empty log. */
   private readonly canon: Entry[] = [{ index: 0, term: 0, type: 'noop', data: new Uint8Array(0), extensions: null }]
   private readonly states: State[] = [{ index: 0, digest: 0 }]
-  /** The lowest term in which a server was when it took the entry for committed. */
+  /** For each entry, the lowest term in which any server considered it committed. */
   private readonly committedIn: Term[] = [0]
   private readonly leaders = new Map<Term, string>()
   private readonly known = new Map<string, { entry: Entry; before: Term | undefined }>()
   private readonly terms = new Map<ServerId, Term>()
   private readonly tickets = new Map<number, Ticket>()
-  /** Those that wait for their outcome. */
+  /** Tickets without an outcome yet. */
   private readonly waiting = new Map<number, Ticket>()
   readonly counts = { elections: 0, commits: 0, refused: 0, verified: 0, changes: 0 }
 
@@ -42,7 +42,7 @@ export class Invariants {
 
   stateAt(index: Index): State {
     const state = this.states[index]
-    assert(state !== undefined, `a snapshot of index ${index}, which was never committed`)
+    assert(state !== undefined, `snapshot at uncommitted index ${index}`)
     return state
   }
 
@@ -50,28 +50,28 @@ export class Invariants {
     return this.canon[index]
   }
 
-  // Lives.
+  // Server lifecycle.
 
   started(node: Node): void {
     this.terms.set(node.server.id, node.disk.hardState.term)
   }
 
   stopped(node: Node): void {
-    for (const [ticket, { node: asked }] of this.waiting) if (asked === node) this.settle(ticket, 'crashed')
+    for (const [ticket, { node: owner }] of this.waiting) if (owner === node) this.settle(ticket, 'crashed')
   }
 
   // Election safety, monotonic terms, leader completeness.
 
   role(node: Node, role: Role, term: Term): void {
     const { id } = node.server
-    assert(term >= (this.terms.get(id) ?? 0), `${id}: its term fell`)
+    assert(term >= (this.terms.get(id) ?? 0), `${id}: term decreased`)
     this.terms.set(id, term)
     if (role !== 'leader') return
     const other = this.leaders.get(term)
-    const who = `${id}/${node.life}`
-    assert(other === undefined || other === who, `term ${term} has two leaders: ${other} and ${who}`)
+    const incarnation = `${id}/${node.life}`
+    assert(other === undefined || other === incarnation, `term ${term} has two leaders: ${other} and ${incarnation}`)
     if (other !== undefined) return
-    this.leaders.set(term, who)
+    this.leaders.set(term, incarnation)
     this.counts.elections++
     assert.equal(node.disk.hardState.term, term, `${id} leads term ${term} without having it on disk`)
     const { lastIndex } = node.raft!.status(Number.MAX_SAFE_INTEGER)
@@ -82,7 +82,7 @@ export class Invariants {
 
   // Log matching.
 
-  /** Entries in a row, as they were sent: an index and a term name one entry and all before it. */
+  /** Checks consecutive entries. An index and a term must identify one entry and all its predecessors. */
   sent(entries: Entry[]): void {
     for (let i = 0; i < entries.length; i++) this.agrees(entries[i]!, entries[i - 1]?.term)
   }
@@ -101,8 +101,8 @@ export class Invariants {
     if (known.before === undefined) known.before = before
     else if (before !== undefined) assert.equal(before, known.before, `different entries before ${key}`)
     if (known.entry === entry) return
-    assert.equal(entry.type, known.entry.type, `two entries are called ${key}`)
-    assert.deepEqual(entry.data, known.entry.data, `two entries are called ${key}`)
+    assert.equal(entry.type, known.entry.type, `different entries at ${key}`)
+    assert.deepEqual(entry.data, known.entry.data, `different entries at ${key}`)
   }
 
   // State machine safety.
@@ -113,14 +113,14 @@ export class Invariants {
       const { index } = entry
       const known = this.canon[index]
       if (known === undefined) {
-        assert.equal(index, this.canon.length, `${node.server.id} committed ${index} before what comes before it`)
+        assert.equal(index, this.canon.length, `${node.server.id} committed ${index} out of order`)
         this.canon.push(entry)
         this.states.push(applyTo(this.states[index - 1]!, entry))
         this.committedIn.push(term)
         this.counts.commits++
       } else {
-        assert.equal(entry.term, known.term, `${node.server.id} committed another entry at ${index}`)
-        assert.deepEqual(entry.data, known.data, `${node.server.id} committed another entry at ${index}`)
+        assert.equal(entry.term, known.term, `${node.server.id} committed a different entry at ${index}`)
+        assert.deepEqual(entry.data, known.data, `${node.server.id} committed a different entry at ${index}`)
         if (term < this.committedIn[index]!) this.committedIn[index] = term
       }
     }
@@ -129,12 +129,12 @@ export class Invariants {
     assert(last <= onDisk, `${node.server.id} committed ${last} with ${onDisk} on its disk`)
     for (const [ticket, { node: asked, index, term: proposedIn }] of this.waiting) {
       if (asked !== node || index === null || index > last) continue
-      assert.equal(proposedIn, this.canon[index]!.term, 'an accepted proposal gave way without a refusal')
+      assert.equal(proposedIn, this.canon[index]!.term, 'an accepted proposal was overwritten without being rejected')
       this.settle(ticket, 'committed')
     }
   }
 
-  /** Nothing is being written: what a server takes for its configuration is what its log says. */
+  /** Called when no write is pending: the server's configuration must match its log. */
   rested(node: Node): void {
     const { lastIndex, commitIndex, configuration, configurationIndex, ...status } = node.raft!.status(0)
     if (node.disk.lastIndex !== lastIndex || node.disk.full) return
@@ -144,7 +144,7 @@ export class Invariants {
       )
     const latest = inLog(configurationIndex, lastIndex)
     if (latest !== undefined) {
-      assert.equal(latest.index, configurationIndex, `${node.server.id} overlooks a configuration in its log`)
+      assert.equal(latest.index, configurationIndex, `${node.server.id} ignores a configuration in its log`)
       assert.deepEqual(codec.decode('configuration', latest.data), configuration)
     } else {
       const snapshotIndex = node.disk.snapshot?.meta.index ?? 0
@@ -156,10 +156,10 @@ export class Invariants {
 
   applied(node: Node): void {
     const { index, digest } = node.state
-    assert.equal(digest, this.stateAt(index).digest, `${node.server.id}: another state at ${index}`)
+    assert.equal(digest, this.stateAt(index).digest, `${node.server.id}: state differs at ${index}`)
   }
 
-  // Callers.
+  // Client requests.
 
   asked(node: Node, ticket: number, input: Asked): void {
     const asked: Ticket = {
@@ -193,7 +193,7 @@ export class Invariants {
     if (kind !== 'verify' && kind !== 'barrier') return
     this.counts.verified++
     const { index } = node.state
-    assert(index >= known.committedThen, `a read at ${index}, older than the commit ${known.committedThen} before it`)
+    assert(index >= known.committedThen, `stale read at ${index}: ${known.committedThen} was already committed`)
   }
 
   outcome(ticket: number): Ticket['outcome'] {
@@ -204,7 +204,7 @@ export class Invariants {
     return this.tickets.get(ticket)!.index
   }
 
-  /** Everybody who asked a server that still runs was told how it ended. */
+  /** Asserts that every request to a running server has an outcome. */
   assertAllSettled(): void {
     for (const [ticket, { input, node }] of this.waiting) {
       assert.fail(`${node.server.id} never settled ticket ${ticket} (${input.kind})`)
@@ -213,7 +213,7 @@ export class Invariants {
 
   private open(ticket: number): Ticket {
     const known = this.waiting.get(ticket)
-    assert(known !== undefined, `ticket ${ticket} is spoken of when it is not open`)
+    assert(known !== undefined, `ticket ${ticket} is not pending`)
     return known
   }
 

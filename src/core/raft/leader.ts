@@ -1,6 +1,6 @@
 /**
- * The life of a leader: taking office, keeping its lease, hearing from its followers, committing what a majority has.
- * Read: Raft paper, sections 5.3 and 5.4.2; thesis, section 6.2 (a leader that is cut off steps down).
+ * The leader role: taking office, checking the lease, handling follower responses and advancing the commit index. See
+ * the Raft paper, sections 5.3 and 5.4.2, and the thesis, section 6.2 (a partitioned leader steps down).
  */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
@@ -12,47 +12,46 @@ import type { Progress } from './progress.ts'
 import { sendHeartbeat, syncPeers } from './replication.ts'
 import { type Carried, NO_DATA, type RaftState, type Sent } from './state.ts'
 
-/** A leader looks at its lease at most this often. */
+/** Minimum interval between lease checks. */
 const LEASE_CHECK_MS_MIN = 10
 
-/** What a leader asks of its followers over and over. */
-type ToPeer = Extract<Sent, { kind: 'append' | 'install' | 'heartbeat' }>
+type ReplicationRequest = Extract<Sent, { kind: 'append' | 'install' | 'heartbeat' }>
 
-/** The election is won: everyone hears of it, and an entry of our own term lets older ones be committed. */
+/** Takes office and appends a no-op, since entries of earlier terms commit only together with one of our term. */
 export function becomeLeader(raft: RaftState): void {
   raft.standing = null
   raft.sent.clear()
   raft.role = 'leader'
   raft.leader = raft.address
   const startIndex = raft.log.lastIndex + 1
-  const leading = new Leading(raft.id, raft.address, raft.term, startIndex)
-  raft.leading = leading
+  const leaderState = new Leading(raft.id, raft.address, raft.term, startIndex)
+  raft.leading = leaderState
   raft.say('info', 'entering leader state', { leader: raft.describe() })
   raft.announce()
-  syncPeers(raft, leading)
+  syncPeers(raft, leaderState)
   raft.append('noop', NO_DATA, null)
 }
 
-export function tickLeader(raft: RaftState, leading: Leading): void {
-  if (leading.transfer !== null && raft.now >= leading.transfer.deadline) {
-    giveUpTransfer(raft, leading, 'leadership transfer timeout')
+export function tickLeader(raft: RaftState, leaderState: Leading): void {
+  if (leaderState.transfer !== null && raft.now >= leaderState.transfer.deadline) {
+    giveUpTransfer(raft, leaderState, 'leadership transfer timeout')
   }
-  if (raft.now >= leading.leaseCheckAt && !checkLease(raft, leading)) return
-  for (const peer of leading.peers.values()) {
-    if (raft.now >= peer.heartbeatAt) sendHeartbeat(raft, leading, peer)
+  if (raft.now >= leaderState.leaseCheckAt && !checkLease(raft, leaderState)) return
+  for (const peer of leaderState.peers.values()) {
+    if (raft.now >= peer.heartbeatAt) sendHeartbeat(raft, leaderState, peer)
   }
 }
 
-/** @returns false when we no longer lead */
-function checkLease(raft: RaftState, leading: Leading): boolean {
+/** @returns false if we stepped down */
+function checkLease(raft: RaftState, leaderState: Leading): boolean {
   if (raft.isSoleVoter()) {
-    leading.leaseCheckAt = Number.POSITIVE_INFINITY
+    leaderState.leaseCheckAt = Number.POSITIVE_INFINITY
     return true
   }
   const leaseMs = raft.timing.leaderLeaseTimeoutMs
-  const contactAt = leading.contactAt(raft.configurations.voters, raft.now)
+  const contactAt = leaderState.contactAt(raft.configurations.voters, raft.now)
   for (const { id } of raft.configurations.voters) {
-    const silentMs = raft.now - (leading.peers.get(id)?.contactAt ?? raft.now)
+    const silentMs = raft.now - (leaderState.peers.get(id)?.contactAt ?? raft.now)
     if (silentMs <= leaseMs) continue
     const level = silentMs <= 3 * leaseMs ? 'warn' : 'debug'
     raft.say(level, 'failed to contact', { 'server-id': id, time: formatGoDuration(silentMs * NANOS_PER_MS) })
@@ -63,84 +62,84 @@ function checkLease(raft: RaftState, leading: Leading): boolean {
     raft.becomeFollower(raft.term)
     return false
   }
-  leading.leaseCheckAt = Math.max(contactAt + leaseMs, raft.now + LEASE_CHECK_MS_MIN)
+  leaderState.leaseCheckAt = Math.max(contactAt + leaseMs, raft.now + LEASE_CHECK_MS_MIN)
   return true
 }
 
-/** Commits what a majority has, as far as it is on our own disk too, and goes on with what waited for that. */
-export function advanceLeader(raft: RaftState, leading: Leading): void {
+/** Commits what is durable on a quorum and on our own disk, then settles the requests that waited for it. */
+export function advanceLeader(raft: RaftState, leaderState: Leading): void {
   const { configurations, log } = raft
-  const reached = leading.replicated(configurations.voters, raft.writes.durableIndex)
-  // Entries of earlier terms are only committed by one of ours after them (paper, section 5.4.2).
+  const reached = leaderState.replicated(configurations.voters, raft.writes.durableIndex)
+  // Only an entry of our own term may be committed by counting replicas (paper, section 5.4.2).
   if (reached > raft.commitKnown && log.termAt(reached) === raft.term) raft.commitKnown = reached
   if (!raft.advance()) return
-  leading.proposals.settleTo(raft.commitIndex)
-  if (leading.change !== null && leading.change.index <= raft.commitIndex) {
-    raft.resolve(leading.change.ticket)
-    leading.change = null
+  leaderState.proposals.settleTo(raft.commitIndex)
+  if (leaderState.change !== null && leaderState.change.index <= raft.commitIndex) {
+    raft.resolve(leaderState.change.ticket)
+    leaderState.change = null
   }
   if (raft.commitIndex >= configurations.latestIndex && !configurations.isVoter(raft.id)) {
     raft.say('info', 'removed ourself, transitioning to follower', {})
     raft.becomeFollower(raft.term)
   } else {
-    startChange(raft, leading)
+    startChange(raft, leaderState)
   }
 }
 
 /**
- * A lone leader's disk failed. Nobody else could do better, so it goes on leading: its state can still be read. What
- * is not on disk was promised to nobody; what nobody else was sent either is as if it had never been proposed.
+ * Handles a disk failure on a sole voter. No other server can take over, so it stays leader and keeps serving reads.
+ * Pending writes are rejected, and entries that were neither persisted nor sent to a peer are dropped.
  */
-export function withdraw(raft: RaftState, leading: Leading): void {
+export function withdraw(raft: RaftState, leaderState: Leading): void {
   const { durableIndex } = raft.writes
-  for (const ticket of leading.proposals.drain()) raft.refuse(ticket, 'disk')
-  leading.applying = leading.applying.filter((each) => {
-    if (each.index <= Math.max(durableIndex, leading.startIndex)) return true
+  for (const ticket of leaderState.proposals.drain()) raft.refuse(ticket, 'disk')
+  leaderState.applying = leaderState.applying.filter((each) => {
+    if (each.index <= Math.max(durableIndex, leaderState.startIndex)) return true
     raft.refuse(each.ticket, 'disk')
     return false
   })
-  for (const { ticket } of leading.changes) raft.refuse(ticket, 'disk')
-  leading.changes = []
-  if (leading.change !== null) raft.refuse(leading.change.ticket, 'disk')
-  leading.change = null
-  const from = Math.max(durableIndex, leading.sharedIndex) + 1
+  for (const { ticket } of leaderState.changes) raft.refuse(ticket, 'disk')
+  leaderState.changes = []
+  if (leaderState.change !== null) raft.refuse(leaderState.change.ticket, 'disk')
+  leaderState.change = null
+  const from = Math.max(durableIndex, leaderState.sharedIndex) + 1
   if (from > raft.log.lastIndex) return
   raft.truncate(from)
-  for (const peer of leading.peers.values()) peer.next = Math.min(peer.next, from)
-  syncPeers(raft, leading)
-  if (raft.log.lastIndex < leading.startIndex) raft.append('noop', NO_DATA, null)
+  for (const peer of leaderState.peers.values()) peer.next = Math.min(peer.next, from)
+  syncPeers(raft, leaderState)
+  if (raft.log.lastIndex < leaderState.startIndex) raft.append('noop', NO_DATA, null)
 }
 
-/** A follower answered an append, a heartbeat or a snapshot, in our term. */
+/** Handles a follower's response, in our term, to an append, heartbeat or snapshot. */
 export function answeredByPeer(
   raft: RaftState,
-  leading: Leading,
-  sent: ToPeer,
+  leaderState: Leading,
+  sent: ReplicationRequest,
   body: AppendReply | InstallReply,
 ): void {
-  const peer = leading.peers.get(sent.peer)
+  const peer = leaderState.peers.get(sent.peer)
   if (peer === undefined) return
   peer.contacted(raft.now, sent)
   if (sent.kind === 'heartbeat') peer.heartbeatsUnderWay--
-  else if (body.success) advancePeer(raft, leading, peer, sent)
-  else if (sent.epoch === peer.epoch) retreatPeer(raft, peer, sent, body)
-  // It may have told us that our own removal is committed.
-  if (raft.leading === leading) settleVerifyRound(raft, leading)
+  else if (body.success) onPeerAccepted(raft, leaderState, peer, sent)
+  else if (sent.epoch === peer.epoch) onPeerRejected(raft, peer, sent, body)
+  // The response may have committed our own removal, in which case we have stepped down.
+  if (raft.leading === leaderState) settleVerifyRound(raft, leaderState)
 }
 
-function advancePeer(raft: RaftState, leading: Leading, peer: Progress, sent: Carried): void {
+function onPeerAccepted(raft: RaftState, leaderState: Leading, peer: Progress, sent: Carried): void {
   const before = peer.match
   if (sent.kind === 'install') peer.astray = false
   if (peer.accepted(sent.epoch, sent.upTo, raft.now, raft.log.lastIndex)) {
     raft.say('info', 'pipelining replication', { peer: describeServer(peer.server) })
   }
   if (peer.match === before) return
-  if (peer.leavesAt !== null && peer.match >= peer.leavesAt) leading.peers.delete(peer.server.id)
-  pushTransfer(raft, leading)
-  advanceLeader(raft, leading)
+  if (peer.leavesAt !== null && peer.match >= peer.leavesAt) leaderState.peers.delete(peer.server.id)
+  pushTransfer(raft, leaderState)
+  advanceLeader(raft, leaderState)
 }
 
-function retreatPeer(raft: RaftState, peer: Progress, sent: Carried, body: AppendReply | InstallReply): void {
+function onPeerRejected(raft: RaftState, peer: Progress, sent: Carried, body: AppendReply | InstallReply): void {
   const name = describeServer(peer.server)
   if (body.type === 'install') {
     peer.restartAt(peer.next)
@@ -148,49 +147,49 @@ function retreatPeer(raft: RaftState, peer: Progress, sent: Carried, body: Appen
     raft.say('warn', 'installSnapshot rejected to', { peer: name })
     return
   }
-  // An empty log would be a disagreement; this is a follower that asks for a snapshot.
+  // A follower with an empty log would set noRetryBackoff. This one has diverged and is requesting a snapshot.
   if (body.lastIndex === 0 && !body.noRetryBackoff && sent.prevIndex > 0) {
     peer.astray = true
     peer.restartAt(sent.prevIndex + 1)
     peer.failed(raft.now)
-    raft.say('warn', 'the state of a follower is not ours, sending a snapshot', { peer: name })
+    raft.say('warn', 'follower state has diverged, sending a snapshot', { peer: name })
     return
   }
   if (body.noRetryBackoff) {
     peer.restartAt(Math.min(sent.prevIndex, body.lastIndex + 1))
     peer.cleared()
   } else {
-    // Not a disagreement: it cannot take entries now.
+    // Not a log mismatch: the follower cannot accept entries right now.
     peer.restartAt(Math.min(sent.prevIndex + 1, body.lastIndex + 1))
     peer.failed(raft.now)
   }
   raft.say('warn', 'appendEntries rejected, sending older logs', { peer: name, next: peer.next })
 }
 
-/** A request that was sent to a follower will not be answered, or not to any purpose. */
-export function lostByPeer(raft: RaftState, leading: Leading, sent: ToPeer): void {
-  const peer = leading.peers.get(sent.peer)
+/** Handles a request to a follower that got no usable response. */
+export function lostByPeer(raft: RaftState, leaderState: Leading, sent: ReplicationRequest): void {
+  const peer = leaderState.peers.get(sent.peer)
   if (peer === undefined) return
   if (sent.kind === 'heartbeat') {
     peer.heartbeatsUnderWay--
-    sayUnreachable(raft, peer, 'failed to heartbeat to')
+    logUnreachable(raft, peer, 'failed to heartbeat to')
     return
   }
   if (sent.epoch !== peer.epoch) return
   if (sent.kind === 'install') {
     peer.restartAt(peer.next)
-    sayUnreachable(raft, peer, 'failed to install snapshot')
+    logUnreachable(raft, peer, 'failed to install snapshot')
   } else {
-    // Of a pipeline, anything after the last known match may be lost with it.
+    // When pipelining, everything after the last known match may be lost too.
     peer.restartAt(peer.match === 0 ? sent.prevIndex + 1 : Math.min(peer.match, sent.prevIndex) + 1)
-    sayUnreachable(raft, peer, 'failed to appendEntries to')
+    logUnreachable(raft, peer, 'failed to appendEntries to')
   }
   peer.failed(raft.now)
-  if (peer.leavesAt !== null) leading.peers.delete(sent.peer)
+  if (peer.leavesAt !== null) leaderState.peers.delete(sent.peer)
 }
 
-/** Once an outage, not once a message. */
-function sayUnreachable(raft: RaftState, peer: Progress, message: string): void {
+/** Logs once per outage rather than once per message. */
+function logUnreachable(raft: RaftState, peer: Progress, message: string): void {
   if (peer.unreachable) return
   peer.unreachable = true
   raft.say('error', message, { peer: describeServer(peer.server) })

@@ -1,7 +1,7 @@
 /**
- * What only a leader has, from the moment it is elected until it steps down: its followers' progress, who waits for
- * what, and the majorities that follow from it. It makes no effects: raft.ts asks and acts.
- * Read: Raft paper, sections 5.3, 5.4.2 and 8; thesis, section 6.4 (reads), 3.10 (transfer).
+ * State that exists only while this server is leader: follower progress, pending requests, and the quorum calculations
+ * over them. It produces no effects. See the Raft paper, sections 5.3, 5.4.2 and 8, and the thesis, sections 6.4
+ * (reads) and 3.10 (transfer).
  */
 import type { Index, Instant, Millis, ServerId, Term } from '../../base/units.ts'
 import type { AppendRequest, Server, ServerChange, SnapshotMeta } from './messages.ts'
@@ -9,7 +9,9 @@ import type { Progress } from './progress.ts'
 import { reachedByMajority } from './quorum.ts'
 import { Tickets } from './tickets.ts'
 
-/** Server changes that wait for the one under way. They come from operators and autopilot: few, or something is wrong. */
+/**
+ * Maximum number of queued configuration changes. They come from operators and autopilot, so there are normally few.
+ */
 export const CHANGES_WAITING_MAX = 64
 
 export interface Awaiting {
@@ -18,33 +20,33 @@ export interface Awaiting {
 }
 
 export class Leading {
-  /** First index of this term, or after a restored state: until it is committed nothing is known to be current. */
+  /** First index of this term, or the first after a snapshot restore. Our state may be stale until it commits. */
   startIndex: Index
-  /** Somebody else may have our entries up to here. */
+  /** The highest index sent to any peer. */
   sharedIndex: Index = 0
   readonly peers = new Map<ServerId, Progress>()
-  /** The same bytes to everyone, so built once. */
+  /** Built once, since all followers get the same heartbeat. */
   readonly heartbeat: AppendRequest
-  /** What was sent last, for the next follower that needs just that. */
+  /** The last append sent, reused for other followers at the same position. */
   lastAppend: AppendRequest | null = null
   readonly proposals = new Tickets()
-  /** Barriers, and verified reads: done when the state stands at `index`. */
+  /** Barriers and verified reads, which resolve once `index` is applied. */
   applying: Awaiting[] = []
-  /** Verifies: those that wait for the next round, and those of the round that is under way. */
+  /** Verify requests waiting for the next round. `verifyNow` holds those of the current round. */
   verifyNext: Awaiting[] = []
   verifyNow: Awaiting[] = []
   round = 0
-  /** The server change that is under way, and those after it. */
+  /** The configuration change in progress. `changes` holds the queued ones. */
   change: Awaiting | null = null
   changes: { ticket: number; change: ServerChange }[] = []
   transfer: { ticket: number; to: ServerId; deadline: Instant; sent: boolean } | null = null
-  /** A user's snapshot that is to replace the state. */
+  /** The restore of a user-supplied snapshot in progress. */
   restore: { ticket: number; meta: SnapshotMeta } | null = null
-  /** Without other voters there is no lease to lose. */
+  /** Stays infinite for a sole voter, which cannot lose its lease. */
   leaseCheckAt: Instant = Number.POSITIVE_INFINITY
-  /** As far as it was reckoned: until then nobody else leads. */
+  /** Cached lease expiry. No other server can be leader before then. */
   leaseUntil: Instant = Number.NEGATIVE_INFINITY
-  /** Somebody was told to stand at once, and is voted for whatever the others owe us. */
+  /** Set once TimeoutNow is sent, because voters then grant the target their votes despite our lease. */
   leaseBroken = false
   private readonly self: ServerId
   private readonly scratch: number[] = []
@@ -63,20 +65,21 @@ export class Leading {
     }
   }
 
-  /** The highest index that a majority of `voters` has on disk; `own` is how far we have. */
+  /** The highest index that is durable on a quorum of `voters`; `own` is our durable index. */
   replicated(voters: Server[], own: Index): Index {
     if (voters.length === 1 && voters[0]!.id === this.self) return own
     return this.majority(voters, own, (peer) => peer.match)
   }
 
-  /** When a majority was last heard of, ourselves included. */
+  /** When we last had contact with a quorum, counting ourselves. */
   contactAt(voters: Server[], now: Instant): Instant {
     return this.majority(voters, now, (peer) => peer.contactAt)
   }
 
   /**
-   * Whether reads need no round: a majority heard of us within the lease, and gives nobody else a vote for longer than
-   * that (thesis, section 6.4.1). Counted from when they were asked, so that slow answers do not stretch it.
+   * Whether reads can skip the verify round: a quorum heard from us within the lease timeout and will not vote for
+   * another server until later than that (thesis, section 6.4.1). The lease starts when the request was sent, so slow
+   * responses do not extend it.
    */
   leaseHolds(voters: Server[], now: Instant, leaseMs: Millis): boolean {
     if (this.leaseBroken) return false
@@ -85,20 +88,20 @@ export class Leading {
     return now < this.leaseUntil
   }
 
-  /** Whether a majority answered something that was sent since the round under way began. */
+  /** Whether a quorum has responded to a request sent during the current round. */
   roundConfirmed(voters: Server[]): boolean {
     return this.majority(voters, this.round, (peer) => peer.round) >= this.round
   }
 
-  /** The voter with the longest matching log, other than ourselves: of those heard of since, if there are any. */
+  /** The other voter with the highest match index, preferring voters that have responded since `since`. */
   mostCaughtUp(voters: Server[], since: Instant): Progress | undefined {
     let best: Progress | undefined
     for (const { id } of voters) {
       const peer = this.peers.get(id)
       if (peer === undefined) continue
-      const lives = peer.contactAt >= since
-      const bestLives = best !== undefined && best.contactAt >= since
-      if (best === undefined || (lives === bestLives ? peer.match > best.match : lives)) best = peer
+      const isAlive = peer.contactAt >= since
+      const bestIsAlive = best !== undefined && best.contactAt >= since
+      if (best === undefined || (isAlive === bestIsAlive ? peer.match > best.match : isAlive)) best = peer
     }
     return best
   }

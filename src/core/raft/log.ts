@@ -1,24 +1,23 @@
 /**
- * The log as the core sees it: the entries after the snapshot and a few before it, held in memory, contiguous.
- * It decides nothing and knows nothing of disks; writes.ts tracks what of it is durable.
- * Read: Raft paper, section 5.3 (log matching) and 7 (compaction).
+ * The in-memory Raft log: the contiguous entries after the snapshot, plus some trailing ones before it. writes.ts
+ * tracks which are durable. See the Raft paper, sections 5.3 (log matching) and 7 (compaction).
  */
 import { assert } from '../../base/assert.ts'
 import type { Index, Term } from '../../base/units.ts'
 import type { Entry, LogEnd } from './messages.ts'
 
-/** What one entry costs on the wire besides its data, roughly; keeps batches of tiny entries honest. */
+/** Approximate wire overhead per entry, so that tiny entries count towards the batch size too. */
 const ENTRY_OVERHEAD_BYTES = 64
 
-/** Whether a log that ends at `a` may lack what one that ends at `b` has (paper, section 5.4.1). */
+/** Whether a log ending at `a` is less up to date than one ending at `b` (paper, section 5.4.1). */
 export function endsBefore(a: LogEnd, b: LogEnd): boolean {
   return a.term === b.term ? a.index < b.index : a.term < b.term
 }
 
 export class RaftLog {
-  /** Index just before the first entry held; 0 for a log from its beginning. */
+  /** Index just before the first entry; 0 if nothing has been compacted. */
   private base: Index
-  /** Term at `base`; undefined when it was compacted away before we saw it. */
+  /** Term at `base`; undefined if that entry was compacted before this process started. */
   private baseTerm: Term | undefined
   private entries: Entry[]
 
@@ -26,7 +25,7 @@ export class RaftLog {
     this.base = base
     this.baseTerm = baseTerm
     this.entries = entries
-    assert(entries.length > 0 || baseTerm !== undefined, 'an empty log must know the term it stands on')
+    assert(entries.length > 0 || baseTerm !== undefined, 'an empty log needs a base term')
     for (let i = 0; i < entries.length; i++) assert(entries[i]!.index === base + 1 + i, 'log entries have a gap')
   }
 
@@ -46,26 +45,26 @@ export class RaftLog {
     return { index: this.lastIndex, term: this.lastTerm }
   }
 
-  /** undefined for an index that is not here: compacted away, or not yet written. */
+  /** Returns undefined for an index that is compacted or beyond the end. */
   termAt(index: Index): Term | undefined {
     return index === this.base ? this.baseTerm : this.entries[index - this.base - 1]?.term
   }
 
-  /** Whether no log can hold both ours and an entry of that term at that place. */
+  /** Whether an entry with this index and term is incompatible with our log. */
   contradicts(index: Index, term: Term): boolean {
     const ours = this.termAt(index)
     if (ours !== undefined) return ours !== term
-    // Of what lies before ours we know that terms only rise.
+    // For compacted entries we only know that terms never decrease.
     return index <= this.base && term > (this.baseTerm ?? this.entries[0]!.term)
   }
 
-  /** From `from` to `to`, both included; both must be here. */
+  /** Returns the entries in [from, to], which must all be present. */
   slice(from: Index, to: Index): Entry[] {
     assert(from > this.base && to <= this.lastIndex, 'log slice out of range')
     return this.entries.slice(from - this.base - 1, to - this.base)
   }
 
-  /** A batch that starts at `from`: at least one entry if there is one, then as many as both bounds allow. */
+  /** Returns a batch starting at `from` within both limits, but at least one entry if any exists. */
   batch(from: Index, entriesMax: number, bytesMax: number): Entry[] {
     const start = from - this.base - 1
     let end = start
@@ -89,7 +88,7 @@ export class RaftLog {
     this.entries.length = Math.min(this.entries.length, index - this.base - 1)
   }
 
-  /** Drops the entries up to `index`, which must be here. */
+  /** Drops the entries up to and including `index`, which must be present. */
   compactTo(index: Index): void {
     if (index <= this.base) return
     const term = this.termAt(index)
@@ -99,7 +98,7 @@ export class RaftLog {
     this.baseTerm = term
   }
 
-  /** Drops everything; the log now stands on a snapshot's last entry. */
+  /** Drops all entries and continues after a snapshot's last index and term. */
   reset(index: Index, term: Term): void {
     this.entries = []
     this.base = index
@@ -107,8 +106,8 @@ export class RaftLog {
   }
 
   /**
-   * The last index before the run of equal terms that ends at `index`, but not below `floor`. A follower names it when
-   * its entry at `index` conflicts, so that the leader skips the whole term at once (paper, end of section 5.3).
+   * Returns the last index before the term of the entry at `index` begins, but at least `floor`. A follower reports it
+   * on a conflict, so that the leader skips the whole term at once (paper, end of section 5.3).
    */
   beforeTermOf(index: Index, floor: Index): Index {
     const term = this.termAt(index)

@@ -1,12 +1,12 @@
 /**
- * The words of the Raft core: its entries, the messages between servers, what it is told and what it asks for.
- * Bodies carry the fields of hashicorp/raft's structs (docs/internals/raft.md) under our own names; wire/raft/raft.ts
- * turns them into bytes. The core never looks into `data`.
+ * Types of the Raft core: log entries, RPC messages, inputs and effects. Messages have the fields of hashicorp/raft's
+ * structs (docs/internals/raft.md) under our own names, and wire/raft/raft.ts encodes them. The core treats `data` as
+ * opaque.
  */
 import type { Tick } from '../../base/core.ts'
 import type { Index, ServerId, Term } from '../../base/units.ts'
 
-/** Numbers are the wire's (docs/internals/raft.md). */
+/** Wire codes of the entry types (docs/internals/raft.md). */
 export const ENTRY_TYPES = {
   command: 0,
   noop: 1,
@@ -22,14 +22,14 @@ export interface Entry {
   term: Term
   type: EntryType
   data: Uint8Array
-  /** Chunking notes; null for a plain command. */
+  /** Chunking metadata; null for an unchunked command. */
   extensions: Uint8Array | null
 }
 
 export type Suffrage = 'voter' | 'nonvoter' | 'staging'
 export interface Server {
   id: ServerId
-  /** Advertised RPC address as text, `10.0.0.1:8300`; what the wire names leaders and candidates by. */
+  /** Advertised RPC address, such as `10.0.0.1:8300`. Messages identify leaders and candidates by it. */
   address: string
   suffrage: Suffrage
 }
@@ -37,13 +37,10 @@ export interface Configuration {
   servers: Server[]
 }
 
-/**
- * Bytes are wire's business, but a server must read the configurations in its own log: the core is handed the two
- * functions for that.
- */
+/** Injected into the core, which must read and write configuration entries but cannot import the wire layer. */
 export interface ConfigurationCodec {
   encode(configuration: Configuration): Uint8Array
-  /** Also reads the peer lists of the old types: whole lists, as after the change. Throws when malformed. */
+  /** Also decodes the legacy peer entries, which hold the full peer list after the change. Throws on malformed data. */
   decode(type: 'configuration' | 'add-peer' | 'remove-peer', data: Uint8Array): Configuration
 }
 
@@ -54,7 +51,7 @@ export interface AppendRequest {
   leader: string
   prevIndex: Index
   prevTerm: Term
-  /** null in heartbeats, as the wire tells them apart from empty appends. */
+  /** null for a heartbeat, which the wire format distinguishes from an empty append. */
   entries: Entry[] | null
   commit: Index
 }
@@ -78,7 +75,7 @@ export interface VoteReply {
   term: Term
   granted: boolean
 }
-/** Asked before a real vote. The transport only passes it on to peers that know it, which Consul 1.8.7 does not. */
+/** Precedes a real vote request. The transport sends it only to peers that support it; Consul 1.8.7 does not. */
 export interface PreVoteRequest {
   type: 'pre-vote'
   term: Term
@@ -91,12 +88,12 @@ export interface PreVoteReply {
   term: Term
   granted: boolean
 }
-/** Told by a leader that hands over: stand for election at once. */
+/** Sent during a leadership transfer to make the target start an election immediately. */
 export interface TimeoutNowRequest {
   type: 'timeout-now'
   /**
-   * In which it was sent, or before. Consul's servers do not say; what else came on their connection then tells a term
-   * that they had reached. null where nothing did.
+   * A lower bound on the sender's term. Consul servers omit it, so the highest term seen on their connection is used,
+   * or null if there was none.
    */
   term: Term | null
 }
@@ -104,9 +101,8 @@ export interface TimeoutNowReply {
   type: 'timeout-now'
 }
 /**
- * The bytes of the snapshot travel beside it; the driver streams them from and to its own storage. In a `send`, `size`
- * is 0: only the driver knows it. If its newest snapshot is newer than the one named here, it may send that one, with
- * that one's index, term and configuration.
+ * The driver streams the snapshot data alongside this message. In a `send` effect `size` is 0, and the driver fills it
+ * in. The driver may send a newer snapshot instead, with that snapshot's index, term and configuration.
  */
 export interface InstallRequest {
   type: 'install'
@@ -127,25 +123,25 @@ export interface InstallReply {
 export type RaftRequest = AppendRequest | VoteRequest | PreVoteRequest | TimeoutNowRequest | InstallRequest
 export type RaftReply = AppendReply | VoteReply | PreVoteReply | TimeoutNowReply | InstallReply
 
-/** What must survive a crash besides the log itself. */
+/** Persistent state other than the log. */
 export interface HardState {
   term: Term
-  /** Who got this server's vote, in which term. */
+  /** The term in which `votedFor` was granted our vote. */
   votedTerm: Term
   /** Address of the candidate, or "". */
   votedFor: string
   /**
-   * Where a log of ours ended that we are giving up for an older state of the leader's, or gave up. Until we have what
-   * came in its place, whoever knows less gets no vote from us: we may have helped to commit it. Null for none.
-   * Also where a log ended that lost entries; the index is `UNKNOWN_INDEX` while only the term is known.
+   * The vote floor: where our log ended before we lost entries or replaced it with an older snapshot from the leader;
+   * null if neither happened. We may have helped commit those entries, so until we catch up we vote only for candidates
+   * that reach the floor. The index is `UNKNOWN_INDEX` while only the term is known.
    */
   floor: LogEnd | null
 }
 
-/** Beyond every real index: a floor with it demands a log that ends in a later term. */
+/** Greater than any real index, so a floor with it requires a log that ends in a later term. */
 export const UNKNOWN_INDEX: Index = Number.MAX_SAFE_INTEGER
 
-/** Of a server that never heard of any term. */
+/** The hard state of a new server. */
 export const NO_HARD_STATE: HardState = { term: 0, votedTerm: 0, votedFor: '', floor: null }
 
 /** The last entry of a log. */
@@ -165,51 +161,54 @@ export type Role = 'follower' | 'candidate' | 'leader' | 'shutdown'
 
 export type RaftInput =
   | Tick
-  /** A peer's request; answered by an `answer` effect with the same id. */
+  /** A peer's request. The response is an `answer` effect with the same ID. */
   | { kind: 'request'; id: number; body: RaftRequest }
-  /** The peer's reply to a `send` effect with the same id. */
+  /** A peer's response to the `send` effect with the same ID. */
   | { kind: 'reply'; id: number; body: RaftReply }
-  /** The request of that `send` will never be answered. `unknownType`: the peer lives, and knows no such message. */
+  /** That `send` will get no response. `unknownType` means that the peer is alive but does not support the message. */
   | { kind: 'lost'; id: number; unknownType?: boolean }
-  /** The `persist` effect with this number is durable (and so are all before it). */
+  /** The `persist` effect with this number, and all earlier ones, are durable. */
   | { kind: 'persisted'; write: number }
-  /** The `persist` effect with this number failed and left nothing (disk full); a leader steps down or retries. */
+  /**
+   * The `persist` effect with this number failed without writing anything, as on a full disk. A leader steps down or
+   * retries.
+   */
   | { kind: 'persist-failed'; write: number; why: string }
   | { kind: 'propose'; ticket: number; data: Uint8Array; extensions?: Uint8Array | null }
-  /** Committed like a command, applied by nobody: `resolved` says that all before it is applied. */
+  /** An entry that is committed but changes no state. Resolves once all earlier entries are applied. */
   | { kind: 'barrier'; ticket: number }
-  /** Asks a quorum whether we still lead (a `?consistent` read). */
+  /** Confirms leadership with a quorum, for a `?consistent` read. */
   | { kind: 'verify'; ticket: number }
   | { kind: 'change-servers'; ticket: number; change: ServerChange }
-  /** null: to whoever is most caught up. */
+  /** `to: null` picks the most up-to-date voter. */
   | { kind: 'transfer-leadership'; ticket: number; to: ServerId | null }
   /**
-   * A user's snapshot, whose last entry was `index` where it was taken, shall take the place of the state. The leader
-   * answers with `replace`, or refuses.
+   * Requests that a user-supplied snapshot, taken at `index`, replace the state. The leader emits `replace` or
+   * `refused`.
    */
   | { kind: 'restore-snapshot'; ticket: number; index: Index }
-  /** The driver stored what `replace` asked for (or could not), and the state now is that. */
+  /** The result of a `replace` effect. */
   | { kind: 'replaced'; ticket: number; ok: boolean }
   /** The driver has stored a snapshot of the state at `meta.index`; the log may be shortened. */
-  /** `trailingLogs`: in place of the number that was told at the start. */
+  /** `trailingLogs` overrides the option of the same name. */
   | { kind: 'snapshot-taken'; meta: SnapshotMeta; trailingLogs?: number }
-  /** The driver finished (or failed) storing an `install`ed snapshot, see effect `restore`. */
+  /** The result of a `restore` effect. */
   | { kind: 'restored'; id: number; ok: boolean }
-  /** The state now stands at `index`: everything up to it was applied. */
+  /** All entries up to `index` have been applied. */
   | { kind: 'applied'; index: Index }
   /**
-   * The state cannot follow the log, or may not be able to. The log and the vote still count for the others, but a leader
-   * must know the state: we do not stand.
+   * The state machine cannot, or may be unable to, apply the log. We keep replicating and voting but do not campaign,
+   * because a leader needs a current state.
    */
   | { kind: 'abstain'; on: boolean }
-  /** First start of a cluster: writes the configuration as entry 1. Refused when there is any state. */
+  /** Writes the initial configuration of a new cluster as entry 1. Fails if the server has any state. */
   | { kind: 'bootstrap'; configuration: Configuration }
   | { kind: 'shutdown' }
 
 export type ServerChange =
   | { kind: 'add-voter'; id: ServerId; address: string }
   | { kind: 'add-nonvoter'; id: ServerId; address: string }
-  /** Whoever has moved is reached at another place and stays who it is; several may have changed places. */
+  /** Updates addresses without changing IDs. It covers several servers, because they may have swapped addresses. */
   | { kind: 're-address'; servers: readonly { id: ServerId; address: string }[] }
   | { kind: 'demote'; id: ServerId }
   | { kind: 'remove'; id: ServerId }
@@ -218,21 +217,21 @@ export type RefusedWhy =
   | 'not-leader'
   | 'lost-leadership'
   | 'transfer-in-progress'
-  /** A user's snapshot is being put in place of the state: ask again later. */
+  /** A user-supplied snapshot is being restored; retry later. */
   | 'restore-in-progress'
-  /** It was: whatever had been proposed before is gone with the state. */
+  /** A snapshot restore discarded the pending proposal. */
   | 'restored'
   | 'shutdown'
   | 'disk'
   | 'invalid'
 
 export type RaftEffect =
-  /** Send and bring back `reply` or `lost`. Heartbeats go on a connection of their own. */
+  /** Send the request, then report `reply` or `lost`. Heartbeats use a separate connection. */
   | { kind: 'send'; id: number; peer: ServerId; address: string; body: RaftRequest; heartbeat: boolean }
   | { kind: 'answer'; id: number; body: RaftReply }
   /**
-   * Make durable, in the order given: first drop all entries from `truncateFrom` on, then append, then the hard state,
-   * then drop all up to `compactTo`. Then say `persisted`. Answers that depend on it are withheld by the core.
+   * Persist in this order: truncate from `truncateFrom`, append the entries, save the hard state, compact up to
+   * `compactTo`. Then report `persisted`. The core holds back responses that depend on the write.
    */
   | {
       kind: 'persist'
@@ -242,26 +241,26 @@ export type RaftEffect =
       hardState: HardState | null
       compactTo: Index | null
     }
-  /** Committed, in order, each exactly once since the start: hand commands to the state. */
+  /** Apply these committed entries. Each is emitted once per process, in order. */
   | { kind: 'commit'; entries: Entry[] }
-  /** The proposal got this index; the outcome comes with `commit`, or `refused`. */
+  /** The proposal was appended at this index. A `commit` or `refused` effect follows. */
   | { kind: 'accepted'; ticket: number; index: Index; term: Term }
   | { kind: 'refused'; ticket: number; why: RefusedWhy; message?: string }
   /** A barrier, verify, change or transfer is done. */
   | { kind: 'resolved'; ticket: number }
   | { kind: 'role'; role: Role; term: Term; leader: Server | null }
   /**
-   * Replace the state by the snapshot that came with request `id`; then say `restored`. With `alone` set, none that is
-   * there already may be found after a restart, newer or not: they are of a history that lost.
+   * Replace the state with the snapshot of request `id`, then report `restored`. If `alone` is set, all existing
+   * snapshots, even newer ones, belong to a diverged history and must not survive a restart.
    */
   | { kind: 'restore'; id: number; meta: SnapshotMeta; alone: boolean }
   /**
-   * Store the user's snapshot of that ticket as one of `meta`, put it in place of the state, and say `replaced`. Until
-   * then nothing is added to the log. Its ticket is `resolved` once the other servers follow, or `refused`: when it is
-   * refused before `replaced` is said, nothing may be left of it on the disk by then.
+   * Store the ticket's user-supplied snapshot with `meta`, replace the state with it, then report `replaced`. Nothing
+   * is appended meanwhile. The ticket is `resolved` once a quorum has the snapshot, or `refused`. If it is refused
+   * first, remove the snapshot from disk before reporting `replaced`.
    */
   | { kind: 'replace'; ticket: number; meta: SnapshotMeta }
-  /** For the log, in Consul's words; the driver only prints it. */
+  /** Write a log line. Messages match Consul's where it has one. */
   | {
       kind: 'log'
       level: 'debug' | 'info' | 'warn' | 'error'
@@ -270,11 +269,11 @@ export type RaftEffect =
     }
 
 export interface RaftTiming {
-  /** A follower waits this long, times 1..2, for a heartbeat. */
+  /** A follower starts an election after one to two times this long without a heartbeat. */
   heartbeatTimeoutMs: number
   electionTimeoutMs: number
   /** A leader that cannot reach a quorum for this long steps down. */
   leaderLeaseTimeoutMs: number
-  /** An idle leader tells followers of new commits after this long, times 1..2. */
+  /** An idle leader sends its commit index after one to two times this long. */
   commitTimeoutMs: number
 }

@@ -1,9 +1,9 @@
-/** What a Raft core is made of: who it is, how patient, and what its disk held. Types alone. */
+/** Options for creating a Raft core. */
 import type { Random } from '../../base/random.ts'
 import type { Instant, ServerId } from '../../base/units.ts'
 import type { ConfigurationCodec, Entry, HardState, RaftTiming, SnapshotMeta } from './messages.ts'
 
-/** What a server finds on its disk when it starts. */
+/** The state loaded from disk at startup. */
 export interface Saved {
   hardState: HardState
   snapshot: SnapshotMeta | null
@@ -16,11 +16,11 @@ export interface RaftOptions {
   address: string
   timing: RaftTiming
   random: Random
-  /** Ask before standing for election. Peers that do not know such questions are taken to have nothing against it. */
+  /** Enables pre-vote. Peers that do not support it count as granting. */
   preVote: boolean
   /** Entries kept behind a snapshot for slow followers (Consul: 10240). */
   trailingLogs: number
-  /** At most so many entries in one append (Consul: 64). */
+  /** Maximum number of entries per append (Consul: 64). */
   appendEntriesMax: number
   codec: ConfigurationCodec
   saved: Saved

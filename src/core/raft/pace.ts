@@ -1,14 +1,14 @@
 /**
- * How fast a follower that is far behind is fed while the leader has other work: in bursts, each followed by a rest of the
- * burst's own length. The follower's work then takes half of its time at most, and so does ours for it; where both, or
- * the disks under them, have less room the bursts take longer, and the rests with them. The rests never cost it the
- * race: what it gains on a busy leader is at least half of what it is sent. An idle leader does not rest at all.
+ * Throttles catch-up replication to a follower that is far behind while the leader is busy. Entries go out in bursts,
+ * each followed by a pause as long as the burst took. Catch-up then uses at most half of the time of either server, and
+ * slower servers or disks get longer pauses. Pauses are shortened so that the follower always gains on the leader by at
+ * least half of what it is sent. An idle leader does not pause.
  *
- * It decides when the next append may go, by the times it is told; what goes is replication.ts's.
+ * This class only decides when the next append may go; replication.ts builds it.
  */
 import type { Index, Instant, Millis } from '../../base/units.ts'
 
-/** A rest is no longer than that, so that the follower hears of us, and a short lull of its own is not stretched. */
+/** Maximum pause, so that the follower keeps hearing from us and a brief stall on its side is not amplified. */
 export const REST_MS_MAX: Millis = 100
 
 export class Pace {
@@ -17,26 +17,28 @@ export class Pace {
   private sent = 0
   private began: Instant = 0
   private firstIndex: Index = 0
-  /** Where our own log ended when the burst began. */
+  /** The leader's last index when the burst started. */
   private lastIndex: Index = 0
 
-  /** @param burstAppends as many as may be under way at once */
+  /** @param burstAppends the maximum number of appends in flight */
   constructor(burstAppends: number) {
     this.burstAppends = burstAppends
   }
 
-  /** Not before this. */
+  /** The end of the current pause. */
   get dueAt(): Instant {
     return this.restUntil
   }
 
-  /** Whether an append may go now; `false` lasts until the burst is answered, or the rest is over. */
+  /**
+   * Whether an append may be sent now. Returns false during a pause, and after a full burst until it is acknowledged.
+   */
   allows(now: Instant, lastIndex: Index): boolean {
     if (now < this.restUntil) return false
     return this.sent < this.burstAppends || lastIndex === this.lastIndex
   }
 
-  /** An append goes to a follower that is far behind. */
+  /** Records an append to a follower that is far behind. */
   sending(now: Instant, from: Index, lastIndex: Index): void {
     if (this.sent >= this.burstAppends) this.sent = 0
     if (this.sent++ > 0) return
@@ -45,19 +47,19 @@ export class Pace {
     this.lastIndex = lastIndex
   }
 
-  /** Nothing is under way any more, and the follower has everything up to `match`. */
+  /** Call when no appends remain in flight and the follower has everything up to `match`. */
   drained(now: Instant, match: Index, lastIndex: Index): void {
     if (this.sent === 0) return
     this.sent = 0
-    const own = lastIndex - this.lastIndex
-    if (own <= 0) return
-    const took = now - this.began
-    const given = match - this.firstIndex + 1
-    const affordable = took * (given / (2 * own) - 1)
-    this.restUntil = now + Math.max(0, Math.min(took, REST_MS_MAX, affordable))
+    const appended = lastIndex - this.lastIndex
+    if (appended <= 0) return
+    const burstMs = now - this.began
+    const replicated = match - this.firstIndex + 1
+    const affordableMs = burstMs * (replicated / (2 * appended) - 1)
+    this.restUntil = now + Math.max(0, Math.min(burstMs, REST_MS_MAX, affordableMs))
   }
 
-  /** What was under way counts no more. */
+  /** Forgets the current burst and pause. */
   reset(): void {
     this.sent = 0
     this.restUntil = Number.NEGATIVE_INFINITY

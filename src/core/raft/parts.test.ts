@@ -1,4 +1,4 @@
-/** The parts that need no server around them: majorities, the log, tickets, configurations. */
+/** Unit tests of the Raft core's components: quorums, the log, tickets and configurations. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -11,14 +11,14 @@ import { serverOf } from './simulation.suite.ts'
 import { Tickets } from './tickets.ts'
 
 suite('majorities', () => {
-  test('two of them always share a member, and one is no larger than it must be', () => {
+  test('a majority is the smallest size for which any two overlap', () => {
     for (let voters = 1; voters <= 9; voters++) {
       assert(2 * majority(voters) > voters)
       assert(2 * (majority(voters) - 1) <= voters)
     }
   })
 
-  test('what a majority reached is the largest value that so many reach', () => {
+  test('reachedByMajority returns the largest value that a majority reaches', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(20), { minLength: 1, maxLength: 7 }), (values) => {
         const reached = reachedByMajority(values.slice(), 0)
@@ -39,7 +39,7 @@ suite('the log', () => {
       Array.from({ length: to - from + 1 }, (_, n) => command(from + n, 1 + Math.floor(n / 3))),
     )
 
-  test('knows its ends and the term before them', () => {
+  test('reports its bounds and the base term', () => {
     const log = filled(5, 12)
     assert.deepEqual([log.firstIndex, log.lastIndex, log.lastTerm], [5, 12, 3])
     assert.deepEqual(
@@ -52,7 +52,7 @@ suite('the log', () => {
     )
   })
 
-  test('stands on the last entry that was compacted away', () => {
+  test('keeps the index and term of the last compacted entry', () => {
     const log = filled(1, 9)
     log.compactTo(9)
     assert.deepEqual([log.firstIndex, log.lastIndex, log.lastTerm], [10, 9, 3])
@@ -63,7 +63,7 @@ suite('the log', () => {
     assert.deepEqual([log.firstIndex, log.lastIndex, log.lastTerm], [51, 50, 7])
   })
 
-  test('takes entries only in a row, and gives only what it has', () => {
+  test('rejects gaps and out-of-range access', () => {
     const log = filled(1, 3)
     assert.throws(() => log.append(command(5, 1)))
     assert.throws(() => log.slice(2, 4))
@@ -73,7 +73,7 @@ suite('the log', () => {
     assert.equal(log.lastIndex, 1)
   })
 
-  test('batches within both bounds, but never less than one entry', () => {
+  test('limits batches by count and size, but returns at least one entry', () => {
     const log = new RaftLog(
       0,
       0,
@@ -88,7 +88,7 @@ suite('the log', () => {
     assert.deepEqual(indexes(5, 64, 500), [])
   })
 
-  test('names the last index before a run of one term', () => {
+  test('finds the last index before a term', () => {
     const log = filled(1, 9)
     assert.equal(log.beforeTermOf(8, 0), 6)
     assert.equal(log.beforeTermOf(8, 7), 7)
@@ -96,7 +96,7 @@ suite('the log', () => {
   })
 })
 
-test('tickets come out in order, once, however they are settled', () => {
+test('unsettled tickets drain once and in order', () => {
   fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 3000 }), { maxLength: 12 }), (settles) => {
       const tickets = new Tickets()
@@ -118,11 +118,11 @@ test('tickets come out in order, once, however they are settled', () => {
 })
 
 suite('configurations', () => {
-  const words = ({ servers }: Configuration) => servers.map(({ id, address, suffrage }) => [id, address, suffrage])
+  const tuples = ({ servers }: Configuration) => servers.map(({ id, address, suffrage }) => [id, address, suffrage])
 
-  test('adding promotes and re-addresses, but a non-voter’s adding demotes nobody', () => {
+  test('adding promotes a server and updates its address, but never demotes it', () => {
     const start = { servers: [serverOf(1), serverOf(2, 'nonvoter')] }
-    const after = (change: ServerChange) => words(changed(start, change))
+    const after = (change: ServerChange) => tuples(changed(start, change))
     const one = ['s1', '10.0.0.1:8300', 'voter']
     assert.deepEqual(after({ kind: 'add-voter', id: 's2', address: 'b:1' }), [one, ['s2', 'b:1', 'voter']])
     assert.deepEqual(after({ kind: 'add-nonvoter', id: 's2', address: 'b:1' }), [one, ['s2', 'b:1', 'nonvoter']])
@@ -146,31 +146,31 @@ suite('configurations', () => {
       new Set(servers.filter(({ suffrage }) => suffrage === 'voter').map(({ id }) => id))
     fc.assert(
       fc.property(fc.array(change, { maxLength: 20 }), (changes) => {
-        let now = votersOf(3)
+        let current = votersOf(3)
         for (const each of changes) {
-          const next = changed(now, each)
-          const [before, after] = [voters(now), voters(next)]
+          const next = changed(current, each)
+          const [before, after] = [voters(current), voters(next)]
           const moved =
             [...before].filter((id) => !after.has(id)).length + [...after].filter((id) => !before.has(id)).length
           assert(moved <= 1)
-          now = next
+          current = next
         }
       }),
     )
   })
 
-  test('faults are named', () => {
+  test('validation names the problem', () => {
     const { id, address, suffrage } = serverOf(1)
     assert.equal(faultOf(votersOf(3)), undefined)
     assert.match(faultOf({ servers: [] })!, /at least one voter/)
     assert.match(faultOf({ servers: [serverOf(1, 'nonvoter')] })!, /at least one voter/)
     assert.match(faultOf({ servers: [serverOf(1), serverOf(1)] })!, /two servers have the ID s1/)
     assert.match(faultOf({ servers: [serverOf(1), { ...serverOf(2), address }] })!, /two servers have the address/)
-    assert.match(faultOf({ servers: [{ id: '', address, suffrage }] })!, /without an ID/)
+    assert.match(faultOf({ servers: [{ id: '', address, suffrage }] })!, /has no ID/)
     assert.match(faultOf({ servers: [{ id, address: '', suffrage }] })!, /no address/)
   })
 
-  test('the latest counts; a truncation falls back to the one before, committed or not', () => {
+  test('the latest is in effect, and truncation falls back to the previous one', () => {
     const all = new Configurations(votersOf(1), 1)
     all.append(5, votersOf(2))
     all.append(9, votersOf(3))

@@ -1,25 +1,25 @@
 /**
- * What a leader knows of one follower: how far its log agrees with ours, what is on its way, when to speak next.
- * It decides how much may be under way; raft.ts builds the messages.
+ * The leader's replication state for one follower: match and next index, in-flight requests, and when to send next. It
+ * does the flow control; replication.ts builds the messages.
  *
- *     probe     one append at a time, until one succeeds and so shows where the logs agree
- *     pipeline  many appends under way, each assuming that those before it succeed
- *     install   a snapshot is under way, nothing else
+ *     probe     one append at a time, until a success shows where the logs match
+ *     pipeline  many appends in flight, each assuming that the earlier ones succeed
+ *     install   only a snapshot is in flight
  *
- * Read: Raft paper, section 5.3 (nextIndex and matchIndex); thesis, section 10.2.1 (pipelining).
+ * See the Raft paper, section 5.3 (nextIndex and matchIndex), and the thesis, section 10.2.1 (pipelining).
  */
 import type { Random } from '../../base/random.ts'
 import type { Index, Instant, Millis } from '../../base/units.ts'
 import type { RaftTiming, Server } from './messages.ts'
 import { Pace } from './pace.ts'
 
-/** Appends under way to one follower. Fills a long path, and bounds what a slow follower can make us hold. */
+/** Enough to fill a high-latency link, while limiting the memory that a slow follower can tie up. */
 export const APPENDS_UNDER_WAY_MAX = 32
-/** So many appends behind, a follower catches up: twice what may be under way to one that keeps pace. */
-const APPENDS_BEHIND = 2 * APPENDS_UNDER_WAY_MAX
-/** Heartbeats that were neither answered nor lost yet. A peer that hangs must not gather them without end. */
+/** A follower that lags by this many appends is throttled (pace.ts). */
+const FAR_BEHIND_APPENDS = 2 * APPENDS_UNDER_WAY_MAX
+/** Stops heartbeats from piling up for a peer that hangs. */
 export const HEARTBEATS_UNDER_WAY_MAX = 16
-/** Waiting after failed sends: 10 ms, doubled with each failure from the third on, at most this many times. */
+/** Backoff after failed sends. It doubles from the third failure on, at most BACKOFF_DOUBLINGS_MAX times. */
 const BACKOFF_BASE_MS = 10
 const BACKOFF_DOUBLINGS_MAX = 10
 
@@ -30,48 +30,50 @@ export class Progress {
   next: Index
   /** The follower's log is durable and equal to ours up to here. */
   match: Index = 0
-  /** Counts the fall-backs to probing: an answer from an older epoch says nothing about what to send. */
+  /**
+   * Incremented whenever in-flight requests are abandoned. Responses from an older epoch do not affect flow control.
+   */
   epoch = 0
   appendsUnderWay = 0
   heartbeatsUnderWay = 0
-  /** When it last answered anything. */
+  /** When the follower last responded. */
   contactAt: Instant
-  /** When the newest request was sent that it answered: it heard of us no earlier. */
+  /** Send time of the newest request that it responded to. Used for the lease. */
   provenAt: Instant = Number.NEGATIVE_INFINITY
-  /** The newest verify round that it answered in. */
+  /** The newest verify round in which it responded. */
   round = 0
   heartbeatAt: Instant
-  /** When an idle leader speaks up, so that commits become known. */
+  /** When to send an empty append to propagate the commit index. */
   idleAt: Instant
-  /** After failures: not before this. */
+  /** End of the backoff after failures. */
   retryAt: Instant = 0
-  /** Set when it left the configuration: it still gets the entries up to there, then nothing. */
+  /** Index of the configuration that removed it. Replication stops after that entry. */
   leavesAt: Index | null = null
-  /** Its state is not ours, which entries cannot mend: it needs a snapshot. */
+  /** Its state has diverged from ours, so it needs a snapshot. */
   astray = false
-  /** A failure was reported and nothing was heard since. */
+  /** A failure has been logged, and it has not responded since. */
   unreachable = false
   private readonly pace = new Pace(APPENDS_UNDER_WAY_MAX)
-  /** Entries it must lack to count as far behind. */
+  /** The lag, in entries, at which throttling starts. */
   private readonly farBehind: number
   private failures = 0
 
-  /** @param appendEntriesMax how many entries an append carries */
+  /** @param appendEntriesMax the maximum number of entries per append */
   constructor(server: Server, next: Index, now: Instant, appendEntriesMax: number) {
     this.server = server
     this.next = next
-    this.farBehind = APPENDS_BEHIND * appendEntriesMax
+    this.farBehind = FAR_BEHIND_APPENDS * appendEntriesMax
     this.contactAt = now
     this.heartbeatAt = now
     this.idleAt = now
   }
 
-  /** The last index that it should get. */
+  /** The last index to replicate to it. */
   target(lastIndex: Index): Index {
     return this.leavesAt === null ? lastIndex : Math.min(this.leavesAt, lastIndex)
   }
 
-  /** Whether an append should go out now: entries, or an empty one because it is time. */
+  /** Whether to send an append now, either with entries or empty to propagate the commit index. */
   wantsAppend(now: Instant, lastIndex: Index): boolean {
     if (this.mode === 'install' || now < this.retryAt || !this.pace.allows(now, lastIndex)) return false
     if (this.appendsUnderWay >= (this.mode === 'pipeline' ? APPENDS_UNDER_WAY_MAX : 1)) return false
@@ -81,8 +83,8 @@ export class Progress {
   /** When `wantsAppend` can next turn true without further input. */
   appendDueAt(lastIndex: Index): Instant {
     if (this.mode === 'install' || this.appendsUnderWay > 0) return Number.POSITIVE_INFINITY
-    const mayAt = Math.max(this.retryAt, this.pace.dueAt)
-    return this.next <= this.target(lastIndex) ? mayAt : Math.max(mayAt, this.idleAt)
+    const allowedAt = Math.max(this.retryAt, this.pace.dueAt)
+    return this.next <= this.target(lastIndex) ? allowedAt : Math.max(allowedAt, this.idleAt)
   }
 
   sentAppend(now: Instant, upTo: Index, lastIndex: Index, timing: RaftTiming, random: Random): void {
@@ -99,7 +101,7 @@ export class Progress {
     this.nothingUnderWay()
   }
 
-  /** Anything came back: it lives. */
+  /** Records any response from the follower. */
   contacted(now: Instant, { round, at }: { round: number; at: Instant }): void {
     this.contactAt = now
     if (at > this.provenAt) this.provenAt = at
@@ -107,26 +109,28 @@ export class Progress {
     if (round > this.round) this.round = round
   }
 
-  /** It lives and takes what it gets. */
   cleared(): void {
     this.failures = 0
     this.retryAt = 0
   }
 
-  /** @returns whether pipelining begins with this */
+  /**
+   * Records a successful append or snapshot.
+   * @returns whether this starts pipelining
+   */
   accepted(epoch: number, upTo: Index, now: Instant, lastIndex: Index): boolean {
     if (upTo > this.match) this.match = upTo
     if (this.next <= upTo) this.next = upTo + 1
     this.cleared()
     if (epoch !== this.epoch) return false
     if (this.mode !== 'install' && --this.appendsUnderWay === 0) this.pace.drained(now, upTo, lastIndex)
-    const begins = this.mode !== 'pipeline'
+    const startsPipelining = this.mode !== 'pipeline'
     this.mode = 'pipeline'
-    if (begins) this.appendsUnderWay = 0
-    return begins
+    if (startsPipelining) this.appendsUnderWay = 0
+    return startsPipelining
   }
 
-  /** The log differs before `next`: go back and try older entries. */
+  /** Falls back to probing from `next`. */
   restartAt(next: Index): void {
     this.mode = 'probe'
     this.nothingUnderWay()

@@ -1,4 +1,4 @@
-/** A server on its own: bootstrap, restart, group commit, a full disk, snapshots. */
+/** Tests of a single server: bootstrap, restart, group commit, a full disk and snapshots. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { RaftInput } from './messages.ts'
@@ -9,16 +9,16 @@ const propose = (ticket: number, data: string): RaftInput => ({ kind: 'propose',
 
 const EMPTY = { hardState: { term: 0, votedTerm: 0, votedFor: '', floor: null }, snapshot: null, entries: [] }
 
-/** A lone voter that leads, with `durable` writes from here on. */
-function loneLeader(): Script {
+/** A sole voter that has become leader. Its writes succeed immediately. */
+function soleLeader(): Script {
   const script = new Script({ voters: 1 })
   script.wait(0)
   assert.equal(script.status.role, 'leader')
   return script.forget()
 }
 
-suite('a lone server', () => {
-  test('is bootstrapped, elects itself at its first chance, and says so in Consul’s words', () => {
+suite('a single server', () => {
+  test("bootstraps, elects itself at once, and logs Consul's messages", () => {
     const script = new Script({ voters: 1, options: { saved: EMPTY } })
     const { address, id } = serverOf(1)
     script.tell({ kind: 'bootstrap', configuration: votersOf(1) })
@@ -39,14 +39,14 @@ suite('a lone server', () => {
     assert.equal(script.raft.wakeAt(), null)
   })
 
-  test('that has any state is not bootstrapped', () => {
+  test('does not bootstrap if it has any state', () => {
     const script = new Script({ voters: 1, entries: [command(2, 1)] })
     script.tell({ kind: 'bootstrap', configuration: votersOf(3) })
     assert.deepEqual(script.lines()[0], '[ERROR] failed to bootstrap: error=bootstrap only works on new clusters')
     assert.equal(script.status.configuration.servers.length, 1)
   })
 
-  test('without a configuration waits to be found, and says so once', () => {
+  test('waits without a configuration, and warns once', () => {
     const script = new Script({ options: { saved: EMPTY } })
     script.wait(10_000)
     assert.deepEqual(script.lines().slice(2), ['[WARN] no known peers, aborting election'])
@@ -60,7 +60,7 @@ suite('a lone server', () => {
     assert.deepEqual(script.committed(), ['configuration', 'a', 'b', 'noop'])
   })
 
-  test('takes no office before its own vote is durable', () => {
+  test('does not become leader until its own vote is durable', () => {
     const script = new Script({ voters: 1 })
     script.durable = false
     script.wait(0)
@@ -73,8 +73,8 @@ suite('a lone server', () => {
 })
 
 suite('group commit', () => {
-  test('the proposals of a turn share one write, and are committed when it is durable', () => {
-    const script = loneLeader()
+  test('proposals from one tick share a write and commit when it is durable', () => {
+    const script = soleLeader()
     script.durable = false
     script.tell(...Array.from({ length: 32 }, (_, n) => propose(n, `v${n}`)))
     const [write, ...more] = script.seen('persist')
@@ -91,8 +91,8 @@ suite('group commit', () => {
     assert.equal(commits[0]?.entries.length, 32)
   })
 
-  test('what comes during a write waits for the next one, together', () => {
-    const script = loneLeader()
+  test('proposals made during a write are batched into the next one', () => {
+    const script = soleLeader()
     script.durable = false
     script.tell(propose(1, 'a'))
     script.tell(propose(2, 'b')).tell(propose(3, 'c'))
@@ -106,8 +106,8 @@ suite('group commit', () => {
     assert.deepEqual(script.committed(), ['b', 'c'])
   })
 
-  test('a barrier is done when the state stands at it; a verify, when it stands at what was committed', () => {
-    const script = loneLeader()
+  test('a barrier resolves when it is applied, and a verify when the commit index is applied', () => {
+    const script = soleLeader()
     script.tell({ kind: 'applied', index: 2 })
     script.tell(propose(1, 'a'), { kind: 'barrier', ticket: 2 })
     script.tell({ kind: 'verify', ticket: 3 })
@@ -121,8 +121,8 @@ suite('group commit', () => {
     )
   })
 
-  test('shutting down refuses whoever waits, and whoever comes', () => {
-    const script = loneLeader()
+  test('shutdown rejects pending and new requests', () => {
+    const script = soleLeader()
     script.durable = false
     script.tell(propose(1, 'a'), { kind: 'barrier', ticket: 2 }, { kind: 'shutdown' })
     script.tell(propose(3, 'b'), { kind: 'verify', ticket: 4 })
@@ -135,8 +135,8 @@ suite('group commit', () => {
 })
 
 suite('a full disk', () => {
-  test('a lone leader refuses writes, keeps reading, forgets what it refused, and goes on when there is room', () => {
-    const script = loneLeader()
+  test('a sole leader rejects and drops writes, keeps serving reads, and recovers when there is space', () => {
+    const script = soleLeader()
     script.tell({ kind: 'applied', index: 2 })
     script.durable = false
     script.tell(propose(1, 'lost'), { kind: 'barrier', ticket: 2 })
@@ -161,7 +161,7 @@ suite('a full disk', () => {
     assert.deepEqual(script.seen('accepted').at(-1), { kind: 'accepted', ticket: 6, index: 3, term: 2 })
   })
 
-  test('a leader whose first entry failed tries it again by itself', () => {
+  test('a leader retries its no-op after a failed write', () => {
     const script = new Script({ voters: 1 })
     script.durable = false
     script.wait(0)
@@ -177,7 +177,7 @@ suite('a full disk', () => {
     assert.deepEqual(script.committed(), ['configuration', 'noop'])
   })
 
-  test('a vote for itself that cannot be written is tried again, in the same term', () => {
+  test('a candidate retries persisting its own vote in the same term', () => {
     const script = new Script({ voters: 1 })
     script.durable = false
     script.wait(0)
@@ -188,7 +188,7 @@ suite('a full disk', () => {
     assert.equal(script.status.term, 2)
   })
 
-  test('what others were sent is kept, and written later: an index and a term name one entry', () => {
+  test('entries already sent to a peer are retained and written later', () => {
     const configuration = { servers: [serverOf(1), serverOf(2, 'nonvoter')] }
     const script = new Script({ configuration })
     script.wait(0)
@@ -204,7 +204,7 @@ suite('a full disk', () => {
     assert.deepEqual(script.committed().at(-1), 'a')
   })
 
-  test('a leader that others can replace steps down', () => {
+  test('a leader with other voters steps down', () => {
     const script = new Script().leadAll()
     script.durable = false
     script.tell(propose(1, 'a'))
@@ -212,15 +212,15 @@ suite('a full disk', () => {
     assert.equal(script.status.role, 'follower')
     assert.deepEqual(script.seen('refused')[0], { kind: 'refused', ticket: 1, why: 'disk' })
     script.wait(10_000)
-    assert.equal(script.status.role, 'follower', 'and it does not stand while it cannot write')
+    assert.equal(script.status.role, 'follower', 'it does not campaign while it cannot write')
   })
 })
 
 suite('snapshots (paper, section 7)', () => {
   const snapshot = { index: 10, term: 2, configuration: votersOf(1), configurationIndex: 1 }
 
-  test('the log of a lone server, which has no slow follower, is shortened to its end', () => {
-    const script = loneLeader()
+  test('a single server compacts its whole log', () => {
+    const script = soleLeader()
     script.tell(...Array.from({ length: 8 }, (_, n) => propose(n, `v${n}`)))
     script.tell({ kind: 'applied', index: 10 })
     script.forget().tell({ kind: 'snapshot-taken', meta: snapshot })
@@ -232,7 +232,7 @@ suite('snapshots (paper, section 7)', () => {
     assert.deepEqual(script.committed(), ['after'])
   })
 
-  test('of a cluster some entries stay, for slow followers', () => {
+  test('a cluster member retains trailing entries for slow followers', () => {
     const script = new Script()
     const entries = Array.from({ length: 9 }, (_, n) => command(n + 2, 2))
     script.asked(appendOf(2, [1, 1], entries, 10))
@@ -243,7 +243,7 @@ suite('snapshots (paper, section 7)', () => {
     assert.equal(script.status.lastIndex, 10)
   })
 
-  test('how many stay may change while it runs', () => {
+  test('the number of trailing entries can change at run time', () => {
     const script = new Script()
     const entries = Array.from({ length: 9 }, (_, n) => command(n + 2, 2))
     script.asked(appendOf(2, [1, 1], entries, 10))
@@ -269,7 +269,7 @@ suite('snapshots (paper, section 7)', () => {
     assert.equal(later.at(-1)?.entries[0]?.index, 11)
   })
 
-  test('a log that has nothing yet is told where the snapshot ends, before entries follow', () => {
+  test('an empty log is compacted to the snapshot index before entries are appended', () => {
     const script = new Script({ voters: 1, snapshot })
     script.wait(0)
     const writes = script
@@ -281,14 +281,14 @@ suite('snapshots (paper, section 7)', () => {
     ])
   })
 
-  test('a log that differs from the snapshot is dropped; one that agrees is kept', () => {
+  test('a log is dropped if it conflicts with the snapshot, and retained if it matches', () => {
     const other = new Script({ voters: 1, snapshot, entries: [command(10, 1), command(11, 1)] })
     assert.equal(other.status.lastIndex, 10)
     const same = new Script({ voters: 1, snapshot, entries: [command(10, 2), command(11, 2)] })
     assert.equal(same.status.lastIndex, 11)
   })
 
-  test('a log that begins after the snapshot ends is no state to start from', () => {
+  test('startup fails if there is a gap between the snapshot and the log', () => {
     assert.throws(() => new Script({ voters: 1, snapshot, entries: [command(12, 2)] }), /begins after the snapshot/)
   })
 

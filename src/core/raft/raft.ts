@@ -1,16 +1,16 @@
 /**
- * The Raft core's face, and the state machine itself: who leads, what is in the log, what is committed.
+ * The Raft core: its public interface and input dispatch.
  *
- * One object plays follower, candidate and leader. It is told what happened (`step`), thinks at once, and says what must
- * be done (`take`): messages, writes, commits. Proposals, entries and answers of one turn gather until `take`, which
- * makes one write of them and one append to each follower. It never waits, never touches a disk or a socket, and never
- * looks into an entry's data, except for configurations, by the codec it is given.
+ * One object implements follower, candidate and leader. `step` processes an input synchronously, and `take` returns the
+ * resulting effects: messages, writes and commits. Work accumulates between calls of `take`, which batches it into one
+ * write and one append per follower. The core does no I/O and treats entry data as opaque, except for configurations,
+ * which it reads with the injected codec.
  *
- * Two rules of ours keep it simple. Nothing is committed here before it is durable here, so a truncation never meets a
- * committed entry, on disk or in memory. And a success is only ever answered in the term that asked for it.
+ * Two extra rules keep it simple. An entry is committed locally only once it is durable locally, so truncation never
+ * reaches a committed entry, on disk or in memory. And a success response is only sent in the term of its request.
  *
- * Read: the Raft paper (Ongaro and Ousterhout, 2014) for the rules; Ongaro's thesis for pre-vote (9.6), transfer (3.10),
- * server changes (4) and reads (6.4); hashicorp/raft for the wire's habits, in docs/internals/raft.md.
+ * See the Raft paper (Ongaro and Ousterhout, 2014); Ongaro's thesis for pre-vote (9.6), transfer (3.10), membership
+ * changes (4) and reads (6.4); and docs/internals/raft.md for hashicorp/raft's wire behaviour.
  */
 import { assert, unreachable } from '../../base/assert.ts'
 import type { Core } from '../../base/core.ts'
@@ -61,24 +61,24 @@ export interface RaftStatus {
   snapshotTerm: Term
   configuration: Configuration
   configurationIndex: Index
-  /** The newest committed one: what a snapshot of the applied state must carry. */
+  /** The latest committed configuration, which a snapshot of the applied state must include. */
   committedConfiguration: Configuration
   committedConfigurationIndex: Index
-  /** When the leader was last heard of; null when never. On the leader: now. */
+  /** Last contact with the leader, or null if there was none. On the leader, the current time. */
   lastContact: Instant | null
-  /** As `leaseHolds` says. */
+  /** The result of `leaseHolds`. */
   leaseValid: boolean
-  /** How often this server gave up leading since too few answered it. */
+  /** How many times this server stepped down because it lost contact with a quorum. */
   leasesLost: number
 }
 
 export interface Raft extends Core<RaftInput, RaftEffect> {
   status(now: Instant): RaftStatus
-  /** This server leads, and nobody else can by now: what it has applied is the newest, and may be read without a quorum. */
+  /** Whether this server holds the leader lease, so that its applied state may be read without contacting a quorum. */
   leaseHolds(now: Instant): boolean
-  /** On a leader, how long each other voter has said nothing. */
+  /** On a leader, the time since each other voter last responded. */
   silences(now: Instant): Millis[]
-  /** Its state is as new as what was committed when it first heard of a leader, or newer. */
+  /** Whether this server has applied everything that was committed when it first heard from a leader. */
   isCaughtUp(): boolean
 }
 
@@ -90,7 +90,7 @@ export function makeRaft(options: RaftOptions): Raft {
     wakeAt: () => wakeAt(raft),
     status: (now) => status(raft, now),
     leaseHolds: (now) => leaseHolds(raft, now),
-    silences: (now) => silences(raft, now),
+    silences: (now) => voterSilenceMs(raft, now),
     isCaughtUp: () => isCaughtUp(raft),
   }
 }
@@ -172,10 +172,10 @@ function abstain(raft: RaftState, on: boolean): void {
 
 function take(raft: RaftState): RaftEffect[] {
   if (!raft.opened) open(raft)
-  const { leading } = raft
-  if (leading !== null) {
-    if (leading.verifyNext.length > 0 && leading.verifyNow.length === 0) beginVerifyRound(raft, leading)
-    for (const peer of leading.peers.values()) replicate(raft, leading, peer)
+  const { leading: leaderState } = raft
+  if (leaderState !== null) {
+    if (leaderState.verifyNext.length > 0 && leaderState.verifyNow.length === 0) beginVerifyRound(raft, leaderState)
+    for (const peer of leaderState.peers.values()) replicate(raft, leaderState, peer)
   }
   const write = raft.writes.flush(raft.now, raft.log)
   if (write !== null) raft.effects.push(write)
@@ -188,12 +188,12 @@ function wakeAt(raft: RaftState): Instant | null {
   if (!raft.opened) return raft.now
   if (raft.role === 'shutdown') return null
   let at = raft.writes.wakeAt(raft.log) ?? NEVER
-  const { leading } = raft
-  if (leading === null) {
+  const { leading: leaderState } = raft
+  if (leaderState === null) {
     if (!raft.unsettled) at = Math.min(at, raft.electionDeadline)
   } else {
-    at = Math.min(at, leading.leaseCheckAt, leading.transfer?.deadline ?? NEVER)
-    for (const peer of leading.peers.values()) {
+    at = Math.min(at, leaderState.leaseCheckAt, leaderState.transfer?.deadline ?? NEVER)
+    for (const peer of leaderState.peers.values()) {
       at = Math.min(at, peer.heartbeatAt, peer.appendDueAt(raft.log.lastIndex))
     }
   }
@@ -201,7 +201,7 @@ function wakeAt(raft: RaftState): Instant | null {
 }
 
 function status(raft: RaftState, now: Instant): RaftStatus {
-  const { leading, configurations } = raft
+  const { leading: leaderState, configurations } = raft
   return {
     role: raft.role,
     term: raft.term,
@@ -216,20 +216,20 @@ function status(raft: RaftState, now: Instant): RaftStatus {
     configurationIndex: configurations.latestIndex,
     committedConfiguration: configurations.committed,
     committedConfigurationIndex: configurations.committedIndex,
-    lastContact: leading === null ? raft.lastContact : now,
+    lastContact: leaderState === null ? raft.lastContact : now,
     leaseValid: leaseHolds(raft, now),
     leasesLost: raft.leasesLost,
   }
 }
 
-function leaseHolds({ leading, commitIndex, configurations, timing }: RaftState, now: Instant): boolean {
-  if (leading === null || commitIndex < leading.startIndex) return false
-  return leading.leaseHolds(configurations.voters, now, timing.leaderLeaseTimeoutMs)
+function leaseHolds({ leading: leaderState, commitIndex, configurations, timing }: RaftState, now: Instant): boolean {
+  if (leaderState === null || commitIndex < leaderState.startIndex) return false
+  return leaderState.leaseHolds(configurations.voters, now, timing.leaderLeaseTimeoutMs)
 }
 
-function silences({ leading, configurations }: RaftState, now: Instant): Millis[] {
+function voterSilenceMs({ leading: leaderState, configurations }: RaftState, now: Instant): Millis[] {
   return configurations.voters.flatMap(({ id }) => {
-    const peer = leading?.peers.get(id)
+    const peer = leaderState?.peers.get(id)
     return peer === undefined ? [] : now - peer.contactAt
   })
 }
@@ -243,10 +243,10 @@ function open(raft: RaftState): void {
 }
 
 function bootstrap(raft: RaftState, configuration: Configuration): void {
-  const fault =
+  const error =
     raft.log.lastIndex > 0 || raft.term > 0 ? 'bootstrap only works on new clusters' : faultOf(configuration)
-  if (fault !== undefined) {
-    raft.say('error', 'failed to bootstrap', { error: fault })
+  if (error !== undefined) {
+    raft.say('error', 'failed to bootstrap', { error })
     return
   }
   raft.term = 1
@@ -280,25 +280,25 @@ function persisted(raft: RaftState, write: number): void {
   else raft.advance()
 }
 
-function persistFailed(raft: RaftState, write: number, why: string): void {
+function persistFailed(raft: RaftState, write: number, reason: string): void {
   for (const { id, body } of raft.writes.failed(write, raft.now)) {
     raft.effects.push({ kind: 'answer', id, body: raft.turnedDown(body) })
   }
-  const { leading } = raft
-  raft.say('error', leading === null ? 'failed to append to logs' : 'failed to commit logs', { error: why })
-  if (leading === null) return
-  if (raft.isSoleVoter()) withdraw(raft, leading)
+  const { leading: leaderState } = raft
+  raft.say('error', leaderState === null ? 'failed to append to logs' : 'failed to commit logs', { error: reason })
+  if (leaderState === null) return
+  if (raft.isSoleVoter()) withdraw(raft, leaderState)
   else raft.becomeFollower(raft.term, 'disk')
 }
 
 function snapshotTaken(raft: RaftState, meta: SnapshotMeta, trailingLogs: number): void {
   if (raft.role === 'shutdown') return
-  // Meanwhile a leader's may have come, also one in place of a state that was not the cluster's.
+  // A leader's snapshot may have been installed meanwhile, possibly replacing a diverged state.
   if (raft.snapshot !== null && (meta.index <= raft.snapshot.index || meta.term < raft.snapshot.term)) return
-  assert(meta.index <= raft.appliedIndex, 'a snapshot beyond what was applied')
+  assert(meta.index <= raft.appliedIndex, 'snapshot beyond the applied index')
   raft.snapshot = meta
   const from = raft.log.firstIndex
-  // A lone server has no slow follower to keep entries for.
+  // A single server has no slow followers to retain entries for.
   const trailing = raft.configurations.latest.servers.length > 1 ? trailingLogs : 0
   const to = Math.min(meta.index, raft.log.lastIndex - trailing)
   if (to < from) {
@@ -327,7 +327,7 @@ function request(raft: RaftState, id: number, body: RaftRequest): void {
       break
     case 'timeout-now':
       raft.effects.push({ kind: 'answer', id, body: { type: 'timeout-now' } })
-      toldToStand(raft, body)
+      onTimeoutNow(raft, body)
       return
     default:
       unreachable(body)
@@ -335,10 +335,10 @@ function request(raft: RaftState, id: number, body: RaftRequest): void {
 }
 
 /**
- * Whoever sent it reads no more by its lease, in the term in which it sent it. A leader of a later term knows nothing of
- * it, and would go on reading while we are elected: so what was on its way for so long is too late.
+ * The sender gives up its lease only for the term in which it sent the request. A leader of a later term would keep
+ * serving lease reads during our election, so a request from an earlier term is ignored.
  */
-function toldToStand(raft: RaftState, { term }: TimeoutNowRequest): void {
+function onTimeoutNow(raft: RaftState, { term }: TimeoutNowRequest): void {
   if (raft.role !== 'follower' || !mayStand(raft)) return
   if (term === null || term >= raft.term) elect(raft, true)
   else raft.say('info', 'ignoring timeoutNow request with older term than current term', { term, current: raft.term })
@@ -348,7 +348,7 @@ function reply(raft: RaftState, id: number, body: RaftReply): void {
   const sent = raft.sent.get(id)
   raft.sent.delete(id)
   if (raft.role === 'shutdown') return
-  // Also from those whom we no longer wait for.
+  // A newer term counts even if we are no longer waiting for this response.
   if (body.type !== 'timeout-now' && body.term > raft.term) {
     if (raft.leading === null) raft.say('debug', 'newer term discovered, fallback to follower', {})
     else raft.say('error', 'peer has newer term, stopping replication', { peer: sent?.peer ?? '' })
@@ -361,31 +361,31 @@ function reply(raft: RaftState, id: number, body: RaftReply): void {
 function lost(raft: RaftState, id: number, unknownType: boolean): void {
   const sent = raft.sent.get(id)
   raft.sent.delete(id)
-  // Whoever would really vote for us answers that too, so nobody who could be elected is kept from standing.
+  // A peer without pre-vote support counts as granting, so that it cannot block a candidate that could win.
   if (sent?.kind === 'pre-vote' && unknownType) granted(raft, sent.peer, sent.ballot)
   else if (sent !== undefined) settle(raft, sent, null)
 }
 
-/** @param body null when no answer will come; an answer of the wrong type, or of an older term, is as good as none */
+/** @param body null if the request was lost. A response of the wrong type or from an older term also counts as lost. */
 function settle(raft: RaftState, sent: Sent, body: RaftReply | null): void {
-  const { leading } = raft
+  const { leading: leaderState } = raft
   switch (sent.kind) {
     case 'vote':
     case 'pre-vote':
       if (body?.type === sent.kind && body.granted) granted(raft, sent.peer, sent.ballot)
       return
     case 'timeout-now':
-      if (leading !== null && body === null) giveUpTransfer(raft, leading, 'failed to transfer leadership')
+      if (leaderState !== null && body === null) giveUpTransfer(raft, leaderState, 'failed to transfer leadership')
       return
     case 'append':
     case 'heartbeat':
     case 'install': {
-      if (leading === null) return
+      if (leaderState === null) return
       const type = sent.kind === 'install' ? 'install' : 'append'
       if ((body?.type === 'append' || body?.type === 'install') && body.type === type && body.term === raft.term) {
-        answeredByPeer(raft, leading, sent, body)
+        answeredByPeer(raft, leaderState, sent, body)
       } else {
-        lostByPeer(raft, leading, sent)
+        lostByPeer(raft, leaderState, sent)
       }
       return
     }

@@ -1,6 +1,6 @@
 /**
- * What a leader sends to its followers: heartbeats, entries as far as they may be under way, snapshots.
- * Read: Raft paper, section 5.3; thesis, section 10.2 (batching and pipelining); progress.ts for when.
+ * Builds and sends the leader's heartbeats, appends and snapshots; progress.ts decides when. See the Raft paper,
+ * section 5.3, and the thesis, section 10.2 (batching and pipelining).
  */
 import { assert } from '../../base/assert.ts'
 import type { Index, Term } from '../../base/units.ts'
@@ -9,77 +9,79 @@ import type { AppendRequest, InstallRequest, SnapshotMeta } from './messages.ts'
 import { HEARTBEATS_UNDER_WAY_MAX, Progress } from './progress.ts'
 import type { RaftState } from './state.ts'
 
-/** Data in one append, so that a follower far behind does not make us build huge messages. One entry always goes. */
+/**
+ * Maximum size of an append, to avoid huge messages for a follower that is far behind. A single entry may exceed it.
+ */
 const APPEND_BYTES_MAX = 512 * 1024
-/** Heartbeats go out up to this many times within the time after which a follower gives up on us. */
+/** Maximum number of heartbeats per heartbeat timeout. */
 const HEARTBEATS_PER_TIMEOUT = 10
 
-/** One progress for each other server of the latest configuration; those who left get their farewell. */
-export function syncPeers(raft: RaftState, leading: Leading): void {
+/** Updates the peers to match the latest configuration. A removed peer stays until it has received its removal. */
+export function syncPeers(raft: RaftState, leaderState: Leading): void {
   const { latest, latestIndex } = raft.configurations
-  leading.leaseUntil = Number.NEGATIVE_INFINITY
+  leaderState.leaseUntil = Number.NEGATIVE_INFINITY
   for (const server of latest.servers) {
     if (server.id === raft.id) continue
-    const known = leading.peers.get(server.id)
-    if (known === undefined) {
+    const existing = leaderState.peers.get(server.id)
+    if (existing === undefined) {
       raft.say('info', 'added peer, starting replication', { peer: server.id })
-      leading.peers.set(server.id, new Progress(server, raft.log.lastIndex + 1, raft.now, raft.appendEntriesMax))
+      leaderState.peers.set(server.id, new Progress(server, raft.log.lastIndex + 1, raft.now, raft.appendEntriesMax))
     } else {
-      known.server = server
-      known.leavesAt = null
+      existing.server = server
+      existing.leavesAt = null
     }
   }
-  for (const [id, peer] of leading.peers) {
+  for (const [id, peer] of leaderState.peers) {
     if (peer.leavesAt !== null || raft.configurations.find(id) !== undefined) continue
     raft.say('info', 'removed peer, stopping replication', { peer: id, 'last-index': latestIndex })
     peer.leavesAt = latestIndex
-    if (peer.match >= latestIndex) leading.peers.delete(id)
+    if (peer.match >= latestIndex) leaderState.peers.delete(id)
   }
   if (raft.isSoleVoter()) return
-  leading.leaseCheckAt = Math.min(leading.leaseCheckAt, raft.now + raft.timing.leaderLeaseTimeoutMs)
+  leaderState.leaseCheckAt = Math.min(leaderState.leaseCheckAt, raft.now + raft.timing.leaderLeaseTimeoutMs)
 }
 
-/** Sends what the follower lacks, as far as it may be under way. */
-export function replicate(raft: RaftState, leading: Leading, peer: Progress): void {
+/** Sends the entries that the follower is missing, as far as flow control allows. */
+export function replicate(raft: RaftState, leaderState: Leading, peer: Progress): void {
   const { log } = raft
   while (peer.wantsAppend(raft.now, log.lastIndex)) {
     if (peer.astray) {
-      sendState(raft, leading, peer)
+      sendSnapshotToDiverged(raft, leaderState, peer)
       return
     }
     const prevIndex = peer.next - 1
     const prevTerm = log.termAt(prevIndex)
     if (prevTerm === undefined) {
-      assert(raft.snapshot !== null, 'a compacted log without a snapshot')
-      sendSnapshot(raft, leading, peer, raft.snapshot)
+      assert(raft.snapshot !== null, 'the log is compacted but there is no snapshot')
+      sendSnapshot(raft, leaderState, peer, raft.snapshot)
       return
     }
     const entriesMax = Math.min(raft.appendEntriesMax, peer.target(log.lastIndex) - prevIndex)
-    const body = appendFor(raft, leading, prevIndex, prevTerm, entriesMax)
+    const body = appendFor(raft, leaderState, prevIndex, prevTerm, entriesMax)
     const upTo = prevIndex + body.entries!.length
     raft.send(peer.server, body, {
       kind: 'append',
       peer: peer.server.id,
-      round: leading.round,
+      round: leaderState.round,
       at: raft.now,
       epoch: peer.epoch,
       prevIndex,
       upTo,
     })
     peer.sentAppend(raft.now, upTo, log.lastIndex, raft.timing, raft.random)
-    if (upTo > leading.sharedIndex) leading.sharedIndex = upTo
+    if (upTo > leaderState.sharedIndex) leaderState.sharedIndex = upTo
   }
 }
 
-/** The append itself. Followers that keep pace get the same one, so that it is written as bytes once for all of them. */
+/** Builds an append. Followers at the same position get the same object, so that it is encoded only once. */
 function appendFor(
   raft: RaftState,
-  leading: Leading,
+  leaderState: Leading,
   prevIndex: Index,
   prevTerm: Term,
   entriesMax: number,
 ): AppendRequest {
-  const last = leading.lastAppend
+  const last = leaderState.lastAppend
   const entries = raft.log.batch(prevIndex + 1, entriesMax, APPEND_BYTES_MAX)
   if (
     last !== null &&
@@ -91,7 +93,7 @@ function appendFor(
   ) {
     return last
   }
-  leading.lastAppend = {
+  leaderState.lastAppend = {
     type: 'append',
     term: raft.term,
     leader: raft.address,
@@ -100,14 +102,14 @@ function appendFor(
     entries,
     commit: raft.commitIndex,
   }
-  return leading.lastAppend
+  return leaderState.lastAppend
 }
 
-/** The newest snapshot, or one of the state as it stands, which will be taken. */
-function sendState(raft: RaftState, leading: Leading, peer: Progress): void {
+/** Sends the latest snapshot or, if there is none, has the driver take one of the applied state. */
+function sendSnapshotToDiverged(raft: RaftState, leaderState: Leading, peer: Progress): void {
   const { snapshot, appliedIndex, configurations } = raft
   if (snapshot !== null) {
-    sendSnapshot(raft, leading, peer, snapshot)
+    sendSnapshot(raft, leaderState, peer, snapshot)
     return
   }
   const term = raft.log.termAt(appliedIndex)
@@ -115,7 +117,7 @@ function sendState(raft: RaftState, leading: Leading, peer: Progress): void {
     peer.failed(raft.now)
     return
   }
-  sendSnapshot(raft, leading, peer, {
+  sendSnapshot(raft, leaderState, peer, {
     index: appliedIndex,
     term,
     configuration: configurations.committed,
@@ -123,8 +125,8 @@ function sendState(raft: RaftState, leading: Leading, peer: Progress): void {
   })
 }
 
-/** The entries that it needs are compacted away, or not enough. */
-function sendSnapshot(raft: RaftState, leading: Leading, peer: Progress, snapshot: SnapshotMeta): void {
+/** For a follower that needs compacted entries or has diverged. */
+function sendSnapshot(raft: RaftState, leaderState: Leading, peer: Progress, snapshot: SnapshotMeta): void {
   peer.sentInstall()
   const body: InstallRequest = {
     type: 'install',
@@ -139,7 +141,7 @@ function sendSnapshot(raft: RaftState, leading: Leading, peer: Progress, snapsho
   raft.send(peer.server, body, {
     kind: 'install',
     peer: peer.server.id,
-    round: leading.round,
+    round: leaderState.round,
     at: raft.now,
     epoch: peer.epoch,
     prevIndex: peer.next - 1,
@@ -147,15 +149,15 @@ function sendSnapshot(raft: RaftState, leading: Leading, peer: Progress, snapsho
   })
 }
 
-export function sendHeartbeat(raft: RaftState, leading: Leading, peer: Progress): void {
+export function sendHeartbeat(raft: RaftState, leaderState: Leading, peer: Progress): void {
   const intervalMs = raft.timing.heartbeatTimeoutMs / HEARTBEATS_PER_TIMEOUT
   peer.heartbeatAt = raft.now + intervalMs * (1 + raft.random.float())
   if (peer.heartbeatsUnderWay >= HEARTBEATS_UNDER_WAY_MAX) return
   peer.heartbeatsUnderWay++
-  raft.send(peer.server, leading.heartbeat, {
+  raft.send(peer.server, leaderState.heartbeat, {
     kind: 'heartbeat',
     peer: peer.server.id,
-    round: leading.round,
+    round: leaderState.round,
     at: raft.now,
   })
 }
