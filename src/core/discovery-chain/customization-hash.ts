@@ -1,6 +1,6 @@
 /**
- * The mark by which chains that were compiled with overrides are told apart: eight hexadecimal digits that clients put
- * into names, so they must be Consul's own.
+ * The hash that distinguishes chains compiled with overrides. Clients put its eight hex digits into names, so it must
+ * match Consul's.
  */
 import { hashInt, hashStruct, hashText } from '../../base/struct-hash.ts'
 import type { Nanos } from '../../base/units.ts'

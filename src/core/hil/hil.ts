@@ -1,15 +1,15 @@
 /**
- * The interpolation language of templates, `${…}` inside text: names, one function, numbers, quoted text with
- * interpolations of its own, and arithmetic. Its quirks are those of the parser that Consul 1.8 has (hashicorp/hil of July
- * 2016): whether a template is valid decides what every server of a cluster stores, so all must judge alike.
+ * HIL, the `${…}` interpolation language of prepared query templates: variables, one function, numbers, quoted strings
+ * with nested interpolations, and arithmetic. It reproduces the quirks of Consul 1.8's parser (hashicorp/hil of July
+ * 2016), because all servers of a cluster must agree on whether a template is valid.
  */
 
-/** A value is text, a whole number, or a float. */
+/** A string, an integer or a float. */
 type Value = { type: 'text'; text: string } | { type: 'int'; number: number } | { type: 'float'; number: number }
 
 export type Expression =
   | { kind: 'value'; value: Value }
-  /** Its parts one after the other, as text. */
+  /** Concatenation of its parts as strings. */
   | { kind: 'output'; parts: Expression[] }
   | { kind: 'name'; name: string; at: string }
   | { kind: 'call'; name: string; args: Expression[]; at: string }
@@ -26,10 +26,10 @@ export class HilError extends Error {
   override name = 'HilError'
 }
 
-/** Deeper nesting is no one's template; our recursion is bounded by it. */
+/** Maximum nesting depth, which bounds the recursion. No real template comes near it. */
 const DEPTH_MAX = 500
 
-/** @throws HilError when the text is no template */
+/** @throws HilError on a syntax error */
 export function parseHil(text: string): Expression {
   return new Parser(text).top()
 }
@@ -47,7 +47,7 @@ class Parser {
   readonly #chars: string[]
   #at = 0
   #depth = 0
-  /** How far lines have been counted, the line reached there, and where it starts. */
+  /** Incremental line counting: the offset scanned so far, its line number, and the offset of that line's start. */
   #counted = 0
   #line = 1
   #lineStart = 0
@@ -69,7 +69,9 @@ class Parser {
     return this.#chars[this.#at] === '$' && this.#chars[this.#at + 1] === '{'
   }
 
-  /** Text up to an interpolation or the end. `$$` is a dollar sign; a lone one that is all there is says nothing. */
+  /**
+   * Parses text up to an interpolation or the end. `$$` is a dollar sign; a literal that is only a final `$` is empty.
+   */
   #literal(): string {
     if (this.#at === this.#chars.length - 1 && this.#chars[this.#at] === '$') {
       this.#at += 1
@@ -85,7 +87,7 @@ class Parser {
   }
 
   #interpolation(): Expression {
-    this.#deeper()
+    this.#descend()
     this.#at += 2
     const expression = this.#expression()
     this.#require('}')
@@ -93,15 +95,15 @@ class Parser {
     return expression
   }
 
-  #deeper(): void {
+  #descend(): void {
     this.#depth += 1
     if (this.#depth > DEPTH_MAX) throw new HilError('parse error: nested too deeply')
   }
 
-  /** From left to right; products before sums. */
+  /** Left-associative; multiplication binds tighter than addition. */
   #expression(): Expression {
-    this.#deeper()
-    const at = this.#place()
+    this.#descend()
+    const at = this.#position()
     let left = this.#operand()
     for (;;) {
       const operator = this.#peek()
@@ -119,7 +121,7 @@ class Parser {
   }
 
   #product(): Expression {
-    const at = this.#place()
+    const at = this.#position()
     let left = this.#operand()
     for (;;) {
       const operator = this.#peek()
@@ -137,7 +139,7 @@ class Parser {
   }
 
   #operand(): Expression {
-    const at = this.#place()
+    const at = this.#position()
     const char = this.#peek()
     if (char === undefined) throw new HilError(SYNTAX)
     if (char === '(') {
@@ -149,7 +151,7 @@ class Parser {
     if (char === '"') return this.#quoted()
     if (char >= '0' && char <= '9') return this.#number()
     if (char === '-') {
-      this.#deeper()
+      this.#descend()
       this.#at += 1
       const right = this.#operand()
       this.#depth -= 1
@@ -163,7 +165,7 @@ class Parser {
   #named(at: string): Expression {
     let name = ''
     for (let char = this.#chars[this.#at]; char !== undefined && LETTER.test(char); char = this.#chars[this.#at]) {
-      // A star is part of a name behind a dot only.
+      // A star is part of a name only after a dot.
       if (char === '*' && this.#chars[this.#at - 1] !== '.') break
       name += char
       this.#at += 1
@@ -172,7 +174,7 @@ class Parser {
     this.#at += 1
     const args: Expression[] = []
     while (this.#peek() !== ')') {
-      // The first argument may be left out: `f(, 1)` has one.
+      // A leading comma is accepted: `f(, 1)` has one argument.
       if (this.#peek() === ',') this.#at += 1
       else if (args.length > 0) throw new HilError(SYNTAX)
       args.push(this.#expression())
@@ -185,16 +187,16 @@ class Parser {
     const match = /^\d+(\.\d*)?/.exec(this.#chars.slice(this.#at, this.#at + 64).join(''))!
     this.#at += match[0].length
     if (match[1] !== undefined) return { kind: 'value', value: { type: 'float', number: Number(match[0]) } }
-    // Go's base by prefix: a leading zero means octal.
+    // As in Go, a leading zero means octal.
     const isOctal = match[0].length > 1 && match[0].startsWith('0')
     if (isOctal && /[89]/.test(match[0])) throw new HilError(SYNTAX)
-    const whole = isOctal ? Number.parseInt(match[0], 8) : Number(match[0])
-    if (whole >= 2 ** 63) throw new HilError(SYNTAX)
-    return { kind: 'value', value: { type: 'int', number: whole } }
+    const integer = isOctal ? Number.parseInt(match[0], 8) : Number(match[0])
+    if (integer >= 2 ** 63) throw new HilError(SYNTAX)
+    return { kind: 'value', value: { type: 'int', number: integer } }
   }
 
   #quoted(): Expression {
-    this.#deeper()
+    this.#descend()
     this.#at += 1
     const parts: Expression[] = []
     let text = ''
@@ -230,7 +232,7 @@ class Parser {
     return next === 'n' ? '\n' : next
   }
 
-  /** The next character that is no space. */
+  /** Skips whitespace and returns the next character. */
   #peek(): string | undefined {
     while (this.#at < this.#chars.length && SPACE.test(this.#chars[this.#at]!)) this.#at += 1
     return this.#chars[this.#at]
@@ -241,8 +243,8 @@ class Parser {
     this.#at += 1
   }
 
-  /** `line:column`, both from 1. */
-  #place(): string {
+  /** Returns the position as 1-based `line:column`. */
+  #position(): string {
     this.#peek()
     for (; this.#counted < this.#at; this.#counted++) {
       if (this.#chars[this.#counted] !== '\n') continue
@@ -305,7 +307,7 @@ function call({ name, args, at }: Extract<Expression, { kind: 'call' }>, scope: 
   return { type: 'text', text: scope.match(asInt(values[0]!)) }
 }
 
-/** In the kind of number that stands first; text becomes one. */
+/** Computes in the type of the first numeric operand, converting strings to it. */
 function compute({ operator, at }: Extract<Expression, { kind: 'arithmetic' }>, left: Value, right: Value): Value {
   const type = left.type !== 'text' ? left.type : right.type !== 'text' ? right.type : 'int'
   const [line, column] = at.split(':')
@@ -314,7 +316,7 @@ function compute({ operator, at }: Extract<Expression, { kind: 'arithmetic' }>, 
     return { type, number: apply(operator, asFloat(left), asFloat(right)) }
   }
   const divisor = asInt(right)
-  // The real parser's process ends here; no cluster holds such a template.
+  // Consul's parser panics here, so no cluster can have stored such a template.
   if ((operator === '/' || operator === '%') && divisor === 0) throw new HilError(`${at}: division by zero`)
   return { type, number: Math.trunc(apply(operator, asInt(left), divisor)) }
 }
@@ -352,7 +354,7 @@ function asFloat(value: Value): number {
   return Number(value.text)
 }
 
-/** Floats in Go's shortest form: an exponent of two digits from 1e+21 on. */
+/** Formats floats in Go's shortest form, with an exponent of at least two digits from 1e+21 on. */
 function asText(value: Value): string {
   if (value.type === 'text') return value.text
   const text = String(value.number === 0 ? 0 : value.number)

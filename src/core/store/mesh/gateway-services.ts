@@ -1,7 +1,7 @@
 /**
- * Which services stand behind which gateways, derived from the gateways' configuration entries and, where those say
- * "*", from the instances that there are. In no snapshot: whoever restores one derives them again.
- * Source: Consul's agent/consul/state/catalog.go, from `updateGatewayServices` on.
+ * Maintains the mapping of services to gateways, derived from gateway config entries and, for "*", from the registered
+ * instances. The table is not part of snapshots and is rebuilt on restore. Source: Consul's
+ * agent/consul/state/catalog.go, from `updateGatewayServices` on.
  */
 
 import type { Index } from '../../../base/units.ts'
@@ -19,10 +19,10 @@ import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { configKey, configPrefix, gatewayServiceKey, serviceNamePrefix } from '../engine/tables.ts'
 
 export const GATEWAY_COUNTER = 'gateway-services'
-/** The servers' own service, which no "*" means. */
+/** The servers' own service, which "*" never matches. */
 const CONSUL_SERVICE = 'consul'
 
-/** To be called before the entry itself is put: an entry that lists what it listed before changes nothing. */
+/** Must be called before the entry is stored: if its services or listeners are unchanged, nothing is rebuilt. */
 export function updateGateway(txn: WriteTxn, index: Index, entry: IngressGateway | TerminatingGateway): void {
   const before = txn.get('config-entries', configKey(entry.Kind, entry.Name))
   if (before !== undefined && deepEqual(listed(before as typeof entry), listed(entry))) return
@@ -39,19 +39,19 @@ export function deleteGateway(txn: WriteTxn, index: Index, gateway: string): voi
   raiseCounter(txn, GATEWAY_COUNTER, index)
 }
 
-/** An instance is about to be put: gateways that say "*" may have its service from now on. */
+/** Adds the service to wildcard gateways. Called before an instance is stored. */
 export function meetInstance(txn: WriteTxn, index: Index, service: NodeService): void {
   const isProxy = service.Kind === 'connect-proxy'
-  const now = isProxy || service.Connect.Native ? { inMesh: true } : { outOfMesh: true }
+  const pending = isProxy || service.Connect.Native ? { inMesh: true } : { outOfMesh: true }
   if (service.Kind === '' && service.Service !== CONSUL_SERVICE && !service.PeerName) {
-    meetByWildcards(txn, index, service.Service, 'service', now)
+    addToWildcards(txn, index, service.Service, 'service', pending)
     setServiceKind(txn, index, service.Service, 'service')
   }
-  if (isProxy) meetByWildcards(txn, index, service.Proxy.DestinationServiceName, 'service', now)
-  else if (service.Connect.Native) meetByWildcards(txn, index, service.Service, 'service', now)
+  if (isProxy) addToWildcards(txn, index, service.Proxy.DestinationServiceName, 'service', pending)
+  else if (service.Connect.Native) addToWildcards(txn, index, service.Service, 'service', pending)
 }
 
-/** An instance went away: what was only met by "*" may go with it. */
+/** Removes wildcard mappings that no longer apply. Called after an instance is deleted. */
 export function leaveInstance(txn: WriteTxn, index: Index, service: NodeService): void {
   if (service.Kind === 'connect-proxy' || service.Connect.Native) {
     const name = service.Kind === 'connect-proxy' ? service.Proxy.DestinationServiceName : service.Service
@@ -60,40 +60,40 @@ export function leaveInstance(txn: WriteTxn, index: Index, service: NodeService)
   dropFromWildcards(txn, index, service.Service)
 }
 
-/** Defaults that say where a service outside the mesh is were put, or are about to go. */
+/** Updates the mappings when service-defaults with a `Destination` were stored or are about to be deleted. */
 export function updateDestination(txn: WriteTxn, index: Index, name: string, change: 'put' | 'deleted'): void {
   const found = serviceKindOf(txn, name)
   if (change === 'put') {
     const kind = found === '' ? 'destination' : found
-    meetByWildcards(txn, index, name, kind)
+    addToWildcards(txn, index, name, kind)
     setServiceKind(txn, index, name, kind)
     return
   }
   const kind = found === 'destination' ? '' : found
-  meetByWildcards(txn, index, name, kind)
+  addToWildcards(txn, index, name, kind)
   dropFromWildcards(txn, index, name, true)
   setServiceKind(txn, index, name, kind)
 }
 
-/** Ingress gateways lead into the mesh, terminating gateways out of it. */
-function suits({ GatewayKind }: GatewayService, inMesh: boolean, outOfMesh: boolean): boolean {
+/** Whether a wildcard matches a service: ingress gateways need it in the mesh, terminating gateways outside. */
+function wildcardMatches({ GatewayKind }: GatewayService, inMesh: boolean, outOfMesh: boolean): boolean {
   return GatewayKind === 'terminating-gateway' ? outOfMesh : inMesh
 }
 
-/** @param now what an instance shows that is not there yet */
-function meetByWildcards(
+/** @param pending mesh membership implied by an instance that is not stored yet */
+function addToWildcards(
   txn: WriteTxn,
   index: Index,
   name: string,
   ServiceKind: string,
-  now: { inMesh?: boolean; outOfMesh?: boolean } = {},
+  pending: { inMesh?: boolean; outOfMesh?: boolean } = {},
 ): void {
   const wildcards = [...gatewaysOf(txn, WILDCARD)]
   if (wildcards.length === 0) return
-  const inMesh = now.inMesh ?? isInMesh(txn, name)
-  const outOfMesh = now.outOfMesh ?? (ServiceKind === 'destination' || isOutOfMesh(txn, name))
+  const inMesh = pending.inMesh ?? isInMesh(txn, name)
+  const outOfMesh = pending.outOfMesh ?? (ServiceKind === 'destination' || isOutOfMesh(txn, name))
   for (const row of wildcards) {
-    if (!suits(row, inMesh, outOfMesh)) continue
+    if (!wildcardMatches(row, inMesh, outOfMesh)) continue
     putMapping(txn, index, { ...row, Service: { Name: name }, FromWildcard: true, ServiceKind })
   }
 }
@@ -105,14 +105,14 @@ function dropFromWildcards(txn: WriteTxn, index: Index, name: string, losesDesti
   const outOfMesh = isOutOfMesh(txn, name) || (!losesDestination && destinationOf(txn, name) !== null)
   for (const row of rows) {
     if (!row.FromWildcard) setServiceKind(txn, index, row.Service.Name, serviceKindOf(txn, row.Service.Name))
-    else if (!suits(row, inMesh, outOfMesh)) {
+    else if (!wildcardMatches(row, inMesh, outOfMesh)) {
       txn.delete('gateway-services', keyOf(row))
       raiseCounter(txn, GATEWAY_COUNTER, index)
     }
   }
 }
 
-/** Of the first gateway before the service alone: so it is in Consul. */
+/** Like Consul, updates only the service's first gateway mapping. */
 function setServiceKind(txn: WriteTxn, index: Index, name: string, ServiceKind: string): void {
   for (const row of gatewaysOf(txn, name)) {
     putMapping(txn, index, { ...row, Service: { Name: name }, ServiceKind })
@@ -120,7 +120,7 @@ function setServiceKind(txn: WriteTxn, index: Index, name: string, ServiceKind: 
   }
 }
 
-/** What the service is at the moment: instances, an address outside the mesh, or neither. */
+/** Returns "service" if it has instances, "destination" if it has an address outside the mesh, otherwise "". */
 function serviceKindOf(txn: ReadTxn, name: string): string {
   for (const _instance of txn.by('services-by-name', serviceNamePrefix(name))) return 'service'
   return destinationOf(txn, name) === null ? '' : 'destination'
@@ -131,7 +131,7 @@ function destinationOf(txn: ReadTxn, name: string): ServiceDefaults['Destination
   return entry?.Destination ?? null
 }
 
-/** Whether a proxy stands for the service, or it needs none. */
+/** Whether the service has a sidecar proxy or is Connect-native. */
 function isInMesh(txn: ReadTxn, name: string): boolean {
   for (const _instance of txn.by('services-by-destination', serviceNamePrefix(name))) return true
   return false
@@ -143,12 +143,12 @@ function isOutOfMesh(txn: ReadTxn, name: string): boolean {
   return false
 }
 
-/** The services behind a gateway. */
+/** Returns a gateway's mappings. */
 export function gatewayMappings(txn: ReadTxn, gateway: string): Iterable<GatewayService> {
   return txn.prefix('gateway-services', serviceNamePrefix(gateway))
 }
 
-/** The gateways before a service. */
+/** Returns a service's mappings. */
 export function gatewaysOf(txn: ReadTxn, service: string): Iterable<GatewayService> {
   return txn.by('gateway-services-by-service', serviceNamePrefix(service))
 }
@@ -201,7 +201,7 @@ function mappingsOf(txn: ReadTxn, entry: IngressGateway | TerminatingGateway): G
   )
 }
 
-/** What the entry names by itself stays as the entry says it. */
+/** Expands a wildcard. Services that the entry lists explicitly keep their own mapping. */
 function addAllServices(txn: WriteTxn, index: Index, wildcard: GatewayService): void {
   const add = (Name: string, ServiceKind: string) => {
     const mapping = { ...wildcard, Service: { Name }, ServiceKind, FromWildcard: true }
@@ -212,7 +212,7 @@ function addAllServices(txn: WriteTxn, index: Index, wildcard: GatewayService): 
     if (Service.Kind === '' && Service.Service !== CONSUL_SERVICE) names.add(Service.Service)
   }
   for (const name of names) {
-    if (suits(wildcard, isInMesh(txn, name), isOutOfMesh(txn, name))) add(name, wildcard.ServiceKind)
+    if (wildcardMatches(wildcard, isInMesh(txn, name), isOutOfMesh(txn, name))) add(name, wildcard.ServiceKind)
   }
   for (const entry of txn.prefix('config-entries', configPrefix('service-defaults'))) {
     if ((entry as ServiceDefaults).Destination) add(entry.Name, 'destination')
@@ -227,8 +227,8 @@ function putMapping(txn: WriteTxn, index: Index, mapping: GatewayService): void 
 }
 
 function sameMapping(a: GatewayService, b: GatewayService): boolean {
-  const said = (row: GatewayService) => ({ ...row, Hosts: row.Hosts ?? [], CreateIndex: 0, ModifyIndex: 0 })
-  return deepEqual(said(a), said(b))
+  const normalize = (row: GatewayService) => ({ ...row, Hosts: row.Hosts ?? [], CreateIndex: 0, ModifyIndex: 0 })
+  return deepEqual(normalize(a), normalize(b))
 }
 
 function keyOf({ Gateway, Service, Port }: GatewayService): string {

@@ -1,4 +1,4 @@
-/** The rules of the log command Intention, and the reads. Source: Consul's agent/consul/state/intention.go. */
+/** Applies the Intention command and reads intentions. Source: Consul's agent/consul/state/intention.go. */
 
 import { byteKey } from '../../../base/text.ts'
 import type { Index } from '../../../base/units.ts'
@@ -22,16 +22,16 @@ import { CONFIG_COUNTER, deleteEntry, upsertEntry } from './config-entry.ts'
 import { finishMigration, INTENTION_COUNTER, isKeptInEntry, mutated } from './service-intentions.ts'
 
 export function applyIntention(txn: WriteTxn, index: Index, request: IntentionRequest): Result {
-  const { Op, Intention: asked, Mutation } = request
+  const { Op, Intention: requested, Mutation } = request
   if (Mutation !== null && Mutation !== undefined) return applyMutation(txn, index, Op, Mutation)
   switch (Op) {
     case 'create':
     case 'update':
-      return setIntention(txn, index, asked)
+      return setIntention(txn, index, requested)
     case 'delete': {
-      const before = asked === null ? undefined : txn.get('intentions', fold(asked.ID))
+      const before = requested === null ? undefined : txn.get('intentions', fold(requested.ID))
       if (before === undefined) return { kind: 'done' }
-      if (before.fromEntry) return { kind: 'failed', message: keptInEntry(before.DestinationName) }
+      if (before.fromEntry) return { kind: 'failed', message: storedInEntryError(before.DestinationName) }
       txn.delete('intentions', fold(before.ID))
       setCounter(txn, INTENTION_COUNTER, index)
       return { kind: 'done' }
@@ -56,23 +56,24 @@ function applyMutation(txn: WriteTxn, index: Index, Op: IntentionRequest['Op'], 
   return { kind: 'done' }
 }
 
-/** Who leads proposes such a change as one of the entry (core/methods/intention.ts). */
-function keptInEntry(destination: string): string {
+/** The leader proposes such changes as config entry writes instead (core/methods/intention.ts). */
+function storedInEntryError(destination: string): string {
   return `intentions to "${destination}" are kept in their service-intentions entry`
 }
 
-function setIntention(txn: WriteTxn, index: Index, asked: Intention | null): Result {
-  if (asked === null || asked.ID === '') return { kind: 'failed', message: 'Missing Intention ID' }
-  if (isKeptInEntry(txn, asked.DestinationName)) return { kind: 'failed', message: keptInEntry(asked.DestinationName) }
-  const Precedence = precedenceOf(asked)
-  const before = txn.get('intentions', fold(asked.ID))
-  const duplicate = duplicateOf(txn, asked)
+function setIntention(txn: WriteTxn, index: Index, requested: Intention | null): Result {
+  if (requested === null || requested.ID === '') return { kind: 'failed', message: 'Missing Intention ID' }
+  if (isKeptInEntry(txn, requested.DestinationName))
+    return { kind: 'failed', message: storedInEntryError(requested.DestinationName) }
+  const Precedence = precedenceOf(requested)
+  const before = txn.get('intentions', fold(requested.ID))
+  const duplicate = duplicateOf(txn, requested)
   if (duplicate !== undefined) return { kind: 'failed', message: duplicate }
   txn.put('intentions', {
-    ...asked,
+    ...requested,
     Precedence,
-    Meta: asked.Meta ?? {},
-    CreatedAt: before?.CreatedAt ?? asked.CreatedAt,
+    Meta: requested.Meta ?? {},
+    CreatedAt: before?.CreatedAt ?? requested.CreatedAt,
     CreateIndex: before?.CreateIndex ?? index,
     ModifyIndex: index,
   })
@@ -80,23 +81,26 @@ function setIntention(txn: WriteTxn, index: Index, asked: Intention | null): Res
   return { kind: 'done' }
 }
 
-/** There can be one between two services. @returns what to say when there is another */
-export function duplicateOf(txn: ReadTxn, asked: Intention): string | undefined {
-  for (const other of txn.by('intentions-by-ends', intentionEndsPrefix(asked))) {
-    if (other.ID !== asked.ID && other.SourcePeer === asked.SourcePeer) {
-      return `duplicate intention found: ${described(other)}`
+/** Only one intention may exist per source and destination. @returns an error message if there is another */
+export function duplicateOf(txn: ReadTxn, requested: Intention): string | undefined {
+  for (const other of txn.by('intentions-by-ends', intentionEndsPrefix(requested))) {
+    if (other.ID !== requested.ID && other.SourcePeer === requested.SourcePeer) {
+      return `duplicate intention found: ${describe(other)}`
     }
   }
   return undefined
 }
 
-function described(row: Intention): string {
+function describe(row: Intention): string {
   const source = `${row.SourceNS}/${row.SourceName}`
   const destination = `${row.DestinationNS}/${row.DestinationName}`
   return `${row.Action.toUpperCase()} ${source} => ${destination} (ID: ${row.ID}, Precedence: ${row.Precedence})`
 }
 
-/** Of every read of intentions, at least 1. Once they are all in entries, it moves with any entry, as in Consul. */
+/**
+ * The index of all intention reads, at least 1. As in Consul, it is the config entries' index after the migration to
+ * entries.
+ */
 function intentionIndex(txn: ReadTxn): Index {
   const inEntries = systemMetadata(txn, INTENTION_FORMAT) === CONFIG_ENTRIES
   return Math.max(1, txn.counter(inEntries ? CONFIG_COUNTER : INTENTION_COUNTER))
@@ -108,23 +112,26 @@ export function intentionById(txn: ReadTxn, id: string): { Index: Index; Intenti
 
 export function intentionBetween(
   txn: ReadTxn,
-  ends: IntentionQueryExact,
+  names: IntentionQueryExact,
 ): { Index: Index; Intention: Intention | undefined } {
-  const between = [...txn.by('intentions-by-ends', intentionEndsPrefix(ends))]
+  const between = [...txn.by('intentions-by-ends', intentionEndsPrefix(names))]
   return {
     Index: intentionIndex(txn),
-    Intention: between.find(({ SourcePeer }) => fold(SourcePeer) === fold(ends.SourcePeer)),
+    Intention: between.find(({ SourcePeer }) => fold(SourcePeer) === fold(names.SourcePeer)),
   }
 }
 
-/** All, the one that decides first. @param legacy only those that are rows of their own */
+/** Lists all intentions, highest precedence first. @param legacy only those stored as separate rows */
 export function intentions(txn: ReadTxn, legacy = false): { Index: Index; Intentions: Intention[] } {
   const Index = intentionIndex(txn)
   const all = [...txn.prefix('intentions', '')]
   return { Index, Intentions: (legacy ? all.filter((row) => !row.fromEntry) : all).sort(byPrecedence) }
 }
 
-/** For each entry those that concern it at that end, the one that decides first; null where there is none. */
+/**
+ * For each entry, returns the intentions that match it as source or destination, highest precedence first, or null if
+ * none do.
+ */
 export function matchingIntentions(
   txn: ReadTxn,
   { Type, Entries }: IntentionQueryMatch,
@@ -138,7 +145,7 @@ export function matchingIntentions(
   return { Index: intentionIndex(txn), Matches }
 }
 
-/** Of the matches of the destination, in the same order, those whose source is this one or a wildcard. */
+/** Returns the intentions that match both source and destination, exactly or by wildcard, highest precedence first. */
 export function intentionsCovering(
   txn: ReadTxn,
   source: IntentionMatchEntry,
@@ -158,13 +165,13 @@ export function intentionsCovering(
   return found.sort(byPrecedence)
 }
 
-/** The ends under which intentions for a service are stored, from the widest wildcard to its own name. */
+/** Returns the names under which a service's intentions may be stored, from the widest wildcard to the exact name. */
 function coveringEnds({ Namespace, Name }: IntentionMatchEntry): IntentionMatchEntry[] {
-  const ends = [{ Namespace: WILDCARD, Name: WILDCARD }]
-  if (Namespace === WILDCARD) return ends
-  ends.push({ Namespace, Name: WILDCARD })
-  if (Name !== WILDCARD) ends.push({ Namespace, Name })
-  return ends
+  const names = [{ Namespace: WILDCARD, Name: WILDCARD }]
+  if (Namespace === WILDCARD) return names
+  names.push({ Namespace, Name: WILDCARD })
+  if (Name !== WILDCARD) names.push({ Namespace, Name })
+  return names
 }
 
 function toDestination(txn: ReadTxn, end: IntentionMatchEntry): Intention[] {
@@ -172,17 +179,17 @@ function toDestination(txn: ReadTxn, end: IntentionMatchEntry): Intention[] {
   return [...rows].filter((row) => hasDestination(row, end))
 }
 
-/** @param spelled the sources of an entry match only in the same case */
-function fromSource(txn: ReadTxn, end: IntentionMatchEntry, spelled: string): Intention[] {
+/** @param exactName sources of a config entry must match this case-sensitively */
+function fromSource(txn: ReadTxn, end: IntentionMatchEntry, exactName: string): Intention[] {
   const prefix = intentionEndPrefix(end.Namespace, end.Name)
   return [...txn.by('intentions-by-source', prefix)].filter(
     ({ SourceNS, SourceName, fromEntry }) =>
       intentionEndPrefix(SourceNS, SourceName) === prefix &&
-      (!fromEntry || SourceName === WILDCARD || SourceName === spelled),
+      (!fromEntry || SourceName === WILDCARD || SourceName === exactName),
   )
 }
 
-/** A prefix alone does not tell: names may contain the separator of keys. */
+/** A prefix match is not enough, because names may contain the key separator. */
 function hasDestination(row: Intention, { Namespace, Name }: IntentionMatchEntry): boolean {
   return intentionEndPrefix(row.DestinationNS, row.DestinationName) === intentionEndPrefix(Namespace, Name)
 }

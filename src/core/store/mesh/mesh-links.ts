@@ -1,6 +1,7 @@
 /**
- * Who calls whom by what proxies have registered, and whose calls need no registration. Worked out once for each state of the
- * registrations, when somebody asks: a list by the called service would cost every registration, and few look at it.
+ * The mesh's call graph according to registered upstreams, and the services that can call others without declaring
+ * them. It is computed on demand and cached per catalog version: a secondary index would slow down every registration
+ * for a rarely used query.
  */
 import type { NodeService } from '../../../model/catalog.ts'
 import type { ReadTxn } from '../engine/rows.ts'
@@ -8,24 +9,26 @@ import { SliceCounter, type Slices } from '../engine/slices.ts'
 import { counterKey, fold } from '../engine/tables.ts'
 
 export interface MeshLinks {
-  /** By the folded name of the called service: the services whose proxies have it as an upstream. */
+  /** For each upstream, by lower-case name, the services whose proxies declare it. */
   callers: ReadonlyMap<string, ReadonlySet<string>>
-  /** By folded name: services that may call any other, as traffic is redirected to a proxy, or as they speak for themselves. */
+  /**
+   * Services that can call any other because they use a transparent proxy or are Connect-native, by lower-case name.
+   */
   free: ReadonlyMap<string, string>
-  /** By folded name: services that are neither proxies nor gateways. */
+  /** Services that are neither proxies nor gateways, by lower-case name. */
   plain: ReadonlyMap<string, string>
 }
 
 const NONE: MeshLinks = { callers: new Map(), free: new Map(), plain: new Map() }
-/** By the row of the counter `services`, which is another one after each registration. */
-const remembered = new WeakMap<object, MeshLinks>()
+/** Cache keyed by the `services` row of the index table, which every registration replaces. */
+const cache = new WeakMap<object, MeshLinks>()
 
 export function* meshLinks(txn: ReadTxn): Slices<MeshLinks> {
   txn.counter('services')
   const version = txn.get('index', counterKey('services'))
   if (version === undefined) return NONE
-  const known = remembered.get(version)
-  if (known !== undefined) return known
+  const cached = cache.get(version)
+  if (cached !== undefined) return cached
 
   const callers = new Map<string, Set<string>>()
   const free = new Map<string, string>()
@@ -39,18 +42,18 @@ export function* meshLinks(txn: ReadTxn): Slices<MeshLinks> {
     const caller = Service.Proxy.DestinationServiceName
     if (Service.Proxy.Mode === 'transparent') free.set(fold(caller), caller)
     for (const name of registeredCalls(Service)) {
-      const called = fold(name)
-      const all = callers.get(called)
-      if (all === undefined) callers.set(called, new Set([caller]))
+      const upstream = fold(name)
+      const all = callers.get(upstream)
+      if (all === undefined) callers.set(upstream, new Set([caller]))
       else all.add(caller)
     }
   }
   const links = { callers, free, plain }
-  remembered.set(version, links)
+  cache.set(version, links)
   return links
 }
 
-/** The services that a proxy has as upstreams. Whom a prepared query finds, only the query knows. */
+/** Returns a proxy's upstream services. Prepared query upstreams are skipped, since their targets are unknown here. */
 export function registeredCalls(proxy: NodeService): string[] {
   return (proxy.Proxy.Upstreams ?? [])
     .filter(({ DestinationType }) => DestinationType !== 'prepared_query')

@@ -1,4 +1,4 @@
-/** Configuration entries, gateways, intentions and the certificate authority: what their log commands do to rows and counters. */
+/** Tests the effects of config entry, gateway, intention and CA commands on rows and table indexes. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type ConfigEntry, type ConfigEntryRequest, completeEntry } from '../../../model/config-entries/config-entry.ts'
@@ -28,37 +28,37 @@ const [ingress, proxy, defaults, resolver, router, splitter, terminating] = samp
   Extract<ConfigEntry, { Kind: 'terminating-gateway' }>,
 ]
 
-suite('configuration entries', () => {
-  test('keep the index of their making, move one counter, and compare theirs when asked', () => {
+suite('config entries', () => {
+  test('keep their CreateIndex, raise the table index, and support CAS', () => {
     const store = makeStore(memoryRows())
     const apply = applier(store)
-    const counter = () => store.read((txn) => txn.counter('config-entries'))
+    const tableIndex = () => store.read((txn) => txn.counter('config-entries'))
     const plain = { ...defaults, ExternalSNI: '' }
     assert.deepEqual(apply('upsert-cas', { ...plain, ModifyIndex: 5 }), { kind: 'bool', value: false })
-    assert.equal(counter(), 0)
+    assert.equal(tableIndex(), 0)
     assert.deepEqual(apply('upsert-cas', { ...plain, ModifyIndex: 0 }), { kind: 'bool', value: true })
     assert.deepEqual(apply('upsert-cas', { ...plain, ModifyIndex: 0 }), { kind: 'bool', value: false })
     assert.deepEqual(apply('upsert-cas', { ...plain, Name: 'WEB', ModifyIndex: 12 }), { kind: 'bool', value: true })
     const row = store.read((txn) => [...txn.prefix('config-entries', '')])
     assert.deepEqual(row, [{ ...plain, Name: 'WEB', CreateIndex: 12, ModifyIndex: 14 }])
     assert.deepEqual(apply('delete', { ...plain, Name: 'none' }), { kind: 'done' })
-    assert.equal(counter(), 14)
+    assert.equal(tableIndex(), 14)
     apply('delete', plain)
-    assert.equal(counter(), 16)
+    assert.equal(tableIndex(), 16)
   })
 
-  test('that contradict each other are refused, and change nothing', () => {
+  test('are rejected without effect if they conflict with each other', () => {
     const store = makeStore(memoryRows())
     const apply = applier(store)
     const http = { ...defaults, ExternalSNI: '' }
-    const refusals: [ConfigEntry, RegExp][] = [
+    const rejections: [ConfigEntry, RegExp][] = [
       [
         { ...splitter, Splits: splitter.Splits!.map((split) => ({ ...split, ServiceSubset: '' })) },
         /uses a protocol "tcp" that does not permit advanced routing/,
       ],
       [{ ...router, Routes: null }, /uses a protocol "tcp"/],
     ]
-    for (const [entry, message] of refusals) {
+    for (const [entry, message] of rejections) {
       const result = apply('upsert', entry)
       assert.ok(result.kind === 'failed' && message.test(result.message), JSON.stringify(result))
     }
@@ -94,10 +94,10 @@ suite('configuration entries', () => {
     assert.match(failed(apply('upsert', { ...proxy, Config: { protocol: 'tcp' } })), /bool/)
   })
 
-  test('of gateways name services, and with "*" those that come and go', () => {
+  test('map services to gateways, with "*" following registrations', () => {
     const store = makeStore(memoryRows())
     const apply = applier(store)
-    const behind = () =>
+    const mapped = () =>
       store.read((txn) => [...gatewayMappings(txn, 'out')].map((row) => [row.Service.Name, row.FromWildcard]))
     const register = (index: number, name: string) => {
       const { Service } = sampleService('n', name)
@@ -105,15 +105,15 @@ suite('configuration entries', () => {
     }
     const linked = terminating.Services![0]!
     apply('upsert', { ...terminating, Services: [linked, { ...linked, Name: '*' }] })
-    assert.deepEqual(behind(), [
+    assert.deepEqual(mapped(), [
       ['*', false],
       ['db', false],
     ])
     register(20, 'web')
     register(21, 'consul')
-    // The entry's own word of db gives way to that of "*", and goes with the last instance: so 1.8.7 has it.
+    // As in Consul 1.8.7, the wildcard mapping replaces the explicit one for db and is removed with the last instance.
     register(22, 'db')
-    assert.deepEqual(behind(), [
+    assert.deepEqual(mapped(), [
       ['*', false],
       ['db', true],
       ['web', true],
@@ -128,18 +128,18 @@ suite('configuration entries', () => {
     ] as const) {
       store.apply(index, { type: 'Deregister', body: { Node: 'n', ServiceID } })
     }
-    assert.deepEqual(behind(), [['*', false]])
+    assert.deepEqual(mapped(), [['*', false]])
     assert.equal(
       store.read((txn) => txn.counter('gateway-services')),
       24,
     )
     store.apply(30, { type: 'ConfigEntry', body: { Op: 'delete', Entry: terminating } })
-    assert.deepEqual(behind(), [])
+    assert.deepEqual(mapped(), [])
   })
 })
 
-test('chains with overrides are told apart as the real Consul tells them', () => {
-  // As 1.8.7 answers POST /v1/discovery-chain with these overrides.
+test("the customization hash of chain overrides matches Consul's", () => {
+  // Recorded from Consul 1.8.7's POST /v1/discovery-chain with these overrides.
   const none = { meshGateway: '', protocol: '', connectTimeout: 0 }
   assert.equal(customizationHash({ ...none, protocol: 'http2' }), '49c19fe6')
   assert.equal(customizationHash({ ...none, connectTimeout: 7e9 }), '8b1bc506')
@@ -147,7 +147,7 @@ test('chains with overrides are told apart as the real Consul tells them', () =>
   assert.equal(customizationHash({ ...none, protocol: 'http2', connectTimeout: 7e9 }), 'da22bab0')
 })
 
-test('splitters behind splitters are refused before their ways are without number', () => {
+test('nested splitters are rejected before the number of splits explodes', () => {
   const rows = memoryRows()
   const store = makeStore(rows)
   const apply = applier(store)
@@ -172,7 +172,7 @@ test('splitters behind splitters are refused before their ways are without numbe
 })
 
 suite('intentions', () => {
-  test('are one between two ends, and the more exact one decides first', () => {
+  test('are unique per source and destination, and the most specific has precedence', () => {
     const store = makeStore(memoryRows())
     const [sample] = sampleMeshRows().intentions
     let index = 0
@@ -217,11 +217,11 @@ suite('intentions', () => {
   })
 })
 
-suite('the certificate authority', () => {
+suite('the CA', () => {
   const NONE: CaRequest = { Op: 'set-config', Index: 0, Roots: null, Config: null, ProviderState: null }
   const rows = sampleMeshRows()
 
-  test('has its roots set all at once, from where they stood', () => {
+  test('replaces all roots atomically, with CAS', () => {
     const store = makeStore(memoryRows())
     const [root] = rows['ca-roots']
     const set = (index: number, Index: number, ...ids: string[]) => {
@@ -241,7 +241,7 @@ suite('the certificate authority', () => {
     ])
   })
 
-  test('counts serial numbers apart from the log, and its configuration keeps the cluster', () => {
+  test('counts serial numbers independently of the log, and keeps the cluster ID', () => {
     const store = makeStore(memoryRows())
     const apply = (index: number, body: Partial<CaRequest>) =>
       store.apply(index, { type: 'ConnectCA', body: { ...NONE, ...body } }).result

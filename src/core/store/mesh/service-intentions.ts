@@ -1,14 +1,14 @@
 /**
- * Entries of kind service-intentions, and the intentions in them.
+ * service-intentions config entries and the intentions in them.
  *
- * An intention is a row of its own with an ID, as in 1.8, or a source in the entry of its destination, as since 1.9. Each
- * destination has either: as soon as it has an entry, its intentions are there, their IDs with them. Rows of their own are
- * all that servers of 1.8 understand, so there are entries only where somebody asked for what rows cannot say, or by name
- * among servers that all know them. For reading, what is in an entry also stands in the table of intentions, marked
- * `fromEntry`; that is derived, and in no snapshot.
+ * An intention is either a legacy row with an ID (Consul 1.8) or a source in its destination's entry (since 1.9). A
+ * destination uses one form only: once it has an entry, all its intentions are there, with their IDs. Servers of 1.8
+ * understand only legacy rows, so an entry is created only for features that rows cannot express, or by a name-based
+ * write when all servers support entries. For reads, an entry's sources are also in the intentions table, marked
+ * `fromEntry`; those rows are derived and not part of snapshots.
  *
- * A leader of 1.9 or later moves all intentions into entries, empties the table (`delete-all`) and from then on proposes
- * mutations of entries: both are applied here too. Source: Consul's agent/consul/state/intention.go.
+ * A leader of 1.9 or later migrates all intentions to entries, empties the table (`delete-all`) and then proposes
+ * mutations of entries. Both are applied here too. Source: Consul's agent/consul/state/intention.go.
  */
 import { blake2b256 } from '../../../base/blake2b.ts'
 import { byteKey, bytesFromText } from '../../../base/text.ts'
@@ -40,22 +40,22 @@ export function storedIntentions(txn: ReadTxn, destination: string): ServiceInte
   return txn.get('config-entries', configKey(KIND, destination)) as ServiceIntentions | undefined
 }
 
-/** Whether changes must go to an entry: because there is one, or because no server takes anything else any more. */
+/** Whether changes must go to a config entry, because one exists or the cluster has migrated to entries. */
 export function isKeptInEntry(txn: ReadTxn, destination: string): boolean {
   return storedIntentions(txn, destination) !== undefined || systemMetadata(txn, INTENTION_FORMAT) === CONFIG_ENTRIES
 }
 
-/** All intentions for calls to a service, wherever they are kept. */
+/** Returns all intentions for a destination, in either form. */
 export function intentionsTo(txn: ReadTxn, destination: string): Intention[] {
   const namespaces = destination === WILDCARD ? [NAMESPACE, WILDCARD] : [NAMESPACE]
   return namespaces.flatMap((each) => [...txn.by('intentions-by-ends', intentionEndPrefix(each, destination))])
 }
 
-/** The entry of a destination, or what it would be if the rows were in one; undefined without any intention. */
+/** Returns a destination's entry, synthesizing one from legacy rows if needed. Undefined if it has no intentions. */
 export function serviceIntentions(txn: ReadTxn, destination: string): ServiceIntentions | undefined {
   const stored = storedIntentions(txn, destination)
   if (stored !== undefined) return stored
-  // Sources in other namespaces, which Consul's free edition does not have, are nobody's here.
+  // Sources in other namespaces are ignored, since Consul's community edition has no namespaces.
   const rows = intentionsTo(txn, destination).filter(({ SourceNS }) => [NAMESPACE, WILDCARD].includes(SourceNS))
   if (rows.length === 0) return undefined
   const entry = completeEntry({
@@ -68,7 +68,7 @@ export function serviceIntentions(txn: ReadTxn, destination: string): ServiceInt
   return { ...entry, Sources: normalizedSources({ ...entry, Sources: [...sources.values()] }) }
 }
 
-/** Entries, and what rows would be in one, in the order of their names. */
+/** Lists stored and synthesized entries by name. */
 export function allServiceIntentions(txn: ReadTxn): ServiceIntentions[] {
   const names = new Map<string, string>()
   for (const { DestinationName } of txn.prefix('intentions', '')) names.set(fold(DestinationName), DestinationName)
@@ -78,7 +78,7 @@ export function allServiceIntentions(txn: ReadTxn): ServiceIntentions[] {
     .filter((entry) => entry !== undefined)
 }
 
-/** An intention as its destination's entry has it. */
+/** Converts an intention to a source of its destination's entry. */
 export function sourceOf(row: Intention): SourceIntention {
   return {
     Name: row.SourceName,
@@ -121,7 +121,10 @@ function rowOf(entry: ServiceIntentions, source: SourceIntention): Intention {
   return row.ID === '' ? row : { ...row, Hash: hashOf(row) }
 }
 
-/** As servers since 1.9 tell it of intentions with an ID: over what users set, and the precedence. */
+/**
+ * The hash that Consul 1.9 and later report for intentions with an ID. It covers the user-settable fields and the
+ * precedence.
+ */
 function hashOf(row: Intention): Uint8Array {
   const ends = [row.SourceNS, row.SourceName, row.DestinationNS, row.DestinationName]
   const texts = [row.ID, row.Description, ...ends, row.SourceType, row.Action]
@@ -131,7 +134,7 @@ function hashOf(row: Intention): Uint8Array {
   return blake2b256([...texts.map(bytesFromText), precedence, ...pairs.flat().map(bytesFromText)])
 }
 
-/** The entry is to be `next`: its sources take the place of all intentions of the destination. */
+/** Replaces all intention rows of a destination with the sources of `next`. */
 export function replaceIntentions(
   txn: WriteTxn,
   index: Index,
@@ -144,10 +147,10 @@ export function replaceIntentions(
 }
 
 /**
- * Who writes an entry says nothing of IDs: an intention that has one keeps it, with what belongs to it, so that it can be
- * changed by its ID as before.
- * @param now becomes the time of the last change of those that change
- * @throws ConsulError for metadata that has no place in an entry
+ * Carries legacy IDs, metadata and timestamps over from the previous entry, so that these intentions can still be
+ * changed by ID. Writers of an entry do not supply IDs.
+ * @param now the update time for the sources that change
+ * @throws ConsulError if a source without an ID has legacy metadata
  */
 export function withKeptIds(
   entry: ServiceIntentions,
@@ -156,11 +159,11 @@ export function withKeptIds(
 ): ServiceIntentions {
   const known = new Map((before?.Sources ?? []).map((source) => [sourceKey(source), source]))
   const Sources = entry.Sources?.map((source, i) => {
-    const kept = known.get(sourceKey(source))
-    if (kept !== undefined && kept.LegacyID !== '') {
-      const { LegacyID, LegacyMeta, LegacyCreateTime, LegacyUpdateTime } = kept
+    const previous = known.get(sourceKey(source))
+    if (previous !== undefined && previous.LegacyID !== '') {
+      const { LegacyID, LegacyMeta, LegacyCreateTime, LegacyUpdateTime } = previous
       const next = { ...source, LegacyID, LegacyMeta, LegacyCreateTime, LegacyUpdateTime }
-      return deepEqual(next, kept) ? kept : { ...next, LegacyUpdateTime: now }
+      return deepEqual(next, previous) ? previous : { ...next, LegacyUpdateTime: now }
     }
     if (Object.keys(source.LegacyMeta ?? {}).length > 0) {
       throw new ConsulError('refused', `Sources[${i}].LegacyMeta must be omitted`)
@@ -179,8 +182,8 @@ function withoutId(source: SourceIntention): SourceIntention {
 }
 
 /**
- * The times of an intention with an ID are those of its first day.
- * @throws ConsulError refused, when a source would change its ID
+ * Preserves the creation times of intentions with an ID.
+ * @throws ConsulError refused, if a source would change its ID
  */
 export function withCreateTimes(next: ServiceIntentions, before: ServiceIntentions): ServiceIntentions {
   const endOf = ({ Name, Peer }: SourceIntention) => `${Peer}\0${Name}`
@@ -198,7 +201,7 @@ export function withCreateTimes(next: ServiceIntentions, before: ServiceIntentio
   return { ...next, Sources: Sources ?? null }
 }
 
-/** All intentions are in entries now. */
+/** Completes the migration to config entries by deleting the legacy rows. */
 export function finishMigration(txn: WriteTxn, index: Index): Result {
   for (const row of [...txn.prefix('intentions', '')]) {
     if (!row.fromEntry) txn.delete('intentions', TABLES.intentions.key(row))
@@ -210,8 +213,8 @@ export function finishMigration(txn: WriteTxn, index: Index): Result {
 }
 
 /**
- * What a mutation makes of the entry that it changes: the entry to put, its name alone for one to delete, a refusal, or
- * nothing. Deterministic, as every server applies it.
+ * Computes the effect of a mutation: an entry to store, the name of one to delete, an error, or nothing. Must be
+ * deterministic, since every server applies it.
  */
 export function mutated(
   txn: ReadTxn,
@@ -219,55 +222,55 @@ export function mutated(
   mutation: IntentionMutation,
 ): { put: ServiceIntentions } | { remove: string } | { failed: string } | undefined {
   const { ID, Value } = mutation
-  const named = ID === '' ? undefined : txn.get('intentions', fold(ID))
-  const name = named?.DestinationName ?? mutation.Destination.Name
+  const byId = ID === '' ? undefined : txn.get('intentions', fold(ID))
+  const name = byId?.DestinationName ?? mutation.Destination.Name
   const before = storedIntentions(txn, name)
   const missing = { failed: `Cannot ${Op === 'delete' ? 'delete' : 'modify'} non-existent intention: '${ID}'` }
-  if (ID !== '' && (named === undefined || before === undefined)) return missing
-  // Who changes an entry by its IDs changes only intentions that have one.
+  if (ID !== '' && (byId === undefined || before === undefined)) return missing
+  // The ID-based API may only change entries whose sources all have IDs.
   const legacy = ID !== '' || Op === 'create'
   if (legacy && before?.Sources?.some(({ LegacyID }) => LegacyID === '')) {
     return { failed: `intentions to "${name}" were changed by their entry, and can only be changed there` }
   }
   const sources = before?.Sources ?? []
-  // The first by that name, be it of another cluster: all servers must take the same.
-  const isMeant = (source: SourceIntention) =>
+  // Takes the first source with that name, even a peer's: all servers must choose the same one.
+  const isTarget = (source: SourceIntention) =>
     ID === '' ? source.Name === mutation.Source.Name : source.LegacyID === ID
-  const at = Op === 'create' ? -1 : sources.findIndex(isMeant)
+  const at = Op === 'create' ? -1 : sources.findIndex(isTarget)
   if (Op === 'delete') {
     if (at < 0) return ID === '' ? undefined : missing
-    const left = sources.toSpliced(at, 1)
-    return left.length === 0 ? { remove: name } : finished(copied(before!), left.map(copiedSource), legacy)
+    const remaining = sources.toSpliced(at, 1)
+    return remaining.length === 0 ? { remove: name } : finalize(cloneEntry(before!), remaining.map(cloneSource), legacy)
   }
   if (Value === null) return { failed: 'an intention is missing' }
-  return finished(
-    before === undefined ? completeEntry({ Kind: KIND, Name: name }) : copied(before),
-    at < 0 ? [...sources.map(copiedSource), Value] : sources.map(copiedSource).with(at, Value),
+  return finalize(
+    before === undefined ? completeEntry({ Kind: KIND, Name: name }) : cloneEntry(before),
+    at < 0 ? [...sources.map(cloneSource), Value] : sources.map(cloneSource).with(at, Value),
     legacy,
   )
 }
 
-/** Consul's copies have lists where there were none, and all servers must store the same. */
-function copied(entry: ServiceIntentions): ServiceIntentions {
-  return { ...entry, JWT: copiedJwt(entry.JWT) }
+/** Consul's clone turns nil lists into empty ones, and all servers must store the same value. */
+function cloneEntry(entry: ServiceIntentions): ServiceIntentions {
+  return { ...entry, JWT: cloneJwt(entry.JWT) }
 }
 
-function copiedSource(source: SourceIntention): SourceIntention {
+function cloneSource(source: SourceIntention): SourceIntention {
   const Permissions = source.Permissions?.map((each) => ({
     ...each,
     HTTP: each.HTTP && { ...each.HTTP, Methods: each.HTTP.Methods?.length ? each.HTTP.Methods : null },
-    JWT: copiedJwt(each.JWT),
+    JWT: cloneJwt(each.JWT),
   }))
   return { ...source, Permissions: Permissions ?? null }
 }
 
-function copiedJwt(jwt: ServiceIntentions['JWT']): ServiceIntentions['JWT'] {
+function cloneJwt(jwt: ServiceIntentions['JWT']): ServiceIntentions['JWT'] {
   const Providers = (jwt?.Providers ?? []).map((each) => ({ ...each, VerifyClaims: each.VerifyClaims ?? [] }))
   return jwt === null ? null : { ...jwt, Providers }
 }
 
-function finished(entry: ServiceIntentions, sources: SourceIntention[], legacy: boolean) {
-  // Neither form has room for the other's metadata.
+function finalize(entry: ServiceIntentions, sources: SourceIntention[], legacy: boolean) {
+  // Neither form can store the other's metadata.
   const lost = legacy ? [entry.Meta] : sources.map(({ LegacyMeta }) => LegacyMeta)
   if (lost.some((meta) => Object.keys(meta ?? {}).length > 0)) {
     return { failed: `metadata of intentions to "${entry.Name}" would be lost` }
@@ -275,6 +278,6 @@ function finished(entry: ServiceIntentions, sources: SourceIntention[], legacy: 
   const withMeta = (source: SourceIntention) => ({ ...source, LegacyMeta: source.LegacyMeta ?? {} })
   const next = { ...entry, Sources: sources.map(legacy ? withMeta : withoutId) }
   const put = { ...next, Sources: normalizedSources(next) }
-  const fault = serviceIntentionsFault(put)
-  return fault === undefined ? { put: withHash(put) } : { failed: fault }
+  const error = serviceIntentionsFault(put)
+  return error === undefined ? { put: withHash(put) } : { failed: error }
 }

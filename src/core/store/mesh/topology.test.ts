@@ -31,12 +31,12 @@ const UPSTREAM = {
   ...{ LocalBindAddress: '', LocalBindPort: 0, Config: null, MeshGateway: { Mode: '' } },
 } as unknown as NonNullable<NodeService['Proxy']['Upstreams']>[number]
 
-function look(store: Store, service: string, kind: ServiceKind = '') {
+function readTopology(store: Store, service: string, kind: ServiceKind = '') {
   const { value, footprint } = store.trace((txn) => {
     const slices = serviceTopology(txn, service, kind, true)
     const first = slices.next()
-    const whole = first.done !== true
-    return { value: first.done === true ? first.value : drain(slices), whole }
+    const yielded = first.done !== true
+    return { value: first.done === true ? first.value : drain(slices), whole: yielded }
   })
   const names = (sources: Record<string, string> | null) => Object.keys(sources ?? {}).sort()
   const { UpstreamSources, DownstreamSources } = value.value.ServiceTopology
@@ -46,36 +46,36 @@ function look(store: Store, service: string, kind: ServiceKind = '') {
   }
 }
 
-suite('who calls whom', () => {
-  test('a caller that comes or goes moves the index, and wakes who waits', () => {
+suite('service topology', () => {
+  test('adding or removing a downstream raises the index and fires watches', () => {
     const { store, register, proxy } = mesh()
     register('a', { Service: 'web' })
     register('a', { Service: 'db' })
     proxy('web')
-    const before = look(store, 'db')
+    const before = readTopology(store, 'db')
     assert.deepEqual(before.callers, [])
     let woken = 0
     store.watch(before.footprint, () => woken++)
     proxy('web', 'db', 'cache')
     assert.equal(woken, 1)
-    const after = look(store, 'db')
+    const after = readTopology(store, 'db')
     assert.deepEqual(after.callers, ['web'])
     assert.ok(after.index > before.index)
-    assert.deepEqual(look(store, 'web').calls, ['cache', 'db'])
+    assert.deepEqual(readTopology(store, 'web').calls, ['cache', 'db'])
     store.watch(after.footprint, () => woken++)
     store.apply(50, { type: 'Deregister', body: { Node: 'a', ServiceID: 'web-proxy' } })
     assert.equal(woken, 2)
-    assert.deepEqual(look(store, 'db').callers, [])
-    assert.equal(look(store, 'db').index, 50)
+    assert.deepEqual(readTopology(store, 'db').callers, [])
+    assert.equal(readTopology(store, 'db').index, 50)
   })
 
-  test('a large catalog is gone through in slices, once for each state of it', () => {
+  test('a large catalog is scanned in slices, once per version', () => {
     const { store, register, proxy } = mesh()
     for (let i = 0; i < 1100; i++) register(`n${i}`, { Service: 'other' })
     proxy('web', 'db')
-    const first = look(store, 'db')
+    const first = readTopology(store, 'db')
     assert.equal(first.inSlices, true)
     assert.deepEqual(first.callers, ['web'])
-    assert.equal(look(store, 'db').inSlices, false)
+    assert.equal(readTopology(store, 'db').inSlices, false)
   })
 })

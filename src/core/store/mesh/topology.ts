@@ -1,6 +1,6 @@
 /**
- * Whom a service calls in the mesh, and who calls it: by what proxies have registered, by the entries of gateways, and, for
- * services that may call any other, by what intentions allow. Source: Consul's agent/consul/state/catalog.go, `ServiceTopology`.
+ * Computes a service's upstreams and downstreams from proxy registrations, gateway config entries and, for services
+ * that can call any other, intentions. Source: Consul's agent/consul/state/catalog.go, `ServiceTopology`.
  */
 import type { Index } from '../../../base/units.ts'
 import type { NodeService, ServiceKind } from '../../../model/catalog.ts'
@@ -26,55 +26,55 @@ import { GATEWAY_COUNTER, gatewayMappings, gatewaysOf } from './gateway-services
 import { matchingIntentions } from './intention.ts'
 import { meshLinks, registeredCalls } from './mesh-links.ts'
 
-const VIRTUAL_IP_COUNTER = 'service-virtual-ips'
-/** The servers' own service, which no intention means. */
+const VIRTUAL_IP_INDEX_KEY = 'service-virtual-ips'
+/** The servers' own service, to which intentions do not apply. */
 const CONSUL_SERVICE = 'consul'
 const EXTERNAL_SOURCE = 'external-source'
-/** An instance counts as so much in a slice: it comes with its checks. */
+/** Weight of an instance, including its checks, in a time slice. */
 const INSTANCE_BYTES = 4096
 
-/** Neighbours by name, and how each is known. */
-type Known = Map<string, TopologySource>
+/** Upstreams or downstreams by name, with the source of each link. */
+type Links = Map<string, TopologySource>
 
-/** What decides about calls at the other end. */
-interface Judge {
-  /** Of one end, the one that decides first. */
+/** The inputs for authorizing connections in one direction. */
+interface IntentionRules {
+  /** The service's intentions in that direction, highest precedence first. */
   intentions: readonly Intention[]
-  /** Where the neighbour stands in them. */
+  /** The intention field that names the other service. */
   end: 'SourceName' | 'DestinationName'
   defaultAllow: boolean
 }
 
-/** @param defaultAllow what holds where no intention fits */
+/** @param defaultAllow the decision when no intention matches */
 export function* serviceTopology(
   txn: ReadTxn,
   service: string,
   kind: ServiceKind,
   defaultAllow: boolean,
 ): Slices<{ Index: Index; ServiceTopology: ServiceTopology }> {
-  noteWhatMoves(txn)
+  topologyIndex(txn)
   const links = yield* meshLinks(txn)
-  const calls = matchingIntentions(txn, { Type: 'source', Entries: [{ Namespace: 'default', Name: service }] })
-  const called = matchingIntentions(txn, { Type: 'destination', Entries: [{ Namespace: 'default', Name: service }] })
-  const onCalls: Judge = { intentions: calls.Matches[0] ?? [], end: 'DestinationName', defaultAllow }
-  const onCallers: Judge = { intentions: called.Matches[0] ?? [], end: 'SourceName', defaultAllow }
+  const outbound = matchingIntentions(txn, { Type: 'source', Entries: [{ Namespace: 'default', Name: service }] })
+  const inbound = matchingIntentions(txn, { Type: 'destination', Entries: [{ Namespace: 'default', Name: service }] })
+  const upstreamRules: IntentionRules = { intentions: outbound.Matches[0] ?? [], end: 'DestinationName', defaultAllow }
+  const downstreamRules: IntentionRules = { intentions: inbound.Matches[0] ?? [], end: 'SourceName', defaultAllow }
   const proxies = kind === '' ? connectRows(txn, service).rows.map((row) => row.Service) : []
-  const isFree = proxies.some((proxy) => proxy.Connect.Native || proxy.Proxy.Mode === 'transparent')
+  const isUnrestricted = proxies.some((proxy) => proxy.Connect.Native || proxy.Proxy.Mode === 'transparent')
 
-  const upstreams: Known = new Map()
+  const upstreams: Links = new Map()
   for (const name of registeredUpstreams(txn, service, kind, proxies)) upstreams.set(name, 'proxy-registration')
-  if (isFree) addAllowed(upstreams, service, [...links.plain.values(), ...virtualServices(txn)], onCalls)
+  if (isUnrestricted) addAllowed(upstreams, service, [...links.plain.values(), ...virtualServices(txn)], upstreamRules)
   const up = yield* instancesOfAll(txn, upstreams.keys())
   const Upstreams = up.found.filter(
-    ({ Service }) => isFree || upstreams.get(destinationOf(Service)) === 'proxy-registration',
+    ({ Service }) => isUnrestricted || upstreams.get(destinationOf(Service)) === 'proxy-registration',
   )
   const running = new Set(Upstreams.map(({ Service }) => Service.Service))
   for (const name of upstreams.keys()) {
     if (!running.has(name) && isRouted(txn, name)) upstreams.set(name, 'routing-config')
   }
 
-  const downstreams: Known = new Map()
-  for (const route of leadingTo(txn, service)) {
+  const downstreams: Links = new Map()
+  for (const route of namesRoutedTo(txn, service)) {
     for (const name of links.callers.get(fold(route)) ?? []) downstreams.set(name, 'proxy-registration')
     for (const { GatewayKind, Gateway } of gatewaysOf(txn, route)) {
       if (GatewayKind === 'ingress-gateway') downstreams.set(Gateway.Name, 'proxy-registration')
@@ -83,19 +83,19 @@ export function* serviceTopology(
   for (const entry of entriesOf(txn, 'bound-api-gateway')) {
     if (servicesBehind(entry).includes(service)) downstreams.set(entry.Name, 'proxy-registration')
   }
-  // Gateways are not among them: they call what their entries say.
+  // Gateways are excluded: their upstreams come from their config entries.
   const callers = [...links.free].filter(([key]) => links.plain.has(key)).map(([, name]) => name)
-  addAllowed(downstreams, service, callers, onCallers)
+  addAllowed(downstreams, service, callers, downstreamRules)
   const down = yield* instancesOfAll(txn, downstreams.keys())
   const Downstreams = down.found.filter(({ Service }) => downstreams.has(destinationOf(Service)))
 
   return {
-    Index: Math.max(noteWhatMoves(txn), calls.Index, up.index, down.index),
+    Index: Math.max(topologyIndex(txn), outbound.Index, up.index, down.index),
     ServiceTopology: {
       Upstreams: orNull(Upstreams),
       Downstreams: orNull(Downstreams),
-      UpstreamDecisions: decisionsOn(upstreams, onCalls),
-      DownstreamDecisions: decisionsOn(downstreams, onCallers),
+      UpstreamDecisions: decisionsOn(upstreams, upstreamRules),
+      DownstreamDecisions: decisionsOn(downstreams, downstreamRules),
       MetricsProtocol: protocolFor(txn, service, kind),
       TransparentProxy: proxies.length > 0 && proxies.every((proxy) => proxy.Proxy.Mode === 'transparent'),
       UpstreamSources: Object.fromEntries(upstreams),
@@ -104,10 +104,10 @@ export function* serviceTopology(
   }
 }
 
-/** Who is whose neighbour changes with a registration or an entry, and never with a check. */
-function noteWhatMoves(txn: ReadTxn): Index {
-  const counters = ['services', CONFIG_COUNTER, GATEWAY_COUNTER, VIRTUAL_IP_COUNTER]
-  return Math.max(1, ...counters.map((name) => txn.counter(name)))
+/** Watches the tables that affect the topology and returns their highest index. Checks do not affect it. */
+function topologyIndex(txn: ReadTxn): Index {
+  const indexKeys = ['services', CONFIG_COUNTER, GATEWAY_COUNTER, VIRTUAL_IP_INDEX_KEY]
+  return Math.max(1, ...indexKeys.map((name) => txn.counter(name)))
 }
 
 function* registeredUpstreams(
@@ -131,28 +131,28 @@ function servicesBehind({ Services }: BoundApiGateway): string[] {
   return Object.keys(Services ?? {})
 }
 
-/** Names that have an address in the mesh, with instances or without. */
+/** Returns the local services that have a virtual IP, with or without instances. */
 function virtualServices(txn: ReadTxn): string[] {
   return Array.from(txn.prefix('service-virtual-ips', ''), ({ Service }) => Service)
     .filter(({ Peer }) => Peer === '')
     .map(({ ServiceName }) => ServiceName.Name)
 }
 
-/** Those that may be called, or call: also where each request is judged by itself. What is known stays as it is. */
-function addAllowed(known: Known, service: string, candidates: Iterable<string>, judge: Judge): void {
+/** Adds the candidates that intentions allow, including those with L7 permissions. Existing links keep their source. */
+function addAllowed(links: Links, service: string, candidates: Iterable<string>, rules: IntentionRules): void {
   for (const name of candidates) {
-    if (known.has(name) || name === CONSUL_SERVICE || fold(name) === fold(service)) continue
-    const { Allowed, HasPermissions, HasExact, DefaultAllow } = decisionOn(name, judge)
+    if (links.has(name) || name === CONSUL_SERVICE || fold(name) === fold(service)) continue
+    const { Allowed, HasPermissions, HasExact, DefaultAllow } = decisionOn(name, rules)
     if (!Allowed && !HasPermissions) continue
-    known.set(name, HasExact ? 'specific-intention' : DefaultAllow ? 'default-allow' : 'wildcard-intention')
+    links.set(name, HasExact ? 'specific-intention' : DefaultAllow ? 'default-allow' : 'wildcard-intention')
   }
 }
 
-function decisionsOn(known: Known, judge: Judge): Record<string, IntentionDecision> {
-  return Object.fromEntries(Array.from(known.keys(), (name) => [name, decisionOn(name, judge)]))
+function decisionsOn(links: Links, rules: IntentionRules): Record<string, IntentionDecision> {
+  return Object.fromEntries(Array.from(links.keys(), (name) => [name, decisionOn(name, rules)]))
 }
 
-function decisionOn(name: string, { intentions, end, defaultAllow }: Judge): IntentionDecision {
+function decisionOn(name: string, { intentions, end, defaultAllow }: IntentionRules): IntentionDecision {
   const found = intentions.find((row) => row.SourcePeer === '' && [WILDCARD, name].includes(row[end]))
   const HasPermissions = (found?.Permissions ?? []).length > 0
   return {
@@ -164,7 +164,7 @@ function decisionOn(name: string, { intentions, end, defaultAllow }: Judge): Int
   }
 }
 
-/** Their own instances and what stands for them, each once. */
+/** Collects the instances of these services and of their mesh endpoints, without duplicates. */
 function* instancesOfAll(txn: ReadTxn, names: Iterable<string>): Slices<{ index: Index; found: CheckServiceNode[] }> {
   let index = 0
   const found = new Map<string, CheckServiceNode>()
@@ -175,8 +175,8 @@ function* instancesOfAll(txn: ReadTxn, names: Iterable<string>): Slices<{ index:
       for (const instance of Nodes ?? []) {
         found.set(`${instance.Node.Node}/${instance.Service.ID}`, instance)
         if (!slice.full(INSTANCE_BYTES)) continue
-        // From here on a change of any check may be one of these.
-        for (const counter of ['nodes', 'checks']) txn.counter(counter)
+        // The instances read after this yield are not in the watch set, so watch all nodes and checks.
+        for (const indexKey of ['nodes', 'checks']) txn.counter(indexKey)
         yield
       }
     }
@@ -184,7 +184,7 @@ function* instancesOfAll(txn: ReadTxn, names: Iterable<string>): Slices<{ index:
   return { index, found: [...found.values()] }
 }
 
-/** What a proxy stands for, or the service itself. */
+/** Returns a proxy's destination, or the service's own name. */
 function destinationOf(service: NodeService): string {
   return service.Kind === 'connect-proxy' ? service.Proxy.DestinationServiceName : service.Service
 }
@@ -193,27 +193,27 @@ function isRouted(txn: ReadTxn, name: string): boolean {
   return CHAIN_KINDS.some((kind) => txn.get('config-entries', configKey(kind, name)) !== undefined)
 }
 
-/** The names under which the service is called: its own, and those whose routers, splitters and resolvers lead to it. */
-function leadingTo(txn: ReadTxn, service: string): string[] {
-  const leads = new Map<string, Set<string>>()
+/** Returns the names whose discovery chains target the service, possibly including its own. */
+function namesRoutedTo(txn: ReadTxn, service: string): string[] {
+  const referrers = new Map<string, Set<string>>()
   for (const kind of CHAIN_KINDS) {
     for (const entry of entriesOf(txn, kind)) {
       for (const target of relatedServices(entry)) {
-        const names = leads.get(target) ?? new Set()
-        leads.set(target, names.add(entry.Name))
+        const names = referrers.get(target) ?? new Set()
+        referrers.set(target, names.add(entry.Name))
       }
     }
   }
   const names = new Set([service])
-  // A set that grows while it is walked gives what was added as well.
-  for (const name of names) for (const next of leads.get(name) ?? []) names.add(next)
+  // Iterating a Set also visits the items added meanwhile.
+  for (const name of names) for (const next of referrers.get(name) ?? []) names.add(next)
   return [...names].filter((name) => {
     const { Targets } = compileChain(questionFor(name), chainEntries(txn, name))
     return Object.values(Targets ?? {}).some((target) => target.Service === service)
   })
 }
 
-/** Figures of a gateway are those of HTTP only if all of its listeners speak it. */
+/** A gateway's metrics protocol is HTTP only if all of its listeners are HTTP-like. */
 function protocolFor(txn: ReadTxn, service: string, kind: ServiceKind): string {
   if (kind === '') return protocolOf(txn, service)
   const entry = txn.get('config-entries', configKey(kind as 'ingress-gateway' | 'api-gateway', service)) as

@@ -1,4 +1,4 @@
-/** Virtual addresses as three servers of one cluster gave them out alike, led by the real Consul 1.16.4. */
+/** Tests virtual IP allocation against what three servers of one cluster led by Consul 1.16.4 allocated. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { aRegistration, aService, makeCluster } from '../../../../test/support/cluster.ts'
@@ -6,8 +6,8 @@ import { completeEntry } from '../../../model/config-entries/config-entry.ts'
 import { addressOf } from './virtual-ip.ts'
 
 function cluster(...enabled: string[]) {
-  const made = makeCluster()
-  const { call, apply, store } = made
+  const base = makeCluster()
+  const { call, apply, store } = base
   for (const Key of enabled) {
     const Entry = { Key, Value: 'true', CreateIndex: 0, ModifyIndex: 0 }
     apply({ type: 'SystemMetadata', body: { Op: 'upsert', Entry } })
@@ -25,7 +25,7 @@ function cluster(...enabled: string[]) {
     const Entry = completeEntry({ Kind: 'terminating-gateway', Name: 'tg', Services })
     call('ConfigEntry.Apply', { Op: 'upsert', Entry })
   }
-  /** `web2` for web at 240.0.0.2. */
+  /** Formats the allocations, e.g. `web2` for web at 240.0.0.2. */
   const given = () =>
     store.read((txn) =>
       [...txn.prefix('service-virtual-ips', '')]
@@ -35,10 +35,10 @@ function cluster(...enabled: string[]) {
   const tagged = (id: string) =>
     store.read((txn) => [...txn.prefix('services', '')].find(({ Service }) => Service.ID === id))?.Service
       .TaggedAddresses
-  return { ...made, register, plain, sidecar, deregister, gateway, given, tagged }
+  return { ...base, register, plain, sidecar, deregister, gateway, given, tagged }
 }
 
-test('each service of the mesh has one, and one that was given back is used again', () => {
+test('each mesh service gets a virtual IP, and a freed one is reused', () => {
   const { call, register, plain, sidecar, deregister, gateway, given, tagged } = cluster(
     'virtual-ips',
     'virtual-ips-term-gateway',
@@ -63,7 +63,7 @@ test('each service of the mesh has one, and one that was given back is used agai
   call('ConfigEntry.Delete', { Op: 'delete', Entry: defaults })
   call('ConfigEntry.Delete', { Op: 'delete', Entry: resolver })
   assert.equal(given(), 'a1 b2 e6 n3 x7 y8')
-  // Of the two that came back only the later one is remembered.
+  // Of the two freed addresses, only the later one is reused.
   for (const name of ['f', 'g']) sidecar(name)
   assert.equal(given(), 'a1 b2 e6 f5 g9 n3 x7 y8')
   gateway('a', 'z')
@@ -74,24 +74,27 @@ test('each service of the mesh has one, and one that was given back is used agai
   assert.equal(given(), 'a1 e6 f5 g9 h2 i11 n3 x7 y8 z10')
 })
 
-test('an operator’s own addresses belong to one service', () => {
+test('a manual virtual IP belongs to one service', () => {
   const { call, sidecar, store } = cluster('virtual-ips')
   sidecar('a')
   sidecar('b')
-  const give = (Service: string, ...ManualVIPs: string[]) =>
+  const assignManual = (Service: string, ...ManualVIPs: string[]) =>
     call('Internal.AssignManualServiceVIPs', { Service, ManualVIPs })
-  assert.deepEqual(give('a', '10.0.0.1', '10.0.0.2'), { Found: true, UnassignedFrom: [] })
-  assert.deepEqual(give('b', '10.0.0.2'), { Found: true, UnassignedFrom: [{ ServiceName: { Name: 'a' }, Peer: '' }] })
-  assert.deepEqual(give('c', '10.0.0.1'), { Found: false, UnassignedFrom: null })
+  assert.deepEqual(assignManual('a', '10.0.0.1', '10.0.0.2'), { Found: true, UnassignedFrom: [] })
+  assert.deepEqual(assignManual('b', '10.0.0.2'), {
+    Found: true,
+    UnassignedFrom: [{ ServiceName: { Name: 'a' }, Peer: '' }],
+  })
+  assert.deepEqual(assignManual('c', '10.0.0.1'), { Found: false, UnassignedFrom: null })
   const manual = store.read((txn) => [...txn.prefix('service-virtual-ips', '')].map(({ ManualIPs }) => ManualIPs))
   assert.deepEqual(manual, [['10.0.0.1'], ['10.0.0.2']])
-  assert.throws(() => give('a', '10.0.0.256'), /not a valid IPv4 address/)
-  assert.throws(() => give('a', ...Array.from({ length: 9 }, (_, n) => `10.0.0.${n}`)), /more than 8/)
+  assert.throws(() => assignManual('a', '10.0.0.256'), /not a valid IPv4 address/)
+  assert.throws(() => assignManual('a', ...Array.from({ length: 9 }, (_, n) => `10.0.0.${n}`)), /more than 8/)
   assert.equal(call('Catalog.VirtualIPForService', { ServiceName: 'a' }), '240.0.0.1')
   assert.equal(call('Catalog.VirtualIPForService', { ServiceName: 'a', PeerName: 'east' }), '')
 })
 
-test('there are none where no leader has said that all servers know them', () => {
+test('no virtual IPs are allocated until a leader enables them', () => {
   const { sidecar, given, tagged } = cluster()
   sidecar('a')
   assert.equal(given(), '')

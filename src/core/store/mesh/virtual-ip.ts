@@ -1,7 +1,7 @@
 /**
- * Virtual addresses of services. None of this is in the log: every server of a cluster works it out while it applies
- * registrations and entries, once a leader since Consul 1.11 has said that all of them do. So the order in which numbers
- * are given out and come back is Consul's, to the letter. Source: Consul's agent/consul/state/catalog.go.
+ * Allocates virtual IPs for services. Allocations are not in the Raft log: each server derives them while applying
+ * registrations and config entries, once a leader (Consul 1.11 or later) has enabled the feature. The order of
+ * allocation and reuse must therefore match Consul's exactly. Source: Consul's agent/consul/state/catalog.go.
  */
 import type { Index } from '../../../base/units.ts'
 import type { NodeService } from '../../../model/catalog.ts'
@@ -17,19 +17,19 @@ import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { configKey, serviceNamePrefix, virtualIpKey } from '../engine/tables.ts'
 import { systemMetadata } from '../system-metadata.ts'
 
-const COUNTER = 'service-virtual-ips'
-/** The name of the address among an instance's others; behind a gateway there is one for each service. */
+const INDEX_KEY = 'service-virtual-ips'
+/** The tagged address that holds the virtual IP. A terminating gateway has one per service, with the name as suffix. */
 export const VIRTUAL = 'consul-virtual'
 const WILDCARD = '*'
 
-/** Of Go's 16 bytes, the last four are the number. */
+/** Go's net.IP has 16 bytes, of which the last four hold the number. */
 const BYTES = 16
 const NUMBER_AT = 12
 const FIRST_OCTET = 240
-/** 15.255.255.254: 240.0.0.0/4 has no more. */
+/** 15.255.255.254, the highest offset in 240.0.0.0/4. */
 const NUMBERS_MAX = 0x0fff_fffe
 
-/** Entries that give the service of their name an address. */
+/** Config entry kinds that allocate a virtual IP for the service that they name. */
 const NAMING_KINDS = [
   ...['service-resolver', 'service-router', 'service-splitter', 'service-defaults', 'service-intentions'],
 ] as const
@@ -37,9 +37,9 @@ const NAMING_KINDS = [
 const isEnabled = (txn: ReadTxn) => Boolean(systemMetadata(txn, VIRTUAL_IPS))
 const isEnabledAtGateways = (txn: ReadTxn) => Boolean(systemMetadata(txn, GATEWAY_VIRTUAL_IPS))
 
-function moved(txn: WriteTxn, index: Index, peer: string): void {
-  raiseCounter(txn, COUNTER, index)
-  if (peer !== '') raiseCounter(txn, `${COUNTER}.imported`, index)
+function raiseIndexes(txn: WriteTxn, index: Index, peer: string): void {
+  raiseCounter(txn, INDEX_KEY, index)
+  if (peer !== '') raiseCounter(txn, `${INDEX_KEY}.imported`, index)
 }
 
 export function virtualIp(txn: ReadTxn, service: string, peer = ''): ServiceVirtualIp | undefined {
@@ -51,10 +51,10 @@ export function addressOf({ IP }: Pick<ServiceVirtualIp, 'IP'>): string {
   return [FIRST_OCTET + a, ...others].join('.')
 }
 
-/** @throws ConsulError refused, when none is left */
+/** @throws ConsulError refused, if the range is exhausted */
 function assign(txn: WriteTxn, index: Index, service: string, peer = ''): string {
-  const known = virtualIp(txn, service, peer)
-  if (known !== undefined) return addressOf(known)
+  const existing = virtualIp(txn, service, peer)
+  if (existing !== undefined) return addressOf(existing)
   const freed = txn.get('free-virtual-ips', 'freed')
   let IP = freed?.IP ?? null
   if (freed !== undefined) txn.delete('free-virtual-ips', 'freed')
@@ -64,7 +64,7 @@ function assign(txn: WriteTxn, index: Index, service: string, peer = ''): string
   }
   const Service = { ServiceName: { Name: service }, Peer: peer }
   txn.put('service-virtual-ips', { Service, IP, ManualIPs: null, CreateIndex: index, ModifyIndex: index })
-  moved(txn, index, peer)
+  raiseIndexes(txn, index, peer)
   return addressOf({ IP })
 }
 
@@ -79,7 +79,10 @@ function nextOf(last: Uint8Array | null): Uint8Array {
   return next
 }
 
-/** Once nothing names the service any more. @param except a gateway that is about to let it go */
+/**
+ * Frees a service's virtual IP if nothing refers to the service any more. @param except a gateway that is about to
+ * unlink it
+ */
 export function freeVirtualIp(txn: WriteTxn, index: Index, service: string, peer = '', except = ''): void {
   if (!isEnabled(txn)) return
   for (const { Service } of txn.by('services-by-name', serviceNamePrefix(service))) {
@@ -94,16 +97,16 @@ export function freeVirtualIp(txn: WriteTxn, index: Index, service: string, peer
   const row = virtualIp(txn, service, peer)
   if (row === undefined) return
   txn.delete('service-virtual-ips', virtualIpKey(peer, service))
-  // One is remembered: what was given back before is never used again.
+  // The free list holds a single address, so one freed earlier is never reused.
   txn.put('free-virtual-ips', { IP: row.IP, IsCounter: false })
-  moved(txn, index, peer)
+  raiseIndexes(txn, index, peer)
 }
 
-/** An instance as it is to be stored: with the address that its service has in the mesh. */
+/** Returns the instance with the virtual IPs added to its tagged addresses. */
 export function withVirtualIps(txn: WriteTxn, index: Index, service: NodeService): NodeService {
   const { Kind, PeerName = '' } = service
   const added: NonNullable<NodeService['TaggedAddresses']> = {}
-  let isLookedAt = false
+  let hasGatewayEntry = false
   if (Kind === 'connect-proxy' || service.Connect.Native) {
     const name = Kind === 'connect-proxy' ? service.Proxy.DestinationServiceName : service.Service
     if (name !== '' && isEnabled(txn)) {
@@ -112,15 +115,15 @@ export function withVirtualIps(txn: WriteTxn, index: Index, service: NodeService
   }
   if (Kind === 'terminating-gateway' && PeerName === '' && isEnabledAtGateways(txn)) {
     const entry = txn.get('config-entries', configKey(Kind, service.Service)) as TerminatingGateway | undefined
-    // With an entry that lists nothing, there is an empty map where there was none.
-    if (entry !== undefined) isLookedAt = true
-    Object.assign(added, behindGateway(txn, index, entry))
+    // An entry without services turns nil tagged addresses into an empty map.
+    if (entry !== undefined) hasGatewayEntry = true
+    Object.assign(added, gatewayAddresses(txn, index, entry))
   }
-  if (!isLookedAt && Object.keys(added).length === 0) return service
+  if (!hasGatewayEntry && Object.keys(added).length === 0) return service
   return { ...service, TaggedAddresses: { ...service.TaggedAddresses, ...added } }
 }
 
-/** Whether an instance was written before its service could have an address: written once more, it gets one. */
+/** Whether an instance was registered before virtual IPs were enabled. Registering it again assigns them. */
 export function lacksVirtualIps(txn: ReadTxn, service: NodeService): boolean {
   const { Kind, Connect, TaggedAddresses, PeerName = '' } = service
   const has = (name: string) => TaggedAddresses?.[name] !== undefined
@@ -129,18 +132,18 @@ export function lacksVirtualIps(txn: ReadTxn, service: NodeService): boolean {
     const entry = txn.get('config-entries', configKey(Kind, service.Service)) as TerminatingGateway | undefined
     return entry?.Services?.some(({ Name }) => !has(`${VIRTUAL}:${Name}`)) ?? false
   }
-  const isMeant = Kind === 'connect-proxy' ? service.Proxy.DestinationServiceName !== '' : Connect.Native
-  return isMeant && !has(VIRTUAL) && isEnabled(txn)
+  const isMeshEndpoint = Kind === 'connect-proxy' ? service.Proxy.DestinationServiceName !== '' : Connect.Native
+  return isMeshEndpoint && !has(VIRTUAL) && isEnabled(txn)
 }
 
-function behindGateway(txn: WriteTxn, index: Index, entry: TerminatingGateway | undefined) {
+function gatewayAddresses(txn: WriteTxn, index: Index, entry: TerminatingGateway | undefined) {
   const services = entry?.Services ?? []
   return Object.fromEntries(
     services.map(({ Name }) => [`${VIRTUAL}:${Name}`, { Address: assign(txn, index, Name), Port: 0 }]),
   )
 }
 
-/** To be called before the entry is put, and before the gateway's services are. */
+/** Must be called before the entry and its gateway mappings are stored. */
 export function assignToEntry(txn: WriteTxn, index: Index, entry: ConfigEntry): void {
   if (entry.Kind === 'terminating-gateway') {
     if (isEnabledAtGateways(txn)) updateGatewayInstances(txn, index, entry)
@@ -155,14 +158,15 @@ export function namesService({ Kind, Name }: ConfigEntry): boolean {
 function updateGatewayInstances(txn: WriteTxn, index: Index, entry: TerminatingGateway): void {
   const before = txn.get('config-entries', configKey(entry.Kind, entry.Name)) as TerminatingGateway | undefined
   if (before !== undefined && deepEqual(before.Services, entry.Services)) return
-  const addresses = behindGateway(txn, index, entry)
+  const addresses = gatewayAddresses(txn, index, entry)
   for (const row of [...txn.by('services-by-name', serviceNamePrefix(entry.Name))]) {
     const own = Object.entries(row.Service.TaggedAddresses ?? {}).filter(([name]) => !name.startsWith(`${VIRTUAL}:`))
     const TaggedAddresses = { ...Object.fromEntries(own), ...addresses }
-    // An empty map is taken for a change each time, as in Consul.
+    // As in Consul, an empty map always counts as a change.
     const isEmpty = Object.keys(TaggedAddresses).length === 0
     if (!isEmpty && deepEqual(TaggedAddresses, row.Service.TaggedAddresses)) continue
-    // Consul's copy of a row has lists and maps where the row has none, and it is compared with what is registered next.
+    // Consul's copy of the row has empty lists and maps in place of nil, which affects the comparison with the next
+    // registration.
     const { Tags, Meta } = row.Service
     const changed = { ...row.Service, Tags: Tags ?? [], Meta: Meta ?? {}, TaggedAddresses, ModifyIndex: index }
     txn.put('services', { ...row, Service: changed })
@@ -176,7 +180,7 @@ function updateGatewayInstances(txn: WriteTxn, index: Index, entry: TerminatingG
   }
 }
 
-/** By a proxy, or a gateway that runs; also by the one that is about to let the service go. */
+/** Whether the service has a proxy or a running terminating gateway, including the one that is about to unlink it. */
 function isInMesh(txn: ReadTxn, service: string): boolean {
   for (const _proxy of txn.by('services-by-destination', serviceNamePrefix(service))) return true
   for (const { Gateway, GatewayKind } of txn.by('gateway-services-by-service', serviceNamePrefix(service))) {
@@ -186,7 +190,7 @@ function isInMesh(txn: ReadTxn, service: string): boolean {
   return false
 }
 
-/** Whose addresses of an operator's own would be this service's. */
+/** Returns the other services that currently hold one of these manual virtual IPs. */
 export function manualVirtualIpLosers(txn: ReadTxn, service: string, given: readonly string[]): PeeredServiceName[] {
   return [...txn.prefix('service-virtual-ips', '')]
     .filter(
@@ -195,19 +199,19 @@ export function manualVirtualIpLosers(txn: ReadTxn, service: string, given: read
     .map(({ Service }) => Service)
 }
 
-/** An operator's own addresses of a service; other services lose them. */
+/** Sets a service's manual virtual IPs, removing them from any other service. */
 export function applyManualVirtualIps(txn: WriteTxn, index: Index, { Service, ManualIPs }: ServiceVirtualIp): Result {
   const name = Service.ServiceName.Name
   const given = new Set(ManualIPs)
   for (const row of [...txn.prefix('service-virtual-ips', '')]) {
-    const left = row.ManualIPs?.filter((address) => !given.has(address)) ?? []
-    if (row.Service.ServiceName.Name === name || left.length === (row.ManualIPs?.length ?? 0)) continue
-    txn.put('service-virtual-ips', { ...row, ManualIPs: left.length === 0 ? null : left, ModifyIndex: index })
+    const remaining = row.ManualIPs?.filter((address) => !given.has(address)) ?? []
+    if (row.Service.ServiceName.Name === name || remaining.length === (row.ManualIPs?.length ?? 0)) continue
+    txn.put('service-virtual-ips', { ...row, ManualIPs: remaining.length === 0 ? null : remaining, ModifyIndex: index })
   }
   const row = virtualIp(txn, name, Service.Peer)
-  // What is undone for an unknown service is nothing but what was taken from others.
-  if (row === undefined) return { kind: 'failed', message: `service "${name}" has no virtual address` }
+  // Failing rolls back the removals from other services.
+  if (row === undefined) return { kind: 'failed', message: `service "${name}" has no virtual IP` }
   txn.put('service-virtual-ips', { ...row, ManualIPs, ModifyIndex: index })
-  moved(txn, index, Service.Peer)
+  raiseIndexes(txn, index, Service.Peer)
   return { kind: 'done' }
 }

@@ -13,7 +13,7 @@ import { catalogOf } from './imported.ts'
 
 const SESSION = '5ff4f2ea-6e3a-4a8b-9a0b-57b6a8f9a4d1'
 
-/** A node that runs the service "web" by a proxy, with a check of both. */
+/** A node with a proxy for "web", a node check and a service check. */
 function registration(PeerName: string | undefined, Address: string, Status = 'passing'): RegisterRequest {
   const { Service } = sampleService('n1', 'web')
   return {
@@ -26,7 +26,7 @@ function registration(PeerName: string | undefined, Address: string, Status = 'p
   }
 }
 
-function seen(store: Store, peer = '') {
+function readCatalog(store: Store, peer = '') {
   return store.read((all) => {
     const txn = catalogOf(all, peer)
     const instances = checkServiceNodes(txn, 'web')
@@ -41,25 +41,25 @@ function seen(store: Store, peer = '') {
   })
 }
 
-suite('what other clusters share', () => {
-  test('stands apart from what is here, whatever the names', () => {
+suite('imported catalogs', () => {
+  test('are separate from the local catalog, even with the same names', () => {
     const store = makeStore(memoryRows())
     store.apply(1, { type: 'SystemMetadata', body: enable('virtual-ips') })
     store.apply(2, { type: 'Register', body: registration(undefined, '10.0.0.1') })
-    const home = seen(store)
+    const local = readCatalog(store)
     store.apply(3, { type: 'Register', body: registration('West', '10.9.0.1', 'warning') })
     store.apply(4, { type: 'Register', body: registration('East', '10.8.0.1') })
-    assert.deepEqual(seen(store), home)
-    assert.deepEqual(seen(store, 'west'), {
+    assert.deepEqual(readCatalog(store), local)
+    assert.deepEqual(readCatalog(store, 'west'), {
       ...{ nodes: ['10.9.0.1'], services: ['web'], listed: ['West'], instances: [['10.9.0.1', 'West', 2]] },
       ...{ checks: ['warning', 'passing'], index: 3 },
     })
-    assert.deepEqual(seen(store, 'other').nodes, [])
+    assert.deepEqual(readCatalog(store, 'other').nodes, [])
     assert.deepEqual(
       store.read((txn) => ['nodes', 'peer.west:nodes', 'peer.East:service.web'].map((name) => txn.counter(name))),
       [2, 3, 4],
     )
-    // Each cluster's service has an address of its own in the mesh.
+    // Each cluster's service gets its own virtual IP.
     assert.deepEqual(
       store.read((txn) => ['', 'West', 'East'].map((peer) => virtualIp(txn, 'web', peer)?.IP?.at(-1))),
       [1, 2, 3],
@@ -70,16 +70,16 @@ suite('what other clusters share', () => {
     )
   })
 
-  test('goes without taking anything of the same name along', () => {
+  test('deregistering leaves local rows of the same name alone', () => {
     const store = makeStore(memoryRows())
     store.apply(1, { type: 'Register', body: registration(undefined, '10.0.0.1') })
     const session = sampleSession(SESSION, 'n1', { NodeChecks: ['alive'] })
     store.apply(2, { type: 'Session', body: { Op: 'create', Session: session } })
-    const home = seen(store)
+    const local = readCatalog(store)
     store.apply(3, { type: 'Register', body: registration('west', '10.9.0.1', 'critical') })
     store.apply(4, { type: 'Deregister', body: { Node: 'n1', CheckID: 'alive', PeerName: 'west' } })
     store.apply(5, { type: 'Deregister', body: { Node: 'n1', ServiceID: 'web', PeerName: 'west' } })
-    assert.deepEqual([seen(store, 'west').nodes, seen(store, 'west').services], [['10.9.0.1'], []])
+    assert.deepEqual([readCatalog(store, 'west').nodes, readCatalog(store, 'west').services], [['10.9.0.1'], []])
     const Node = { ...registration('west', ''), ID: '', Datacenter: '', TaggedAddresses: null, Meta: null }
     const row = { ...Node, CreateIndex: 0, ModifyIndex: 0 }
     const Ops = [
@@ -87,18 +87,18 @@ suite('what other clusters share', () => {
     ]
     const result = store.apply(6, { type: 'Txn', body: { Ops } as never }).result
     assert.deepEqual(result, { kind: 'txn', response: { Results: [], Errors: null } })
-    assert.deepEqual(seen(store, 'west').nodes, [])
-    assert.deepEqual(seen(store), home)
+    assert.deepEqual(readCatalog(store, 'west').nodes, [])
+    assert.deepEqual(readCatalog(store), local)
     assert.equal(store.read((txn) => [...txn.prefix('sessions', '')]).length, 1)
   })
 
-  test('is registered for one cluster at a time', () => {
+  test('a registration cannot mix peers', () => {
     const store = makeStore(memoryRows())
     const body = registration('west', '10.9.0.1')
     const Service = { ...body.Service!, PeerName: 'east' }
     const { result } = store.apply(1, { type: 'Register', body: { ...body, Service } })
     assert.equal(result.kind === 'failed' && /multiple peer names/.test(result.message), true)
-    assert.deepEqual(seen(store, 'west').nodes, [])
+    assert.deepEqual(readCatalog(store, 'west').nodes, [])
   })
 })
 

@@ -1,8 +1,8 @@
 /**
- * What other clusters share: their nodes, services and checks, which may have the names of this cluster's own. They stand in
- * tables of their own, and nothing that reads or writes the catalog knows of them: it is given a view in which the catalog
- * is that of one peer, and does there what it does at home. Sessions and coordinates are never a peer's; everything else is
- * common to both. Source: `PeerName` in Consul's agent/consul/state/catalog.go.
+ * Nodes, services and checks imported from peers, whose names may collide with local ones. They are stored in separate
+ * tables. Catalog code is unaware of them: it gets a transaction view that maps the catalog tables to one peer's.
+ * Sessions and coordinates are never imported; all other tables are shared. Source: `PeerName` in Consul's
+ * agent/consul/state/catalog.go.
  */
 import type { Indexes, IndexName, ReadTxn, TableName, Tables, WriteTxn } from '../engine/rows.ts'
 import { fold } from '../engine/tables.ts'
@@ -27,25 +27,28 @@ const INDEX_OF: { readonly [I in IndexName]?: IndexName } = {
 const NEVER_IMPORTED: ReadonlySet<TableName | IndexName> = new Set([
   ...(['sessions', 'session-checks', 'coordinates', 'sessions-by-node', 'session-checks-by-session'] as const),
 ])
-/** Stand before services of this cluster alone. For the rules of writes they stand before a peer's of that name too. */
+/**
+ * Gateways front only local services, so reads hide these tables. Writes see them, also for a peer's service of the
+ * same name.
+ */
 const GATEWAYS: ReadonlySet<TableName | IndexName> = new Set([
   ...(['gateway-services', 'gateway-services-by-service'] as const),
 ])
 
 const HIDDEN_FROM_READS = new Set([...NEVER_IMPORTED, ...GATEWAYS])
 
-/** Counters that each peer has for itself; `peer.~:` stands before this cluster's own in what Consul 1.16 writes. */
-const COUNTED_APART =
+/** Table indexes that exist once per peer. Consul 1.16 writes the local ones with the prefix `peer.~:`. */
+const PER_PEER_INDEXES =
   /^(?:nodes|services|checks|node_last_extinction|service_last_extinction|(?:node|service(?:_kind)?)\..*)$/is
 
 export function importedCounter(peer: string, name: string): string {
-  return COUNTED_APART.test(name) ? `peer.${peer}:${name}` : name
+  return PER_PEER_INDEXES.test(name) ? `peer.${peer}:${name}` : name
 }
 
 class PeerRead<Txn extends ReadTxn> implements ReadTxn {
   protected readonly txn: Txn
   protected readonly peer: string
-  /** Before all keys of that peer. */
+  /** Key prefix of the peer's rows. */
   protected readonly under: string
   protected hidden: ReadonlySet<TableName | IndexName> = HIDDEN_FROM_READS
 
@@ -60,10 +63,10 @@ class PeerRead<Txn extends ReadTxn> implements ReadTxn {
     return this.txn.get((TABLE_OF[table] ?? table) as T, this.keyOf(table, key))
   }
 
-  prefix<T extends TableName>(table: T, prefix: string, behind?: string): Iterable<Tables[T]> {
+  prefix<T extends TableName>(table: T, prefix: string, after?: string): Iterable<Tables[T]> {
     if (this.hidden.has(table)) return []
-    const past = behind === undefined ? undefined : this.keyOf(table, behind)
-    return this.txn.prefix((TABLE_OF[table] ?? table) as T, this.keyOf(table, prefix), past)
+    const mappedAfter = after === undefined ? undefined : this.keyOf(table, after)
+    return this.txn.prefix((TABLE_OF[table] ?? table) as T, this.keyOf(table, prefix), mappedAfter)
   }
 
   highestUnder(prefix: string, known: number): number | undefined {
@@ -93,7 +96,7 @@ class PeerWrite extends PeerRead<WriteTxn> implements WriteTxn {
     return this.txn
   }
 
-  /** Rows of the catalog say by themselves whose they are. */
+  /** Catalog rows carry their peer name, so their keys need no translation. */
   put<T extends TableName>(table: T, row: Tables[T]): void {
     if (table !== 'index') this.txn.put((TABLE_OF[table] ?? table) as T, row)
     else {
@@ -111,17 +114,17 @@ class PeerWrite extends PeerRead<WriteTxn> implements WriteTxn {
   }
 }
 
-/** The state with a peer's catalog in place of this cluster's. @param peer its name; none: the state as it is */
+/** Returns a view in which the catalog is a peer's. @param peer the peer's name; empty for the local catalog */
 export function catalogOf(txn: ReadTxn, peer: string | undefined): ReadTxn {
   return peer ? new PeerRead(txn, peer) : txn
 }
 
-/** The same to write in. What is put there must carry the name of the peer. */
+/** Writable version of `catalogOf`. Rows written through it must carry the peer name. */
 export function writableCatalogOf(txn: WriteTxn, peer: string | undefined): WriteTxn {
   return peer ? new PeerWrite(txn, peer) : txn
 }
 
-/** The state with this cluster's catalog, whichever it is seen with. */
+/** Returns the transaction of the local catalog that underlies a view. */
 export function homeOf(txn: WriteTxn): WriteTxn {
   return txn instanceof PeerWrite ? txn.home : txn
 }

@@ -1,4 +1,4 @@
-/** One row or two of each table of the mesh and of access control, for the tests that keep and restore every table. */
+/** Sample rows for each mesh and ACL table, for tests that store and restore every table. */
 import type { AclLink } from '../../../model/acl.ts'
 import { type ConfigEntry, completeEntry } from '../../../model/config-entries/config-entry.ts'
 import { withDefaults } from '../../../model/fields.ts'
@@ -17,7 +17,7 @@ const IDENTITIES = {
   NodeIdentities: [{ NodeName: 'n1', Datacenter: 'dc1' }],
 }
 
-/** One of each kind, in the order in which the table gives them. */
+/** One entry of each kind, in table order. */
 export function sampleConfigEntries(): ConfigEntry[] {
   return [
     completeEntry({

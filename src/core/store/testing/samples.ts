@@ -1,7 +1,4 @@
-/**
- * Small rows for the tests of this folder: only what a test names differs from the plainest row of its kind. And reads that
- * come in slices, in one piece.
- */
+/** Row factories with defaults for the store's tests, and synchronous wrappers of sliced reads. */
 import { NO_SERVICE, type Node, type ServiceRow } from '../../../model/catalog.ts'
 import { type HealthCheck, NO_CHECK } from '../../../model/health.ts'
 import type { DirEntry, IndexedDirEntries, IndexedKeyList } from '../../../model/kv.ts'
@@ -12,11 +9,11 @@ import type { ReadTxn } from '../engine/rows.ts'
 import { drain } from '../engine/slices.ts'
 import { kvKeysSlices, kvListSlices } from '../kv/kv.ts'
 
-export function sampleEntry(key: string, more: Partial<DirEntry> = {}): DirEntry {
-  return { LockIndex: 0, Key: key, Flags: 0n, Value: null, Session: '', CreateIndex: 0, ModifyIndex: 0, ...more }
+export function sampleEntry(key: string, overrides: Partial<DirEntry> = {}): DirEntry {
+  return { LockIndex: 0, Key: key, Flags: 0n, Value: null, Session: '', CreateIndex: 0, ModifyIndex: 0, ...overrides }
 }
 
-export function sampleNode(name: string, more: Partial<Node> = {}): Node {
+export function sampleNode(name: string, overrides: Partial<Node> = {}): Node {
   return {
     ID: '',
     Node: name,
@@ -26,29 +23,29 @@ export function sampleNode(name: string, more: Partial<Node> = {}): Node {
     Meta: null,
     CreateIndex: 1,
     ModifyIndex: 1,
-    ...more,
+    ...overrides,
   }
 }
 
 export function sampleService(node: string, name: string, id = name): ServiceRow {
   const Meta = { version: '1' }
   const Weights = { Passing: 1, Warning: 1 }
-  const said = { ID: id, Service: name, Tags: ['a', 'b'], Meta, Port: 80, Weights, CreateIndex: 1, ModifyIndex: 1 }
-  return { Node: node, Service: { ...NO_SERVICE, ...said } }
+  const fields = { ID: id, Service: name, Tags: ['a', 'b'], Meta, Port: 80, Weights, CreateIndex: 1, ModifyIndex: 1 }
+  return { Node: node, Service: { ...NO_SERVICE, ...fields } }
 }
 
-export function sampleCheck(node: string, id: string, more: Partial<HealthCheck> = {}): HealthCheck {
-  const said = { Node: node, CheckID: id, Name: id, Status: 'passing', CreateIndex: 1, ModifyIndex: 1 }
-  return { ...NO_CHECK, ...said, ...more }
+export function sampleCheck(node: string, id: string, overrides: Partial<HealthCheck> = {}): HealthCheck {
+  const fields = { Node: node, CheckID: id, Name: id, Status: 'passing', CreateIndex: 1, ModifyIndex: 1 }
+  return { ...NO_CHECK, ...fields, ...overrides }
 }
 
-export function sampleSession(id: string, node: string, more: Partial<Session> = {}): Session {
-  return { ...NO_SESSION, ID: id, Node: node, Behavior: 'release', CreateIndex: 1, ModifyIndex: 1, ...more }
+export function sampleSession(id: string, node: string, overrides: Partial<Session> = {}): Session {
+  return { ...NO_SESSION, ID: id, Node: node, Behavior: 'release', CreateIndex: 1, ModifyIndex: 1, ...overrides }
 }
 
-export function sampleQuery(id: string, name: string, more: Partial<PreparedQuery> = {}): PreparedQuery {
+export function sampleQuery(id: string, name: string, overrides: Partial<PreparedQuery> = {}): PreparedQuery {
   const Service = { ...NO_QUERY.Service, Service: 'web' }
-  return { ...NO_QUERY, ID: id, Name: name, Service, CreateIndex: 1, ModifyIndex: 1, ...more }
+  return { ...NO_QUERY, ID: id, Name: name, Service, CreateIndex: 1, ModifyIndex: 1, ...overrides }
 }
 
 export function kvList(txn: ReadTxn, prefix: string): Found<IndexedDirEntries> {
