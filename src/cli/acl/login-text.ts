@@ -1,4 +1,4 @@
-/** Auth methods and binding rules as `consul acl` shows them. */
+/** Formats auth methods and binding rules for `consul acl`. */
 import type { AclAuthMethod, AclAuthMethodListed, AclBindingRule } from '../../api/acl.ts'
 import { type Plain, writePlain } from '../../api/index.ts'
 import type { Io } from '../command-types.ts'
@@ -18,7 +18,7 @@ const RULE_FIELDS: Fields<AclBindingRule> = [
   ...END,
 ]
 
-const said = (label: string, value: string | undefined): Row[] => (value ? [[label, value]] : [])
+const optionalRow = (label: string, value: string | undefined): Row[] => (value ? [[label, value]] : [])
 
 /** @returns the exit code */
 export function showAuthMethod(io: Io, flags: OutputFlags, method: AclAuthMethod): number {
@@ -27,10 +27,10 @@ export function showAuthMethod(io: Io, flags: OutputFlags, method: AclAuthMethod
     ['Name', Name],
     ['Type', Type],
     ...placeRows(method),
-    ...said('DisplayName', DisplayName),
+    ...optionalRow('DisplayName', DisplayName),
     ['Description', Description],
-    ...said('MaxTokenTTL', MaxTokenTTL),
-    ...said('TokenLocality', TokenLocality),
+    ...optionalRow('MaxTokenTTL', MaxTokenTTL),
+    ...optionalRow('TokenLocality', TokenLocality),
     ...metaRows(flags.meta, method),
   ]
   return show(
@@ -47,7 +47,7 @@ export function showAuthMethods(io: Io, flags: OutputFlags, methods: AclAuthMeth
     const rows: Row[] = [
       ['Type', Type],
       ...placeRows(method),
-      ...said('DisplayName', DisplayName),
+      ...optionalRow('DisplayName', DisplayName),
       ['Description', Description],
       ...metaRows(flags.meta, method),
     ]

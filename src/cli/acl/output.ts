@@ -1,8 +1,8 @@
-/** The end of most commands of `consul acl`: what the agent answered, in lines for people or as JSON for programs. */
+/** Prints the result of a `consul acl` command as text or JSON. */
 import { type Plain, writePlain } from '../../api/index.ts'
 import type { Io } from '../command-types.ts'
 
-/** The fields of a thing, in the order in which Consul's own client writes them; `?` ends those that are left out when empty. */
+/** An object's fields in the order in which Consul's CLI prints them. A trailing `?` means omit if empty. */
 export type Fields<Thing> = readonly ((keyof Thing & string) | `${keyof Thing & string}?`)[]
 
 export interface OutputFlags {
@@ -11,7 +11,7 @@ export interface OutputFlags {
 }
 
 /**
- * @param pretty in lines, each with its end; an empty text prints nothing
+ * @param pretty returns newline-terminated lines; an empty string prints nothing
  * @returns the exit code
  */
 export function show(io: Io, { format = 'pretty' }: OutputFlags, pretty: () => string, json: () => unknown): number {
@@ -19,8 +19,8 @@ export function show(io: Io, { format = 'pretty' }: OutputFlags, pretty: () => s
     io.err(`Unknown format: ${format}`)
     return 1
   }
-  const shown = format === 'json' ? writePlain(json() as Plain, '    ') : pretty()
-  if (shown !== '') io.out(shown)
+  const output = format === 'json' ? writePlain(json() as Plain, '    ') : pretty()
+  if (output !== '') io.out(output)
   return 0
 }
 

@@ -1,11 +1,11 @@
-/** Policies as `consul acl` shows them. */
+/** Formats policies for `consul acl`. */
 import type { AclPolicy, AclPolicyListed } from '../../api/acl.ts'
 import type { Io } from '../command-types.ts'
 import { labelled, metaRows, placeRows, type Row } from './lines.ts'
 import { type Fields, type OutputFlags, ordered, show } from './output.ts'
 
 const WIDTH = 14
-/** Of what belongs to the name above it. */
+/** Indentation of a policy's fields in a list. */
 const INDENT = '   '
 
 export const POLICY_FIELDS: Fields<AclPolicy> = [

@@ -1,4 +1,4 @@
-/** Roles as `consul acl` shows them. */
+/** Formats roles for `consul acl`. */
 import type { AclRole } from '../../api/acl.ts'
 import type { Io } from '../command-types.ts'
 import { grantedLines, labelled, metaRows, placeRows, type Row } from './lines.ts'

@@ -1,6 +1,6 @@
 /**
- * `consul acl token update`: what a token carries is replaced by what is given, or joined with it. Identities that are not
- * given are taken away, as Consul does it, while policies and roles stay.
+ * `consul acl token update`: replaces or extends a token's policies, roles and identities. As in Consul, omitted
+ * identities are removed, while omitted policies and roles are kept.
  */
 import type { AclToken } from '../../api/acl.ts'
 import type { Consul } from '../../api/index.ts'
@@ -22,15 +22,15 @@ import { command, type Io } from '../command.ts'
 import { FORMAT, text, texts, yes } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
-const MERGING = {
+const MERGE_FLAGS = {
   'merge-policies': '-append-policy-id or -append-policy-name',
   'merge-roles': '-append-role-id or -append-role-name',
   'merge-service-identities': '-append-service-identity',
   'merge-node-identities': '-append-node-identity',
 } as const
-type Merging = keyof typeof MERGING
+type MergeFlag = keyof typeof MERGE_FLAGS
 
-type Given = Partial<Record<Merging, boolean>> & {
+type GrantFlags = Partial<Record<MergeFlag, boolean>> & {
   [Name in Grant | `append-${Grant}`]?: string[]
 }
 type Grant = 'policy-id' | 'policy-name' | 'role-id' | 'role-name' | 'service-identity' | 'node-identity'
@@ -38,58 +38,73 @@ type Grant = 'policy-id' | 'policy-name' | 'role-id' | 'role-name' | 'service-id
 export const update = command({
   usage: 'consul acl token update [options]',
   about:
-    'Changes a token. The policies, roles and identities that are given replace those that it has; the -append flags add to them. Identities that are not given are taken away, unless an -append flag adds one.',
+    'Updates a token. The given policies, roles and identities replace the existing ones; the -append flags add to them instead. Service and node identities that are not specified are removed, unless the matching -append flag is used.',
   flags: [
     ...ALL_HTTP_FLAGS,
     ...grantFlags('token'),
     ...ROLE_FLAGS,
     FORMAT,
     TOKEN_META,
-    ...accessorFlags('change'),
-    texts('append-node-identity', 'A node identity to add to those that it has. May be repeated.'),
-    texts('append-policy-id', 'Id of a policy to add to those that it has. May be repeated.'),
-    texts('append-policy-name', 'Name of a policy to add to those that it has. May be repeated.'),
-    texts('append-role-id', 'Id of a role to add to those that it has. May be repeated.'),
-    texts('append-role-name', 'Name of a role to add to those that it has. May be repeated.'),
-    texts('append-service-identity', 'A service identity to add to those that it has. May be repeated.'),
-    text('description', 'What the token is for.'),
-    yes('merge-node-identities', 'The older way of -append-node-identity: add all that are given.'),
-    yes('merge-policies', 'The older way of -append-policy-id and -append-policy-name: add all that are given.'),
-    yes('merge-roles', 'The older way of -append-role-id and -append-role-name: add all that are given.'),
-    yes('merge-service-identities', 'The older way of -append-service-identity: add all that are given.'),
+    ...accessorFlags('update'),
+    texts('append-node-identity', 'Node identity to add to the token. May be repeated.'),
+    texts('append-policy-id', 'ID of a policy to add to the token. May be repeated.'),
+    texts('append-policy-name', 'Name of a policy to add to the token. May be repeated.'),
+    texts('append-role-id', 'ID of a role to add to the token. May be repeated.'),
+    texts('append-role-name', 'Name of a role to add to the token. May be repeated.'),
+    texts('append-service-identity', 'Service identity to add to the token. May be repeated.'),
+    text('description', 'Description of the token.'),
+    yes(
+      'merge-node-identities',
+      'Deprecated: use -append-node-identity. Adds the given node identities instead of replacing the existing ones.',
+    ),
+    yes(
+      'merge-policies',
+      'Deprecated: use -append-policy-id or -append-policy-name. Adds the given policies instead of replacing the existing ones.',
+    ),
+    yes(
+      'merge-roles',
+      'Deprecated: use -append-role-id or -append-role-name. Adds the given roles instead of replacing the existing ones.',
+    ),
+    yes(
+      'merge-service-identities',
+      'Deprecated: use -append-service-identity. Adds the given service identities instead of replacing the existing ones.',
+    ),
   ],
   async run(io, flags) {
-    const begin = namedToken(io, flags, 'Cannot update a token without specifying the -accessor-id parameter')
-    if (begin === undefined) return 1
+    const prefix = namedToken(io, flags, 'Cannot update a token without specifying the -accessor-id parameter')
+    if (prefix === undefined) return 1
     return asking(io, flags, async (consul) => {
       const { tokens } = consul.acl
-      const accessor = await during('Error determining token ID', tokenAccessor(consul, begin))
+      const accessor = await during('Error determining token ID', tokenAccessor(consul, prefix))
       const before = await during('Error when retrieving current token', tokens.read(accessor))
-      refuseBoth(flags)
-      warnOfMerging(io, flags)
-      const wish = {
+      rejectConflictingFlags(flags)
+      warnDeprecatedFlags(io, flags)
+      const request = {
         ...before,
         Description: flags.description || before.Description,
-        ...(await linked(consul, before, flags)),
-        ...identified(before, flags),
+        ...(await updatedLinks(consul, before, flags)),
+        ...updatedIdentities(before, flags),
       }
-      return showToken(io, flags, await during(`Failed to update token ${accessor}`, tokens.update(accessor, wish)))
+      return showToken(io, flags, await during(`Failed to update token ${accessor}`, tokens.update(accessor, request)))
     })
   },
 })
 
-/** What is to be replaced cannot be added to as well. @throws Failure */
-function refuseBoth(given: Given): void {
-  const groups: [Grant[], Merging?][] = [
+/**
+ * Rejects a flag that replaces a list together with its -append flag.
+ * @throws CommandError
+ */
+function rejectConflictingFlags(flagValues: GrantFlags): void {
+  const groups: [Grant[], MergeFlag?][] = [
     [['service-identity']],
     [['node-identity']],
     [['policy-id', 'policy-name'], 'merge-policies'],
     [['role-id', 'role-name'], 'merge-roles'],
   ]
-  for (const [names, merging] of groups) {
-    const isSet = names.some((name) => given[name] !== undefined)
-    const isAppended = names.some((name) => given[`append-${name}`] !== undefined)
-    if (!isSet || !isAppended || (merging !== undefined && given[merging])) continue
+  for (const [names, mergeFlag] of groups) {
+    const isSet = names.some((name) => flagValues[name] !== undefined)
+    const isAppended = names.some((name) => flagValues[`append-${name}`] !== undefined)
+    if (!isSet || !isAppended || (mergeFlag !== undefined && flagValues[mergeFlag])) continue
     const flags = names.map((name) => `-${name}`).join(' or ')
     const appending = names.map((name) => `-append-${name}`).join(' or ')
     throw new Failure(
@@ -98,32 +113,32 @@ function refuseBoth(given: Given): void {
   }
 }
 
-function warnOfMerging(io: Io, given: Given): void {
-  for (const [flag, instead] of Object.entries(MERGING)) {
-    if (given[flag as Merging]) io.err(`-${flag} is deprecated. Use ${instead} instead.`)
+function warnDeprecatedFlags(io: Io, flagValues: GrantFlags): void {
+  for (const [flag, instead] of Object.entries(MERGE_FLAGS)) {
+    if (flagValues[flag as MergeFlag]) io.err(`-${flag} is deprecated. Use ${instead} instead.`)
   }
 }
 
-async function linked(consul: Consul, before: AclToken, given: Given) {
+async function updatedLinks(consul: Consul, before: AclToken, flagValues: GrantFlags) {
   const kinds = {
     Policies: ['policy', policyLinks, 'merge-policies'],
     Roles: ['role', roleLinks, 'merge-roles'],
   } as const
   const links = async (field: keyof typeof kinds) => {
-    const [noun, find, merging] = kinds[field]
-    const set = await find(consul, given[`${noun}-name`], given[`${noun}-id`])
-    const appended = await find(consul, given[`append-${noun}-name`], given[`append-${noun}-id`])
-    const isReplaced = set.length > 0 && !given[merging]
+    const [noun, find, mergeFlag] = kinds[field]
+    const set = await find(consul, flagValues[`${noun}-name`], flagValues[`${noun}-id`])
+    const appended = await find(consul, flagValues[`append-${noun}-name`], flagValues[`append-${noun}-id`])
+    const isReplaced = set.length > 0 && !flagValues[mergeFlag]
     return isReplaced ? set : joinedLinks(before[field], [...set, ...appended])
   }
   return { Policies: await links('Policies'), Roles: await links('Roles') }
 }
 
-function identified(before: AclToken, given: Given) {
-  const services = serviceIdentities(given['append-service-identity'] ?? given['service-identity'])
-  const nodes = nodeIdentities(given['append-node-identity'] ?? given['node-identity'])
-  const keepsServices = given['merge-service-identities'] || given['append-service-identity'] !== undefined
-  const keepsNodes = given['merge-node-identities'] || given['append-node-identity'] !== undefined
+function updatedIdentities(before: AclToken, flagValues: GrantFlags) {
+  const services = serviceIdentities(flagValues['append-service-identity'] ?? flagValues['service-identity'])
+  const nodes = nodeIdentities(flagValues['append-node-identity'] ?? flagValues['node-identity'])
+  const keepsServices = flagValues['merge-service-identities'] || flagValues['append-service-identity'] !== undefined
+  const keepsNodes = flagValues['merge-node-identities'] || flagValues['append-node-identity'] !== undefined
   return {
     ServiceIdentities: keepsServices ? joinedServices(before.ServiceIdentities, services) : services,
     NodeIdentities: keepsNodes ? joinedNodes(before.NodeIdentities, nodes) : nodes,

@@ -1,6 +1,6 @@
 /**
- * `consul agent`: reads the configuration, starts the agent on the real host, shows its banner and its log, and ends it
- * when told to. What the agent does is the agent's (../agent); how the process lives and ends is agent/life.ts.
+ * `consul agent`: loads the configuration, starts the agent on the Node host, prints the banner and log, and shuts down
+ * on signals. The agent itself is in src/agent; the process lifecycle is in cli/agent/lifecycle.ts.
  */
 
 import { rmSync, writeFileSync } from 'node:fs'
@@ -25,9 +25,9 @@ import type { Command, Io } from '../command.ts'
 
 const agent: Command = {
   usage: 'consul agent [options]',
-  about: `Runs an agent until it is interrupted. An agent is one node of a cluster: a server, or a client of the servers.
+  about: `Runs an agent until it is interrupted. An agent is one node of a cluster, running as either a server or a client.
 
-For a first look, with everything in memory:
+To try it out, with all state in memory:
 
     $ consul agent -dev`,
   flags: AGENT_FLAGS,
@@ -35,8 +35,8 @@ For a first look, with everything in memory:
 }
 
 async function run(io: Io, argv: string[]): Promise<number> {
-  let latest: (() => Interval) | undefined
-  let bare = nodeHost(
+  let latestMetrics: (() => Interval) | undefined
+  let baseHost = nodeHost(
     makeLog(
       'agent',
       (record) => output.sink(record),
@@ -45,11 +45,14 @@ async function run(io: Io, argv: string[]): Promise<number> {
   )
   if (io.env.PROCONSUL_RESOURCES_FD) {
     const { reportResources } = await import('../agent/resource-reports.ts')
-    bare = reportResources(bare, Number(io.env.PROCONSUL_RESOURCES_FD), () => latest?.())
-    // Programs that the agent starts do not inherit the descriptor.
+    baseHost = reportResources(baseHost, Number(io.env.PROCONSUL_RESOURCES_FD), () => latestMetrics?.())
+    // Child processes do not inherit the descriptor.
     delete process.env.PROCONSUL_RESOURCES_FD
   }
-  const host = { ...bare, ...(io.env.NOTIFY_SOCKET && { ready: () => void tellReady(io.env.NOTIFY_SOCKET, bare.log) }) }
+  const host = {
+    ...baseHost,
+    ...(io.env.NOTIFY_SOCKET && { ready: () => void notifyReady(io.env.NOTIFY_SOCKET, baseHost.log) }),
+  }
   let loaded: ReturnType<typeof loadConfig>
   const introToken = io.env.CONSUL_INTRO_TOKEN
   const load = (given?: Record<string, unknown>) =>
@@ -62,40 +65,40 @@ async function run(io: Io, argv: string[]): Promise<number> {
   try {
     loaded = load()
   } catch (error) {
-    return refuse(io, error)
+    return reportConfigError(io, error)
   }
   const { config, warnings, paths } = loaded
   let level = config.logLevel
-  const copies = openCopies(config, io)
-  if (copies === undefined) return 1
+  const logWriters = openLogWriters(config, io)
+  if (logWriters === undefined) return 1
   const output = makeAgentOutput({
-    also: copies.write,
+    also: logWriters.write,
     json: config.logJson,
     clock: wallClock,
     print(line) {
       try {
         io.out(line)
       } catch {
-        // Where the log goes may be full, or broken: that must not end the agent.
+        // A full disk or broken stdout must not stop the agent.
       }
     },
   })
   for (const warning of warnings) host.log.warn(warning)
-  // Also because Node would open its debugger at the first of them, and end at the other.
-  process.on('SIGUSR1', () => void showMetrics(io, latest))
+  // Without handlers, Node would start its inspector on SIGUSR1 and exit on SIGUSR2.
+  process.on('SIGUSR1', () => void showMetrics(io, latestMetrics))
   process.on('SIGUSR2', () => {})
   if (process.pid === 1) (await import('../../host/process/reap.ts')).reapAsFirst()
   return live({
     log: host.log,
     leaveOn: { SIGINT: !config.skipLeaveOnInterrupt, SIGTERM: config.leaveOnTerminate },
     async start() {
-      let shown = false
+      let bannerShown = false
       const { debugConfig } = await import('../../agent/debug-config.ts')
       const identified = (nodeId: string) => {
         showBanner(output, config, nodeId, debugConfig(config, nodeId))
-        shown = true
+        bannerShown = true
       }
-      const watches = keepWatches(host.log)
+      const watches = makeWatchManager(host.log)
       const reread = async (given?: Record<string, unknown>) => {
         const fresh = load(given)
         await watches.compile(fresh.config).catch((error: unknown) => {
@@ -113,7 +116,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
         await watches.compile(config)
         return await withPidFile(config.pidFile, async () => {
           const measuring = (read: () => Interval) => {
-            latest = read
+            latestMetrics = read
           }
           const agent = await startAgentOn(config, host, {
             ...{ identified, measuring, reread, reloaded },
@@ -121,21 +124,21 @@ async function run(io: Io, argv: string[]): Promise<number> {
           })
           watches.address = agent.http
           watches.run()
-          const stopLooking = config.autoReload ? await reloadByItself(agent, paths, host) : () => {}
+          const stopAutoReload = config.autoReload ? await startAutoReload(agent, paths, host) : () => {}
           return {
             ended: agent.ended,
             leave: () => agent.leave(),
             reload: () => agent.reload(),
             stop() {
-              stopLooking()
+              stopAutoReload()
               watches.stop()
               return agent.stop()
             },
           }
         })
       } catch (error) {
-        // The log is still held back, and with it what went wrong.
-        if (!shown) io.err(`==> ${messageOf(error)}`)
+        // The log is buffered until the banner is printed, so print the error directly.
+        if (!bannerShown) io.err(`==> ${messageOf(error)}`)
         throw error
       }
     },
@@ -144,17 +147,20 @@ async function run(io: Io, argv: string[]): Promise<number> {
       host.log.info('Consul agent running!')
       setTimeout(() => process.getBuiltinModule('node:module').flushCompileCache(), CACHE_FLUSH_MS).unref()
     },
-    onSignal(take) {
+    onSignal(handler) {
       for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const satisfies Signal[]) {
-        process.on(signal, () => take(signal))
+        process.on(signal, () => handler(signal))
       }
     },
-    after: (ms, act) => host.wake(host.now() + ms, act),
+    after: (ms, callback) => host.wake(host.now() + ms, callback),
   })
 }
 
-/** @returns what ends it */
-async function reloadByItself(
+/**
+ * Implements `auto_reload_config`.
+ * @returns a function that stops watching
+ */
+async function startAutoReload(
   agent: Pick<RunningAgent, 'reload'>,
   paths: readonly string[],
   host: Pick<Host, 'now' | 'wake' | 'log'>,
@@ -164,7 +170,7 @@ async function reloadByItself(
     paths,
     after: (ms, run) => host.wake(host.now() + ms, run),
     changed() {
-      host.log.info('the configuration has changed: reading it again')
+      host.log.info('configuration files changed, reloading')
       agent.reload().catch((error: unknown) => {
         host.log.error('automatic reload failed; the previous configuration stays in effect', {
           error: messageOf(error),
@@ -174,10 +180,10 @@ async function reloadByItself(
   })
 }
 
-/** When compiled code is saved: an agent may be killed before it ends as Node would like it to. */
+/** Delay before the compile cache is flushed. Node writes it only on a normal exit, and an agent may be killed. */
 const CACHE_FLUSH_MS = 10_000
 
-async function refuse(io: Io, error: unknown): Promise<number> {
+async function reportConfigError(io: Io, error: unknown): Promise<number> {
   const code = error instanceof ConfigError ? error.code : 'refused'
   if (code === 'flags' || code === 'help') {
     const { flagUsage } = await import('../help.ts')
@@ -188,14 +194,17 @@ async function refuse(io: Io, error: unknown): Promise<number> {
   return 1
 }
 
-/** The watches of the configuration: their module is loaded only when there are any. */
-function keepWatches(log: Log) {
+/** Manages the configured watches. Their module is loaded only if there are any. */
+function makeWatchManager(log: Log) {
   let compiled: ConfiguredWatch[] = []
   let running: RunningWatches | undefined
   let open: ((address: string) => RunningWatches) | undefined
   return {
     address: '',
-    /** Takes their place at the next `run`. @throws Error for the first that cannot be */
+    /**
+     * Compiles the watches that the next `run` activates.
+     * @throws Error for the first invalid watch
+     */
     async compile({ watches, ports }: RuntimeConfig): Promise<void> {
       compiled = []
       if (watches.length === 0) return
@@ -215,15 +224,15 @@ const wallClock = makeWallClock()
 
 type WriteLine = (line: string, level: Level) => void
 
-/** Where the log goes besides standard output. */
-function openCopies(config: RuntimeConfig, io: Io): { write: WriteLine | undefined } | undefined {
+/** Opens the additional log destinations: the log file and syslog. */
+function openLogWriters(config: RuntimeConfig, io: Io): { write: WriteLine | undefined } | undefined {
   const writers: WriteLine[] = []
   try {
     if (config.logFile.path !== '') writers.push(openLogFile({ ...config.logFile, clock: wallClock }).write)
     if (config.syslogFacility !== undefined) {
       const syslog = openSyslog({
         facility: config.syslogFacility,
-        failed: (why) => io.err(`==> the log does not reach syslog: ${why}`),
+        failed: (reason) => io.err(`==> failed to write to syslog: ${reason}`),
         clock: wallClock,
         after(ms, run) {
           const timer = setTimeout(run, ms).unref()
@@ -244,10 +253,15 @@ function openCopies(config: RuntimeConfig, io: Io): { write: WriteLine | undefin
   }
 }
 
-function showBanner(output: AgentOutput, config: RuntimeConfig, nodeId: string, told: Record<string, unknown>): void {
+function showBanner(
+  output: AgentOutput,
+  config: RuntimeConfig,
+  nodeId: string,
+  debugConfig: Record<string, unknown>,
+): void {
   output.banner({
     version: CONSUL_API_VERSION,
-    buildDate: String(told.BuildDate),
+    buildDate: String(debugConfig.BuildDate),
     nodeId,
     nodeName: config.nodeName,
     datacenter: config.datacenter,
@@ -256,20 +270,20 @@ function showBanner(output: AgentOutput, config: RuntimeConfig, nodeId: string, 
     bootstrap: config.bootstrap,
     clientAddrs: config.clientAddrs,
     clusterAddr: config.advertiseAddr,
-    // Nothing is served over gRPC yet, whatever port is meant for it.
+    // gRPC is not served yet, regardless of the configured ports.
     ports: { ...config.ports, grpc: -1, grpcTls: -1 },
     gossipEncrypted: config.gossip.key !== undefined,
-    autoEncrypt: told.AutoEncryptTLS === true || told.AutoEncryptAllowTLS === true,
+    autoEncrypt: debugConfig.AutoEncryptTLS === true || debugConfig.AutoEncryptAllowTLS === true,
     acl: {
-      enabled: told.ACLsEnabled === true,
-      defaultPolicy: (told.ACLResolverSettings as { ACLDefaultPolicy: string }).ACLDefaultPolicy,
+      enabled: debugConfig.ACLsEnabled === true,
+      defaultPolicy: (debugConfig.ACLResolverSettings as { ACLDefaultPolicy: string }).ACLDefaultPolicy,
     },
-    reporting: (told.Reporting as { License: { Enabled: boolean } }).License.Enabled,
-    tls: told.TLS as BannerInfo['tls'],
+    reporting: (debugConfig.Reporting as { License: { Enabled: boolean } }).License.Enabled,
+    tls: debugConfig.TLS as BannerInfo['tls'],
   })
 }
 
-/** The file holds the process id while the agent runs. */
+/** Keeps the PID file in place while the agent runs. */
 async function withPidFile(path: string, start: () => Promise<RunningAgent>): Promise<RunningAgent> {
   if (path === '') return start()
   try {
@@ -294,14 +308,14 @@ async function withPidFile(path: string, start: () => Promise<RunningAgent>): Pr
 
 export const commands = { agent }
 
-/** Loaded by those alone whose service manager wants to know. */
-async function tellReady(socket: string | undefined, log: Log): Promise<void> {
+/** Sends the systemd readiness notification. The module is loaded only if NOTIFY_SOCKET is set. */
+async function notifyReady(socket: string | undefined, log: Log): Promise<void> {
   const ready = await import('../../host/process/ready.ts')
   ready.tellReady(socket, (error) => log.debug('systemd notify failed', { error }))
 }
 
-async function showMetrics(io: Io, latest: (() => Interval) | undefined): Promise<void> {
-  if (latest === undefined) return
+async function showMetrics(io: Io, latestMetrics: (() => Interval) | undefined): Promise<void> {
+  if (latestMetrics === undefined) return
   const { metricsText } = await import('../agent/metrics-text.ts')
-  io.err(metricsText(latest()))
+  io.err(metricsText(latestMetrics()))
 }

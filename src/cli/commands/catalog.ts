@@ -1,4 +1,4 @@
-/** `consul catalog`: datacenters, nodes and services, as the servers know them. */
+/** `consul catalog`: lists datacenters, nodes and services. */
 import type { Node, ServiceNode } from '../../api/catalog.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
@@ -28,7 +28,7 @@ Each subcommand has its own help.`,
 
 const datacenters = command({
   usage: 'consul catalog datacenters [options]',
-  about: 'Lists the datacenters that the servers know, the nearest first.',
+  about: 'Lists the known datacenters, nearest first.',
   flags: [...CLIENT_FLAGS, ...SERVER_FLAGS],
   async run(io, flags, args) {
     if (tooMany(io, args)) return 1
@@ -41,15 +41,15 @@ const datacenters = command({
 
 const nodes = command({
   usage: 'consul catalog nodes [options]',
-  about: `Lists the nodes of a datacenter: the asked agent's own, unless -datacenter names another.
+  about: `Lists the nodes in the agent's datacenter, or in the one given by -datacenter.
 
     $ consul catalog nodes
 
-With -detailed it shows full ids, all addresses and the metadata:
+Show full IDs, tagged addresses and metadata:
 
     $ consul catalog nodes -detailed
 
-Only the nodes with a service, or with certain metadata, or the nearest to a node first:
+Filter by service or metadata, or sort by distance from a node:
 
     $ consul catalog nodes -service=web
     $ consul catalog nodes -node-meta="rack=b7"
@@ -58,28 +58,28 @@ Only the nodes with a service, or with certain metadata, or the nearest to a nod
     ...CLIENT_FLAGS,
     ...SERVER_FLAGS,
     PARTITION_FLAG,
-    { name: 'detailed', kind: 'bool', help: 'Show full ids, all addresses and metadata too.' },
+    { name: 'detailed', kind: 'bool', help: 'Also show full IDs, tagged addresses and metadata.' },
     {
       name: 'filter',
       kind: 'string',
-      help: 'Show only the nodes that meet this expression; @file and - read it from a file and from standard input.',
+      help: 'Show only nodes that match this filter expression. Use @FILE to read it from a file, or - for standard input.',
     },
     {
       name: 'near',
       kind: 'string',
-      help: 'Sort by the estimated round trip from this node, the nearest first; _agent is the asked agent.',
+      help: "Sort by estimated round-trip time from this node, nearest first. Use _agent for the agent's own node.",
     },
     {
       name: 'node-meta',
       kind: 'pairs',
       valueName: 'key=value',
-      help: 'Show only the nodes with this metadata. May be repeated: then all of it.',
+      help: 'Show only nodes with this metadata. If repeated, all pairs must match.',
     },
     {
       name: 'service',
       kind: 'string',
       valueName: 'id or name',
-      help: 'Show only the nodes that have this service.',
+      help: 'Show only nodes that provide this service.',
     },
   ],
   async run(io, flags, args) {
@@ -92,8 +92,8 @@ Only the nodes with a service, or with certain metadata, or the nearest to a nod
       return 1
     }
     const { service = '' } = flags
-    const failed = service === '' ? 'Error listing nodes' : 'Error listing nodes for service'
-    return withAgent(io, flags, failed, async (consul) => {
+    const errorPrefix = service === '' ? 'Error listing nodes' : 'Error listing nodes for service'
+    return withAgent(io, flags, errorPrefix, async (consul) => {
       const options = { near: flags.near, nodeMeta: flags['node-meta'], filter }
       const found =
         service === ''
@@ -108,15 +108,15 @@ Only the nodes with a service, or with certain metadata, or the nearest to a nod
 
 const services = command({
   usage: 'consul catalog services [options]',
-  about: `Lists the services of a datacenter: the asked agent's own, unless -datacenter names another.
+  about: `Lists the services in the agent's datacenter, or in the one given by -datacenter.
 
     $ consul catalog services
 
-With the tags of each:
+Include each service's tags:
 
     $ consul catalog services -tags
 
-Only those of a node, or of the nodes with certain metadata:
+Filter by node or by node metadata:
 
     $ consul catalog services -node=web-1
     $ consul catalog services -node-meta="rack=b7"`,
@@ -127,15 +127,15 @@ Only those of a node, or of the nodes with certain metadata:
       name: 'node-meta',
       kind: 'pairs',
       valueName: 'key=value',
-      help: 'Show only the services of nodes with this metadata. May be repeated: then all of it.',
+      help: 'Show only services on nodes with this metadata. If repeated, all pairs must match.',
     },
-    { name: 'tags', kind: 'bool', help: 'Show the tags of each service beside its name, with commas between them.' },
+    { name: 'tags', kind: 'bool', help: "Show each service's tags as a comma-separated list." },
   ],
   async run(io, flags, args) {
     if (tooMany(io, args)) return 1
     const { node = '' } = flags
-    const failed = node === '' ? 'Error listing services' : 'Error listing services for node'
-    return withAgent(io, flags, failed, async (consul) => {
+    const errorPrefix = node === '' ? 'Error listing services' : 'Error listing services for node'
+    return withAgent(io, flags, errorPrefix, async (consul) => {
       const options = { nodeMeta: flags['node-meta'] }
       const found = new Map<string, string[]>()
       if (node === '') {

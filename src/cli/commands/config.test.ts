@@ -1,4 +1,4 @@
-/** `consul config`: entries as people save them in files, and what is asked of the agent for them. */
+/** `consul config`: parsing entry files, and the requests sent for them. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -24,13 +24,13 @@ const written = async (name: string, text: string) => {
   return JSON.parse(agent.asked.at(-1)!.body)
 }
 
-test('JSON is taken as it stands: truth values in lists, and of what is said twice the last', async () => {
+test('JSON keeps booleans in lists, and the last of duplicate keys wins', async () => {
   const text = '{"Kind":"proxy-defaults","Name":"global","Config":{"a":1},"Config":{"list":[true,false],"deep":[[1]]}}'
   const Config = { list: [true, false], deep: [[1]] }
   assert.deepEqual(await written('a.json', text), { Kind: 'proxy-defaults', Name: 'global', Config })
 })
 
-test('text behind the entry is refused, in place of half a file being written', async () => {
+test('trailing text after the entry is rejected and nothing is written', async () => {
   const one = '{"Kind":"service-defaults","Name":"web"}'
   const before = agent.asked.length
   for (const [name, rest] of ['}', one, 'x'].entries()) {
@@ -41,13 +41,13 @@ test('text behind the entry is refused, in place of half a file being written', 
   assert.equal(agent.asked.length, before)
 })
 
-test('HCL may have blocks, several of a kind, and names of either spelling', async () => {
+test('HCL supports repeated blocks and lowercase keys', async () => {
   const text = 'kind = "service-intentions"\nname = "db"\nSources { Name = "a" }\nSources { Name = "b" }'
   const Sources = [{ Name: 'a' }, { Name: 'b' }]
   assert.deepEqual(await written('b.hcl', text), { Kind: 'service-intentions', Name: 'db', Sources })
 })
 
-test('deletes by a file, and only at the index that is named', async () => {
+test('deletes by file, and honors -cas', async () => {
   const mesh = file('mesh.hcl', 'Kind = "mesh"\nTransparentProxy { MeshDestinationsOnly = true }')
   assert.equal((await config('write', mesh)).out, 'Config entry written: mesh/mesh\n')
   assert.equal((await config('delete', '-filename', mesh)).out, 'Config entry deleted: mesh/mesh\n')

@@ -1,4 +1,4 @@
-/** `consul config`: configuration entries that the servers keep for everybody. */
+/** `consul config`: manages config entries. */
 
 import { readFileSync } from 'node:fs'
 import type { ConfigEntry } from '../../api/config.ts'
@@ -13,14 +13,14 @@ import { index, text, yes } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { InputError, readStdin } from '../input.ts'
 
-const KIND = text('kind', 'Kind of the entry, service-defaults for instance.')
-const NAME = text('name', 'Name of the entry.')
-/** Consul words it a little differently here than elsewhere. */
-const UNCONNECTED = 'Error connect to Consul agent'
+const KIND = text('kind', 'Kind of the config entry, such as service-defaults.')
+const NAME = text('name', 'Name of the config entry.')
+/** The typo is Consul's, in these commands only. */
+const CONNECT_ERROR = 'Error connect to Consul agent'
 
 const config = group(
   'consul config <subcommand> [options] [args]',
-  `Manages the configuration entries that the servers keep: defaults of services and proxies, routes, gateways.
+  `Manages config entries: cluster-wide settings such as service and proxy defaults, routes and gateways.
 
     $ consul config write web.hcl
     $ consul config read -kind service-defaults -name web
@@ -33,11 +33,11 @@ Each subcommand has its own help.`,
 const write = command({
   usage: 'consul config write [options] <configuration>',
   about:
-    'Makes or replaces a configuration entry. The argument is the name of a file in HCL or JSON, or - for standard input.',
+    'Creates or replaces a config entry. The argument is the path of an HCL or JSON file, or - for standard input.',
   flags: [
     ...ALL_HTTP_FLAGS,
-    yes('cas', 'Write only if the ModifyIndex of the entry is still the one given by -modify-index.'),
-    index('modify-index', 'The ModifyIndex that -cas compares with.'),
+    yes('cas', "Check-and-set: write only if the entry's ModifyIndex equals -modify-index."),
+    index('modify-index', 'Expected ModifyIndex for -cas.'),
   ],
   async run(io, flags, args) {
     if (args.length !== 1) {
@@ -46,17 +46,17 @@ const write = command({
     }
     let entry: ConfigEntry
     try {
-      entry = await decoded(readSource(args[0]!, io))
+      entry = await decodeEntry(readSource(args[0]!, io))
     } catch (error) {
       io.err(messageOf(error))
       return 1
     }
     const name = titleOf(entry)
-    const failed = `Error writing config entry ${name}`
+    const errorPrefix = `Error writing config entry ${name}`
     return withAgent(
       io,
       flags,
-      failed,
+      errorPrefix,
       async (consul) => {
         const cas = flags.cas ? Number(flags['modify-index'] ?? 0n) : undefined
         if (!(await consul.config.set(entry, { cas }))) {
@@ -66,18 +66,18 @@ const write = command({
         io.out(`Config entry written: ${name}`)
         return 0
       },
-      UNCONNECTED,
+      CONNECT_ERROR,
     )
   },
 })
 
-/** There is one entry of kind mesh, which has no name to give. */
+/** The mesh entry is a singleton whose file has no name. */
 function titleOf({ Kind, Name }: ConfigEntry): string {
   return `${Kind}/${Kind === 'mesh' ? MESH_NAME : Name}`
 }
 
 function readSource(source: string, io: Io): string {
-  const fail = (why: string) => new Error(`Failed to load data: ${why}`)
+  const fail = (reason: string) => new Error(`Failed to load data: ${reason}`)
   if (source === '') throw fail("Failed to load data: must specify a file path or '-' for stdin")
   try {
     if (source === '-') return textOfFile(readStdin(io))
@@ -88,9 +88,9 @@ function readSource(source: string, io: Io): string {
   }
 }
 
-/** What the entry says beyond its kind and name is judged by the server. */
-async function decoded(source: string): Promise<ConfigEntry> {
-  const fail = (why: string) => new Error(`Failed to decode config entry input: ${why}`)
+/** Parses a config entry. Fields other than kind and name are validated by the server. */
+async function decodeEntry(source: string): Promise<ConfigEntry> {
+  const fail = (reason: string) => new Error(`Failed to decode config entry input: ${reason}`)
   const { plainConfig } = await import('../../agent/config/plain.ts')
   let raw: Record<string, unknown>
   try {
@@ -109,38 +109,38 @@ async function decoded(source: string): Promise<ConfigEntry> {
 
 const read = command({
   usage: 'consul config read [options] -kind <config kind> -name <config name>',
-  about: 'Shows a configuration entry, as JSON.',
+  about: 'Prints a config entry as JSON.',
   flags: [...ALL_HTTP_FLAGS, KIND, NAME],
   async run(io, flags) {
     const { kind = '', name = '' } = flags
-    if (!given(io, kind, name)) return 1
-    const failed = `Error reading config entry ${kind}/${name}`
+    if (!requireKindAndName(io, kind, name)) return 1
+    const errorPrefix = `Error reading config entry ${kind}/${name}`
     return withAgent(
       io,
       flags,
-      failed,
+      errorPrefix,
       async (consul) => {
-        const { value } = await consul.config.get(kind, name, { stale: flags.stale }).catch(plainly)
-        io.out(shown(value))
+        const { value } = await consul.config.get(kind, name, { stale: flags.stale }).catch(rethrowKindError)
+        io.out(formatEntry(value))
         return 0
       },
-      UNCONNECTED,
+      CONNECT_ERROR,
     )
   },
 })
 
-/** The servers alone know which kinds of later versions they have; what they say of others needs no status beside it. */
-function plainly(error: unknown): never {
-  const refusal = /invalid config entry kind: [^)\s]*/.exec(messageOf(error))
-  throw refusal === null ? error : new Error(refusal[0], { cause: error })
+/** Strips the HTTP status from an invalid-kind error. The check is left to the servers, which may know newer kinds. */
+function rethrowKindError(error: unknown): never {
+  const kindError = /invalid config entry kind: [^)\s]*/.exec(messageOf(error))
+  throw kindError === null ? error : new Error(kindError[0], { cause: error })
 }
 
-/** Fields that the client's own form leaves out when they say nothing, though the agent tells them. It never has the hash. */
-const OPTIONAL = new Set(['Protocol', 'Config', 'Routes', 'Splits', 'Services'])
+/** Fields that Consul's CLI omits when empty, although the API returns them. `Hash` is always omitted. */
+const OMIT_IF_EMPTY = new Set(['Protocol', 'Config', 'Routes', 'Splits', 'Services'])
 
-function shown(entry: ConfigEntry): string {
+function formatEntry(entry: ConfigEntry): string {
   const fields = Object.entries(entry).filter(
-    ([name, value]) => name !== 'Hash' && (!OPTIONAL.has(name) || (value !== '' && value !== null)),
+    ([name, value]) => name !== 'Hash' && (!OMIT_IF_EMPTY.has(name) || (value !== '' && value !== null)),
   )
   return JSON.stringify(Object.fromEntries(fields), null, 4).replace(
     /[<>&]/g,
@@ -150,15 +150,15 @@ function shown(entry: ConfigEntry): string {
 
 const list = command({
   usage: 'consul config list [options] -kind <config kind>',
-  about: 'Lists the names of the configuration entries of a kind.',
+  about: 'Lists the names of all config entries of a kind.',
   flags: [
     ...ALL_HTTP_FLAGS,
     KIND,
-    text('filter', 'Show only what meets this expression. For the kind service-defaults.'),
+    text('filter', 'Show only entries that match this filter expression. Supported for the kind service-defaults.'),
   ],
   async run(io, flags) {
     const { kind = '', filter } = flags
-    if (!given(io, kind)) return 1
+    if (!requireKindAndName(io, kind)) return 1
     return withAgent(
       io,
       flags,
@@ -168,33 +168,33 @@ const list = command({
         for (const { Name } of value) io.out(Name)
         return 0
       },
-      UNCONNECTED,
+      CONNECT_ERROR,
     )
   },
 })
 
 const remove = command({
   usage: 'consul config delete [options] (-kind <config kind> -name <config name> | -filename <file>)',
-  about: 'Removes a configuration entry, named by its kind and name or by the file that it was written from.',
+  about: 'Deletes a config entry, identified by kind and name or by a file that defines it.',
   flags: [
     ...ALL_HTTP_FLAGS,
     KIND,
     NAME,
-    text('filename', 'File in HCL or JSON with the entry to delete.'),
-    yes('cas', 'Delete only if the ModifyIndex of the entry is still the one given by -modify-index.'),
-    index('modify-index', 'The ModifyIndex that -cas compares with.'),
+    text('filename', 'HCL or JSON file that defines the entry to delete.'),
+    yes('cas', "Check-and-set: delete only if the entry's ModifyIndex equals -modify-index."),
+    index('modify-index', 'Expected ModifyIndex for -cas.'),
   ],
   async run(io, flags) {
     const { filename = '', kind = '', name = '' } = flags
     const cas = Number(flags['modify-index'] ?? 0n)
-    const fault =
+    const problem =
       filename !== '' && `${kind}${name}` !== ''
         ? "filename can't be used with kind or name"
         : `${filename}${kind}${name}` === ''
           ? 'Must specify the -kind or -filename parameter'
           : undefined
-    if (fault !== undefined) io.err(fault)
-    if (fault !== undefined || (filename === '' && !given(io, kind, name))) return 1
+    if (problem !== undefined) io.err(problem)
+    if (problem !== undefined || (filename === '' && !requireKindAndName(io, kind, name))) return 1
     if ((flags.cas === true) !== cas > 0) {
       io.err(
         flags.cas
@@ -205,7 +205,7 @@ const remove = command({
     }
     let entry = { Kind: kind, Name: name } as ConfigEntry
     try {
-      if (filename !== '') entry = await decoded(readSource(filename, io))
+      if (filename !== '') entry = await decodeEntry(readSource(filename, io))
     } catch (error) {
       io.err(messageOf(error))
       return 1
@@ -224,12 +224,12 @@ const remove = command({
         io.out(`Config entry deleted: ${title}`)
         return 0
       },
-      UNCONNECTED,
+      CONNECT_ERROR,
     )
   },
 })
 
-function given(io: Io, kind: string, name?: string): boolean {
+function requireKindAndName(io: Io, kind: string, name?: string): boolean {
   if (kind === '') io.err('Must specify the -kind parameter')
   else if (name === '') io.err('Must specify the -name parameter')
   else return true

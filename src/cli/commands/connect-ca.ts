@@ -1,4 +1,4 @@
-/** `consul connect ca`: how the mesh's certificate authority is set up. */
+/** `consul connect ca`: reads and updates the service mesh CA configuration. */
 import type { CaConfigurationWish } from '../../api/index.ts'
 import { textOfFile } from '../../base/file-text.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -13,7 +13,7 @@ const HTTP = [...CLIENT_FLAGS, ...SERVER_FLAGS] as const
 export const commands = {
   'connect ca': group(
     'consul connect ca <subcommand> [options] [args]',
-    `Shows and changes how the mesh's certificate authority is set up.
+    `Reads and updates the configuration of the service mesh certificate authority (CA).
 
     $ consul connect ca get-config
     $ consul connect ca set-config -config-file ca.json
@@ -22,7 +22,7 @@ Each subcommand has its own help.`,
   ),
   'connect ca get-config': command({
     usage: 'consul connect ca get-config [options]',
-    about: 'Shows how the certificate authority is set up, as JSON.',
+    about: 'Prints the CA configuration as JSON.',
     flags: HTTP,
     run: (io, flags) =>
       withAgent(io, flags, 'Error querying CA configuration', async ({ connect }) => {
@@ -32,13 +32,13 @@ Each subcommand has its own help.`,
   }),
   'connect ca set-config': command({
     usage: 'consul connect ca set-config [options]',
-    about: 'Changes how the certificate authority is set up. A change of the provider replaces the root certificate.',
+    about: 'Updates the CA configuration. Changing the provider rotates the root certificate.',
     flags: [
       ...HTTP,
-      named('config-file', 'value', 'File with the new settings, as JSON.'),
+      named('config-file', 'value', 'JSON file with the new configuration.'),
       yes(
         'force-without-cross-signing',
-        'Change it even if the old root cannot sign the new one: until they know the new root, proxies refuse new certificates.',
+        'Rotate even if the old root cannot cross-sign the new one. Proxies then reject new certificates until they receive the new root.',
       ),
     ],
     unparsed: 'Failed to parse args',
@@ -53,15 +53,15 @@ Each subcommand has its own help.`,
             io.err('The -config-file flag is required')
             return 1
           }
-          let wish: CaConfigurationWish
+          let request: CaConfigurationWish
           try {
-            wish = JSON.parse(textOfFile(readFileBytes(file, 'Error reading config file')))
+            request = JSON.parse(textOfFile(readFileBytes(file, 'Error reading config file')))
           } catch (error) {
             io.err(error instanceof InputError ? error.message : `Error parsing config file: ${messageOf(error)}`)
             return 1
           }
           const ForceWithoutCrossSigning = flags['force-without-cross-signing'] ?? false
-          await connect.setConfiguration({ ...wish, ForceWithoutCrossSigning })
+          await connect.setConfiguration({ ...request, ForceWithoutCrossSigning })
           io.out('Configuration updated!')
           return 0
         },

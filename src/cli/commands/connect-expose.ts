@@ -1,4 +1,4 @@
-/** `consul connect expose`: a service of the mesh, offered to the outside by an ingress gateway. */
+/** `consul connect expose`: exposes a mesh service through an ingress gateway. */
 import { ApiError, type Consul } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
@@ -17,15 +17,15 @@ const KIND = 'ingress-gateway' as const
 const expose = command({
   usage: 'consul connect expose [options]',
   about:
-    'Offers a service of the mesh to the outside by an ingress gateway: its listener and the permission to call the service.',
+    'Exposes a mesh service through an ingress gateway: adds it to a listener of the gateway, and creates an intention that allows the gateway to connect to it.',
   flags: [
     ...CLIENT_FLAGS,
     ...SERVER_FLAGS,
-    texts('host', 'A further DNS name by which the gateway knows the service. May be repeated.'),
+    texts('host', 'Additional host name that the gateway routes to the service. May be repeated.'),
     text('ingress-gateway', 'Name of the ingress gateway. Required.'),
     whole('port', 'Port that the gateway listens on. Required.'),
     text('protocol', 'Protocol of the service.', '"tcp"'),
-    text('service', 'Name of the service to offer. Required.'),
+    text('service', 'Name of the service to expose. Required.'),
   ],
   unparsed: 'Failed to parse args',
   run: (io, flags) =>
@@ -34,8 +34,8 @@ const expose = command({
       flags,
       'Error exposing the service',
       async (consul) => {
-        const fail = (why: string) => {
-          io.err(why)
+        const fail = (reason: string) => {
+          io.err(reason)
           return 1
         }
         const { service = '', 'ingress-gateway': gateway = '', port = 0, protocol = 'tcp', host: Hosts = [] } = flags
@@ -54,12 +54,12 @@ const expose = command({
           const other = JSON.stringify(listener.Protocol)
           return fail(`Listener on port ${port} already configured with conflicting protocol ${other}`)
         }
-        const offered = { Name: service, ...(Hosts.length > 0 && { Hosts }) }
+        const exposed = { Name: service, ...(Hosts.length > 0 && { Hosts }) }
         const others = (listener?.Services ?? []).filter(({ Name }) => Name !== service)
         if (others.length < (listener?.Services ?? []).length) {
           io.out(`Updating service definition for ${JSON.stringify(service)} on listener with port ${port}`)
         }
-        const changed: Listener = { ...listener, Port: port, Protocol: protocol, Services: [...others, offered] }
+        const changed: Listener = { ...listener, Port: port, Protocol: protocol, Services: [...others, exposed] }
         const Listeners =
           listener === undefined ? [...listeners, changed] : listeners.with(listeners.indexOf(listener), changed)
         const next = { ...entry, Kind: KIND, Name: gateway, Listeners }
@@ -67,13 +67,13 @@ const expose = command({
           return fail('Ingress config entry was changed while attempting to update, please try again.')
         }
         io.out(`Successfully updated config entry for ingress service ${JSON.stringify(gateway)}`)
-        const ends = `${JSON.stringify(gateway)} -> ${JSON.stringify(service)}`
+        const pair = `${JSON.stringify(gateway)} -> ${JSON.stringify(service)}`
         if ((await consul.intention.getExact(gateway, service))?.Action === 'allow') {
-          io.out(`Intention already exists for ${ends}`)
+          io.out(`Intention already exists for ${pair}`)
           return 0
         }
         await consul.intention.upsert(gateway, service, { Action: 'allow' })
-        io.out(`Successfully set up intention for ${ends}`)
+        io.out(`Successfully set up intention for ${pair}`)
         return 0
       },
       'Error initializing client',

@@ -1,4 +1,4 @@
-/** `consul connect proxy`: the proxy that is built in, run for a service of this machine. */
+/** `consul connect proxy`: runs the built-in proxy for a local service. */
 import type { AgentService, Consul } from '../../api/index.ts'
 import { LEVELS, type Level, type Log, makeLog } from '../../base/log.ts'
 import { jsonLine, textLine } from '../../base/log-lines.ts'
@@ -12,20 +12,20 @@ import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { aborted, interruptible } from '../interrupt.ts'
 import { PROXY_ID, SIDECAR_FOR } from './connect.ts'
 
-/** Between questions for a registration that could not be read. */
-const PAUSE_MS = 5_000
+/** Retry interval after a failure to read the proxy's registration. */
+const RETRY_MS = 5_000
 const TTL = '30s'
 
-interface Source {
-  /** What is shown of it. */
+interface ConfigSource {
+  /** Lines for the startup banner. */
   lines: string[]
-  /** Sets the proxy up, again at each change, until the signal aborts. */
+  /** Configures the proxy, and reconfigures it on every change until the signal aborts. */
   follow(set: (settings: ProxySettings) => Promise<void>, log: Log, signal: AbortSignal): Promise<void>
 }
 
 const proxy = command({
   usage: 'consul connect proxy [options]',
-  about: `Runs the built-in proxy of the mesh until it is interrupted. It takes its settings from a registration on the asked agent, or from the flags:
+  about: `Runs the built-in service mesh proxy until it is interrupted. It is configured by a registration on the agent or by flags:
 
     $ consul connect proxy -sidecar-for web
     $ consul connect proxy -service web -upstream db:8181`,
@@ -34,17 +34,20 @@ const proxy = command({
     ...SERVER_FLAGS,
     PROXY_ID,
     SIDECAR_FOR,
-    text('listen', 'Address to take connections at. With -service and -service-addr.'),
+    text('listen', 'Address of the public listener for inbound mesh connections. Requires -service and -service-addr.'),
     yes('log-json', 'Write the log as JSON.'),
-    text('log-level', 'The least level that is logged.', '"INFO"'),
-    text('pprof-addr', 'Serve profiles of the process over HTTP at this address, as host:port or :port.'),
-    yes('register', 'Register the proxy with the asked agent while it runs. With -listen.'),
-    text('register-id', 'A suffix that tells the registration from those of other proxies.'),
-    text('service', 'Name of the service that the proxy speaks for.'),
-    text('service-addr', 'Address of the service behind the proxy. With -listen and -service.'),
+    text('log-level', 'Minimum log level.', '"INFO"'),
+    text('pprof-addr', 'Accepted for compatibility with Consul, and ignored.'),
+    yes('register', 'Register the proxy with the agent while it runs. Requires -listen.'),
+    text('register-id', 'Suffix for the registered service ID, to distinguish multiple proxies.'),
+    text('service', 'Name of the service that the proxy represents.'),
+    text(
+      'service-addr',
+      'Address of the local service that inbound connections are forwarded to. Used with -listen and -service.',
+    ),
     texts(
       'upstream',
-      "A service to reach and where to offer it, as name:port: 'db:8181' is db at local port 8181. May be repeated.",
+      "Upstream service and its local port, as name:port. For example, 'db:8181' makes db available on local port 8181. May be repeated.",
     ),
   ],
   async run(io, flags, args) {
@@ -57,7 +60,7 @@ const proxy = command({
       io.err(`Invalid log level: ${flags['log-level']}. Valid log levels are: ${LEVELS.join(', ').toUpperCase()}`)
       return 1
     }
-    if (flags['pprof-addr']) io.err('-pprof-addr is passed over: the proxy is no Go program.')
+    if (flags['pprof-addr']) io.err('-pprof-addr is ignored: the proxy is not a Go program.')
     const line = flags['log-json'] ? jsonLine : textLine
     const log = makeLog(
       'proxy',
@@ -66,9 +69,9 @@ const proxy = command({
     )
     const run = async (consul: Consul) => {
       io.out('==> Consul Connect proxy starting...')
-      const given: Given = { ...flags, env: io.env }
-      const source = await sourceOf(consul, given)
-      if (flags.register && !(given.service && given.listen)) {
+      const options: ProxyFlags = { ...flags, env: io.env }
+      const source = await sourceOf(consul, options)
+      if (flags.register && !(options.service && options.listen)) {
         throw new Error('-register may only be specified with -service and -listen')
       }
       for (const each of source.lines) io.out(`    ${each}`)
@@ -76,7 +79,7 @@ const proxy = command({
       io.out('==> Log data will now stream in as it occurs:\n')
       await interruptible(async (signal) => {
         const running = makeProxy(consul, log)
-        const registered = flags.register ? await register(consul, given, log) : undefined
+        const registered = flags.register ? await register(consul, options, log) : undefined
         await Promise.race([source.follow(running.set, log, signal), aborted(signal)])
         await aborted(signal)
         await registered?.stop().catch((error) => log.warn('service deregister failed', { error: messageOf(error) }))
@@ -89,7 +92,7 @@ const proxy = command({
   },
 })
 
-interface Given {
+interface ProxyFlags {
   'proxy-id'?: string
   'sidecar-for'?: string
   service?: string
@@ -104,27 +107,27 @@ function isLevel(text: string): text is Level {
   return (LEVELS as readonly string[]).includes(text)
 }
 
-async function sourceOf(consul: Consul, given: Given): Promise<Source> {
-  const proxyId = given['proxy-id'] || given.env.CONNECT_PROXY_ID
-  const sidecarFor = given['sidecar-for'] || given.env.CONNECT_SIDECAR_FOR
+async function sourceOf(consul: Consul, options: ProxyFlags): Promise<ConfigSource> {
+  const proxyId = options['proxy-id'] || options.env.CONNECT_PROXY_ID
+  const sidecarFor = options['sidecar-for'] || options.env.CONNECT_SIDECAR_FOR
   if (proxyId) return registeredSource(consul, proxyId, [])
-  if (!sidecarFor) return givenSource(given)
+  if (!sidecarFor) return flagSource(options)
   return registeredSource(consul, await sidecarOf(consul, sidecarFor), [`    Sidecar for ID: ${sidecarFor}`])
 }
 
-/** @returns the id of the one proxy that is registered for the service */
+/** @returns the ID of the service's only registered sidecar proxy */
 async function sidecarOf(consul: Consul, id: string): Promise<string> {
   const services = Object.values(await consul.agent.services())
-  const isFor = ({ Kind, Proxy: its }: Pick<AgentService, 'Kind' | 'Proxy'>) =>
-    Kind === 'connect-proxy' && its.DestinationServiceID.toLowerCase() === id.toLowerCase()
+  const isFor = ({ Kind, Proxy: config }: Pick<AgentService, 'Kind' | 'Proxy'>) =>
+    Kind === 'connect-proxy' && config.DestinationServiceID.toLowerCase() === id.toLowerCase()
   const found = services.filter(isFor).map(({ ID }) => ID)
   if (found.length === 1) return found[0]!
   if (found.length === 0) throw new Error(`No sidecar proxy registered for ${id}`)
-  const way = `Start proxy with -proxy-id and one of the following IDs: ${found.join(', ')}`
-  throw new Error(`More than one sidecar proxy registered for ${id}.\n    ${way}`)
+  const hint = `Start proxy with -proxy-id and one of the following IDs: ${found.join(', ')}`
+  throw new Error(`More than one sidecar proxy registered for ${id}.\n    ${hint}`)
 }
 
-function registeredSource(consul: Consul, id: string, about: string[]): Source {
+function registeredSource(consul: Consul, id: string, about: string[]): ConfigSource {
   return {
     lines: ['Configuration mode: Agent API', ...about, `          Proxy ID: ${id}`],
     async follow(set, log, signal) {
@@ -137,16 +140,16 @@ function registeredSource(consul: Consul, id: string, about: string[]): Source {
           await set(settingsOf(found, (text) => log.error(text)))
         } catch (error) {
           if (signal.aborted) return
-          log.error('cannot follow the registration', { service_id: id, error: messageOf(error) })
-          await Promise.race([aborted(signal), new Promise((done) => setTimeout(done, PAUSE_MS).unref())])
+          log.error('failed to read the proxy registration', { service_id: id, error: messageOf(error) })
+          await Promise.race([aborted(signal), new Promise((done) => setTimeout(done, RETRY_MS).unref())])
         }
       }
     },
   }
 }
 
-function givenSource(given: Given): Source {
-  const { service, listen, 'service-addr': target, upstream = [] } = given
+function flagSource(options: ProxyFlags): ConfigSource {
+  const { service, listen, 'service-addr': target, upstream = [] } = options
   if (!service) throw new Error('-service or -proxy-id must be specified so that proxy can configure itself.')
   const upstreams = upstream.map(readUpstream).sort((a, b) => (a.name < b.name ? -1 : 1))
   const settings: ProxySettings = { service, upstreams: upstreams.map(upstreamTo) }
@@ -167,20 +170,20 @@ function givenSource(given: Given): Source {
   }
 }
 
-/** `name:port`, `name:host:port`; `name.query` is a prepared query. */
+/** Parses `name:port` or `name:host:port`. `name.query` refers to a prepared query. */
 function readUpstream(text: string) {
-  const [, whole = '', host = '', port = ''] = /^([^:]*):(?:([^:]*):)?([^:]*)$/.exec(text) ?? []
+  const [, qualifiedName = '', host = '', port = ''] = /^([^:]*):(?:([^:]*):)?([^:]*)$/.exec(text) ?? []
   if (!/^\d+$/.test(port)) throw new Error(`Upstream value should be name:addr in "${text}"`)
-  const dot = whole.indexOf('.')
-  const [name, type] = dot < 0 ? [whole, ''] : [whole.slice(0, dot), whole.slice(dot + 1)]
+  const dot = qualifiedName.indexOf('.')
+  const [name, type] = dot < 0 ? [qualifiedName, ''] : [qualifiedName.slice(0, dot), qualifiedName.slice(dot + 1)]
   if (!['', 'service', 'query'].includes(type)) {
     throw new Error(`Upstream type must be blank, 'service', or 'query'. Got: "${type}"`)
   }
   return { name, query: type === 'query', host, port: Number(port) }
 }
 
-/** Under the name that Consul gives to such proxies. */
-function register(consul: Consul, { service = '', listen = '', 'register-id': suffix }: Given, log: Log) {
+/** Registers the proxy under the name that Consul uses. */
+function register(consul: Consul, { service = '', listen = '', 'register-id': suffix }: ProxyFlags, log: Log) {
   const { host, port } = hostAndPort(listen)
   const Name = `${service}-proxy`
   const ID = suffix ? `${Name}-${suffix}` : Name

@@ -1,4 +1,4 @@
-/** What `consul debug` gathers, from an agent that answers as it was told. */
+/** Tests `consul debug` against a fake agent. */
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -15,7 +15,7 @@ const folder = mkdtempSync(join(tmpdir(), 'proconsul-debug-'))
 after(() => rmSync(folder, { recursive: true }))
 
 const SELF = { Config: { Version: '1.8.7' }, DebugConfig: { EnableDebug: false } }
-const ANSWERS = {
+const RESPONSES = {
   'GET /v1/agent/self': { body: SELF },
   'GET /v1/agent/host': { body: { Memory: {} } },
   'GET /v1/agent/members?wan=1': { body: [{ Name: 'n1' }] },
@@ -26,13 +26,13 @@ const MS = 1e6
 const SHORTEST_MS = 500
 const LONGEST_MS = 32_000
 
-/** Runs it with times that the command line refuses. */
-async function gathered(
+/** Runs a capture with intervals shorter than the CLI accepts. */
+async function capture(
   output: string,
-  wish: { archive: boolean; capture: string[]; intervalMs?: number },
-  answers: object = ANSWERS,
+  options: { archive: boolean; capture: string[]; intervalMs?: number },
+  responses: object = RESPONSES,
 ) {
-  const agent = await cannedAgent(answers as typeof ANSWERS)
+  const agent = await cannedAgent(responses as typeof RESPONSES)
   const lines: string[] = []
   const io = {
     out: (line: string) => lines.push(line),
@@ -43,22 +43,22 @@ async function gathered(
   }
   const stop = new AbortController()
   const consul = connect({ address: `http://${agent.address}` })
-  // The first interval over, it is stopped.
+  // Stop after the first full interval.
   const out = io.out
   io.out = (line) => {
     if (/^==> Capture successful .*\(1\)$/.test(line)) stop.abort()
     return out(line)
   }
-  const { intervalMs = SHORTEST_MS, ...rest } = wish
+  const { intervalMs = SHORTEST_MS, ...rest } = options
   const times = { interval: intervalMs * MS, duration: 60_000 * MS }
   const code = await gather(io, consul, { ...rest, ...times, output }, stop.signal)
   return { code, lines, agent }
 }
 
-/** The whole of an agent, and the files of the archive by their names. */
-async function gatheredAll(intervalMs: number) {
+/** Captures all targets and returns the archive's files by name. */
+async function captureAll(intervalMs: number) {
   const output = join(mkdtempSync(join(folder, 'whole-')), 'all')
-  const { code, lines } = await gathered(output, { archive: true, capture: [], intervalMs })
+  const { code, lines } = await capture(output, { archive: true, capture: [], intervalMs })
   const files = new Map<string, string>()
   let name = ''
   for (const part of new TarReader().push(gunzipSync(readFileSync(`${output}.tar.gz`)))) {
@@ -72,13 +72,13 @@ async function gatheredAll(intervalMs: number) {
 }
 
 suite('consul debug', () => {
-  test('everything but profiles, of an agent that gives none, in one archive', async () => {
-    // What the agent logs is taken up to the interval's end: the answer of a busy machine may come later than that.
+  test('archives everything except profiles if the agent has profiling disabled', async () => {
+    // On a busy machine the log response may arrive after the interval ends, so retry with longer intervals.
     let intervalMs = SHORTEST_MS
-    let found = await gatheredAll(intervalMs)
+    let found = await captureAll(intervalMs)
     while (!found.files.get('all/consul.log') && intervalMs < LONGEST_MS) {
       intervalMs *= 2
-      found = await gatheredAll(intervalMs)
+      found = await captureAll(intervalMs)
     }
     const { code, lines, files, output } = found
     const interval = formatGoDuration(intervalMs * MS)
@@ -110,20 +110,20 @@ suite('consul debug', () => {
     })
   })
 
-  test('what fails is told, and the rest stays in the folder', async () => {
+  test('reports failed captures and keeps the rest in the directory', async () => {
     const output = join(folder, 'some')
-    const answers = {
+    const responses = {
       'GET /v1/agent/self': { body: { ...SELF, DebugConfig: { EnableDebug: true } } },
       'GET /debug/pprof/heap': { body: 'heap' },
       'GET /debug/pprof/trace?seconds=1': { body: 'trace' },
     }
-    const { code, lines } = await gathered(output, { archive: false, capture: ['pprof', 'host'] }, answers)
+    const { code, lines } = await capture(output, { archive: false, capture: ['pprof', 'host'] }, responses)
     assert.equal(code, 0)
     assert.deepEqual(
       lines.filter((line) => line.startsWith('! ')),
       [
         '! Static capture failed: Unexpected response code: 404 ()',
-        // Processor time, and goroutines in each of two intervals.
+        // The CPU profile, and the goroutine profile in each of two intervals.
         '! ==> Capture failure Unexpected response code: 404 ()',
         '! ==> Capture failure Unexpected response code: 404 ()',
         '! ==> Capture failure Unexpected response code: 404 ()',
@@ -135,7 +135,7 @@ suite('consul debug', () => {
     assert.equal(readFileSync(join(output, 'trace.out'), 'utf8'), 'trace')
   })
 
-  test('the past is left to hcdiag', async () => {
+  test('delegates -since to hcdiag', async () => {
     const { code, err } = await run(['debug', '-since=1h'], { env: { PATH: folder } })
     assert.deepEqual(
       [code, err],
@@ -143,11 +143,11 @@ suite('consul debug', () => {
     )
   })
 
-  test('wishes that make no sense are refused before anything is gathered', async () => {
-    const { env } = await cannedAgent(ANSWERS)
+  test('rejects invalid options before capturing', async () => {
+    const { env } = await cannedAgent(RESPONSES)
     const taken = join(folder, 'taken')
     mkdirSync(taken)
-    for (const [args, why] of [
+    for (const [args, reason] of [
       [['-duration=9s'], 'duration must be longer than 10s'],
       [['-interval=4s'], 'interval must be longer than 10s'],
       [['-duration=10s'], 'duration (10s) must be longer than interval (30s)'],
@@ -155,7 +155,7 @@ suite('consul debug', () => {
       [['-capture=host', `-output=${taken}`], `output directory already exists: ${taken}`],
     ] as const) {
       const { code, err } = await run(['debug', ...args], { env })
-      assert.deepEqual([code, err], [1, `==> Capture validation failed: ${why}\n`])
+      assert.deepEqual([code, err], [1, `==> Capture validation failed: ${reason}\n`])
     }
     const { err } = await run(['debug', 'x'], { env })
     assert.equal(err, '==> debug: Too many arguments provided, expected 0\n')

@@ -1,7 +1,7 @@
 /**
- * `consul debug`: gathers what those need who look for a fault. Static facts once; metrics, log and processor
- * time over the whole; memory interval by interval; all of it in a folder, which becomes an archive. What one part cannot give never keeps the others from being
- * gathered. Source of files and words: Consul's command/debug/debug.go.
+ * `consul debug`: captures diagnostic data. Static information is captured once; metrics, logs and the CPU profile over
+ * the whole duration; heap profiles once per interval. Everything is written to a directory and then archived. A failed
+ * capture does not stop the others. Source of file names and messages: Consul's command/debug/debug.go.
  */
 import { appendFileSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
@@ -20,10 +20,10 @@ import { CLIENT_FLAGS } from '../http-flags.ts'
 
 const TARGETS = ['metrics', 'logs', 'pprof', 'host', 'agent', 'members'] as const
 type Target = (typeof TARGETS)[number]
-const FORMER_MEMBERS = 'cluster'
+const LEGACY_MEMBERS_TARGET = 'cluster'
 const DURATION_MIN = 10 * NANOS_PER_SECOND
 const INTERVAL_MIN = 5 * NANOS_PER_SECOND
-/** Added to the whole, so that its last interval ends within it. */
+/** Added to the duration so that the last interval can finish. */
 const GRACE_MS = 2_000
 const EXTENSION = '.tar.gz'
 const PACKAGE_VERSION = 1
@@ -40,21 +40,21 @@ export const commands = {
   debug: command({
     usage: 'consul debug [options]',
     about:
-      'Watches the asked agent for a while, and gathers its metrics, log, profiles and settings in an archive. Look it through before you give it away: it may tell names and addresses.',
+      "Captures an agent's metrics, logs, profiles and configuration over a period of time and saves them in an archive. Review the archive before sharing it: it may contain host names and addresses.",
     flags: [
       ...CLIENT_FLAGS,
-      yes('archive', 'Pack the files into one archive; without, they stay in a directory.', 'true'),
+      yes('archive', 'Pack the files into an archive. If false, they are left in a directory.', 'true'),
       texts(
         'capture',
-        'What to gather: metrics, logs, pprof, host, agent or members. May be repeated; everything when not given.',
+        'What to capture: metrics, logs, pprof, host, agent or members. May be repeated. Defaults to all.',
       ),
-      duration('duration', 'How long to watch.', '5m0s'),
-      duration('interval', 'How often to take metrics and profiles.', '30s'),
+      duration('duration', 'Total duration of the capture.', '5m0s'),
+      duration('interval', 'Interval between captures of metrics and profiles.', '30s'),
       text(
         'since',
-        'Look back so long, as "1h", in place of watching: the program hcdiag does that, which must be installed.',
+        'Collect data from this far in the past, such as "1h", instead of capturing live. Requires the hcdiag program.',
       ),
-      text('output', 'Where the archive goes. The name tells the time when nothing is said.'),
+      text('output', 'Output path. Defaults to a name with the current timestamp.'),
     ],
     unparsed: '==> Error parsing flags',
     async run(io, flags, args) {
@@ -62,8 +62,8 @@ export const commands = {
         io.err('==> debug: Too many arguments provided, expected 0')
         return 1
       }
-      if (flags.since) return lookBack(io, flags.since)
-      const wish: DebugWish = {
+      if (flags.since) return runHcdiag(io, flags.since)
+      const options: DebugWish = {
         interval: flags.interval ?? 30 * NANOS_PER_SECOND,
         duration: flags.duration ?? 300 * NANOS_PER_SECOND,
         output: flags.output ?? `consul-debug-${Math.floor(Date.now() / 1000)}`,
@@ -80,8 +80,8 @@ export const commands = {
           flags,
           '==> Capture validation failed',
           (consul) => {
-            checkTiming(wish)
-            return gather(io, consul, wish, stop.signal)
+            checkTiming(options)
+            return gather(io, consul, options, stop.signal)
           },
           '==> Error connecting to Consul agent',
         )
@@ -93,8 +93,8 @@ export const commands = {
   }),
 }
 
-/** What was before is in the logs and tables of the machine, which HashiCorp's collector knows. */
-async function lookBack(io: Io, since: string): Promise<number> {
+/** `-since` is delegated to HashiCorp's hcdiag, which collects past data from the host. */
+async function runHcdiag(io: Io, since: string): Promise<number> {
   try {
     const child = await startChild({ args: ['hcdiag', '-consul', `-since=${since}`], shell: false, env: io.env })
     return (await child.ended).code ?? 1
@@ -104,43 +104,44 @@ async function lookBack(io: Io, since: string): Promise<number> {
   }
 }
 
-function checkTiming({ duration: whole, interval }: DebugWish): void {
-  if (whole < DURATION_MIN) throw new Error(`duration must be longer than ${formatGoDuration(DURATION_MIN)}`)
-  // The real one names the other bound here.
+function checkTiming({ duration: total, interval }: DebugWish): void {
+  if (total < DURATION_MIN) throw new Error(`duration must be longer than ${formatGoDuration(DURATION_MIN)}`)
+  // Consul also names the minimum duration here, not the minimum interval.
   if (interval < INTERVAL_MIN) throw new Error(`interval must be longer than ${formatGoDuration(DURATION_MIN)}`)
-  if (whole >= interval) return
-  throw new Error(`duration (${formatGoDuration(whole)}) must be longer than interval (${formatGoDuration(interval)})`)
+  if (total >= interval) return
+  throw new Error(`duration (${formatGoDuration(total)}) must be longer than interval (${formatGoDuration(interval)})`)
 }
 
-/** @throws Error for what keeps it from beginning; later failures are told, and the rest goes on */
-export async function gather(io: Io, consul: Consul, wish: DebugWish, stop: AbortSignal): Promise<number> {
-  const { version, targets } = await prepare(io, consul, wish)
-  const saved = wish.archive ? `${wish.output}${EXTENSION}` : wish.output
-  const [interval, whole] = [formatGoDuration(wish.interval), formatGoDuration(wish.duration)]
+/** @throws Error if the capture cannot start; later failures are printed and do not stop it */
+export async function gather(io: Io, consul: Consul, options: DebugWish, stop: AbortSignal): Promise<number> {
+  const { version, targets } = await prepare(io, consul, options)
+  const saved = options.archive ? `${options.output}${EXTENSION}` : options.output
+  const [interval, total] = [formatGoDuration(options.interval), formatGoDuration(options.duration)]
   io.out('==> Starting debugger and capturing static information...')
   io.out(`     Agent Version: '${version}'`)
   io.out(`          Interval: '${interval}'`)
-  io.out(`          Duration: '${whole}'`)
+  io.out(`          Duration: '${total}'`)
   io.out(`            Output: '${saved}'`)
   io.out(`           Capture: '${targets.join(', ')}'`)
-  for (const fault of await captureStatic(consul, wish.output, targets)) io.err(`Static capture failed: ${fault}`)
+  for (const message of await captureStatic(consul, options.output, targets))
+    io.err(`Static capture failed: ${message}`)
   if (targets.some((target) => target === 'metrics' || target === 'logs' || target === 'pprof')) {
-    await captureDynamic(io, consul, wish, targets, stop)
+    await captureDynamic(io, consul, options, targets, stop)
     if (stop.aborted) {
       io.err('==> Error encountered during collection: stopping collection due to shutdown signal')
     }
   }
-  const about = {
+  const index = {
     Version: PACKAGE_VERSION,
     AgentVersion: version,
     Interval: interval,
-    Duration: whole,
+    Duration: total,
     Targets: targets,
   }
-  writeJson(join(wish.output, 'index.json'), about)
-  if (wish.archive) {
+  writeJson(join(options.output, 'index.json'), index)
+  if (options.archive) {
     try {
-      await archive(wish.output, saved)
+      await archive(options.output, saved)
     } catch (error) {
       io.err(`Archive creation failed: ${messageOf(error)}`)
       return 1
@@ -150,7 +151,7 @@ export async function gather(io: Io, consul: Consul, wish: DebugWish, stop: Abor
   return 0
 }
 
-async function prepare(io: Io, consul: Consul, wish: DebugWish): Promise<{ version: string; targets: Target[] }> {
+async function prepare(io: Io, consul: Consul, options: DebugWish): Promise<{ version: string; targets: Target[] }> {
   const self = await consul.agent.self().catch((error: unknown) => {
     throw new Error(`error querying target agent: ${messageOf(error)}. verify connectivity and agent address`)
   })
@@ -158,19 +159,19 @@ async function prepare(io: Io, consul: Consul, wish: DebugWish): Promise<{ versi
   if (typeof version !== 'string') throw new Error('agent response did not contain version key')
   const debug = self.DebugConfig?.EnableDebug
   if (typeof debug !== 'boolean') throw new Error('agent response did not contain debug key')
-  let wanted: string[] = wish.capture.length === 0 ? [...TARGETS] : wish.capture
+  let wanted: string[] = options.capture.length === 0 ? [...TARGETS] : options.capture
   if (!debug && wanted.includes('pprof')) {
     wanted = wanted.filter((target) => target !== 'pprof')
     io.err('[WARN] Unable to capture pprof. Set enable_debug to true on target agent to enable profiling.')
   }
   const targets = wanted.map((target) => {
     if (isTarget(target)) return target
-    if (target === FORMER_MEMBERS) return 'members'
+    if (target === LEGACY_MEMBERS_TARGET) return 'members'
     throw new Error(`target not found: ${target}`)
   })
-  if (existsSync(wish.output)) throw new Error(`output directory already exists: ${wish.output}`)
+  if (existsSync(options.output)) throw new Error(`output directory already exists: ${options.output}`)
   try {
-    await makeFolders(wish.output)
+    await makeFolders(options.output)
   } catch (error) {
     throw new Error(`could not create output directory: ${messageOf(error)}`)
   }
@@ -181,82 +182,88 @@ function isTarget(text: string): text is Target {
   return (TARGETS as readonly string[]).includes(text)
 }
 
-/** @returns what went wrong */
+/** @returns the error messages */
 async function captureStatic({ agent }: Consul, folder: string, targets: Target[]): Promise<string[]> {
   const sources: Partial<Record<Target, () => Promise<unknown>>> = {
     host: () => agent.host(),
     agent: () => agent.self(),
     members: () => agent.members({ wan: true }),
   }
-  const faults: string[] = []
+  const errors: string[] = []
   for (const target of targets) {
     const source = sources[target]
     if (source === undefined) continue
     try {
       writeJson(join(folder, `${target}.json`), await source())
     } catch (error) {
-      faults.push(messageOf(error))
+      errors.push(messageOf(error))
     }
   }
-  return faults
+  return errors
 }
 
-/** What lasts as long as the whole, and beside it an interval after another, until the time is up. */
+/** Runs the full-duration captures and the per-interval captures concurrently until the duration ends. */
 async function captureDynamic(
   io: Io,
   consul: Consul,
-  wish: DebugWish,
+  options: DebugWish,
   targets: Target[],
   stop: AbortSignal,
 ): Promise<void> {
-  const over = AbortSignal.any([stop, AbortSignal.timeout(wish.duration / NANOS_PER_MS + GRACE_MS)])
+  const over = AbortSignal.any([stop, AbortSignal.timeout(options.duration / NANOS_PER_MS + GRACE_MS)])
   const tell = (error: unknown) => {
     if (!over.aborted) io.err(`==> Capture failure ${messageOf(error)}`)
   }
-  const parts = { consul, folder: wish.output, over, tell }
+  const context = { consul, folder: options.output, over, tell }
   const seconds = (time: Nanos) => Math.max(1, Math.floor(time / NANOS_PER_SECOND))
-  io.out(`==> Beginning capture interval ${shownTime(Date.now())} (0)`)
+  io.out(`==> Beginning capture interval ${formatTime(Date.now())} (0)`)
   await Promise.all([
-    targets.includes('metrics') ? captureMetrics(parts) : undefined,
+    targets.includes('metrics') ? captureMetrics(context) : undefined,
     targets.includes('logs')
-      ? keep(parts, 'consul.log', () => consul.agent.monitor({ level: 'TRACE' }, { signal: over }))
+      ? captureStream(context, 'consul.log', () => consul.agent.monitor({ level: 'TRACE' }, { signal: over }))
       : undefined,
-    targets.includes('pprof') ? captureProfile(parts, 'profile', 'profile.prof', seconds(wish.duration)) : undefined,
-    targets.includes('pprof') ? captureProfile(parts, 'trace', 'trace.out', seconds(wish.interval)) : undefined,
-    captureIntervals(io, parts, wish, targets),
+    targets.includes('pprof')
+      ? captureProfile(context, 'profile', 'profile.prof', seconds(options.duration))
+      : undefined,
+    targets.includes('pprof') ? captureProfile(context, 'trace', 'trace.out', seconds(options.interval)) : undefined,
+    captureIntervals(io, context, options, targets),
   ])
 }
 
-async function captureIntervals(io: Io, parts: Parts, wish: DebugWish, targets: Target[]): Promise<void> {
-  const { over } = parts
+async function captureIntervals(io: Io, context: CaptureContext, options: DebugWish, targets: Target[]): Promise<void> {
+  const { over } = context
   for (let count = 0; !over.aborted; count++) {
     const at = Date.now()
-    // However fast the parts fail, the next interval begins in its time.
-    const intervalOver = pause(wish.interval / NANOS_PER_MS, undefined, { signal: over }).catch(() => {})
+    // Start the timer first, so that intervals stay regular even if captures fail immediately.
+    const intervalOver = pause(options.interval / NANOS_PER_MS, undefined, { signal: over }).catch(() => {})
     if (targets.includes('pprof')) {
-      const folder = join(wish.output, folderName(at))
+      const folder = join(options.output, folderName(at))
       await makeFolders(folder)
-      const inside = { ...parts, folder }
+      const inside = { ...context, folder }
       await Promise.all([
         captureProfile(inside, 'heap', 'heap.prof'),
         captureProfile(inside, 'goroutine', 'goroutine.prof'),
       ])
     }
     if (over.aborted) return
-    io.out(`==> Capture successful ${shownTime(at)} (${count})`)
+    io.out(`==> Capture successful ${formatTime(at)} (${count})`)
     await intervalOver
   }
 }
 
-interface Parts {
+interface CaptureContext {
   consul: Consul
   folder: string
   over: AbortSignal
   tell(error: unknown): void
 }
 
-/** Writes down what comes, until the time is up. */
-async function keep({ folder, over, tell }: Parts, name: string, source: () => Promise<AsyncIterable<Uint8Array>>) {
+/** Writes a stream to a file until the capture ends. */
+async function captureStream(
+  { folder, over, tell }: CaptureContext,
+  name: string,
+  source: () => Promise<AsyncIterable<Uint8Array>>,
+) {
   const file = join(folder, name)
   writeFileSync(file, '')
   try {
@@ -266,11 +273,14 @@ async function keep({ folder, over, tell }: Parts, name: string, source: () => P
   }
 }
 
-/** The figures of each interval that the agent measures by. Agents before Consul 1.10 tell only those of one. */
-async function captureMetrics(parts: Parts): Promise<void> {
-  const { agent } = parts.consul
-  const signal = parts.over
-  await keep(parts, 'metrics.json', async () => {
+/**
+ * Streams the metrics of each aggregation interval. Agents before Consul 1.10 have no stream and give a single
+ * snapshot.
+ */
+async function captureMetrics(context: CaptureContext): Promise<void> {
+  const { agent } = context.consul
+  const signal = context.over
+  await captureStream(context, 'metrics.json', async () => {
     try {
       return await agent.metricsStream({ signal })
     } catch (error) {
@@ -284,9 +294,9 @@ async function* once(bytes: Uint8Array): AsyncIterable<Uint8Array> {
   yield bytes
 }
 
-/** @param seconds of those that last */
+/** @param seconds duration of a CPU profile or trace */
 async function captureProfile(
-  { consul, folder, over, tell }: Parts,
+  { consul, folder, over, tell }: CaptureContext,
   kind: 'heap' | 'goroutine' | 'profile' | 'trace',
   name: string,
   seconds?: number,
@@ -299,7 +309,7 @@ async function captureProfile(
   }
 }
 
-/** The folder becomes one file beside it, which has its name only once it is whole; then the folder goes. */
+/** Archives the directory to a temporary file, renames it when complete, and deletes the directory. */
 async function archive(folder: string, path: string): Promise<void> {
   const names = readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
@@ -310,9 +320,9 @@ async function archive(folder: string, path: string): Promise<void> {
     name: join(basename(folder), name.slice(join(folder, '/').length)),
     bytes: readFileSync(name),
   }))
-  const unfinished = `${path}.tmp${process.pid}`
-  writeFileSync(unfinished, gzipSync(tarOf(files, Math.floor(Date.now() / 1000))), { mode: 0o600 })
-  renameSync(unfinished, path)
+  const tempPath = `${path}.tmp${process.pid}`
+  writeFileSync(tempPath, gzipSync(tarOf(files, Math.floor(Date.now() / 1000))), { mode: 0o600 })
+  renameSync(tempPath, path)
   rmSync(folder, { recursive: true })
 }
 
@@ -320,9 +330,9 @@ function writeJson(path: string, value: unknown): void {
   writeFileSync(path, JSON.stringify(value, null, '\t'))
 }
 
-/** As in `2026-12-21T04-35-10Z`: always in UTC. */
+/** For example `2026-12-21T04-35-10Z`, always in UTC. */
 const folderName = (unixMs: number): string => `${new Date(unixMs).toISOString().slice(0, 19).replaceAll(':', '-')}Z`
 
-function shownTime(unixMs: number): string {
+function formatTime(unixMs: number): string {
   return `${new Date(unixMs).toISOString().slice(0, 19).replace('T', ' ')} +0000 UTC`
 }

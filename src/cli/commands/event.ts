@@ -1,4 +1,4 @@
-/** `consul event`: tells all agents of something. */
+/** `consul event`: fires a user event. */
 import { compileGoRegexp } from '../../base/go-regexp.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
@@ -8,17 +8,20 @@ import { CLIENT_FLAGS } from '../http-flags.ts'
 
 const event: Command = command({
   usage: 'consul event [options] [payload]',
-  about: 'Sends an event with a name, and perhaps a payload, to the agents of the datacenter.',
+  about: 'Fires a user event with a name and an optional payload to the agents of the datacenter.',
   flags: [
     ...CLIENT_FLAGS,
     text('name', 'Name of the event. Required.'),
-    text('node', 'Only for nodes whose name matches this regular expression.'),
-    text('service', 'Only for nodes with a service that matches this regular expression.'),
-    text('tag', 'Only for nodes whose service has a tag that matches this regular expression. With -service.'),
+    text('node', 'Deliver only to nodes whose name matches this regular expression.'),
+    text('service', 'Deliver only to nodes with a service that matches this regular expression.'),
+    text(
+      'tag',
+      'Deliver only to nodes whose service has a tag that matches this regular expression. Requires -service.',
+    ),
   ],
   async run(io, flags, args) {
     const { name = '', node = '', service = '', tag = '' } = flags
-    const complain = async (message: string) => {
+    const fail = async (message: string) => {
       io.err(message)
       return 1
     }
@@ -32,10 +35,10 @@ const event: Command = command({
       try {
         compileGoRegexp(expression)
       } catch (error) {
-        return complain(`Failed to compile ${kind} filter regexp: ${messageOf(error)}`)
+        return fail(`Failed to compile ${kind} filter regexp: ${messageOf(error)}`)
       }
     }
-    if (tag !== '' && service === '') return complain('Cannot provide tag filter without service filter.')
+    if (tag !== '' && service === '') return fail('Cannot provide tag filter without service filter.')
     if (args.length > 1) return withHelp('Too many command line arguments.')
     return withAgent(io, flags, 'Error firing event', async (consul) => {
       const { ID } = await consul.event.fire({ name, payload: args[0], node, service, tag })

@@ -1,6 +1,7 @@
 /**
- * `consul exec`: sends a job to many nodes and prints what they tell of it. The job, and what nodes tell, are keys under a
- * session's, and an event says where to look; the nodes' part is agent/services/remote-exec.ts. Source: Consul's command/exec.
+ * `consul exec`: runs a job on many nodes and prints their output. The job and its results are KV entries under a
+ * session's prefix, and a user event points the nodes to them. The node side is agent/services/remote-exec.ts. Source:
+ * Consul's command/exec.
  */
 import type { Consul } from '../../api/index.ts'
 import { compileGoRegexp } from '../../base/go-regexp.ts'
@@ -17,171 +18,178 @@ const PREFIX = '_rexec'
 const TTL = '15s'
 const RENEW_MS = 5_000
 const WAIT_MS = 2_000
-const SPREAD_MS = 200
-/** How long what a job leaves may take to be removed. */
-const CLEAR_MS = 5_000
+const REPLICATION_WAIT_MS = 200
+/** Timeout for cleaning up the job's session and keys. */
+const CLEANUP_TIMEOUT_MS = 5_000
 
 const exec: Command = command({
   usage: 'consul exec [options] [-|command...]',
   about:
-    'Runs a command on the nodes that allow it, and prints what they answer. With - the command is read from standard input.',
+    'Runs a command on the nodes that allow remote execution and prints their output. Use - to read a script from standard input.',
   flags: [
     ...CLIENT_FLAGS,
     ...SERVER_FLAGS,
-    text('node', 'Only nodes whose name matches this regular expression.'),
-    text('prefix', 'Beginning of the keys that carry the request.', '"_rexec"'),
-    text('service', 'Only nodes with a service that matches this regular expression.'),
-    yes('shell', 'Run the command by a shell.', 'true'),
-    text('tag', 'Only nodes whose service has a tag that matches this regular expression. With -service.'),
-    yes('verbose', 'Tell what happens.'),
-    duration('wait', 'How long to wait, with nobody answering, before it ends.', '2s'),
-    duration('wait-repl', 'How long to let the request spread before nodes are told of it.', '200ms'),
+    text('node', 'Run only on nodes whose name matches this regular expression.'),
+    text('prefix', 'KV prefix for the job and its results.', '"_rexec"'),
+    text('service', 'Run only on nodes with a service that matches this regular expression.'),
+    yes('shell', 'Run the command in a shell.', 'true'),
+    text('tag', 'Run only on nodes whose service has a tag that matches this regular expression. Requires -service.'),
+    yes('verbose', 'Print progress messages.'),
+    duration('wait', 'Stop after no node has responded for this long.', '2s'),
+    duration('wait-repl', 'Time to let the job replicate before nodes are notified.', '200ms'),
   ],
   async run(io, flags, args) {
     const { node = '', service = '', tag = '', shell = true } = flags
-    const complain = (message: string) => {
+    const fail = (message: string) => {
       io.err(message)
       return 1
     }
     const waitMs = flags.wait === undefined ? WAIT_MS : Number(flags.wait) / NANOS_PER_MS
     const job: Spec = { Wait: Math.round(waitMs * NANOS_PER_MS) }
     if (args.join(' ') === '-') {
-      if (!shell) return complain('Cannot configure -shell=false when reading from stdin')
+      if (!shell) return fail('Cannot configure -shell=false when reading from stdin')
       try {
         job.Script = Buffer.from(readStdin(io)).toString('base64')
       } catch (error) {
-        return complain(messageOf(error))
+        return fail(messageOf(error))
       }
     } else if (shell) job.Command = args.join(' ')
     else job.Args = args
     if (!job.Command && !job.Script && !job.Args?.length) {
       const { commandHelp } = await import('../help.ts')
-      return complain(`Must specify a command to execute\n\n${commandHelp('exec', exec, {})}`)
+      return fail(`Must specify a command to execute\n\n${commandHelp('exec', exec, {})}`)
     }
     for (const [kind, expression] of Object.entries({ node, service, tag })) {
       try {
         compileGoRegexp(expression)
       } catch (error) {
-        return complain(`Failed to compile ${kind} filter regexp: ${messageOf(error)}`)
+        return fail(`Failed to compile ${kind} filter regexp: ${messageOf(error)}`)
       }
     }
-    if (tag !== '' && service === '') return complain('Cannot provide tag filter without service filter.')
+    if (tag !== '' && service === '') return fail('Cannot provide tag filter without service filter.')
     return withAgent(io, flags, 'Error querying Consul agent', async (consul) => {
       const { Config } = await consul.agent.self()
-      const elsewhere =
+      const isForeign =
         flags.datacenter !== undefined && flags.datacenter !== '' && flags.datacenter !== Config?.Datacenter
-      const wish: Wish = {
+      const options: JobOptions = {
         job: JSON.stringify(job),
         prefix: flags.prefix || PREFIX,
         filters: { node, service, tag },
         waitMs,
-        spreadMs: flags['wait-repl'] === undefined ? SPREAD_MS : Number(flags['wait-repl']) / NANOS_PER_MS,
+        spreadMs: flags['wait-repl'] === undefined ? REPLICATION_WAIT_MS : Number(flags['wait-repl']) / NANOS_PER_MS,
         verbose: flags.verbose ?? false,
-        foreign: elsewhere
+        foreign: isForeign
           ? { datacenter: flags.datacenter!, by: `${Config?.NodeName}@${Config?.Datacenter}` }
           : undefined,
       }
-      return interruptible((signal) => runJob(io, consul, wish, signal), ['SIGHUP'])
+      return interruptible((signal) => runJob(io, consul, options, signal), ['SIGHUP'])
     })
   },
 })
 
 export const commands = { exec }
 
-/** What nodes read. */
+/** The job specification that nodes read. */
 interface Spec {
   Command?: string
   Args?: string[]
-  /** In base64. */
+  /** Base64-encoded. */
   Script?: string
   /** Nanoseconds. */
   Wait: number
 }
 
-interface Wish {
+interface JobOptions {
   job: string
   prefix: string
   filters: { node: string; service: string; tag: string }
   waitMs: number
   spreadMs: number
   verbose: boolean
-  /** Another datacenter than the asked agent's. */
+  /** Set if the target datacenter is not the agent's own. */
   foreign: { datacenter: string; by: string } | undefined
 }
 
-async function runJob(io: Io, consul: Consul, wish: Wish, signal: AbortSignal): Promise<number> {
-  const tell = (line: string) => {
-    if (wish.verbose) io.out(line)
+async function runJob(io: Io, consul: Consul, options: JobOptions, signal: AbortSignal): Promise<number> {
+  const logVerbose = (line: string) => {
+    if (options.verbose) io.out(line)
   }
   const step = async <T>(what: string, work: Promise<T>): Promise<T | undefined> =>
     work.catch((error: unknown) => {
       io.err(`Failed to ${what}: ${messageOf(error)}`)
       return undefined
     })
-  if (wish.foreign !== undefined) tell('Remote exec in foreign datacenter, using Session TTL')
-  const session = await step('create session', createSession(consul, wish, tell))
+  if (options.foreign !== undefined) logVerbose('Remote exec in foreign datacenter, using Session TTL')
+  const session = await step('create session', createSession(consul, options, logVerbose))
   if (session === undefined) return 1
-  const folder = `${wish.prefix}/${session}`
-  const renewing = setInterval(() => {
+  const folder = `${options.prefix}/${session}`
+  const renewTimer = setInterval(() => {
     consul.session.renew(session).catch((error: unknown) => {
-      clearInterval(renewing)
+      clearInterval(renewTimer)
       io.err(`Session renew failed: ${messageOf(error)}`)
     })
   }, RENEW_MS)
   try {
-    tell(`Created remote execution session: ${session}`)
+    logVerbose(`Created remote execution session: ${session}`)
     const key = `${folder}/job`
-    const kept = await step('create job file', consul.kv.put(key, wish.job, { acquire: session }))
-    if (!kept) {
-      if (kept === false) io.err(`Failed to create job file: failed to acquire key ${key}`)
+    const stored = await step('create job file', consul.kv.put(key, options.job, { acquire: session }))
+    if (!stored) {
+      if (stored === false) io.err(`Failed to create job file: failed to acquire key ${key}`)
       return 1
     }
-    tell('Uploaded remote execution spec')
-    await Promise.race([new Promise((done) => setTimeout(done, wish.spreadMs)), aborted(signal)])
+    logVerbose('Uploaded remote execution spec')
+    await Promise.race([new Promise((done) => setTimeout(done, options.spreadMs)), aborted(signal)])
     if (signal.aborted) return 1
-    const payload = JSON.stringify({ Prefix: wish.prefix, Session: session })
-    const event = await step('fire event', consul.event.fire({ name: '_rexec', payload, ...wish.filters }))
+    const payload = JSON.stringify({ Prefix: options.prefix, Session: session })
+    const event = await step('fire event', consul.event.fire({ name: '_rexec', payload, ...options.filters }))
     if (event === undefined) return 1
-    tell(`Fired remote execution event: ${event.ID}`)
-    return await listen(io, consul, `${folder}/`, wish, signal)
+    logVerbose(`Fired remote execution event: ${event.ID}`)
+    return await streamResults(io, consul, `${folder}/`, options, signal)
   } finally {
-    clearInterval(renewing)
-    // The session first: without it no node can add to what is removed then. An agent that is gone must not keep us.
-    const soon = AbortSignal.timeout(CLEAR_MS)
-    await consul.session.destroy(session, { signal: soon }).catch(() => {})
-    await consul.kv.delete(`${folder}/`, { recurse: true, signal: soon }).catch(() => {})
+    clearInterval(renewTimer)
+    // Destroy the session first, so that no node can write more keys. The timeout guards against an unresponsive agent.
+    const timeout = AbortSignal.timeout(CLEANUP_TIMEOUT_MS)
+    await consul.session.destroy(session, { signal: timeout }).catch(() => {})
+    await consul.kv.delete(`${folder}/`, { recurse: true, signal: timeout }).catch(() => {})
   }
 }
 
-async function createSession(consul: Consul, { foreign }: Wish, tell: (line: string) => void): Promise<string> {
+async function createSession(
+  consul: Consul,
+  { foreign }: JobOptions,
+  logVerbose: (line: string) => void,
+): Promise<string> {
   const common = { Behavior: 'delete', TTL } as const
   if (foreign === undefined) return consul.session.create({ Name: 'Remote Exec', ...common })
-  // A session needs a node of its own datacenter.
+  // A session must be bound to a node in its own datacenter.
   const { value } = await consul.health.service('consul', { passing: true })
   const node = value[0]?.Node.Node
   if (node === undefined) throw new Error('Failed to find Consul server in remote datacenter')
-  tell(`Binding session to remote node ${node}@${foreign.datacenter}`)
+  logVerbose(`Binding session to remote node ${node}@${foreign.datacenter}`)
   return consul.session.create({ Name: `Remote Exec via ${foreign.by}`, Node: node, NodeChecks: [], ...common })
 }
 
-/** Prints what nodes tell until it is quiet. @returns the exit code: 2 when a node failed, or did not say how it ended */
-async function listen(
+/**
+ * Prints results until no node has responded for the wait time.
+ * @returns the exit code: 2 if a node failed or reported no exit code
+ */
+async function streamResults(
   io: Io,
   consul: Consul,
   folder: string,
-  { waitMs, verbose }: Wish,
+  { waitMs, verbose }: JobOptions,
   signal: AbortSignal,
 ): Promise<number> {
-  const began = performance.now()
+  const startedAt = performance.now()
   const seen = new Set<string>()
   let acknowledged = 0
-  let ended = 0
-  let bad = 0
+  let exited = 0
+  let failures = 0
   let index = 0
-  let heardAt = performance.now()
+  let lastResponseAt = performance.now()
   const value = async (key: string) => Buffer.from((await consul.kv.get(key)).value?.Value ?? []).toString('latin1')
 
-  async function hear(key: string): Promise<void> {
+  async function handleKey(key: string): Promise<void> {
     const [, node, what] = /^(.*?)\/(ack|exit|out\/.*)$/s.exec(key.slice(folder.length)) ?? []
     if (node === undefined || what === undefined) {
       io.err(`Unknown key '${key.slice(folder.length)}', ignoring.`)
@@ -190,8 +198,8 @@ async function listen(
       if (verbose) io.out(lines('==>', node, 'acknowledged'))
     } else if (what === 'exit') {
       const code = Number(await value(key))
-      ended += 1
-      if (code !== 0) bad += 1
+      exited += 1
+      if (code !== 0) failures += 1
       io.out(lines('==>', node, `finished with exit code ${code}`))
     } else {
       const printed = await value(key)
@@ -201,7 +209,7 @@ async function listen(
   }
 
   for (;;) {
-    const leftMs = heardAt + (acknowledged > ended ? 2 * waitMs : waitMs) - performance.now()
+    const leftMs = lastResponseAt + (acknowledged > exited ? 2 * waitMs : waitMs) - performance.now()
     if (leftMs <= 0) break
     let keys: string[]
     try {
@@ -217,16 +225,16 @@ async function listen(
       if (seen.has(key)) continue
       seen.add(key)
       if (key === `${folder}job`) continue
-      await hear(key)
-      heardAt = performance.now()
+      await handleKey(key)
+      lastResponseAt = performance.now()
     }
   }
-  io.out(`${ended} / ${acknowledged} node(s) completed / acknowledged`)
-  if (verbose) io.out(`Completed in ${((performance.now() - began) / 1000).toFixed(2)} seconds`)
-  return bad > 0 || ended < acknowledged ? 2 : 0
+  io.out(`${exited} / ${acknowledged} node(s) completed / acknowledged`)
+  if (verbose) io.out(`Completed in ${((performance.now() - startedAt) / 1000).toFixed(2)} seconds`)
+  return failures > 0 || exited < acknowledged ? 2 : 0
 }
 
-/** Each line behind the node's name. */
+/** Prefixes each line with the node name. */
 function lines(arrow: string, node: string, message: string): string {
   return message
     .split('\n')

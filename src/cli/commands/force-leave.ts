@@ -1,4 +1,4 @@
-/** `consul force-leave`: gives a failed member up. */
+/** `consul force-leave`: marks a failed member as left. */
 import { withAgent } from '../client.ts'
 import { type Command, command } from '../command.ts'
 import { yes } from '../flag-kinds.ts'
@@ -7,12 +7,12 @@ import { CLIENT_FLAGS, PARTITION_FLAG } from '../http-flags.ts'
 const forceLeave: Command = command({
   usage: 'consul force-leave [options] name',
   about:
-    'Counts a failed member as one that has left, so that nobody tries to reach it any more. A member that still runs will be back.',
+    'Marks a failed member as left, so that agents stop trying to reconnect to it. A member that is still running will rejoin.',
   flags: [
     ...CLIENT_FLAGS,
     PARTITION_FLAG,
-    yes('prune', 'Take the member off the list altogether.'),
-    yes('wan', 'Count it so only among the servers of all datacenters; its own datacenter keeps it.'),
+    yes('prune', 'Remove the member from the member list entirely.'),
+    yes('wan', "Apply only to the WAN pool, not to the member's own datacenter."),
   ],
   async run(io, flags, names) {
     const [name] = names

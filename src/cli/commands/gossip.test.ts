@@ -1,4 +1,4 @@
-/** `consul join`, `force-leave`, `event`, `keyring` and `rtt`: what they ask of the agent, what they say, and when they fail. */
+/** Requests, output and errors of `consul join`, `force-leave`, `event`, `keyring` and `rtt`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { cannedAgent, run } from '../canned.suite.ts'
@@ -14,57 +14,57 @@ const agent = await cannedAgent({
   'PUT /v1/event/fire/deploy': { body: EVENT },
   'PUT /v1/event/fire/deploy?node=%5Eweb&service=s&tag=t': { body: EVENT },
 })
-const ask = (...argv: string[]) => run(argv, { env: agent.env })
+const runCli = (...argv: string[]) => run(argv, { env: agent.env })
 
-test('join counts the agents that answered; one is enough', async () => {
-  assert.deepEqual(await ask('join', '10.0.0.1'), {
+test('join succeeds if at least one address responds', async () => {
+  assert.deepEqual(await runCli('join', '10.0.0.1'), {
     code: 0,
     out: 'Successfully joined cluster by contacting 1 nodes.\n',
     err: '',
   })
-  assert.equal((await ask('join', '-wan', '10.0.0.2:8301')).code, 0)
-  const some = await ask('join', '10.0.0.9', '10.0.0.1')
+  assert.equal((await runCli('join', '-wan', '10.0.0.2:8301')).code, 0)
+  const some = await runCli('join', '10.0.0.9', '10.0.0.1')
   assert.equal(some.code, 0)
   assert.match(some.err, /^Error joining address '10\.0\.0\.9': Unexpected response code: 500 \(1 error occurred\)\n$/)
-  const none = await ask('join', '10.0.0.9')
+  const none = await runCli('join', '10.0.0.9')
   assert.equal(none.code, 1)
   assert.match(none.err, /Failed to join any nodes\.\n$/)
-  const nobody = await ask('join')
+  const nobody = await runCli('join')
   assert.equal(nobody.code, 1)
   assert.match(nobody.err, /^At least one address to join must be specified\.\n\nUsage: consul join/)
 })
 
-test('force-leave names one node', async () => {
-  assert.deepEqual(await ask('force-leave', 'gone'), { code: 0, out: '', err: '' })
-  assert.equal((await ask('force-leave', '-prune', 'gone')).code, 0)
-  const unknown = await ask('force-leave', 'nobody')
+test('force-leave takes exactly one node', async () => {
+  assert.deepEqual(await runCli('force-leave', 'gone'), { code: 0, out: '', err: '' })
+  assert.equal((await runCli('force-leave', '-prune', 'gone')).code, 0)
+  const unknown = await runCli('force-leave', 'nobody')
   assert.equal(unknown.code, 1)
   assert.match(
     unknown.err,
     /^Error force leaving: Unexpected response code: 500 \(agent: No node found with name 'nobody'\)/,
   )
   for (const names of [[], ['a', 'b']]) {
-    const wrong = await ask('force-leave', ...names)
+    const wrong = await runCli('force-leave', ...names)
     assert.equal(wrong.code, 1)
     assert.match(wrong.err, /^A single node name must be specified to force leave\.\n\nUsage: consul force-leave/)
   }
 })
 
-test('event says the id, sends filters and payload, and finds mistakes before it asks', async () => {
-  assert.deepEqual(await ask('event', '-name=deploy', 'v2'), { code: 0, out: `Event ID: ${EVENT.ID}\n`, err: '' })
+test('event prints the ID, sends filters and payload, and validates flags first', async () => {
+  assert.deepEqual(await runCli('event', '-name=deploy', 'v2'), { code: 0, out: `Event ID: ${EVENT.ID}\n`, err: '' })
   assert.equal(agent.asked.at(-1)!.body, 'v2')
-  assert.equal((await ask('event', '-name=deploy', '-node=^web', '-service=s', '-tag=t')).code, 0)
+  assert.equal((await runCli('event', '-name=deploy', '-node=^web', '-service=s', '-tag=t')).code, 0)
   assert.equal(agent.asked.at(-1)!.body, '')
   const before = agent.asked.length
-  for (const [argv, said] of [
+  for (const [argv, expected] of [
     [[], /^Event name must be specified\n/],
     [['-name=x', '-node=('], /^Failed to compile node filter regexp: /],
     [['-name=x', '-tag=t'], /^Cannot provide tag filter without service filter\.\n/],
     [['-name=x', 'a', 'b'], /^Too many command line arguments\.\n/],
   ] as const) {
-    const { code, err } = await ask('event', ...argv)
+    const { code, err } = await runCli('event', ...argv)
     assert.equal(code, 1)
-    assert.match(err, said)
+    assert.match(err, expected)
   }
   assert.equal(agent.asked.length, before)
 })
@@ -83,7 +83,7 @@ const RINGS = [
   },
 ]
 
-test('keyring lists keys with their counts, and asks for one change', async () => {
+test('keyring lists keys with their counts, and performs one action at a time', async () => {
   const rings = await cannedAgent({
     'GET /v1/operator/keyring': { body: RINGS },
     'GET /v1/operator/keyring?local-only=true&relay-factor=2': { body: RINGS.slice(1) },
@@ -125,7 +125,7 @@ dc1 (LAN):
     err: 'error: Unexpected response code: 500 (1 error occurred:\n\t* no)\n',
   })
   const before = rings.asked.length
-  for (const [argv, said] of [
+  for (const [argv, expected] of [
     [[], /^Usage: consul keyring/],
     [['-list', '-use=x'], /^Only a single action is allowed\n$/],
     [['-list', '-relay-factor=6'], /^Error parsing relay factor: Relay factor must be in range: \[0, 5\]\n$/],
@@ -133,14 +133,14 @@ dc1 (LAN):
   ] as const) {
     const { code, err } = await keyring(...argv)
     assert.equal(code, 1)
-    assert.match(err, said)
+    assert.match(err, expected)
   }
   assert.equal(rings.asked.length, before)
 })
 
-test('rtt compares places of one area, and says which it does not know', async () => {
-  const place = (x: number, Height = 0.001) => ({ Vec: [x, 0], Error: 1, Adjustment: 0.0005, Height })
-  const entry = (Node: string, x: number, Segment = '') => ({ Node, Segment, Coord: place(x) })
+test('rtt compares coordinates within one area, and reports unknown nodes', async () => {
+  const coordinate = (x: number, Height = 0.001) => ({ Vec: [x, 0], Error: 1, Adjustment: 0.0005, Height })
+  const entry = (Node: string, x: number, Segment = '') => ({ Node, Segment, Coord: coordinate(x) })
   const far = await cannedAgent({
     'GET /v1/agent/self': { body: { Config: { NodeName: 'self', Datacenter: 'dc1' } } },
     'GET /v1/coordinate/nodes': {
@@ -170,13 +170,13 @@ test('rtt compares places of one area, and says which it does not know', async (
   ] as const) {
     assert.deepEqual(await rtt(...argv), { code: 0, out, err: '' })
   }
-  for (const [argv, said] of [
+  for (const [argv, expected] of [
     [['a', 'nobody'], 'Could not find a coordinate for node "nobody"\n'],
     [['a', 'c'], 'Could not find a coordinate for node "a"\n'],
     [['-wan', 'self.dc1', 'y.dc3'], 'Could not find a coordinate for node "self.dc1"\n'],
     [['-wan', 'z'], 'Node names must be specified as <node name>.<datacenter> with -wan\n'],
   ] as const) {
-    assert.deepEqual(await rtt(...argv), { code: 1, out: '', err: said })
+    assert.deepEqual(await rtt(...argv), { code: 1, out: '', err: expected })
   }
   assert.match((await rtt()).err, /^One or two node names must be specified\n\nUsage: consul rtt/)
 })

@@ -1,11 +1,11 @@
-/** `consul info`: the agent's statistics about itself, section by section. */
+/** `consul info`: prints the agent's statistics by section. */
 import { withAgent } from '../client.ts'
 import { command } from '../command.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
 
 const info = command({
   usage: 'consul info [options]',
-  about: 'Prints figures for operators about the asked agent: its build, Raft, gossip, runtime and more.',
+  about: 'Prints diagnostic statistics of the agent: build, Raft, gossip, runtime and more.',
   flags: CLIENT_FLAGS,
   async run(io, flags) {
     return withAgent(io, flags, 'Error querying agent', async (consul) => {
@@ -16,12 +16,12 @@ const info = command({
       }
       for (const section of Object.keys(stats).sort()) {
         io.out(`${section}:`)
-        const figures = stats[section]
-        if (typeof figures !== 'object' || figures === null) {
+        const values = stats[section]
+        if (typeof values !== 'object' || values === null) {
           io.err(`Got invalid subkey in stats: ${section}`)
           return 1
         }
-        for (const [name, value] of Object.entries(figures).sort(([a], [b]) => (a < b ? -1 : 1))) {
+        for (const [name, value] of Object.entries(values).sort(([a], [b]) => (a < b ? -1 : 1))) {
           io.out(`\t${name} = ${value}`)
         }
       }

@@ -1,4 +1,4 @@
-/** `consul intention`: which service may call which in the mesh. */
+/** `consul intention`: manages which mesh services may connect to each other. */
 
 import { readFileSync } from 'node:fs'
 import type { Intention, IntentionWish } from '../../api/intention.ts'
@@ -17,7 +17,7 @@ const DEFAULT_NAMESPACE = 'default'
 
 const intention = group(
   'consul intention <subcommand> [options] [args]',
-  `Manages which services of the mesh may call which.
+  `Manages intentions, which control which mesh services may connect to each other.
 
     $ consul intention create web db
     $ consul intention create -deny web db
@@ -29,7 +29,8 @@ Each subcommand has its own help.`,
 
 const check = command({
   usage: 'consul intention check [options] SRC DST',
-  about: 'Tells whether the service SRC may call the service DST. The exit code is 0 when it may, 1 when it may not.',
+  about:
+    'Checks whether service SRC may connect to service DST. The exit code is 0 if allowed, 1 if denied and 2 on errors.',
   flags: HTTP,
   async run(io, flags, args) {
     const [source, destination] = args
@@ -37,71 +38,73 @@ const check = command({
       io.err('Error: command requires exactly two arguments: src and dst')
       return 2
     }
-    let asked = false
+    let checked = false
     const code = await withAgent(io, flags, 'Error checking the connection', async (consul) => {
       const allowed = await consul.intention.check(source!, destination!, { stale: flags.stale })
-      asked = true
+      checked = true
       io.out(allowed ? 'Allowed' : 'Denied')
       return allowed ? 0 : 1
     })
-    return asked ? code : 2
+    return checked ? code : 2
   },
 })
 
 const create = command({
   usage: 'consul intention create [options] SRC DST',
-  about: 'Allows or denies the service SRC to call the service DST.',
+  about: 'Creates an intention that allows or denies connections from service SRC to service DST.',
   flags: [
     ...HTTP,
-    yes('allow', 'Allow the calls. So it is when nothing is said.'),
-    yes('deny', 'Deny the calls.'),
-    yes('file', 'The arguments are files with intentions.'),
+    yes('allow', 'Allow the connections. This is the default.'),
+    yes('deny', 'Deny the connections.'),
+    yes('file', 'Treat the arguments as JSON files that each contain an intention.'),
     pairs('meta', 'Metadata of the intention, as key=value. May be repeated.'),
-    yes('replace', 'Replace the intention that exists between the two.'),
+    yes('replace', 'Replace an existing intention with the same source and destination.'),
   ],
   async run(io, flags, args) {
     if (flags.allow && flags.deny) {
       io.err('Only one of -allow or -deny may be specified.')
       return 1
     }
-    let wishes: IntentionWish[]
+    let requests: IntentionWish[]
     try {
-      wishes = flags.file ? args.map(wishOfFile) : [wishOfEnds(args, flags.deny ? 'deny' : 'allow', flags.meta)]
+      requests = flags.file
+        ? args.map(requestFromFile)
+        : [requestFromArgs(args, flags.deny ? 'deny' : 'allow', flags.meta)]
     } catch (error) {
       io.err(`Error: ${messageOf(error)}`)
       return 1
     }
     return withAgent(io, flags, 'Error', async (consul) => {
-      for (const wish of wishes) {
-        const [source, destination] = [endOf(wish, 'Source'), endOf(wish, 'Destination')]
+      for (const request of requests) {
+        const [source, destination] = [targetName(request, 'Source'), targetName(request, 'Destination')]
         const between = `with source ${quoteGo(source)} and destination ${quoteGo(destination)}`
         try {
           if (flags.replace) {
-            const before = await failing(`looking up intention for replacement ${between}`, () =>
+            const before = await withContext(`looking up intention for replacement ${between}`, () =>
               consul.intention.getExact(source, destination),
             )
             if (before !== undefined) {
-              await failing(`replacing intention ${between}`, () =>
+              await withContext(`replacing intention ${between}`, () =>
                 hasId(before)
-                  ? consul.intention.update(before.ID, wish)
-                  : consul.intention.upsert(source, destination, { Action: wish.Action }),
+                  ? consul.intention.update(before.ID, request)
+                  : consul.intention.upsert(source, destination, { Action: request.Action }),
               )
               continue
             }
           }
-          await failing(`creating intention ${quoteGo(described(wish))}`, () => consul.intention.create(wish))
+          await withContext(`creating intention ${quoteGo(describe(request))}`, () => consul.intention.create(request))
         } catch (error) {
           io.err(`Error ${messageOf(error)}`)
           return 1
         }
-        io.out(`Created: ${described(wish)}`)
+        io.out(`Created: ${describe(request)}`)
       }
       return 0
     })
   },
 })
 
-async function failing<T>(what: string, run: () => Promise<T>): Promise<T> {
+async function withContext<T>(what: string, run: () => Promise<T>): Promise<T> {
   try {
     return await run()
   } catch (error) {
@@ -109,13 +112,17 @@ async function failing<T>(what: string, run: () => Promise<T>): Promise<T> {
   }
 }
 
-function wishOfEnds(args: string[], Action: 'allow' | 'deny', meta: Record<string, string> | undefined): IntentionWish {
+function requestFromArgs(
+  args: string[],
+  Action: 'allow' | 'deny',
+  meta: Record<string, string> | undefined,
+): IntentionWish {
   const [source, destination] = args
   if (source === undefined || destination === undefined || args.length > 2) {
     throw new Error('Must specify two arguments: source and destination')
   }
-  const [SourceNS, SourceName] = parsedEnd(source, 'source')
-  const [DestinationNS, DestinationName] = parsedEnd(destination, 'destination')
+  const [SourceNS, SourceName] = parseTarget(source, 'source')
+  const [DestinationNS, DestinationName] = parseTarget(destination, 'destination')
   return {
     SourceNS,
     SourceName,
@@ -127,7 +134,7 @@ function wishOfEnds(args: string[], Action: 'allow' | 'deny', meta: Record<strin
   }
 }
 
-function parsedEnd(given: string, what: string): [namespace: string, name: string] {
+function parseTarget(given: string, what: string): [namespace: string, name: string] {
   const slash = given.indexOf('/')
   if (slash < 0) return ['', given]
   const name = given.slice(slash + 1)
@@ -135,7 +142,7 @@ function parsedEnd(given: string, what: string): [namespace: string, name: strin
   return [given.slice(0, slash), name]
 }
 
-function wishOfFile(path: string): IntentionWish {
+function requestFromFile(path: string): IntentionWish {
   let text: string
   try {
     text = textOfFile(readFileSync(path))
@@ -145,20 +152,20 @@ function wishOfFile(path: string): IntentionWish {
   return JSON.parse(text) as IntentionWish
 }
 
-type End = 'Source' | 'Destination'
+type Side = 'Source' | 'Destination'
 
-/** The default namespace goes without saying. */
-function endOf(row: Partial<Intention>, end: End): string {
-  const namespace = row[`${end}NS`] ?? ''
-  const name = row[`${end}Name`] ?? ''
+/** The default namespace is omitted. */
+function targetName(row: Partial<Intention>, side: Side): string {
+  const namespace = row[`${side}NS`] ?? ''
+  const name = row[`${side}Name`] ?? ''
   return namespace === '' || namespace === DEFAULT_NAMESPACE ? name : `${namespace}/${name}`
 }
 
-function described(row: Partial<Intention>): string {
-  return `${endOf(row, 'Source')} => ${endOf(row, 'Destination')} (${row.Action ?? ''})`
+function describe(row: Partial<Intention>): string {
+  return `${targetName(row, 'Source')} => ${targetName(row, 'Destination')} (${row.Action ?? ''})`
 }
 
-/** An intention with a destination that a configuration entry describes has no id. */
+/** Intentions defined in a config entry have no ID. */
 const hasId = (found: Intention | undefined): found is Intention => found !== undefined && (found.ID ?? '') !== ''
 
 function wrongCount(io: Io, { length }: readonly string[]): boolean {
@@ -170,7 +177,7 @@ function wrongCount(io: Io, { length }: readonly string[]): boolean {
 const remove = command({
   usage: 'consul intention delete [options] SRC DST',
   about:
-    'Removes an intention, given by its two services or by its id. Where there is none between the two, that is as well.',
+    'Deletes an intention, identified by source and destination or by ID. It is not an error if no intention exists for the source and destination.',
   flags: HTTP,
   async run(io, flags, args) {
     if (wrongCount(io, args)) return 1
@@ -186,7 +193,7 @@ const remove = command({
 
 const get = command({
   usage: 'consul intention get [options] SRC DST',
-  about: 'Shows an intention, given by its two services or by its id.',
+  about: 'Shows an intention, identified by source and destination or by ID.',
   flags: HTTP,
   async run(io, flags, args) {
     if (wrongCount(io, args)) return 1
@@ -210,24 +217,24 @@ const get = command({
   },
 })
 
-const NONE = 2
+const EXIT_EMPTY = 2
 
 const list = command({
   usage: 'consul intention list [options]',
-  about: 'Lists all intentions. Where there are none the exit code is 2.',
+  about: 'Lists all intentions. The exit code is 2 if there are none.',
   flags: HTTP,
   run: (io, flags) =>
     withAgent(io, flags, 'Failed to retrieve the intentions list', async (consul) => {
       const { value } = await consul.intention.list({ stale: flags.stale })
       if (value.length === 0) {
         io.err('There are no intentions.')
-        return NONE
+        return EXIT_EMPTY
       }
       const rows = value.map((row) => [
         row.ID ?? '',
-        endOf(row, 'Source'),
+        targetName(row, 'Source'),
         row.Action,
-        endOf(row, 'Destination'),
+        targetName(row, 'Destination'),
         String(row.Precedence),
       ])
       io.out(columnize([['ID', 'Source', 'Action', 'Destination', 'Precedence'], ...rows]))
@@ -237,8 +244,8 @@ const list = command({
 
 function detailsOf(row: Intention): string[][] {
   const rows = [
-    ['Source:', endOf(row, 'Source')],
-    ['Destination:', endOf(row, 'Destination')],
+    ['Source:', targetName(row, 'Source')],
+    ['Destination:', targetName(row, 'Destination')],
     ['Action:', row.Action],
   ]
   if (row.ID) rows.push(['ID:', row.ID])
@@ -248,7 +255,7 @@ function detailsOf(row: Intention): string[][] {
   return rows
 }
 
-/** As RFC 850 has it, in the zone of this machine. */
+/** Formats the time as RFC 850, in the local time zone. */
 function localTime(time: Date): string {
   const parts = new Map(
     new Intl.DateTimeFormat('en-US', {
@@ -272,11 +279,11 @@ function localTime(time: Date): string {
 
 const match = command({
   usage: 'consul intention match [options] SRC|DST',
-  about: 'Lists the intentions that a service meets, in the order in which they are looked at.',
+  about: 'Lists the intentions that match a service, in order of evaluation.',
   flags: [
     ...HTTP,
-    yes('destination', 'The service is the one that is called. So it is when nothing is said.'),
-    yes('source', 'The service is the one that calls.'),
+    yes('destination', 'Match the service as the destination. This is the default.'),
+    yes('source', 'Match the service as the source.'),
   ],
   async run(io, flags, args) {
     const [name] = args
@@ -290,7 +297,7 @@ const match = command({
     }
     return withAgent(io, flags, 'Error matching the connection', async (consul) => {
       const by = flags.source ? 'source' : 'destination'
-      for (const row of await consul.intention.match(by, name, { stale: flags.stale })) io.out(described(row))
+      for (const row of await consul.intention.match(by, name, { stale: flags.stale })) io.out(describe(row))
       return 0
     })
   },

@@ -1,4 +1,4 @@
-/** `consul join`: makes an agent meet others. */
+/** `consul join`: joins the agent to a cluster. */
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { type Command, command } from '../command.ts'
@@ -7,8 +7,13 @@ import { CLIENT_FLAGS, PARTITION_FLAG } from '../http-flags.ts'
 
 const join: Command = command({
   usage: 'consul join [options] address ...',
-  about: 'Makes the asked agent join the cluster of the agents at the given addresses. One that answers is enough.',
-  flags: [...CLIENT_FLAGS, PARTITION_FLAG, yes('wan', 'Join a server to servers of other datacenters.')],
+  about:
+    'Joins the agent to the cluster of the agents at the given addresses. Succeeds if at least one of them responds.',
+  flags: [
+    ...CLIENT_FLAGS,
+    PARTITION_FLAG,
+    yes('wan', 'Join the WAN pool, which connects the servers of different datacenters.'),
+  ],
   async run(io, flags, addresses) {
     if (addresses.length === 0) {
       const { commandHelp } = await import('../help.ts')

@@ -1,4 +1,4 @@
-/** `consul keygen`: a fresh key for the encryption of gossip. */
+/** `consul keygen`: generates a gossip encryption key. */
 import { randomBytes } from 'node:crypto'
 import { command } from '../command.ts'
 
@@ -6,7 +6,7 @@ const KEY_BYTES = 32
 
 const keygen = command({
   usage: 'consul keygen',
-  about: `Prints a new random key of ${KEY_BYTES} bytes in base 64: the form in which agents take it to encrypt their gossip.`,
+  about: `Prints a random ${KEY_BYTES}-byte key in base64, for use as a gossip encryption key.`,
   flags: [],
   async run(io) {
     io.out(randomBytes(KEY_BYTES).toString('base64'))

@@ -1,4 +1,4 @@
-/** `consul keyring`: the keys that gossip is encrypted with. */
+/** `consul keyring`: manages gossip encryption keys. */
 import type { KeyringResponse } from '../../api/keyring.ts'
 import { withAgent } from '../client.ts'
 import { type Command, command } from '../command.ts'
@@ -10,26 +10,26 @@ const RELAY_FACTOR_MAX = 5
 const keyring: Command = command({
   usage: 'consul keyring [options]',
   about:
-    'Shows and changes the keys that gossip is encrypted with, on all members at once: install a new key, use it, remove the old one.',
+    'Lists and changes the gossip encryption keys of all members. To rotate keys, install a new key, use it as the primary key, and remove the old one.',
   flags: [
     ...CLIENT_FLAGS,
-    text('install', 'Give this key to all members.'),
-    yes('list', 'List the keys, with how many members have each.'),
-    yes('list-primary', 'List the keys that members encrypt with.'),
-    yes('local-only', 'Ask this datacenter alone. Only for lists.'),
-    whole('relay-factor', 'Through how many others, at most 5, each member sends its answer too.'),
-    text('remove', 'Take this key from all members. It must not be the one they encrypt with.'),
-    text('use', 'Make all members encrypt with this key, which they must have.'),
+    text('install', 'Install this key on all members.'),
+    yes('list', 'List the installed keys and how many members have each.'),
+    yes('list-primary', 'List the primary keys, which members encrypt with.'),
+    yes('local-only', 'Query only the local datacenter. Valid only with -list.'),
+    whole('relay-factor', 'Number of other members, at most 5, through which each member also relays its response.'),
+    text('remove', 'Remove this key from all members. The primary key cannot be removed.'),
+    text('use', 'Make this key the primary key on all members. It must already be installed.'),
   ],
   async run(io, flags) {
     const { list, install, use, remove, 'list-primary': primary } = flags
-    const asked = [list, primary, install, use, remove].filter(Boolean).length
-    if (asked === 0) {
+    const actionCount = [list, primary, install, use, remove].filter(Boolean).length
+    if (actionCount === 0) {
       const { commandHelp } = await import('../help.ts')
       io.err(commandHelp('keyring', keyring, {}))
       return 1
     }
-    if (asked > 1) {
+    if (actionCount > 1) {
       io.err('Only a single action is allowed')
       return 1
     }

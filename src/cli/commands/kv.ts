@@ -1,4 +1,4 @@
-/** `consul kv get`, `put` and `delete`. Export and import: kv-transfer.ts. */
+/** `consul kv get`, `put` and `delete`. Export and import are in kv-transfer.ts. */
 import type { KVPair } from '../../api/kv.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
@@ -11,7 +11,7 @@ const kv = group(
   'consul kv <subcommand> [options] [args]',
   `Reads and writes the key/value store. Some examples:
 
-Write the value "5" under a key, or replace what is there:
+Create or update a key with the value "5":
 
     $ consul kv put redis/config/connections 5
 
@@ -19,11 +19,11 @@ Read it:
 
     $ consul kv get redis/config/connections
 
-Read it with all that is known of it:
+Read it with its metadata:
 
     $ consul kv get -detailed redis/config/connections
 
-Remove it:
+Delete it:
 
     $ consul kv delete redis/config/connections
 
@@ -32,29 +32,29 @@ Each subcommand has its own help.`,
 
 const get = command({
   usage: 'consul kv get [options] [KEY_OR_PREFIX]',
-  about: `Prints the value of a key. A key that does not exist is an error; one without a value prints an empty line.
+  about: `Prints the value of a key. A missing key is an error; an empty value prints an empty line.
 
     $ consul kv get foo
 
-With -detailed it prints what else is stored with the value:
+Use -detailed to include the key's metadata:
 
     $ consul kv get -detailed foo
 
-With -recurse it prints every key that begins with the argument, with its value; with -keys the keys alone. Without an argument that is the whole store:
+Use -recurse to print all keys and values with the given prefix, or -keys for only the keys. Without an argument, the prefix is the whole store:
 
     $ consul kv get -recurse foo
     $ consul kv get -keys foo`,
   flags: [
     ...ALL_HTTP_FLAGS,
-    { name: 'base64', kind: 'bool', help: 'Print values in base 64.' },
+    { name: 'base64', kind: 'bool', help: 'Print values in base64.' },
     { name: 'detailed', kind: 'bool', help: 'Print indexes, flags and session together with the value.' },
-    { name: 'keys', kind: 'bool', help: 'Print the keys that begin with the argument, without their values.' },
-    { name: 'recurse', kind: 'bool', help: 'Print every key that begins with the argument. With -keys, whole ones.' },
+    { name: 'keys', kind: 'bool', help: 'List the keys with the given prefix, without their values.' },
+    { name: 'recurse', kind: 'bool', help: 'Print all keys with the given prefix. With -keys, ignore -separator.' },
     {
       name: 'separator',
       kind: 'string',
       initial: '"/"',
-      help: 'With -keys, stop each key at the first separator after the argument, as a listing of a folder does.',
+      help: 'With -keys, truncate each key at the first separator after the prefix, like a directory listing.',
     },
   ],
   async run(io, flags, args) {
@@ -98,20 +98,20 @@ With -recurse it prints every key that begins with the argument, with its value;
 
 const put = command({
   usage: 'consul kv put [options] KEY [DATA]',
-  about: `Stores a value under a key, which is made when there is none. Without DATA the value is empty:
+  about: `Creates or updates a key. Without DATA the value is empty:
 
     $ consul kv put webapp/beta/active
 
-A value that begins with @ is the name of a file to read it from; the value - is read from standard input:
+Use @FILE to read the value from a file, or - for standard input:
 
     $ consul kv put webapp/beta/active @settings.json
     $ echo "5" | consul kv put webapp/beta/active -
 
-Write only if nobody else has since the value was read:
+Write only if the key has not changed since it was read:
 
     $ consul kv put -cas -modify-index=844 config/redis/maxconns 5
 
-Write only if there is no such key yet:
+Write only if the key does not exist:
 
     $ consul kv put -cas config/redis/maxconns 5`,
   flags: [
@@ -119,26 +119,26 @@ Write only if there is no such key yet:
     {
       name: 'acquire',
       kind: 'bool',
-      help: 'Write the value and lock the key for the session given by -session. A key that does not exist is made.',
+      help: 'Write the value and lock the key with the session given by -session. The key is created if it does not exist.',
     },
-    { name: 'base64', kind: 'bool', help: 'The data is in base 64: store what it stands for.' },
+    { name: 'base64', kind: 'bool', help: 'Decode the data from base64 before storing it.' },
     {
       name: 'cas',
       kind: 'bool',
-      help: 'Check and set: write only if the ModifyIndex of the key is still the one given by -modify-index. Without one, or with 0, only if there is no such key.',
+      help: "Check-and-set: write only if the key's ModifyIndex equals -modify-index. If that is 0 or omitted, write only if the key does not exist.",
     },
     {
       name: 'flags',
       kind: 'uint64',
-      help: 'A number of 64 bits to keep with the value. Only clients give it a meaning.',
+      help: 'Unsigned 64-bit integer to store with the value, for use by applications.',
     },
-    { name: 'modify-index', kind: 'uint64', help: 'The ModifyIndex that -cas compares with.' },
+    { name: 'modify-index', kind: 'uint64', help: 'Expected ModifyIndex for -cas.' },
     {
       name: 'release',
       kind: 'bool',
       help: 'Write the value and unlock the key, which must be held by the session given by -session.',
     },
-    { name: 'session', kind: 'string', help: 'Id of the session that takes or gives back the lock.' },
+    { name: 'session', kind: 'string', help: 'ID of the session that acquires or releases the lock.' },
   ],
   async run(io, flags, args) {
     const [key, data = ''] = args
@@ -163,8 +163,8 @@ Write only if there is no such key yet:
     if (key.startsWith('/')) {
       return fail(io, `Error! Failed writing data: Invalid key. Key must not begin with a '/': ${key}`)
     }
-    const failed = cas ? `Error! Did not write to ${key}` : 'Error! Failed writing data'
-    return withAgent(io, flags, failed, async (consul) => {
+    const errorPrefix = cas ? `Error! Did not write to ${key}` : 'Error! Failed writing data'
+    return withAgent(io, flags, errorPrefix, async (consul) => {
       const condition = cas
         ? { cas: modifyIndex }
         : acquire
@@ -179,19 +179,19 @@ Write only if there is no such key yet:
         )
         return 0
       }
-      const why = modifyIndex === 0n ? 'CAS performed with index=0 and key already exists.' : 'CAS failed'
-      return fail(io, cas ? `${failed}: ${why}` : `Error! Did not ${acquire ? 'acquire' : 'release'} lock`)
+      const reason = modifyIndex === 0n ? 'CAS performed with index=0 and key already exists.' : 'CAS failed'
+      return fail(io, cas ? `${errorPrefix}: ${reason}` : `Error! Did not ${acquire ? 'acquire' : 'release'} lock`)
     })
   },
 })
 
 const remove = command({
   usage: 'consul kv delete [options] KEY_OR_PREFIX',
-  about: `Removes a key and its value. Removing a key that does not exist succeeds.
+  about: `Deletes a key. Deleting a key that does not exist succeeds.
 
     $ consul kv delete foo
 
-With -recurse it removes every key that begins with the argument, "food" and "foo/bar" too:
+Use -recurse to delete all keys with the given prefix, here including "food" and "foo/bar":
 
     $ consul kv delete -recurse foo`,
   flags: [
@@ -199,10 +199,10 @@ With -recurse it removes every key that begins with the argument, "food" and "fo
     {
       name: 'cas',
       kind: 'bool',
-      help: 'Remove only if the ModifyIndex of the key is still the one given by -modify-index.',
+      help: "Check-and-set: delete only if the key's ModifyIndex equals -modify-index.",
     },
-    { name: 'modify-index', kind: 'uint64', help: 'The ModifyIndex that -cas compares with.' },
-    { name: 'recurse', kind: 'bool', help: 'Remove every key that begins with the argument.' },
+    { name: 'modify-index', kind: 'uint64', help: 'Expected ModifyIndex for -cas.' },
+    { name: 'recurse', kind: 'bool', help: 'Delete all keys with the given prefix.' },
   ],
   async run(io, flags, args) {
     const key = oneKey(io, args)
@@ -212,21 +212,24 @@ With -recurse it removes every key that begins with the argument, "food" and "fo
     if (cas && modifyIndex === 0n) return fail(io, 'Must specify -modify-index with -cas!')
     if (!cas && modifyIndex !== 0n) return fail(io, 'Cannot specify -modify-index without -cas!')
     if (recurse && cas) return fail(io, 'Cannot specify both -cas and -recurse!')
-    const failed = recurse
+    const errorPrefix = recurse
       ? `Error! Did not delete prefix ${key}`
       : cas
         ? `Error! Did not delete key ${key}`
         : `Error deleting key ${key}`
-    return withAgent(io, flags, failed, async (consul) => {
+    return withAgent(io, flags, errorPrefix, async (consul) => {
       const deleted = await consul.kv.delete(key, recurse ? { recurse } : cas ? { cas: modifyIndex } : {})
-      if (cas && !deleted) return fail(io, `${failed}: CAS failed`)
+      if (cas && !deleted) return fail(io, `${errorPrefix}: CAS failed`)
       io.out(`Success! Deleted ${recurse ? 'keys with prefix' : 'key'}: ${key}`)
       return 0
     })
   },
 })
 
-/** The one key of the arguments, "" for none; without the slash that people put first. */
+/**
+ * Returns the key argument without a leading slash, or "" if there is none. Prints an error and returns undefined if
+ * there are several.
+ */
 export function oneKey(io: Io, args: string[]): string | undefined {
   if (args.length <= 1) return (args[0] ?? '').replace(/^\//, '')
   io.err(`Too many arguments (expected 1, got ${args.length})`)
@@ -251,7 +254,7 @@ function printDetails(io: Io, pair: KVPair, base64: boolean | undefined): void {
     ['LockIndex', String(pair.LockIndex)],
     ['ModifyIndex', String(pair.ModifyIndex)],
     ['Session', pair.Session || '-'],
-    // Nothing fills the label of an empty value up.
+    // The label of an empty value is not padded.
     ['Value', ''],
   ] as const
   const text = tabbed(rows)
