@@ -202,8 +202,8 @@ function* selectedServices(
   const mayReadNode = nodeReader(txn, required.length > 0 ? authorizer : quietly(authorizer))
   return yield* services(txn, null, (instance) => {
     if (!authorizer.allowed('service', 'read', instance.ServiceName)) return false
-    const visibleRows = mayReadNode(instance.Node) ? instance : { ...instance, ...HIDDEN_NODE }
-    return satisfies(visibleRows.NodeMeta, required) && filter?.(visibleRows) !== false
+    const masked = mayReadNode(instance.Node) ? instance : { ...instance, ...HIDDEN_NODE }
+    return satisfies(masked.NodeMeta, required) && filter?.(masked) !== false
   })
 }
 

@@ -10,13 +10,13 @@ function allowing(...permissions: [Resource, Access, string][]): Authorizer {
 }
 
 test('imported data requires write access to any service, or read access to all of its kind', () => {
-  const visibleRows = (authorizer: Authorizer) =>
+  const readable = (authorizer: Authorizer) =>
     (['node', 'service'] as const).map((kind) => rightsToImported(authorizer).allowed(kind, 'read', 'web'))
-  assert.deepEqual(visibleRows(allowing(['service', 'write-any', ''])), [true, true])
-  assert.deepEqual(visibleRows(allowing(['service', 'read-all', ''])), [false, true])
-  assert.deepEqual(visibleRows(allowing(['node', 'read-all', ''])), [true, false])
+  assert.deepEqual(readable(allowing(['service', 'write-any', ''])), [true, true])
+  assert.deepEqual(readable(allowing(['service', 'read-all', ''])), [false, true])
+  assert.deepEqual(readable(allowing(['node', 'read-all', ''])), [true, false])
   // A rule for a name applies only to the local object of that name.
-  assert.deepEqual(visibleRows(allowing(['service', 'read', 'web'], ['node', 'read', 'web'])), [false, false])
+  assert.deepEqual(readable(allowing(['service', 'read', 'web'], ['node', 'read', 'web'])), [false, false])
   assert.equal(rightsToImported(allowing(['operator', 'read', ''])).allowed('operator', 'read', ''), true)
 })
 

@@ -1,18 +1,18 @@
-/** Intentions by their ID and by the names of both ends: wherever they are kept, both ways lead to the same ones. */
+/** Tests that intentions can be reached by ID and by name, whether stored as legacy rows or in config entries. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeCluster } from '../../../test/support/cluster.ts'
 import { completeEntry, type ServiceIntentions } from '../../model/config-entries/config-entry.ts'
 import { type Intention, type IntentionOp, NO_INTENTION } from '../../model/intention.ts'
 
-const ENDS = { SourceNS: 'default', SourceName: 'web', DestinationNS: 'default', DestinationName: 'db' }
+const NAMES = { SourceNS: 'default', SourceName: 'web', DestinationNS: 'default', DestinationName: 'db' }
 
 function cluster() {
-  const made = makeCluster()
-  const { call } = made
+  const base = makeCluster()
+  const { call } = base
   const apply = (Op: IntentionOp, fields: Partial<Intention>) =>
-    call('Intention.Apply', { Op, Intention: { ...NO_INTENTION, ...ENDS, ...fields } })
-  const exact = (ends = ENDS) => call('Intention.Get', { Exact: { ...ends, SourcePeer: '' } }).Intentions![0]!
+    call('Intention.Apply', { Op, Intention: { ...NO_INTENTION, ...NAMES, ...fields } })
+  const exact = (names = NAMES) => call('Intention.Get', { Exact: { ...names, SourcePeer: '' } }).Intentions![0]!
   const byId = (IntentionID: string) => call('Intention.Get', { IntentionID }).Intentions![0]!
   const list = () => call('Intention.List', { Legacy: false }).Intentions ?? []
   const entry = () =>
@@ -23,12 +23,12 @@ function cluster() {
       Entry: completeEntry({ Kind: 'service-intentions', Name: 'db', Sources }),
     })
   const allowed = (SourceName: string) =>
-    call('Intention.Check', { Check: { ...ENDS, SourceName, SourceType: 'consul' } }).Allowed
-  return { ...made, apply, exact, byId, list, entry, setEntry, allowed }
+    call('Intention.Check', { Check: { ...NAMES, SourceName, SourceType: 'consul' } }).Allowed
+  return { ...base, apply, exact, byId, list, entry, setEntry, allowed }
 }
 
 suite('intentions', () => {
-  test('written by their names are in the entry of their destination, without an ID', () => {
+  test("written by name are stored in the destination's config entry, without an ID", () => {
     const { apply, exact, entry, list, allowed } = cluster()
     assert.equal(apply('upsert', { Action: 'deny' }), '')
     assert.deepEqual([exact().Action, exact().ID, exact().Precedence], ['deny', '', 9])
@@ -43,15 +43,15 @@ suite('intentions', () => {
     apply('delete', {})
     assert.equal(entry(), null)
     assert.deepEqual(list(), [])
-    // Nothing is there to delete any more, which is as it was wished.
+    // Deleting a missing intention succeeds.
     apply('delete', {})
   })
 
-  test('with an ID can be changed by it after an entry took them in', () => {
+  test('keep their ID after moving into a config entry', () => {
     const { apply, byId, exact, entry, setEntry, list } = cluster()
     const ID = apply('create', { Action: 'allow', Meta: { owner: 'me' } })
     assert.equal(byId(ID).Action, 'allow')
-    // Seen as an entry before there is one.
+    // A legacy row is also presented as a config entry.
     assert.deepEqual(entry()!.Sources![0]!.LegacyID, ID)
     setEntry([
       { Name: 'web', Action: 'deny' },
@@ -71,21 +71,21 @@ suite('intentions', () => {
     )
   })
 
-  test('have IDs for the leaders of datacenters that keep them in rows', () => {
+  test('get stable IDs for legacy replication', () => {
     const { apply, list, call, setEntry } = cluster()
-    const asked = () =>
+    const legacyList = () =>
       (call('Intention.List', {}).Intentions ?? []).map(({ ID, SourceName, Action, Permissions, Hash }) => {
         assert.match(ID, /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/)
         return { ID, SourceName, Action, Permissions, hash: Buffer.from(Hash ?? []).toString('hex') }
       })
     apply('upsert', { Action: 'deny' })
     assert.equal(list()[0]!.ID, '')
-    const [before] = asked()
+    const [before] = legacyList()
     apply('upsert', { Action: 'allow' })
-    const [after] = asked()
+    const [after] = legacyList()
     assert.deepEqual([before!.Action, after!.Action, after!.ID], ['deny', 'allow', before!.ID])
     assert.notEqual(after!.hash, before!.hash)
-    // Whoever cannot judge requests lets in nobody.
+    // L7 intentions are replicated as deny.
     const Permissions = [{ Action: 'allow', HTTP: { PathPrefix: '/' } }]
     call('ConfigEntry.Apply', {
       Op: 'upsert',
@@ -93,15 +93,15 @@ suite('intentions', () => {
     })
     setEntry([{ Name: 'web', Permissions } as unknown as { Name: string; Action: string }])
     assert.deepEqual(
-      asked().map(({ Action, Permissions }) => [Action, Permissions]),
+      legacyList().map(({ Action, Permissions }) => [Action, Permissions]),
       [['deny', null]],
     )
   })
 
-  test('stay rows of their own while there is a server that knows nothing else', () => {
+  test('are stored as legacy rows while an older server is present', () => {
     const { apply, exact, env, propose } = cluster()
     env.olderServer = () => 'old-1'
-    const row = { ...NO_INTENTION, ...ENDS, Action: 'deny' }
+    const row = { ...NO_INTENTION, ...NAMES, Action: 'deny' }
     assert.equal(propose('Intention.Apply', { Op: 'upsert', Intention: row })?.type, 'Intention')
     const ID = apply('upsert', { Action: 'deny' })
     assert.equal(exact().ID, ID)
@@ -111,7 +111,7 @@ suite('intentions', () => {
     assert.throws(() => apply('upsert', { Action: '', Permissions }), /"old-1"/)
   })
 
-  test('of a cluster that a newer leader has migrated are changed in entries alone', () => {
+  test('are written only to config entries after migration', () => {
     const { apply, byId, call, entry, store } = cluster()
     const ID = apply('create', { Action: 'deny' })
     const moved = entry()!
@@ -119,9 +119,9 @@ suite('intentions', () => {
     store.apply(store.applied + 1, { type: 'Intention', body: { Op: 'delete-all', Intention: null } })
     assert.equal(byId(ID).Action, 'deny')
     const next = apply('create', { DestinationName: 'api', Action: 'deny' })
-    const held = call('ConfigEntry.List', { Kind: 'service-intentions' }).Entries
+    const entries = call('ConfigEntry.List', { Kind: 'service-intentions' }).Entries
     assert.deepEqual(
-      held.map(({ Name }) => Name),
+      entries.map(({ Name }) => Name),
       ['api', 'db'],
     )
     assert.equal(byId(next).DestinationName, 'api')

@@ -1,7 +1,7 @@
 /**
- * The methods of intentions. An intention is changed where it is kept: as a row of its own, or in the service-intentions
- * entry of its destination (core/store/mesh/service-intentions.ts says which, and why). Whoever asks need not know: IDs and names
- * lead to both. Source: Consul's agent/consul/intention_endpoint.go.
+ * RPC methods for intentions. An intention is stored either as a legacy row or in the service-intentions entry of its
+ * destination (see core/store/mesh/service-intentions.ts), and is updated where it is stored. Lookups by ID and by name
+ * work for both. Source: Consul's agent/consul/intention_endpoint.go.
  */
 
 import { blake2b256 } from '../../base/blake2b.ts'
@@ -58,12 +58,12 @@ export const intentionMethods = {
   'Intention.Apply': {
     kind: 'write',
     inTurn: true,
-    propose(txn, args, can, env) {
+    propose(txn, args, authorizer, env) {
       const Datacenter = args.Datacenter || env.datacenter
-      const change = changeOf(txn, args, can, env)
+      const change = changeOf(txn, args, authorizer, env)
       if (change === undefined) return { answer: '' }
       if ('row' in change) {
-        // A mutation would be applied in place of the authorized row.
+        // Drop `Mutation`, which the state store would apply instead of the authorized row.
         const { Mutation: _, ...request } = args
         const body: IntentionRequest = { ...request, Datacenter, Op: change.op, Intention: change.row }
         return { command: { type: 'Intention', body } }
@@ -76,69 +76,70 @@ export const intentionMethods = {
 
   'Intention.Get': {
     kind: 'read',
-    run(txn, args, can) {
-      const { Index, Intention: found } = lookedUp(txn, args.IntentionID ?? '', args.Exact ?? null)
+    run(txn, args, authorizer) {
+      const { Index, Intention: found } = lookUp(txn, args.IntentionID ?? '', args.Exact ?? null)
       if (found === undefined) throw refused('Intention not found')
-      // Whose it is, an id alone does not tell.
-      if (!mayReadIntention(can, found)) throw new ConsulError('permission-denied')
+      // The error names no service, because the request may have contained only an ID.
+      if (!mayReadIntention(authorizer, found)) throw new ConsulError('permission-denied')
       return { Index, Intentions: [found] }
     },
   },
 
   'Intention.List': {
     kind: 'read',
-    run(txn, args, can) {
-      const wanted = makeFilter(args.Filter, INTENTION_FIELDS)
+    run(txn, args, authorizer) {
+      const filter = makeFilter(args.Filter, INTENTION_FIELDS)
       const { Index, Intentions: all } = intentions(txn, args.Legacy)
-      const readable = can.all ? all : all.filter((row) => mayReadIntention(can, row))
-      const seen = wanted === undefined ? readable : readable.filter(wanted)
-      return { Index, Intentions: args.Legacy === undefined ? seen.flatMap(asRow) : seen }
+      const readable = authorizer.all ? all : all.filter((row) => mayReadIntention(authorizer, row))
+      const visibleRows = filter === undefined ? readable : readable.filter(filter)
+      return { Index, Intentions: args.Legacy === undefined ? visibleRows.flatMap(toLegacyRow) : visibleRows }
     },
   },
 
   'Intention.Match': {
     kind: 'read',
-    run(txn, { Match }, can) {
+    run(txn, { Match }, authorizer) {
       if (Match === null || Match === undefined) throw refused('Match must be specified on args')
-      for (const { Namespace } of Match.Entries ?? []) refuseNamespace('match entry', Namespace)
-      for (const { Name } of Match.Entries ?? []) if (Name !== '') demandIntentions(txn, can, 'read', Name)
+      for (const { Namespace } of Match.Entries ?? []) rejectNamespace('match entry', Namespace)
+      for (const { Name } of Match.Entries ?? []) if (Name !== '') demandIntentions(txn, authorizer, 'read', Name)
       const found = matchingIntentions(txn, Match)
-      if (can.all) return found
-      // A wildcard applies to the named service; any other match may spell the name differently.
+      if (authorizer.all) return found
+      // A wildcard match is covered by the check above. Other matches may differ in case and need their own check.
       const end = (row: Intention) => (Match.Type === 'source' ? row.SourceName : row.DestinationName)
-      const readable = (row: Intention) => end(row) === WILDCARD || mayReadIntention(quietly(can), row)
+      const readable = (row: Intention) => end(row) === WILDCARD || mayReadIntention(quietly(authorizer), row)
       return { ...found, Matches: found.Matches.map((rows) => rows?.filter(readable) ?? null) }
     },
   },
 
   'Intention.Check': {
     kind: 'read',
-    run(txn, { Check }, can) {
+    run(txn, { Check }, authorizer) {
       if (Check === null || Check === undefined) throw refused('Check must be specified on args')
       const check = withNamespaces(Check)
       if (Check.SourceType !== CONSUL_SOURCE) throw refused(`unsupported SourceType: ${quoteGo(Check.SourceType)}`)
-      if (Check.DestinationName !== '') demand(can, 'service', 'read', Check.DestinationName)
-      for (const row of can.all ? [] : intentionsTo(txn, Check.DestinationName)) {
-        if (row.DestinationName !== Check.DestinationName) demandStored(can, 'service', 'read', row.DestinationName)
+      if (Check.DestinationName !== '') demand(authorizer, 'service', 'read', Check.DestinationName)
+      for (const row of authorizer.all ? [] : intentionsTo(txn, Check.DestinationName)) {
+        if (row.DestinationName !== Check.DestinationName)
+          demandStored(authorizer, 'service', 'read', row.DestinationName)
       }
-      return { Allowed: allowed(txn, check, can.connects !== false) }
+      return { Allowed: allowed(txn, check, authorizer.connects !== false) }
     },
   },
 } satisfies Partial<MethodTable>
 
 /**
- * For the leader of another datacenter that keeps intentions in rows alone: a real one does until it hears that its primary
- * keeps none so. It asks without `Legacy`, and takes nothing over if one has no ID. Where an intention judges each request, that
- * datacenter lets in nobody.
+ * Converts an intention for legacy replication. The Consul leader of a secondary datacenter replicates rows until it
+ * learns that the primary has migrated to config entries. It omits `Legacy` in its request and replicates nothing if an
+ * intention lacks an ID. L7 intentions become `deny`.
  */
-function asRow(row: Intention): Intention[] {
+function toLegacyRow(row: Intention): Intention[] {
   if (row.SourcePeer !== '') return []
   const Action = (row.Permissions ?? []).length > 0 ? 'deny' : row.Action
   if (row.ID !== '' && Action === row.Action) return [row]
-  const ends = [row.SourceNS, row.SourceName, row.DestinationNS, row.DestinationName]
+  const names = [row.SourceNS, row.SourceName, row.DestinationNS, row.DestinationName]
   const hashOf = (value: unknown) => blake2b256([bytesFromText(JSON.stringify(value))])
-  const ID = row.ID || uuidOf(hashOf(ends))
-  return [{ ...row, ID, Action, Permissions: null, Hash: hashOf([...ends, Action, row.Description]) }]
+  const ID = row.ID || uuidOf(hashOf(names))
+  return [{ ...row, ID, Action, Permissions: null, Hash: hashOf([...names, Action, row.Description]) }]
 }
 
 function uuidOf(bytes: Uint8Array): string {
@@ -147,78 +148,81 @@ function uuidOf(bytes: Uint8Array): string {
 }
 
 /**
- * The first that fits the source decides; where none does, the datacenter's default. Where permissions decide about each
- * request, the connection as such is not allowed.
+ * The first intention that matches the source decides; without one, the datacenter's default does. An intention with L7
+ * permissions does not allow the connection as a whole.
  */
-function allowed(txn: ReadTxn, check: IntentionQueryCheck, otherwise: boolean): boolean {
+function allowed(txn: ReadTxn, check: IntentionQueryCheck, defaultAllow: boolean): boolean {
   const source = { Namespace: check.SourceNS, Name: check.SourceName }
   const destination = { Namespace: check.DestinationNS, Name: check.DestinationName }
   for (const row of intentionsCovering(txn, source, destination)) {
     if (row.SourcePeer !== '') continue
-    // In an entry, either end must be named in the same letters.
+    // Names in a config entry are matched case-sensitively.
     if (row.fromEntry && ![WILDCARD, check.DestinationName].includes(row.DestinationName)) continue
     return row.Action === 'allow'
   }
-  return otherwise
+  return defaultAllow
 }
 
-function lookedUp(txn: ReadTxn, id: string, ends: IntentionQueryExact | null) {
-  if (id === '' && ends !== null) return intentionBetween(txn, withNamespaces(ends))
-  const fault = id === '' ? undefined : idFault(id)
-  if (fault !== undefined) throw refused(fault)
+function lookUp(txn: ReadTxn, id: string, names: IntentionQueryExact | null) {
+  if (id === '' && names !== null) return intentionBetween(txn, withNamespaces(names))
+  const problem = id === '' ? undefined : idError(id)
+  if (problem !== undefined) throw refused(problem)
   return intentionById(txn, id)
 }
 
-/** The index of intentions takes whole ids alone, and says so before it looks. */
-function idFault(id: string): string | undefined {
-  const fault = uuidFault(id)
-  if (fault === undefined) return undefined
-  const why = fault === 'uuid string is wrong length' ? 'UUID must be 36 characters' : `Invalid UUID: ${fault}`
-  return `failed intention lookup: index error: ${why}`
+/** The error of Consul's intention index for a malformed ID. */
+function idError(id: string): string | undefined {
+  const problem = uuidFault(id)
+  if (problem === undefined) return undefined
+  const detail = problem === 'uuid string is wrong length' ? 'UUID must be 36 characters' : `Invalid UUID: ${problem}`
+  return `failed intention lookup: index error: ${detail}`
 }
 
-/** A row to write or delete; or the entry as it shall be, without sources to delete it. Undefined: nothing to do. */
+/**
+ * A legacy row to write or delete, or the new config entry (with null `Sources` to delete it). Undefined if nothing
+ * changes.
+ */
 type Change =
   | { op: 'create' | 'update' | 'delete'; row: Intention }
   | { entry: ServiceIntentions; id: string }
   | undefined
 
-function changeOf(txn: ReadTxn, args: IntentionRequest, can: Authorizer, env: Env): Change {
-  const asked = args.Intention ?? NO_INTENTION
+function changeOf(txn: ReadTxn, args: IntentionRequest, authorizer: Authorizer, env: Env): Change {
+  const requested = args.Intention ?? NO_INTENTION
   const now = timeOf(env.now)
   switch (args.Op) {
     case 'create': {
-      demandWrite(txn, can, asked)
-      if (asked.ID !== '') throw refused('ID must be empty when creating a new intention')
-      const row = finished({ ...asked, ID: env.uuid(), CreatedAt: now, UpdatedAt: now })
+      demandWrite(txn, authorizer, requested)
+      if (requested.ID !== '') throw refused('ID must be empty when creating a new intention')
+      const row = normalizeIntention({ ...requested, ID: env.uuid(), CreatedAt: now, UpdatedAt: now })
       if (!isKeptInEntry(txn, row.DestinationName)) return { op: 'create', row }
       const duplicate = duplicateOf(txn, row)
       if (duplicate !== undefined) throw refused(duplicate)
-      return inEntry(txn, row)
+      return putInEntry(txn, row)
     }
     case 'update': {
-      const before = existing(txn, asked.ID, 'modify')
-      demandWrite(txn, can, before)
-      if (asked.DestinationName !== '') demandWrite(txn, can, asked)
-      const row = finished({ ...asked, CreatedAt: before.CreatedAt, UpdatedAt: now })
+      const before = existing(txn, requested.ID, 'modify')
+      demandWrite(txn, authorizer, before)
+      if (requested.DestinationName !== '') demandWrite(txn, authorizer, requested)
+      const row = normalizeIntention({ ...requested, CreatedAt: before.CreatedAt, UpdatedAt: now })
       const moves = before.DestinationName !== row.DestinationName
       if (!before.fromEntry && !(moves && isKeptInEntry(txn, row.DestinationName))) return { op: 'update', row }
       if (moves)
-        throw refused('Cannot modify the destination of an intention that is kept in a service-intentions entry')
-      return inEntry(txn, row, before)
+        throw refused('Cannot modify the destination of an intention that is stored in a service-intentions entry')
+      return putInEntry(txn, row, before)
     }
     case 'upsert':
-      demandWrite(txn, can, asked)
-      return setByName(txn, finished({ ...withoutWildcardNamespaces(asked), ID: '' }, true), env)
+      demandWrite(txn, authorizer, requested)
+      return setByName(txn, normalizeIntention({ ...withoutWildcardNamespaces(requested), ID: '' }, true), env)
     case 'delete': {
       const before =
-        asked.ID !== '' ? existing(txn, asked.ID, 'delete') : between(txn, withoutWildcardNamespaces(asked))
+        requested.ID !== '' ? existing(txn, requested.ID, 'delete') : between(txn, withoutWildcardNamespaces(requested))
       if (before === undefined) {
-        demandWrite(txn, can, asked)
+        demandWrite(txn, authorizer, requested)
         return undefined
       }
-      demandWrite(txn, can, before)
-      return before.fromEntry ? outOfEntry(txn, before) : { op: 'delete', row: before }
+      demandWrite(txn, authorizer, before)
+      return before.fromEntry ? removeFromEntry(txn, before) : { op: 'delete', row: before }
     }
     default:
       throw refused(`Invalid Intention operation: ${String(args.Op)}`)
@@ -226,72 +230,74 @@ function changeOf(txn: ReadTxn, args: IntentionRequest, can: Authorizer, env: En
 }
 
 function existing(txn: ReadTxn, id: string, verb: string): Intention {
-  const fault = idFault(id)
-  if (fault !== undefined) throw refused(`Intention lookup failed: ${fault}`)
+  const problem = idError(id)
+  if (problem !== undefined) throw refused(`Intention lookup failed: ${problem}`)
   const { Intention: found } = intentionById(txn, id)
   if (found === undefined) throw refused(`Cannot ${verb} non-existent intention: '${id}'`)
   return found
 }
 
-/** @throws ConsulError refused for another namespace, whose intention would otherwise apply to the default one */
-function withNamespaces<T extends { SourceNS: string; DestinationNS: string }>(ends: T): T {
-  refuseNamespace('source', ends.SourceNS)
-  refuseNamespace('destination', ends.DestinationNS)
-  return { ...ends, SourceNS: DEFAULT_NAMESPACE, DestinationNS: DEFAULT_NAMESPACE }
+/** @throws ConsulError refused for a non-default namespace, whose intention would otherwise apply to the default one */
+function withNamespaces<T extends { SourceNS: string; DestinationNS: string }>(names: T): T {
+  rejectNamespace('source', names.SourceNS)
+  rejectNamespace('destination', names.DestinationNS)
+  return { ...names, SourceNS: DEFAULT_NAMESPACE, DestinationNS: DEFAULT_NAMESPACE }
 }
 
-/** Writes by name accept a wildcard, as in Consul: all namespaces are just the default one. */
+/** As in Consul, writes by name accept a wildcard namespace, which means the default one. */
 function withoutWildcardNamespaces(row: Intention): Intention {
   const resolved = (namespace: string) => (namespace === WILDCARD ? DEFAULT_NAMESPACE : namespace)
   return { ...row, SourceNS: resolved(row.SourceNS), DestinationNS: resolved(row.DestinationNS) }
 }
 
-function refuseNamespace(what: string, namespace: string): void {
+function rejectNamespace(what: string, namespace: string): void {
   if (!isDefaultNamespace(namespace)) throw refused(`Invalid ${what} namespace ${quoteGo(namespace)}: ${NO_NAMESPACES}`)
 }
 
-function between(txn: ReadTxn, asked: Intention): Intention | undefined {
-  return intentionBetween(txn, withNamespaces(asked)).Intention
+function between(txn: ReadTxn, requested: Intention): Intention | undefined {
+  return intentionBetween(txn, withNamespaces(requested)).Intention
 }
 
-/** By the names of both ends: into an entry, unless a server is there that knows only rows. */
-function setByName(txn: ReadTxn, asked: Intention, env: Env): Change {
-  const before = between(txn, asked)
-  const Meta = asked.Meta ?? {}
-  const hadMeta = before?.Meta ?? storedIntentions(txn, asked.DestinationName)?.Meta ?? {}
+/** Upserts by source and destination name. Writes a config entry unless an older server supports only legacy rows. */
+function setByName(txn: ReadTxn, requested: Intention, env: Env): Change {
+  const before = between(txn, requested)
+  const Meta = requested.Meta ?? {}
+  const hadMeta = before?.Meta ?? storedIntentions(txn, requested.DestinationName)?.Meta ?? {}
   if (Object.keys(Meta).length > 0 && !deepEqual(Meta, hadMeta)) {
     throw refused('Meta must not be specified, or should be unchanged during an update.')
   }
   const now = timeOf(env.now)
   const ID = before?.ID ?? ''
   const times = { CreatedAt: before?.CreatedAt ?? now, UpdatedAt: now }
-  const row = { ...asked, ...times, ID, Meta: before?.Meta ?? null }
-  if (before !== undefined && saysTheSame(before, row)) return undefined
-  if (isKeptInEntry(txn, row.DestinationName) || env.olderServer?.() === undefined) return inEntry(txn, row, before)
+  const row = { ...requested, ...times, ID, Meta: before?.Meta ?? null }
+  if (before !== undefined && sameContent(before, row)) return undefined
+  if (isKeptInEntry(txn, row.DestinationName) || env.olderServer?.() === undefined) return putInEntry(txn, row, before)
   if (row.Permissions !== null) refuseOlder(env, 'intentions with permissions')
   if (before !== undefined) return { op: 'update', row: withHash(row) }
   return { op: 'create', row: withHash({ ...row, ID: env.uuid() }) }
 }
 
-function saysTheSame(a: Intention, b: Intention): boolean {
+function sameContent(a: Intention, b: Intention): boolean {
   return a.Action === b.Action && a.Description === b.Description && deepEqual(a.Permissions, b.Permissions)
 }
 
-/** @param before what it takes the place of */
-function inEntry(txn: ReadTxn, row: Intention, before?: Intention): Change {
+/** @param before the intention that is replaced */
+function putInEntry(txn: ReadTxn, row: Intention, before?: Intention): Change {
   const entry =
     serviceIntentions(txn, row.DestinationName) ??
     completeEntry({ Kind: 'service-intentions', Name: row.DestinationName })
   const next = sourceOf(row)
   const sources = entry.Sources ?? []
-  const at = before === undefined ? -1 : sources.findIndex((source) => isSourceOf(source, before))
-  return changedEntry(entry, at < 0 ? [...sources, next] : sources.with(at, next), row.ID)
+  const position = before === undefined ? -1 : sources.findIndex((source) => isSourceOf(source, before))
+  return changedEntry(entry, position < 0 ? [...sources, next] : sources.with(position, next), row.ID)
 }
 
-function outOfEntry(txn: ReadTxn, row: Intention): Change {
+function removeFromEntry(txn: ReadTxn, row: Intention): Change {
   const entry = serviceIntentions(txn, row.DestinationName)!
-  const left = (entry.Sources ?? []).filter((source) => !isSourceOf(source, row))
-  return left.length === 0 ? { entry: { ...entry, Sources: null }, id: row.ID } : changedEntry(entry, left, row.ID)
+  const remaining = (entry.Sources ?? []).filter((source) => !isSourceOf(source, row))
+  return remaining.length === 0
+    ? { entry: { ...entry, Sources: null }, id: row.ID }
+    : changedEntry(entry, remaining, row.ID)
 }
 
 function isSourceOf({ Name, Peer }: SourceIntention, row: Intention): boolean {
@@ -300,21 +306,24 @@ function isSourceOf({ Name, Peer }: SourceIntention, row: Intention): boolean {
 
 function changedEntry(entry: ServiceIntentions, Sources: SourceIntention[], id: string): Change {
   const next = normalizedEntry({ ...entry, Sources }) as ServiceIntentions
-  const fault = entryFault(next)
-  if (fault !== undefined) throw refused(fault)
+  const problem = entryFault(next)
+  if (problem !== undefined) throw refused(problem)
   return { entry: withContentHash(next), id }
 }
 
-/** @param byName permissions may decide, in place of an action */
-function finished(asked: Intention, byName = false): Intention {
-  const row: Intention = withNamespaces({ ...asked, SourceType: asked.SourceType || CONSUL_SOURCE })
+/**
+ * Validates an intention and fills in its defaults, precedence and hash.
+ * @param byName allows L7 permissions and peers, which only writes by name support
+ */
+function normalizeIntention(requested: Intention, byName = false): Intention {
+  const row: Intention = withNamespaces({ ...requested, SourceType: requested.SourceType || CONSUL_SOURCE })
   row.Precedence = precedenceOf(row)
   if (!byName && row.SourcePeer !== '') throw refused('SourcePeer can only be set in a service-intentions entry')
   if (!byName && (row.Permissions ?? []).length > 0) throw refused('Permissions must be set by name, or in an entry')
-  const fault = intentionFault(
+  const problem = intentionFault(
     (row.Permissions ?? []).length > 0 && row.Action === '' ? { ...row, Action: 'deny' } : row,
   )
-  if (fault !== undefined) throw refused(fault)
+  if (problem !== undefined) throw refused(problem)
   return withHash(row)
 }
 
@@ -322,7 +331,7 @@ function withHash(row: Intention): Intention {
   return { ...row, Hash: hashOf(row) }
 }
 
-/** Over what users set, but neither port nor precedence: Consul's own hash leaves them out by mistake. */
+/** Hashes the user-set fields except port and precedence, which Consul's hash also omits (by mistake). */
 function hashOf(row: Intention): Uint8Array {
   const parts = [row.ID, row.Description, row.SourceNS, row.SourceName, row.DestinationNS, row.DestinationName]
   parts.push(row.SourceType, row.Action, row.DefaultAddr)
@@ -331,15 +340,21 @@ function hashOf(row: Intention): Uint8Array {
   return blake2b256(parts.map(bytesFromText))
 }
 
-/** Either end may know why something works or does not. What another cluster's service is called says nothing here. */
-export function mayReadIntention(can: Authorizer, { SourceName, SourcePeer, DestinationName }: Intention): boolean {
-  if (can.all) return true
-  const ends = [SourcePeer === '' ? SourceName : '', DestinationName]
-  return judged(can, (asked) => ends.some((name) => name !== '' && asked.allowed('intention', 'read', name)))
+/**
+ * Read access to either the source or the destination suffices. A source in a peer cluster does not count, since its
+ * name is not local.
+ */
+export function mayReadIntention(
+  authorizer: Authorizer,
+  { SourceName, SourcePeer, DestinationName }: Intention,
+): boolean {
+  if (authorizer.all) return true
+  const names = [SourcePeer === '' ? SourceName : '', DestinationName]
+  return judged(authorizer, (inner) => names.some((name) => name !== '' && inner.allowed('intention', 'read', name)))
 }
 
-/** Nobody may write what has no destination. */
-function demandWrite(txn: ReadTxn, can: Authorizer, { DestinationName }: Intention): void {
+/** An intention without a destination is always denied. */
+function demandWrite(txn: ReadTxn, authorizer: Authorizer, { DestinationName }: Intention): void {
   if (DestinationName === '') throw new ConsulError('permission-denied')
-  demandIntentions(txn, can, 'write', DestinationName)
+  demandIntentions(txn, authorizer, 'write', DestinationName)
 }

@@ -1,6 +1,7 @@
 /**
- * Proxies and gateways as configuration entries complete them: for whoever asks with `merge-central-config`. An agent does
- * the same for its own before it registers them (core/local/registry.ts). Source: Consul's agent/configentry/merge_service_config.go.
+ * Merges config entries into proxies and gateways for requests with `merge-central-config`. An agent does the same for
+ * its own services before registering them (core/local/registry.ts). Source: Consul's
+ * agent/configentry/merge_service_config.go.
  */
 import { NO_SERVICE, type NodeService, type ServiceNode } from '../../model/catalog.ts'
 import { centralQuestion, isCentral, mergedService } from '../../model/config-entries/central-config.ts'
@@ -10,28 +11,31 @@ import type { ReadTxn } from '../store/engine/rows.ts'
 import { CONFIG_COUNTER } from '../store/mesh/config-entry.ts'
 import { serviceConfig } from './service-config.ts'
 
-/** Rows are never changed in place: what was merged holds until a configuration entry changes. */
-const mergedBefore = new WeakMap<object, { at: number; row: object }>()
+/** Merge results by row. Rows are immutable, so a result is valid until a config entry changes. */
+const mergeCache = new WeakMap<object, { at: number; row: object }>()
 
-function remembered<Row extends object>(txn: ReadTxn, row: Row, make: () => Row): Row {
+function cached<Row extends object>(txn: ReadTxn, row: Row, make: () => Row): Row {
   const at = txn.counter(CONFIG_COUNTER)
-  const before = mergedBefore.get(row)
+  const before = mergeCache.get(row)
   if (before?.at === at) return before.row as Row
-  const made = make()
-  mergedBefore.set(row, { at, row: made })
-  return made
+  const result = make()
+  mergeCache.set(row, { at, row: result })
+  return result
 }
 
 function merged(txn: ReadTxn, service: NodeService): NodeService {
-  return isCentral(service) ? remembered(txn, service, () => merge(txn, service)) : service
+  return isCentral(service) ? cached(txn, service, () => merge(txn, service)) : service
 }
 
 function merge(txn: ReadTxn, service: NodeService): NodeService {
-  const answer = serviceConfig(txn, centralQuestion(service, '', ''))
-  return mergedService(service, { ...answer, UpstreamConfigs: withoutUnset(answer.UpstreamConfigs) })
+  const config = serviceConfig(txn, centralQuestion(service, '', ''))
+  return mergedService(service, { ...config, UpstreamConfigs: withoutUnset(config.UpstreamConfigs) })
 }
 
-/** Agents are told with nulls what limits and health checks leave open, and whoever asks a server is not told of it. */
+/**
+ * Removes unset limits and passive health check fields. Consul sends them as null to agents but omits them when a
+ * server merges.
+ */
 function withoutUnset(configs: ServiceConfigResponse['UpstreamConfigs']): ServiceConfigResponse['UpstreamConfigs'] {
   if (!Array.isArray(configs)) return configs
   return configs.map((one) => {
@@ -48,7 +52,7 @@ function isSet([name, value]: [string, unknown]): boolean {
   return value !== null && !(value === 0n && (name === 'Interval' || name === 'MaxFailures'))
 }
 
-/** The index at which an answer with merged services is as it is. */
+/** The index of a response with merged services, which also depends on the config entries. */
 export function mergedIndex(txn: ReadTxn, index: number): number {
   return Math.max(index, txn.counter(CONFIG_COUNTER))
 }
@@ -65,6 +69,6 @@ export function mergedServiceNodes(txn: ReadTxn, rows: readonly ServiceNode[]): 
   return rows.map((row) => {
     const service = { ...NO_SERVICE, Kind: row.ServiceKind, Service: row.ServiceName, Proxy: row.ServiceProxy }
     if (!isCentral(service)) return row
-    return remembered(txn, row, () => ({ ...row, ServiceProxy: merge(txn, service).Proxy }))
+    return cached(txn, row, () => ({ ...row, ServiceProxy: merge(txn, service).Proxy }))
   })
 }

@@ -1,4 +1,4 @@
-/** What each method refuses, fills in, and hides, before and beside the log. */
+/** Tests the validation, defaults and ACL filtering of the RPC methods. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { aCheck, anEntry, aRegistration, aService, aSession, makeCluster } from '../../../test/support/cluster.ts'
@@ -15,7 +15,7 @@ import { renewal } from './session.ts'
 
 const ID = '11111111-1111-1111-1111-111111111111'
 
-/** Allows what is listed, as `resource:access:segment`. */
+/** Allows only the listed permissions, written as `resource:access:segment`. */
 function only(...rules: string[]): Authorizer {
   return { all: false, allowed: (resource, access, segment) => rules.includes(`${resource}:${access}:${segment}`) }
 }
@@ -52,7 +52,7 @@ suite('Catalog.Register', () => {
   }
   const path = { ListenerPort: 1, Path: '/', LocalPathPort: 1, Protocol: 'http2', ParsedFromCheck: false }
 
-  const refusals: [Partial<RegisterRequest> & { Node: string }, string | RegExp][] = [
+  const rejections: [Partial<RegisterRequest> & { Node: string }, string | RegExp][] = [
     [{ Node: '' }, 'Must provide node'],
     [{ Node: 'a', Address: '' }, 'Must provide address if SkipNodeUpdate is not set'],
     [{ Node: 'a', ID: 'abc' }, 'Bad node ID: uuid string is wrong length'],
@@ -101,8 +101,8 @@ suite('Catalog.Register', () => {
       /^2 errors.*managed by the agent.*nested SidecarService/s,
     ],
   ]
-  for (const [fields, text] of refusals) {
-    test(`refuses: ${text}`, () => {
+  for (const [fields, text] of rejections) {
+    test(`rejects: ${text}`, () => {
       assert.throws(
         () => proposed(fields),
         (error: Error & { code: string }) =>
@@ -111,7 +111,7 @@ suite('Catalog.Register', () => {
     })
   }
 
-  test('fills in what the asker left out, and leaves his request alone', () => {
+  test('fills in defaults without modifying the request', () => {
     const args = aRegistration({
       Node: 'a',
       Service: aService({ Service: 'web' }),
@@ -133,7 +133,7 @@ suite('Catalog.Register', () => {
     )
   })
 
-  test('names the kind of a check by its definition', () => {
+  test('derives the check type from its definition', () => {
     const kinds: [Partial<HealthCheck['Definition']>, string][] = [
       [{}, ''],
       [{ HTTP: 'http://x' }, ''],
@@ -152,7 +152,7 @@ suite('Catalog.Register', () => {
     }
   })
 
-  test('needs the right to the node, the service, and the service that it replaces', () => {
+  test('requires write access to the node, the service, and the service that it replaces', () => {
     const cluster = makeCluster()
     const body = (service: string) =>
       aRegistration({ Node: 'a', Service: aService({ ID: 'x', Service: service }), Datacenter: 'dc1' })
@@ -166,7 +166,7 @@ suite('Catalog.Register', () => {
     attempt('db', 'service:write:db', 'service:write:web')
   })
 
-  test('needs the right to the node for its checks, to the service for the service`s', () => {
+  test('requires node write access for node checks and service write access for service checks', () => {
     const cluster = makeCluster()
     cluster.call('Catalog.Register', aRegistration({ Node: 'a', Service: aService({ Service: 'web' }) }))
     const attempt = (check: Partial<HealthCheck>, ...rules: string[]) =>
@@ -187,11 +187,11 @@ suite('Catalog.Register', () => {
 })
 
 suite('Catalog.Deregister', () => {
-  test('refuses without a node', () => {
+  test('requires a node', () => {
     assert.throws(() => makeCluster().propose('Catalog.Deregister', { Node: '' }), /Must provide node/)
   })
 
-  test('needs the right to the node, or to the service concerned', () => {
+  test('requires write access to the node or to the affected service', () => {
     const cluster = makeCluster()
     const checks = [aCheck({ CheckID: 'own' }), aCheck({ CheckID: 'c', ServiceID: 'web' })]
     cluster.call(
@@ -213,28 +213,28 @@ suite('Catalog.Deregister', () => {
 })
 
 suite('KVS.Apply', () => {
-  const propose = (op: string, key: string, can?: Authorizer) =>
-    makeCluster().propose('KVS.Apply', { Op: op as KVOp, DirEnt: anEntry({ Key: key }) }, can)
+  const propose = (op: string, key: string, authorizer?: Authorizer) =>
+    makeCluster().propose('KVS.Apply', { Op: op as KVOp, DirEnt: anEntry({ Key: key }) }, authorizer)
 
-  test('needs a key, except to delete a tree', () => {
+  test('requires a key, except to delete a tree', () => {
     for (const op of ['set', 'delete', 'delete-cas', 'cas', 'lock', 'unlock']) {
       assert.throws(() => propose(op, ''), { code: 'refused', message: 'Must provide key' })
     }
     assert.equal(propose('delete-tree', '')?.type, 'KVS')
   })
 
-  test('knows no other operations, whatever they are called', () => {
+  test('rejects unknown operations, including Object.prototype names', () => {
     for (const op of ['get', '', 'toString', '__proto__']) {
       assert.throws(() => propose(op, 'k'), { code: 'refused', message: `Invalid KVS operation '${op}'` })
     }
   })
 
-  test('needs the right to the key', () => {
+  test('requires write access to the key', () => {
     assert.throws(() => propose('set', 'k', only('key:read:k')), DENIED)
     assert.equal(propose('set', 'k', only('key:write:k'))?.type, 'KVS')
   })
 
-  test('a key in its lock delay cannot be locked, and may be set', () => {
+  test('a key in its lock delay can be set but not locked', () => {
     const cluster = makeCluster()
     cluster.resting.add('k')
     const DirEnt = anEntry({ Key: 'k', Session: ID })
@@ -243,7 +243,7 @@ suite('KVS.Apply', () => {
     assert.equal(cluster.propose('KVS.Apply', { Op: 'set', DirEnt })?.type, 'KVS')
   })
 
-  test('answers true only where the answer says something', () => {
+  test('returns true only for conditional operations that succeed', () => {
     const cluster = makeCluster()
     const apply = (op: KVOp, at = 0, Flags = 0n) =>
       cluster.call('KVS.Apply', { Op: op, DirEnt: anEntry({ Key: 'k', ModifyIndex: at, Flags }) })
@@ -258,37 +258,41 @@ suite('KVS.Apply', () => {
 suite('KVS reads', () => {
   const cluster = makeCluster()
   for (const Key of ['a', 'd/1', 'd/2', 'e/1']) cluster.call('KVS.Apply', { Op: 'set', DirEnt: anEntry({ Key }) })
-  const can = only('key:read:a', 'key:read:d/2')
+  const authorizer = only('key:read:a', 'key:read:d/2')
 
-  test('get is refused without the right', () => {
-    assert.throws(() => cluster.call('KVS.Get', { Key: 'd/1' }, can), DENIED)
-    assert.equal(cluster.call('KVS.Get', { Key: 'd/2' }, can).Entries?.length, 1)
+  test('get is denied without read access', () => {
+    assert.throws(() => cluster.call('KVS.Get', { Key: 'd/1' }, authorizer), DENIED)
+    assert.equal(cluster.call('KVS.Get', { Key: 'd/2' }, authorizer).Entries?.length, 1)
   })
 
-  test('lists leave out what may not be seen, and keep their index', () => {
-    const found = cluster.call('KVS.List', { Key: 'd' }, can)
+  test('lists filter unreadable keys and keep their index', () => {
+    const found = cluster.call('KVS.List', { Key: 'd' }, authorizer)
     assert.deepEqual([found.Index, found.Entries?.map((entry) => entry.Key)], [3, ['d/2']])
-    assert.deepEqual(cluster.call('KVS.ListKeys', { Prefix: '', Seperator: '/' }, can).Keys, ['a', 'd/'])
-    assert.equal(cluster.call('KVS.List', { Key: 'e' }, can).Entries, null)
+    assert.deepEqual(cluster.call('KVS.ListKeys', { Prefix: '', Seperator: '/' }, authorizer).Keys, ['a', 'd/'])
+    assert.equal(cluster.call('KVS.List', { Key: 'e' }, authorizer).Entries, null)
   })
 })
 
 suite('Session.Apply', () => {
-  const propose = (fields: Partial<Session>, can?: Authorizer) => {
+  const propose = (fields: Partial<Session>, authorizer?: Authorizer) => {
     const cluster = makeCluster()
-    const command = cluster.propose('Session.Apply', { Op: 'create', Session: aSession({ Node: 'a', ...fields }) }, can)
+    const command = cluster.propose(
+      'Session.Apply',
+      { Op: 'create', Session: aSession({ Node: 'a', ...fields }) },
+      authorizer,
+    )
     assert.equal(command?.type, 'Session')
     return (command.body as { Session: Session }).Session
   }
 
-  test('gives a fresh id and the default behaviour', () => {
+  test('assigns a new ID and the default behavior', () => {
     const session = propose({ ID: 'mine', Behavior: '' })
     assert.match(session.ID, /^[0-9a-f-]{36}$/)
     assert.equal(session.Behavior, 'release')
     assert.equal(propose({ Behavior: 'delete' }).Behavior, 'delete')
   })
 
-  test('draws ids until one is free', () => {
+  test('generates IDs until one is unused', () => {
     const cluster = makeCluster()
     cluster.call('Catalog.Register', aRegistration({ Node: 'a' }))
     const ids = ['1', '1', '2'].map((digit) => ID.replaceAll('1', digit))
@@ -298,7 +302,7 @@ suite('Session.Apply', () => {
     assert.equal(create(), ID.replaceAll('1', '2'))
   })
 
-  const refusals: [Partial<Session>, string][] = [
+  const rejections: [Partial<Session>, string][] = [
     [{ Node: '' }, 'Must provide Node'],
     [{ Behavior: 'keep' }, "Invalid Behavior setting 'keep'"],
     [{ TTL: 'soon' }, 'Session TTL \'soon\' invalid: time: invalid duration "soon"'],
@@ -306,15 +310,15 @@ suite('Session.Apply', () => {
     [{ TTL: '24h1s' }, "Invalid Session TTL '86401000000000', must be between [10s=24h0m0s]"],
     [{ TTL: '-10s' }, "Invalid Session TTL '-10000000000', must be between [10s=24h0m0s]"],
   ]
-  for (const [fields, message] of refusals) {
-    test(`refuses: ${message}`, () => assert.throws(() => propose(fields), { code: 'refused', message }))
+  for (const [fields, message] of rejections) {
+    test(`rejects: ${message}`, () => assert.throws(() => propose(fields), { code: 'refused', message }))
   }
 
-  test('takes every time to live within bounds, and none', () => {
+  test('accepts any TTL within bounds, or none', () => {
     for (const TTL of ['', '0', '0s', '10s', '24h']) assert.equal(propose({ TTL }).TTL, TTL)
   })
 
-  test('the shortest time to live is what the server was told', () => {
+  test('the minimum TTL is configurable', () => {
     const cluster = makeCluster()
     cluster.call('Catalog.Register', aRegistration({ Node: 'a' }))
     cluster.env.sessionTtlMin = 2e9
@@ -325,12 +329,12 @@ suite('Session.Apply', () => {
     assert.throws(() => create('1s'), { code: 'refused', message })
   })
 
-  test('destroying needs an id, and the right to the session`s node if it exists', () => {
+  test("destroy requires an ID, and write access to the session's node if the session exists", () => {
     const cluster = makeCluster()
     cluster.call('Catalog.Register', aRegistration({ Node: 'a' }))
     const id = cluster.call('Session.Apply', { Op: 'create', Session: aSession({ Node: 'a' }) })
-    const destroy = (ID: string, can?: Authorizer) =>
-      cluster.propose('Session.Apply', { Op: 'destroy', Session: aSession({ ID }) }, can)
+    const destroy = (ID: string, authorizer?: Authorizer) =>
+      cluster.propose('Session.Apply', { Op: 'destroy', Session: aSession({ ID }) }, authorizer)
     assert.throws(() => destroy(''), /Must provide ID/)
     assert.throws(() => destroy(id, only()), DENIED)
     assert.equal(destroy(id, only('session:write:a'))?.type, 'Session')
@@ -339,20 +343,20 @@ suite('Session.Apply', () => {
     assert.throws(() => propose({}, only()), DENIED)
   })
 
-  test('sessions are seen, and renewed, by right to their node', () => {
+  test("reads and renewals are authorized by the session's node", () => {
     const cluster = makeCluster()
     for (const Node of ['a', 'b']) cluster.call('Catalog.Register', aRegistration({ Node }))
     const ids = ['a', 'b'].map((Node) => cluster.call('Session.Apply', { Op: 'create', Session: aSession({ Node }) }))
     const [first = '', second = ''] = ids
-    const can = only('session:read:a', 'session:write:a')
-    assert.equal(cluster.call('Session.List', {}, can).Sessions?.length, 1)
-    assert.equal(cluster.call('Session.NodeSessions', { Node: 'b' }, can).Sessions?.length, 0)
-    assert.equal(cluster.call('Session.Get', { SessionID: second }, can).Sessions?.length, 0)
-    assert.equal(cluster.call('Session.Get', { SessionID: '', Session: first }, can).Sessions?.[0]?.ID, first)
+    const authorizer = only('session:read:a', 'session:write:a')
+    assert.equal(cluster.call('Session.List', {}, authorizer).Sessions?.length, 1)
+    assert.equal(cluster.call('Session.NodeSessions', { Node: 'b' }, authorizer).Sessions?.length, 0)
+    assert.equal(cluster.call('Session.Get', { SessionID: second }, authorizer).Sessions?.length, 0)
+    assert.equal(cluster.call('Session.Get', { SessionID: '', Session: first }, authorizer).Sessions?.[0]?.ID, first)
     cluster.store.read((txn) => {
-      assert.equal(renewal(txn, { SessionID: first }, can).Sessions?.[0]?.ID, first)
-      assert.throws(() => renewal(txn, { SessionID: second }, can), DENIED)
-      assert.equal(renewal(txn, { SessionID: ID }, can).Sessions, null)
+      assert.equal(renewal(txn, { SessionID: first }, authorizer).Sessions?.[0]?.ID, first)
+      assert.throws(() => renewal(txn, { SessionID: second }, authorizer), DENIED)
+      assert.equal(renewal(txn, { SessionID: ID }, authorizer).Sessions, null)
     })
   })
 })
@@ -372,18 +376,18 @@ suite('catalog and health reads', () => {
   register('a', 'web', ['v1', 'Main'], { ID, NodeMeta: { rack: '1' } })
   register('bb', 'web', ['v2'], { ID: ID.replaceAll('1', '2'), NodeMeta: { rack: '2' } })
   register('bb', 'db', [], { ID: ID.replaceAll('1', '2'), NodeMeta: { rack: '2' } })
-  const place = (Node: string, x: number) => ({
+  const coordinate = (Node: string, x: number) => ({
     Node,
     Segment: '',
     Coord: { Vec: [x], Error: 0, Adjustment: 0, Height: 0 },
   })
-  cluster.apply({ type: 'CoordinateBatchUpdate', body: [place('a', 5), place('bb', 0)] })
+  cluster.apply({ type: 'CoordinateBatchUpdate', body: [coordinate('a', 5), coordinate('bb', 0)] })
   const nodesOf = (tags: string[]) =>
     cluster
       .call('Health.ServiceNodes', { ServiceName: 'web', TagFilter: true, ServiceTags: tags })
       .Nodes?.map((instance) => instance.Node.Node) ?? []
 
-  test('all asked tags must be there, in any letter case', () => {
+  test('all requested tags must match, case-insensitively', () => {
     assert.deepEqual(nodesOf([]), ['a', 'bb'])
     assert.deepEqual(nodesOf(['V1', 'main']), ['a'])
     assert.deepEqual(nodesOf(['v1', 'v2']), [])
@@ -394,12 +398,12 @@ suite('catalog and health reads', () => {
     )
   })
 
-  test('an address finds the instances behind it, and never blocks', () => {
+  test('a query by address finds its instances and never blocks', () => {
     const found = cluster.call('Catalog.ServiceNodes', { ServiceName: '', ServiceAddress: '10.1.0.2' })
     assert.deepEqual([found.Index, found.ServiceNodes?.map((row) => row.ServiceID).sort()], [0, ['db', 'web']])
   })
 
-  test('a node is found by its name, its id, and a clear beginning of it', () => {
+  test('a node is found by name, ID or unique ID prefix', () => {
     const named = (Node: string) => cluster.call('Catalog.NodeServices', { Node }).NodeServices?.Node.Node
     assert.equal(named('A'), 'a')
     assert.equal(named(ID), 'a')
@@ -407,14 +411,14 @@ suite('catalog and health reads', () => {
     assert.equal(named('111'), 'a', 'an odd digit is dropped')
     assert.equal(named('22222222-2222-22'), 'bb')
     assert.equal(named('1'), undefined)
-    assert.equal(named('11111111-1'), undefined, 'an odd number of digits after all')
+    assert.equal(named('11111111-1'), undefined, 'odd number of hex digits')
     assert.equal(named('xy'), undefined)
     cluster.call('Catalog.Register', aRegistration({ Node: 'c', ID: ID.replace(/1$/, '2') }))
-    assert.equal(named('11'), undefined, 'no longer clear')
+    assert.equal(named('11'), undefined, 'no longer unique')
     cluster.call('Catalog.Deregister', { Node: 'c' })
   })
 
-  test('near puts the nearest first and what has no place last', () => {
+  test('near sorts by distance, with nodes without coordinates last', () => {
     cluster.call('Catalog.Register', aRegistration({ Node: '0', Service: aService({ Service: 'web' }) }))
     const order = (Source: { Node: string; Datacenter: string }) =>
       cluster
@@ -427,14 +431,14 @@ suite('catalog and health reads', () => {
     cluster.call('Catalog.Deregister', { Node: '0' })
   })
 
-  test('what was found by distance does not disturb what is remembered', () => {
+  test('sorting a result does not modify the cached one', () => {
     cluster.call('Health.ServiceNodes', { ServiceName: 'web', Source: { Node: 'bb' } })
     assert.deepEqual(nodesOf([]), ['a', 'bb'])
     cluster.call('Health.ServiceNodes', { ServiceName: 'web' }).Nodes?.reverse()
     assert.deepEqual(nodesOf([]), ['a', 'bb'])
   })
 
-  test('node metadata narrows every list', () => {
+  test('node metadata filters apply to every list', () => {
     const NodeMetaFilters = { rack: '1' }
     assert.deepEqual(
       cluster.call('Catalog.ListNodes', { NodeMetaFilters }).Nodes?.map((node) => node.Node),
@@ -450,33 +454,33 @@ suite('catalog and health reads', () => {
     assert.equal(cluster.call('Catalog.ListNodes', { NodeMetaFilters: none }).Nodes, null)
   })
 
-  test('lists leave out what may not be seen', () => {
-    const can = only('node:read:bb', 'service:read:db')
+  test('lists filter unreadable rows', () => {
+    const authorizer = only('node:read:bb', 'service:read:db')
     assert.deepEqual(
-      cluster.call('Catalog.ListNodes', {}, can).Nodes?.map((node) => node.Node),
+      cluster.call('Catalog.ListNodes', {}, authorizer).Nodes?.map((node) => node.Node),
       ['bb'],
     )
-    assert.deepEqual(Object.keys(cluster.call('Catalog.ListServices', {}, can).Services), ['db'])
+    assert.deepEqual(Object.keys(cluster.call('Catalog.ListServices', {}, authorizer).Services), ['db'])
     assert.deepEqual(Object.keys(cluster.call('Catalog.ListServices', {}).Services).sort(), ['db', 'web'])
-    assert.deepEqual(cluster.call('Catalog.ServiceNodes', { ServiceName: 'web' }, can).ServiceNodes, [])
-    assert.deepEqual(cluster.call('Health.ServiceNodes', { ServiceName: 'web' }, can).Nodes, [])
-    assert.equal(cluster.call('Catalog.NodeServices', { Node: 'a' }, can).NodeServices, null)
+    assert.deepEqual(cluster.call('Catalog.ServiceNodes', { ServiceName: 'web' }, authorizer).ServiceNodes, [])
+    assert.deepEqual(cluster.call('Health.ServiceNodes', { ServiceName: 'web' }, authorizer).Nodes, [])
+    assert.equal(cluster.call('Catalog.NodeServices', { Node: 'a' }, authorizer).NodeServices, null)
     assert.deepEqual(
-      Object.keys(cluster.call('Catalog.NodeServices', { Node: 'bb' }, can).NodeServices?.Services ?? {}),
+      Object.keys(cluster.call('Catalog.NodeServices', { Node: 'bb' }, authorizer).NodeServices?.Services ?? {}),
       ['db'],
     )
     assert.equal(cluster.call('Catalog.NodeServices', { Node: 'bb' }).NodeServices?.Services.web?.ID, 'web')
-    assert.equal(cluster.call('Catalog.NodeServiceList', { Node: 'a' }, can).NodeServices.Node, null)
-    const list = cluster.call('Catalog.NodeServiceList', { Node: 'bb' }, can).NodeServices
+    assert.equal(cluster.call('Catalog.NodeServiceList', { Node: 'a' }, authorizer).NodeServices.Node, null)
+    const list = cluster.call('Catalog.NodeServiceList', { Node: 'bb' }, authorizer).NodeServices
     assert.deepEqual([list.Node?.Node, list.Services?.map((service) => service.ID)], ['bb', ['db']])
-    const checks = cluster.call('Health.NodeChecks', { Node: 'bb' }, can).HealthChecks
+    const checks = cluster.call('Health.NodeChecks', { Node: 'bb' }, authorizer).HealthChecks
     assert.deepEqual(
       checks?.map((check) => check.CheckID),
       ['node', 'of-db'],
     )
   })
 
-  const refusals: [what: string, attempt: () => unknown, code: string, message: RegExp][] = [
+  const rejections: [what: string, attempt: () => unknown, code: string, message: RegExp][] = [
     ['a service without a name', () => cluster.call('Catalog.ServiceNodes', { ServiceName: '' }), 'refused', /name/],
     ['health without a name', () => cluster.call('Health.ServiceNodes', { ServiceName: '' }), 'refused', /name/],
     ['a node without a name', () => cluster.call('Catalog.NodeServices', { Node: '' }), 'refused', /node/],
@@ -488,12 +492,12 @@ suite('catalog and health reads', () => {
       /Tag filtering is not supported/,
     ],
   ]
-  for (const [what, attempt, code, message] of refusals) {
-    test(`refuses ${what}`, () => assert.throws(attempt, { code, message }))
+  for (const [what, attempt, code, message] of rejections) {
+    test(`rejects ${what}`, () => assert.throws(attempt, { code, message }))
   }
 })
 
-test('a service may be called like a part of every object', () => {
+test('a service may be named like an Object.prototype property', () => {
   const cluster = makeCluster()
   for (const Service of ['__proto__', 'constructor']) {
     cluster.call('Catalog.Register', aRegistration({ Node: 'a', Service: aService({ Service, Tags: ['x'] }) }))
@@ -507,9 +511,9 @@ test('a service may be called like a part of every object', () => {
   assert.deepEqual(Object.keys(onNode).sort(), ['__proto__', 'constructor'])
 })
 
-test('the server itself answers few methods', () => {
-  const acts = Object.entries(methods).filter(([, meaning]) => meaning.kind === 'act')
-  assert.deepEqual(acts.map(([name]) => name).sort(), [
+test('only these methods are implemented by handlers', () => {
+  const handlers = Object.entries(methods).filter(([, definition]) => definition.kind === 'act')
+  assert.deepEqual(handlers.map(([name]) => name).sort(), [
     'ACL.Authorize',
     'ACL.BootstrapTokens',
     'ACL.Login',
@@ -545,7 +549,7 @@ test('the server itself answers few methods', () => {
   ])
 })
 
-test('coordinates that are no numbers, or of another dimension, are refused', () => {
+test('coordinates with non-finite values or the wrong dimensionality are rejected', () => {
   const own = { Vec: [0, 0], Error: 1, Adjustment: 0, Height: 0 }
   const update = (Coord: Coordinate | null) =>
     makeCluster().store.read((txn) => coordinateUpdate(txn, { Node: 'n', Coord }, own, allowAll))

@@ -1,13 +1,17 @@
 /**
- * Sorting what was found by its distance from the asker (`?near=`), from the network coordinates in the catalog.
- * Source: Consul's agent/consul/rtt.go and lib/rtt.go; the distance is Vivaldi's with Serf's height and adjustment.
+ * Sorts results by estimated round-trip time from a source node (`?near=`), using the network coordinates in the
+ * catalog. Source: Consul's agent/consul/rtt.go and lib/rtt.go; the distance is Vivaldi's, with Serf's height and
+ * adjustment.
  */
 import type { Coordinate, NodeCoordinate } from '../../model/coordinate.ts'
 import type { QuerySource, ToDatacenter } from '../../model/query.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { nodePrefix } from '../store/engine/tables.ts'
 
-/** In place and stable, nearest first; what has no coordinates comes last. Untouched when the source has none. */
+/**
+ * Stable in-place sort, nearest first, with nodes without coordinates last. Does nothing if the source has no
+ * coordinates.
+ */
 export function sortByDistance<T>(
   txn: ReadTxn,
   args: ToDatacenter & { Source?: QuerySource },
@@ -16,13 +20,13 @@ export function sortByDistance<T>(
 ): void {
   const source = args.Source
   if (!source?.Node || found.length < 2) return
-  // Coordinates of different datacenters have no common origin.
+  // Coordinates from different datacenters are not comparable.
   if (source.Datacenter && args.Datacenter && source.Datacenter !== args.Datacenter) return
   const from = coordinates(txn, source.Node)
   if (from.length === 0) return
   const distances = new Map<T, number>()
   for (const item of found) distances.set(item, distance(from, coordinates(txn, nodeOf(item))))
-  // Two unreachable ones differ by NaN, which counts as equal.
+  // The difference of two infinite distances is NaN, which is treated as equal.
   found.sort((a, b) => distances.get(a)! - distances.get(b)! || 0)
 }
 
@@ -30,12 +34,15 @@ function coordinates(txn: ReadTxn, node: string): NodeCoordinate[] {
   return [...txn.prefix('coordinates', nodePrefix(node))]
 }
 
-/** Seconds between two nodes; infinite when they share no segment. A node in one segment decides which is compared. */
+/**
+ * Distance in seconds; infinite if the nodes share no segment. A node that is in only one segment selects the segment
+ * to compare.
+ */
 function distance(from: NodeCoordinate[], to: NodeCoordinate[]): number {
   let segment = ''
   if (from.length === 1) segment = from[0]!.Segment
   if (to.length === 1) segment = to[0]!.Segment
-  const inSegment = (place: NodeCoordinate) => place.Segment === segment
+  const inSegment = (coordinate: NodeCoordinate) => coordinate.Segment === segment
   const a = from.find(inSegment)?.Coord
   const b = to.find(inSegment)?.Coord
   return a && b ? roundTripSeconds(a, b) : Number.POSITIVE_INFINITY

@@ -1,6 +1,6 @@
 /**
- * What operators may change through the log is here; what only the leader knows (Raft's members, their health) it
- * answers itself (agent/dispatch/operator.ts). Source: Consul's agent/consul/operator_*_endpoint.go.
+ * Operator RPC methods that read or write the replicated state. Those about Raft membership and server health are
+ * handlers in agent/dispatch/operator.ts. Source: Consul's agent/consul/operator_*_endpoint.go.
  */
 
 import { serviceUsage } from '../store/catalog/usage.ts'
@@ -15,19 +15,19 @@ export const operatorMethods = {
   'Operator.AutopilotSetConfiguration': {
     kind: 'write',
     refusal: 'raft apply failed: ',
-    propose(_txn, args, can) {
-      demand(can, 'operator', 'write', '')
+    propose(_txn, args, authorizer) {
+      demand(authorizer, 'operator', 'write', '')
       return { command: { type: 'Autopilot', body: args } }
     },
-    // Only a conditional change tells whether it was made.
+    // Only a CAS update returns true.
     reply: (result) => result.kind === 'bool' && result.value,
   },
   'Operator.ServerHealth': { kind: 'act' },
   'Operator.AutopilotState': { kind: 'act' },
   'Operator.TransferLeader': { kind: 'act' },
-  // Of this datacenter; the others are asked by the dispatcher.
-  'Operator.Usage': sliced<'Operator.Usage'>(function* (txn, args, can) {
-    demand(can, 'operator', 'read', '')
+  // Usage of this datacenter only. The dispatcher queries the others.
+  'Operator.Usage': sliced<'Operator.Usage'>(function* (txn, args, authorizer) {
+    demand(authorizer, 'operator', 'read', '')
     const { index, usage } = yield* serviceUsage(txn)
     return { Index: index, Usage: { [args.Datacenter ?? '']: usage } }
   }),

@@ -1,6 +1,6 @@
 /**
- * The methods of cluster peerings: those that are stored are shown, and can be marked for deletion; the leader removes what
- * they brought (agent/leader/peerings.ts). Source: Consul's agent/rpc/peering/service.go.
+ * RPC methods for cluster peerings: reads stored peerings and marks them for deletion. The leader then removes their
+ * imported data (agent/leader/peerings.ts). Source: Consul's agent/rpc/peering/service.go.
  */
 import type { Empty } from '../../model/catalog.ts'
 import { DELETING, type Peering, type StreamStatus } from '../../model/peering.ts'
@@ -12,42 +12,45 @@ const DONE: Empty = {}
 const MS_PER_SECOND = 1000
 const NANOS_PER_MS = 1_000_000
 
-/** Of streams there are none here. Consul's agents do without a peering, but not without what is known of its streams. */
+/** Proconsul has no peering streams, but Consul agents require a non-nil `StreamStatus` on every peering. */
 const NO_STREAM: StreamStatus = {
   ...{ ImportedServices: null, ExportedServices: null, LastHeartbeat: null, LastReceive: null, LastSend: null },
 }
-const shown = (row: Peering): Peering => ({ ...row, StreamStatus: NO_STREAM })
+const withStreamStatus = (row: Peering): Peering => ({ ...row, StreamStatus: NO_STREAM })
 
 export const peeringMethods = {
   'Peering.List': {
     kind: 'read',
-    run(txn, _, can) {
-      demand(can, 'peering', 'read', '')
-      return { Index: txn.counter(PEERING_COUNTER), Peerings: Array.from(txn.by('peerings-by-name', ''), shown) }
+    run(txn, _, authorizer) {
+      demand(authorizer, 'peering', 'read', '')
+      return {
+        Index: txn.counter(PEERING_COUNTER),
+        Peerings: Array.from(txn.by('peerings-by-name', ''), withStreamStatus),
+      }
     },
   },
 
   'Peering.Read': {
     kind: 'read',
-    run(txn, { Name }, can) {
-      demand(can, 'peering', 'read', '')
+    run(txn, { Name }, authorizer) {
+      demand(authorizer, 'peering', 'read', '')
       const index = txn.counter(PEERING_COUNTER)
       const row = peeringByName(txn, Name)
-      return { Index: row?.ModifyIndex ?? index, Peering: row === undefined ? null : shown(row) }
+      return { Index: row?.ModifyIndex ?? index, Peering: row === undefined ? null : withStreamStatus(row) }
     },
   },
 
   'Peering.Delete': {
     kind: 'write',
-    propose(txn, { Name }, can, env) {
-      demand(can, 'peering', 'write', '')
+    propose(txn, { Name }, authorizer, env) {
+      demand(authorizer, 'peering', 'write', '')
       const before = peeringByName(txn, Name)
       if (before === undefined || before.State === DELETING) return { answer: DONE }
       const DeletedAt = {
         Seconds: Math.floor(env.now / MS_PER_SECOND),
         Nanos: Math.floor((env.now % MS_PER_SECOND) * NANOS_PER_MS),
       }
-      // Whether this cluster dials is all that still counts.
+      // Keep only the fields that tell whether this cluster is the dialer.
       const { ID, Partition, ManualServerAddresses, PeerServerAddresses } = before
       const Peering = {
         ...{ ID, Name, Partition, State: DELETING, DeletedAt, ManualServerAddresses, PeerServerAddresses },

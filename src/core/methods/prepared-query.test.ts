@@ -13,19 +13,23 @@ import type { PreparedQuery, ServiceQuery } from '../../model/prepared-query.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { sampleQuery } from '../store/testing/samples.ts'
 
-const NOBODY = '5e0ff3d2-0000-1111-2222-333344445555'
+const UNKNOWN_ID = '5e0ff3d2-0000-1111-2222-333344445555'
 
-function aQuery(name: string, service: Partial<ServiceQuery> = {}, more: Partial<PreparedQuery> = {}): PreparedQuery {
+function aQuery(
+  name: string,
+  service: Partial<ServiceQuery> = {},
+  overrides: Partial<PreparedQuery> = {},
+): PreparedQuery {
   const base = sampleQuery('', name)
-  return { ...base, CreateIndex: 0, ModifyIndex: 0, ...more, Service: { ...base.Service, ...service } }
+  return { ...base, CreateIndex: 0, ModifyIndex: 0, ...overrides, Service: { ...base.Service, ...service } }
 }
 
 const create = (cluster: TestCluster, query: PreparedQuery): string =>
   cluster.call('PreparedQuery.Apply', { Op: 'create', Query: query })
 
-const nodesOf = (cluster: TestCluster, name: string, more: object = {}): string[] =>
+const nodesOf = (cluster: TestCluster, name: string, overrides: object = {}): string[] =>
   cluster
-    .call('PreparedQuery.Execute', { QueryIDOrName: name, ...more })
+    .call('PreparedQuery.Execute', { QueryIDOrName: name, ...overrides })
     .Nodes!.map(({ Node }) => Node.Node)
     .sort()
 
@@ -38,12 +42,12 @@ function instance(cluster: TestCluster, node: string, service: object, status = 
   )
 }
 
-const refusal = (message: string | RegExp) => (error: unknown) =>
+const errorWith = (message: string | RegExp) => (error: unknown) =>
   error instanceof ConsulError &&
   (typeof message === 'string' ? error.message === message : message.test(error.message))
 
 suite('storing prepared queries', () => {
-  test('creates under a fresh id, changes, and deletes', () => {
+  test('creates a query with a new ID, updates it and deletes it', () => {
     const cluster = makeCluster()
     const id = create(cluster, aQuery('q'))
     const { Queries, Index } = cluster.call('PreparedQuery.Get', { QueryID: id })
@@ -53,28 +57,28 @@ suite('storing prepared queries', () => {
     const [changed] = cluster.call('PreparedQuery.List', {}).Queries!
     assert.deepEqual([changed!.Name, changed!.CreateIndex, changed!.ModifyIndex], ['r', 1, 2])
     assert.equal(cluster.call('PreparedQuery.Apply', { Op: 'delete', Query: aQuery('', {}, { ID: id }) }), id)
-    assert.throws(() => cluster.call('PreparedQuery.Get', { QueryID: id }), refusal('Query not found'))
+    assert.throws(() => cluster.call('PreparedQuery.Get', { QueryID: id }), errorWith('Query not found'))
     assert.deepEqual(cluster.call('PreparedQuery.List', {}), { Index: 3, Queries: null })
   })
 
-  test('refuses what makes no sense', () => {
+  test('rejects invalid queries', () => {
     const cluster = makeCluster()
     for (const [query, message] of [
       [aQuery('', {}), 'Invalid prepared query: Must be bound to a session'],
       [aQuery('q', { Service: '' }), 'Invalid prepared query: Must provide a Service name to query'],
-      [aQuery('q', {}, { ID: NOBODY }), 'ID must be empty when creating a new prepared query'],
+      [aQuery('q', {}, { ID: UNKNOWN_ID }), 'ID must be empty when creating a new prepared query'],
       [
         aQuery('q', { Failover: { NearestN: -1, Datacenters: null } }),
         "Invalid prepared query: Bad NearestN '-1', must be >= 0",
       ],
       [aQuery('q', {}, { DNS: { TTL: '-1s' } }), "Invalid prepared query: DNS TTL '-1000000000', must be >=0"],
-      [aQuery('q', {}, { Session: NOBODY }), `raft apply failed: invalid session "${NOBODY}"`],
+      [aQuery('q', {}, { Session: UNKNOWN_ID }), `raft apply failed: invalid session "${UNKNOWN_ID}"`],
     ] as const) {
-      assert.throws(() => create(cluster, query), refusal(message))
+      assert.throws(() => create(cluster, query), errorWith(message))
     }
-    assert.throws(() => create(cluster, aQuery('q', {}, { Token: '<hidden>' })), refusal(/redacted token/))
+    assert.throws(() => create(cluster, aQuery('q', {}, { Token: '<hidden>' })), errorWith(/redacted token/))
     for (const [Op, ID, message] of [
-      ['update', NOBODY, `Cannot modify non-existent prepared query: '${NOBODY}'`],
+      ['update', UNKNOWN_ID, `Cannot modify non-existent prepared query: '${UNKNOWN_ID}'`],
       [
         'delete',
         'x',
@@ -82,67 +86,67 @@ suite('storing prepared queries', () => {
       ],
     ] as const) {
       const Query = aQuery('q', {}, { ID })
-      assert.throws(() => cluster.call('PreparedQuery.Apply', { Op, Query }), refusal(message))
+      assert.throws(() => cluster.call('PreparedQuery.Apply', { Op, Query }), errorWith(message))
     }
-    assert.throws(() => cluster.call('PreparedQuery.Apply', { Op: 'create', Query: null }), refusal(/query/))
+    assert.throws(() => cluster.call('PreparedQuery.Apply', { Op: 'create', Query: null }), errorWith(/query/))
     assert.equal(cluster.call('PreparedQuery.List', {}).Queries, null)
   })
 
-  test('no two have one name, whatever its letter case, and no name is an id of another', () => {
+  test("names are unique case-insensitively and cannot equal another query's ID", () => {
     const cluster = makeCluster()
     const id = create(cluster, aQuery('Web'))
     assert.throws(
       () => create(cluster, aQuery('wEB')),
-      refusal("raft apply failed: name 'wEB' aliases an existing query name"),
+      errorWith("raft apply failed: name 'wEB' aliases an existing query name"),
     )
     assert.throws(
       () => create(cluster, aQuery(id)),
-      refusal(`raft apply failed: name '${id}' aliases an existing query ID`),
+      errorWith(`raft apply failed: name '${id}' aliases an existing query ID`),
     )
     const catchAll = aQuery('', {}, { Template: { Type: 'name_prefix_match', Regexp: '', RemoveEmptyTags: false } })
     create(cluster, catchAll)
     assert.throws(
       () => create(cluster, catchAll),
-      refusal('raft apply failed: a query template with an empty name already exists'),
+      errorWith('raft apply failed: a query template with an empty name already exists'),
     )
   })
 
-  test('ends with its session', () => {
+  test('a query is deleted with its session', () => {
     const cluster = makeCluster()
     cluster.call('Catalog.Register', aRegistration({ Node: 'n', Address: '10.0.0.1' }))
     const Session = cluster.call('Session.Apply', { Op: 'create', Session: aSession({ Node: 'n' }) })
     const bound = create(cluster, aQuery('', {}, { Session }))
     const free = create(cluster, aQuery('free'))
     cluster.call('Session.Apply', { Op: 'destroy', Session: aSession({ ID: Session }) })
-    assert.throws(() => cluster.call('PreparedQuery.Get', { QueryID: bound }), refusal('Query not found'))
+    assert.throws(() => cluster.call('PreparedQuery.Get', { QueryID: bound }), errorWith('Query not found'))
     const { Index, Queries } = cluster.call('PreparedQuery.List', {})
     assert.deepEqual([Queries!.map(({ ID }) => ID), Index], [[free], cluster.store.applied])
   })
 
-  test('rules about queries decide who sees and changes what', () => {
+  test('query rules control reads and writes', () => {
     const cluster = makeCluster()
     const id = create(cluster, aQuery('mine', {}, { Token: 'secret' }))
     const reader: Authorizer = { all: false, allowed: (resource, access) => resource === 'query' && access === 'read' }
-    const nobody: Authorizer = { all: false, allowed: () => false }
+    const denyAll: Authorizer = { all: false, allowed: () => false }
     assert.equal(cluster.call('PreparedQuery.Get', { QueryID: id }, reader).Queries![0]!.Token, '<hidden>')
     assert.equal(cluster.call('PreparedQuery.Get', { QueryID: id }).Queries![0]!.Token, 'secret')
-    assert.throws(() => cluster.call('PreparedQuery.Get', { QueryID: id }, nobody), { code: 'permission-denied' })
-    assert.deepEqual(cluster.call('PreparedQuery.List', {}, nobody).Queries, [])
+    assert.throws(() => cluster.call('PreparedQuery.Get', { QueryID: id }, denyAll), { code: 'permission-denied' })
+    assert.deepEqual(cluster.call('PreparedQuery.List', {}, denyAll).Queries, [])
     const explained = { QueryIDOrName: 'mine' }
     assert.equal(cluster.call('PreparedQuery.Explain', explained, reader).Query.Token, '<hidden>')
-    assert.throws(() => cluster.call('PreparedQuery.Explain', explained, nobody), { code: 'permission-denied' })
+    assert.throws(() => cluster.call('PreparedQuery.Explain', explained, denyAll), { code: 'permission-denied' })
     const change = { Op: 'update', Query: aQuery('mine', {}, { ID: id }) } as const
     assert.throws(() => cluster.call('PreparedQuery.Apply', change, reader), { code: 'permission-denied' })
-    // Whoever may see no node finds nothing, but may run the query; its own token, if it has one, counts instead.
+    // A caller without node access may run the query but gets no results, unless the query has its own token.
     instance(cluster, 'a', {})
-    assert.equal(cluster.call('PreparedQuery.Execute', explained, nobody).Nodes!.length, 1)
+    assert.equal(cluster.call('PreparedQuery.Execute', explained, denyAll).Nodes!.length, 1)
     create(cluster, aQuery('bare'))
-    assert.deepEqual(cluster.call('PreparedQuery.Execute', { QueryIDOrName: 'bare' }, nobody).Nodes, [])
+    assert.deepEqual(cluster.call('PreparedQuery.Execute', { QueryIDOrName: 'bare' }, denyAll).Nodes, [])
   })
 })
 
-suite('running prepared queries', () => {
-  test('finds by id, by name, and by the longest template', () => {
+suite('executing prepared queries', () => {
+  test('resolves by ID, by name, and by the longest template prefix', () => {
     const cluster = makeCluster()
     const template = (name: string) =>
       aQuery(
@@ -153,7 +157,7 @@ suite('running prepared queries', () => {
     const explain = (name: string) =>
       cluster.call('PreparedQuery.Explain', { QueryIDOrName: name }).Query.Service.Service
     const id = create(cluster, aQuery('geo-exact', { Service: 'exact' }))
-    assert.throws(() => explain('geo-x'), refusal('Query not found'))
+    assert.throws(() => explain('geo-x'), errorWith('Query not found'))
     for (const name of ['geo-', 'Geo-db-', '']) create(cluster, template(name))
     const templateId = create(cluster, template('z'))
     assert.deepEqual([id, 'geo-exact', 'GEO-EXACT', 'geo-web', 'geo-db', 'geo-DB-1', 'other', 'zoo'].map(explain), [
@@ -166,11 +170,11 @@ suite('running prepared queries', () => {
       'of ',
       'of z',
     ])
-    assert.throws(() => explain(templateId), refusal(/can only be resolved up by name/))
-    assert.throws(() => explain(''), refusal('Missing Query ID'))
+    assert.throws(() => explain(templateId), errorWith(/can only be resolved up by name/))
+    assert.throws(() => explain(''), errorWith('Missing Query ID'))
   })
 
-  test('instances must be healthy and suit', () => {
+  test('returns only healthy instances that match the query', () => {
     const cluster = makeCluster()
     instance(cluster, 'good', { Tags: ['v1', 'A'], Meta: { m: '1' } }, 'passing', { zone: 'a' })
     instance(cluster, 'old', { Tags: ['V1', 'old'], Meta: { m: '1' } }, 'passing', { zone: 'b' })
@@ -192,7 +196,7 @@ suite('running prepared queries', () => {
     assert.deepEqual(found({ Service: 'none' }), [])
   })
 
-  test('the nearest comes first, the node itself before all, as many as are wanted', () => {
+  test('sorts by distance, puts the source node first, and applies the limit', () => {
     const cluster = makeCluster()
     for (const [name, x] of [
       ['far', 9],
@@ -208,9 +212,9 @@ suite('running prepared queries', () => {
     create(cluster, aQuery('q'))
     create(cluster, aQuery('by agent', { Near: '_agent' }))
     create(cluster, aQuery('by ip', { Near: '_ip' }))
-    const order = (name: string, more: object) =>
+    const order = (name: string, overrides: object) =>
       cluster
-        .call('PreparedQuery.Execute', { QueryIDOrName: name, Agent: { Datacenter: 'dc1', Node: 'me' }, ...more })
+        .call('PreparedQuery.Execute', { QueryIDOrName: name, Agent: { Datacenter: 'dc1', Node: 'me' }, ...overrides })
         .Nodes!.map(({ Node }) => Node.Node)
     assert.deepEqual(order('q', { Source: { Node: 'far' } }), ['far', 'me', 'near'])
     assert.deepEqual(order('by agent', {}), ['me', 'near', 'far'])
@@ -223,16 +227,16 @@ suite('running prepared queries', () => {
 })
 
 suite('failing over to other datacenters', () => {
-  function abroad(found: Record<string, string[] | 'down'>) {
+  function withRemotes(found: Record<string, string[] | 'down'>) {
     const cluster = makeCluster()
     cluster.others = ['dc2', 'dc3', 'dc4']
-    const asked: { method: string; args: Record<string, unknown> }[] = []
+    const requests: { method: string; args: Record<string, unknown> }[] = []
     cluster.remote = (method, args) => {
       const { Datacenter } = args as { Datacenter: string }
-      asked.push({ method, args: args as Record<string, unknown> })
-      const there = found[Datacenter] ?? []
-      if (there === 'down') throw new ConsulError('no-path-to-datacenter')
-      const Nodes = there.map((Node) => ({ Node: { Node }, Service: {}, Checks: [] }))
+      requests.push({ method, args: args as Record<string, unknown> })
+      const nodes = found[Datacenter] ?? []
+      if (nodes === 'down') throw new ConsulError('no-path-to-datacenter')
+      const Nodes = nodes.map((Node) => ({ Node: { Node }, Service: {}, Checks: [] }))
       return {
         Index: 0,
         LastContact: 5,
@@ -244,13 +248,13 @@ suite('failing over to other datacenters', () => {
         Failovers: 0,
       }
     }
-    return { cluster, asked, where: () => asked.map(({ args }) => args.Datacenter) }
+    return { cluster, asked: requests, where: () => requests.map(({ args }) => args.Datacenter) }
   }
-  const run = (cluster: TestCluster, more = {}) =>
-    cluster.call('PreparedQuery.Execute', { QueryIDOrName: 'q', Token: 't', Limit: 7, Connect: false, ...more })
+  const run = (cluster: TestCluster, overrides = {}) =>
+    cluster.call('PreparedQuery.Execute', { QueryIDOrName: 'q', Token: 't', Limit: 7, Connect: false, ...overrides })
 
-  test('asks the nearest, then those named, until one has instances', () => {
-    const { cluster, asked, where } = abroad({ dc2: 'down', dc3: ['there'] })
+  test('tries the nearest datacenters, then the listed ones, until one has instances', () => {
+    const { cluster, asked: requests, where } = withRemotes({ dc2: 'down', dc3: ['there'] })
     const id = create(
       cluster,
       aQuery('q', { Failover: { NearestN: 1, Datacenters: ['unknown', 'dc2', 'dc4', 'dc3'] } }),
@@ -258,14 +262,14 @@ suite('failing over to other datacenters', () => {
     const reply = run(cluster)
     assert.deepEqual(where(), ['dc2', 'dc4', 'dc3'])
     assert.deepEqual([reply.Datacenter, reply.Failovers, reply.LastContact, reply.Nodes!.length], ['dc3', 3, 5, 1])
-    const { Query, ...rest } = asked[0]!.args
+    const { Query, ...rest } = requests[0]!.args
     assert.equal((Query as PreparedQuery).ID, id)
     assert.deepEqual(rest, { Datacenter: 'dc2', Token: 't', Limit: 7, Connect: false })
-    assert.equal(asked[0]!.method, 'PreparedQuery.ExecuteRemote')
+    assert.equal(requests[0]!.method, 'PreparedQuery.ExecuteRemote')
   })
 
-  test('what another cluster shares is looked up here, by the name of its peering', () => {
-    const { cluster, asked } = abroad({ dc2: [] })
+  test('a peer target is looked up in the locally imported data', () => {
+    const { cluster, asked: requests } = withRemotes({ dc2: [] })
     cluster.store.apply(1, {
       type: 'Register',
       body: { Node: 'n', Address: '10.9.0.1', PeerName: 'west', Service: aService({ ID: 'web', Service: 'web' }) },
@@ -276,7 +280,7 @@ suite('failing over to other datacenters', () => {
     ]
     create(cluster, aQuery('q', { Failover: { NearestN: 0, Datacenters: null, Targets } }))
     run(cluster)
-    const { Query, Datacenter } = asked[1]!.args as { Query: PreparedQuery; Datacenter: string }
+    const { Query, Datacenter } = requests[1]!.args as { Query: PreparedQuery; Datacenter: string }
     assert.equal(Datacenter, 'dc1')
     const found = cluster.call('PreparedQuery.ExecuteRemote', { Query })
     assert.deepEqual(
@@ -285,15 +289,15 @@ suite('failing over to other datacenters', () => {
     )
   })
 
-  test('is told how many were asked when none had any', () => {
-    const { cluster } = abroad({ dc4: 'down' })
+  test('reports the number of failovers when no target has instances', () => {
+    const { cluster } = withRemotes({ dc4: 'down' })
     create(cluster, aQuery('q', { Failover: { NearestN: 9, Datacenters: null } }))
     const reply = run(cluster)
     assert.deepEqual([reply.Failovers, reply.Nodes], [3, []])
   })
 
-  test('stays home when there is an instance, and when no failover is wanted', () => {
-    const { cluster, where } = abroad({ dc2: ['there'] })
+  test('does not fail over with a local instance or without failover settings', () => {
+    const { cluster, where } = withRemotes({ dc2: ['there'] })
     const id = create(cluster, aQuery('q'))
     assert.deepEqual([run(cluster).Failovers, run(cluster).Datacenter], [0, 'dc1'])
     cluster.call('PreparedQuery.Apply', {
@@ -305,9 +309,9 @@ suite('failing over to other datacenters', () => {
     assert.deepEqual(where(), [])
   })
 
-  test('another datacenter is served without going further', () => {
-    const { cluster, where } = abroad({ dc2: ['there'] })
-    const Query = aQuery('q', { Failover: { NearestN: 3, Datacenters: ['dc2'] } }, { ID: NOBODY })
+  test('ExecuteRemote does not fail over again', () => {
+    const { cluster, where } = withRemotes({ dc2: ['there'] })
+    const Query = aQuery('q', { Failover: { NearestN: 3, Datacenters: ['dc2'] } }, { ID: UNKNOWN_ID })
     assert.deepEqual(cluster.call('PreparedQuery.ExecuteRemote', { Query }).Nodes, [])
     for (const name of ['a', 'bb', 'ccc']) instance(cluster, name, {})
     assert.equal(cluster.call('PreparedQuery.ExecuteRemote', { Query, Limit: 2 }).Nodes!.length, 2)

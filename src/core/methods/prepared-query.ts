@@ -1,7 +1,6 @@
 /**
- * The methods of prepared queries: what one must say to be stored, who may see it, and what running it finds. When this
- * datacenter has no healthy instance, others are asked, one after the other. Source: Consul's
- * agent/consul/prepared_query_endpoint.go.
+ * RPC methods for prepared queries: validation, authorization and execution. If the local datacenter has no healthy
+ * instance, the failover targets are tried in order. Source: Consul's agent/consul/prepared_query_endpoint.go.
  */
 
 import { goDurationFault, parseGoDuration } from '../../base/go-duration.ts'
@@ -33,93 +32,100 @@ import { demand, refused } from './refuse.ts'
 import type { Elsewhere, Env, FoundOnce, MethodTable, Surroundings } from './table.ts'
 
 const REDACTED_TOKEN = '<hidden>'
-/** The node that is asked for stands first if it is among so many. */
-const OWN_NODE_DEPTH = 10
+/** The source node is moved to the front if it is among this many nearest results. */
+const SOURCE_NODE_DEPTH = 10
 
-type Findings = FoundOnce<'PreparedQuery.Execute'>
+type ExecuteResult = FoundOnce<'PreparedQuery.Execute'>
 
 export const preparedQueryMethods = {
   'PreparedQuery.Apply': {
     kind: 'write',
     refusal: 'raft apply failed: ',
-    propose: (txn, args, can, env) => ({ command: { type: 'PreparedQuery', body: prepared(txn, args, can, env) } }),
+    propose: (txn, args, authorizer, env) => ({
+      command: { type: 'PreparedQuery', body: validateRequest(txn, args, authorizer, env) },
+    }),
     reply: (_result, command) => (command.type === 'PreparedQuery' ? (command.body.Query?.ID ?? '') : ''),
   },
 
   'PreparedQuery.Get': {
     kind: 'read',
-    run(txn, args, can) {
+    run(txn, args, authorizer) {
       const found = queryGet(txn, args.QueryID)
       const query = found.Queries?.[0]
       if (query === undefined) throw new ConsulError('query-not-found')
-      if (can.all) return found
-      // Whoever has the id of a query without a name may see it.
-      const seen = prefixOf(query) === undefined ? [redacted(query, can)] : visible([query], can)
-      if (seen.length === 0) throw new ConsulError('permission-denied')
-      return { Index: found.Index, Queries: seen }
+      if (authorizer.all) return found
+      // An unnamed query is readable by anyone who knows its ID.
+      const visibleRows = prefixOf(query) === undefined ? [redacted(query, authorizer)] : visible([query], authorizer)
+      if (visibleRows.length === 0) throw new ConsulError('permission-denied')
+      return { Index: found.Index, Queries: visibleRows }
     },
   },
 
   'PreparedQuery.List': {
     kind: 'read',
-    run(txn, _args, can) {
+    run(txn, _args, authorizer) {
       const found = queryList(txn)
-      if (can.all || found.Queries === null) return found
-      return { Index: found.Index, Queries: visible(found.Queries, can) }
+      if (authorizer.all || found.Queries === null) return found
+      return { Index: found.Index, Queries: visible(found.Queries, authorizer) }
     },
   },
 
   'PreparedQuery.Explain': {
     kind: 'once',
-    run(txn, args, can) {
-      const query = named(txn, args)
-      const [seen] = can.all ? [query] : visible([query], can)
-      if (seen === undefined) throw new ConsulError('permission-denied')
-      return { Query: seen }
+    run(txn, args, authorizer) {
+      const query = requireQuery(txn, args)
+      const [visibleRows] = authorizer.all ? [query] : visible([query], authorizer)
+      if (visibleRows === undefined) throw new ConsulError('permission-denied')
+      return { Query: visibleRows }
     },
   },
 
   'PreparedQuery.Execute': {
     kind: 'once',
     anyToken: true,
-    run(txn, args, _can, around) {
-      const query = named(txn, args)
-      const found = search(txn, query, args, around)
-      arrange(txn, query, args, found, around)
+    run(txn, args, _authorizer, context) {
+      const query = requireQuery(txn, args)
+      const found = search(txn, query, args, context)
+      sortNearest(txn, query, args, found, context)
       if (args.Limit && args.Limit > 0) found.Nodes = found.Nodes.slice(0, args.Limit)
-      return found.Nodes.length > 0 ? found : failover(query, args, found, around)
+      return found.Nodes.length > 0 ? found : failover(query, args, found, context)
     },
   },
 
   'PreparedQuery.ExecuteRemote': {
     kind: 'once',
     anyToken: true,
-    run(txn, args, _can, around) {
-      const found = search(txn, args.Query, args, around)
+    run(txn, args, _authorizer, context) {
+      const found = search(txn, args.Query, args, context)
       if (args.Limit && args.Limit > 0) found.Nodes = found.Nodes.slice(0, args.Limit)
       return found
     },
   },
 } satisfies Partial<MethodTable>
 
-function prepared(txn: ReadTxn, args: PreparedQueryRequest, can: Authorizer, env: Env): PreparedQueryRequest {
+function validateRequest(
+  txn: ReadTxn,
+  args: PreparedQueryRequest,
+  authorizer: Authorizer,
+  env: Env,
+): PreparedQueryRequest {
   if (args.Query === null) throw refused('Must provide a query')
   let query = args.Query
   if (args.Op === 'create') {
     if (query.ID !== '') throw refused('ID must be empty when creating a new prepared query')
-    query = { ...query, ID: freshId(txn, env) }
+    query = { ...query, ID: unusedId(txn, env) }
   }
-  demandWrite(query, can)
+  demandWrite(query, authorizer)
   if (args.Op !== 'create') {
-    const standing = standingQuery(txn, query.ID)
-    if (standing === undefined) throw refused(`Cannot modify non-existent prepared query: '${query.ID}'`)
-    demandWrite(standing, can)
+    const existing = existingQuery(txn, query.ID)
+    if (existing === undefined) throw refused(`Cannot modify non-existent prepared query: '${query.ID}'`)
+    demandWrite(existing, authorizer)
   }
   switch (args.Op) {
     case 'create':
     case 'update': {
-      const fault = queryFault(query)
-      if (fault !== undefined) throw refused(`Invalid prepared query: ${fault}`)
+      const problem = queryError(query)
+      if (problem !== undefined) throw refused(`Invalid prepared query: ${problem}`)
       break
     }
     case 'delete':
@@ -130,13 +136,13 @@ function prepared(txn: ReadTxn, args: PreparedQueryRequest, can: Authorizer, env
   return { ...args, Query: query }
 }
 
-function freshId(txn: ReadTxn, env: Env): string {
+function unusedId(txn: ReadTxn, env: Env): string {
   let id = env.uuid()
   while (queryGet(txn, id).Queries !== null) id = env.uuid()
   return id
 }
 
-function standingQuery(txn: ReadTxn, id: string): PreparedQuery | undefined {
+function existingQuery(txn: ReadTxn, id: string): PreparedQuery | undefined {
   try {
     return queryGet(txn, id).Queries?.[0]
   } catch (error) {
@@ -145,35 +151,35 @@ function standingQuery(txn: ReadTxn, id: string): PreparedQuery | undefined {
   }
 }
 
-/** What rules about queries are held against; undefined for one that only its id finds. */
+/** The name that `query` rules are matched against; undefined for a query that is only reachable by ID. */
 function prefixOf({ Name, Template }: PreparedQuery): string | undefined {
   return Name !== '' || Template.Type !== '' ? Name : undefined
 }
 
-function demandWrite(query: PreparedQuery, can: Authorizer): void {
+function demandWrite(query: PreparedQuery, authorizer: Authorizer): void {
   const prefix = prefixOf(query)
-  if (prefix !== undefined) demand(can, 'query', 'write', prefix)
+  if (prefix !== undefined) demand(authorizer, 'query', 'write', prefix)
 }
 
-function visible(queries: readonly PreparedQuery[], can: Authorizer): PreparedQuery[] {
-  if (managesTokens(can)) return [...queries]
-  const seen = queries.filter((query) => {
+function visible(queries: readonly PreparedQuery[], authorizer: Authorizer): PreparedQuery[] {
+  if (managesTokens(authorizer)) return [...queries]
+  const visibleRows = queries.filter((query) => {
     const prefix = prefixOf(query)
-    return prefix !== undefined && can.allowed('query', 'read', prefix)
+    return prefix !== undefined && authorizer.allowed('query', 'read', prefix)
   })
-  return seen.map((query) => redacted(query, can))
+  return visibleRows.map((query) => redacted(query, authorizer))
 }
 
-function managesTokens(can: Authorizer): boolean {
-  return quietly(can).allowed('acl', 'write', '')
+function managesTokens(authorizer: Authorizer): boolean {
+  return quietly(authorizer).allowed('acl', 'write', '')
 }
 
-/** Only managers of ACLs see which token a query carries. */
-function redacted(query: PreparedQuery, can: Authorizer): PreparedQuery {
-  return query.Token === '' || managesTokens(can) ? query : { ...query, Token: REDACTED_TOKEN }
+/** Redacts the query's token unless the caller has `acl:write`. */
+function redacted(query: PreparedQuery, authorizer: Authorizer): PreparedQuery {
+  return query.Token === '' || managesTokens(authorizer) ? query : { ...query, Token: REDACTED_TOKEN }
 }
 
-function queryFault({ Name, Template, Session, Token, Service, DNS }: PreparedQuery): string | undefined {
+function queryError({ Name, Template, Session, Token, Service, DNS }: PreparedQuery): string | undefined {
   if (Name === '' && Template.Type === '' && Session === '') return 'Must be bound to a session'
   if (Token === REDACTED_TOKEN) {
     return `Bad Token '${Token}', it looks like a query definition with a redacted token was submitted`
@@ -185,10 +191,10 @@ function queryFault({ Name, Template, Session, Token, Service, DNS }: PreparedQu
     return 'Targets cannot be populated with NearestN or Datacenters'
   }
   if (Service.SamenessGroup) return 'Sameness groups are a Consul Enterprise feature'
-  return metadataFault('', Service.NodeMeta, { reserved: true }) ?? ttlFault(DNS.TTL)
+  return metadataFault('', Service.NodeMeta, { reserved: true }) ?? ttlError(DNS.TTL)
 }
 
-function ttlFault(text: string): string | undefined {
+function ttlError(text: string): string | undefined {
   if (text === '') return undefined
   const ttl = parseGoDuration(text)
   if (ttl === undefined) return `Bad DNS TTL '${text}': ${goDurationFault(text)}`
@@ -196,67 +202,70 @@ function ttlFault(text: string): string | undefined {
 }
 
 /** @throws ConsulError query-not-found */
-function named(txn: ReadTxn, args: PreparedQueryExecuteRequest): PreparedQuery {
+function requireQuery(txn: ReadTxn, args: PreparedQueryExecuteRequest): PreparedQuery {
   const query = resolveQuery(txn, args.QueryIDOrName, args.Agent ?? {})
   if (query === undefined) throw new ConsulError('query-not-found')
   return query
 }
 
-/** Findings whose list of instances is there, and ours to change. */
-type Local = Findings & { Nodes: CheckServiceNode[] }
+/** A result whose instance list is non-null and may be modified. */
+type LocalResult = ExecuteResult & { Nodes: CheckServiceNode[] }
 
-/** Healthy instances that suit the query, in no order. The query's own token, if it has one, decides what is seen. */
+/**
+ * Finds the healthy instances that match the query, in random order. The query's own token, if set, takes precedence
+ * over the caller's.
+ */
 function search(
   state: ReadTxn,
   query: PreparedQuery,
-  { Connect: connect, Token: asker }: QueryOptions & { Connect?: boolean },
+  { Connect: connect, Token: callerToken }: QueryOptions & { Connect?: boolean },
   { datacenter, random, authorize }: Surroundings,
-): Local {
-  const { Service: wanted, DNS } = query
-  const { Peer } = wanted
+): LocalResult {
+  const { Service: serviceQuery, DNS } = query
+  const { Peer } = serviceQuery
   const txn = catalogOf(state, Peer)
-  const token = query.Token || asker || ''
-  const rights = authorize(token)
-  const reader = new Noting(Peer ? rightsToImported(rights) : rights)
-  const suits = suitable(wanted)
-  const inMesh = wanted.Connect || connect
-  const all = inMesh ? connectInstances(txn, wanted.Service) : checkServiceNodes(txn, wanted.Service)
-  const Nodes = (all.Nodes ?? []).filter((instance) => mayRead(reader, instance) && suits(instance))
+  const token = query.Token || callerToken || ''
+  const tokenAuthorizer = authorize(token)
+  const reader = new Noting(Peer ? rightsToImported(tokenAuthorizer) : tokenAuthorizer)
+  const matches = instanceFilter(serviceQuery)
+  const inMesh = serviceQuery.Connect || connect
+  const all = inMesh ? connectInstances(txn, serviceQuery.Service) : checkServiceNodes(txn, serviceQuery.Service)
+  const Nodes = (all.Nodes ?? []).filter((instance) => mayRead(reader, instance) && matches(instance))
   const found = {
-    ...{ Service: wanted.Service, Nodes: shuffle(Nodes, random), DNS, Failovers: 0 },
+    ...{ Service: serviceQuery.Service, Nodes: shuffle(Nodes, random), DNS, Failovers: 0 },
     ...(Peer ? { Datacenter: '', PeerName: Peer } : { Datacenter: datacenter }),
   }
   return reader.refused && isAuthenticated(token) ? { ...found, ResultsFilteredByACLs: true } : found
 }
 
-function mayRead(can: Authorizer, { Node, Service }: CheckServiceNode): boolean {
-  return can.allowed('node', 'read', Node.Node) && can.allowed('service', 'read', Service.Service)
+function mayRead(authorizer: Authorizer, { Node, Service }: CheckServiceNode): boolean {
+  return authorizer.allowed('node', 'read', Node.Node) && authorizer.allowed('service', 'read', Service.Service)
 }
 
-function suitable(wanted: ServiceQuery): (instance: CheckServiceNode) => boolean {
-  const ignored = new Set(wanted.IgnoreCheckIDs ?? [])
-  const nodeMeta = pairs(wanted.NodeMeta)
-  const serviceMeta = pairs(wanted.ServiceMeta)
-  const tags = (wanted.Tags ?? []).map(foldTag)
-  const must = tags.filter((tag) => !tag.startsWith('!'))
-  const not = tags.filter((tag) => tag.startsWith('!')).map((tag) => tag.slice(1))
+function instanceFilter(serviceQuery: ServiceQuery): (instance: CheckServiceNode) => boolean {
+  const ignored = new Set(serviceQuery.IgnoreCheckIDs ?? [])
+  const nodeMeta = pairs(serviceQuery.NodeMeta)
+  const serviceMeta = pairs(serviceQuery.ServiceMeta)
+  const tags = (serviceQuery.Tags ?? []).map(foldTag)
+  const requiredTags = tags.filter((tag) => !tag.startsWith('!'))
+  const excludedTags = tags.filter((tag) => tag.startsWith('!')).map((tag) => tag.slice(1))
   return ({ Node, Service, Checks }) =>
     Checks.every(
       ({ CheckID, Status }) =>
-        ignored.has(CheckID) || (Status !== 'critical' && (Status === 'passing' || !wanted.OnlyPassing)),
+        ignored.has(CheckID) || (Status !== 'critical' && (Status === 'passing' || !serviceQuery.OnlyPassing)),
     ) &&
     satisfies(Node.Meta, nodeMeta) &&
     satisfies(Service.Meta, serviceMeta) &&
-    hasTags(Service, must) &&
-    not.every((tag) => !hasTags(Service, [tag]))
+    hasTags(Service, requiredTags) &&
+    excludedTags.every((tag) => !hasTags(Service, [tag]))
 }
 
-/** By distance, if the asker or the query names a node to be near to; that node itself comes first. */
-function arrange(
+/** Sorts by distance if the request or the query names a source node. That node itself comes first. */
+function sortNearest(
   txn: ReadTxn,
   query: PreparedQuery,
   args: PreparedQueryExecuteRequest,
-  found: Local,
+  found: LocalResult,
   { datacenter }: Surroundings,
 ): void {
   const source: QuerySource = { ...args.Source, Datacenter: args.Source?.Datacenter || args.Agent?.Datacenter || '' }
@@ -264,15 +273,15 @@ function arrange(
   if (!source.Node) return
   sortByDistance(txn, { Datacenter: datacenter, Source: source }, found.Nodes, ({ Node }) => Node.Node)
   if (found.Datacenter !== source.Datacenter) return
-  const own = found.Nodes.slice(0, OWN_NODE_DEPTH).findIndex(({ Node }) => Node.Node === source.Node)
-  if (own > 0) {
+  const position = found.Nodes.slice(0, SOURCE_NODE_DEPTH).findIndex(({ Node }) => Node.Node === source.Node)
+  if (position > 0) {
     const first = found.Nodes[0]!
-    found.Nodes[0] = found.Nodes[own]!
-    found.Nodes[own] = first
+    found.Nodes[0] = found.Nodes[position]!
+    found.Nodes[position] = first
   }
 }
 
-/** `_agent` is the agent that was asked, `_ip` the node with the address of whoever asked it. */
+/** `_agent` is the agent that received the request, and `_ip` the node with the client's address. */
 function nearNode(txn: ReadTxn, near: string, { Agent, Source }: PreparedQueryExecuteRequest): string {
   if (near === '_agent') return Agent?.Node ?? ''
   if (near !== '_ip') return near
@@ -281,12 +290,12 @@ function nearNode(txn: ReadTxn, near: string, { Agent, Source }: PreparedQueryEx
   return ''
 }
 
-/** The nearest datacenters, as many as the query says, then what it names; unknown ones are passed over. */
+/** Failover targets: the `NearestN` nearest datacenters, then the listed ones. Unknown datacenters are skipped. */
 function candidates({ Failover }: ServiceQuery, others: readonly string[]): QueryFailoverTarget[] {
   const within = (Datacenter: string) => ({ Peer: '', Datacenter })
   const nearest = others.slice(0, Math.max(0, Failover.NearestN))
-  const named = Failover.Datacenters?.length ? Failover.Datacenters.map(within) : (Failover.Targets ?? [])
-  const listed = named.filter(({ Peer, Datacenter }) => {
+  const requireQuery = Failover.Datacenters?.length ? Failover.Datacenters.map(within) : (Failover.Targets ?? [])
+  const listed = requireQuery.filter(({ Peer, Datacenter }) => {
     return Datacenter === '' ? Peer !== '' : others.includes(Datacenter) && !nearest.includes(Datacenter)
   })
   return [...nearest.map(within), ...listed]
@@ -295,15 +304,15 @@ function candidates({ Failover }: ServiceQuery, others: readonly string[]): Quer
 function failover(
   query: PreparedQuery,
   args: PreparedQueryExecuteRequest,
-  found: Local,
+  found: LocalResult,
   { datacenter, datacenters }: Surroundings,
-): Findings | Elsewhere<'PreparedQuery.Execute', 'PreparedQuery.ExecuteRemote'> {
+): ExecuteResult | Elsewhere<'PreparedQuery.Execute', 'PreparedQuery.ExecuteRemote'> {
   const { Failover } = query.Service
   if (Failover.NearestN <= 0 && !Failover.Datacenters?.length && !Failover.Targets?.length) return found
   const others = datacenters().filter((name) => name !== datacenter)
   const targets = candidates(query.Service, others)
-  // What a peer shares is here.
-  return askOthers(
+  // A peer's imported data is stored in the local datacenter.
+  return queryTargets(
     query,
     args,
     found,
@@ -311,26 +320,26 @@ function failover(
   )
 }
 
-function* askOthers(
+function* queryTargets(
   query: PreparedQuery,
   args: PreparedQueryExecuteRequest,
-  found: Local,
+  found: LocalResult,
   others: readonly QueryFailoverTarget[],
 ): Elsewhere<'PreparedQuery.Execute', 'PreparedQuery.ExecuteRemote'> {
   const { QueryIDOrName: _name, Source: _source, Agent: _agent, ...rest } = args
-  let answer: Findings | PreparedQueryExecuteResponse = found
-  let asked = 0
+  let result: ExecuteResult | PreparedQueryExecuteResponse = found
+  let failovers = 0
   for (const { Peer, Datacenter } of others) {
-    asked += 1
+    failovers += 1
     const Query = Peer || query.Service.Peer ? { ...query, Service: { ...query.Service, Peer } } : query
     try {
-      answer = yield { method: 'PreparedQuery.ExecuteRemote', args: { ...rest, Datacenter, Query } }
+      result = yield { method: 'PreparedQuery.ExecuteRemote', args: { ...rest, Datacenter, Query } }
     } catch (error) {
-      // One that cannot be asked is passed over.
+      // Skip an unreachable target.
       if (!(error instanceof ConsulError)) throw error
       continue
     }
-    if (answer.Nodes !== null && answer.Nodes.length > 0) break
+    if (result.Nodes !== null && result.Nodes.length > 0) break
   }
-  return { ...answer, Failovers: asked }
+  return { ...result, Failovers: failovers }
 }

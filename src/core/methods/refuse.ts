@@ -1,20 +1,20 @@
-/** Ways for a method to say no. */
+/** Helpers for rejecting a request. */
 import { ConsulError } from '../../model/errors.ts'
 import type { Env } from './table.ts'
 
 export { demand, denied } from '../acl/denied.ts'
 
-/** The arguments make no sense to the method; the text is for the asker. */
+/** An error for invalid arguments. The message is returned to the caller. */
 export function refused(message: string): ConsulError {
   return new ConsulError('refused', message)
 }
 
 /**
- * For what a server of an older version would end at, or take for something else, when it reads the log.
- * @throws ConsulError that names one, while there is one
+ * Guards commands that an older server would crash on or misinterpret when it applies the log.
+ * @throws ConsulError naming such a server, if there is one
  */
 export function refuseOlder(env: Pick<Env, 'olderServer'>, what: string): void {
   const older = env.olderServer?.()
   if (older === undefined) return
-  throw refused(`${what} must wait until server "${older}" is upgraded or has left: its version does not know them`)
+  throw refused(`${what} must wait until server "${older}" is upgraded or has left: its version does not support them`)
 }

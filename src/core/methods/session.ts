@@ -1,6 +1,6 @@
 /**
- * The methods of sessions. Whatever chance or clock decides (the id) is decided here, before the log.
- * Source: Consul's agent/consul/session_endpoint.go.
+ * RPC methods for sessions. The session ID is generated here, before proposing, so that applying the log stays
+ * deterministic. Source: Consul's agent/consul/session_endpoint.go.
  */
 
 import { formatGoDuration, goDurationFault, parseGoDuration } from '../../base/go-duration.ts'
@@ -16,8 +16,7 @@ import { storedNodeName } from './catalog-acl.ts'
 import { demand, refused } from './refuse.ts'
 import type { Env, MethodTable } from './table.ts'
 
-/** Below this a session would die in an ordinary election (Consul's `session_ttl_min`). */
-/** Where servers are told nothing else (session_ttl_min). */
+/** Default of `session_ttl_min`. A shorter TTL could expire during an ordinary election. */
 const TTL_MIN_NANOS = 10 * NANOS_PER_SECOND
 const TTL_MAX_NANOS = 24 * 3600 * NANOS_PER_SECOND
 
@@ -25,17 +24,17 @@ export const sessionMethods = {
   'Session.Apply': {
     kind: 'write',
     refusal: 'apply failed: ',
-    propose(txn, args, can, env) {
+    propose(txn, args, authorizer, env) {
       switch (args.Op) {
         case 'create':
-          return { command: { type: 'Session', body: creation(txn, args, can, env) } }
+          return { command: { type: 'Session', body: creation(txn, args, authorizer, env) } }
         case 'destroy': {
           const { ID } = args.Session
           if (ID === '') throw refused('Must provide ID')
-          if (!can.all) {
+          if (!authorizer.all) {
             const session = sessionGet(txn, ID).Sessions?.[0]
             if (session === undefined) return { answer: '' }
-            demand(can, 'session', 'write', session.Node)
+            demand(authorizer, 'session', 'write', session.Node)
           }
           return { command: { type: 'Session', body: { ...args, Session: withBehavior(args.Session) } } }
         }
@@ -48,28 +47,31 @@ export const sessionMethods = {
 
   'Session.Get': {
     kind: 'read',
-    run: (txn, args, can) => visible(sessionGet(txn, args.SessionID || args.Session || ''), can),
+    run: (txn, args, authorizer) => visible(sessionGet(txn, args.SessionID || args.Session || ''), authorizer),
   },
-  'Session.List': { kind: 'read', run: (txn, _args, can) => visible(sessionList(txn), can) },
-  'Session.NodeSessions': { kind: 'read', run: (txn, args, can) => visible(nodeSessions(txn, args.Node), can) },
+  'Session.List': { kind: 'read', run: (txn, _args, authorizer) => visible(sessionList(txn), authorizer) },
+  'Session.NodeSessions': {
+    kind: 'read',
+    run: (txn, args, authorizer) => visible(nodeSessions(txn, args.Node), authorizer),
+  },
   'Session.Renew': { kind: 'act' },
 } satisfies Partial<MethodTable>
 
 /**
- * The state's part of `Session.Renew`: the session whose timer the leader must set back, or none.
+ * The state lookup of `Session.Renew`: returns the session whose timer the leader must reset, if it exists.
  * @throws ConsulError permission-denied, refused
  */
-export function renewal(txn: ReadTxn, args: SessionSpecificRequest, can: Authorizer): Found<IndexedSessions> {
+export function renewal(txn: ReadTxn, args: SessionSpecificRequest, authorizer: Authorizer): Found<IndexedSessions> {
   const found = sessionGet(txn, args.SessionID || args.Session || '')
-  for (const session of found.Sessions ?? []) demand(can, 'session', 'write', session.Node)
+  for (const session of found.Sessions ?? []) demand(authorizer, 'session', 'write', session.Node)
   return found
 }
 
-function creation(txn: ReadTxn, args: SessionRequest, can: Authorizer, env: Env): SessionRequest {
+function creation(txn: ReadTxn, args: SessionRequest, authorizer: Authorizer, env: Env): SessionRequest {
   if (args.Session.Node === '') throw refused('Must provide Node')
-  demand(can, 'session', 'write', args.Session.Node)
+  demand(authorizer, 'session', 'write', args.Session.Node)
   demandStored(
-    can,
+    authorizer,
     'session',
     'write',
     storedNodeName(txn, args.Session.Node),
@@ -103,8 +105,8 @@ function checkTtl(text: string, min: Nanos): void {
   }
 }
 
-function visible(found: Found<IndexedSessions>, can: Authorizer): Found<IndexedSessions> {
-  if (can.all || found.Sessions === null) return found
-  const Sessions = found.Sessions.filter((session) => can.allowed('session', 'read', session.Node))
+function visible(found: Found<IndexedSessions>, authorizer: Authorizer): Found<IndexedSessions> {
+  if (authorizer.all || found.Sessions === null) return found
+  const Sessions = found.Sessions.filter((session) => authorizer.allowed('session', 'read', session.Node))
   return { Index: found.Index, Sessions }
 }

@@ -1,4 +1,4 @@
-/** What a server says of itself and its cluster; none of it is in the replicated state. */
+/** Status RPC methods. They report on the server and its cluster and do not use the replicated state. */
 import type { MethodTable } from './table.ts'
 
 export const statusMethods = {

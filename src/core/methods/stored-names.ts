@@ -12,20 +12,25 @@ import { intentionsTo, storedIntentions } from '../store/mesh/service-intentions
 const SERVICE_KINDS = ['service-defaults', ...CHAIN_KINDS, 'ingress-gateway', 'terminating-gateway']
 
 /** For reads whose response is derived from the config entries of a service. @throws ConsulError permission-denied */
-export function demandServiceRead(txn: ReadTxn, can: Authorizer, name: string): void {
-  if (can.all) return
-  demand(can, 'service', 'read', name)
+export function demandServiceRead(txn: ReadTxn, authorizer: Authorizer, name: string): void {
+  if (authorizer.all) return
+  demand(authorizer, 'service', 'read', name)
   for (const kind of SERVICE_KINDS) {
     const stored = txn.get('config-entries', configKey(kind, name))
-    if (stored !== undefined) demandStored(can, 'service', 'read', stored.Name)
+    if (stored !== undefined) demandStored(authorizer, 'service', 'read', stored.Name)
   }
 }
 
 /** For the intentions whose destination is this service. @throws ConsulError permission-denied */
-export function demandIntentions(txn: ReadTxn, can: Authorizer, access: 'read' | 'write', destination: string): void {
-  if (can.all) return
-  demand(can, 'intention', access, destination)
+export function demandIntentions(
+  txn: ReadTxn,
+  authorizer: Authorizer,
+  access: 'read' | 'write',
+  destination: string,
+): void {
+  if (authorizer.all) return
+  demand(authorizer, 'intention', access, destination)
   const entry = storedIntentions(txn, destination)
   const names = entry === undefined ? intentionsTo(txn, destination).map((row) => row.DestinationName) : [entry.Name]
-  for (const name of names) demandStored(can, 'intention', access, name)
+  for (const name of names) demandStored(authorizer, 'intention', access, name)
 }

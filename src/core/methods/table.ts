@@ -1,7 +1,7 @@
 /**
- * What each RPC method means: a pure read over a transaction, or a pure check that turns arguments into a command, or
- * (the exit for the few that are neither) something the server itself does. Forwarding, tokens, blocking and proposing
- * are written once, around this table (agent/dispatch/dispatch.ts).
+ * Types of the RPC method table. A method is a pure read over a transaction, a pure function that validates arguments
+ * and builds a command, or, for the few that are neither, a handler in the agent. Forwarding, token resolution,
+ * blocking and proposing are written once, around this table (agent/dispatch/dispatch.ts).
  */
 import type { Random } from '../../base/random.ts'
 import type { Index, Nanos, WallMs } from '../../base/units.ts'
@@ -14,118 +14,124 @@ import type { ReadTxn } from '../store/engine/rows.ts'
 import { drain, type Slices } from '../store/engine/slices.ts'
 import type { Store } from '../store/store.ts'
 
-/** What only the leader knows at the moment of proposing. */
+/** The leader's inputs to a write that are not part of the replicated state. */
 export interface Env {
   now: WallMs
-  /** A fresh random UUID. */
+  /** Generates a random UUID. */
   uuid(): string
-  /** True while a lock-delay keeps this key from being locked. */
+  /** Whether a lock delay currently prevents locking this key. */
   lockDelayed(key: string): boolean
   /** The server's own datacenter and node name. */
   datacenter: string
   node: string
-  /** Where tokens may be written: all here, those that count in this datacenter alone, or none. */
+  /** Which tokens this datacenter may write: all, only local ones, or none. */
   tokens?: 'all' | 'local' | 'none'
-  /** A server of the datacenter that ends at commands and kinds of entries which came after Consul 1.8.7, if there is one. */
+  /**
+   * The name of a server in this datacenter that would crash on commands or config entry kinds newer than Consul 1.8.7,
+   * if there is one.
+   */
   olderServer?(): string | undefined
-  /** What is wrong with a certificate and its key, both in PEM. */
+  /** Validates a PEM certificate and its key, and returns the error message if any. */
   keyPairFault?(certificate: string, key: string): string | undefined
-  /** What keeps the method from letting anybody in: keys that cannot be read, servers that do not answer. */
+  /** Checks that the auth method is usable (keys parse, providers respond), and returns the error message if not. */
   authMethodFault?(method: AclAuthMethod): Promise<string | undefined>
   /** Envoy overrides need no `mesh:write` (core/acl/envoy-overrides.ts). */
   envoyOverridesUnrestricted?: boolean
-  /** Tells operators of what is taken all the same. */
+  /** Logs a warning about input that is accepted anyway. */
   warn?(text: string): void
-  /** The shortest time to live of a session; 0 or absent: Consul's own. */
+  /** Minimum session TTL; 0 or absent for Consul's default. */
   sessionTtlMin?: Nanos
 }
 
-/** What a read finds: its reply, without what only the dispatcher knows. */
+/** The result of a read: its reply without the query metadata that the dispatcher adds. */
 export type FoundOf<M extends Method> = Reply<M> extends QueryMeta ? Found<Reply<M>> : Reply<M>
 
 export type Read<M extends Method> = {
   kind: 'read'
-  /** The token that is shown is not looked up, known or not: `can` allows nothing. */
+  /** Skips token resolution. The method gets a deny-all authorizer. */
   anyToken?: true
-  /** Throws `ConsulError` to refuse. `Index` 0 means "nothing yet"; the dispatcher answers at least 1. */
-  run(txn: ReadTxn, args: Args<M>, can: Authorizer): FoundOf<M>
-  /** The same in slices, for methods whose answers can be too large for one turn of the event loop. */
-  slices?(txn: ReadTxn, args: Args<M>, can: Authorizer): Slices<FoundOf<M>>
+  /** Throws `ConsulError` to reject the request. `Index` 0 means "no data yet"; the dispatcher raises it to 1. */
+  run(txn: ReadTxn, args: Args<M>, authorizer: Authorizer): FoundOf<M>
+  /** The same read in time slices, for results that can be too large for one event loop tick. */
+  slices?(txn: ReadTxn, args: Args<M>, authorizer: Authorizer): Slices<FoundOf<M>>
 }
 
-/** A read whose only form is that in slices. */
+/** Defines a read from its sliced form. */
 export function sliced<M extends Method>(
-  slices: (txn: ReadTxn, args: Args<M>, can: Authorizer) => Slices<FoundOf<M>>,
+  slices: (txn: ReadTxn, args: Args<M>, authorizer: Authorizer) => Slices<FoundOf<M>>,
 ): Read<M> {
-  return { kind: 'read', run: (txn, args, can) => drain(slices(txn, args, can)), slices }
+  return { kind: 'read', run: (txn, args, authorizer) => drain(slices(txn, args, authorizer)), slices }
 }
 
 export type Write<M extends Method> = {
   kind: 'write'
   /**
-   * What it proposes builds on what it reads: such writes wait for each other, so that none builds on what another is
-   * about to change.
+   * The command depends on the state that `propose` reads. Such writes run one at a time, so that none reads state that
+   * another is about to change.
    */
   inTurn?: true
   /**
-   * What must be found out outside of the state first, such as whether a server answers. Nobody else waits meanwhile.
-   * Rejects with `ConsulError` to refuse.
+   * Asynchronous validation that runs first, such as contacting an external server. It does not block other writes.
+   * Rejects with `ConsulError`.
    */
-  before?(state: Pick<Store, 'read'>, args: Args<M>, can: Authorizer, env: Env): Promise<void>
+  before?(state: Pick<Store, 'read'>, args: Args<M>, authorizer: Authorizer, env: Env): Promise<void>
   /**
-   * The command to put into the log, with the answer once it is done if `reply` cannot tell it; or an answer that needs
-   * none. Throws `ConsulError` to refuse.
+   * Returns the command to propose, with the reply in `done` if `reply` cannot derive it; or a response that needs no
+   * command. Throws `ConsulError` to reject the request.
    */
   propose(
     txn: ReadTxn,
     args: Args<M>,
-    can: Authorizer,
+    authorizer: Authorizer,
     env: Env,
   ): { command: Command; done?: Reply<M> } | { answer: Reply<M> }
-  /** Stands before what the state says when it refuses the command. */
+  /** Prefix for the error message when applying the command fails. */
   refusal?: string
   /**
-   * A failed result never comes here: the dispatcher throws its message.
-   * @param state as the command left it, or a later one
+   * Builds the reply after a successful apply. The dispatcher throws failed results.
+   * @param state the state after the command, or a later one
    */
-  reply(result: Result, command: Command, index: Index, can: Authorizer, state: Pick<Store, 'read'>): Reply<M>
+  reply(result: Result, command: Command, index: Index, authorizer: Authorizer, state: Pick<Store, 'read'>): Reply<M>
 }
 
-/** What a search may know besides the state. */
+/** Inputs of a non-blocking query besides the state. */
 export interface Surroundings extends Pick<Env, 'lockDelayed' | 'datacenter'> {
   random: Random
-  /** All that servers are known of, nearest first, one's own among them. */
+  /** All known datacenters including the local one, nearest first. */
   datacenters(): readonly string[]
-  /** What a token may do. @throws ConsulError acl-not-found */
+  /** Resolves a token. @throws ConsulError acl-not-found */
   authorize(token: string): Authorizer
 }
 
-/** A reply that tells no index, without what only the dispatcher knows. */
+/** The result of a non-blocking query: its reply without the query metadata. */
 export type FoundOnce<M extends Method> =
   Reply<M> extends QueryMeta ? Omit<Reply<M>, 'Index' | 'LastContact' | 'KnownLeader'> : Reply<M>
 
-/** What is left to do in other datacenters: yields calls, is sent their replies; a call that failed is thrown into it. */
+/**
+ * The remote part of a query: yields calls to other datacenters and receives their replies. The error of a failed call
+ * is thrown into the generator.
+ */
 export type Elsewhere<M extends Method, R extends Method> = Generator<
   { method: R; args: Args<R> },
   FoundOnce<M> | Reply<M>,
   Reply<R>
 >
 
-/** A search over the state that is done once: it never blocks, and its reply tells no index. */
+/** A non-blocking query: it runs once, and its reply has no index. */
 export type Once<M extends Method> = {
   kind: 'once'
-  /** As of reads: what is found says by whose token it is seen, and `around` is asked for its rights. */
+  /** Skips token resolution. The method resolves the token that applies itself, through `context.authorize`. */
   anyToken?: true
-  /** Throws `ConsulError` to refuse. The transaction is over when the generator goes on. */
+  /** Throws `ConsulError` to reject the request. A returned generator runs after the transaction has ended. */
   run(
     txn: ReadTxn,
     args: Args<M>,
-    can: Authorizer,
-    around: Surroundings,
+    authorizer: Authorizer,
+    context: Surroundings,
   ): FoundOnce<M> | Elsewhere<M, 'PreparedQuery.ExecuteRemote'>
 }
 
-/** Done by the server outside the state: Status.*, Catalog.ListDatacenters, Session.Renew. */
+/** Implemented by a handler in the agent, such as Status.*, Catalog.ListDatacenters or Session.Renew. */
 export type Act = { kind: 'act' }
 
 export type Meaning<M extends Method> = Read<M> | Once<M> | Write<M> | Act

@@ -1,6 +1,6 @@
 /**
- * Our catalog, sessions and key/value store hold the same conversation as the real Consul 1.16.4 held when the
- * transcripts were recorded: same outcomes, same rows, and every index moved by the same operation.
+ * Replays transcripts recorded from Consul 1.16.4 against the catalog, sessions and KV store. Outcomes and rows must
+ * match, and every index must advance on the same operation.
  */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ import { difference, READS, type Step, script, type View } from '../../../test/s
 const TRANSCRIPTS = process.env.CATALOG_TRANSCRIPTS ?? join(import.meta.dirname, 'testdata')
 
 for (const file of readdirSync(TRANSCRIPTS).filter((name) => /^catalog-.*\.json$/.test(name))) {
-  test(`${file}: the same answers as the real Consul`, () => {
+  test(`${file}: matches Consul`, () => {
     const steps = JSON.parse(readFileSync(join(TRANSCRIPTS, file), 'utf8')) as Step[]
     const replay = new Replay()
     let before = replay.views()
@@ -21,27 +21,31 @@ for (const file of readdirSync(TRANSCRIPTS).filter((name) => /^catalog-.*\.json$
       const outcome = replay.perform(at, step.operation)
       const after = replay.views()
       const where = `step ${at}, ${JSON.stringify(step.operation)}`
-      assert.equal(taken(outcome), taken(step.outcome), where)
+      assert.equal(outcomeKind(outcome), outcomeKind(step.outcome), where)
       assert.deepEqual(JSON.parse(JSON.stringify(difference(before, after))), step.views, where)
       before = after
     }
   })
 }
 
-/** Whether it was taken, declined or refused. The words for it are those of several layers, and compared elsewhere. */
-function taken(outcome: string): string {
+/**
+ * Reduces an outcome to success, `false` or an error. Error texts come from several layers and are compared in other
+ * tests.
+ */
+function outcomeKind(outcome: string): string {
   return outcome === '' || outcome === 'false' ? outcome : 'refused'
 }
 
 /**
- * A missing key's index is that of the whole store and rises with other keys: then waking would tell nothing.
+ * Whether a blocking query must be woken. A missing key has the index of the whole store, which rises with unrelated
+ * keys.
  */
-function concerns(read: string, before: View, after: View): boolean {
+function mustWake(read: string, before: View, after: View): boolean {
   if (after.index <= before.index) return false
   return !/^(key|list) /.test(read) || JSON.stringify(before.rows) !== JSON.stringify(after.rows)
 }
 
-test('whoever waits for a read`s index to rise is woken when it rises', () => {
+test('a blocking query is woken whenever its index rises', () => {
   fc.assert(
     fc.property(fc.nat(), (seed) => {
       const replay = new Replay()
@@ -50,8 +54,8 @@ test('whoever waits for a read`s index to rise is woken when it rises', () => {
         const waiting = READS.map((read) => {
           const wait = { woken: false }
           let unwatch = () => {}
-          replay.cluster.traced = (footprint) => {
-            unwatch = store.watch(footprint, () => {
+          replay.cluster.traced = (watchSet) => {
+            unwatch = store.watch(watchSet, () => {
               wait.woken = true
             })
           }
@@ -61,8 +65,8 @@ test('whoever waits for a read`s index to rise is woken when it rises', () => {
         replay.cluster.traced = undefined
         replay.perform(at, operation)
         for (const { read, before, wait, unwatch } of waiting) {
-          const concerned = concerns(read, before, replay.view(read))
-          assert.ok(wait.woken || !concerned, `${read} after ${JSON.stringify(operation)}`)
+          const expected = mustWake(read, before, replay.view(read))
+          assert.ok(wait.woken || !expected, `${read} after ${JSON.stringify(operation)}`)
           unwatch()
         }
       }

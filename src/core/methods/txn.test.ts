@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { anEntry, makeCluster } from '../../../test/support/cluster.ts'
 import type { TxnKVVerb } from '../../model/txn.ts'
 
-test('get-or-empty stands beside writes only where every server knows it', () => {
+test('get-or-empty can be combined with writes only if every server supports it', () => {
   const { call, env } = makeCluster()
   const nothing = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
   const op = (Verb: TxnKVVerb, Key: string) => ({ ...nothing, KV: { Verb, DirEnt: anEntry({ Key }) } })

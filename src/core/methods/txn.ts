@@ -1,6 +1,7 @@
 /**
- * The methods of transactions: what is judged of each operation before it reaches the log, so that all faults are told
- * at once, and which results the asker may see. Source: Consul's agent/consul/txn_endpoint.go, acl.go and filter.go.
+ * RPC methods for transactions. Every operation is validated and authorized before proposing, so that all errors are
+ * reported together, and results are filtered by ACLs. Source: Consul's agent/consul/txn_endpoint.go, acl.go and
+ * filter.go.
  */
 import { quoteGo } from '../../base/go-flags.ts'
 import { uuidFault } from '../../base/uuid.ts'
@@ -37,48 +38,48 @@ export const txnMethods = {
   'Txn.Apply': {
     kind: 'write',
     refusal: 'raft apply failed: ',
-    propose(txn, args, can, env) {
-      const { ops, errors } = prepare(txn, args.Ops ?? [], can, env)
+    propose(txn, args, authorizer, env) {
+      const { ops, errors } = prepare(txn, args.Ops ?? [], authorizer, env)
       if (errors.length > 0) return { answer: { Results: null, Errors: errors } }
-      if (ops.some(({ KV }) => KV?.Verb === 'get-or-empty')) refuseOlder(env, 'writes beside get-or-empty')
+      if (ops.some(({ KV }) => KV?.Verb === 'get-or-empty')) refuseOlder(env, 'writes combined with get-or-empty')
       return { command: { type: 'Txn', body: { ...args, Ops: ops } } }
     },
-    reply(result, _command, _index, can, state) {
+    reply(result, _command, _index, authorizer, state) {
       if (result.kind !== 'txn') throw refused(`unexpected return type ${result.kind}`)
-      return state.read((txn) => visible(txn, result.response, can))
+      return state.read((txn) => visible(txn, result.response, authorizer))
     },
   },
 
   'Txn.Read': {
     kind: 'once',
-    run(txn, args, can, around) {
-      const { ops, errors } = prepare(txn, args.Ops ?? [], can, around)
+    run(txn, args, authorizer, context) {
+      const { ops, errors } = prepare(txn, args.Ops ?? [], authorizer, context)
       if (errors.length > 0) return { Results: null, Errors: errors }
       const all = readTxn(txn, ops)
-      const seen = visible(txn, all, can)
-      return isAuthenticated(args.Token) && seen.Results?.length !== all.Results?.length
-        ? { ...seen, ResultsFilteredByACLs: true }
-        : seen
+      const visibleRows = visible(txn, all, authorizer)
+      return isAuthenticated(args.Token) && visibleRows.Results?.length !== all.Results?.length
+        ? { ...visibleRows, ResultsFilteredByACLs: true }
+        : visibleRows
     },
   },
 } satisfies Partial<MethodTable>
 
 type TxnEnv = Pick<Env, 'lockDelayed' | 'envoyOverridesUnrestricted'>
 
-/** The operations with their defaults filled in, and what is wrong with them. */
+/** Returns the operations with their defaults filled in, and their errors. */
 function prepare(
   txn: ReadTxn,
-  asked: readonly TxnOp[],
-  can: Authorizer,
+  requested: readonly TxnOp[],
+  authorizer: Authorizer,
   env: TxnEnv,
 ): { ops: TxnOp[]; errors: TxnError[] } {
   const errors: TxnError[] = []
-  const ops = asked.map((op, at) => {
+  const ops = requested.map((op, index) => {
     try {
-      return prepared(txn, op, can, env)
+      return prepareOp(txn, op, authorizer, env)
     } catch (error) {
       if (!(error instanceof ConsulError)) throw error
-      errors.push({ OpIndex: at, What: error.message })
+      errors.push({ OpIndex: index, What: error.message })
       return op
     }
   })
@@ -86,91 +87,92 @@ function prepare(
 }
 
 /**
- * Branches in the order of the state store. Operations are authorized against the state before the transaction. That covers
- * earlier operations too: any row that an operation meets is either in that state, or was written by an earlier operation,
- * which the same token had to be allowed.
+ * Branches in the same order as the state store. Operations are authorized against the state before the transaction.
+ * This is sound because any row that an operation touches is either in that state or was written by an earlier
+ * operation, which the same token was authorized for.
  */
-function prepared(txn: ReadTxn, op: TxnOp, can: Authorizer, env: TxnEnv): TxnOp {
+function prepareOp(txn: ReadTxn, op: TxnOp, authorizer: Authorizer, env: TxnEnv): TxnOp {
   if (op.KV !== null) {
-    vetKey(op.KV, can, env)
+    vetKey(op.KV, authorizer, env)
   } else if (op.Intention !== null) {
-    // Over HTTP nobody can ask for these, or for sessions, but servers and agents can.
-    vetIntention(txn, op.Intention, can)
+    // The HTTP API has no intention or session operations, but RPC callers can send them.
+    vetIntention(txn, op.Intention, authorizer)
   } else if (op.Node !== null) {
     if (op.Node.Verb === 'get') return op
     const { ID, Node } = op.Node.Node
     if (Node === '') throw refused('Must provide node')
-    const fault = ID === '' ? undefined : uuidFault(ID)
-    if (fault !== undefined) throw refused(`Bad node ID: ${fault}`)
-    if (isDelete(op.Node.Verb)) demandNode(txn, can, Node)
-    else demandNodeSet(txn, can, op.Node.Node)
-    demandImported(can, op.Node.Node)
+    const problem = ID === '' ? undefined : uuidFault(ID)
+    if (problem !== undefined) throw refused(`Bad node ID: ${problem}`)
+    if (isDelete(op.Node.Verb)) demandNode(txn, authorizer, Node)
+    else demandNodeSet(txn, authorizer, op.Node.Node)
+    demandImported(authorizer, op.Node.Node)
   } else if (op.Service !== null) {
     if (op.Service.Verb === 'get') return op
-    const Service: NodeService = vetOwnService(op.Service.Service, can)
-    demandStoredService(txn, can, op.Service.Node, Service.ID)
-    demandImported(can, Service)
+    const Service: NodeService = vetOwnService(op.Service.Service, authorizer)
+    demandStoredService(txn, authorizer, op.Service.Node, Service.ID)
+    demandImported(authorizer, Service)
     if (!isDelete(op.Service.Verb) && !env.envoyOverridesUnrestricted) {
-      demandProxyOverrides(txn, can, op.Service.Node, Service)
+      demandProxyOverrides(txn, authorizer, op.Service.Node, Service)
     }
     return { ...op, Service: { ...op.Service, Service } }
   } else if (op.Check !== null) {
     if (op.Check.Verb === 'get') return op
     const Check: HealthCheck = { ...op.Check.Check, CheckID: op.Check.Check.CheckID || op.Check.Check.Name }
-    if (Check.ServiceID === '') demand(can, 'node', 'write', Check.Node)
-    else demand(can, 'service', 'write', Check.ServiceName)
-    if (isDelete(op.Check.Verb)) demandStoredCheck(txn, can, Check.Node, Check.CheckID)
-    else demandCheckSet(txn, can, Check)
-    demandImported(can, Check)
+    if (Check.ServiceID === '') demand(authorizer, 'node', 'write', Check.Node)
+    else demand(authorizer, 'service', 'write', Check.ServiceName)
+    if (isDelete(op.Check.Verb)) demandStoredCheck(txn, authorizer, Check.Node, Check.CheckID)
+    else demandCheckSet(txn, authorizer, Check)
+    demandImported(authorizer, Check)
     return { ...op, Check: { ...op.Check, Check } }
   } else if (op.Session !== null) {
-    for (const { Node } of sessionGet(txn, op.Session.Session.ID).Sessions ?? []) demand(can, 'session', 'write', Node)
+    for (const { Node } of sessionGet(txn, op.Session.Session.ID).Sessions ?? [])
+      demand(authorizer, 'session', 'write', Node)
   }
   return op
 }
 
-function vetIntention(txn: ReadTxn, { Op, Intention, Mutation }: IntentionRequest, can: Authorizer): void {
+function vetIntention(txn: ReadTxn, { Op, Intention, Mutation }: IntentionRequest, authorizer: Authorizer): void {
   if (Mutation) throw refused('intention mutations are not allowed in a transaction: use Intention.Apply')
   const { ID = '', DestinationName = '' } = Intention ?? {}
-  if (Op !== 'delete' || DestinationName !== '') demandIntentions(txn, can, 'write', DestinationName)
+  if (Op !== 'delete' || DestinationName !== '') demandIntentions(txn, authorizer, 'write', DestinationName)
   const stored = intentionById(txn, ID).Intention
   if (stored !== undefined)
-    demandStored(can, 'intention', 'write', stored.DestinationName, `intention ID ${quoteGo(ID)}`)
+    demandStored(authorizer, 'intention', 'write', stored.DestinationName, `intention ID ${quoteGo(ID)}`)
 }
 
-function vetKey({ Verb, DirEnt: { Key } }: TxnKVOp, can: Authorizer, env: TxnEnv): void {
+function vetKey({ Verb, DirEnt: { Key } }: TxnKVOp, authorizer: Authorizer, env: TxnEnv): void {
   if (Key === '' && Verb !== 'delete-tree') throw refused('Must provide key')
   switch (Verb) {
-    // What these find is filtered afterwards.
+    // The results of these verbs are filtered afterwards.
     case 'get':
     case 'get-or-empty':
     case 'get-tree':
       break
     case 'check-session':
     case 'check-index':
-      demand(can, 'key', 'read', Key)
+      demand(authorizer, 'key', 'read', Key)
       break
     case 'delete-tree':
-      demand(can, 'key', 'write-prefix', Key)
+      demand(authorizer, 'key', 'write-prefix', Key)
       break
     default:
-      demand(can, 'key', 'write', Key)
+      demand(authorizer, 'key', 'write', Key)
   }
   if (Verb === 'lock' && env.lockDelayed(Key)) throw refused(`failed to lock key ${quoteGo(Key)} due to lock delay`)
 }
 
-function visible(txn: ReadTxn, response: TxnResponse, can: Authorizer): TxnResponse {
-  if (can.all || response.Results === null) return response
-  return { ...response, Results: response.Results.filter((result) => mayRead(txn, result, can)) }
+function visible(txn: ReadTxn, response: TxnResponse, authorizer: Authorizer): TxnResponse {
+  if (authorizer.all || response.Results === null) return response
+  return { ...response, Results: response.Results.filter((result) => mayRead(txn, result, authorizer)) }
 }
 
-function mayRead(txn: ReadTxn, { KV, Node, Service, Check }: TxnResult, own: Authorizer): boolean {
-  const can = (Node ?? Service ?? Check)?.PeerName ? rightsToImported(own) : own
-  if (KV !== null) return can.allowed('key', 'read', KV.Key)
-  if (Node !== null) return can.allowed('node', 'read', Node.Node)
-  if (Service !== null) return can.allowed('service', 'read', Service.Service)
+function mayRead(txn: ReadTxn, { KV, Node, Service, Check }: TxnResult, local: Authorizer): boolean {
+  const authorizer = (Node ?? Service ?? Check)?.PeerName ? rightsToImported(local) : local
+  if (KV !== null) return authorizer.allowed('key', 'read', KV.Key)
+  if (Node !== null) return authorizer.allowed('node', 'read', Node.Node)
+  if (Service !== null) return authorizer.allowed('service', 'read', Service.Service)
   if (Check === null) return true
   return Check.ServiceName !== ''
-    ? can.allowed('service', 'read', Check.ServiceName)
-    : can.allowed('node', 'read', storedNodeName(txn, Check.Node))
+    ? authorizer.allowed('service', 'read', Check.ServiceName)
+    : authorizer.allowed('node', 'read', storedNodeName(txn, Check.Node))
 }
