@@ -92,7 +92,7 @@ export function makeCluster(options: { applied?: number } = {}): TestCluster {
         const meta = { Index: 0, LastContact: 0, KnownLeader: true }
         return { ...meta, ...(finish(found, cluster) as object) } as Reply<M>
       }
-      if (meaning.kind === 'act') throw new Error(`${method} is not of the state`)
+      if (meaning.kind === 'handler') throw new Error(`${method} is not of the state`)
       const proposed = proposal(method, args, can)
       if ('answer' in proposed) return proposed.answer
       const { result, index } = apply(proposed.command)

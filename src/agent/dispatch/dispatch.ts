@@ -102,8 +102,8 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
     return wanted === undefined || wanted === '' || wanted === config.datacenter ? undefined : wanted
   }
 
-  const resolveRequestToken = (args: unknown, definition?: { anyToken?: true }): Rights | Promise<Rights> =>
-    definition?.anyToken ? DENY_ALL : rights((args as QueryOptions).Token ?? '')
+  const resolveRequestToken = (args: unknown, definition?: { skipToken?: true }): Rights | Promise<Rights> =>
+    definition?.skipToken ? DENY_ALL : rights((args as QueryOptions).Token ?? '')
 
   function exceedsMinIndex(found: unknown, args: QueryOptions): boolean {
     const index = args.MinQueryIndex ?? 0
@@ -271,7 +271,7 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
     // Leadership may have changed during a wait, and a new leader's state lags until it is ready.
     if (!leader.ready) throw new ConsulError('no-leader')
     const proposal = store.read((txn) => definition.propose(txn, args, authorizer, env))
-    if ('answer' in proposal) return proposal.answer
+    if ('response' in proposal) return proposal.response
     const conflict = deps.pendingWrites?.conflict(proposal.command)
     if (conflict !== undefined) {
       const since = waitingSince ?? host.now()
@@ -383,7 +383,7 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
         return leader.call(method, args, context, () =>
           writeOnLeader(method, args, context, () => timed(meters.took(method), () => write(definition, args))),
         )
-      case 'act': {
+      case 'handler': {
         const handler = acts[method as ActMethod] as (
           args: unknown,
           context: CallContext,

@@ -122,10 +122,10 @@ export const aclLoginMethods = {
     },
   },
 
-  'ACL.Login': { kind: 'act' },
-  'ACL.Logout': { kind: 'act' },
-  'ACL.OIDCAuthURL': { kind: 'act' },
-  'ACL.OIDCCallback': { kind: 'act' },
+  'ACL.Login': { kind: 'handler' },
+  'ACL.Logout': { kind: 'handler' },
+  'ACL.OIDCAuthURL': { kind: 'handler' },
+  'ACL.OIDCCallback': { kind: 'handler' },
 } satisfies Partial<MethodTable>
 
 const rule = (txn: ReadTxn, id: string): AclBindingRule | undefined => txn.get('acl-binding-rules', fold(id))

@@ -86,7 +86,7 @@ export const aclPolicyMethods = {
     },
   },
 
-  'ACL.PolicyResolve': { kind: 'act' },
+  'ACL.PolicyResolve': { kind: 'handler' },
 } satisfies Partial<MethodTable>
 
 export const aclRoleMethods = {
@@ -158,7 +158,7 @@ export const aclRoleMethods = {
     },
   },
 
-  'ACL.RoleResolve': { kind: 'act' },
+  'ACL.RoleResolve': { kind: 'handler' },
 } satisfies Partial<MethodTable>
 
 const policy = (txn: ReadTxn, id: string): AclPolicy | undefined => txn.get('acl-policies', fold(id))

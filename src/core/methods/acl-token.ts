@@ -35,7 +35,7 @@ export const HIDDEN = '<hidden>'
 export const ROOT_SECRETS: ReadonlySet<string> = new Set(['allow', 'deny', 'manage'])
 
 export const aclTokenMethods = {
-  'ACL.BootstrapTokens': { kind: 'act' },
+  'ACL.BootstrapTokens': { kind: 'handler' },
   ...answeringTokens({ defaultPolicy: '', downPolicy: '', nodeName: '', datacenter: '', now: () => 0 }),
 
   'ACL.TokenSet': {

@@ -10,9 +10,9 @@ export const aclMethods = {
   ...aclPolicyMethods,
   ...aclRoleMethods,
   ...aclLoginMethods,
-  'ACL.Authorize': { kind: 'act' },
-  'ACL.ReplicationStatus': { kind: 'act' },
-  'ACL.WatchChanges': { kind: 'act' },
+  'ACL.Authorize': { kind: 'handler' },
+  'ACL.ReplicationStatus': { kind: 'handler' },
+  'ACL.WatchChanges': { kind: 'handler' },
 } satisfies Partial<MethodTable>
 
 /** Replaces the ACL methods when ACLs are disabled. Only the replication status stays available. */

@@ -215,7 +215,7 @@ function outcomeOf(run: () => unknown): { reply?: unknown; error?: unknown } {
 }
 
 suite('method permissions', () => {
-  const stateMethods = (Object.keys(methods) as Method[]).filter((method) => methods[method].kind !== 'act')
+  const stateMethods = (Object.keys(methods) as Method[]).filter((method) => methods[method].kind !== 'handler')
   const all = ({ refused = [], filtered = [], secrets = [] }: Needs) => [
     ...new Set([...refused, ...filtered, ...secrets]),
   ]
@@ -274,6 +274,6 @@ suite('method permissions', () => {
   test('methods without permissions skip token resolution', () => {
     const open = stateMethods.filter((method) => all(METHOD_NEEDS[method]).length === 0)
     assert.deepEqual(open, ['ConnectCA.Roots'])
-    for (const method of open) assert.equal('anyToken' in methods[method], true)
+    for (const method of open) assert.equal('skipToken' in methods[method], true)
   })
 })

@@ -72,7 +72,7 @@ export const catalogMethods = alsoOfPeers({
     reply: () => DONE,
   },
 
-  'Catalog.ListDatacenters': { kind: 'act' },
+  'Catalog.ListDatacenters': { kind: 'handler' },
 
   'Catalog.ListNodes': sliced<'Catalog.ListNodes'>(function* (txn, args, authorizer) {
     const filter = makeFilter(args.Filter, NODE_FIELDS)

@@ -49,14 +49,14 @@ export const configEntryMethods = {
         normalized.Kind === 'service-intentions'
           ? withKeptIds(normalized, before as ServiceIntentions | undefined, timeOf(env.now))
           : normalized
-      if (before !== undefined && sameContent(before, Entry)) return { answer: true }
+      if (before !== undefined && sameContent(before, Entry)) return { response: true }
       if (!FIRST_KINDS.includes(Entry.Kind)) refuseOlder(env, `entries of kind ${Entry.Kind}`)
       if (Entry.Kind === 'proxy-defaults' && env.olderServer?.() !== undefined) {
         // Use the strict validation of Consul 1.8, which would otherwise reject an entry that the other servers apply.
         checkGraph(txn, { kind: Entry.Kind, name: Entry.Name, next: Entry, strict: true })
       }
       const Op = args.Op === 'upsert-cas' ? args.Op : 'upsert'
-      if (Op === 'upsert-cas' && (before?.ModifyIndex ?? 0) !== args.Entry.ModifyIndex) return { answer: false }
+      if (Op === 'upsert-cas' && (before?.ModifyIndex ?? 0) !== args.Entry.ModifyIndex) return { response: false }
       // An entry synthesized from legacy intentions is not stored yet, so its index in the log is 0.
       const ModifyIndex = storedEntry(txn, Entry)?.ModifyIndex ?? 0
       const body: ConfigEntryRequest = {
@@ -78,9 +78,9 @@ export const configEntryMethods = {
       rejectUnknownKind(txn, requested.Kind)
       demandWrite(txn, authorizer, requested)
       const before = standingEntry(txn, requested.Kind, requested.Name)
-      if (before === undefined) return { answer: { Deleted: true } }
+      if (before === undefined) return { response: { Deleted: true } }
       const cas = args.Op === 'delete-cas'
-      if (cas && before.ModifyIndex !== args.Entry.ModifyIndex) return { answer: { Deleted: false } }
+      if (cas && before.ModifyIndex !== args.Entry.ModifyIndex) return { response: { Deleted: false } }
       const Datacenter = env.datacenter
       if (storedEntry(txn, requested) === undefined) {
         const rows = intentionsTo(txn, requested.Name)

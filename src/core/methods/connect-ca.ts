@@ -9,7 +9,7 @@ import type { MethodTable } from './table.ts'
 export const connectCaMethods = {
   'ConnectCA.Roots': {
     kind: 'read',
-    anyToken: true,
+    skipToken: true,
     run(txn) {
       const { Index, roots, config } = rootsAndConfig(txn)
       if (config === undefined || roots.length === 0) throw refused('CA has not finished initializing')
@@ -33,11 +33,11 @@ export const connectCaMethods = {
     },
   },
 
-  'ConnectCA.Sign': { kind: 'act' },
-  'ConnectCA.SignIntermediate': { kind: 'act' },
-  'ConnectCA.ConfigurationSet': { kind: 'act' },
-  'AutoEncrypt.Sign': { kind: 'act' },
-  'AutoConfig.InitialConfiguration': { kind: 'act' },
+  'ConnectCA.Sign': { kind: 'handler' },
+  'ConnectCA.SignIntermediate': { kind: 'handler' },
+  'ConnectCA.ConfigurationSet': { kind: 'handler' },
+  'AutoEncrypt.Sign': { kind: 'handler' },
+  'AutoConfig.InitialConfiguration': { kind: 'handler' },
 } satisfies Partial<MethodTable>
 
 /** Replaces the CA's read methods when Connect is disabled. */

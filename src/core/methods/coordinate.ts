@@ -9,8 +9,8 @@ import { demand, refused } from './refuse.ts'
 import type { MethodTable } from './table.ts'
 
 export const coordinateMethods = {
-  'Coordinate.ListDatacenters': { kind: 'act' },
-  'Coordinate.Update': { kind: 'act' },
+  'Coordinate.ListDatacenters': { kind: 'handler' },
+  'Coordinate.Update': { kind: 'handler' },
 
   'Coordinate.ListNodes': {
     kind: 'read',

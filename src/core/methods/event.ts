@@ -2,6 +2,6 @@
 import type { MethodTable } from './table.ts'
 
 export const eventMethods = {
-  'Internal.EventFire': { kind: 'act' },
-  'Internal.KeyringOperation': { kind: 'act' },
+  'Internal.EventFire': { kind: 'handler' },
+  'Internal.KeyringOperation': { kind: 'handler' },
 } satisfies Partial<MethodTable>

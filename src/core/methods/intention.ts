@@ -61,7 +61,7 @@ export const intentionMethods = {
     propose(txn, args, authorizer, env) {
       const Datacenter = args.Datacenter || env.datacenter
       const change = changeOf(txn, args, authorizer, env)
-      if (change === undefined) return { answer: '' }
+      if (change === undefined) return { response: '' }
       if ('row' in change) {
         // Drop `Mutation`, which the state store would apply instead of the authorized row.
         const { Mutation: _, ...request } = args

@@ -27,7 +27,7 @@ export const kvMethods = {
       if (key === '' && args.Op !== 'delete-tree') throw refused('Must provide key')
       if (!Object.hasOwn(OPS, args.Op)) throw refused(`Invalid KVS operation '${args.Op}'`)
       demand(authorizer, 'key', args.Op === 'delete-tree' ? 'write-prefix' : 'write', key)
-      if (args.Op === 'lock' && env.lockDelayed(key)) return { answer: false }
+      if (args.Op === 'lock' && env.lockDelayed(key)) return { response: false }
       return { command: { type: 'KVS', body: args } }
     },
     reply: (result) => result.kind === 'bool' && result.value,

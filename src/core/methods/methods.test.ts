@@ -512,7 +512,7 @@ test('a service may be named like an Object.prototype property', () => {
 })
 
 test('only these methods are implemented by handlers', () => {
-  const handlers = Object.entries(methods).filter(([, definition]) => definition.kind === 'act')
+  const handlers = Object.entries(methods).filter(([, definition]) => definition.kind === 'handler')
   assert.deepEqual(handlers.map(([name]) => name).sort(), [
     'ACL.Authorize',
     'ACL.BootstrapTokens',

@@ -8,10 +8,10 @@ import { demand } from './refuse.ts'
 import { type MethodTable, sliced } from './table.ts'
 
 export const operatorMethods = {
-  'Operator.RaftGetConfiguration': { kind: 'act' },
-  'Operator.RaftRemovePeerByAddress': { kind: 'act' },
-  'Operator.RaftRemovePeerByID': { kind: 'act' },
-  'Operator.AutopilotGetConfiguration': { kind: 'act' },
+  'Operator.RaftGetConfiguration': { kind: 'handler' },
+  'Operator.RaftRemovePeerByAddress': { kind: 'handler' },
+  'Operator.RaftRemovePeerByID': { kind: 'handler' },
+  'Operator.AutopilotGetConfiguration': { kind: 'handler' },
   'Operator.AutopilotSetConfiguration': {
     kind: 'write',
     refusal: 'raft apply failed: ',
@@ -22,9 +22,9 @@ export const operatorMethods = {
     // Only a CAS update returns true.
     reply: (result) => result.kind === 'bool' && result.value,
   },
-  'Operator.ServerHealth': { kind: 'act' },
-  'Operator.AutopilotState': { kind: 'act' },
-  'Operator.TransferLeader': { kind: 'act' },
+  'Operator.ServerHealth': { kind: 'handler' },
+  'Operator.AutopilotState': { kind: 'handler' },
+  'Operator.TransferLeader': { kind: 'handler' },
   // Usage of this datacenter only. The dispatcher queries the others.
   'Operator.Usage': sliced<'Operator.Usage'>(function* (txn, args, authorizer) {
     demand(authorizer, 'operator', 'read', '')

@@ -45,7 +45,7 @@ export const peeringMethods = {
     propose(txn, { Name }, authorizer, env) {
       demand(authorizer, 'peering', 'write', '')
       const before = peeringByName(txn, Name)
-      if (before === undefined || before.State === DELETING) return { answer: DONE }
+      if (before === undefined || before.State === DELETING) return { response: DONE }
       const DeletedAt = {
         Seconds: Math.floor(env.now / MS_PER_SECOND),
         Nanos: Math.floor((env.now % MS_PER_SECOND) * NANOS_PER_MS),

@@ -82,7 +82,7 @@ export const preparedQueryMethods = {
 
   'PreparedQuery.Execute': {
     kind: 'once',
-    anyToken: true,
+    skipToken: true,
     run(txn, args, _authorizer, context) {
       const query = requireQuery(txn, args)
       const found = search(txn, query, args, context)
@@ -94,7 +94,7 @@ export const preparedQueryMethods = {
 
   'PreparedQuery.ExecuteRemote': {
     kind: 'once',
-    anyToken: true,
+    skipToken: true,
     run(txn, args, _authorizer, context) {
       const found = search(txn, args.Query, args, context)
       if (args.Limit && args.Limit > 0) found.Nodes = found.Nodes.slice(0, args.Limit)

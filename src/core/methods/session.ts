@@ -33,7 +33,7 @@ export const sessionMethods = {
           if (ID === '') throw refused('Must provide ID')
           if (!authorizer.all) {
             const session = sessionGet(txn, ID).Sessions?.[0]
-            if (session === undefined) return { answer: '' }
+            if (session === undefined) return { response: '' }
             demand(authorizer, 'session', 'write', session.Node)
           }
           return { command: { type: 'Session', body: { ...args, Session: withBehavior(args.Session) } } }
@@ -54,7 +54,7 @@ export const sessionMethods = {
     kind: 'read',
     run: (txn, args, authorizer) => visible(nodeSessions(txn, args.Node), authorizer),
   },
-  'Session.Renew': { kind: 'act' },
+  'Session.Renew': { kind: 'handler' },
 } satisfies Partial<MethodTable>
 
 /**

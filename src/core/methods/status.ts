@@ -2,8 +2,8 @@
 import type { MethodTable } from './table.ts'
 
 export const statusMethods = {
-  'Status.Ping': { kind: 'act' },
-  'Status.Leader': { kind: 'act' },
-  'Status.Peers': { kind: 'act' },
-  'Status.RaftStats': { kind: 'act' },
+  'Status.Ping': { kind: 'handler' },
+  'Status.Leader': { kind: 'handler' },
+  'Status.Peers': { kind: 'handler' },
+  'Status.RaftStats': { kind: 'handler' },
 } satisfies Partial<MethodTable>

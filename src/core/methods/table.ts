@@ -49,7 +49,7 @@ export type FoundOf<M extends Method> = Reply<M> extends QueryMeta ? Found<Reply
 export type Read<M extends Method> = {
   kind: 'read'
   /** Skips token resolution. The method gets a deny-all authorizer. */
-  anyToken?: true
+  skipToken?: true
   /** Throws `ConsulError` to reject the request. `Index` 0 means "no data yet"; the dispatcher raises it to 1. */
   run(txn: ReadTxn, args: Args<M>, authorizer: Authorizer): FoundOf<M>
   /** The same read in time slices, for results that can be too large for one event loop tick. */
@@ -84,7 +84,7 @@ export type Write<M extends Method> = {
     args: Args<M>,
     authorizer: Authorizer,
     env: Env,
-  ): { command: Command; done?: Reply<M> } | { answer: Reply<M> }
+  ): { command: Command; done?: Reply<M> } | { response: Reply<M> }
   /** Prefix for the error message when applying the command fails. */
   refusal?: string
   /**
@@ -121,7 +121,7 @@ export type Elsewhere<M extends Method, R extends Method> = Generator<
 export type Once<M extends Method> = {
   kind: 'once'
   /** Skips token resolution. The method resolves the token that applies itself, through `context.authorize`. */
-  anyToken?: true
+  skipToken?: true
   /** Throws `ConsulError` to reject the request. A returned generator runs after the transaction has ended. */
   run(
     txn: ReadTxn,
@@ -132,7 +132,7 @@ export type Once<M extends Method> = {
 }
 
 /** Implemented by a handler in the agent, such as Status.*, Catalog.ListDatacenters or Session.Renew. */
-export type Act = { kind: 'act' }
+export type Act = { kind: 'handler' }
 
 export type Meaning<M extends Method> = Read<M> | Once<M> | Write<M> | Act
 export type MethodTable = { [M in Method]: Meaning<M> }

@@ -40,7 +40,7 @@ export const txnMethods = {
     refusal: 'raft apply failed: ',
     propose(txn, args, authorizer, env) {
       const { ops, errors } = prepare(txn, args.Ops ?? [], authorizer, env)
-      if (errors.length > 0) return { answer: { Results: null, Errors: errors } }
+      if (errors.length > 0) return { response: { Results: null, Errors: errors } }
       if (ops.some(({ KV }) => KV?.Verb === 'get-or-empty')) refuseOlder(env, 'writes combined with get-or-empty')
       return { command: { type: 'Txn', body: { ...args, Ops: ops } } }
     },

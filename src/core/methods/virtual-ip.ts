@@ -34,7 +34,7 @@ export const virtualIpMethods = {
       if (wrong !== undefined) throw refused(`${quoteGo(wrong)} is not a valid IPv4 address`)
       // Servers of 1.8 know neither the addresses nor the command: they have no row of the service either.
       if (virtualIp(txn, Service) === undefined || env.olderServer?.() !== undefined) {
-        return { answer: { Found: false, UnassignedFrom: null } }
+        return { response: { Found: false, UnassignedFrom: null } }
       }
       const losers = manualVirtualIpLosers(txn, Service, given)
       const named = { ServiceName: { Name: Service }, Peer: '' }
