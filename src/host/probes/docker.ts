@@ -1,5 +1,5 @@
 /**
- * A program inside a container as a check, run by the Docker engine: over its socket, or where DOCKER_HOST says.
+ * Docker checks: runs a command in a container through the Docker Engine API, on its default socket or at DOCKER_HOST.
  * Sources: https://docs.docker.com/engine/api/v1.40/#tag/Exec; Consul's agent/checks/docker.go.
  */
 import { request } from 'node:http'
@@ -10,34 +10,34 @@ import { dialTcp } from '../net/dial.ts'
 import { Tail } from './tail.ts'
 import { dialFault } from './words.ts'
 
-/** How long the addresses of an engine's name may take together. */
+/** Total dial time to split among the addresses of the engine's host name. */
 const DIAL_MS = 10_000
 const DEFAULT_HOST = 'unix:///var/run/docker.sock'
-/** Of the engine's own answers; of a program's output the check says how much. */
+/** Maximum size of an API response. The command's output is limited by the check instead. */
 const REPLY_BYTES_MAX = 64 << 10
 
 type DockerProbe = Probe & { kind: 'docker' }
 
 interface Engine {
-  /** Where to connect, as Node's client takes it. */
+  /** Connection options for Node's HTTP client. */
   at: { socketPath: string } | { host: string; port: number }
   base: string
   signal: AbortSignal
 }
 
-export async function tryDocker(probe: DockerProbe, gone: AbortSignal): Promise<ProbeResult> {
+export async function tryDocker(probe: DockerProbe, cancel: AbortSignal): Promise<ProbeResult> {
   const { container, args: Cmd, outputMax, timeout } = probe
   try {
-    const signal = AbortSignal.any([gone, AbortSignal.timeout(timeout)])
+    const signal = AbortSignal.any([cancel, AbortSignal.timeout(timeout)])
     const engine = { ...engineAt(process.env.DOCKER_HOST || DEFAULT_HOST), signal }
-    const what = { AttachStdin: false, AttachStdout: true, AttachStderr: true, Tty: false, Cmd }
-    const created = await ask(engine, 'POST', `/containers/${encodeURIComponent(container)}/exec`, what)
-    const id = ofStatus(created, 201, `create exec failed for container ${container}`, container, 'Id')
-    const started = await ask(engine, 'POST', `/exec/${id}/start`, { Detach: false, Tty: true }, outputMax)
-    if (started.status !== 200) throw refusal(started, `start exec failed for container ${container}`, container)
-    const inspected = await ask(engine, 'GET', `/exec/${id}/json`)
+    const execConfig = { AttachStdin: false, AttachStdout: true, AttachStderr: true, Tty: false, Cmd }
+    const created = await callEngine(engine, 'POST', `/containers/${encodeURIComponent(container)}/exec`, execConfig)
+    const id = responseField(created, 201, `create exec failed for container ${container}`, container, 'Id')
+    const started = await callEngine(engine, 'POST', `/exec/${id}/start`, { Detach: false, Tty: true }, outputMax)
+    if (started.status !== 200) throw statusError(started, `start exec failed for container ${container}`, container)
+    const inspected = await callEngine(engine, 'GET', `/exec/${id}/json`)
     const code = Number(
-      ofStatus(inspected, 200, `inspect exec failed for container ${container}`, container, 'ExitCode'),
+      responseField(inspected, 200, `inspect exec failed for container ${container}`, container, 'ExitCode'),
     )
     return {
       status: code === 0 ? 'passing' : code === 1 ? 'warning' : 'critical',
@@ -52,7 +52,7 @@ function engineAt(host: string): Pick<Engine, 'at' | 'base'> {
   const [scheme, rest] = host.split('://', 2)
   if (rest === undefined) throw new Error(`unable to parse docker host \`${host}\``)
   if (scheme === 'unix') return { at: { socketPath: rest }, base: '' }
-  if (scheme !== 'tcp' && scheme !== 'http') throw new Error(`docker host of an unknown kind: ${host}`)
+  if (scheme !== 'tcp' && scheme !== 'http') throw new Error(`unsupported scheme in docker host: ${host}`)
   const url = parseUrl(`http://${rest}`)
   const { name, port } = hostAndPort(url)
   return { at: { host: name, port: Number(port) || 2375 }, base: url.path.replace(/\/$/, '') }
@@ -63,25 +63,25 @@ interface Reply {
   body: Tail
 }
 
-async function ask(
+async function callEngine(
   { at, base, signal }: Engine,
   method: string,
   path: string,
   body?: unknown,
   bytesMax = REPLY_BYTES_MAX,
 ): Promise<Reply> {
-  const fault = (error: unknown) => {
+  const toError = (error: unknown) => {
     const where = 'socketPath' in at ? at.socketPath : `${at.host}:${at.port}`
     const network = 'socketPath' in at ? 'unix' : 'tcp'
-    const why = signal.aborted ? 'timed out' : dialFault(network, where, error)
-    return new Error(`docker engine: ${method} ${path}: ${why}`)
+    const reason = signal.aborted ? 'timed out' : dialFault(network, where, error)
+    return new Error(`docker engine: ${method} ${path}: ${reason}`)
   }
-  const way =
+  const connectOptions =
     'socketPath' in at
       ? { ...at, agent: false as const }
       : await dialTcp(at, DIAL_MS, signal).then(
           (socket) => ({ createConnection: () => socket }),
-          (error: unknown) => Promise.reject(fault(error)),
+          (error: unknown) => Promise.reject(toError(error)),
         )
   return new Promise((resolve, reject) => {
     const text = body === undefined ? '' : JSON.stringify(body)
@@ -89,32 +89,32 @@ async function ask(
       Host: 'docker',
       ...(text === '' ? {} : { 'Content-Type': 'application/json', 'Content-Length': Buffer.byteLength(text) }),
     }
-    const sent = request({ ...way, path: base + path, method, headers, signal }, (response) => {
+    const sent = request({ ...connectOptions, path: base + path, method, headers, signal }, (response) => {
       const reply = { status: response.statusCode ?? 0, body: new Tail(bytesMax) }
       response.on('data', (chunk: Uint8Array) => reply.body.add(chunk))
-      // The engine is known to cut the connection of a program that has ended.
+      // The engine is known to reset the connection when the command exits.
       response.on('error', () => {})
       response.on('close', () => (signal.aborted ? reject(new Error('timed out')) : resolve(reply)))
     })
-    sent.on('error', (error) => reject(fault(error)))
+    sent.on('error', (error) => reject(toError(error)))
     sent.end(text)
   })
 }
 
-function refusal({ status, body }: Reply, what: string, container: string): Error {
+function statusError({ status, body }: Reply, what: string, container: string): Error {
   if (status === 404) return new Error(`${what}: unknown container ${container} or exec`)
   if (status === 409) return new Error(`${what}: container is paused or stopped`)
   return new Error(`${what} with status ${status}: ${body.text()}`)
 }
 
-/** One field of the answer. @throws when the engine refuses, or talks of something else */
-function ofStatus(reply: Reply, wanted: number, what: string, container: string, field: string): string {
-  if (reply.status !== wanted) throw refusal(reply, what, container)
+/** Returns one field of the JSON response. @throws on an unexpected status or a malformed body */
+function responseField(reply: Reply, expectedStatus: number, what: string, container: string, field: string): string {
+  if (reply.status !== expectedStatus) throw statusError(reply, what, container)
   try {
     const value = (JSON.parse(reply.body.text()) as Record<string, unknown>)[field]
     if (typeof value === 'string' || typeof value === 'number') return String(value)
   } catch {
-    // Told below: what came is not JSON.
+    // Not JSON; reported below.
   }
   throw new Error(`${what}: the response cannot be parsed`)
 }

@@ -1,4 +1,4 @@
-/** What an HTTP answer says, unpacked where it comes compressed; of a long one the end. */
+/** Captures the tail of an HTTP response body, decompressing it if necessary. */
 import type { Socket } from 'node:net'
 import { createGunzip, type Gunzip } from 'node:zlib'
 import { Tail } from './tail.ts'
@@ -6,38 +6,38 @@ import { Tail } from './tail.ts'
 export class HttpOutput {
   readonly #tail: Tail
   readonly #socket: Socket
-  #unpacking: Gunzip | undefined
+  #gunzip: Gunzip | undefined
 
-  /** @param socket where the answer comes from: it waits when unpacking takes longer than sending */
+  /** @param socket the response's socket, which is paused when decompression falls behind */
   constructor(max: number, socket: Socket) {
     this.#tail = new Tail(max)
     this.#socket = socket
   }
 
-  add(chunk: Uint8Array, isPacked: boolean): void {
-    if (!isPacked) return this.#tail.add(chunk)
-    this.#unpacking ??= this.#unpack()
-    if (this.#unpacking.writable && !this.#unpacking.write(chunk)) this.#socket.pause()
+  add(chunk: Uint8Array, isGzip: boolean): void {
+    if (!isGzip) return this.#tail.add(chunk)
+    this.#gunzip ??= this.#makeGunzip()
+    if (this.#gunzip.writable && !this.#gunzip.write(chunk)) this.#socket.pause()
   }
 
-  /** What is broken ends the output, and is nobody's fault. */
-  #unpack(): Gunzip {
-    const unpacking = createGunzip()
-    unpacking.on('data', (chunk: Uint8Array) => this.#tail.add(chunk))
-    unpacking.on('drain', () => this.#socket.resume())
-    unpacking.on('error', () => this.#socket.resume())
-    return unpacking
+  /** Corrupt gzip data ends the output without an error. */
+  #makeGunzip(): Gunzip {
+    const gunzip = createGunzip()
+    gunzip.on('data', (chunk: Uint8Array) => this.#tail.add(chunk))
+    gunzip.on('drain', () => this.#socket.resume())
+    gunzip.on('error', () => this.#socket.resume())
+    return gunzip
   }
 
-  /** @param signal when it is aborted, what is unpacked so far is all */
+  /** @param signal when aborted, returns what has been decompressed so far */
   async text(signal: AbortSignal): Promise<string> {
-    const unpacking = this.#unpacking
-    if (unpacking !== undefined && !unpacking.closed) {
+    const gunzip = this.#gunzip
+    if (gunzip !== undefined && !gunzip.closed) {
       await new Promise<void>((done) => {
-        unpacking.on('close', done)
-        signal.addEventListener('abort', () => unpacking.destroy(), { once: true })
-        if (signal.aborted) unpacking.destroy()
-        else unpacking.end()
+        gunzip.on('close', done)
+        signal.addEventListener('abort', () => gunzip.destroy(), { once: true })
+        if (signal.aborted) gunzip.destroy()
+        else gunzip.end()
       })
     }
     return this.#tail.text()

@@ -1,7 +1,7 @@
 /**
- * A request whose answer says how a service is: 2xx passes, 429 warns, everything else is critical. Each probe has a
- * connection of its own, as a service that takes no new ones is not well. Source: Consul's agent/checks/check.go
- * (CheckHTTP); redirects as Go's net/http follows them (client.go).
+ * HTTP checks: 2xx is passing, 429 is warning, and anything else is critical. Each probe opens a new connection, since
+ * a service that accepts none is not healthy. Source: Consul's agent/checks/check.go (CheckHTTP); redirects are
+ * followed as in Go's net/http (client.go).
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { systemWords } from '../../base/system-words.ts'
@@ -17,25 +17,25 @@ import { HttpOutput } from './http-output.ts'
 const USER_AGENT = 'Consul Health Check'
 const ACCEPT = 'text/plain, text/*, */*'
 const REDIRECTS_MAX = 10
-const LATE = 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)'
+const TIMEOUT_MESSAGE = 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)'
 
 type HttpProbe = Probe & { kind: 'http' }
 
-export async function tryHttp(probe: HttpProbe, gone: AbortSignal): Promise<ProbeResult> {
-  const over = new AbortController()
-  const timer = setTimeout(() => over.abort(new Error(LATE)), probe.timeout)
-  const stop = () => over.abort(new Error('abandoned'))
-  gone.addEventListener('abort', stop, { once: true })
-  if (gone.aborted) stop()
+export async function tryHttp(probe: HttpProbe, signal: AbortSignal): Promise<ProbeResult> {
+  const controller = new AbortController()
+  const timer = setTimeout(() => controller.abort(new Error(TIMEOUT_MESSAGE)), probe.timeout)
+  const stop = () => controller.abort(new Error('abandoned'))
+  signal.addEventListener('abort', stop, { once: true })
+  if (signal.aborted) stop()
   try {
-    return await follow(probe, over.signal)
+    return await follow(probe, controller.signal)
   } finally {
     clearTimeout(timer)
-    gone.removeEventListener('abort', stop)
+    signal.removeEventListener('abort', stop)
   }
 }
 
-/** Where a probe stands after some redirects. */
+/** The request for one hop of a redirect chain. */
 interface Hop {
   url: HttpUrl
   method: string
@@ -46,89 +46,93 @@ interface Hop {
 async function follow(probe: HttpProbe, signal: AbortSignal): Promise<ProbeResult> {
   const critical = (output: string): ProbeResult => ({ status: 'critical', output })
   const { method, body } = probe
-  const fault = methodFault(method)
-  if (fault !== undefined) return critical(fault)
+  const invalid = methodFault(method)
+  if (invalid !== undefined) return critical(invalid)
   let hop: Hop
   try {
     hop = { url: parseUrl(probe.url), method, headers: headersOf(probe.headers), body }
   } catch (error) {
     return critical(systemWords(error))
   }
-  const failed = (url: string, why: string) => critical(`${verb(method)} ${quoteGo(url)}: ${why}`)
+  const failed = (url: string, reason: string) => critical(`${verb(method)} ${quoteGo(url)}: ${reason}`)
   for (let count = 1; ; count++) {
     try {
-      const { answer, output } = await ask(hop, probe, signal)
-      const location = probe.redirects ? locationOf(answer) : undefined
+      const { answer: response, output } = await sendRequest(hop, probe, signal)
+      const location = probe.redirects ? locationOf(response) : undefined
       if (location === undefined) {
-        const { status, reason } = answer
-        const found = status >= 200 && status <= 299 ? 'passing' : status === 429 ? 'warning' : 'critical'
-        return { status: found, output: `HTTP ${method} ${probe.url}: ${reason} Output: ${await output.text(signal)}` }
+        const { status, reason } = response
+        const health = status >= 200 && status <= 299 ? 'passing' : status === 429 ? 'warning' : 'critical'
+        return { status: health, output: `HTTP ${method} ${probe.url}: ${reason} Output: ${await output.text(signal)}` }
       }
       if (count >= REDIRECTS_MAX) return failed(location, `stopped after ${REDIRECTS_MAX} redirects`)
-      hop = redirected(hop, probe, answer.status, location)
+      hop = redirected(hop, probe, response.status, location)
     } catch (error) {
       return failed(urlText(hop.url), faultOf(hop.url, error))
     }
   }
 }
 
-async function ask(hop: Hop, probe: HttpProbe, signal: AbortSignal): Promise<{ answer: Answer; output: HttpOutput }> {
+async function sendRequest(
+  hop: Hop,
+  probe: HttpProbe,
+  signal: AbortSignal,
+): Promise<{ answer: Answer; output: HttpOutput }> {
   const { tls, timeout, outputMax, redirects } = probe
   const { url } = hop
-  const fault = headersFault(hop.headers) ?? targetFault(url)
-  if (fault !== undefined) throw new Error(fault)
+  const invalid = headersFault(hop.headers) ?? validateTarget(url)
+  if (invalid !== undefined) throw new Error(invalid)
   const options = { tls, patience: timeout, signal }
-  // Most have both versions, and the older one costs much less.
-  const older = await openFor(url, { ...options, protocol: 'http/1.1' }).catch((error: unknown) => {
-    if (!isAboutProtocol(error)) throw error
+  // Try HTTP/1.1 first: most servers support both versions, and it is much cheaper.
+  const http1 = await openFor(url, { ...options, protocol: 'http/1.1' }).catch((error: unknown) => {
+    if (!isAlpnError(error)) throw error
   })
-  const { socket, proxy } = older ?? (await openFor(url, { ...options, protocol: 'h2' }))
+  const { socket, proxy } = http1 ?? (await openFor(url, { ...options, protocol: 'h2' }))
   try {
-    const written = writeFields(hop)
+    const prepared = writeFields(hop)
     const output = new HttpOutput(outputMax, socket)
-    const take = (chunk: Uint8Array, answer: Answer) =>
-      output.add(chunk, written.takesGzip && answer.header('content-encoding')?.toLowerCase() === 'gzip')
-    const enough = (answer: Answer) => redirects && locationOf(answer) !== undefined
-    if (older === undefined) {
+    const onChunk = (chunk: Uint8Array, response: Answer) =>
+      output.add(chunk, prepared.takesGzip && response.header('content-encoding')?.toLowerCase() === 'gzip')
+    const enough = (response: Answer) => redirects && locationOf(response) !== undefined
+    if (http1 === undefined) {
       const { converseHttp2 } = await import('../http-client/converse-http2.ts')
-      return { answer: await converseHttp2(socket, hop, written, take, { signal, enough }), output }
+      return { answer: await converseHttp2(socket, hop, prepared, onChunk, { signal, enough }), output }
     }
-    const reader = new AnswerReader(hop.method, (chunk) => take(chunk, reader))
-    await converse(socket, requestBytes(hop, written, proxy), reader, { signal, enough })
+    const reader = new AnswerReader(hop.method, (chunk) => onChunk(chunk, reader))
+    await converse(socket, requestBytes(hop, prepared, proxy), reader, { signal, enough })
     return { answer: reader, output }
   } finally {
     socket.destroy()
   }
 }
 
-function isAboutProtocol(error: unknown): boolean {
+function isAlpnError(error: unknown): boolean {
   return error instanceof Error && error.message === 'remote error: tls: no application protocol'
 }
 
-function targetFault({ scheme, host }: HttpUrl): string | undefined {
+function validateTarget({ scheme, host }: HttpUrl): string | undefined {
   if (scheme !== 'http' && scheme !== 'https') return `unsupported protocol scheme ${quoteGo(scheme)}`
   return host === '' ? 'http: no Host in request URL' : undefined
 }
 
-/** What Consul adds where nobody gave it. */
-function headersOf(given: HttpProbe['headers']): Hop['headers'] {
-  const has = (name: string) => Object.entries(given).some(([key, [value]]) => key.toLowerCase() === name && value)
+/** Adds Consul's default headers unless the check sets them. */
+function headersOf(headers: HttpProbe['headers']): Hop['headers'] {
+  const has = (name: string) => Object.entries(headers).some(([key, [value]]) => key.toLowerCase() === name && value)
   return {
-    ...given,
+    ...headers,
     ...(has('user-agent') ? {} : { 'User-Agent': [USER_AGENT] }),
     ...(has('accept') ? {} : { Accept: [ACCEPT] }),
   }
 }
 
-/** @returns undefined when the answer is not one that points elsewhere */
-function locationOf(answer: Answer): string | undefined {
-  return [301, 302, 303, 307, 308].includes(answer.status) ? answer.header('location') || undefined : undefined
+/** @returns undefined if the response is not a redirect */
+function locationOf(response: Answer): string | undefined {
+  return [301, 302, 303, 307, 308].includes(response.status) ? response.header('location') || undefined : undefined
 }
 
-const SECRET = /^(?:authorization|www-authenticate|cookie2?|proxy-authorization|proxy-authenticate)$/i
-const OF_A_BODY = /^content-(?:encoding|language|location|type)$/i
+const SENSITIVE_HEADERS = /^(?:authorization|www-authenticate|cookie2?|proxy-authorization|proxy-authenticate)$/i
+const BODY_HEADERS = /^content-(?:encoding|language|location|type)$/i
 
-/** @throws what is no URL */
+/** Builds the request for the next hop. @throws if the Location is not a valid URL */
 function redirected(hop: Hop, probe: HttpProbe, status: number, location: string): Hop {
   let url: HttpUrl
   try {
@@ -136,28 +140,28 @@ function redirected(hop: Hop, probe: HttpProbe, status: number, location: string
   } catch (error) {
     throw new Error(`failed to parse Location header ${quoteGo(location)}: ${systemWords(error)}`, { cause: error })
   }
-  const repeats = status >= 307
+  const keepsMethod = status >= 307
   const first = hostAndPort(parseUrl(probe.url)).name
   const { name } = hostAndPort(url)
   const isTrusted = name === first || name.endsWith(`.${first}`)
-  // A host by another name is another's again once the answer names one itself.
+  // A custom Host header is kept only across relative redirects.
   const isRelative = !/^(?:[a-z][a-z\d+.-]*:|\/\/)/i.test(location)
-  const kept = Object.entries(hop.headers).filter(([header]) => {
+  const forwarded = Object.entries(hop.headers).filter(([header]) => {
     if (header.toLowerCase() === 'host') return isRelative
-    return (isTrusted || !SECRET.test(header)) && (repeats || !OF_A_BODY.test(header))
+    return (isTrusted || !SENSITIVE_HEADERS.test(header)) && (keepsMethod || !BODY_HEADERS.test(header))
   })
-  const isKnown = kept.some(([header]) => /^referer$/i.test(header))
-  const isLeak = hop.url.scheme === 'https' && url.scheme === 'http'
+  const hasReferer = forwarded.some(([header]) => /^referer$/i.test(header))
+  const isDowngrade = hop.url.scheme === 'https' && url.scheme === 'http'
   const { user: _, ...from } = hop.url
   return {
     url,
-    method: repeats || hop.method === 'HEAD' ? hop.method : 'GET',
-    headers: { ...Object.fromEntries(kept), ...(isKnown || isLeak ? {} : { Referer: [urlText(from)] }) },
-    body: repeats ? hop.body : '',
+    method: keepsMethod || hop.method === 'HEAD' ? hop.method : 'GET',
+    headers: { ...Object.fromEntries(forwarded), ...(hasReferer || isDowngrade ? {} : { Referer: [urlText(from)] }) },
+    body: keepsMethod ? hop.body : '',
   }
 }
 
-/** Such as "Get" in errors. */
+/** The method as it appears in Go's errors, such as "Get". */
 function verb(method: string): string {
   return method.slice(0, 1) + method.slice(1).toLowerCase()
 }

@@ -1,6 +1,6 @@
 /**
- * Services that speak HTTP/2: gRPC's health protocol, one call of `grpc.health.v1.Health/Check`, and the bare ping.
- * Sources: github.com/grpc/grpc/doc/health-checking.md, doc/PROTOCOL-HTTP2.md; Consul's agent/checks/grpc.go, check.go
+ * HTTP/2 checks: the gRPC health protocol (one call of `grpc.health.v1.Health/Check`) and H2PING. Sources:
+ * github.com/grpc/grpc/doc/health-checking.md, doc/PROTOCOL-HTTP2.md; Consul's agent/checks/grpc.go, check.go
  * (CheckH2PING).
  */
 
@@ -16,36 +16,36 @@ import { openTunnel } from '../http-client/open.ts'
 import { closeWithPeer } from '../http2/session.ts'
 import { type DialTarget, dialTcp } from '../net/dial.ts'
 import { secured } from '../tls/tls.ts'
-import { dialFault, dialTarget, fieldsOf, handshakeWords } from './words.ts'
+import { dialFault, dialTarget, fieldsOf, handshakeWords } from './messages.ts'
 
 const METHOD = '/grpc.health.v1.Health/Check'
-/** A health answer has two bytes; whoever sends much more is something else. */
+/** Maximum size of a response. A valid health response has two bytes. */
 const REPLY_BYTES_MAX = 64 << 10
 const SERVING = 1
-/** Nothing follows the headers. */
+/** The frame flag for headers without a body. */
 const END_STREAM = 1
 const STATUSES = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN']
 const UNAVAILABLE = 'rpc error: code = Unavailable desc = connection error: desc'
 
-/** https://grpc.github.io/grpc/core/md_doc_statuscodes.html, by their numbers. */
+/** gRPC status names by code: https://grpc.github.io/grpc/core/md_doc_statuscodes.html */
 const CODES = [
   ...['OK', 'Canceled', 'Unknown', 'InvalidArgument', 'DeadlineExceeded', 'NotFound', 'AlreadyExists'],
   ...['PermissionDenied', 'ResourceExhausted', 'FailedPrecondition', 'Aborted', 'OutOfRange', 'Unimplemented'],
   ...['Internal', 'Unavailable', 'DataLoss', 'Unauthenticated'],
 ]
 
-export function tryGrpc({ target, tls, timeout }: Probe & { kind: 'grpc' }, gone: AbortSignal): Promise<ProbeResult> {
+export function tryGrpc({ target, tls, timeout }: Probe & { kind: 'grpc' }, cancel: AbortSignal): Promise<ProbeResult> {
   const slash = target.indexOf('/')
   const address = slash < 0 ? target : target.slice(0, slash)
   const service = slash < 0 ? '' : target.slice(slash + 1)
-  const words = {
-    late: 'rpc error: code = DeadlineExceeded desc = context deadline exceeded',
+  const messages = {
+    timedOut: 'rpc error: code = DeadlineExceeded desc = context deadline exceeded',
     broken: 'rpc error: code = Unavailable desc = error reading from server: EOF',
-    unspoken: (why: string) => `${UNAVAILABLE} = "error reading server preface: ${why}"`,
-    failed: (why: string) => `${UNAVAILABLE} = "transport: Error while dialing: ${why}"`,
-    refused: (why: string) => `${UNAVAILABLE} = "transport: authentication handshake failed: ${why}"`,
+    noPreface: (reason: string) => `${UNAVAILABLE} = "error reading server preface: ${reason}"`,
+    failed: (reason: string) => `${UNAVAILABLE} = "transport: Error while dialing: ${reason}"`,
+    handshakeFailed: (reason: string) => `${UNAVAILABLE} = "transport: authentication handshake failed: ${reason}"`,
   }
-  return withSession(address, { tls, timeout, gone, words, byProxy: true }, (session, end) => {
+  return withSession(address, { tls, timeout, cancel, messages, useProxy: true }, (session, end) => {
     const stream = session.request({
       ':method': 'POST',
       ':scheme': tls === null ? 'http' : 'https',
@@ -58,12 +58,12 @@ export function tryGrpc({ target, tls, timeout }: Probe & { kind: 'grpc' }, gone
     const chunks: Buffer[] = []
     let bytes = 0
     let trailers: Record<string, unknown> = {}
-    let refusal: string | undefined
-    let isOver = false
+    let protocolError: string | undefined
+    let isTrailersOnly = false
     stream.on('response', (headers, flags) => {
-      isOver = (flags & END_STREAM) !== 0
-      refusal = refusalOf(Number(headers[':status']), headers['content-type'])
-      // An answer without a body has its trailers here.
+      isTrailersOnly = (flags & END_STREAM) !== 0
+      protocolError = checkGrpcHeaders(Number(headers[':status']), headers['content-type'])
+      // A trailers-only response.
       if (headers['grpc-status'] !== undefined) trailers = headers
     })
     stream.on('trailers', (headers) => {
@@ -76,147 +76,150 @@ export function tryGrpc({ target, tls, timeout }: Probe & { kind: 'grpc' }, gone
     stream.on('error', () => {})
     stream.on('close', () => {
       const code = trailers['grpc-status']
-      if (refusal !== undefined) return end(refusal)
+      if (protocolError !== undefined) return end(protocolError)
       if (code === undefined) {
-        const why = 'Internal desc = server closed the stream without sending trailers'
-        return end(`rpc error: code = ${isOver ? 'Unknown desc = ' : why}`)
+        const reason = 'Internal desc = server closed the stream without sending trailers'
+        return end(`rpc error: code = ${isTrailersOnly ? 'Unknown desc = ' : reason}`)
       }
       if (code !== '0') {
         const name = CODES[Number(code)] ?? `Code(${code})`
         return end(`rpc error: code = ${name} desc = ${percentDecoded(String(trailers['grpc-message'] ?? ''))}`)
       }
       const serving = servingStatus(Buffer.concat(chunks))
-      const fault = `gRPC ${target} serving status: ${STATUSES[serving] ?? serving}`
-      end(serving === SERVING ? undefined : fault, `gRPC check ${target}: success`)
+      const failure = `gRPC ${target} serving status: ${STATUSES[serving] ?? serving}`
+      end(serving === SERVING ? undefined : failure, `gRPC check ${target}: success`)
     })
     stream.end(healthRequest(service))
   })
 }
 
-/** By HTTP's codes; all others are "Unknown". Source: google.golang.org/grpc/internal/transport/http_util.go. */
-const CODES_OF_HTTP: Record<number, string> = {
+/**
+ * gRPC status by HTTP status; all others map to "Unknown". Source:
+ * google.golang.org/grpc/internal/transport/http_util.go.
+ */
+const CODES_BY_HTTP_STATUS: Record<number, string> = {
   ...{ 400: 'Internal', 401: 'Unauthenticated', 403: 'PermissionDenied', 404: 'Unimplemented' },
   ...{ 429: 'Unavailable', 502: 'Unavailable', 503: 'Unavailable', 504: 'Unavailable' },
 }
 
-/** @returns undefined for an answer that is gRPC's */
-function refusalOf(status: number, type: string | undefined): string | undefined {
-  const faults: string[] = []
+/** @returns an error message unless the status and content type are those of a gRPC response */
+function checkGrpcHeaders(status: number, type: string | undefined): string | undefined {
+  const problems: string[] = []
   if (status !== 200) {
-    faults.push(`unexpected HTTP status code received from server: ${status} (${STATUS_CODES[status] ?? ''})`)
+    problems.push(`unexpected HTTP status code received from server: ${status} (${STATUS_CODES[status] ?? ''})`)
   }
-  if (type === undefined) faults.push('malformed header: missing HTTP content-type')
+  if (type === undefined) problems.push('malformed header: missing HTTP content-type')
   else if (!/^application\/grpc(?:$|[+;])/i.test(type)) {
-    faults.push(`transport: received unexpected content-type ${quoteGo(type)}`)
+    problems.push(`transport: received unexpected content-type ${quoteGo(type)}`)
   }
-  if (faults.length === 0) return undefined
-  return `rpc error: code = ${CODES_OF_HTTP[status] ?? 'Unknown'} desc = ${faults.join('; ')}`
+  if (problems.length === 0) return undefined
+  return `rpc error: code = ${CODES_BY_HTTP_STATUS[status] ?? 'Unknown'} desc = ${problems.join('; ')}`
 }
 
-export function tryH2Ping({ address, tls, timeout }: Probe & { kind: 'h2ping' }, gone: AbortSignal) {
-  const words = {
-    late: 'HTTP2 ping failed: context deadline exceeded',
+export function tryH2Ping({ address, tls, timeout }: Probe & { kind: 'h2ping' }, cancel: AbortSignal) {
+  const messages = {
+    timedOut: 'HTTP2 ping failed: context deadline exceeded',
     broken: 'HTTP2 ping failed: unexpected EOF',
-    unspoken: () => 'HTTP2 ping failed: unexpected EOF',
-    failed: (why: string) => `Failed to dial to ${address}: ${why}`,
-    refused: (why: string) => `Failed to dial to ${address}: ${why}`,
+    noPreface: () => 'HTTP2 ping failed: unexpected EOF',
+    failed: (reason: string) => `Failed to dial to ${address}: ${reason}`,
+    handshakeFailed: (reason: string) => `Failed to dial to ${address}: ${reason}`,
   }
-  return withSession(address, { tls, timeout, gone, words, byProxy: false }, (session, end) => {
+  return withSession(address, { tls, timeout, cancel, messages, useProxy: false }, (session, end) => {
     session.ping((error) => {
       end(error === null ? undefined : `HTTP2 ping failed: ${error.message}`, 'HTTP2 ping was successful')
     })
   })
 }
 
-interface Frame {
+interface SessionOptions {
   tls: ProbeTls | null
   timeout: Millis
-  gone: AbortSignal
-  words: Words
-  /** Whether it goes by the environment's proxy for secret requests, as gRPC's own client does. */
-  byProxy: boolean
+  cancel: AbortSignal
+  messages: ErrorMessages
+  /** Whether to use HTTPS_PROXY, as gRPC's own client does. */
+  useProxy: boolean
 }
 
-interface Words {
-  late: string
+interface ErrorMessages {
+  timedOut: string
   broken: string
-  /** It has never come to HTTP/2. */
-  unspoken: (why: string) => string
-  /** The other side was not reached. */
-  failed(why: string): string
-  /** It was, and is not to be trusted, or speaks no TLS. */
-  refused(why: string): string
+  /** The peer never sent its HTTP/2 preface. */
+  noPreface: (reason: string) => string
+  /** The peer could not be reached. */
+  failed(reason: string): string
+  /** The TLS handshake failed. */
+  handshakeFailed(reason: string): string
 }
 
-/** Ends with the session, or with the first thing that goes wrong with it. */
+/** Opens a session and passes it to `use`. Resolves when `use` ends the check, or on the first error. */
 async function withSession(
   address: string,
-  { tls, timeout, gone, words, byProxy }: Frame,
-  use: (session: ClientHttp2Session, end: (fault: string | undefined, passed?: string) => void) => void,
+  { tls, timeout, cancel, messages, useProxy }: SessionOptions,
+  use: (session: ClientHttp2Session, end: (failure: string | undefined, passed?: string) => void) => void,
 ): Promise<ProbeResult> {
   let target: DialTarget
   try {
     target = await dialTarget('tcp', address)
   } catch (error) {
-    return { status: 'critical', output: words.failed(messageOf(error)) }
+    return { status: 'critical', output: messages.failed(messageOf(error)) }
   }
   return new Promise((resolve) => {
-    const over = new AbortController()
-    const { signal } = over
+    const controller = new AbortController()
+    const { signal } = controller
     let session: ClientHttp2Session | undefined
-    const end = (fault: string | undefined, passed = '') => {
+    const end = (failure: string | undefined, passed = '') => {
       if (signal.aborted) return
-      over.abort()
+      controller.abort()
       clearTimeout(timer)
-      gone.removeEventListener('abort', stop)
+      cancel.removeEventListener('abort', stop)
       session?.destroy()
-      resolve(fault === undefined ? { status: 'passing', output: passed } : { status: 'critical', output: fault })
+      resolve(failure === undefined ? { status: 'passing', output: passed } : { status: 'critical', output: failure })
     }
     const stop = () => end('abandoned')
-    const timer = setTimeout(() => end(words.late), timeout)
-    gone.addEventListener('abort', stop, { once: true })
+    const timer = setTimeout(() => end(messages.timedOut), timeout)
+    cancel.addEventListener('abort', stop, { once: true })
     const host = joinHostPort(target.host || 'localhost', target.port)
 
     async function dial(): Promise<Socket> {
       const url = { scheme: 'https', host, path: '', opaque: '' }
       const options = { tls: tls ?? NO_TLS, protocol: 'h2', patience: timeout, signal }
-      const socket = await (byProxy ? openTunnel(url, options) : dialTcp(target, timeout, signal))
+      const socket = await (useProxy ? openTunnel(url, options) : dialTcp(target, timeout, signal))
       return tls === null ? socket : secured(socket, { host: target.host, ...tls, protocol: 'h2' }, signal)
     }
 
     function open(socket: Socket): void {
-      // Connected already: the address is for form's sake, and not each of ours would pass there.
+      // The socket is already connected. The URL is a placeholder, since not every check address is a valid URL.
       const opened = connect('http://localhost', { maxSessionMemory: 1, createConnection: () => socket })
       session = opened
       closeWithPeer(socket)
       let connected = false
-      // Connected to something is not yet connected to HTTP/2: its settings are what says so.
+      // The peer's SETTINGS frame confirms that it speaks HTTP/2.
       opened.on('remoteSettings', () => {
         if (connected) return
         connected = true
         use(opened, end)
       })
       opened.on('error', (error) => {
-        if (connected) end(words.broken)
-        else if (fieldsOf(error).code?.startsWith('ERR_HTTP2')) end(words.unspoken('http2: frame too large'))
-        else end(dialWords(address, words, error))
+        if (connected) end(messages.broken)
+        else if (fieldsOf(error).code?.startsWith('ERR_HTTP2')) end(messages.noPreface('http2: frame too large'))
+        else end(describeDialError(address, messages, error))
       })
-      opened.on('close', () => end(connected ? words.broken : words.unspoken('EOF')))
+      opened.on('close', () => end(connected ? messages.broken : messages.noPreface('EOF')))
     }
     dial()
       .then(open)
-      .catch((error: unknown) => end(dialWords(address, words, error)))
+      .catch((error: unknown) => end(describeDialError(address, messages, error)))
   })
 }
 
 const NO_TLS: ProbeTls = { skipVerify: false, serverName: '' }
 
-function dialWords(address: string, { failed, refused }: Words, error: unknown): string {
-  const isSystems = fieldsOf(error).syscall !== undefined
-  return isSystems ? failed(dialFault('tcp', address, error)) : refused(handshakeWords(error))
+function describeDialError(address: string, { failed, handshakeFailed }: ErrorMessages, error: unknown): string {
+  const isSystemError = fieldsOf(error).syscall !== undefined
+  return isSystemError ? failed(dialFault('tcp', address, error)) : handshakeFailed(handshakeWords(error))
 }
 
-/** A message that is not compressed, with its length in front; field 1 is the name of the service. */
+/** Encodes an uncompressed, length-prefixed HealthCheckRequest; field 1 is the service name. */
 function healthRequest(service: string): Buffer {
   const name = Buffer.from(service)
   const message = name.length === 0 ? name : Buffer.concat([Buffer.from([0x0a, ...varint(name.length)]), name])
@@ -229,7 +232,7 @@ function varint(value: number): number[] {
   return value < 0x80 ? [value] : [(value & 0x7f) | 0x80, ...varint(value >>> 7)]
 }
 
-/** Field 1, a varint. @returns 0, "unknown", for whatever is not there or not understood */
+/** Decodes field 1 of the response, a varint. @returns 0 (UNKNOWN) if it is missing or malformed */
 function servingStatus(reply: Buffer): number {
   if (reply.length < 7 || reply[0] !== 0 || reply.readUInt32BE(1) !== reply.length - 5) return 0
   return reply[5] === 0x08 && reply[6]! < 0x80 ? reply[6]! : 0

@@ -1,4 +1,4 @@
-/** What is made of systemd's answers, which a program in its place gives. */
+/** OS service checks, with a script in place of systemctl. */
 import assert from 'node:assert/strict'
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -6,13 +6,13 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { judged, tryOsService } from './os-service.ts'
 
-test('running passes, stopped is critical, and what one cannot tell is a warning', () => {
+test('running is passing, stopped is critical, and other states are a warning', () => {
   for (const [load, state, status, output] of [
     ['loaded', 'active', 'passing', 'Service "nginx" is healthy'],
     ['loaded', 'reloading', 'passing', 'Service "nginx" is healthy'],
     ['loaded', 'inactive', 'critical', 'service status: inactive - OS Service unhealthy'],
     ['loaded', 'failed', 'critical', 'service status: failed - OS Service unhealthy'],
-    ['not-found', 'inactive', 'critical', 'systemd knows no service "nginx"'],
+    ['not-found', 'inactive', 'critical', 'systemd has no service named "nginx"'],
     ['loaded', 'activating', 'warning', 'service status: activating'],
   ] as const) {
     assert.deepEqual(judged('nginx', `LoadState=${load}\nActiveState=${state}\n`), { status, output })
@@ -20,7 +20,9 @@ test('running passes, stopped is critical, and what one cannot tell is a warning
   assert.deepEqual(judged('nginx', 'hm'), { status: 'warning', output: 'service status: unknown' })
 })
 
-test('the service is asked for by its name, whatever that is', { skip: process.platform !== 'linux' }, async (t) => {
+test('the service name is passed as an operand, even if it looks like a flag', {
+  skip: process.platform !== 'linux',
+}, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-systemctl-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const systemctl = join(folder, 'systemctl')
@@ -29,9 +31,9 @@ test('the service is asked for by its name, whatever that is', { skip: process.p
     '#!/bin/sh\n[ "$#$1$3$4" = "4show----help" ] && echo ActiveState=active && exit\necho no bus; exit 1\n',
   )
   chmodSync(systemctl, 0o755)
-  const ask = (name: string, program = systemctl) =>
+  const check = (name: string, program = systemctl) =>
     tryOsService({ kind: 'os_service', name, timeout: 60_000 }, new AbortController().signal, program)
-  assert.equal((await ask('--help')).status, 'passing')
-  assert.deepEqual(await ask('nginx'), { status: 'warning', output: 'error querying service status: no bus\n' })
-  assert.equal((await ask('nginx', 'no-such-systemctl')).status, 'critical')
+  assert.equal((await check('--help')).status, 'passing')
+  assert.deepEqual(await check('nginx'), { status: 'warning', output: 'error querying service status: no bus\n' })
+  assert.equal((await check('nginx', 'no-such-systemctl')).status, 'critical')
 })

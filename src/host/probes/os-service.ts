@@ -1,34 +1,39 @@
 /**
- * Whether a service of the operating system runs, as systemd has it: running passes, stopped is critical, and a warning
- * says that one cannot tell, or not yet. Source: Consul's documentation of OSService checks.
+ * OS service checks through systemd: a running service is passing, a stopped one is critical, and an unknown or
+ * transitional state is a warning. Source: Consul's documentation of OSService checks.
  */
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
 import { runScript } from './script.ts'
 
-/** Of systemctl's answer, which has some fifty. */
+/** Maximum output of systemctl, which is normally about fifty bytes. */
 const OUTPUT_BYTES_MAX = 4096
 
 export async function tryOsService(
   { name, timeout }: Probe & { kind: 'os_service' },
-  gone: AbortSignal,
+  signal: AbortSignal,
   systemctl = 'systemctl',
 ): Promise<ProbeResult> {
   if (process.platform !== 'linux') {
-    return { status: 'critical', output: `os_service checks ask systemd, which ${process.platform} has not` }
+    return {
+      status: 'critical',
+      output: `os_service checks require systemd, which is not available on ${process.platform}`,
+    }
   }
   const args = [systemctl, 'show', '--property=LoadState,ActiveState', '--', name]
-  const answer = await runScript({ kind: 'script', args, timeout, outputMax: OUTPUT_BYTES_MAX }, gone)
-  if (answer.final) return answer
-  if (answer.status !== 'passing')
-    return { status: 'warning', output: `error querying service status: ${answer.output}` }
-  return judged(name, answer.output)
+  const result = await runScript({ kind: 'script', args, timeout, outputMax: OUTPUT_BYTES_MAX }, signal)
+  if (result.final) return result
+  if (result.status !== 'passing')
+    return { status: 'warning', output: `error querying service status: ${result.output}` }
+  return judged(name, result.output)
 }
 
-/** What `systemctl show` says of a unit. Source: systemd's org.freedesktop.systemd1(5), "Unit Objects". */
-export function judged(name: string, said: string): ProbeResult {
-  const state = /^ActiveState=(.+)$/m.exec(said)?.[1]
-  if (/^LoadState=not-found$/m.test(said) && state === 'inactive') {
-    return { status: 'critical', output: `systemd knows no service "${name}"` }
+/**
+ * Maps the output of `systemctl show` to a check result. Source: systemd's org.freedesktop.systemd1(5), "Unit Objects".
+ */
+export function judged(name: string, output: string): ProbeResult {
+  const state = /^ActiveState=(.+)$/m.exec(output)?.[1]
+  if (/^LoadState=not-found$/m.test(output) && state === 'inactive') {
+    return { status: 'critical', output: `systemd has no service named "${name}"` }
   }
   switch (state) {
     case 'active':

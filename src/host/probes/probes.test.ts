@@ -1,4 +1,4 @@
-/** Every kind of probe against real sockets and programs: what passes, what does not, and in which words. */
+/** Every kind of probe against real sockets and programs, checking status and output. */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -14,14 +14,14 @@ import { tryProbe } from './probes.ts'
 
 const NEVER = new AbortController().signal
 const TLS = { skipVerify: false, serverName: '' }
-/** For probes that come to their end by themselves, however busy the machine. */
-const AMPLE_MS = 60_000
+/** Timeout for probes that should finish on their own, even on a busy machine. */
+const LONG_TIMEOUT_MS = 60_000
 
 type HttpProbe = Probe & { kind: 'http' }
 type ScriptProbe = Probe & { kind: 'script' }
 
-function run(probe: Probe, gone = NEVER): Promise<ProbeResult> {
-  return tryProbe(probe, gone)
+function run(probe: Probe, signal = NEVER): Promise<ProbeResult> {
+  return tryProbe(probe, signal)
 }
 
 async function listening(server: Server | TcpServer | Http2Server): Promise<string> {
@@ -29,22 +29,22 @@ async function listening(server: Server | TcpServer | Http2Server): Promise<stri
   return `127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-/** Where nobody listens: a port of the system's that nothing uses, and that no other test is given. */
-const DESERTED = '127.0.0.1:1'
+/** A closed port: privileged, unused, and never assigned to another test. */
+const CLOSED_ADDRESS = '127.0.0.1:1'
 
 suite('HTTP probes', () => {
   const server = createHttp((request, response) => {
     const { url, method, headers } = request
     if (url === '/slow') return
     if (url === '/compressed' || url === '/compressed-cut') {
-      const compressed = gzipSync('a line of the answer\n'.repeat(3_000), { level: 0 })
+      const compressed = gzipSync('a line of the output\n'.repeat(3_000), { level: 0 })
       response.writeHead(200, { 'content-encoding': 'gzip', 'content-length': compressed.length })
       if (url === '/compressed') return void response.end(compressed)
       response.write(compressed.subarray(0, 50_000), () => response.destroy())
       return
     }
     if (url === '/long-header') {
-      return void response.writeHead(200, { 'x-long': 'x'.repeat(100_000) }).end('a line of the answer\n')
+      return void response.writeHead(200, { 'x-long': 'x'.repeat(100_000) }).end('a line of the output\n')
     }
     if (url === '/stall') return void response.write('half')
     if (url === '/cut') {
@@ -59,7 +59,7 @@ suite('HTTP probes', () => {
     const status = Number(url?.slice(1))
     if (status > 0) response.statusCode = status
     if (url === '/big') return void response.end(`${'x'.repeat(100_000)}END`)
-    if (url !== '/echo') return void response.end('said')
+    if (url !== '/echo') return void response.end('hello')
     let body = ''
     request.on('data', (chunk) => {
       body += chunk
@@ -75,13 +75,13 @@ suite('HTTP probes', () => {
     server.close()
   })
 
-  const http = (path: string, more: Partial<HttpProbe> = {}): HttpProbe => ({
+  const http = (path: string, overrides: Partial<HttpProbe> = {}): HttpProbe => ({
     ...{ kind: 'http', url: base + path, method: 'GET', headers: {}, body: '', redirects: true },
-    ...{ tls: TLS, timeout: AMPLE_MS, outputMax: 4096 },
-    ...more,
+    ...{ tls: TLS, timeout: LONG_TIMEOUT_MS, outputMax: 4096 },
+    ...overrides,
   })
 
-  test('the status of the answer decides, and the output quotes it', async () => {
+  test('the response status decides, and the output includes the body', async () => {
     for (const [path, status] of [
       ['/200', 'passing'],
       ['/299', 'passing'],
@@ -91,25 +91,25 @@ suite('HTTP probes', () => {
     ] as const) {
       assert.equal((await run(http(path))).status, status, path)
     }
-    assert.equal((await run(http('/500'))).output, `HTTP GET ${base}/500: 500 Internal Server Error Output: said`)
+    assert.equal((await run(http('/500'))).output, `HTTP GET ${base}/500: 500 Internal Server Error Output: hello`)
   })
 
-  test('method, headers and body are those that were asked for, the rest is filled in', async () => {
+  test('sends the configured method, headers and body, plus default headers', async () => {
     const headers = { 'X-Two': ['1', '2'], Host: ['a.example'], Accept: ['text/x'] }
     const { output } = await run(http('/echo', { method: 'POST', headers, body: 'hi' }))
-    const heard = JSON.parse(output.slice(output.indexOf('{')))
-    assert.equal(heard.method, 'POST')
-    assert.equal(heard.body, 'hi')
-    const { host, accept, 'x-two': two, 'user-agent': agent, 'content-length': length } = heard.headers
+    const received = JSON.parse(output.slice(output.indexOf('{')))
+    assert.equal(received.method, 'POST')
+    assert.equal(received.body, 'hi')
+    const { host, accept, 'x-two': two, 'user-agent': agent, 'content-length': length } = received.headers
     assert.deepEqual([host, accept, two, agent, length], ['a.example', 'text/x', '1, 2', 'Consul Health Check', '2'])
   })
 
-  test('of a long body its end is kept', async () => {
+  test('keeps the tail of a long body', async () => {
     const { output } = await run(http('/big', { outputMax: 10 }))
     assert.equal(output, `HTTP GET ${base}/big: 200 OK Output: xxxxxxxEND`)
   })
 
-  test('redirects are followed, up to ten, unless they shall not be', async () => {
+  test('follows up to ten redirects, unless they are disabled', async () => {
     const followed = await run(http('/redirect', { method: 'POST', body: 'x' }))
     assert.equal(followed.status, 'passing')
     assert.match(followed.output, /"method":"GET".*"body":""/)
@@ -118,27 +118,27 @@ suite('HTTP probes', () => {
     assert.match((await run(http('/redirect', { redirects: false }))).output, /: 302 Found Output: moved$/)
   })
 
-  test('an answer that breaks off or stalls has still told its status', async () => {
+  test('a truncated or stalled response is judged by its status', async () => {
     assert.equal((await run(http('/cut'))).output, `HTTP GET ${base}/cut: 200 OK Output: part`)
     const stalled = await run(http('/stall', { timeout: 3_000 }))
     assert.deepEqual(stalled, { status: 'passing', output: `HTTP GET ${base}/stall: 200 OK Output: half` })
   })
 
-  test('compressed answers are read, also when they break off, and long headers are taken', async () => {
-    const text = 'a line of the answer\n'
+  test('reads compressed responses, even truncated ones, and accepts long headers', async () => {
+    const text = 'a line of the output\n'
     for (const path of ['/compressed', '/compressed-cut', '/long-header']) {
       const { status, output } = await run(http(path, { outputMax: 100_000 }))
       assert.equal(status, 'passing', path)
       assert.ok(output.startsWith(`HTTP GET ${base}${path}: 200 OK Output: ${text}`), output.slice(0, 200))
     }
-    const asked = { 'Accept-Encoding': ['gzip, br'] }
-    const { output } = await run(http('/compressed', { headers: asked, outputMax: 100_000 }))
+    const requested = { 'Accept-Encoding': ['gzip, br'] }
+    const { output } = await run(http('/compressed', { headers: requested, outputMax: 100_000 }))
     assert.ok(output.includes('Output: \x1f'), output.slice(0, 200))
     assert.doesNotMatch((await run(http('/echo', { method: 'HEAD' }))).output, /accept-encoding/)
   })
 
-  test('failures are critical and say what is wrong', async () => {
-    const nowhere = DESERTED
+  test('failures are critical and report the cause', async () => {
+    const nowhere = CLOSED_ADDRESS
     const outputs = [
       [
         http('/slow', { timeout: 1_000 }),
@@ -161,13 +161,13 @@ suite('HTTP probes', () => {
       [{ headers: { 'a b': ['c'] } }, `Get "${base}/200": net/http: invalid header field name "a b"`],
       [{ headers: { a: ['b', 'c\n'] } }, `Get "${base}/200": net/http: invalid header field value for "a"`],
     ]
-    for (const [more, output] of odd) {
-      assert.deepEqual(await run(http('/200', more)), { status: 'critical', output })
+    for (const [overrides, output] of odd) {
+      assert.deepEqual(await run(http('/200', overrides)), { status: 'critical', output })
     }
     assert.equal((await run(http('', { url: 'http://[::1' }))).status, 'critical')
   })
 
-  test('a server that answers with an alert of TLS is shown to be none of HTTP', async () => {
+  test('a TLS alert in place of a response is reported as malformed HTTP', async () => {
     const alert = createTcp((socket) => {
       socket.on('error', () => {})
       socket.once('data', () => socket.end(Buffer.from('15030100020216', 'hex')))
@@ -175,25 +175,25 @@ suite('HTTP probes', () => {
     const url = `http://${await listening(alert)}/`
     const { output } = await run(http('', { url }))
     alert.close()
-    const said = 'net/http: HTTP/1.x transport connection broken: malformed HTTP response'
-    assert.equal(output, `Get "${url}": ${said} "\\x15\\x03\\x01\\x00\\x02\\x02\\x16"`)
+    const source = 'net/http: HTTP/1.x transport connection broken: malformed HTTP response'
+    assert.equal(output, `Get "${url}": ${source} "\\x15\\x03\\x01\\x00\\x02\\x02\\x16"`)
   })
 
-  test('whoever is no longer waited for gives up', async () => {
-    const gone = new AbortController()
-    const asked = new Promise((done) => server.once('request', done))
-    const result = run(http('/slow'), gone.signal)
-    await asked
-    gone.abort()
+  test('aborting ends the probe', async () => {
+    const controller = new AbortController()
+    const requested = new Promise((done) => server.once('request', done))
+    const result = run(http('/slow'), controller.signal)
+    await requested
+    controller.abort()
     assert.equal((await result).status, 'critical')
   })
 })
 
 suite('scripts', () => {
-  test('write to the files that stand for their outputs, and are heard in the order in which they wrote', async () => {
-    const said = 'echo 1; echo 2 >/dev/stderr; echo 3 >&2; echo 4 >/dev/stdout; cat /dev/stdin'
-    assert.deepEqual(await run(script(said)), { status: 'passing', output: '1\n2\n3\n4\n' })
-    // Many at once, and one after the other: nobody hears another's words.
+  test('can write to /dev/stdout and /dev/stderr, and output keeps its order', async () => {
+    const source = 'echo 1; echo 2 >/dev/stderr; echo 3 >&2; echo 4 >/dev/stdout; cat /dev/stdin'
+    assert.deepEqual(await run(script(source)), { status: 'passing', output: '1\n2\n3\n4\n' })
+    // Output does not leak between concurrent or consecutive scripts.
     for (let round = 0; round < 3; round++) {
       const many = await Promise.all(Array.from({ length: 40 }, (_, n) => run(script(`echo ${n}; exit ${n % 3}`))))
       assert.deepEqual(
@@ -203,9 +203,9 @@ suite('scripts', () => {
     }
   })
 
-  const script = (code: string, more: Partial<ScriptProbe> = {}): ScriptProbe => ({
-    ...{ kind: 'script', args: ['/bin/sh', '-c', code], timeout: AMPLE_MS, outputMax: 4096 },
-    ...more,
+  const script = (code: string, overrides: Partial<ScriptProbe> = {}): ScriptProbe => ({
+    ...{ kind: 'script', args: ['/bin/sh', '-c', code], timeout: LONG_TIMEOUT_MS, outputMax: 4096 },
+    ...overrides,
   })
 
   test('the exit code decides', async () => {
@@ -215,26 +215,26 @@ suite('scripts', () => {
     assert.equal((await run(script('kill -9 $$'))).status, 'critical')
   })
 
-  test('of long output its end is kept, with a note', async () => {
+  test('long output is truncated to its tail, with a note', async () => {
     const { output } = await run(script('seq 1 3000', { outputMax: 15 }))
     assert.equal(output, 'Captured 15 of 13893 bytes\n...\n2998\n2999\n3000\n')
   })
 
-  test('one that takes too long is killed, with all its children', async () => {
+  test('a script that times out is killed with all its children', async () => {
     const result = await run(script('echo begin; sleep 1000 & echo $!; wait', { timeout: 4_000 }))
-    const [words, child] = /^(Timed out \(4s\) running check\n\nbegin\n)(\d+)\n$/.exec(result.output)!.slice(1)
-    assert.equal(words, 'Timed out (4s) running check\n\nbegin\n')
+    const [prefix, child] = /^(Timed out \(4s\) running check\n\nbegin\n)(\d+)\n$/.exec(result.output)!.slice(1)
+    assert.equal(prefix, 'Timed out (4s) running check\n\nbegin\n')
     assert.deepEqual([result.status, result.final], ['critical', true])
-    // Killed is not yet gone.
+    // The process may outlive the signal briefly.
     while (isAlive(Number(child))) await new Promise((done) => setImmediate(done))
   })
 
-  test('one whose child has fled does not hold the check up', async () => {
+  test('a child that left the process group does not block the check', async () => {
     const { status } = await run(script('setsid sleep 10 & exit 0', { timeout: 300 }))
     assert.equal(status, 'critical')
   })
 
-  test('what cannot be started counts at once', async () => {
+  test('a script that cannot be started fails immediately', async () => {
     const none = await run(script('', { args: ['/nope/x'] }))
     assert.deepEqual(none, {
       status: 'critical',
@@ -252,7 +252,7 @@ suite('scripts', () => {
   })
 })
 
-/** A zombie that nobody has buried yet is not alive. */
+/** An unreaped zombie does not count as alive. */
 function isAlive(pid: number): boolean {
   try {
     process.kill(pid, 0)
@@ -264,14 +264,14 @@ function isAlive(pid: number): boolean {
 }
 
 suite('sockets', () => {
-  test('TCP passes where somebody listens', async () => {
+  test('TCP passes if the port accepts connections', async () => {
     const server = createTcp((socket) => socket.destroy())
     const address = await listening(server)
-    const passed = await run({ kind: 'tcp', address, tls: null, timeout: AMPLE_MS })
+    const passed = await run({ kind: 'tcp', address, tls: null, timeout: LONG_TIMEOUT_MS })
     assert.deepEqual(passed, { status: 'passing', output: `TCP connect ${address}: Success` })
     server.close()
-    const nowhere = DESERTED
-    const refused = await run({ kind: 'tcp', address: nowhere, tls: null, timeout: AMPLE_MS })
+    const nowhere = CLOSED_ADDRESS
+    const refused = await run({ kind: 'tcp', address: nowhere, tls: null, timeout: LONG_TIMEOUT_MS })
     assert.deepEqual(refused, { status: 'critical', output: `dial tcp ${nowhere}: connect: connection refused` })
     for (const [bad, output] of [
       ['nonsense', 'dial tcp: address nonsense: missing port in address'],
@@ -279,103 +279,103 @@ suite('sockets', () => {
       ['127.0.0.1:99999', 'dial tcp: address 99999: invalid port'],
       ['127.0.0.1:no-such', 'dial tcp: lookup tcp/no-such: unknown port'],
     ] as const) {
-      assert.deepEqual(await run({ kind: 'tcp', address: bad, tls: null, timeout: AMPLE_MS }), {
+      assert.deepEqual(await run({ kind: 'tcp', address: bad, tls: null, timeout: LONG_TIMEOUT_MS }), {
         status: 'critical',
         output,
       })
     }
   })
 
-  test('UDP passes with an answer or with silence, and not where nobody listens', async () => {
+  test('UDP passes on a reply or a timeout, and fails on a closed port', async () => {
     const socket = createSocket('udp4')
     await new Promise<void>((done) => socket.bind(0, '127.0.0.1', done))
     const address = `127.0.0.1:${socket.address().port}`
     const silent = await run({ kind: 'udp', address, timeout: 100 })
     assert.deepEqual(silent, { status: 'passing', output: `UDP connect ${address}: Success` })
     socket.on('message', (_, { port, address: from }) => socket.send('pong', port, from))
-    assert.equal((await run({ kind: 'udp', address, timeout: AMPLE_MS })).status, 'passing')
+    assert.equal((await run({ kind: 'udp', address, timeout: LONG_TIMEOUT_MS })).status, 'passing')
     await new Promise<void>((done) => socket.close(done))
-    assert.equal((await run({ kind: 'udp', address, timeout: AMPLE_MS })).status, 'critical')
+    assert.equal((await run({ kind: 'udp', address, timeout: LONG_TIMEOUT_MS })).status, 'critical')
   })
 })
 
 suite('HTTP/2', () => {
   const server = createHttp2()
   let address = ''
-  /** What the next call is answered. */
-  let answer: (stream: ServerHttp2Stream) => void = () => {}
-  const asked: string[] = []
+  /** Responds to the next call. */
+  let respond: (stream: ServerHttp2Stream) => void = () => {}
+  const requested: string[] = []
   before(async () => {
     server.on('stream', (stream, headers) => {
       const chunks: Buffer[] = []
       stream.on('data', (chunk: Buffer) => chunks.push(chunk))
       stream.on('end', () => {
-        asked.push(`${headers[':path']} ${Buffer.concat(chunks).toString('hex')}`)
-        answer(stream as ServerHttp2Stream)
+        requested.push(`${headers[':path']} ${Buffer.concat(chunks).toString('hex')}`)
+        respond(stream as ServerHttp2Stream)
       })
     })
     address = await listening(server)
   })
   after(() => server.close())
 
-  const says = (reply: number[], status = '0', message = '') => {
-    answer = (stream) => {
+  const respondWith = (reply: number[], status = '0', message = '') => {
+    respond = (stream) => {
       stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true })
       stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': status, 'grpc-message': message }))
       stream.end(Buffer.from(reply))
     }
   }
-  const grpc = (more: Partial<Probe & { kind: 'grpc' }> = {}) =>
-    run({ kind: 'grpc', target: address, tls: null, timeout: AMPLE_MS, ...more })
+  const grpc = (overrides: Partial<Probe & { kind: 'grpc' }> = {}) =>
+    run({ kind: 'grpc', target: address, tls: null, timeout: LONG_TIMEOUT_MS, ...overrides })
 
-  test('gRPC passes when the service says that it serves', async () => {
-    says([0, 0, 0, 0, 2, 8, 1])
+  test('gRPC passes on SERVING', async () => {
+    respondWith([0, 0, 0, 0, 2, 8, 1])
     assert.deepEqual(await grpc(), { status: 'passing', output: `gRPC check ${address}: success` })
     const target = `${address}/shop`
     assert.deepEqual(await grpc({ target }), { status: 'passing', output: `gRPC check ${target}: success` })
-    assert.deepEqual(asked, [
+    assert.deepEqual(requested, [
       '/grpc.health.v1.Health/Check 0000000000',
       '/grpc.health.v1.Health/Check 00000000060a0473686f70',
     ])
   })
 
-  test('gRPC that says anything else is critical', async () => {
+  test('gRPC is critical on any other response', async () => {
     for (const [status, ...replies] of [
       ['UNKNOWN', [], [0, 0, 0, 0, 0], [1, 0, 0, 0, 2, 8, 1], [0, 0, 0, 9, 9, 8, 1]],
       ['NOT_SERVING', [0, 0, 0, 0, 2, 8, 2]],
       ['SERVICE_UNKNOWN', [0, 0, 0, 0, 2, 8, 3]],
     ] as [string, ...number[][]][]) {
       for (const reply of replies) {
-        says(reply)
+        respondWith(reply)
         assert.deepEqual(await grpc(), { status: 'critical', output: `gRPC ${address} serving status: ${status}` })
       }
     }
-    says([], '5', 'unknown%20service')
+    respondWith([], '5', 'unknown%20service')
     assert.equal((await grpc()).output, 'rpc error: code = NotFound desc = unknown service')
-    answer = (stream) => {
+    respond = (stream) => {
       stream.respond({ ':status': 503 })
       stream.end()
     }
     assert.match((await grpc()).output, /Unavailable desc = unexpected HTTP status code received from server: 503/)
-    answer = () => {}
+    respond = () => {}
     assert.match((await grpc({ timeout: 1_000 })).output, /code = DeadlineExceeded/)
-    const nowhere = DESERTED
+    const nowhere = CLOSED_ADDRESS
     assert.match((await grpc({ target: nowhere })).output, /Unavailable.*dial tcp .*: connect: connection refused/)
   })
 
-  test('a ping passes where HTTP/2 is spoken, and only there', async () => {
-    const ping = (at: string) => run({ kind: 'h2ping', address: at, tls: null, timeout: AMPLE_MS })
+  test('H2PING passes only for an HTTP/2 server', async () => {
+    const ping = (at: string) => run({ kind: 'h2ping', address: at, tls: null, timeout: LONG_TIMEOUT_MS })
     assert.deepEqual(await ping(address), { status: 'passing', output: 'HTTP2 ping was successful' })
     const old = createHttp((_, response) => response.end())
     assert.equal((await ping(await listening(old))).status, 'critical')
     old.closeAllConnections()
     old.close()
-    assert.match((await ping(DESERTED)).output, /^Failed to dial to \S+: dial tcp .*refused$/)
+    assert.match((await ping(CLOSED_ADDRESS)).output, /^Failed to dial to \S+: dial tcp .*refused$/)
   })
 })
 
 suite('Docker', () => {
-  test('runs the program in the container, through the socket of the engine', async (t) => {
+  test("runs the command in the container through the engine's socket", async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-docker-'))
     const socket = join(folder, 'docker.sock')
     const calls: string[] = []
@@ -406,7 +406,7 @@ suite('Docker', () => {
       else process.env.DOCKER_HOST = before
     })
     const docker = (container: string) =>
-      run({ kind: 'docker', container, args: ['check', 'me'], timeout: AMPLE_MS, outputMax: 100 })
+      run({ kind: 'docker', container, args: ['check', 'me'], timeout: LONG_TIMEOUT_MS, outputMax: 100 })
     assert.deepEqual(await docker('c1'), { status: 'passing', output: 'printed' })
     assert.deepEqual(calls, [
       'POST /containers/c1/exec {"AttachStdin":false,"AttachStdout":true,"AttachStderr":true,"Tty":false,"Cmd":["check","me"]}',

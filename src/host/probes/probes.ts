@@ -1,4 +1,4 @@
-/** Tries a check once, whatever its kind. Loaded by agents that have something to try. */
+/** Runs one probe of any kind. Loaded lazily, by agents that have checks to run. */
 import { messageOf } from '../../base/message-of.ts'
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
 import { tryDocker } from './docker.ts'
@@ -8,33 +8,33 @@ import { tryOsService } from './os-service.ts'
 import { runScript } from './script.ts'
 import { tryTcp, tryUdp } from './socket.ts'
 
-/** Never rejects. When `gone` is aborted it ends soon, with a result that nobody reads. */
-export async function tryProbe(probe: Probe, gone: AbortSignal): Promise<ProbeResult> {
+/** Never rejects. If `signal` is aborted, it resolves promptly with a meaningless result. */
+export async function tryProbe(probe: Probe, signal: AbortSignal): Promise<ProbeResult> {
   try {
-    return await attempt(probe, gone)
+    return await attempt(probe, signal)
   } catch (error) {
-    // Such as a word that Node takes for none of its kind: a check's fault, and not the agent's.
+    // For example an argument that Node rejects: this fails the check, not the agent.
     return { status: 'critical', output: messageOf(error) }
   }
 }
 
-function attempt(probe: Probe, gone: AbortSignal): Promise<ProbeResult> {
+function attempt(probe: Probe, signal: AbortSignal): Promise<ProbeResult> {
   switch (probe.kind) {
     case 'script':
-      return runScript(probe, gone)
+      return runScript(probe, signal)
     case 'docker':
-      return tryDocker(probe, gone)
+      return tryDocker(probe, signal)
     case 'http':
-      return tryHttp(probe, gone)
+      return tryHttp(probe, signal)
     case 'tcp':
-      return tryTcp(probe, gone)
+      return tryTcp(probe, signal)
     case 'udp':
-      return tryUdp(probe, gone)
+      return tryUdp(probe, signal)
     case 'os_service':
-      return tryOsService(probe, gone)
+      return tryOsService(probe, signal)
     case 'grpc':
-      return tryGrpc(probe, gone)
+      return tryGrpc(probe, signal)
     case 'h2ping':
-      return tryH2Ping(probe, gone)
+      return tryH2Ping(probe, signal)
   }
 }

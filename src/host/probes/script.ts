@@ -1,7 +1,7 @@
 /**
- * A program as a check, as Nagios knows it: exit code 0 passes, 1 warns, everything else is critical, and what it prints
- * is the output. It gets a process group of its own, so that it goes with all its children when its time is up.
- * Source: Consul's agent/checks/check.go (CheckMonitor), agent/exec.
+ * Script checks, with the Nagios convention: exit code 0 is passing, 1 is warning, and anything else is critical. The
+ * script runs in its own process group, so that a timeout kills all its children too. Source: Consul's
+ * agent/checks/check.go (CheckMonitor), agent/exec.
  */
 import type { ChildProcess } from 'node:child_process'
 import { stat } from 'node:fs/promises'
@@ -15,7 +15,7 @@ import { fieldsOf } from './words.ts'
 
 export async function runScript(
   { args, timeout, outputMax }: Probe & { kind: 'script' },
-  gone: AbortSignal,
+  signal: AbortSignal,
 ): Promise<ProbeResult> {
   const output = new Tail(outputMax)
   let running: RunningChild
@@ -25,22 +25,22 @@ export async function runScript(
     return notStarted(args[0]!, error)
   }
   const { child, ended, silence } = running
-  let late = false
+  let timedOut = false
   const timer = setTimeout(() => {
-    late = true
+    timedOut = true
     killTree(child)
-    // Whoever has fled from the group keeps our end open, and would keep the check waiting with it.
+    // A child that left the group would keep the pipe open and block the check.
     silence()
   }, timeout)
   const stop = () => killTree(child)
-  gone.addEventListener('abort', stop, { once: true })
-  if (gone.aborted) stop()
+  signal.addEventListener('abort', stop, { once: true })
+  if (signal.aborted) stop()
   try {
     const { code } = await ended
     const text = output.noted()
-    if (late) {
-      const words = `Timed out (${formatGoDuration(timeout * NANOS_PER_MS)}) running check`
-      return { status: 'critical', output: text === '' ? words : `${words}\n\n${text}`, final: true }
+    if (timedOut) {
+      const message = `Timed out (${formatGoDuration(timeout * NANOS_PER_MS)}) running check`
+      return { status: 'critical', output: text === '' ? message : `${message}\n\n${text}`, final: true }
     }
     if (code === 0 && text === '' && (await isEmpty(args[0]!))) {
       return { status: 'critical', output: `fork/exec ${args[0]}: exec format error`, final: true }
@@ -50,11 +50,11 @@ export async function runScript(
     return notStarted(args[0]!, error)
   } finally {
     clearTimeout(timer)
-    gone.removeEventListener('abort', stop)
+    signal.removeEventListener('abort', stop)
   }
 }
 
-/** The system hands a file without a format to a shell, to which an empty one is a program that ends well. */
+/** A file without a known format is run by a shell, so an empty one would exit with 0. */
 async function isEmpty(program: string): Promise<boolean> {
   if (!program.includes('/')) return false
   return stat(program).then(
@@ -68,7 +68,7 @@ function killTree({ pid }: ChildProcess): void {
   try {
     process.kill(-pid, 'SIGKILL')
   } catch {
-    // It has ended by itself in the meantime.
+    // It has already exited.
   }
 }
 

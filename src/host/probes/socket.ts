@@ -1,6 +1,6 @@
 /**
- * Whether somebody listens: TCP by connecting, and by shaking hands where that is asked for; UDP by sending a datagram that
- * nobody refuses. Source: Consul's agent/checks/check.go (CheckTCP, CheckUDP).
+ * TCP checks (connect, with an optional TLS handshake) and UDP checks (send a datagram that is not refused). Source:
+ * Consul's agent/checks/check.go (CheckTCP, CheckUDP).
  */
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { once } from 'node:events'
@@ -15,7 +15,7 @@ import { dialFault, dialTarget, fieldsOf, handshakeWords } from './words.ts'
 type TcpProbe = Probe & { kind: 'tcp' }
 type UdpProbe = Probe & { kind: 'udp' }
 
-export async function tryTcp({ address, tls, timeout }: TcpProbe, gone: AbortSignal): Promise<ProbeResult> {
+export async function tryTcp({ address, tls, timeout }: TcpProbe, signal: AbortSignal): Promise<ProbeResult> {
   const critical = (output: string): ProbeResult => ({ status: 'critical', output })
   let target: DialTarget
   try {
@@ -23,16 +23,16 @@ export async function tryTcp({ address, tls, timeout }: TcpProbe, gone: AbortSig
   } catch (error) {
     return critical(messageOf(error))
   }
-  const over = new AbortController()
-  const timer = setTimeout(() => over.abort(new Error(`dial tcp ${address}: i/o timeout`)), timeout)
-  const stop = () => over.abort(new Error('abandoned'))
-  gone.addEventListener('abort', stop, { once: true })
-  if (gone.aborted) stop()
+  const controller = new AbortController()
+  const timer = setTimeout(() => controller.abort(new Error(`dial tcp ${address}: i/o timeout`)), timeout)
+  const stop = () => controller.abort(new Error('abandoned'))
+  signal.addEventListener('abort', stop, { once: true })
+  if (signal.aborted) stop()
   try {
     const dialled: Promise<Socket> =
       tls === null
-        ? dialTcp(target, timeout, over.signal)
-        : dialTls({ ...target, ...tls, protocol: '' }, timeout, over.signal)
+        ? dialTcp(target, timeout, controller.signal)
+        : dialTls({ ...target, ...tls, protocol: '' }, timeout, controller.signal)
     const socket = await dialled
     socket.destroy()
     return { status: 'passing', output: `${tls === null ? 'TCP' : 'TCP+TLS'} connect ${address}: Success` }
@@ -42,17 +42,17 @@ export async function tryTcp({ address, tls, timeout }: TcpProbe, gone: AbortSig
     return critical(isDial ? dialFault('tcp', address, error) : handshakeWords(error))
   } finally {
     clearTimeout(timer)
-    gone.removeEventListener('abort', stop)
+    signal.removeEventListener('abort', stop)
   }
 }
 
-/** Silence is consent: the system tells us when nobody has that port. */
-export async function tryUdp({ address, timeout }: UdpProbe, gone: AbortSignal): Promise<ProbeResult> {
+/** A timeout counts as passing: a closed port is reported by an ICMP error. */
+export async function tryUdp({ address, timeout }: UdpProbe, signal: AbortSignal): Promise<ProbeResult> {
   const critical = (output: string): ProbeResult => ({ status: 'critical', output })
   let socket: UdpSocket
   try {
     const { host, port } = await dialTarget('udp', address)
-    // The system would say so, but Node does not even ask it.
+    // The kernel would report this error, but Node rejects port 0 before trying.
     if (port === 0) return critical(`read udp ${address}: read: connection refused`)
     socket = await connectUdp(host === '' ? ['127.0.0.1'] : isIP(host) ? [host] : await addressesOf(host), port)
   } catch (error) {
@@ -61,7 +61,7 @@ export async function tryUdp({ address, timeout }: UdpProbe, gone: AbortSignal):
   return new Promise((resolve) => {
     const end = (result: ProbeResult) => {
       clearTimeout(timer)
-      gone.removeEventListener('abort', stop)
+      signal.removeEventListener('abort', stop)
       socket.removeAllListeners().on('error', () => {})
       socket.close()
       resolve(result)
@@ -70,15 +70,15 @@ export async function tryUdp({ address, timeout }: UdpProbe, gone: AbortSignal):
     const passed = () => end({ status: 'passing', output: `UDP connect ${address}: Success` })
     const failed = (error: Error) => end(critical(`read udp ${address}: read: ${systemWords(error)}`))
     const timer = setTimeout(passed, timeout)
-    gone.addEventListener('abort', stop, { once: true })
+    signal.addEventListener('abort', stop, { once: true })
     socket.on('error', failed).on('message', passed)
-    if (gone.aborted) stop()
-    // What goes wrong with sending is an event, too.
+    if (signal.aborted) stop()
+    // Send errors arrive as 'error' events.
     else socket.send('')
   })
 }
 
-/** To the first address to which this machine has a way. @throws the system's error for the first */
+/** Connects to the first routable address. @throws the system error for the first address */
 async function connectUdp(hosts: string[], port: number): Promise<UdpSocket> {
   let first: unknown
   for (const host of hosts) {

@@ -1,4 +1,4 @@
-/** The end of what somebody had to say: the last bytes up to a limit, and how many there were in all. */
+/** A bounded output buffer: keeps the last bytes up to a limit, and counts the total. */
 import { textFromBytes } from '../../base/text.ts'
 
 export class Tail {
@@ -13,7 +13,7 @@ export class Tail {
 
   add(chunk: Uint8Array): void {
     this.total += chunk.length
-    // Copied, since a small piece must not keep a large buffer alive for as long as the check takes.
+    // Copied, so that a small slice does not keep a large buffer alive during the check.
     this.#chunks.push(chunk.slice(-this.#max))
     this.#held += Math.min(chunk.length, this.#max)
     while (this.#chunks.length > 1 && this.#held - this.#chunks[0]!.length >= this.#max) {
@@ -25,7 +25,7 @@ export class Tail {
     return textFromBytes(Buffer.concat(this.#chunks).subarray(-this.#max))
   }
 
-  /** As scripts' output is shown: with a note of what is missing at its beginning. */
+  /** The text, prefixed with a note if it was truncated, as Consul shows script output. */
   noted(): string {
     const text = this.text()
     return this.total > this.#max ? `Captured ${this.#max} of ${this.total} bytes\n...\n${text}` : text

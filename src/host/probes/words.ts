@@ -1,10 +1,10 @@
-/** What goes wrong with a probe, in the words that users of Consul search for (Go's `net` package and its syscalls). */
+/** Probe errors, worded as in Go's `net` package and its syscall errors, which Consul users search for. */
 import { joinHostPort } from '../../base/host-port.ts'
 import { systemWords } from '../../base/system-words.ts'
 import type { DialTarget } from '../net/dial.ts'
 import { portOf } from '../net/ports.ts'
 
-/** The system's own words. */
+/** Describes a dial or lookup error. */
 export function dialFault(network: string, target: string, error: unknown): string {
   const { syscall, address, port, hostname } = fieldsOf(error)
   if (syscall === 'getaddrinfo') return `dial ${network}: lookup ${hostname ?? hostOf(target)}: ${systemWords(error)}`
@@ -12,14 +12,14 @@ export function dialFault(network: string, target: string, error: unknown): stri
   return `dial ${network} ${peer}: ${syscall === undefined ? '' : `${syscall}: `}${systemWords(error)}`
 }
 
-/** Why the other side and we do not come to an understanding over TLS. */
+/** Describes a failed TLS handshake. */
 export function handshakeWords(error: unknown): string {
   const { code, syscall } = fieldsOf(error)
   if (isPlain(error)) return 'tls: first record does not look like a TLS handshake'
   return code === 'ECONNRESET' && syscall === undefined ? 'EOF' : systemWords(error)
 }
 
-/** What came in answer to a handshake is none of TLS. */
+/** Whether the peer responded to the handshake with something other than TLS. */
 export function isPlain(error: unknown): boolean {
   const { code } = fieldsOf(error)
   return code === 'ERR_SSL_WRONG_VERSION_NUMBER' || code === 'EPROTO'
@@ -43,14 +43,14 @@ function hostOf(target: string): string {
 }
 
 /**
- * Where a probe of "host:port" goes: an IPv6 address stands in brackets, an empty host is this machine, and the port may
- * have a name.
- * @throws in the words of a failed connection
+ * Parses the "host:port" of a probe. An IPv6 address is in brackets, an empty host means localhost, and the port can be
+ * a service name.
+ * @throws Error with Go's dial error message
  */
 export async function dialTarget(network: 'tcp' | 'udp', address: string): Promise<DialTarget> {
   const match = /^(?:\[([^\]]*)\]|([^:[\]]*)):([^:[\]]*)$/.exec(address)
-  const fail = (why: string) => new Error(`dial ${network}: ${why}`)
-  if (match === null) throw fail(`address ${address}: ${splitFault(address)}`)
+  const fail = (reason: string) => new Error(`dial ${network}: ${reason}`)
+  if (match === null) throw fail(`address ${address}: ${splitHostPortError(address)}`)
   const [, bracketed, plain = '', name = ''] = match
   const port = /^\d*$/.test(name) ? Number(name) : await portOf(network, name)
   if (port === undefined) throw fail(`lookup ${network}/${name}: unknown port`)
@@ -60,7 +60,7 @@ export async function dialTarget(network: 'tcp' | 'udp', address: string): Promi
 
 const PORT_MAX = 65535
 
-function splitFault(address: string): string {
+function splitHostPortError(address: string): string {
   if (!address.includes(':') || /\][^:]*$/.test(address)) return 'missing port in address'
   if (/^[^[\]]*:[^[\]]*:/.test(address)) return 'too many colons in address'
   return `unexpected '${/^\[?[^[\]]*([[\]])/.exec(address)?.[1] ?? '['}' in address`

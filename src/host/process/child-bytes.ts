@@ -1,6 +1,6 @@
 /**
- * Arguments and variables of child programs are bytes; Node gives them text alone. Where some are no UTF-8, a shell puts the
- * bytes in their place and becomes the program. Text goes through it unread.
+ * Passes non-UTF-8 arguments and environment variables to child processes. Node accepts only strings, so in that case a
+ * shell inserts the raw bytes and then execs the program. Valid text passes through the shell uninterpreted.
  */
 import { readFileSync } from 'node:fs'
 import { bytesFromText, isAscii } from '../../base/text.ts'
@@ -8,21 +8,21 @@ import { isProgram } from './open-files.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>
 
-/** What a shell can set. */
+/** Variable names that a shell can set. */
 const NAME = /^[A-Za-z_]\w*$/
 
 /**
- * @param args may hold bytes as in Go strings (base/text.ts)
- * @param env what the program is to have; what it has from this process keeps its bytes
- * @returns the same program, started so that it gets them
+ * @param args may contain raw bytes, encoded as in base/text.ts
+ * @param env the child's environment; values inherited from this process keep their original bytes
+ * @returns a command line that starts the same program with those bytes
  */
 export async function inBytes(args: readonly string[], env: Environment = process.env): Promise<readonly string[]> {
-  const variables = changedVariables(env)
+  const variables = nonUtf8Variables(env)
   if (variables.length === 0 && args.every((text) => text.isWellFormed())) return args
-  // What is not there fails better by itself.
+  // Spawning a missing program directly gives a better error.
   if (!(await isProgram(args[0] ?? ''))) return args
   const words = args.map((text, at) => (text.isWellFormed() ? `"\${${at + 1}}"` : quoted(bytesFromText(text))))
-  // What a shell cannot set, `env` can.
+  // `env` can set the names that a shell cannot.
   const others = Object.entries(env).filter(([name, value]) => !NAME.test(name) && value !== undefined)
   if (others.length > 0)
     words.unshift('env', ...others.map(([name, value]) => quoted(bytesFromText(`${name}=${value}`))))
@@ -30,14 +30,14 @@ export async function inBytes(args: readonly string[], env: Environment = proces
   return ['/bin/sh', '-c', script.join('\n'), 'sh', ...args.map((text) => text.toWellFormed())]
 }
 
-/** Brings back the variables that bin/consul, a shell, could not name, from its copy of the whole. */
+/** Restores the variables whose names the bin/consul shell script cannot export, from its copy of the environment. */
 export function restoreNames(env: NodeJS.ProcessEnv): void {
   const copy = Buffer.from(env.PROCONSUL_ENVIRON ?? '', 'base64').toString()
   delete env.PROCONSUL_ENVIRON
   for (const [name, value] of variablesOf(copy)) if (!NAME.test(name)) env[name] = value
 }
 
-/** As Linux holds them: `name=value`, each with a byte 0 behind it. */
+/** Parses Linux's format: NUL-terminated `name=value` entries. */
 function* variablesOf(environment: string): Generator<[name: string, value: string]> {
   for (const line of environment.split('\0')) {
     const end = line.indexOf('=')
@@ -45,8 +45,8 @@ function* variablesOf(environment: string): Generator<[name: string, value: stri
   }
 }
 
-/** Those that Node could not read as text, with the bytes that this process was given. */
-function changedVariables(env: Environment): [name: string, bytes: Uint8Array][] {
+/** The variables that Node could not decode as UTF-8, with their original bytes. */
+function nonUtf8Variables(env: Environment): [name: string, bytes: Uint8Array][] {
   const names = Object.keys(env).filter((name) => NAME.test(name) && env[name]?.includes('\ufffd'))
   if (names.length === 0) return []
   const found: [string, Uint8Array][] = []
@@ -61,12 +61,15 @@ function environment(): string {
   try {
     return readFileSync('/proc/self/environ', 'latin1')
   } catch {
-    // No Linux.
+    // Not Linux.
     return ''
   }
 }
 
-/** One word of a shell. Only bytes above ASCII are made by `printf`, so that no line feed at the end is lost. */
+/**
+ * Quotes bytes as one shell word. Only non-ASCII bytes go through `printf`, because command substitution strips
+ * trailing newlines.
+ */
 function quoted(bytes: Uint8Array): string {
   return Buffer.from(bytes)
     .toString('latin1')

@@ -1,13 +1,13 @@
-/** What a program reads that this process starts. */
+/** Standard input for child processes. */
 import { randomUUID } from 'node:crypto'
 import { type FileHandle, open, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
 /**
- * What a child reads, as a file without a name. A program may open it again as /dev/stdin, which it cannot with the
- * sockets that Node gives to children, and with a named pipe only while somebody writes (fifo(7)).
- * @returns undefined where no file can be made: `'pipe'` must do then
+ * Returns the input as an unlinked file, so that the child can reopen it as /dev/stdin. That fails with the sockets
+ * that Node gives to children, and with a FIFO unless a writer has it open (fifo(7)).
+ * @returns undefined if no file can be created; the caller then falls back to `'pipe'`
  */
 export async function childInput(text: string): Promise<FileHandle | undefined> {
   const path = join(tmpdir(), `consul-input-${randomUUID()}`)
@@ -21,7 +21,7 @@ export async function childInput(text: string): Promise<FileHandle | undefined> 
   }
 }
 
-/** For a child that has been given `'pipe'`. It need not read what it is given. */
+/** Writes the input for the `'pipe'` fallback. The child need not read it. */
 export function writeInput(stdin: NodeJS.WritableStream | null, text: string): void {
   stdin?.on('error', () => {})
   stdin?.end(text)

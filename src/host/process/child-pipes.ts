@@ -1,7 +1,7 @@
 /**
- * Real pipes for what the programs say that this process starts. Node gives its children pairs of sockets, and on Linux
- * nobody can open a socket by its name: a script that writes to /dev/stdout or /dev/stderr would fail. A named pipe does
- * as well as any other, also without its name: an open descriptor of it leads there (proc(5), /proc/self/fd).
+ * Real pipes for the output of child processes. Node gives children socket pairs, which Linux cannot open by path, so a
+ * script that writes to /dev/stdout or /dev/stderr would fail. This module uses unlinked FIFOs, which can be reopened
+ * through /proc/self/fd (proc(5)).
  */
 import { execFile } from 'node:child_process'
 import { closeSync, constants, openSync } from 'node:fs'
@@ -11,50 +11,50 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 
-/** Names a file without opening it for reading or writing: whoever holds it is no end of the pipe (open(2)). */
+/** References a file without opening it for I/O, so the descriptor does not count as a reader or writer (open(2)). */
 const O_PATH = 0o10000000
-/** Made at once, as each time takes another program. */
+/** FIFOs created per batch, since each batch spawns `mkfifo`. */
 const BATCH = 16
 const { O_NONBLOCK, O_RDONLY, O_WRONLY } = constants
 
-/** Pipes that have no end open, each by a descriptor that leads to it. */
+/** O_PATH descriptors of the unused FIFOs. */
 const free: number[] = []
-let making: Promise<boolean> | undefined
+let creating: Promise<boolean> | undefined
 
 export interface ChildPipe {
-  /** The end for the child, to be given to `spawn`. */
+  /** The write end, to pass to `spawn`. */
   readonly fd: number
-  /** Once the child has its own copy of that end, or there is no child: this process's end. */
+  /** Returns the read end and closes `fd`. Call it after `spawn` has succeeded or failed. */
   open(): Socket
 }
 
-/** What a child writes. @returns undefined where there are no such pipes: `'pipe'` must do then */
+/** Returns a pipe for a child's output, or undefined if none is available; the caller then falls back to `'pipe'`. */
 export async function outputPipe(): Promise<ChildPipe | undefined> {
   const anchor = await take()
   if (anchor === undefined) return undefined
-  const ends = openEnds(anchor)
-  if (ends === undefined) {
+  const fds = openEnds(anchor)
+  if (fds === undefined) {
     free.push(anchor)
     return undefined
   }
-  const { ours, fd } = ends
+  const { ours, fd } = fds
   return {
     fd,
     open() {
       closeSync(fd)
       const stream = new Socket({ fd: ours, readable: true, writable: false })
-      let whole = false
+      let sawEof = false
       stream.once('end', () => {
-        whole = true
+        sawEof = true
       })
-      // Without an end somebody still holds the other side, and would speak into what the next child says.
-      stream.once('close', () => (whole ? free.push(anchor) : closeSync(anchor)))
+      // Reuse the FIFO only after EOF. Otherwise a leftover writer could write into the next child's output.
+      stream.once('close', () => (sawEof ? free.push(anchor) : closeSync(anchor)))
       return stream
     },
   }
 }
 
-/** @returns undefined when the process is out of descriptors */
+/** @returns undefined if the process is out of file descriptors */
 function openEnds(anchor: number): { ours: number; fd: number } | undefined {
   const path = `/proc/self/fd/${anchor}`
   let ours: number | undefined
@@ -70,15 +70,15 @@ function openEnds(anchor: number): { ours: number; fd: number } | undefined {
 
 async function take(): Promise<number | undefined> {
   while (free.length === 0) {
-    making ??= make().finally(() => {
-      making = undefined
+    creating ??= createBatch().finally(() => {
+      creating = undefined
     })
-    if (!(await making)) return undefined
+    if (!(await creating)) return undefined
   }
   return free.pop()
 }
 
-async function make(): Promise<boolean> {
+async function createBatch(): Promise<boolean> {
   if (process.platform !== 'linux') return false
   let folder: string | undefined
   let names: string[] = []
@@ -89,10 +89,10 @@ async function make(): Promise<boolean> {
     for (const name of names) free.push(openSync(name, O_PATH))
     return true
   } catch {
-    // No writable folder, no such program, or no descriptors for the whole batch.
+    // No writable directory, no `mkfifo`, or not enough descriptors for the whole batch.
     return free.length > 0
   } finally {
-    // By name: listing the folder would need a descriptor.
+    // Unlink by name, since listing the directory would need a descriptor.
     await Promise.allSettled(names.map((name) => unlink(name)))
     if (folder !== undefined) await rmdir(folder).catch(() => {})
   }

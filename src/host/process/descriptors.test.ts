@@ -1,4 +1,7 @@
-/** What opens or spawns is tried with each small number of free descriptors, first of all in a process that has not used it. */
+/**
+ * Runs everything that opens files or spawns processes with 0 to 24 free descriptors, in a fresh process so that first
+ * use is covered.
+ */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
@@ -16,7 +19,7 @@ const CHILD = 'exhaust-descriptors'
 async function exhaust(): Promise<void> {
   const host = nodeHost(silentLog)
   const never = new AbortController().signal
-  const certifier = makeCertifier()
+  const signer = makeCertifier()
   const echo = await host.udp({ host: '127.0.0.1', port: 0 }, (bytes, from, port) => port.send(bytes, from))
   const roots = (await systemCertificates()).length
   const script = { kind: 'script', bytes: Buffer.from('#!/bin/sh\n') } as const
@@ -40,7 +43,7 @@ async function exhaust(): Promise<void> {
     for (;;) held.push(openSync('/dev/null', 'r'))
   }, /EMFILE/)
   for (const [name, attempt] of Object.entries(attempts)) assert.equal(await attempt(), false, name)
-  await assert.rejects(certifier.make('factsOf', 'no certificate'), /EMFILE/)
+  await assert.rejects(signer.make('factsOf', 'no certificate'), /EMFILE/)
   assert.match(await new Promise<string>((failed) => openLogger('local0', 'test', failed)), /EMFILE/)
   for (let free = 1; free <= 24; free++) {
     closeSync(held.pop()!)
@@ -49,7 +52,7 @@ async function exhaust(): Promise<void> {
   for (const fd of held) closeSync(fd)
   for (const [name, attempt] of Object.entries(attempts)) assert.equal(await attempt(), true, name)
   await echo.close()
-  certifier.stop()
+  signer.stop()
 }
 
 if (process.argv[2] === CHILD) await exhaust()

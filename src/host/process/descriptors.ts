@@ -34,7 +34,7 @@ export function shedConnection(
 ): boolean {
   const max = descriptorLimit()
   const reserve = Math.min(RESERVE_MAX, Math.max(RESERVE_MIN, max / 16)) / (kind === 'agent' ? 2 : 1)
-  // POSIX allocates the lowest free number, so all below this one are in use.
+  // POSIX allocates the lowest free descriptor, so all below this one are in use.
   const fd = (socket as { _handle?: { fd?: number } })._handle?.fd ?? 0
   if (fd < max - reserve) return false
   reportLimit?.(DESCRIPTORS, { client: socket.remoteAddress, max })
@@ -42,14 +42,14 @@ export function shedConnection(
   return true
 }
 
-/** Infinite where it is unknown. */
+/** Returns Infinity if the limit is unknown. */
 function descriptorLimit(): number {
   if (performance.now() - readAt < REREAD_MS) return limit
   readAt = performance.now()
   try {
     limit = parseDescriptorLimit(readFileSync('/proc/self/limits', 'latin1')) ?? limit
   } catch {
-    // No /proc, or no descriptor to read it with: the last value stands.
+    // No /proc, or no descriptor to read it with: keep the last value.
   }
   return limit
 }
@@ -60,15 +60,15 @@ export function parseDescriptorLimit(limits: string): number | undefined {
   return soft === undefined ? undefined : soft === 'unlimited' ? Number.POSITIVE_INFINITY : Number(soft)
 }
 
-/** Such a failure is temporary: its result must not be cached, or taken for a missing file. */
+/** This failure is temporary, so it must not be cached or mistaken for a missing file. */
 export function isOutOfDescriptors(error: unknown): boolean {
   const code = (error as NodeJS.ErrnoException | undefined)?.code
   return code === 'EMFILE' || code === 'ENFILE'
 }
 
 /**
- * Wraps a dynamic import. Node caches a failed one for the life of the process, so it is only tried while a file can be
- * opened; until then the wrapper rejects with EMFILE.
+ * Wraps a dynamic import. Node caches a failed import for the life of the process, so it is attempted only while a file
+ * can be opened; until then the wrapper rejects with EMFILE.
  */
 export function lazyModule<T>(load: () => Promise<T>): () => Promise<T> {
   let loaded: Promise<T> | undefined

@@ -1,6 +1,6 @@
 /**
- * What the machine says of itself, in the shape that Consul's `/v1/agent/host` has (shirou/gopsutil's structures): from
- * /proc on Linux; elsewhere what Node knows, the rest zero.
+ * Host information for `/v1/agent/host`, in Consul's format (the structures of shirou/gopsutil). Read from /proc on
+ * Linux; elsewhere it has what Node provides, and zeros for the rest.
  */
 import { readFile, statfs } from 'node:fs/promises'
 import { arch, cpus, freemem, hostname, platform, release, totalmem, uptime } from 'node:os'
@@ -17,7 +17,7 @@ async function text(path: string): Promise<string> {
   return readFile(path, 'utf8').catch(() => '')
 }
 
-/** gopsutil's names to those of /proc/meminfo, kilobytes there. */
+/** gopsutil's field names and their keys in /proc/meminfo, where values are in kilobytes. */
 const MEMORY: [string, string][] = [
   ['active', 'Active'],
   ['inactive', 'Inactive'],
@@ -52,15 +52,15 @@ const MEMORY: [string, string][] = [
 ]
 
 async function memoryInfo(): Promise<Record<string, number>> {
-  const known = new Map<string, number>()
+  const meminfo = new Map<string, number>()
   for (const [, name, value, unit] of (await text('/proc/meminfo')).matchAll(/^(\w+(?:\(\w+\))?):\s+(\d+)( kB)?$/gm)) {
-    known.set(name!, Number(value) * (unit === undefined ? 1 : 1024))
+    meminfo.set(name!, Number(value) * (unit === undefined ? 1 : 1024))
   }
-  const of = (name: string) => known.get(name) ?? 0
+  const of = (name: string) => meminfo.get(name) ?? 0
   const total = of('MemTotal') || totalmem()
   const free = of('MemFree') || freemem()
-  // Cached is what the page cache holds and what of the kernel's own can be given back.
-  known.set('Cached', of('Cached') + of('SReclaimable'))
+  // Cached includes the page cache and reclaimable slab memory.
+  meminfo.set('Cached', of('Cached') + of('SReclaimable'))
   const used = Math.max(0, total - free - of('Buffers') - of('Cached'))
   return {
     total,
@@ -123,7 +123,7 @@ async function diskInfo(): Promise<Record<string, unknown> | null> {
   }
 }
 
-/** By the number that statfs(2) tells. */
+/** File system names by the magic number from statfs(2). */
 const FILE_SYSTEMS: ReadonlyMap<number, string> = new Map([
   [0xef53, 'ext2/ext3'],
   [0x58465342, 'xfs'],

@@ -1,7 +1,7 @@
-/** Libraries that whoever wants them installs beside us. */
+/** Optional libraries that users install next to this package. */
 import { createRequire } from 'node:module'
 
-/** What a library uses itself, found from where it lies: package managers need not show it to anybody else. */
+/** Loads a library's own dependency relative to that library, since package managers need not hoist it. */
 export function dependencyOf(library: string, name: string): unknown {
   return createRequire(import.meta.resolve(library))(name)
 }

@@ -8,7 +8,7 @@ import { machineId } from './machine-id.ts'
 const folder = mkdtempSync(join(tmpdir(), 'proconsul-machine-'))
 after(() => rmSync(folder, { recursive: true }))
 
-test('the first file that names this machine alone counts', () => {
+test('uses the first file that has a unique machine ID', () => {
   const boot = '6f1b4c1e-9c47-4c58-b2b5-0d3a2a1f7e55'
   const idWith = (first: string) => {
     const files = [first, `${boot}\n`].map((text, i) => {
@@ -19,7 +19,7 @@ test('the first file that names this machine alone counts', () => {
     return machineId(['/nowhere/at/all', ...files])
   }
   assert.equal(idWith('0123456789ABCDEF0123456789abcdef\n'), '01234567-89ab-cdef-0123-456789abcdef')
-  for (const nobodys of [
+  for (const placeholder of [
     'uninitialized\n',
     '',
     'Not Settable',
@@ -27,7 +27,7 @@ test('the first file that names this machine alone counts', () => {
     'FFFFFFFF-FFFF-FFFF-FFFF-FFFFFFFFFFFF',
     '03000200-0400-0500-0006-000700080009',
   ]) {
-    assert.equal(idWith(nobodys), boot, nobodys)
+    assert.equal(idWith(placeholder), boot, placeholder)
   }
   assert.equal(machineId(['/nowhere/at/all']), undefined)
 })

@@ -1,46 +1,46 @@
 /**
- * What the machine has left: memory, processors, the disk of the data directory (telemetry.enable_host_metrics). Looked at
- * once an interval, whoever asks. Names and units are those of Consul's lib/hoststats.
+ * Host metrics for memory, CPUs and the data directory's disk (telemetry.enable_host_metrics), collected once per
+ * interval. Names and units are those of Consul's lib/hoststats.
  */
 import { readFile, statfs } from 'node:fs/promises'
 import { cpus, freemem, totalmem, uptime } from 'node:os'
 import { INTERVAL_MS, type Metrics } from '../../base/metrics.ts'
 import type { Host } from '../host.ts'
 
-/** Seconds or other units since the machine started, of one processor. */
+/** Cumulative times of one CPU since boot, in any consistent unit. */
 interface CpuTimes {
   name: string
   user: number
   system: number
   idle: number
   iowait: number
-  /** All but idle. */
+  /** Everything except idle. */
   busy: number
 }
 
-/** @param dataDir "" for none. @returns ends it */
+/** @param dataDir "" for none. @returns a function that stops the collection */
 export function measureMachine(metrics: Metrics, host: Pick<Host, 'now' | 'wake'>, dataDir: string): () => void {
-  const levels = new Map<string, number>()
-  const level = (name: string, value: number, labels?: Record<string, string>) => {
+  const gauges = new Map<string, number>()
+  const setGauge = (name: string, value: number, labels?: Record<string, string>) => {
     const key = `${name} ${labels?.cpu ?? ''}`
-    if (!levels.has(key)) metrics.gauge(`host.${name}`, () => levels.get(key) ?? Number.NaN, labels)
-    levels.set(key, value)
+    if (!gauges.has(key)) metrics.gauge(`host.${name}`, () => gauges.get(key) ?? Number.NaN, labels)
+    gauges.set(key, value)
   }
   let before = new Map<string, CpuTimes>()
   let stopped = false
   let cancel = () => {}
 
-  async function look(): Promise<void> {
+  async function collect(): Promise<void> {
     const [memory, processors, disk] = await Promise.all([
       readMemory(),
       readCpus(),
       dataDir === '' ? undefined : statfs(dataDir).catch(() => undefined),
     ])
     if (stopped) return
-    for (const [name, value] of Object.entries(memory)) level(`memory.${name}`, value)
+    for (const [name, value] of Object.entries(memory)) setGauge(`memory.${name}`, value)
     for (const now of processors) {
       for (const [name, share] of Object.entries(shares(now, before.get(now.name)))) {
-        level(`cpu.${name}`, share, { cpu: now.name })
+        setGauge(`cpu.${name}`, share, { cpu: now.name })
       }
     }
     before = new Map(processors.map((each) => [each.name, each]))
@@ -48,26 +48,26 @@ export function measureMachine(metrics: Metrics, host: Pick<Host, 'now' | 'wake'
       const { bsize, blocks, bfree, bavail, files, ffree } = disk
       const used = (blocks - bfree) * bsize
       const labels = { path: dataDir }
-      level('disk.size', blocks * bsize, labels)
-      level('disk.used', used, labels)
-      level('disk.available', bavail * bsize, labels)
-      level('disk.used_percent', percent(used, used + bavail * bsize), labels)
-      level('disk.inodes_percent', percent(files - ffree, files), labels)
+      setGauge('disk.size', blocks * bsize, labels)
+      setGauge('disk.used', used, labels)
+      setGauge('disk.available', bavail * bsize, labels)
+      setGauge('disk.used_percent', percent(used, used + bavail * bsize), labels)
+      setGauge('disk.inodes_percent', percent(files - ffree, files), labels)
     }
-    level('uptime', Math.floor(uptime()))
-    cancel = host.wake(host.now() + INTERVAL_MS, () => void look())
+    setGauge('uptime', Math.floor(uptime()))
+    cancel = host.wake(host.now() + INTERVAL_MS, () => void collect())
   }
 
-  void look()
+  void collect()
   return () => {
     stopped = true
     cancel()
   }
 }
 
-const percent = (part: number, whole: number) => (whole > 0 ? (part / whole) * 100 : 0)
+const percent = (part: number, total: number) => (total > 0 ? (part / total) * 100 : 0)
 
-/** How a processor spent the time since the last look; the first time it counts as idle. */
+/** CPU usage in percent since the previous sample. The first sample counts as idle. */
 export function shares(now: CpuTimes, before: CpuTimes | undefined) {
   const all = before === undefined ? 0 : now.busy + now.idle - before.busy - before.idle
   if (before === undefined || all <= 0) return { total: 0, user: 0, idle: 100, iowait: 0, system: 0 }
@@ -81,29 +81,29 @@ export function shares(now: CpuTimes, before: CpuTimes | undefined) {
 }
 
 async function readMemory() {
-  const info = await linux('/proc/meminfo')
+  const info = await readProc('/proc/meminfo')
   const kb = (name: string) => Number(new RegExp(`^${name}:\\s*(\\d+)`, 'm').exec(info)?.[1] ?? 0) * 1024
   const total = totalmem()
   const free = info === '' ? freemem() : kb('MemFree')
-  // What the system keeps of files it gives back when it is needed.
-  const kept = info === '' ? 0 : kb('Buffers') + kb('Cached') + kb('SReclaimable')
-  const used = Math.max(0, total - free - kept)
+  // Reclaimable caches do not count as used.
+  const reclaimable = info === '' ? 0 : kb('Buffers') + kb('Cached') + kb('SReclaimable')
+  const used = Math.max(0, total - free - reclaimable)
   return { total, available: info === '' ? free : kb('MemAvailable'), used, used_percent: percent(used, total), free }
 }
 
 async function readCpus(): Promise<CpuTimes[]> {
-  const lines = (await linux('/proc/stat')).split('\n').filter((line) => /^cpu\d/.test(line))
+  const lines = (await readProc('/proc/stat')).split('\n').filter((line) => /^cpu\d/.test(line))
   if (lines.length > 0) return lines.map(cpuOf)
   return cpus().map(({ times: { user, nice, sys, idle, irq } }, i) => {
     return { name: `cpu${i}`, user, system: sys, idle, iowait: 0, busy: user + nice + sys + irq }
   })
 }
 
-/** A line of /proc/stat: its name, then user, nice, system, idle, iowait and more (man 5 proc_stat). */
+/** Parses a line of /proc/stat: name, user, nice, system, idle, iowait and more (man 5 proc_stat). */
 export function cpuOf(line: string): CpuTimes {
   const [name = '', ...times] = line.trim().split(/\s+/)
   const [user = 0, , system = 0, idle = 0, iowait = 0] = times.map(Number)
   return { name, user, system, idle, iowait, busy: times.reduce((sum, time) => sum + Number(time), 0) - idle }
 }
 
-const linux = (path: string) => readFile(path, 'utf8').catch(() => '')
+const readProc = (path: string) => readFile(path, 'utf8').catch(() => '')

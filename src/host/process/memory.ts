@@ -1,4 +1,4 @@
-/** Memory use of this process, and garbage collections to measure it by. */
+/** Memory usage of this process, and the garbage collections that make it measurable. */
 import { totalmem } from 'node:os'
 import { constants, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapStatistics } from 'node:v8'
@@ -16,7 +16,7 @@ export interface Memory {
   heapLimitBytes(): number
   /** Includes garbage, except right after a collection. */
   usage(): MemoryUsage
-  /** Calls the listener after each full collection. @returns unsubscribes */
+  /** Calls the listener after each full collection. @returns a function that unsubscribes */
   onCollected(listener: () => void): () => void
   /** Requests a full, incremental collection. */
   collect(): void

@@ -1,35 +1,35 @@
 /**
- * How many files a child program may have open. Node raises its own limit as far as it may, and programs that close or
- * count all files that they could have open take minutes with it; others use `select`, which ends at 1,024. So they get
- * the limit that this process was started with, as far as that can still be known; the highest stays, and they may raise
- * theirs to it. Where there is no `prlimit` (Alpine without util-linux), they inherit ours.
+ * Restores the open-file limit for child processes. Node raises its own soft limit to the maximum. With that limit,
+ * programs that iterate over all possible descriptors take minutes, and `select` breaks above 1,024. So children get
+ * the soft limit that this process started with, as far as it can be determined; the hard limit is unchanged. Without
+ * `prlimit` (Alpine without util-linux) they inherit ours.
  */
 
 import { access, constants, readFile } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
 import { isOutOfDescriptors, parseDescriptorLimit } from './descriptors.ts'
 
-/** What systems give when nobody asks for more. */
-const USUAL = 1024
+/** The usual default soft limit. */
+const DEFAULT_LIMIT = 1024
 
 let prefix: Promise<readonly string[]> | undefined
 
-/** @returns the same program, started so that it gets that limit */
+/** @returns a command line that starts the same program with that limit */
 export async function withUsualOpenFiles(args: readonly string[]): Promise<readonly string[]> {
   prefix ??= makePrefix()
-  const words = await prefix.catch(() => {
+  const wrapper = await prefix.catch(() => {
     prefix = undefined
     return []
   })
-  // What is not there fails better by itself.
-  return words.length > 0 && (await isProgram(args[0] ?? '')) ? [...words, ...args] : args
+  // Spawning a missing program directly gives a better error.
+  return wrapper.length > 0 && (await isProgram(args[0] ?? '')) ? [...wrapper, ...args] : args
 }
 
 async function makePrefix(): Promise<readonly string[]> {
   if (process.platform !== 'linux' || !(await isProgram('prlimit'))) return []
   const ours = await limitOf('self')
-  // Whoever starts us by hand, or by a script, has what we had; process 1 has its own.
-  const before = process.ppid > 1 ? ((await limitOf(process.ppid)) ?? USUAL) : USUAL
+  // A parent shell or script has the limit that we started with; PID 1 has its own.
+  const before = process.ppid > 1 ? ((await limitOf(process.ppid)) ?? DEFAULT_LIMIT) : DEFAULT_LIMIT
   return ours !== undefined && before < ours ? ['prlimit', `--nofile=${before}:`] : []
 }
 
@@ -42,7 +42,7 @@ async function limitOf(process: number | 'self'): Promise<number | undefined> {
   }
 }
 
-/** Whether it can be started, by a path or by its name alone. */
+/** Whether `name`, a path or a name in PATH, is executable. */
 export async function isProgram(name: string): Promise<boolean> {
   const paths = name.includes('/')
     ? [name]
@@ -52,7 +52,7 @@ export async function isProgram(name: string): Promise<boolean> {
       await access(path, constants.X_OK)
       return true
     } catch {
-      // In the next folder, perhaps.
+      // Try the next directory.
     }
   }
   return false

@@ -1,10 +1,12 @@
-/** What this process costs: memory, collections, and how busy its thread is. */
+/** Runtime metrics of this process: memory, garbage collection and event loop utilization. */
 import { type EventLoopUtilization, PerformanceObserver, performance } from 'node:perf_hooks'
 import { getHeapStatistics } from 'node:v8'
 import { INTERVAL_MS, type Metrics } from '../../base/metrics.ts'
 import type { Instant } from '../../base/units.ts'
 
-/** Under the names of Go's runtime where they mean the same here, and the event loop's in place of goroutines. */
+/**
+ * Uses the names of Go's runtime metrics where they mean the same; event loop utilization replaces the goroutine count.
+ */
 export function measureProcess(metrics: Metrics): () => void {
   const pauses = metrics.sample('runtime.gc_pause_ns')
   let runs = 0
@@ -26,7 +28,7 @@ export function measureProcess(metrics: Metrics): () => void {
   return () => observer.disconnect()
 }
 
-/** 0 where the system does not tell: a container or a new root may lack /proc. */
+/** Returns 0 if unavailable: a container or chroot may lack /proc. */
 export function residentBytes(): number {
   try {
     return process.memoryUsage.rss()
@@ -35,21 +37,22 @@ export function residentBytes(): number {
   }
 }
 
-/** So far back that share looks at least; twice as far at most, as long as somebody asks that often. */
-const SHARE_MS = INTERVAL_MS
+/** Minimum window of the utilization. With regular sampling it is at most twice as long. */
+const WINDOW_MS = INTERVAL_MS
 
 /**
- * How busy the event loop was lately, whoever asks and however many do: all see the same stretch of time.
- * @param look the event loop's times since the start
+ * Returns a function that gives the recent event loop utilization. The window does not depend on how many callers there
+ * are.
+ * @param sample returns the event loop's cumulative times
  */
-export function busyShare(look: () => EventLoopUtilization): (now: Instant) => number {
-  let [old, young] = [
+export function busyShare(sample: () => EventLoopUtilization): (now: Instant) => number {
+  let [old, recent] = [
     { at: 0, active: 0, idle: 0 },
     { at: 0, active: 0, idle: 0 },
   ]
   return (now) => {
-    const { active, idle } = look()
-    if (now - young.at >= SHARE_MS) [old, young] = [young, { at: now, active, idle }]
+    const { active, idle } = sample()
+    if (now - recent.at >= WINDOW_MS) [old, recent] = [recent, { at: now, active, idle }]
     const [busy, all] = [active - old.active, active - old.active + idle - old.idle]
     return all > 0 ? busy / all : 0
   }

@@ -1,13 +1,13 @@
 /**
- * What an agent's process costs, under the names that all programs watched by Prometheus share, in its text form: dashboards
- * that compare processes find it. Names and units: prometheus.io/docs/instrumenting/writing_clientlibs ("Process metrics").
- * What the system does not tell is left out.
+ * The standard Prometheus process metrics in text format, which dashboards use to compare processes. Names and units:
+ * prometheus.io/docs/instrumenting/writing_clientlibs ("Process metrics"). Values that the system does not provide are
+ * omitted.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { getHeapStatistics } from 'node:v8'
 import { residentBytes } from './process-stats.ts'
 
-interface Figure {
+interface ProcessMetric {
   name: string
   type: 'counter' | 'gauge'
   help: string
@@ -15,14 +15,14 @@ interface Figure {
 }
 
 export function processText(): string {
-  return figures()
+  return processMetrics()
     .flatMap(({ name, type, help, value }) =>
       value === undefined ? [] : [`# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${name} ${value}\n`],
     )
     .join('')
 }
 
-function figures(): Figure[] {
+function processMetrics(): ProcessMetric[] {
   const { userCPUTime, systemCPUTime } = process.resourceUsage()
   const heap = getHeapStatistics()
   const gauge = (name: string, help: string, value: number | undefined) => ({
@@ -32,34 +32,30 @@ function figures(): Figure[] {
     value,
   })
   return [
-    gauge('go_memstats_alloc_bytes', 'Bytes of objects on the heap.', heap.used_heap_size),
-    gauge('go_memstats_heap_alloc_bytes', 'Bytes of objects on the heap.', heap.used_heap_size),
-    gauge('go_memstats_heap_sys_bytes', 'Bytes that the heap has from the system.', heap.total_heap_size),
-    gauge('go_memstats_sys_bytes', 'Bytes of memory in use.', residentBytes()),
+    gauge('go_memstats_alloc_bytes', 'Bytes of allocated heap objects.', heap.used_heap_size),
+    gauge('go_memstats_heap_alloc_bytes', 'Bytes of allocated heap objects.', heap.used_heap_size),
+    gauge('go_memstats_heap_sys_bytes', 'Heap bytes obtained from the operating system.', heap.total_heap_size),
+    gauge('go_memstats_sys_bytes', 'Resident memory in bytes.', residentBytes()),
     {
       name: 'process_cpu_seconds_total',
       type: 'counter',
-      help: 'Seconds of processor time, of the program and of the system for it.',
+      help: 'User and system CPU time in seconds.',
       value: (userCPUTime + systemCPUTime) / 1e6,
     },
-    gauge('process_max_fds', 'Files and sockets that may be open.', limitOf('Max open files')),
-    gauge('process_open_fds', 'Files and sockets that are open.', openFiles()),
-    gauge('process_resident_memory_bytes', 'Bytes of memory in use.', residentBytes()),
+    gauge('process_max_fds', 'Limit on open file descriptors.', limitOf('Max open files')),
+    gauge('process_open_fds', 'Open file descriptors.', openFiles()),
+    gauge('process_resident_memory_bytes', 'Resident memory in bytes.', residentBytes()),
     gauge(
       'process_start_time_seconds',
-      'When the process began, in seconds since 1970.',
+      'Process start time in seconds since the Unix epoch.',
       performance.timeOrigin / 1000,
     ),
-    gauge('process_virtual_memory_bytes', 'Bytes of address space in use.', addressSpace()),
-    gauge(
-      'process_virtual_memory_max_bytes',
-      'Bytes of address space that may be in use.',
-      limitOf('Max address space'),
-    ),
+    gauge('process_virtual_memory_bytes', 'Virtual memory in bytes.', addressSpace()),
+    gauge('process_virtual_memory_max_bytes', 'Limit on virtual memory in bytes.', limitOf('Max address space')),
   ]
 }
 
-/** Linux tells these as files; elsewhere there are none. */
+/** These values come from /proc, which exists only on Linux. */
 function read<T>(of: () => T): T | undefined {
   try {
     return of()
@@ -78,7 +74,7 @@ function limitOf(name: string): number | undefined {
     ?.slice(name.length)
     .trim()
     .split(/\s+/)[0]
-  // As the kernel has it.
+  // The kernel's RLIM_INFINITY.
   return soft === 'unlimited' ? 2 ** 64 : soft === undefined ? undefined : Number(soft)
 }
 

@@ -1,4 +1,4 @@
-/** Profiles of the process that runs this test. */
+/** Profiles the process that runs this test. */
 import assert from 'node:assert/strict'
 import { after, suite, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
@@ -8,44 +8,45 @@ import { openProfiler } from './profiler.ts'
 
 const TRIES = 60
 const profiler = openProfiler()
-const gone = new AbortController()
-const take = async (wish: Partial<ProfileWish> & Pick<ProfileWish, 'kind'>): Promise<Uint8Array> =>
-  profiler.take({ ms: 0, gone: gone.signal, ...wish })
-const read = async (wish: Partial<ProfileWish> & Pick<ProfileWish, 'kind'>) => readPprof(gunzipSync(await take(wish)))
+const never = new AbortController()
+const take = async (request: Partial<ProfileWish> & Pick<ProfileWish, 'kind'>): Promise<Uint8Array> =>
+  profiler.take({ ms: 0, gone: never.signal, ...request })
+const read = async (request: Partial<ProfileWish> & Pick<ProfileWish, 'kind'>) =>
+  readPprof(gunzipSync(await take(request)))
 
-/** Burns processor time in a function of a name that can be found again. */
-function burnsProcessorTime(): number {
+/** Burns CPU in a function whose name the test can find in the profile. */
+function burnCpu(): number {
   let sum = 0
   for (let i = 0; i < 3e5; i++) sum += Math.sqrt(i)
   return sum
 }
 
-const kept: unknown[] = []
-function keepsMuchMemory(): void {
-  for (let i = 0; i < 200; i++) kept.push(new Array(5000).fill(i))
+const retained: unknown[] = []
+function retainMemory(): void {
+  for (let i = 0; i < 200; i++) retained.push(new Array(5000).fill(i))
 }
-function throwsMuchAway(): void {
+function allocateGarbage(): void {
   for (let i = 0; i < 200; i++) new Array(5000).fill(i).sort()
 }
 
-async function during<T>(work: () => unknown, taken: Promise<T>): Promise<T> {
+async function during<T>(work: () => unknown, profile: Promise<T>): Promise<T> {
   const timer = setInterval(work, 1)
   try {
-    return await taken
+    return await profile
   } finally {
     clearInterval(timer)
   }
 }
 
 suite('profiles of this process', () => {
-  after(() => kept.splice(0))
+  after(() => retained.splice(0))
 
-  test('of the processor: where its time went, with the callers', async () => {
-    const isBurning = ({ stack }: { stack: string[] }) => stack[0]!.startsWith('burnsProcessorTime ')
-    const look = () => during(burnsProcessorTime, read({ kind: 'profile', ms: 500 }))
-    let found = await look()
-    // On a busy machine the process may not have its turn when the profiler looks.
-    for (let tries = 1; !found.samples.some(isBurning) && tries < TRIES; tries++) found = await look()
+  test('the CPU profile attributes time to functions and their callers', async () => {
+    const isBurning = ({ stack }: { stack: string[] }) => stack[0]!.startsWith('burnCpu ')
+    const capture = () => during(burnCpu, read({ kind: 'profile', ms: 500 }))
+    let found = await capture()
+    // On a busy machine the process may be descheduled whenever the profiler samples.
+    for (let tries = 1; !found.samples.some(isBurning) && tries < TRIES; tries++) found = await capture()
     const { types, samples, period, durationNanos } = found
     assert.deepEqual(types, [
       ['samples', 'count'],
@@ -60,41 +61,41 @@ suite('profiles of this process', () => {
     assert.ok(samples.every(({ stack }) => !stack.some((frame) => frame.startsWith('(idle)'))))
   })
 
-  test('one of the processor at a time; it ends when nobody waits', async () => {
-    const leave = new AbortController()
-    const first = take({ kind: 'profile', ms: 3_600_000, gone: leave.signal })
+  test('only one CPU profile runs at a time, and aborting ends it', async () => {
+    const controller = new AbortController()
+    const first = take({ kind: 'profile', ms: 3_600_000, gone: controller.signal })
     await assert.rejects(take({ kind: 'profile', ms: 1 }), /^Error: cpu profiling already in use$/)
-    leave.abort()
+    controller.abort()
     assert.ok(readPprof(gunzipSync(await first)).durationNanos > 0n)
     await take({ kind: 'profile', ms: 1 })
   })
 
-  test('of memory that is held, since it was asked for first', async () => {
-    const mine = (stack: string[]) => stack.some((frame) => frame.startsWith('keepsMuchMemory '))
-    const first = await during(keepsMuchMemory, read({ kind: 'heap', ms: 200 }))
+  test('the heap profile shows live objects allocated since sampling began', async () => {
+    const isRetainer = (stack: string[]) => stack.some((frame) => frame.startsWith('retainMemory '))
+    const first = await during(retainMemory, read({ kind: 'heap', ms: 200 }))
     assert.deepEqual(first.types, [
       ['inuse_objects', 'count'],
       ['inuse_space', 'bytes'],
     ])
-    const held = first.samples.filter(({ stack }) => mine(stack)).reduce((sum, { values }) => sum + values[1]!, 0)
+    const held = first.samples.filter(({ stack }) => isRetainer(stack)).reduce((sum, { values }) => sum + values[1]!, 0)
     assert.ok(held > 1e6, String(held))
     const text = Buffer.from(await take({ kind: 'heap', asText: true, collect: true })).toString()
     assert.match(text, /^heap profile: total \d+ inuse_objects\n/)
-    assert.match(text, /#\tkeepsMuchMemory\t\/.*profiler\.test\.ts:\d+\n/)
+    assert.match(text, /#\tretainMemory\t\/.*profiler\.test\.ts:\d+\n/)
   })
 
-  test('of memory that was allocated, garbage too', async () => {
-    const { types, samples } = await during(throwsMuchAway, read({ kind: 'allocs', ms: 200 }))
+  test('the allocs profile includes garbage', async () => {
+    const { types, samples } = await during(allocateGarbage, read({ kind: 'allocs', ms: 200 }))
     assert.deepEqual(types, [
       ['alloc_objects', 'count'],
       ['alloc_space', 'bytes'],
     ])
-    assert.ok(samples.some(({ stack }) => stack.some((frame) => frame.startsWith('throwsMuchAway '))))
-    // The other sampler is on again.
+    assert.ok(samples.some(({ stack }) => stack.some((frame) => frame.startsWith('allocateGarbage '))))
+    // Heap sampling is running again.
     assert.match(Buffer.from(await take({ kind: 'heap', asText: true })).toString(), /^heap profile/)
   })
 
-  test('of what it waits for', async () => {
+  test('the goroutine profile lists active resources', async () => {
     const timer = setTimeout(() => {}, 1e6)
     const { types, samples } = await read({ kind: 'goroutine' })
     clearTimeout(timer)

@@ -1,9 +1,9 @@
 /**
- * Profiles of this process, taken by V8's own samplers through Node's inspector: no port is opened, and nothing runs
- * before the first is asked for. What V8 gives is laid out in slices, so that nobody waits long for it.
+ * Profiles this process with V8's sampling profilers through Node's inspector. No port is opened, and nothing runs
+ * before the first request. Results are encoded in time slices, so that the event loop is not blocked for long.
  *
- * Measured: to begin a CPU profile holds the process for some 50 ms, which V8 takes to list its code; sampling then costs one
- * or two percent. Read: https://chromedevtools.github.io/devtools-protocol (Profiler, HeapProfiler).
+ * Measured: starting a CPU profile pauses the process for about 50 ms while V8 enumerates its code; sampling then costs
+ * one or two percent. Source: https://chromedevtools.github.io/devtools-protocol (Profiler, HeapProfiler).
  */
 import type { Profiler as V8Profiler } from 'node:inspector'
 import type { Session } from 'node:inspector/promises'
@@ -12,18 +12,18 @@ import { gzip } from 'node:zlib'
 import { encodePprof, type Frame, type Profile, type ProfileSample } from '../../wire/pprof.ts'
 import type { Profiler, ProfileWish } from '../host.ts'
 
-/** Go's: a hundred samples a second, and one in 512 KiB that are allocated. */
+/** Go's sampling rates: 100 CPU samples per second, and one heap sample per 512 KiB allocated. */
 const CPU_INTERVAL_MICROS = 10_000
 const HEAP_INTERVAL_BYTES = 512 * 1024
-/** What the first look at the heap waits for, since V8 samples only what is allocated from now on. */
+/** Sampling time of the first heap profile, since V8 samples only new allocations. */
 const FIRST_HEAP_MS = 1000
-/** So long after the last look, sampling ends. */
+/** Heap sampling stops this long after the last request. */
 const IDLE_MS = 30 * 60_000
-/** Of V8's own names for what is no function: time in which nothing ran. */
+/** V8's pseudo-function for idle time. */
 const IDLE = '(idle)'
 
 const gzipAsync = promisify(gzip)
-const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 export function openProfiler(): Profiler {
   let opened: Promise<Session> | undefined
@@ -58,19 +58,19 @@ export function openProfiler(): Profiler {
     }
   }
 
-  async function heap(wish: ProfileWish): Promise<Profile> {
+  async function heap(request: ProfileWish): Promise<Profile> {
     if (heapBusy) throw new Error('heap profiling already in use')
     heapBusy = true
     try {
       const v8 = await session()
-      return await (wish.kind === 'allocs' ? allocated(v8, wish) : held(v8, wish))
+      return await (request.kind === 'allocs' ? allocated(v8, request) : inUse(v8, request))
     } finally {
       heapBusy = false
     }
   }
 
-  /** What was allocated since sampling began and is still held. */
-  async function held(v8: Session, { ms, gone, collect }: ProfileWish): Promise<Profile> {
+  /** Profiles the live objects that were allocated since sampling began. */
+  async function inUse(v8: Session, { ms, gone, collect }: ProfileWish): Promise<Profile> {
     if (ms > 0) await stopSampling(v8)
     if (sampling === undefined) {
       await startSampling(v8)
@@ -82,7 +82,9 @@ export function openProfiler(): Profiler {
     return heapProfile(profile, ['inuse_objects', 'inuse_space'], sampling!.since)
   }
 
-  /** All that is allocated in a while. V8 has one sampler: it forgets what `held` has seen so far. */
+  /**
+   * Profiles all allocations during an interval. V8 has only one heap sampler, so this resets the samples of `inUse`.
+   */
   async function allocated(v8: Session, { ms, gone }: ProfileWish): Promise<Profile> {
     const wasOn = sampling !== undefined
     await stopSampling(v8)
@@ -114,39 +116,43 @@ export function openProfiler(): Profiler {
   return {
     commandLine: () => process.argv.slice(1),
     resources,
-    async take(wish) {
+    async take(request) {
       const profile =
-        wish.kind === 'profile' ? await cpu(wish) : wish.kind === 'goroutine' ? waiting() : await heap(wish)
-      return wish.asText ? utf8(profileText(wish.kind, profile)) : packed(profile)
+        request.kind === 'profile'
+          ? await cpu(request)
+          : request.kind === 'goroutine'
+            ? resourceProfile()
+            : await heap(request)
+      return request.asText ? utf8(profileText(request.kind, profile)) : encodeGzipped(profile)
     },
   }
 }
 
 const utf8 = (text: string): Uint8Array => Buffer.from(text)
 
-/** What Node waits for: the nearest that it has to goroutines. By kind, the most first. */
+/** Active handles and requests, the closest equivalent of goroutines: counts by kind, in descending order. */
 function resources(): [kind: string, count: number][] {
   const counts = new Map<string, number>()
   for (const kind of process.getActiveResourcesInfo()) counts.set(kind, (counts.get(kind) ?? 0) + 1)
-  return [...counts].sort(([a, more], [b, less]) => less - more || (a < b ? -1 : 1))
+  return [...counts].sort(([a, countA], [b, countB]) => countB - countA || (a < b ? -1 : 1))
 }
 
-function waiting(): Profile {
+function resourceProfile(): Profile {
   const samples = resources().map(([name, count]) => ({ stack: [{ name, file: '', line: 0 }], values: [count] }))
   const types = [['goroutine', 'count']] as const
   return { types, samples, period: ['goroutine', 'count', 1], unixMs: Date.now(), durationMs: 0 }
 }
 
-async function packed(profile: Profile): Promise<Uint8Array> {
+async function encodeGzipped(profile: Profile): Promise<Uint8Array> {
   const encoding = encodePprof(profile)
   for (;;) {
     const { done, value } = encoding.next()
     if (done) return gzipAsync(value)
-    await nextTurn()
+    await nextTick()
   }
 }
 
-/** As Go's text: how many, then the functions of each stack. */
+/** Go's text format: the sample values, then the frames of each stack. */
 function profileText(kind: string, { types, samples }: Profile): string {
   const [first] = types
   const total = samples.reduce((sum, { values }) => sum + values[0]!, 0)
@@ -157,20 +163,20 @@ function profileText(kind: string, { types, samples }: Profile): string {
   return `${kind} profile: total ${total} ${first![0]}\n${stacks.join('\n')}`
 }
 
-function pause(ms: number, gone: AbortSignal): Promise<void> {
+function pause(ms: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
-    const over = (): void => {
+    const finish = (): void => {
       clearTimeout(timer)
-      gone.removeEventListener('abort', over)
+      signal.removeEventListener('abort', finish)
       resolve()
     }
-    const timer = setTimeout(over, ms)
-    if (gone.aborted) over()
-    else gone.addEventListener('abort', over)
+    const timer = setTimeout(finish, ms)
+    if (signal.aborted) finish()
+    else signal.addEventListener('abort', finish)
   })
 }
 
-/** V8's functions to frames, each once. */
+/** Converts V8 call frames to deduplicated pprof frames. */
 class Frames {
   readonly #known = new Map<string, Frame>()
 
@@ -192,28 +198,34 @@ function cpuProfile({ nodes, samples = [], timeDeltas = [], startTime, endTime }
   for (const { id, children = [] } of nodes) for (const child of children) parents.set(child, id)
   const spent = new Map<number, [count: number, micros: number]>()
   for (const [i, id] of samples.entries()) {
-    const so = spent.get(id) ?? [0, 0]
-    spent.set(id, [so[0] + 1, so[1] + Math.max(0, timeDeltas[i] ?? 0)])
+    const previous = spent.get(id) ?? [0, 0]
+    spent.set(id, [previous[0] + 1, previous[1] + Math.max(0, timeDeltas[i] ?? 0)])
   }
-  const taken: ProfileSample[] = []
+  const profileSamples: ProfileSample[] = []
   for (const [leaf, [count, micros]] of spent) {
     if (byId.get(leaf)?.callFrame.functionName === IDLE) continue
     const stack: Frame[] = []
-    // The root is no function.
+    // Skip the root node, which is not a function.
     for (let id: number | undefined = leaf; id !== undefined && parents.has(id); id = parents.get(id)) {
       stack.push(frames.of(byId.get(id)!.callFrame))
     }
-    taken.push({ stack, values: [count, Math.round(micros * 1000)] })
+    profileSamples.push({ stack, values: [count, Math.round(micros * 1000)] })
   }
   const types = [
     ['samples', 'count'],
     ['cpu', 'nanoseconds'],
   ] as const
   const durationMs = (endTime - startTime) / 1000
-  return { types, samples: taken, period: ['cpu', 'nanoseconds', CPU_INTERVAL_MICROS * 1000], unixMs: 0, durationMs }
+  return {
+    types,
+    samples: profileSamples,
+    period: ['cpu', 'nanoseconds', CPU_INTERVAL_MICROS * 1000],
+    unixMs: 0,
+    durationMs,
+  }
 }
 
-/** As the protocol has it; Node's types are of an older one. */
+/** As defined by the inspector protocol; Node's types describe an older version. */
 interface SampledHeap {
   head: SampledNode
   samples: { nodeId: number }[]
@@ -231,18 +243,24 @@ function heapProfile(sampled: object, [objects, space]: readonly [string, string
   const frames = new Frames()
   const counts = new Map<number, number>()
   for (const { nodeId } of samples) counts.set(nodeId, (counts.get(nodeId) ?? 0) + 1)
-  const taken: ProfileSample[] = []
-  const waitingNodes = head.children.map((node) => ({ node, callers: [] as readonly Frame[] }))
-  for (let next = waitingNodes.pop(); next !== undefined; next = waitingNodes.pop()) {
+  const profileSamples: ProfileSample[] = []
+  const pending = head.children.map((node) => ({ node, callers: [] as readonly Frame[] }))
+  for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
     const { node, callers } = next
     const stack = [frames.of(node.callFrame), ...callers]
-    if (node.selfSize > 0) taken.push({ stack, values: [counts.get(node.id) ?? 1, node.selfSize] })
-    for (const child of node.children) waitingNodes.push({ node: child, callers: stack })
+    if (node.selfSize > 0) profileSamples.push({ stack, values: [counts.get(node.id) ?? 1, node.selfSize] })
+    for (const child of node.children) pending.push({ node: child, callers: stack })
   }
   const types = [
     [objects, 'count'],
     [space, 'bytes'],
   ] as const
   const unixMs = Date.now()
-  return { types, samples: taken, period: ['space', 'bytes', HEAP_INTERVAL_BYTES], unixMs, durationMs: unixMs - since }
+  return {
+    types,
+    samples: profileSamples,
+    period: ['space', 'bytes', HEAP_INTERVAL_BYTES],
+    unixMs,
+    durationMs: unixMs - since,
+  }
 }

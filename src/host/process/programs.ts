@@ -1,6 +1,6 @@
 /**
- * Programs that an operator sends to this machine (`consul exec`): what they print comes as it is printed, and their exit
- * code at the end. Whether any may run is decided by who calls this.
+ * Runs the programs of `consul exec`, streaming their output and returning their exit code. The caller decides whether
+ * remote execution is allowed.
  */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -8,19 +8,19 @@ import { join } from 'node:path'
 import type { Program } from '../host.ts'
 import { runChild } from './run-child.ts'
 
-/** What a shell says of a program that it cannot start. */
+/** Exit code reported for a program that cannot be started. */
 const NOT_STARTED = 255
 
-/** @returns its exit code; 1 when a signal ended it */
+/** @returns the exit code; 1 if the program was killed by a signal */
 export async function runProgram(
   program: Program,
   print: (bytes: Uint8Array) => void,
-  gone: AbortSignal,
+  signal: AbortSignal,
 ): Promise<number> {
   let folder: string | undefined
   try {
     if (program.kind === 'script') folder = await mkdtemp(join(tmpdir(), 'rexec-'))
-    const { ended } = await runChild(await argsOf(program, folder), { signal: gone }, print)
+    const { ended } = await runChild(await argsOf(program, folder), { signal }, print)
     return (await ended).code ?? 1
   } catch {
     return NOT_STARTED

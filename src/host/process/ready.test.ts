@@ -40,7 +40,7 @@ suite('telling that all is ready', { skip: library === undefined && 'this Node c
   test('where nobody listens, that is told; where nobody asks, nothing is', () => {
     const told: string[] = []
     tellReady('/nowhere/at/all', (why) => told.push(why))
-    tellReady(`/${'x'.repeat(200)}`, (why) => told.push(why.slice(0, 24)))
+    tellReady(`/${'x'.repeat(200)}`, (why) => told.push(why.slice(0, 28)))
     tellReady(undefined, (why) => told.push(why))
     tellReady('', (why) => told.push(why))
     assert.deepEqual(told, ['nobody listens at /nowhere/at/all', 'Unix socket path is too long'])

@@ -1,8 +1,7 @@
 /**
- * Tells systemd that this process is ready: one datagram to the socket that a unit of `Type=notify` names, as sd_notify(3)
- * has it. It must come from the process itself, since by default systemd believes nobody else. Where Node has no way to
- * such sockets, the program systemd-notify is run, which units with `NotifyAccess=all` believe. Source of what is told:
- * Consul's agent/systemd/notify.go.
+ * Notifies systemd that the process is ready, with one datagram to the socket of a `Type=notify` unit (sd_notify(3)).
+ * By default systemd accepts it only from the main process. If Node cannot use Unix datagram sockets, `systemd-notify`
+ * is run instead, which requires `NotifyAccess=all`. Source: Consul's agent/systemd/notify.go.
  */
 import { execFile } from 'node:child_process'
 import { messageOf } from '../../base/message-of.ts'
@@ -12,25 +11,25 @@ import { openDatagrams, type SystemLibrary, systemLibrary } from '../net/unix-da
 const READY = 'READY=1'
 
 /**
- * Never throws: an agent runs as well untold.
- * @param path the socket, `@` standing for the zero byte of an abstract one; none when nobody wants to know
- * @param failed is told why it could not be said
+ * Never throws, since the agent works without the notification.
+ * @param path the socket, with `@` for the leading NUL of an abstract one; undefined or "" does nothing
+ * @param onError called with the reason if the notification fails
  */
-export function tellReady(path: string | undefined, failed: (why: string) => void): void {
+export function tellReady(path: string | undefined, onError: (reason: string) => void): void {
   if (path === undefined || path === '') return
   try {
-    const library = systemLibrary()
-    if (library === undefined) execFile('systemd-notify', ['--ready'], (error) => error && failed(systemWords(error)))
-    else send(library, path, READY)
+    const libc = systemLibrary()
+    if (libc === undefined) execFile('systemd-notify', ['--ready'], (error) => error && onError(systemWords(error)))
+    else send(libc, path, READY)
   } catch (error) {
-    failed(messageOf(error))
+    onError(messageOf(error))
   }
 }
 
-function send(library: SystemLibrary, path: string, text: string): void {
-  const socket = openDatagrams(library)
+function send(libc: SystemLibrary, path: string, text: string): void {
+  const socket = openDatagrams(libc)
   try {
-    if (!socket.send(path, Buffer.from(text))) throw new Error(`nobody listens at ${path}`)
+    if (!socket.send(path, Buffer.from(text))) throw new Error(`failed to send to ${path}`)
   } finally {
     socket.close()
   }

@@ -25,9 +25,9 @@ const LONG_TIMEOUT_MS = 120_000
 
 /** Runs the probes given as its argument and prints their results. */
 const PROGRAM = `
-  const { tryProbe } = await import(${JSON.stringify(new URL('../probes/probes.ts', import.meta.url).href)})
+  const { runProbe } = await import(${JSON.stringify(new URL('../probes/probes.ts', import.meta.url).href)})
   const never = new AbortController().signal
-  const results = await Promise.all(JSON.parse(process.argv[1]).map((probe) => tryProbe(probe, never)))
+  const results = await Promise.all(JSON.parse(process.argv[1]).map((probe) => runProbe(probe, never)))
   console.log(JSON.stringify(results))`
 
 async function runProbes(probes: Probe[], env: NodeJS.ProcessEnv): Promise<ProbeResult[]> {

@@ -1,6 +1,6 @@
 /**
- * The public keys and signature algorithms accepted in certificates: those of Go's crypto/x509 and crypto/tls. OpenSSL does the
- * arithmetic; it knows more curves and weaker hashes, which are refused here.
+ * The public keys and signature algorithms accepted in certificates: those of Go's crypto/x509 and crypto/tls. OpenSSL
+ * verifies the signatures; the additional curves and weaker hashes that it supports are rejected here.
  */
 import { constants, createPublicKey, type KeyObject, verify } from 'node:crypto'
 import { bitBytesOf, countOf, DerError, integerBytesOf, membersOf, oidOf, onlyValue, type Value } from './der.ts'
@@ -39,7 +39,7 @@ const POINT_BYTES: Record<string, number> = {
   '301006072a8648ce3d020106052b81040023': 133,
 }
 const RSA_BITS_MIN = 1024
-/** Bounds the CPU time that a peer can demand. */
+/** Bounds the CPU time that a peer's key can cost. */
 const RSA_BITS_MAX = 8192
 
 const ALGORITHMS: Record<string, SignatureAlgorithm> = {
@@ -99,7 +99,7 @@ export function parseSignatureAlgorithm(value: Value | undefined): SignatureAlgo
   }
 }
 
-/** One hash for message and mask, and a salt of its length. */
+/** Accepts only the same hash for message and mask, with a salt of the hash's length. */
 function parsePss(parameters: Value | undefined): SignatureAlgorithm | undefined {
   const what = 'PSS parameters'
   const [hash, mask, salt, trailer] = membersOf(parameters, what).map((each, at) => membersOf(each, what, 0xa0 + at)[0])
@@ -119,10 +119,10 @@ const BAD_SIGNATURE: Record<KeyType, string> = {
   ed25519: 'x509: Ed25519 verification failure',
 }
 
-/** Importing a key costs more than verifying with it. */
+/** Cached, since importing a key costs more than verifying with it. */
 const imported = new WeakMap<PublicKey, KeyObject>()
 
-/** @returns why the signature is not a valid one by this key */
+/** @returns an error message unless the signature is valid for this key */
 export function signatureError({ tbs, algorithm, signature }: Signed, signer: PublicKey): string | undefined {
   if (algorithm === undefined) return 'x509: cannot verify signature: algorithm unimplemented'
   if (algorithm.hash === 'md5' || algorithm.hash === 'sha1') {

@@ -1,7 +1,7 @@
 /**
- * A set of trust anchors, and the only place where certificate chains are verified. Any certificate can be an anchor: a root, an
- * intermediate CA, or a leaf itself. OpenSSL's own verdict is never used: it tries a single path, and refuses chains that Consul
- * accepts.
+ * A set of trust anchors, and the only place where certificate chains are verified. Any certificate can be an anchor: a
+ * root, an intermediate CA, or a leaf itself. OpenSSL's verification result is never used: it tries a single path, and
+ * rejects chains that Consul accepts.
  */
 import { createHash } from 'node:crypto'
 import type { WallMs } from '../../base/units.ts'
@@ -27,7 +27,7 @@ export interface TrustStore {
 
 export class CertificateError extends Error {
   override name = 'CertificateError'
-  /** The refused leaf, if it could be parsed. */
+  /** The rejected leaf, if it could be parsed. */
   readonly leaf: Certificate | undefined
 
   constructor(message: string, leaf?: Certificate) {
@@ -36,9 +36,12 @@ export class CertificateError extends Error {
   }
 }
 
-/** Certificates that a peer may send; leaves room for a CA bundle appended to `cert_file`. */
+/** Maximum certificates that a peer may send; allows for a CA bundle appended to `cert_file`. */
 export const CHAIN_MAX = 64
-/** Verified chains cached per store, about 6 kB each. Failures are not cached, so untrusted peers evict nothing. */
+/**
+ * Maximum verified chains cached per store, about 6 kB each. Failures are not cached, so untrusted peers cannot evict
+ * entries.
+ */
 const CACHED_MAX = 512
 
 /** @param bundles PEM, each with any number of certificates. Unparsable certificates are skipped. */
@@ -72,7 +75,7 @@ export function makeTrustStore(bundles: readonly string[]): TrustStore {
 
 const stores = new WeakMap<readonly string[], TrustStore>()
 
-/** One store, and so one cache, for all users of the same array, which must not change. */
+/** Returns one shared store, and so one cache, per array. The array must not be modified. */
 export function trustStoreOf(bundles: readonly string[]): TrustStore {
   const store = stores.get(bundles) ?? makeTrustStore(bundles)
   stores.set(bundles, store)
@@ -87,7 +90,7 @@ function parsePresented(der: Buffer): Certificate {
   }
 }
 
-/** Anchors are parsed on first use: the system has some 150, of which a program needs one or two. */
+/** Anchors are parsed on first use: the system has about 150, and a program needs one or two. */
 function indexAnchors(bundles: readonly string[]): (subjectId: string) => readonly Certificate[] {
   const bySubject = new Map<string, { ders: Buffer[]; parsed?: Certificate[] }>()
   for (const der of bundles.flatMap(certificatesIn)) {
