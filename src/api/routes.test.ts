@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { operationsOf } from '../serve/http/framework/endpoint.ts'
 import { makeRouter } from '../serve/http/framework/router.ts'
 import { PARAMETERS } from '../serve/http/openapi/descriptions/parameters.ts'
-import { operationsOf } from '../serve/http/openapi/descriptions.ts'
 import { ROUTES } from '../serve/http/routes.ts'
 import { type ApiRequest, type Consul, connect } from './index.ts'
 
@@ -251,10 +251,8 @@ async function asked(calls: typeof CALLS): Promise<{ method: string; pattern: st
   })
 }
 
-/** Routes with their methods, of which the table of routes itself says nothing for some. */
-const WANTED = ROUTES.flatMap(({ pattern }) => [
-  ...new Set(operationsOf(pattern).map(({ method }) => `${method} ${pattern}`)),
-])
+const OPERATIONS = ROUTES.flatMap(operationsOf)
+const WANTED = [...new Set(OPERATIONS.map(({ method, pattern }) => `${method} ${pattern}`))]
 
 suite('the client and the routes', () => {
   test('every method of the client is tried here', () => {
@@ -276,8 +274,8 @@ suite('the client and the routes', () => {
   test('the parameters that it sends are described', async () => {
     const known: Record<string, unknown> = PARAMETERS
     const unknown = (await asked(CALLS)).flatMap(({ method, pattern, parameters }) => {
-      const described = operationsOf(pattern).flatMap((each) =>
-        each.method === method ? (each.operation.parameters ?? []) : [],
+      const described = OPERATIONS.flatMap((each) =>
+        each.pattern === pattern && each.method === method ? (each.operation.parameters ?? []) : [],
       )
       return parameters
         .filter((name) => !(name in known) || !(described as readonly string[]).includes(name))

@@ -14,18 +14,17 @@ import { acceptsGzip, gzipChunks } from '../../wire/archive/gzip.ts'
 import type { Backend } from '../backend.ts'
 import type { MetricsDoor } from './endpoints/ui/metrics-target.ts'
 import type { WebUi } from './endpoints/ui/web-ui.ts'
-import { bodyLimit, bodyTooLarge, type ConfiguredLimits, KV_ROUTE, TXN_ROUTE } from './framework/body-limits.ts'
+import { bodyLimit, bodyTooLarge, type ConfiguredLimits } from './framework/body-limits.ts'
+import type { Route } from './framework/endpoint.ts'
 import { failureOf, HttpError } from './framework/errors.ts'
 import { type Door, Exchange, NO_META, plain, pushMeta } from './framework/exchange.ts'
 import { compressedBody } from './framework/kept-body.ts'
 import { cleanPath, decodePath, escapePath, NO_PARAMS, type Params, parseQuery } from './framework/params.ts'
-import { makeRouter, type Route, type Router } from './framework/router.ts'
+import { makeRouter, type Router } from './framework/router.ts'
 import { Slicer } from './framework/slicer.ts'
 import { eventStream, wantsEvents } from './framework/sse.ts'
 import { ROUTES } from './routes.ts'
 
-/** What is below these has a name that may be anything, and is either there or not. */
-const EXACT = new Set(['/v1/kv/', '/v1/agent/service/'])
 const UNPRINTABLE =
   'The path has a character that cannot be printed; disable_http_unprintable_char_filter lets such keys pass'
 const LEAVES_ENDPOINT = 'Invalid path: ".." leads out of this endpoint'
@@ -89,7 +88,7 @@ export function bodyBytesMax(options: HttpOptions = {}): (method: string, url: s
     const decoded = decodePath(pathOf(mark < 0 ? target : target.slice(0, mark)), false)
     if (!('path' in decoded)) return 0
     const route = routeOfWrite(router, method, decoded.path)?.route ?? router.find(decoded.path)
-    return route === undefined ? 0 : bodyLimit(method, route.pattern, configured)
+    return route === undefined ? 0 : bodyLimit(method, route.endpoint, configured)
   }
 }
 
@@ -186,7 +185,7 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     const away = () =>
       escapes ? plain(400, LEAVES_ENDPOINT) : redirect(request, router.wantsSlash(clean) ? `${clean}/` : clean, query)
     if (READS.has(request.method)) {
-      if (request.method !== 'GET' || own === undefined || !EXACT.has(own.pattern)) return away()
+      if (request.method !== 'GET' || own === undefined || !own.endpoint.literalPath) return away()
       const orAway = (response: HttpResponse) => (response.status === 404 ? away() : response)
       const found = measured(request, own, path, query)
       return found instanceof Promise ? found.then(orAway) : orAway(found)
@@ -227,7 +226,7 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
   }
 
   function perform(exchange: Exchange, route: Route): HttpResponse | Promise<HttpResponse> {
-    const { methods, endpoint } = route
+    const { methods, handler } = route
     const { method } = exchange
     if (blocked.length > 0 && blocked.some((prefix) => exchange.path.startsWith(prefix))) {
       throw new HttpError(403, 'Endpoint is blocked by agent configuration')
@@ -243,15 +242,15 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
       throw new HttpError(403, 'Access is restricted')
     }
     if (exchange.request.tooLarge) refuseOversizedBody(exchange.request, route)
-    return wantsEvents(exchange, route) ? eventStream(exchange, endpoint) : endpoint(exchange)
+    return wantsEvents(exchange, route) ? eventStream(exchange, handler) : handler(exchange)
   }
 
   /** The listener has dropped the body: no endpoint may take it for an empty one. */
-  function refuseOversizedBody(request: HttpRequest, { pattern }: Route): void {
-    const bytesMax = bodyLimit(request.method, pattern, door)
+  function refuseOversizedBody(request: HttpRequest, { endpoint }: Route): void {
+    const bytesMax = bodyLimit(request.method, endpoint, door)
     if (bytesMax === 0) return
-    // These two refuse it themselves, with Consul's messages and after Consul's other checks.
-    if (pattern !== KV_ROUTE && pattern !== TXN_ROUTE) throw bodyTooLarge(request, bytesMax)
+    // Handlers enforce configured limits themselves, with Consul's messages and after Consul's other checks.
+    if (typeof endpoint.bodyLimit !== 'string') throw bodyTooLarge(request, bytesMax)
   }
 
   function fail(exchange: Exchange, error: unknown): HttpResponse {

@@ -1,14 +1,14 @@
 /**
- * The rights that endpoints ask for, as their table says (src/serve/http/openapi/descriptions/needs.ts), each asked of a running
- * agent where rules that say nothing deny: without them a request is refused, or its answer lacks what is there; with them
- * alone it is neither.
+ * Compares the permission that each endpoint declares with what a running default-deny agent enforces. Without the
+ * permissions a request is denied or its results are filtered; read access does not replace a declared write; and the
+ * declared permissions alone are sufficient.
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Right } from '../../../src/core/acl/needs.ts'
-import { needsOf } from '../../../src/serve/http/openapi/descriptions/needs.ts'
-import { operationsOf } from '../../../src/serve/http/openapi/descriptions.ts'
+import { operationsOf } from '../../../src/serve/http/framework/endpoint.ts'
+import { resolvePermission } from '../../../src/serve/http/openapi/permissions.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
 import { type AgentProcess, type Answer, startAgentProcess } from '../../support/process.ts'
 
@@ -18,15 +18,16 @@ const NAME = 'thing'
 const GATE = 'gate'
 const NONE = '5e0ff3d2-0000-4111-8222-333344445555'
 
-/** Operations that are not asked here, and why. */
-const NOT_ASKED: Record<string, string> = {
-  'GET /v1/agent/monitor': 'goes on; who lacks the right is refused as by the metrics',
-  'GET /v1/agent/metrics/stream': 'goes on; who lacks the right is refused as by the metrics',
-  'GET /debug/pprof/profile': 'takes its time',
-  'GET /v1/internal/ui/metrics-proxy/': 'needs a server that keeps metrics: in metrics-proxy.test.ts',
-  'PUT /v1/agent/leave': 'ends the agent for whoever may do it',
-  'PUT /v1/connect/ca/configuration': 'is not built yet',
+/** Operations of which only the denial is tested, and why. */
+const DENIAL_ONLY: Record<string, string> = {
+  'GET /v1/agent/monitor': 'the response never ends',
+  'GET /v1/agent/metrics/stream': 'the response never ends',
+  'GET /debug/pprof/profile': 'takes 30 seconds',
+  'PUT /v1/agent/leave': 'stops the agent',
 }
+/** Needs a metrics backend; metrics-proxy.test.ts tests its permissions. */
+const METRICS_PROXY = 'GET /v1/internal/ui/metrics-proxy/'
+const DENIED = /lacks permission|^Permission denied$/
 
 interface Sample {
   /** What stands behind the pattern, its parameters too. */
@@ -189,31 +190,32 @@ suite('the rights that endpoints ask for', () => {
   })
   after(() => agent.kill())
 
-  const operations = ROUTES.flatMap(({ pattern }) =>
-    operationsOf(pattern).map(({ method, below }) => ({
-      method,
-      pattern: pattern + below,
-      title: `${method} ${pattern}${below}`,
-    })),
-  )
-
-  for (const { method, pattern, title } of operations.filter(({ title }) => !(title in NOT_ASKED))) {
-    const { refused = [], filtered = [] } = needsOf(method, pattern)
+  for (const { method, pattern: prefix, subpath, operation } of ROUTES.flatMap(operationsOf)) {
+    const pattern = prefix + subpath
+    const title = `${method} ${pattern}`
+    if (title === METRICS_PROXY) continue
+    const { refused = [], filtered = [] } = resolvePermission(operation.permission)
     const rights = [...new Set([...refused, ...filtered])]
     test(`${title}: ${rights.join(', ') || 'none'}`, async () => {
       const { end = pattern.endsWith('/') ? NAME : '', body = method === 'GET' ? undefined : {} } = SAMPLES[title] ?? {}
       const path = pattern.replace(/\/(\/.*)?$/, '/') + end
       const without = await ask(await tokenWith([]), method, path, body)
       const told = `${without.status} ${without.body}`
-      const isDenied = /lacks permission|^Permission denied$/.test(without.body)
+      const isDenied = DENIED.test(without.body)
       // Of a transaction, only what changes or compares something is refused.
       assert.equal(isDenied, refused.length > 0 && title !== 'PUT /v1/txn', told)
       // For which service a query looks, it says itself.
       const shown = without.body.replace(/^\{\s*"Service": "thing"/, '')
       if (filtered.length > 0 && !isDenied) assert.ok(!shown.includes(`"${NAME}"`), told)
 
+      if (isDenied && refused.every((right) => right.endsWith(':write'))) {
+        const readOnly = await tokenWith(refused.map((right) => right.replace(':write', ':read') as Right))
+        assert.match((await ask(readOnly, method, path, body)).body, DENIED)
+      }
+      if (title in DENIAL_ONLY) return
+
       const withThem = await ask(await tokenWith(rights), method, path, body)
-      assert.doesNotMatch(withThem.body, /lacks permission|^Permission denied$/)
+      assert.doesNotMatch(withThem.body, DENIED)
       assert.equal(withThem.headers['x-consul-results-filtered-by-acls'], undefined)
       if (filtered.length > 0) assert.ok(withThem.body.includes(`"${NAME}"`), withThem.body)
     })

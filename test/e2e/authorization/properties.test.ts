@@ -10,7 +10,7 @@ import { seededRandom, shuffle } from '../../../src/base/random.ts'
 import { methods } from '../../../src/core/methods/index.ts'
 import { ConsulError } from '../../../src/model/errors.ts'
 import type { Args, Method } from '../../../src/model/rpc.ts'
-import { operationsOf } from '../../../src/serve/http/openapi/descriptions.ts'
+import { operationsOf } from '../../../src/serve/http/framework/endpoint.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
 import { TOKEN, World } from './fixture.ts'
 import { HTTP_REQUESTS } from './http-requests.ts'
@@ -21,8 +21,8 @@ import { RPC_REQUESTS } from './rpc-requests.ts'
 const FIRST_SEED = Number(process.env.PROCONSUL_AUTHZ_SEED ?? 1)
 const SEEDS = Array.from({ length: Number(process.env.PROCONSUL_AUTHZ_SEEDS ?? 6) }, (_, n) => FIRST_SEED + n)
 
-const HTTP_OPERATIONS = ROUTES.flatMap(({ pattern }) =>
-  operationsOf(pattern).map(({ method, below }) => `${method} ${pattern}${below}`),
+const HTTP_OPERATIONS = ROUTES.flatMap(operationsOf).map(
+  ({ method, pattern, subpath }) => `${method} ${pattern}${subpath}`,
 )
 const OPERATIONS = [...HTTP_OPERATIONS, ...Object.keys(methods)]
 
@@ -120,8 +120,6 @@ function comparable({ status, body }: Exchange, operation: string): unknown {
 test('every HTTP operation and RPC method has a request generator', () => {
   assert.deepEqual(Object.keys(HTTP_REQUESTS).sort(), HTTP_OPERATIONS.toSorted())
   assert.deepEqual(Object.keys(RPC_REQUESTS).sort(), Object.keys(methods).sort())
-  const undescribed = ROUTES.filter(({ pattern }) => operationsOf(pattern).length === 0)
-  assert.deepEqual(undescribed, [])
 })
 
 test('integrity: a request changes only rows that its token may write, before and after', async (t) => {

@@ -7,7 +7,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { after, before, suite, test } from 'node:test'
-import { ROUTE_BYTES_MAX } from '../../../src/serve/http/framework/body-limits.ts'
 import { bodyBytesMax } from '../../../src/serve/http/index.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
 import { makeAuthority, serverNames, writeAll } from '../../support/certificates.ts'
@@ -25,14 +24,6 @@ interface Response {
 
 /** @param body a number announces that length and sends nothing; an array is sent without Content-Length */
 type Send = (method: string, path: string, body?: string | number | string[]) => Promise<Response>
-
-test('every listed limit belongs to a route', () => {
-  const patterns = new Set(ROUTES.map(({ pattern }) => pattern))
-  assert.deepEqual(
-    [...ROUTE_BYTES_MAX.keys()].filter((pattern) => !patterns.has(pattern)),
-    [],
-  )
-})
 
 suite('request bodies', { timeout: 180_000 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-body-limits-'))

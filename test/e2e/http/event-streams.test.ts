@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import { DESCRIPTIONS } from '../../../src/serve/http/openapi/descriptions.ts'
+import { operationsOf } from '../../../src/serve/http/framework/endpoint.ts'
+import { ROUTES } from '../../../src/serve/http/routes.ts'
 import { type AgentProcess, settled, startAgentProcess } from '../../support/process.ts'
 
 /** What stands in the place of a path's end. */
@@ -70,9 +71,10 @@ suite('streams of events of every read that can block', () => {
     const filled = end.replace(/\{(\w+)\}/, (_, name: string) => names[name]!)
     return `http://127.0.0.1:${agent.ports.http}${pattern}${filled}${QUERIES[pattern] ?? ''}`
   }
-  const reads = Object.entries(DESCRIPTIONS).flatMap(([pattern, { GET }]) =>
-    GET === undefined || WITHOUT_ANSWER.some((each) => pattern.startsWith(each)) ? [] : [{ pattern, ...GET }],
-  )
+  const reads = ROUTES.flatMap(operationsOf)
+    .filter(({ method, subpath }) => method === 'GET' && subpath === '')
+    .filter(({ pattern }) => !WITHOUT_ANSWER.some((each) => pattern.startsWith(each)))
+    .map(({ pattern, pathParameter, operation }) => ({ pattern, rest: pathParameter, blocks: operation.blocking }))
   const followed = reads.filter(({ pattern, blocks }) => blocks && !NO_CHANGE.includes(pattern))
 
   test('those that tell an index or a hash are followed, and no others', async () => {

@@ -10,7 +10,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeRouter } from '../../../src/serve/http/framework/router.ts'
-import { DESCRIPTIONS } from '../../../src/serve/http/openapi/descriptions.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
 import { SideBySide } from '../harness/differential.ts'
 import type { Explained } from '../harness/known-differences.ts'
@@ -32,8 +31,8 @@ test('every endpoint is asked for, with rights and without', () => {
       .filter(({ headers }) => headers?.['X-Consul-Token'] !== MANAGEMENT)
       .map(({ method, url }) => `${method} ${router.find(url.split('?')[0]!)?.pattern}`),
   )
-  const all = ROUTES.flatMap(({ pattern }) =>
-    Object.keys(DESCRIPTIONS[pattern] ?? {}).map((method) => `${method} ${pattern}`),
+  const all = ROUTES.flatMap(({ pattern, endpoint }) =>
+    Object.keys(endpoint.methods).map((method) => `${method} ${pattern}`),
   )
   const missing = all.filter((title) => !asked.has(title) && !NOT_THERE.test(title))
   assert.deepEqual(missing.sort(), Object.keys(NOT_ASKED).sort())

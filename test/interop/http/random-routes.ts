@@ -4,7 +4,7 @@
  * methods that nobody means. What is not asked for says why, and everything else is asked for at least once.
  */
 import { type Random, seededRandom } from '../../../src/base/random.ts'
-import { DESCRIPTIONS, type Operation, operationsOf } from '../../../src/serve/http/openapi/descriptions.ts'
+import { operationsOf, type RouteOperation } from '../../../src/serve/http/framework/endpoint.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
 import type { Request } from '../harness/request-table.ts'
 
@@ -157,18 +157,15 @@ const ODD_QUERIES = [
 /** Not of Consul's table of routes. */
 const OWN = /^\/debug\/pprof\/|^\/v1\/openapi/
 
-interface Target {
-  pattern: string
-  method: string
-  operation: Operation
-  /** What follows what stands behind the pattern. */
-  below: string
-}
+const OPERATIONS = ROUTES.flatMap(operationsOf)
 
-function targets(): Target[] {
-  return ROUTES.flatMap(({ pattern }) =>
-    operationsOf(pattern).map((each) => ({ ...each, below: each.below.replace('{name}', 'gr-a'), pattern })),
-  ).filter(({ pattern, method }) => !Object.hasOwn(NOT_ASKED, `${method} ${pattern}`))
+/** The operations of a route, without those of its subpaths. */
+const operationsAt = (pattern: string) => OPERATIONS.filter((each) => each.pattern === pattern && each.subpath === '')
+
+function targets(): RouteOperation[] {
+  return OPERATIONS.map((each) => ({ ...each, subpath: each.subpath.replace('{name}', 'gr-a') })).filter(
+    ({ pattern, method }) => !Object.hasOwn(NOT_ASKED, `${method} ${pattern}`),
+  )
 }
 
 /** Every route, method and parameter once, what is odd about each route by turns, and so many more by chance. */
@@ -207,18 +204,18 @@ class Makers {
     this.#random = random
   }
 
-  request({ pattern, method, operation, below }: Target, names: readonly string[]): Request {
+  request({ pattern, method, operation, pathParameter, subpath }: RouteOperation, names: readonly string[]): Request {
     const waits = names.includes('index') || names.includes('hash')
     // Nothing is waited for without saying for how little.
     const query = names.map((name) => (waits && name === 'wait' ? 'wait=1ms' : this.#parameter(name)))
     if (waits && !names.includes('wait')) query.push('wait=10ms')
     // The real one's cache may stay with what it was told of a service before that was there.
-    const rest = names.includes('cached') && pattern.endsWith('/') ? 'consul' : this.#end(pattern, operation.rest)
-    const url = `${pattern}${rest}${below}${query.length === 0 ? '' : `?${query.join('&')}`}`
+    const rest = names.includes('cached') && pattern.endsWith('/') ? 'consul' : this.#end(pattern, pathParameter)
+    const url = `${pattern}${rest}${subpath}${query.length === 0 ? '' : `?${query.join('&')}`}`
     return operation.body === undefined ? { method, url } : { method, url, body: this.#one(BODIES) }
   }
 
-  byChance(all: readonly Target[]): Request {
+  byChance(all: readonly RouteOperation[]): Request {
     const target = this.#one(all)
     const wanted = (target.operation.parameters ?? [])
       .filter(() => this.#random.float() < 0.25)
@@ -239,10 +236,10 @@ class Makers {
 
   /** A method that the route does not have, or says nothing of. */
   otherMethod(pattern: string, method: string): Request[] {
-    const { [method]: own, ...others } = DESCRIPTIONS[pattern]!
+    const operations = operationsAt(pattern)
+    const own = operations.find((each) => each.method === method)
     if (own !== undefined || OWN.test(pattern)) return []
-    const [operation] = Object.values(others)
-    return [{ method, url: `${pattern}${this.#end(pattern, operation?.rest)}` }]
+    return [{ method, url: `${pattern}${this.#end(pattern, operations[0]?.pathParameter)}` }]
   }
 
   /** Three of all the oddities for each route, so that all of them come up. */
@@ -255,9 +252,9 @@ class Makers {
   }
 
   oddQuery(pattern: string, i: number): Request[] {
-    const reads = DESCRIPTIONS[pattern]!.GET
+    const reads = operationsAt(pattern).find(({ method }) => method === 'GET')
     if (reads === undefined || Object.hasOwn(NOT_ASKED, `GET ${pattern}`) || pattern.startsWith('/debug/')) return []
-    const path = `${pattern}${this.#end(pattern, reads.rest)}`
+    const path = `${pattern}${this.#end(pattern, reads.pathParameter)}`
     return [0, 9, 17].map((offset) => ({
       method: 'GET',
       url: `${path}${ODD_QUERIES[(i + offset) % ODD_QUERIES.length]}`,

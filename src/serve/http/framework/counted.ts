@@ -6,7 +6,7 @@
 import type { Instrument, Metrics } from '../../../base/metrics.ts'
 import type { HttpResponse } from '../../../host/host.ts'
 import { HttpError } from './errors.ts'
-import type { Endpoint, Exchange } from './exchange.ts'
+import type { Exchange, Handler } from './exchange.ts'
 
 interface Counters {
   asked: Instrument
@@ -15,7 +15,7 @@ interface Counters {
 }
 
 /** @param asked the name of what was asked for, where it is not that of the answers */
-export function counted(name: string, endpoint: Endpoint, asked = name): Endpoint {
+export function counted(name: string, handler: Handler, asked = name): Handler {
   const known = new WeakMap<Metrics, Counters>()
 
   function countersOf({ backend: { measured, self } }: Exchange): Counters {
@@ -44,7 +44,7 @@ export function counted(name: string, endpoint: Endpoint, asked = name): Endpoin
     }
     let response: HttpResponse | Promise<HttpResponse>
     try {
-      response = endpoint(exchange)
+      response = handler(exchange)
     } catch (error) {
       return fail(error)
     }

@@ -51,7 +51,7 @@ export interface Door {
   headers: readonly string[]
 }
 
-export type Endpoint = (ask: Exchange) => HttpResponse | Promise<HttpResponse>
+export type Handler = (ask: Exchange) => HttpResponse | Promise<HttpResponse>
 
 export class Exchange {
   readonly door: Door

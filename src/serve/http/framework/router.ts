@@ -7,15 +7,7 @@
  * the path is cut out or hashed. Measured: 10 ns for a key, 50 to 230 for the others; find-my-way takes 130 to 160 for each,
  * decodes paths by rules of its own, and does not know these of Go.
  */
-import type { Endpoint } from './exchange.ts'
-
-export interface Route {
-  /** Ends in a slash when it stands for all paths below. */
-  pattern: string
-  /** Allowed methods without OPTIONS; empty: every one is the endpoint's own affair. */
-  methods: readonly string[]
-  endpoint: Endpoint
-}
+import type { Route } from './endpoint.ts'
 
 export interface Router {
   find(path: string): Route | undefined

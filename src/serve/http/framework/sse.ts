@@ -11,10 +11,9 @@
 import type { HttpRequest, HttpResponse } from '../../../host/host.ts'
 import { ConsulError, type ErrorCode } from '../../../model/errors.ts'
 import type { Backend } from '../../backend.ts'
-import { DESCRIPTIONS } from '../openapi/descriptions.ts'
+import type { Route } from './endpoint.ts'
 import { failureOf, HttpError } from './errors.ts'
-import { type Door, type Endpoint, Exchange } from './exchange.ts'
-import type { Route } from './router.ts'
+import { type Door, Exchange, type Handler } from './exchange.ts'
 import { openStream, type Stream } from './stream.ts'
 
 /** Without a change a comment goes out this often, so that nobody between the two thinks the connection dead. */
@@ -31,11 +30,11 @@ export const TOO_LARGE = 'the result is too large to be followed as events'
 /** The `Accept` header of follow-many.ts: the data of every result is then JSON on one line, also with `?raw` or `?pretty`. */
 export const JSON_EVENTS = 'text/event-stream;data=json'
 
-export function wantsEvents({ method, request }: Exchange, { pattern }: Pick<Route, 'pattern'>): boolean {
+export function wantsEvents({ method, request }: Exchange, { endpoint }: Route): boolean {
   if (method !== 'GET') return false
   const accepted = request.header('accept')
   if (accepted === undefined || !prefersEvents(accepted)) return false
-  return DESCRIPTIONS[pattern]?.GET?.blocks === true
+  return endpoint.methods.GET?.blocking === true
 }
 
 const EVENT_STREAM = /(?:^|,)\s*text\/event-stream\s*(;[^,]*)?(?:,|$)/i
@@ -52,10 +51,10 @@ function prefersEvents(accepted: string): boolean {
 }
 
 /** @returns the endpoint's plain answer when it is a failure, or nothing that one could wait for */
-export async function eventStream(exchange: Exchange, endpoint: Endpoint): Promise<HttpResponse> {
+export async function eventStream(exchange: Exchange, handler: Handler): Promise<HttpResponse> {
   const compact = exchange.depth < 0 ? exchange.door : { ...exchange.door, pretty: false }
   const known = exchange.request.header('last-event-id') ?? ''
-  const source = new Source(exchange, compact, endpoint)
+  const source = new Source(exchange, compact, handler)
   exchange.request.onGone(() => source.leave())
   // Whoever knows the latest waits for the next; that there is something to wait for shows at once.
   let first: HttpResponse
@@ -66,7 +65,7 @@ export async function eventStream(exchange: Exchange, endpoint: Endpoint): Promi
     return { status: 200, headers: EVENT_HEADERS.slice(), body: `retry: ${RETRY_MS}\n${failureEvent(error)}` }
   }
   const mark = markOf(first)
-  if (mark === undefined) return endpoint(exchange)
+  if (mark === undefined) return handler(exchange)
   const stream = openStream(exchange, WAITING_EVENTS_MAX)
   const chars = mark === known ? 0 : await push(source, stream, first, mark)
   void follow(source, stream, mark, exchange.backend, chars ?? 0)
@@ -185,14 +184,14 @@ function markOf({ status, headers }: HttpResponse): string | undefined {
 class Source {
   readonly #exchange: Exchange
   readonly #door: Door
-  readonly #endpoint: Endpoint
+  readonly #handler: Handler
   /** What the question under way wants run when the asker goes. */
   #onGone: (() => void)[] = []
 
-  constructor(exchange: Exchange, door: Door, endpoint: Endpoint) {
+  constructor(exchange: Exchange, door: Door, handler: Handler) {
     this.#exchange = exchange
     this.#door = door
-    this.#endpoint = endpoint
+    this.#handler = handler
   }
 
   get apartMs(): number {
@@ -225,6 +224,6 @@ class Source {
       .with('index', isIndex ? mark : '')
       .with('hash', mark !== '' && !isIndex ? mark : '')
       .with('wait', mark === '' ? '' : WAIT)
-    return this.#endpoint(new Exchange(this.#door, asked, path, given, rest))
+    return this.#handler(new Exchange(this.#door, asked, path, given, rest))
   }
 }

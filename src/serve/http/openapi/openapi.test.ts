@@ -4,8 +4,8 @@ import { makeDoor } from '../../../../test/support/http-api.ts'
 import { filledIn, HTTP_QUESTIONS } from '../../../../test/support/http-requests.ts'
 import { readOpenApi } from '../../../../test/support/openapi.ts'
 import { describedBy } from '../../../../test/support/openapi-responses.ts'
+import { operationsOf } from '../framework/endpoint.ts'
 import { ROUTES } from '../routes.ts'
-import { BELOW, DESCRIPTIONS, operationsOf } from './descriptions.ts'
 import { openApi } from './openapi.ts'
 
 interface Described {
@@ -21,22 +21,6 @@ interface Faulty {
 const parameterOf = (paths: Faulty['paths']): object => paths['/v1/kv/{key}']!.get!.parameters[0]!
 
 suite('the description of the API', () => {
-  test('names every route with every method, and nothing else', () => {
-    const patterns = ROUTES.map(({ pattern }) => pattern)
-    assert.deepEqual(Object.keys(DESCRIPTIONS).sort(), patterns.toSorted())
-    for (const pattern of Object.keys(BELOW)) assert.ok(patterns.includes(pattern), pattern)
-    for (const { pattern, methods } of ROUTES) {
-      const operations = operationsOf(pattern)
-      const described = new Set(operations.map(({ method }) => method))
-      if (methods.length > 0) assert.deepEqual([...described].sort(), methods.toSorted(), pattern)
-      for (const { summary, rest, parameters = [] } of operations.map(({ operation }) => operation)) {
-        assert.match(summary, /^[A-Z][^\n]{2,99}[^.\s]$/, pattern)
-        assert.equal(rest !== undefined, pattern.endsWith('/'), pattern)
-        assert.equal(new Set(parameters).size, parameters.length, pattern)
-      }
-    }
-  })
-
   test('is whole: every reference leads somewhere, every operation has a name of its own', () => {
     const description = openApi(ROUTES)
     const refs: string[] = []
@@ -69,11 +53,10 @@ suite('the description of the API', () => {
   test('as it is served, a strict reader takes it, and finds every route with its parameters, body and answer', async () => {
     const { text } = await makeDoor().ask('GET', '/v1/openapi.json')
     const operations = readOpenApi(JSON.parse(text))
-    const wanted = ROUTES.flatMap(({ pattern }) => operationsOf(pattern).map((each) => ({ pattern, ...each })))
+    const wanted = ROUTES.flatMap(operationsOf)
     assert.equal(operations.length, wanted.length)
-    for (const { pattern, below, method, operation } of wanted) {
-      const { rest, parameters = [], body, answer, blocks } = operation
-      const path = rest === undefined ? pattern : `${pattern}{${rest}}${below}`
+    for (const { path, method, operation } of wanted) {
+      const { parameters = [], body, response, blocking } = operation
       const one = operations.find((each) => each.path === path && each.method === method)
       assert.ok(one, `${method} ${path}`)
       assert.deepEqual(
@@ -83,8 +66,8 @@ suite('the description of the API', () => {
       )
       assert.equal(one.body.length, body === undefined ? 0 : 1, path)
       const types = one.responses[200]!
-      assert.equal(types.includes('text/event-stream'), blocks === true, path)
-      assert.equal(types.length > 0, answer !== undefined, path)
+      assert.equal(types.includes('text/event-stream'), blocking === true, path)
+      assert.equal(types.length > 0, response !== undefined, path)
       assert.deepEqual(one.responses.default, ['text/plain'], path)
     }
   })
@@ -158,18 +141,11 @@ suite('the description of the API', () => {
 
   test('every field that is described for a body is one that the door knows', async () => {
     const described = describedBy(openApi(ROUTES))
-    const asked = ROUTES.flatMap(({ pattern }) =>
-      operationsOf(pattern)
-        .filter(({ operation: { body = 'text' } }) => !['text', 'binary'].includes(body))
-        .map((each) => ({ pattern, ...each })),
-    ).filter(({ pattern }) => !/^\/v1\/(acl|internal\/acl|agent\/token|agent\/connect|connect\/ca)\b/.test(pattern))
+    const asked = ROUTES.flatMap(operationsOf)
+      .filter(({ operation: { body = 'text' } }) => !['text', 'binary'].includes(body))
+      .filter(({ pattern }) => !/^\/v1\/(acl|internal\/acl|agent\/token|agent\/connect|connect\/ca)\b/.test(pattern))
     assert.equal(asked.length, 20)
-    for (const {
-      pattern,
-      method,
-      operation: { rest },
-    } of asked) {
-      const path = rest === undefined ? pattern : `${pattern}{${rest}}`
+    for (const { method, path } of asked) {
       const bodies = described.fullBodies(`${method} ${path}`)
       assert.ok(bodies.length > 0, path)
       for (const body of bodies) {

@@ -33,8 +33,8 @@ import {
 import { badRequest, HttpError } from '../../framework/errors.ts'
 import {
   done,
-  type Endpoint,
   type Exchange,
+  type Handler,
   jsonCompact,
   jsonWithMeta,
   refuseNamespace,
@@ -49,7 +49,7 @@ import { explainAccess } from './explain.ts'
 const QUESTIONS_MAX = 64
 
 /** Where access control is off, nothing of it is read or checked. */
-export function guarded(endpoint: Endpoint): Endpoint {
+export function guarded(endpoint: Handler): Handler {
   return (exchange) => {
     if (!exchange.door.acl.enabled) throw new ConsulError('acl-disabled')
     refuseNamespace(exchange)
@@ -70,7 +70,7 @@ function reading<M extends IndexedMethod, Row>(
   argsOf: (exchange: Exchange) => Partial<Args<M>>,
   rowOf: (reply: Reply<M>) => Row | null,
   write: (row: Row) => string,
-): Endpoint {
+): Handler {
   return (exchange) => {
     const args = { ...readOptions(exchange), ...argsOf(exchange) } as Args<M>
     exchange.metaOnFailure = true
@@ -90,7 +90,7 @@ function listing<M extends IndexedMethod, Row>(
   rowsOf: (reply: Reply<M>) => Row[] | null,
   write: (row: Row) => string,
   argsOf: (exchange: Exchange) => Partial<Args<M>> = () => ({}),
-): Endpoint {
+): Handler {
   return guarded((exchange) => {
     const args = { ...readOptions(exchange), ...argsOf(exchange) } as Args<M>
     exchange.metaOnFailure = true
@@ -101,7 +101,7 @@ function listing<M extends IndexedMethod, Row>(
   })
 }
 
-function removal<M extends Method>(noun: string, method: M, argsOf: (id: string) => Partial<Args<M>>): Endpoint {
+function removal<M extends Method>(noun: string, method: M, argsOf: (id: string) => Partial<Args<M>>): Handler {
   return async (exchange) => {
     try {
       await exchange.backend.call(method, { ...writing(exchange), ...argsOf(exchange.rest) } as Args<M>)
@@ -114,7 +114,7 @@ function removal<M extends Method>(noun: string, method: M, argsOf: (id: string)
 }
 
 /** One row by its id: read, written or deleted. */
-function one(missing: string, { GET, PUT, DELETE }: Record<'GET' | 'PUT' | 'DELETE', Endpoint>): Endpoint {
+function one(missing: string, { GET, PUT, DELETE }: Record<'GET' | 'PUT' | 'DELETE', Handler>): Handler {
   return guarded((exchange) => {
     if (exchange.method === 'PUT') return PUT(exchange)
     if (exchange.rest === '') throw badRequest(`Missing ${missing}`)
@@ -122,7 +122,7 @@ function one(missing: string, { GET, PUT, DELETE }: Record<'GET' | 'PUT' | 'DELE
   })
 }
 
-const named = (missing: string, endpoint: Endpoint): Endpoint =>
+const named = (missing: string, endpoint: Handler): Handler =>
   guarded((exchange) => {
     if (exchange.rest === '') throw badRequest(`Missing ${missing}`)
     return endpoint(exchange)
@@ -152,7 +152,7 @@ export const replication = guarded((exchange) =>
   ),
 )
 
-const readTokenById: Endpoint = (exchange) => {
+const readTokenById: Handler = (exchange) => {
   const Expanded = exchange.params.has('expanded')
   return reading(
     'token',

@@ -8,8 +8,9 @@
  * read is retried with backoff. The event's ID holds the position of every read, from which a reconnecting client resumes.
  */
 import type { HttpRequest, HttpResponse } from '../../../../host/host.ts'
+import type { Route } from '../../framework/endpoint.ts'
 import { badRequest, failureOf } from '../../framework/errors.ts'
-import type { Exchange } from '../../framework/exchange.ts'
+import type { Exchange, Handler } from '../../framework/exchange.ts'
 import { shownToken } from '../../framework/options.ts'
 import { cleanPath, decodePath } from '../../framework/params.ts'
 import { onRevoked } from '../../framework/revocation.ts'
@@ -38,13 +39,21 @@ interface Read {
   failure?: { error: string; backoffMs: number; retryAt: number } | undefined
 }
 
+export function followHandler(routes: () => readonly Route[]): Handler {
+  let streaming: readonly Route[] | undefined
+  return (exchange) => {
+    streaming ??= routes().filter(({ endpoint }) => endpoint.streaming)
+    return followMany(exchange, streaming)
+  }
+}
+
 /** @throws HttpError */
-export async function followMany(exchange: Exchange): Promise<HttpResponse> {
+async function followMany(exchange: Exchange, streaming: readonly Route[]): Promise<HttpResponse> {
   const urls = exchange.params.all('url')
   if (urls.length === 0) throw badRequest('Missing "url": the path of a read, once for each that is to be followed')
   if (urls.length > READS_MAX)
     throw badRequest(`${urls.length} reads are too many for one stream: at most ${READS_MAX}`)
-  const wrong = urls.find((url) => !isFollowable(url))
+  const wrong = urls.find((url) => !isFollowable(url, streaming))
   if (wrong !== undefined)
     throw badRequest(`Cannot follow ${JSON.stringify(wrong)}: it is no path of a read under /v1/`)
   const marks = (exchange.request.header('last-event-id') ?? exchange.params.get('after')).split(',')
@@ -78,15 +87,12 @@ export async function followMany(exchange: Exchange): Promise<HttpResponse> {
 }
 
 /** Judged by the path as the router sees it, so that escapes cannot nest one stream in another. */
-function isFollowable(url: string): boolean {
+function isFollowable(url: string, streaming: readonly Route[]): boolean {
   const decoded = decodePath(url.split('?', 1)[0]!, false)
   if (!url.startsWith('/v1/') || !('path' in decoded)) return false
   const path = cleanPath(decoded.path)
-  return path.startsWith('/v1/') && !NOT_FOLLOWABLE.some((prefix) => path.startsWith(prefix))
+  return path.startsWith('/v1/') && !streaming.some(({ pattern }) => path.startsWith(pattern))
 }
-
-/** Their responses are streams or archives, not values. */
-const NOT_FOLLOWABLE = ['/v1/follow', '/v1/agent/monitor', '/v1/agent/metrics/stream', '/v1/snapshot']
 
 type Kind = 'value' | 'not-found' | 'failure' | 'too-large'
 /** @param body JSON on one line */

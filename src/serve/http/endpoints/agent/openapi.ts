@@ -1,13 +1,10 @@
 /** Beyond Consul: `/v1/openapi.json`, the description of the HTTP API (openapi.ts). */
 import { jsonValue } from '../../../../wire/json/json.ts'
-import { type Endpoint, jsonCompact } from '../../framework/exchange.ts'
-import type { Route } from '../../framework/router.ts'
+import type { Route } from '../../framework/endpoint.ts'
+import { type Handler, jsonCompact } from '../../framework/exchange.ts'
 
-/**
- * Loaded and made once, when it is first asked for: few agents ever are, and all would start later for it.
- * @param routes called then, since the table names this endpoint itself
- */
-export function openApiEndpoint(routes: () => readonly Route[]): Endpoint {
+/** Loads and builds the document on the first request: few agents serve it, and it would slow every start. */
+export function openApiHandler(routes: () => readonly Route[]): Handler {
   let text: Promise<string> | undefined
   return async (exchange) => {
     text ??= import('../../openapi/openapi.ts').then(({ openApi }) => jsonValue(openApi(routes()), true))

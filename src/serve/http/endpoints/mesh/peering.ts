@@ -7,21 +7,21 @@ import type { IndexedConfigEntries } from '../../../../model/config-entries/conf
 import type { QueryOptions } from '../../../../model/query.ts'
 import { peeringJson } from '../../../../wire/json/peering.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'
-import { done, type Endpoint, type Exchange, jsonWithMeta, refusePartition } from '../../framework/exchange.ts'
+import { done, type Exchange, type Handler, jsonWithMeta, refusePartition } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import { quoteGo, readOptions, token } from '../../framework/options.ts'
 import { permit } from '../../framework/permit.ts'
 import { ask } from '../../framework/read.ts'
 
 /** Says what of Consul is missing, where the name of the route does not. */
-function notBuilt(what: string): Endpoint {
+function notBuilt(what: string): Handler {
   return () => {
     throw new HttpError(501, `${what} not built yet in Proconsul`)
   }
 }
 
 /** Who may not have it is told that. */
-const newPeering: Endpoint = async (exchange) => {
+const newPeering: Handler = async (exchange) => {
   await permit(exchange, 'peering', 'write')
   return notBuilt('Cluster peering is')(exchange)
 }

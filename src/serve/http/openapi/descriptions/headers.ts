@@ -1,85 +1,85 @@
-/** Headers of answers that the OpenAPI description names. */
+/** The response headers that endpoint declarations refer to by name. */
 import { type Schema, text, whole } from '../schemas/schema.ts'
 
 interface Header {
   name: string
   description: string
   schema: Schema
-  /** It stands in every such answer. */
+  /** Present in every response that lists it. */
   required: boolean
 }
 
 export const HEADERS = {
   Index: {
     name: 'X-Consul-Index',
-    description: 'Index of the answer, to pass on as ?index',
+    description: 'Index of the result; pass it as ?index to block',
     schema: whole,
     required: true,
   },
   KnownLeader: {
     name: 'X-Consul-KnownLeader',
-    description: 'Whether who answered knows a leader',
+    description: 'Whether the responding server knows a leader',
     schema: { enum: ['true', 'false'] },
     required: true,
   },
   LastContact: {
     name: 'X-Consul-LastContact',
-    description: 'Milliseconds since who answered heard of the leader',
+    description: 'Milliseconds since the responding server last heard from the leader',
     schema: whole,
     required: true,
   },
   Consistency: {
     name: 'X-Consul-Effective-Consistency',
-    description: 'How the answer was read',
+    description: 'Consistency mode used for the read',
     schema: { enum: ['leader', 'stale', 'consistent'] },
     required: true,
   },
   Backend: {
     name: 'X-Consul-Query-Backend',
-    description: 'Which way the answer was read',
+    description: 'Backend that served the read',
     schema: { enum: ['blocking-query', 'streaming'] },
     required: true,
   },
   Filtered: {
     name: 'X-Consul-Results-Filtered-By-ACLs',
-    description: 'Something was left out, since the token may not see it',
+    description: 'Present if ACLs removed some of the results',
     schema: { enum: ['true'] },
     required: false,
   },
-  /** Of every answer. */
+  /** Sent with every response. */
   DefaultPolicy: {
     name: 'X-Consul-Default-ACL-Policy',
-    description: 'What is done with requests that no ACL rule speaks of',
+    description: 'ACL policy for requests that no rule matches',
     schema: { enum: ['allow', 'deny'] },
     required: true,
   },
-  /** Of transactions, only those that read tell of the leader. */
+  /** Only read-only transactions report on the leader. */
   ReadKnownLeader: {
     name: 'X-Consul-KnownLeader',
-    description: 'When it only read: whether who answered knows a leader',
+    description: 'Read-only transactions: whether the responding server knows a leader',
     schema: { enum: ['true', 'false'] },
     required: false,
   },
   ReadLastContact: {
     name: 'X-Consul-LastContact',
-    description: 'When it only read: milliseconds since who answered heard of the leader',
+    description: 'Read-only transactions: milliseconds since the server last heard from the leader',
     schema: whole,
     required: false,
   },
   ContentHash: {
     name: 'X-Consul-ContentHash',
-    description: 'Hash of the content, to pass on as ?hash',
+    description: 'Hash of the content; pass it as ?hash to block',
     schema: text,
     required: true,
   },
-  Reason: { name: 'X-Consul-Reason', description: 'The status in words', schema: text, required: true },
+  Reason: { name: 'X-Consul-Reason', description: 'Explanation of the status', schema: text, required: true },
   Cache: {
     name: 'X-Cache',
-    description: 'With ?cached: whether the cache answered',
+    description: 'With ?cached: whether the response came from the cache',
     schema: { enum: ['HIT', 'MISS'] },
     required: false,
   },
-  Age: { name: 'Age', description: 'Of what the cache answered: its age in seconds', schema: whole, required: false },
+  Age: { name: 'Age', description: 'Age of a cached response in seconds', schema: whole, required: false },
 } satisfies Record<string, Header>
 
 export type HeaderName = keyof typeof HEADERS

@@ -1,0 +1,384 @@
+/** Endpoint declarations: catalog, network coordinates, health and prepared queries. */
+
+import { OBJECT_BODY, REGISTRATION_BODY, SMALL_BODY } from '../../framework/body-limits.ts'
+import { counted } from '../../framework/counted.ts'
+import { type Endpoint, filteredBy, NO_PERMISSION, requires, viaRpc } from '../../framework/endpoint.ts'
+import {
+  BLOCKING_PARAMS,
+  CACHED_HEADERS,
+  CACHED_LIST_PARAMS,
+  CONSISTENCY_HEADERS,
+  LIST_PARAMS,
+  NODE_LIST_PARAMS,
+  QUERY_HEADERS,
+  READ_PARAMS,
+} from '../common.ts'
+import {
+  connectNodes,
+  datacenters,
+  deregister,
+  gatewayServices,
+  nodeServiceList,
+  nodeServices,
+  nodes,
+  register,
+  serviceNodes,
+  services,
+} from './catalog.ts'
+import { coordinateDatacenters, coordinateNode, coordinateNodes, coordinateUpdate } from './coordinate.ts'
+import { checksInState, connectHealth, ingressHealth, nodeChecks, serviceChecks, serviceHealth } from './health.ts'
+import { queries, query } from './query.ts'
+
+export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/catalog/register',
+    handler: counted('catalog_register', register),
+    bodyLimit: REGISTRATION_BODY,
+    methods: {
+      PUT: {
+        summary: 'Register a node, service or check in the catalog',
+        permission: viaRpc('Catalog.Register'),
+        body: 'CatalogRegistration',
+        response: 'Boolean',
+      },
+    },
+  },
+  {
+    path: '/v1/catalog/connect/{service}',
+    handler: counted('catalog_service_nodes', connectNodes, 'catalog_connect_service_nodes'),
+    methods: {
+      GET: {
+        summary: 'List the mesh-capable instances of a service',
+        permission: viaRpc('Catalog.ServiceNodes'),
+        parameters: [...CACHED_LIST_PARAMS, 'tag', 'merge-central-config'],
+        response: 'ServiceNode[]',
+        headers: CACHED_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/catalog/deregister',
+    handler: counted('catalog_deregister', deregister),
+    bodyLimit: OBJECT_BODY,
+    methods: {
+      PUT: {
+        summary: 'Deregister a node, service or check from the catalog',
+        permission: viaRpc('Catalog.Deregister'),
+        body: 'CatalogDeregistration',
+        response: 'Boolean',
+      },
+    },
+  },
+  {
+    path: '/v1/catalog/datacenters',
+    handler: counted('catalog_datacenters', datacenters),
+    methods: {
+      GET: {
+        summary: 'List datacenters, nearest first',
+        permission: NO_PERMISSION,
+        parameters: ['cached'],
+        response: 'Text[]',
+        headers: ['Cache', 'Age'],
+      },
+    },
+  },
+  {
+    path: '/v1/catalog/nodes',
+    handler: counted('catalog_nodes', nodes),
+    methods: {
+      GET: {
+        summary: 'List nodes',
+        permission: viaRpc('Catalog.ListNodes'),
+        parameters: NODE_LIST_PARAMS,
+        response: 'Node[]',
+        headers: CONSISTENCY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/catalog/services',
+    handler: counted('catalog_services', services),
+    methods: {
+      GET: {
+        summary: 'List service names and their tags',
+        permission: viaRpc('Catalog.ListServices'),
+        parameters: [...LIST_PARAMS, 'node-meta', 'cached'],
+        response: 'ServiceTags',
+        headers: CACHED_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/catalog/service/{service}',
+    handler: counted('catalog_service_nodes', serviceNodes),
+    methods: {
+      GET: {
+        summary: 'List the instances of a service',
+        permission: viaRpc('Catalog.ServiceNodes'),
+        parameters: [...CACHED_LIST_PARAMS, 'tag', 'merge-central-config'],
+        response: 'ServiceNode[]',
+        headers: CACHED_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/catalog/node/{node}',
+    handler: counted('catalog_node_services', nodeServices),
+    methods: {
+      GET: {
+        summary: 'Read a node and its services, keyed by ID',
+        permission: viaRpc('Catalog.NodeServices'),
+        parameters: LIST_PARAMS,
+        response: 'NodeServices',
+        headers: CONSISTENCY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/catalog/node-services/{node}',
+    handler: counted('catalog_node_service_list', nodeServiceList),
+    methods: {
+      GET: {
+        summary: 'Read a node and its services, as a list',
+        permission: viaRpc('Catalog.NodeServiceList'),
+        parameters: [...LIST_PARAMS, 'merge-central-config'],
+        response: 'NodeServiceList',
+        headers: CONSISTENCY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/catalog/gateway-services/{gateway}',
+    handler: counted('catalog_gateway_services', gatewayServices),
+    methods: {
+      GET: {
+        summary: 'List the services linked to a gateway',
+        permission: viaRpc('Catalog.GatewayServices'),
+        parameters: BLOCKING_PARAMS,
+        response: 'GatewayService[]?',
+        headers: CONSISTENCY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+]
+
+export const COORDINATE_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/coordinate/datacenters',
+    handler: coordinateDatacenters,
+    methods: {
+      GET: {
+        summary: 'List the WAN coordinates of servers by datacenter',
+        permission: NO_PERMISSION,
+        response: 'DatacenterMap[]',
+      },
+    },
+  },
+  {
+    path: '/v1/coordinate/nodes',
+    handler: coordinateNodes,
+    methods: {
+      GET: {
+        summary: 'List the LAN coordinates of all nodes',
+        permission: viaRpc('Coordinate.ListNodes'),
+        parameters: BLOCKING_PARAMS,
+        response: 'NodeCoordinate[]',
+        headers: QUERY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/coordinate/node/{node}',
+    handler: coordinateNode,
+    methods: {
+      GET: {
+        summary: 'Read the LAN coordinates of a node',
+        permission: viaRpc('Coordinate.Node'),
+        parameters: BLOCKING_PARAMS,
+        response: 'NodeCoordinate[]',
+        headers: QUERY_HEADERS,
+        statuses: { 404: { description: 'The node was not found' } },
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/coordinate/update',
+    handler: coordinateUpdate,
+    bodyLimit: SMALL_BODY,
+    methods: {
+      PUT: {
+        summary: 'Update the LAN coordinate of a node',
+        permission: viaRpc('Coordinate.Update'),
+        parameters: ['dc'],
+        body: 'CoordinateUpdate',
+      },
+    },
+  },
+]
+
+export const HEALTH_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/health/node/{node}',
+    handler: nodeChecks,
+    methods: {
+      GET: {
+        summary: 'List the checks of a node',
+        permission: viaRpc('Health.NodeChecks'),
+        parameters: LIST_PARAMS,
+        response: 'HealthCheck[]',
+        headers: CONSISTENCY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/health/checks/{service}',
+    handler: serviceChecks,
+    methods: {
+      GET: {
+        summary: 'List the checks of a service',
+        permission: viaRpc('Health.ServiceChecks'),
+        parameters: NODE_LIST_PARAMS,
+        response: 'HealthCheck[]',
+        headers: CONSISTENCY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/health/state/{state}',
+    handler: checksInState,
+    methods: {
+      GET: {
+        summary: 'List the checks in a state: any, passing, warning or critical',
+        permission: viaRpc('Health.ChecksInState'),
+        parameters: NODE_LIST_PARAMS,
+        response: 'HealthCheck[]',
+        headers: CONSISTENCY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/health/service/{service}',
+    handler: serviceHealth,
+    methods: {
+      GET: {
+        summary: 'List the instances of a service with their nodes and checks',
+        permission: viaRpc('Health.ServiceNodes'),
+        parameters: [...CACHED_LIST_PARAMS, 'tag', 'passing', 'peer', 'merge-central-config'],
+        response: 'CheckServiceNode[]',
+        headers: CACHED_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/health/connect/{service}',
+    handler: connectHealth,
+    methods: {
+      GET: {
+        summary: 'List the mesh-capable instances of a service with their nodes and checks',
+        permission: { ...requires('service:read'), ...filteredBy('node:read', 'service:read') },
+        parameters: [...CACHED_LIST_PARAMS, 'tag', 'passing', 'peer', 'merge-central-config'],
+        response: 'CheckServiceNode[]',
+        headers: CACHED_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/health/ingress/{service}',
+    handler: ingressHealth,
+    methods: {
+      GET: {
+        summary: 'List the ingress gateways of a service with their nodes and checks',
+        permission: { ...requires('service:read'), ...filteredBy('node:read', 'service:read') },
+        parameters: [...CACHED_LIST_PARAMS, 'tag', 'passing', 'peer', 'merge-central-config'],
+        response: 'CheckServiceNode[]',
+        headers: CACHED_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+]
+
+export const QUERY_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/query',
+    handler: queries,
+    bodyLimit: OBJECT_BODY,
+    methods: {
+      GET: {
+        summary: 'List prepared queries',
+        permission: viaRpc('PreparedQuery.List'),
+        parameters: BLOCKING_PARAMS,
+        response: 'PreparedQuery[]',
+        headers: CONSISTENCY_HEADERS,
+        blocking: true,
+      },
+      POST: {
+        summary: 'Create a prepared query',
+        permission: viaRpc('PreparedQuery.Apply'),
+        parameters: ['dc'],
+        body: 'PreparedQueryRequest',
+        response: 'Id',
+      },
+    },
+  },
+  {
+    path: '/v1/query/{id}',
+    handler: query,
+    bodyLimit: OBJECT_BODY,
+    anyMethod: true,
+    methods: {
+      GET: {
+        summary: 'Read a prepared query',
+        permission: viaRpc('PreparedQuery.Get'),
+        parameters: READ_PARAMS,
+        response: 'PreparedQuery[]',
+        headers: CONSISTENCY_HEADERS,
+      },
+      PUT: {
+        summary: 'Update a prepared query',
+        permission: viaRpc('PreparedQuery.Apply'),
+        parameters: ['dc'],
+        body: 'PreparedQueryRequest',
+      },
+      DELETE: {
+        summary: 'Delete a prepared query',
+        permission: viaRpc('PreparedQuery.Apply'),
+        parameters: ['dc'],
+      },
+    },
+    subpaths: {
+      '/execute': {
+        GET: {
+          summary: 'Execute a prepared query by ID or name',
+          permission: viaRpc('PreparedQuery.Execute'),
+          parameters: [...READ_PARAMS, 'near', 'limit', 'connect', 'cached'],
+          response: 'PreparedQueryResult',
+          headers: CACHED_HEADERS,
+        },
+      },
+      '/explain': {
+        GET: {
+          summary: 'Show the prepared query that an ID or name resolves to',
+          permission: viaRpc('PreparedQuery.Explain'),
+          parameters: [...READ_PARAMS, 'near', 'limit'],
+          response: 'PreparedQueryExplained',
+          headers: CONSISTENCY_HEADERS,
+        },
+      },
+    },
+  },
+]

@@ -1,0 +1,154 @@
+/** Endpoint declarations: the KV store, sessions and transactions. */
+
+import { KV_VALUE_BODY, OBJECT_BODY, SMALL_BODY, TXN_BODY } from '../../framework/body-limits.ts'
+import { type Endpoint, filteredBy, requires, viaRpc } from '../../framework/endpoint.ts'
+import { BLOCKING_PARAMS, QUERY_HEADERS } from '../common.ts'
+import { kv } from './kv.ts'
+import { createSession, destroySession, listSessions, nodeSessions, renewSession, sessionInfo } from './session.ts'
+import { txn } from './txn.ts'
+
+export const KV_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/kv/{key}',
+    handler: kv,
+    bodyLimit: KV_VALUE_BODY,
+    literalPath: true,
+    methods: {
+      GET: {
+        summary: 'Read a key, or all keys with a prefix',
+        permission: viaRpc('KVS.Get', 'KVS.List', 'KVS.ListKeys'),
+        parameters: [...BLOCKING_PARAMS, 'recurse', 'keys', 'separator', 'raw'],
+        response: ['KVPair[]', 'Text[]', 'text'],
+        headers: QUERY_HEADERS,
+        statuses: { 404: { description: 'No key matches', headers: QUERY_HEADERS } },
+        blocking: true,
+      },
+      PUT: {
+        summary: 'Create or update a key',
+        permission: viaRpc('KVS.Apply'),
+        parameters: ['dc', 'flags', 'cas', 'acquire', 'release'],
+        body: 'binary',
+        response: 'Boolean',
+      },
+      DELETE: {
+        summary: 'Delete a key, or all keys with a prefix',
+        permission: viaRpc('KVS.Apply'),
+        parameters: ['dc', 'recurse', 'cas'],
+        response: 'Boolean',
+      },
+    },
+  },
+]
+
+export const SESSION_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/session/create',
+    handler: createSession,
+    bodyLimit: OBJECT_BODY,
+    methods: {
+      PUT: {
+        summary: 'Create a session',
+        permission: viaRpc('Session.Apply'),
+        parameters: ['dc'],
+        body: 'SessionRequest',
+        response: 'Id',
+      },
+    },
+  },
+  {
+    path: '/v1/session/destroy/{id}',
+    handler: destroySession,
+    bodyLimit: SMALL_BODY,
+    methods: {
+      PUT: {
+        summary: 'Destroy a session',
+        permission: viaRpc('Session.Apply'),
+        parameters: ['dc'],
+        response: 'Boolean',
+      },
+    },
+  },
+  {
+    path: '/v1/session/renew/{id}',
+    handler: renewSession,
+    bodyLimit: SMALL_BODY,
+    methods: {
+      PUT: {
+        summary: 'Renew the TTL of a session',
+        permission: viaRpc('Session.Renew'),
+        parameters: ['dc'],
+        response: 'Session[]',
+      },
+    },
+  },
+  {
+    path: '/v1/session/info/{id}',
+    handler: sessionInfo,
+    methods: {
+      GET: {
+        summary: 'Read a session; the list is empty if it does not exist',
+        permission: viaRpc('Session.Get'),
+        parameters: BLOCKING_PARAMS,
+        response: 'Session[]',
+        headers: QUERY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/session/node/{node}',
+    handler: nodeSessions,
+    methods: {
+      GET: {
+        summary: 'List the sessions of a node',
+        permission: viaRpc('Session.NodeSessions'),
+        parameters: BLOCKING_PARAMS,
+        response: 'Session[]',
+        headers: QUERY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/session/list',
+    handler: listSessions,
+    methods: {
+      GET: {
+        summary: 'List sessions',
+        permission: viaRpc('Session.List'),
+        parameters: BLOCKING_PARAMS,
+        response: 'Session[]',
+        headers: QUERY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+]
+
+export const TXN_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/txn',
+    handler: txn,
+    bodyLimit: TXN_BODY,
+    methods: {
+      PUT: {
+        summary: 'Apply several operations atomically',
+        permission: {
+          ...requires('key:read', 'key:write', 'node:write', 'service:write'),
+          ...filteredBy('key:read', 'node:read', 'service:read'),
+        },
+        parameters: ['dc'],
+        body: 'TxnOps',
+        response: 'TxnResponse',
+        headers: ['ReadKnownLeader', 'ReadLastContact'],
+        statuses: {
+          409: {
+            description: 'The transaction was rolled back',
+            response: 'TxnResponse',
+            headers: ['ReadKnownLeader', 'ReadLastContact'],
+          },
+        },
+      },
+    },
+  },
+]

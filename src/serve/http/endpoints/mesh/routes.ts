@@ -1,0 +1,350 @@
+/** Endpoint declarations: config entries, the service mesh, federation and cluster peering. */
+
+import { DOCUMENT_BODY, OBJECT_BODY, SMALL_BODY } from '../../framework/body-limits.ts'
+import { type Endpoint, requires, viaRpc } from '../../framework/endpoint.ts'
+import {
+  BLOCKING_PARAMS,
+  CACHED_HEADERS,
+  CONSISTENCY_HEADERS,
+  LIST_PARAMS,
+  QUERY_HEADERS,
+  READ_PARAMS,
+} from '../common.ts'
+import { applyConfig, config, discoveryChain } from './config.ts'
+import { configuration, roots } from './connect-ca.ts'
+import { federationMeshGateways, federationState, federationStates } from './federation-state.ts'
+import { checkIntention, exactIntention, intentionEndpoint, intentionsEndpoint, matchIntentions } from './intention.ts'
+import { establish, generateToken, peering, peerings } from './peering.ts'
+import { assignVirtualIps } from './virtual-ip.ts'
+
+export const CONFIG_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/config/{kind}',
+    handler: config,
+    methods: {
+      GET: {
+        summary: 'List the config entries of a kind',
+        permission: viaRpc('ConfigEntry.List'),
+        parameters: LIST_PARAMS,
+        response: 'ConfigEntry[]',
+        headers: QUERY_HEADERS,
+        blocking: true,
+      },
+    },
+    subpaths: {
+      '/{name}': {
+        GET: {
+          summary: 'Read a config entry',
+          permission: viaRpc('ConfigEntry.Get'),
+          parameters: BLOCKING_PARAMS,
+          response: 'ConfigEntry',
+          headers: QUERY_HEADERS,
+          statuses: {
+            404: { description: 'The config entry does not exist', response: 'text', headers: QUERY_HEADERS },
+          },
+          blocking: true,
+        },
+        DELETE: {
+          summary: 'Delete a config entry, if it exists',
+          permission: viaRpc('ConfigEntry.Delete'),
+          parameters: ['dc', 'cas'],
+          response: 'Deleted',
+        },
+      },
+    },
+  },
+  {
+    path: '/v1/config',
+    handler: applyConfig,
+    bodyLimit: DOCUMENT_BODY,
+    methods: {
+      PUT: {
+        summary: 'Create or update a config entry',
+        permission: viaRpc('ConfigEntry.Apply'),
+        parameters: ['dc', 'cas'],
+        body: 'GivenConfigEntry',
+        response: 'Boolean',
+      },
+    },
+  },
+]
+
+export const CONNECT_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/connect/ca/configuration',
+    handler: configuration,
+    bodyLimit: OBJECT_BODY,
+    methods: {
+      GET: {
+        summary: 'Read the CA configuration',
+        permission: viaRpc('ConnectCA.ConfigurationGet'),
+        parameters: READ_PARAMS,
+        response: 'CaConfiguration',
+      },
+      PUT: {
+        summary: 'Update the CA configuration',
+        permission: requires('operator:write'),
+        parameters: ['dc'],
+        body: 'GivenCaConfiguration',
+      },
+    },
+  },
+  {
+    path: '/v1/connect/ca/roots',
+    handler: roots,
+    methods: {
+      GET: {
+        summary: 'List the CA root certificates',
+        permission: viaRpc('ConnectCA.Roots'),
+        parameters: [...BLOCKING_PARAMS, 'pem'],
+        response: ['CaRoots', 'text'],
+        headers: QUERY_HEADERS,
+      },
+    },
+  },
+  {
+    path: '/v1/connect/intentions',
+    handler: intentionsEndpoint,
+    bodyLimit: OBJECT_BODY,
+    methods: {
+      GET: {
+        summary: 'List intentions',
+        permission: viaRpc('Intention.List'),
+        parameters: LIST_PARAMS,
+        response: 'Intention[]',
+        headers: QUERY_HEADERS,
+        blocking: true,
+      },
+      POST: {
+        summary: 'Create an intention with an ID',
+        permission: viaRpc('Intention.Apply'),
+        parameters: ['dc'],
+        body: 'GivenIntention',
+        response: 'Id',
+      },
+    },
+  },
+  {
+    path: '/v1/connect/intentions/exact',
+    handler: exactIntention,
+    bodyLimit: OBJECT_BODY,
+    methods: {
+      GET: {
+        summary: 'Read an intention by source and destination',
+        permission: viaRpc('Intention.Get'),
+        parameters: [...BLOCKING_PARAMS, 'source', 'destination'],
+        response: 'Intention',
+      },
+      PUT: {
+        summary: 'Create or update an intention by source and destination',
+        permission: viaRpc('Intention.Apply'),
+        parameters: ['dc', 'source', 'destination'],
+        body: 'GivenIntention',
+        response: 'Boolean',
+      },
+      DELETE: {
+        summary: 'Delete an intention by source and destination',
+        permission: viaRpc('Intention.Apply'),
+        parameters: ['dc', 'source', 'destination'],
+        response: 'Boolean',
+      },
+    },
+  },
+  {
+    path: '/v1/connect/intentions/match',
+    handler: matchIntentions,
+    methods: {
+      GET: {
+        summary: 'List the intentions that match a source or destination',
+        permission: viaRpc('Intention.Match'),
+        parameters: [...BLOCKING_PARAMS, 'by', 'name'],
+        response: 'IntentionMatches',
+        headers: CONSISTENCY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/connect/intentions/check',
+    handler: checkIntention,
+    methods: {
+      GET: {
+        summary: 'Check whether intentions allow a connection',
+        permission: viaRpc('Intention.Check'),
+        parameters: [...READ_PARAMS, 'source', 'destination', 'source-type'],
+        response: 'IntentionCheck',
+      },
+    },
+  },
+  {
+    path: '/v1/connect/intentions/{id}',
+    handler: intentionEndpoint,
+    bodyLimit: OBJECT_BODY,
+    methods: {
+      GET: {
+        summary: 'Read an intention by ID',
+        permission: viaRpc('Intention.Get'),
+        parameters: BLOCKING_PARAMS,
+        response: 'Intention',
+      },
+      PUT: {
+        summary: 'Update an intention by ID',
+        permission: viaRpc('Intention.Apply'),
+        parameters: ['dc'],
+        body: 'GivenIntention',
+        response: 'Id',
+      },
+      DELETE: {
+        summary: 'Delete an intention by ID',
+        permission: viaRpc('Intention.Apply'),
+        parameters: ['dc'],
+        response: 'Boolean',
+      },
+    },
+  },
+]
+
+export const FEDERATION_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/internal/federation-states',
+    handler: federationStates,
+    methods: {
+      GET: {
+        summary: 'List federation states',
+        permission: viaRpc('FederationState.List'),
+        parameters: BLOCKING_PARAMS,
+        response: 'FederationState[]',
+        headers: QUERY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/internal/federation-states/mesh-gateways',
+    handler: federationMeshGateways,
+    methods: {
+      GET: {
+        summary: 'List mesh gateways by datacenter',
+        permission: viaRpc('FederationState.ListMeshGateways'),
+        parameters: BLOCKING_PARAMS,
+        response: 'MeshGatewaysByDatacenter',
+        headers: QUERY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/internal/federation-state/{datacenter}',
+    handler: federationState,
+    methods: {
+      GET: {
+        summary: 'Read the federation state of a datacenter',
+        permission: viaRpc('FederationState.Get'),
+        parameters: BLOCKING_PARAMS,
+        response: 'FederationStateAnswer',
+        headers: QUERY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+]
+
+export const DISCOVERY_CHAIN_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/discovery-chain/{service}',
+    handler: discoveryChain,
+    bodyLimit: SMALL_BODY,
+    methods: {
+      GET: {
+        summary: 'Read the compiled discovery chain of a service',
+        permission: viaRpc('DiscoveryChain.Get'),
+        parameters: [...BLOCKING_PARAMS, 'cached', 'compile-dc'],
+        response: 'DiscoveryChainAnswer',
+        headers: CACHED_HEADERS,
+        blocking: true,
+      },
+      POST: {
+        summary: 'Compile the discovery chain of a service with overrides',
+        permission: viaRpc('DiscoveryChain.Get'),
+        parameters: [...BLOCKING_PARAMS, 'compile-dc'],
+        body: 'DiscoveryChainOverrides',
+        response: 'DiscoveryChainAnswer',
+        headers: CACHED_HEADERS,
+      },
+    },
+  },
+]
+
+export const VIRTUAL_IP_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/internal/service-virtual-ip',
+    handler: assignVirtualIps,
+    bodyLimit: SMALL_BODY,
+    methods: {
+      PUT: {
+        summary: 'Assign manual virtual IPs to a service',
+        permission: viaRpc('Internal.AssignManualServiceVIPs'),
+        parameters: ['dc'],
+        body: 'GivenVirtualIps',
+        response: 'VirtualIpsGiven',
+      },
+    },
+  },
+]
+
+export const PEERING_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/peerings',
+    handler: peerings,
+    methods: {
+      GET: {
+        summary: 'List peerings',
+        permission: requires('peering:read'),
+        parameters: BLOCKING_PARAMS,
+        response: 'Anything[]',
+        headers: QUERY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/peering/token',
+    handler: generateToken,
+    bodyLimit: SMALL_BODY,
+    methods: {
+      POST: {
+        summary: 'Generate a peering token (not implemented: returns 501)',
+        permission: requires('peering:write'),
+        response: 'Anything',
+      },
+    },
+  },
+  {
+    path: '/v1/peering/establish',
+    handler: establish,
+    bodyLimit: SMALL_BODY,
+    methods: {
+      POST: {
+        summary: 'Establish a peering (not implemented: returns 501)',
+        permission: requires('peering:write'),
+        response: 'Anything',
+      },
+    },
+  },
+  {
+    path: '/v1/peering/{name}',
+    handler: peering,
+    methods: {
+      GET: {
+        summary: 'Read a peering',
+        permission: requires('peering:read'),
+        response: 'Anything',
+        statuses: { 404: { description: 'The peering does not exist', response: 'text' } },
+      },
+      DELETE: {
+        summary: 'Delete a peering and the data imported through it',
+        permission: requires('peering:write'),
+      },
+    },
+  },
+]

@@ -1,0 +1,193 @@
+/** Endpoint declarations: Raft, autopilot, the gossip keyring, cluster status and snapshots. */
+
+import { SMALL_BODY, STREAMED_BODY } from '../../framework/body-limits.ts'
+import { type Endpoint, NO_PERMISSION, requires, viaRpc } from '../../framework/endpoint.ts'
+import { BLOCKING_PARAMS, CONSISTENCY_HEADERS, QUERY_HEADERS, READ_PARAMS } from '../common.ts'
+import { autopilotConfiguration, autopilotState, serverHealth } from './autopilot.ts'
+import { keyring } from './keyring.ts'
+import { raftConfiguration, raftPeer, transferLeader, usage } from './operator.ts'
+import { snapshot } from './snapshot.ts'
+import { leader, peers } from './status.ts'
+
+export const OPERATOR_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/operator/raft/configuration',
+    handler: raftConfiguration,
+    methods: {
+      GET: {
+        summary: 'List the Raft peers',
+        permission: viaRpc('Operator.RaftGetConfiguration'),
+        parameters: READ_PARAMS,
+        response: 'RaftConfiguration',
+      },
+    },
+  },
+  {
+    path: '/v1/operator/raft/peer',
+    handler: raftPeer,
+    methods: {
+      DELETE: {
+        summary: 'Remove a Raft peer by ID or address',
+        permission: viaRpc('Operator.RaftRemovePeerByID'),
+        parameters: ['dc', 'id', 'address'],
+      },
+    },
+  },
+  {
+    path: '/v1/operator/raft/transfer-leader',
+    handler: transferLeader,
+    bodyLimit: SMALL_BODY,
+    methods: {
+      POST: {
+        summary: 'Transfer leadership to the given server, or to the most up-to-date one',
+        permission: viaRpc('Operator.TransferLeader'),
+        parameters: ['dc', 'id'],
+        response: 'LeaderTransfer',
+      },
+    },
+  },
+  {
+    path: '/v1/operator/keyring',
+    handler: keyring,
+    bodyLimit: SMALL_BODY,
+    methods: {
+      GET: {
+        summary: 'List the gossip encryption keys and how many members have each',
+        permission: requires('keyring:read'),
+        parameters: ['relay-factor', 'local-only'],
+        response: 'Keyring[]?',
+      },
+      POST: {
+        summary: 'Install a gossip encryption key on all members',
+        permission: requires('keyring:write'),
+        parameters: ['relay-factor'],
+        body: 'KeyringRequest',
+      },
+      PUT: {
+        summary: 'Change the primary gossip encryption key',
+        permission: requires('keyring:write'),
+        parameters: ['relay-factor'],
+        body: 'KeyringRequest',
+      },
+      DELETE: {
+        summary: 'Remove a gossip encryption key from all members',
+        permission: requires('keyring:write'),
+        parameters: ['relay-factor'],
+        body: 'KeyringRequest',
+      },
+    },
+  },
+  {
+    path: '/v1/operator/autopilot/configuration',
+    handler: autopilotConfiguration,
+    bodyLimit: SMALL_BODY,
+    methods: {
+      GET: {
+        summary: 'Read the autopilot configuration',
+        permission: viaRpc('Operator.AutopilotGetConfiguration'),
+        parameters: READ_PARAMS,
+        response: 'AutopilotConfiguration',
+      },
+      PUT: {
+        summary: 'Update the autopilot configuration',
+        permission: viaRpc('Operator.AutopilotSetConfiguration'),
+        parameters: ['dc', 'cas'],
+        body: 'GivenAutopilotConfiguration',
+        response: 'Boolean',
+      },
+    },
+  },
+  {
+    path: '/v1/operator/autopilot/health',
+    handler: serverHealth,
+    methods: {
+      GET: {
+        summary: 'Read the health of the servers: 429 if any is unhealthy',
+        permission: viaRpc('Operator.ServerHealth'),
+        parameters: ['dc'],
+        response: 'AutopilotHealth',
+        statuses: {
+          429: { description: 'A server is unhealthy; the body is the same JSON as for 200', response: 'text' },
+        },
+      },
+    },
+  },
+  {
+    path: '/v1/operator/autopilot/state',
+    handler: autopilotState,
+    methods: {
+      GET: {
+        summary: 'Read the autopilot state',
+        permission: viaRpc('Operator.AutopilotState'),
+        parameters: ['dc'],
+        response: 'AutopilotState',
+      },
+    },
+  },
+  {
+    path: '/v1/operator/usage',
+    handler: usage,
+    methods: {
+      GET: {
+        summary: 'Count nodes, services and service instances',
+        permission: viaRpc('Operator.Usage'),
+        parameters: [...BLOCKING_PARAMS, 'global'],
+        response: 'Usage',
+        headers: CONSISTENCY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+]
+
+export const STATUS_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/status/leader',
+    handler: leader,
+    methods: {
+      GET: {
+        summary: 'Read the address of the Raft leader',
+        permission: NO_PERMISSION,
+        parameters: ['dc'],
+        response: 'Text',
+      },
+    },
+  },
+  {
+    path: '/v1/status/peers',
+    handler: peers,
+    methods: {
+      GET: {
+        summary: 'List the addresses of the Raft peers',
+        permission: NO_PERMISSION,
+        parameters: ['dc'],
+        response: 'Text[]',
+      },
+    },
+  },
+]
+
+export const SNAPSHOT_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/snapshot',
+    handler: snapshot,
+    bodyLimit: STREAMED_BODY,
+    streaming: true,
+    methods: {
+      GET: {
+        summary: 'Save a snapshot of the cluster state',
+        // A snapshot contains the secrets of all tokens.
+        permission: requires('acl:write'),
+        parameters: ['dc', 'stale'],
+        response: 'gzip',
+        headers: QUERY_HEADERS,
+      },
+      PUT: {
+        summary: 'Restore the cluster state from a snapshot',
+        permission: requires('acl:write'),
+        parameters: ['dc'],
+        body: 'binary',
+      },
+    },
+  },
+]

@@ -1,0 +1,133 @@
+/** Endpoint declarations: the internal API of the web UI. */
+
+import { type Endpoint, NO_PERMISSION, requires, viaRpc } from '../../framework/endpoint.ts'
+import { BLOCKING_PARAMS, LIST_PARAMS, QUERY_HEADERS, READ_PARAMS } from '../common.ts'
+import { uiCatalogOverview, uiExportedServices, uiGatewayIntentions } from './mesh.ts'
+import { uiMetricsProxy } from './metrics.ts'
+import { uiServiceTopology } from './topology.ts'
+import { uiGatewayServices, uiNode, uiNodes, uiServices } from './ui.ts'
+
+export const UI_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/internal/ui/nodes',
+    handler: uiNodes,
+    methods: {
+      GET: {
+        summary: 'List nodes with their services and checks',
+        permission: viaRpc('Internal.NodeDump'),
+        parameters: LIST_PARAMS,
+        response: 'UiNode[]',
+        headers: QUERY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/internal/ui/node/{node}',
+    handler: uiNode,
+    methods: {
+      GET: {
+        summary: 'Read a node with its services and checks',
+        permission: viaRpc('Internal.NodeInfo'),
+        parameters: BLOCKING_PARAMS,
+        response: 'UiNode',
+        headers: QUERY_HEADERS,
+        statuses: { 404: { description: 'The node was not found' } },
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/internal/ui/services',
+    handler: uiServices,
+    methods: {
+      GET: {
+        summary: 'List service summaries',
+        permission: viaRpc('Internal.ServiceDump'),
+        parameters: [...LIST_PARAMS, 'peer'],
+        response: 'UiService[]',
+        headers: QUERY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/internal/ui/gateway-services-nodes/{gateway}',
+    handler: uiGatewayServices,
+    methods: {
+      GET: {
+        summary: 'List summaries of the services linked to a gateway',
+        permission: viaRpc('Internal.GatewayServiceDump'),
+        parameters: BLOCKING_PARAMS,
+        response: 'UiService[]',
+        headers: QUERY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/internal/ui/catalog-overview',
+    handler: uiCatalogOverview,
+    methods: {
+      GET: {
+        summary: 'Count nodes, services and checks by health status',
+        permission: viaRpc('Internal.CatalogOverview'),
+        parameters: READ_PARAMS,
+        response: 'CatalogOverview',
+      },
+    },
+  },
+  {
+    path: '/v1/internal/ui/exported-services',
+    handler: uiExportedServices,
+    methods: {
+      GET: {
+        summary: 'List the services exported to a peer (always empty)',
+        permission: NO_PERMISSION,
+        parameters: ['peer', ...BLOCKING_PARAMS],
+        response: 'Anything[]',
+        headers: QUERY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/internal/ui/gateway-intentions/{gateway}',
+    handler: uiGatewayIntentions,
+    methods: {
+      GET: {
+        summary: 'List the intentions of the services linked to a gateway',
+        permission: viaRpc('Internal.GatewayIntentions'),
+        parameters: BLOCKING_PARAMS,
+        response: 'Intention[]',
+        headers: QUERY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/internal/ui/service-topology/{service}',
+    handler: uiServiceTopology,
+    methods: {
+      GET: {
+        summary: 'List the upstreams and downstreams of a service',
+        permission: viaRpc('Internal.ServiceTopology'),
+        parameters: [...BLOCKING_PARAMS, 'kind'],
+        response: 'ServiceTopology',
+        headers: QUERY_HEADERS,
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/internal/ui/metrics-proxy/{path}',
+    handler: uiMetricsProxy,
+    methods: {
+      GET: {
+        summary: 'Proxy a request to the configured metrics backend',
+        permission: requires('node:read', 'service:read'),
+        response: 'Anything',
+      },
+    },
+  },
+]
