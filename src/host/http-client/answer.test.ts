@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import { AnswerFault, AnswerReader, HEAD_BYTES_MAX } from './response.ts'
+import { AnswerFault, AnswerReader, HEAD_BYTES_MAX } from './answer.ts'
 
 interface Parsed {
   status: number
