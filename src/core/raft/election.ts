@@ -140,8 +140,8 @@ function countVote(raft: RaftState, campaign: Standing, from: ServerId): void {
 
 export function onVote(raft: RaftState, id: number, request: VoteRequest): void {
   // Decide first: that may advance our term, and the response must carry the new one.
-  const onVoteGranted = decideVote(raft, request)
-  raft.answer(id, { type: 'vote', term: raft.term, granted: onVoteGranted }, 0)
+  const granted = decideVote(raft, request)
+  raft.answer(id, { type: 'vote', term: raft.term, granted }, 0)
 }
 
 function decideVote(raft: RaftState, request: VoteRequest): boolean {
@@ -180,8 +180,8 @@ function isLeaseProtected(raft: RaftState, candidate: string): boolean {
 export function onPreVote(raft: RaftState, id: number, request: PreVoteRequest): void {
   const noOtherLeader =
     raft.leader === '' ? !isLeaseProtected(raft, request.candidate) : raft.leader === request.candidate
-  const onVoteGranted = noOtherLeader && request.term >= raft.term && !raft.writes.failing && isUpToDate(raft, request)
-  raft.answer(id, { type: 'pre-vote', term: raft.term, granted: onVoteGranted }, 0)
+  const granted = noOtherLeader && request.term >= raft.term && !raft.writes.failing && isUpToDate(raft, request)
+  raft.answer(id, { type: 'pre-vote', term: raft.term, granted }, 0)
 }
 
 /** The candidate's log must be at least as up to date as ours (paper, section 5.4.1). */

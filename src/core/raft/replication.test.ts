@@ -1,4 +1,4 @@
-/** Single rules of replication, each told as a short script. The script plays s1; s2 and s3 are its peers. */
+/** Replication rules, one short script each. The server under test is s1; s2 and s3 are its peers. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { APPENDS_UNDER_WAY_MAX } from './progress.ts'
@@ -7,12 +7,12 @@ import { bytes, serverOf, TIMING } from './simulation.suite.ts'
 
 const ok = (term: number, lastIndex: number) =>
   ({ type: 'append', term, lastIndex, success: true, noRetryBackoff: false }) as const
-const no = (term: number, lastIndex: number) =>
+const mismatch = (term: number, lastIndex: number) =>
   ({ type: 'append', term, lastIndex, success: false, noRetryBackoff: true }) as const
 const propose = (ticket: number, data = `v${ticket}`) => ({ kind: 'propose', ticket, data: bytes(data) }) as const
 
 suite('a follower (paper, section 5.3)', () => {
-  test('takes what fits, and answers when it is on disk', () => {
+  test('appends matching entries and responds once they are durable', () => {
     const script = new Script()
     script.durable = false
     assert.equal(script.asked(appendOf(2, [1, 1], [command(2, 2, 'a'), command(3, 2, 'b')], 2)), undefined)
@@ -27,7 +27,7 @@ suite('a follower (paper, section 5.3)', () => {
     assert.deepEqual(script.committed(), ['a'])
   })
 
-  test('answers heartbeats at once, however slow its disk is', () => {
+  test('responds to heartbeats without waiting for its disk', () => {
     const script = new Script()
     script.asked(heartbeatOf(2))
     script.durable = false
@@ -35,15 +35,15 @@ suite('a follower (paper, section 5.3)', () => {
     assert.deepEqual(script.asked(heartbeatOf(2)), ok(2, 2))
   })
 
-  test('refuses what does not follow on its log, naming where to try', () => {
+  test('rejects a non-matching append and hints where to retry', () => {
     const entries = [command(2, 1), command(3, 2), command(4, 2), command(5, 2)]
     const script = new Script({ entries })
-    assert.deepEqual(script.asked(appendOf(4, [8, 3], [command(9, 4)])), no(4, 5))
-    // All of term 2 is in doubt, so the leader need not try its entries one by one.
-    assert.deepEqual(script.asked(appendOf(4, [5, 3], [command(6, 4)])), no(4, 2))
+    assert.deepEqual(script.asked(appendOf(4, [8, 3], [command(9, 4)])), mismatch(4, 5))
+    // The hint skips all of term 2, so the leader need not probe its entries one by one.
+    assert.deepEqual(script.asked(appendOf(4, [5, 3], [command(6, 4)])), mismatch(4, 2))
   })
 
-  test('skips what it has and drops what conflicts, also on disk', () => {
+  test('skips duplicate entries and truncates conflicting ones, also on disk', () => {
     const script = new Script({ entries: [command(2, 1), command(3, 1, 'old'), command(4, 1, 'old')] })
     script.asked(appendOf(2, [1, 1], [command(2, 1), command(3, 2, 'new')], 3))
     const [write] = script.seen('persist')
@@ -63,48 +63,48 @@ suite('a follower (paper, section 5.3)', () => {
     assert.equal(script.status.lastIndex, 3)
   })
 
-  test('commits only as far as the leader’s entries are known to be its own (figure 2, AppendEntries 5)', () => {
+  test('commits only entries known to match the leader’s (figure 2, AppendEntries 5)', () => {
     const script = new Script({ entries: [command(2, 1, 'mine alone')] })
     script.asked(appendOf(3, [1, 1], [], 2))
     assert.deepEqual(script.committed(), ['configuration'])
   })
 
-  test('refuses an older term', () => {
+  test('rejects an older term', () => {
     const script = new Script({ hardState: { term: 5, votedTerm: 0, votedFor: '', floor: null } })
-    const body = { ...no(5, 1), noRetryBackoff: false }
+    const body = { ...mismatch(5, 1), noRetryBackoff: false }
     assert.deepEqual(script.asked(appendOf(4, [1, 1], [command(2, 4)])), body)
     assert.equal(script.status.leader, null)
   })
 
-  test('refuses what no sound leader sends', () => {
+  test('rejects malformed appends', () => {
     const script = new Script({ entries: [command(2, 1)] })
     script.asked(appendOf(2, [2, 1], [command(3, 2)], 3))
-    const refused = (request: Parameters<typeof script.asked>[0]) => {
-      const answer = script.asked(request)
-      assert(answer?.type === 'append' && !answer.success)
+    const assertRejected = (request: Parameters<typeof script.asked>[0]) => {
+      const response = script.asked(request)
+      assert(response?.type === 'append' && !response.success)
     }
-    refused(appendOf(2, [3, 2], [command(5, 2)]))
-    refused(appendOf(2, [3, 2], [command(4, 3)]))
-    refused(appendOf(2, [3, 2], [command(4, 2), command(5, 1)]))
-    refused(appendOf(2, [1, 1], [command(2, 2)]))
-    refused(appendOf(2, [3, 2], [{ ...command(4, 2, 'not a configuration'), type: 'configuration' }]))
+    assertRejected(appendOf(2, [3, 2], [command(5, 2)]))
+    assertRejected(appendOf(2, [3, 2], [command(4, 3)]))
+    assertRejected(appendOf(2, [3, 2], [command(4, 2), command(5, 1)]))
+    assertRejected(appendOf(2, [1, 1], [command(2, 2)]))
+    assertRejected(appendOf(2, [3, 2], [{ ...command(4, 2, 'not a configuration'), type: 'configuration' }]))
     assert.equal(script.status.lastIndex, 3)
   })
 
-  test('takes no entries while its disk is full, and says so at once', () => {
+  test('rejects entries immediately while its disk is full', () => {
     const script = new Script()
     script.durable = false
     script.asked(appendOf(1, [1, 1], [command(2, 1)]))
     script.tell({ kind: 'persist-failed', write: script.seen('persist')[0]!.write, why: 'full' })
-    const refusal = { ...ok(1, 1), success: false }
-    assert.deepEqual(script.answerTo(1), refusal)
-    assert.deepEqual(script.asked(appendOf(1, [2, 1], [command(3, 1)])), { ...refusal, lastIndex: 2 })
+    const rejection = { ...ok(1, 1), success: false }
+    assert.deepEqual(script.answerTo(1), rejection)
+    assert.deepEqual(script.asked(appendOf(1, [2, 1], [command(3, 1)])), { ...rejection, lastIndex: 2 })
     script.durable = true
     script.wait(1000)
     assert.deepEqual(script.asked(appendOf(1, [2, 1], [command(3, 1)])), ok(1, 2))
   })
 
-  test('compacts its log on a full disk without the entries that do not fit, and writes them next', () => {
+  test('on a full disk, compacts first and writes the pending entries afterwards', () => {
     const script = new Script()
     script.asked(appendOf(1, [1, 1], [command(2, 1)], 2))
     script.tell({ kind: 'applied', index: 2 }).forget()
@@ -121,7 +121,7 @@ suite('a follower (paper, section 5.3)', () => {
     ])
   })
 
-  test('a success is not said in a newer term than it was asked in', () => {
+  test('turns a held success into a rejection if the term has changed', () => {
     const script = new Script()
     script.asked(heartbeatOf(2))
     script.durable = false
@@ -132,7 +132,7 @@ suite('a follower (paper, section 5.3)', () => {
     assert.deepEqual(script.answerTo(2), { ...ok(3, 1), success: false })
   })
 
-  test('a configuration counts when it is appended, and no longer when it is dropped (thesis, section 4.1)', () => {
+  test('a configuration takes effect when appended and reverts when truncated (thesis, section 4.1)', () => {
     const script = new Script()
     script.asked(appendOf(2, [1, 1], [configurationEntry(2, 2, votersOf(4))]))
     assert.equal(script.status.configuration.servers.length, 4)
@@ -143,7 +143,7 @@ suite('a follower (paper, section 5.3)', () => {
 })
 
 suite('a leader (paper, section 5.3)', () => {
-  test('sends the proposals of a turn in one append, and commits with the second of three', () => {
+  test('batches the proposals of one tick into one append, and commits with two of three', () => {
     const script = new Script().leadAll()
     script.tell(propose(1), propose(2), propose(3))
     const appends = script.sentTo('s2')
@@ -165,7 +165,7 @@ suite('a leader (paper, section 5.3)', () => {
     assert.deepEqual(script.committed(), ['v1'])
   })
 
-  test('does not take for committed what it has not got on disk, also when it is deposed before that', () => {
+  test('does not commit an entry that it has not persisted, even if deposed meanwhile', () => {
     const script = new Script().leadAll()
     script.durable = false
     script.tell(propose(1))
@@ -178,7 +178,7 @@ suite('a leader (paper, section 5.3)', () => {
     assert.deepEqual(script.committed(), [])
   })
 
-  test('sends on without waiting, as far as it may', () => {
+  test('pipelines appends up to the in-flight limit', () => {
     const script = new Script({ options: { appendEntriesMax: 1 } }).leadAll()
     for (let n = 0; n < APPENDS_UNDER_WAY_MAX + 10; n++) script.tell(propose(n))
     const appends = script.sentTo('s2')
@@ -187,7 +187,7 @@ suite('a leader (paper, section 5.3)', () => {
     assert.equal(script.sentTo('s2').length, 1)
   })
 
-  test('asks one thing at a time until the logs are known to agree, going back when they do not', () => {
+  test('probes with one append at a time, moving back until the logs match', () => {
     const entries = [command(2, 1), command(3, 1), command(4, 1)]
     const script = new Script({ entries }).lead()
     const { term } = script.status
@@ -195,7 +195,7 @@ suite('a leader (paper, section 5.3)', () => {
     assert.deepEqual(probe?.body.type === 'append' && probe.body.prevIndex, 4)
     script.tell(propose(1), propose(2))
     assert.deepEqual(script.sentTo('s2'), [])
-    script.tell({ kind: 'reply', id: probe!.id, body: no(term, 2) })
+    script.tell({ kind: 'reply', id: probe!.id, body: mismatch(term, 2) })
     const [second] = script.sentTo('s2')
     assert(second?.body.type === 'append')
     assert.deepEqual([second.body.prevIndex, second.body.entries?.length], [2, 5])
@@ -203,7 +203,7 @@ suite('a leader (paper, section 5.3)', () => {
     assert(script.lines().some((line) => line.startsWith('[INFO] pipelining replication')))
   })
 
-  test('a lost append is sent again, with growing patience, and a heartbeat’s answer ends the wait', () => {
+  test('resends a lost append after a backoff', () => {
     const script = new Script().leadAll()
     script.tell(propose(1))
     const [first] = script.sentTo('s2')
@@ -214,7 +214,7 @@ suite('a leader (paper, section 5.3)', () => {
     assert.deepEqual(again?.body, first?.body)
   })
 
-  test('an idle leader tells its followers what is committed', () => {
+  test('sends its commit index while idle', () => {
     const script = new Script().leadAll()
     script.wait(2 * TIMING.commitTimeoutMs)
     const [idle] = script.sentTo('s2')
@@ -222,21 +222,21 @@ suite('a leader (paper, section 5.3)', () => {
     assert.deepEqual([idle.body.entries, idle.body.commit, idle.body.prevIndex], [[], 2, 2])
   })
 
-  test('does not commit an older term’s entry by counting (figure 8)', () => {
-    // s1 leads term 4 and has an entry of term 2, which the follower takes in an append of its own.
+  test('does not commit an older term’s entry by counting replicas (figure 8)', () => {
+    // s1 leads term 4 and has an entry of term 2, which it replicates in a separate append.
     const script = new Script({
       entries: [command(2, 2, 'old')],
       hardState: { term: 3, votedTerm: 0, votedFor: '', floor: null },
       options: { appendEntriesMax: 1 },
     }).lead()
-    script.tell({ kind: 'reply', id: script.sentTo('s2')[0]!.id, body: no(4, 1) })
+    script.tell({ kind: 'reply', id: script.sentTo('s2')[0]!.id, body: mismatch(4, 1) })
     script.accept(script.sentTo('s2')[0]!)
     assert.deepEqual(script.committed(), [])
     script.accept(script.sentTo('s2')[0]!)
     assert.deepEqual(script.committed(), ['configuration', 'old', 'noop'])
   })
 
-  test('a refused proposal of a deposed leader says so, a committed one does not', () => {
+  test('rejects only uncommitted proposals when deposed', () => {
     const script = new Script().leadAll()
     script.tell(propose(1))
     script.accept(script.sentTo('s2')[0]!)
@@ -248,8 +248,8 @@ suite('a leader (paper, section 5.3)', () => {
   })
 })
 
-suite('what is the same for all', () => {
-  test('one append goes to all followers that keep pace', () => {
+suite('sharing appends between followers', () => {
+  test('followers at the same position get the same append', () => {
     const script = new Script().leadAll()
     script.tell(propose(1))
     const [second, third] = [script.sentTo('s2')[0]!, script.sentTo('s3')[0]!]
@@ -262,7 +262,7 @@ suite('what is the same for all', () => {
     assert.deepEqual(other, next)
   })
 
-  test('one that lags gets its own', () => {
+  test('a lagging follower gets its own append', () => {
     const script = new Script({ options: { appendEntriesMax: 1 } }).leadAll()
     script.tell(propose(1))
     for (const sent of script.sentTo('s2')) script.accept(sent)
@@ -286,21 +286,21 @@ suite('snapshots for followers (paper, section 7)', () => {
     configurationIndex: 1,
   }
 
-  test('who is behind the shortened log gets the snapshot, then the rest', () => {
+  test('a follower behind the compacted log gets the snapshot, then the remaining entries', () => {
     const script = new Script({ snapshot: meta, entries: [command(21, 2), command(22, 2)] }).lead()
     const { term } = script.status
-    script.tell({ kind: 'reply', id: script.sentTo('s2')[0]!.id, body: no(term, 3) })
+    script.tell({ kind: 'reply', id: script.sentTo('s2')[0]!.id, body: mismatch(term, 3) })
     const [sent] = script.sentTo('s2')
     assert.deepEqual(sent?.body, { ...request, term, leader: serverOf(1).address })
     script.tell(propose(1))
-    assert.deepEqual(script.sentTo('s2'), [], 'nothing else goes meanwhile')
+    assert.deepEqual(script.sentTo('s2'), [], 'nothing else is sent meanwhile')
     script.tell({ kind: 'reply', id: sent!.id, body: { type: 'install', term, success: true } })
     const [rest] = script.sentTo('s2')
     assert(rest?.body.type === 'append')
     assert.deepEqual([rest.body.prevIndex, rest.body.prevTerm, rest.body.entries?.length], [20, 2, 4])
   })
 
-  test('a follower puts it in place of log and state, and answers when that is done', () => {
+  test('a follower replaces its log and state, then responds', () => {
     const script = new Script({ entries: [command(2, 1), command(3, 1)] })
     assert.equal(script.asked(request), undefined)
     assert.deepEqual(script.seen('restore'), [{ kind: 'restore', id: 1, meta, alone: false }])
@@ -321,7 +321,7 @@ suite('snapshots for followers (paper, section 7)', () => {
     assert.deepEqual(script.committed(), ['next'])
   })
 
-  test('what follows the snapshot in its own log stays', () => {
+  test('a follower retains matching entries after the snapshot', () => {
     const entries = Array.from({ length: 21 }, (_, n) => command(n + 2, n < 18 ? 1 : 2))
     const script = new Script({ entries })
     script.asked(request)
@@ -330,7 +330,7 @@ suite('snapshots for followers (paper, section 7)', () => {
     assert.equal(script.status.commitIndex, 20)
   })
 
-  test('what follows it in a log that is not durable so far goes, and is acknowledged to nobody', () => {
+  test('a follower drops entries after the snapshot if its log is not durable yet, and does not acknowledge them', () => {
     const script = new Script({ entries: Array.from({ length: 18 }, (_, n) => command(n + 2, 2)) })
     script.durable = false
     assert.equal(script.asked(appendOf(2, [19, 2], [command(20, 2), command(21, 2)])), undefined)
@@ -339,11 +339,11 @@ suite('snapshots for followers (paper, section 7)', () => {
     assert.equal(script.asked(request), undefined)
     script.tell({ kind: 'restored', id: script.lastRequest, ok: true }, { kind: 'persisted', write: writing!.write })
     assert.equal(script.status.lastIndex, 20)
-    const answer = script.answerTo(appended)
-    assert(answer?.type === 'append' && !answer.success, 'entry 21 was dropped')
+    const response = script.answerTo(appended)
+    assert(response?.type === 'append' && !response.success, 'entry 21 was dropped')
   })
 
-  test('a snapshot that could not be stored, or is old news, changes nothing', () => {
+  test('a snapshot that cannot be stored or is outdated changes nothing', () => {
     const script = new Script({ entries: [command(2, 1)] })
     script.asked(request)
     script.tell({ kind: 'restored', id: 1, ok: false })

@@ -1,6 +1,6 @@
 /**
- * One Raft core on a string: scripts tell it things by hand, look at each effect, and decide when its writes are
- * durable. For retelling single rules; whole histories are played in simulation.suite.ts.
+ * Test harness for a single Raft core. A test feeds it inputs, inspects its effects and decides when writes become
+ * durable. For multi-server scenarios, see simulation.suite.ts.
  */
 import assert from 'node:assert/strict'
 import { seededRandom } from '../../base/random.ts'
@@ -25,9 +25,9 @@ type Kind = RaftEffect['kind']
 type Effect<K extends Kind> = Extract<RaftEffect, { kind: K }>
 
 export interface Setting {
-  /** The voters; the script plays the first. Default: three. */
+  /** Number of voters (default 3). The server under test is the first. */
   voters?: number
-  /** Who plays, if it is not a voter. */
+  /** The server under test, if it is not the first voter. */
   self?: Server
   configuration?: Configuration
   hardState?: HardState
@@ -61,16 +61,16 @@ export class Script {
   readonly raft: Raft
   readonly self: Server
   now = 1000
-  /** All effects that nobody has looked at yet. */
+  /** Effects that the test has not consumed yet. */
   effects: RaftEffect[] = []
-  /** Writes are durable as soon as they are asked for. */
+  /** When true, every write completes immediately. */
   durable = true
   private requests = 0
 
-  constructor(setting: Setting = {}) {
-    const configuration = setting.configuration ?? votersOf(setting.voters ?? 3)
-    this.self = setting.self ?? configuration.servers[0]!
-    const entries = setting.entries ?? []
+  constructor(setup: Setting = {}) {
+    const configuration = setup.configuration ?? votersOf(setup.voters ?? 3)
+    this.self = setup.self ?? configuration.servers[0]!
+    const entries = setup.entries ?? []
     this.raft = makeRaft({
       id: this.self.id,
       address: this.self.address,
@@ -81,12 +81,12 @@ export class Script {
       appendEntriesMax: 64,
       codec,
       saved: {
-        hardState: setting.hardState ?? { term: entries.at(-1)?.term ?? 1, votedTerm: 0, votedFor: '', floor: null },
-        snapshot: setting.snapshot ?? null,
-        entries: setting.snapshot === undefined ? [configurationEntry(1, 1, configuration), ...entries] : entries,
+        hardState: setup.hardState ?? { term: entries.at(-1)?.term ?? 1, votedTerm: 0, votedFor: '', floor: null },
+        snapshot: setup.snapshot ?? null,
+        entries: setup.snapshot === undefined ? [configurationEntry(1, 1, configuration), ...entries] : entries,
       },
       now: this.now,
-      ...setting.options,
+      ...setup.options,
     })
   }
 
@@ -94,19 +94,19 @@ export class Script {
     return this.raft.status(this.now)
   }
 
-  /** All that is told at once belongs to one turn. */
+  /** Feeds the inputs within one tick, then collects the effects. */
   tell(...inputs: RaftInput[]): this {
     for (const input of inputs) this.raft.step(this.now, input)
     this.flush()
     return this
   }
 
-  /** Time passes; the core is woken whenever it asks for it. */
+  /** Advances time and delivers the ticks that the core requests. */
   wait(ms: number): this {
     const until = this.now + ms
     let ticks = 0
     for (let at = this.raft.wakeAt(); at !== null && at <= until; at = this.raft.wakeAt()) {
-      assert(++ticks < 10_000, 'it wants to be woken again and again')
+      assert(++ticks < 10_000, 'the core requests ticks in a busy loop')
       this.now = Math.max(this.now, at)
       this.tell({ kind: 'tick' })
     }
@@ -114,7 +114,7 @@ export class Script {
     return this
   }
 
-  /** Takes the effects of one kind out of those that were not looked at. */
+  /** Removes and returns the pending effects of one kind. */
   seen<K extends Kind>(kind: K): Effect<K>[] {
     const found: Effect<K>[] = []
     const rest: RaftEffect[] = []
@@ -126,15 +126,14 @@ export class Script {
     return found
   }
 
-  /** Everything so far is old news. */
   forget(): this {
     this.effects = []
     return this
   }
 
-  // Shorthands for what peers say, and for what is said to them.
+  // Helpers for exchanging messages with peers.
 
-  /** A request of a peer, and the answer to it, if there is one at once. */
+  /** Delivers a peer's request and returns the response, if it is immediate. */
   asked(body: RaftRequest): RaftReply | undefined {
     const id = ++this.requests
     this.tell({ kind: 'request', id, body })
@@ -150,18 +149,18 @@ export class Script {
     return found?.kind === 'answer' ? found.body : undefined
   }
 
-  /** The requests to a peer that it has not been asked about yet, heartbeats aside. */
+  /** Removes and returns the pending requests to a peer, except heartbeats. */
   sentTo(peer: string): Effect<'send'>[] {
-    const mine = this.effects.filter((effect) => effect.kind === 'send' && effect.peer === peer && !effect.heartbeat)
-    this.effects = this.effects.filter((effect) => !mine.includes(effect))
-    return mine.filter((effect) => effect.kind === 'send')
+    const toPeer = this.effects.filter((effect) => effect.kind === 'send' && effect.peer === peer && !effect.heartbeat)
+    this.effects = this.effects.filter((effect) => !toPeer.includes(effect))
+    return toPeer.filter((effect) => effect.kind === 'send')
   }
 
   heartbeatsTo(peer: string): Effect<'send'>[] {
     return this.seen('send').filter((effect) => effect.heartbeat && effect.peer === peer)
   }
 
-  /** A follower takes an append as it is. */
+  /** Responds to an append with success. */
   accept({ id, body }: Effect<'send'>): this {
     assert(body.type === 'append')
     return this.tell({
@@ -171,20 +170,20 @@ export class Script {
     })
   }
 
-  /** Becomes the leader of the next term, with the votes of `from`; the first entry is not yet replicated. */
+  /** Wins an election with the votes of `from`. The no-op entry is not yet replicated. */
   lead(...from: string[]): this {
     for (let tries = 0; this.status.role !== 'candidate' && tries < 3; tries++) this.wait(2000)
     const { term } = this.status
     for (const peer of from.length === 0 ? ['s2'] : from) {
-      const ballot = this.sentTo(peer).find(({ body }) => body.type === 'vote')
-      assert(ballot !== undefined, `it did not ask ${peer} for a vote`)
-      this.tell({ kind: 'reply', id: ballot.id, body: { type: 'vote', term, granted: true } })
+      const voteRequest = this.sentTo(peer).find(({ body }) => body.type === 'vote')
+      assert(voteRequest !== undefined, `it did not ask ${peer} for a vote`)
+      this.tell({ kind: 'reply', id: voteRequest.id, body: { type: 'vote', term, granted: true } })
     }
     assert.equal(this.status.role, 'leader')
     return this
   }
 
-  /** Leads, and everyone has its first entry. */
+  /** Like `lead`, and also replicates the no-op entry to every peer. */
   leadAll(...from: string[]): this {
     this.lead(...from)
     for (const { id } of this.status.configuration.servers) {
@@ -193,18 +192,18 @@ export class Script {
     return this.forget()
   }
 
-  /** What was committed, as text. */
+  /** Consumes the commit effects and returns their entries as text. */
   committed(): string[] {
     return this.seen('commit').flatMap(({ entries }) =>
       entries.map((entry) => (entry.type === 'command' ? text(entry.data) : entry.type)),
     )
   }
 
-  /** The log, as Consul prints it. */
+  /** Consumes the log effects and formats them as Consul does. */
   lines(): string[] {
     return this.seen('log').map(({ level, message, fields }) => {
-      const words = Object.entries(fields).map(([name, value]) => ` ${name}=${value}`)
-      return `[${level.toUpperCase()}] ${message}${words.length > 0 ? ':' : ''}${words.join('')}`
+      const pairs = Object.entries(fields).map(([name, value]) => ` ${name}=${value}`)
+      return `[${level.toUpperCase()}] ${message}${pairs.length > 0 ? ':' : ''}${pairs.join('')}`
     })
   }
 

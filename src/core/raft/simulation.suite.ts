@@ -1,7 +1,7 @@
 /**
- * A false world for Raft cores: virtual time, disks that lose what was not flushed, a network that loses, delays,
- * doubles and reorders. Everything follows from one seed. It performs the effects as a driver must, and hands all that
- * happens to the judges in invariants.suite.ts; it knows no rule of Raft itself.
+ * Deterministic simulation of a cluster of Raft cores: virtual time, disks that can lose an unfinished write, and a
+ * network that drops, delays, duplicates and reorders messages. It acts as the driver, performs the effects and reports
+ * every event to the checker in invariants.suite.ts. It implements no Raft rules itself.
  */
 import assert from 'node:assert/strict'
 import { Agenda } from '../../base/agenda.ts'
@@ -47,7 +47,7 @@ export const serverOf = (n: number, suffrage: Server['suffrage'] = 'voter'): Ser
   suffrage,
 })
 
-/** What a state machine would be, reduced to what can be compared: how far it is, and a digest of all it applied. */
+/** A minimal state machine: the applied index and a digest of all applied entries. */
 export interface State {
   index: Index
   digest: number
@@ -62,12 +62,12 @@ export function applyTo(state: State, entry: Entry): State {
 interface Disk {
   hardState: HardState
   entries: Entry[]
-  /** Where the log ends, also when no entry is left of it. */
+  /** The last index, which is retained when all entries are compacted. */
   lastIndex: Index
   snapshot: { meta: SnapshotMeta; state: State } | null
-  /** Every write is refused. */
+  /** Makes every write fail. */
   full: boolean
-  /** A write takes up to this long. */
+  /** Maximum duration of a write. */
   delayMs: number
 }
 
@@ -84,25 +84,25 @@ export class Node {
     full: false,
     delayMs: 3,
   }
-  /** null while it is down. */
+  /** null while the server is down. */
   raft: Raft | null = null
-  /** Counts the starts; what was meant for an earlier life is dropped. */
+  /** Incremented on each start and crash. Events for an earlier incarnation are dropped. */
   life = 0
   role: Role = 'follower'
   state: State = { index: 0, digest: 0 }
-  /** Highest index that was handed over by `commit`. */
+  /** The highest index emitted in a `commit` effect. */
   committed: Index = 0
   preVote = false
-  /** A peer of an older make, that closes the connection on pre-votes. */
+  /** False simulates an older version, which closes the connection on a pre-vote. */
   knowsPreVote = true
   writing: Persist | null = null
-  /** Something was written since the judge last looked at the disk. */
+  /** The disk has changed since the invariants were last checked. */
   written = false
-  /** Committed, and soon applied. */
+  /** Committed entries that are not yet applied. */
   applying: Entry[] = []
   flushing = false
   armed = Number.POSITIVE_INFINITY
-  /** Requests under way: whom to answer. */
+  /** Received requests that await a response, with their senders. */
   readonly asked = new Map<number, { from: Node; fromLife: number; id: number }>()
   readonly awaited = new Set<number>()
   requests = 0
@@ -112,7 +112,7 @@ export class Node {
   }
 }
 
-/** A request that was neither answered nor refused counts as lost after this long. */
+/** A request without a response counts as lost after this long. */
 const REPLY_TIMEOUT_MS = 1500
 
 export interface Network {
@@ -127,9 +127,9 @@ export class Simulation {
   readonly nodes: Node[] = []
   readonly judge = new Invariants()
   readonly network: Network = { loss: 0, duplicates: 0, delayMsMin: 1, delayMsMax: 5 }
-  /** Sees every effect, for scripts that look closer. */
+  /** Hook that receives every effect. */
   watch: (node: Node, effect: RaftEffect) => void = () => {}
-  /** Pairs "from>to" that hear nothing. */
+  /** Blocked links, as "from>to". */
   readonly cut = new Set<string>()
   trailingLogs = 8
   now = 0
@@ -154,7 +154,7 @@ export class Simulation {
     this.agenda.add(this.now + delayMs, run)
   }
 
-  /** Runs what is due in the next `ms`. */
+  /** Advances time by `ms` and runs the timers that fall due. */
   run(ms: number): void {
     const until = this.now + ms
     for (let at = this.agenda.next(); at !== undefined && at <= until; at = this.agenda.next()) {
@@ -164,7 +164,10 @@ export class Simulation {
     this.now = until
   }
 
-  /** Runs until `done`, for at most `ms`. @returns whether it came to that */
+  /**
+   * Runs until `done` returns true, for at most `ms`.
+   * @returns false on timeout
+   */
   runUntil(done: () => boolean, ms: number): boolean {
     const until = this.now + ms
     while (!done()) {
@@ -202,7 +205,7 @@ export class Simulation {
     this.arm(node)
   }
 
-  /** Power off: of the write under way nobody knows whether it reached the disk. */
+  /** Simulates a power loss. A write in progress may or may not reach the disk. */
   crash(node: Node): void {
     if (node.writing !== null && !node.disk.full && this.random.float() < 0.5) this.write(node, node.writing)
     node.writing = null
@@ -247,7 +250,7 @@ export class Simulation {
     return best
   }
 
-  /** @returns the ticket, to be followed at the judge's; -1 when the server is down */
+  /** @returns the ticket, whose outcome `invariants` tracks, or -1 if the server is down */
   ask(node: Node, input: Asked): number {
     if (node.raft === null) return -1
     const ticket = ++this.tickets
@@ -325,7 +328,7 @@ export class Simulation {
         this.answer(node, effect.id, effect.body)
         return
       case 'commit':
-        assert.equal(effect.entries[0]?.index, node.committed + 1, 'commits follow one another')
+        assert.equal(effect.entries[0]?.index, node.committed + 1, 'commits must be contiguous')
         node.committed = effect.entries.at(-1)!.index
         this.judge.committed(node, effect.entries)
         node.applying.push(...effect.entries)
@@ -384,7 +387,7 @@ export class Simulation {
     for (const { index } of entries) assert.equal(index, ++disk.lastIndex, `${server.id} left a gap in its log`)
     log = log.concat(entries)
     if (hardState !== null) {
-      assert(hardState.term >= disk.hardState.term, 'the durable term never falls')
+      assert(hardState.term >= disk.hardState.term, 'the durable term must not decrease')
       disk.hardState = hardState
     }
     disk.entries = compactTo === null ? log : log.filter((entry) => entry.index > compactTo)
@@ -410,16 +413,16 @@ export class Simulation {
     let message: RaftRequest = body
     if (body.type === 'append' && body.entries !== null) this.judge.sent(body.entries)
     if (body.type === 'install') {
-      // As a driver may: the newest snapshot goes, even if the core does not know of it yet.
+      // Like the real driver, send the newest snapshot even if the core does not know of it yet.
       const { index, term, configuration, configurationIndex } = node.disk.snapshot!.meta
       message = { ...body, lastIndex: index, lastTerm: term, configuration, configurationIndex }
     }
     if (body.type === 'pre-vote' && !to.knowsPreVote) {
-      const fromLife = node.life
+      const fromIncarnation = node.life
       this.travel(node, to, () => {
         if (to.raft === null) return
         this.travel(to, node, () => {
-          if (node.life !== fromLife || !node.awaited.delete(id)) return
+          if (node.life !== fromIncarnation || !node.awaited.delete(id)) return
           this.step(node, { kind: 'lost', id, unknownType: true })
         })
       })
@@ -428,13 +431,13 @@ export class Simulation {
       })
       return
     }
-    const fromLife = node.life
+    const fromIncarnation = node.life
     const copies = this.random.float() < this.network.duplicates ? 2 : 1
     for (let copy = 0; copy < copies; copy++) {
       this.travel(node, to, () => {
         if (to.raft === null) return
         const request = ++to.requests
-        to.asked.set(request, { from: node, fromLife, id })
+        to.asked.set(request, { from: node, fromLife: fromIncarnation, id })
         this.step(to, { kind: 'request', id: request, body: message })
       })
     }
@@ -444,12 +447,12 @@ export class Simulation {
   }
 
   private answer(node: Node, request: number, body: RaftReply): void {
-    const asked = node.asked.get(request)
-    assert(asked !== undefined, 'a request is answered once')
+    const pending = node.asked.get(request)
+    assert(pending !== undefined, 'a request must get only one response')
     node.asked.delete(request)
-    const { from, fromLife, id } = asked
+    const { from, fromLife: fromIncarnation, id } = pending
     this.travel(node, from, () => {
-      if (from.life === fromLife && from.awaited.delete(id)) this.step(from, { kind: 'reply', id, body })
+      if (from.life === fromIncarnation && from.awaited.delete(id)) this.step(from, { kind: 'reply', id, body })
     })
   }
 

@@ -1,7 +1,7 @@
 /**
- * All that one server knows, and the small moves that every role makes with it: appending, committing, answering,
- * stepping down. What a role does, and when, is decided in follower.ts, election.ts, leader.ts and callers.ts; the
- * effects gather here until raft.ts hands them out.
+ * The state of one Raft server, and the operations that all roles share: appending, committing, responding and stepping
+ * down. The roles are implemented in follower.ts, election.ts, leader.ts and leader-requests.ts. Effects accumulate
+ * here until raft.ts returns them.
  */
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
@@ -29,38 +29,38 @@ import { Writes } from './writes.ts'
 
 export const NO_DATA = new Uint8Array(0)
 
-/** After a start no vote is given for so many leases: the margin is for clocks that run at different speeds. */
-const LEASES_OF_REST = 1.5
+/** After a restart, no votes are granted for this many lease timeouts. The margin allows for clock drift. */
+const RESTART_VOTE_DELAY_LEASES = 1.5
 
 type LogEffect = Extract<RaftEffect, { kind: 'log' }>
 
-/** A request that is under way: what must be known when its answer comes. */
+/** An in-flight request, with the context needed to handle its response. */
 export type Sent =
   | { kind: 'vote' | 'pre-vote'; peer: ServerId; ballot: number }
   | { kind: 'timeout-now'; peer: ServerId }
   | { kind: 'heartbeat'; peer: ServerId; round: number; at: Instant }
   | Carried
 
-/** A request that carries entries, or a snapshot. */
+/** An in-flight append or snapshot. */
 export interface Carried {
   kind: 'append' | 'install'
   peer: ServerId
-  /** The verify round at the time. */
+  /** The verify round when it was sent. */
   round: number
   /** When it was sent. */
   at: Instant
-  /** The peer's replication epoch at the time. */
+  /** The peer's replication epoch when it was sent. */
   epoch: number
-  /** The entry before those that it carries, and the last one of them. */
+  /** The request covers the entries in (prevIndex, upTo]. */
   prevIndex: Index
   upTo: Index
 }
 
-/** An attempt to be elected. */
+/** An election or pre-vote in progress. */
 export interface Standing {
   pre: boolean
   transfer: boolean
-  /** Requests go out once our own vote is durable. */
+  /** Vote requests are sent only once our own vote is durable. */
   asked: boolean
   votes: Set<ServerId>
 }
@@ -77,7 +77,7 @@ export class RaftState {
 
   now: Instant
   effects: RaftEffect[] = []
-  /** The first lines of our log are written with the first input, so that a bootstrap shows in them. */
+  /** The startup lines are logged on the first input, so that they reflect a bootstrap. */
   opened = false
 
   role: Role = 'follower'
@@ -85,7 +85,7 @@ export class RaftState {
   votedTerm: Term
   votedFor: string
   floor: LogEnd | null
-  /** Address of the leader that we know of, or "". */
+  /** Address of the known leader, or "". */
   leader = ''
 
   readonly log: RaftLog
@@ -93,30 +93,30 @@ export class RaftState {
   readonly configurations: Configurations
   snapshot: SnapshotMeta | null
   commitIndex: Index
-  /** What is known to be committed in the cluster; ours follows as far as we are durable. */
+  /** The highest index known to be committed in the cluster. `commitIndex` follows it as our writes become durable. */
   commitKnown: Index
   appliedIndex: Index
   /** See catch-up.ts. */
   catchUpTo: Index | null = null
   caughtUp = false
-  /** Our state does not follow the log: we do not stand, and it may not be read as if it did. */
+  /** Our state machine has stopped applying the log, so we neither campaign nor count as caught up. */
   abstains = false
-  /** A snapshot that the driver is storing for us. Until then nothing is committed and we do not stand. */
+  /** The leader's snapshot that the driver is installing. Meanwhile we neither commit nor campaign. */
   restoring: { id: number; meta: SnapshotMeta; astray: boolean } | null = null
-  /** The term whose leader we told that our state is not the cluster’s: any snapshot of its may take the place of it. */
+  /** The term in which we reported a diverged state. Any snapshot from that term's leader may replace our state. */
   astrayIn: Term = 0
   /**
-   * The ticket of a user's snapshot that the driver is storing. After a crash it may stand in place of all that our log
-   * has: so until it is known to count, or to be gone, we take nothing from a leader and do not stand.
+   * Ticket of the user-supplied snapshot that the driver is storing. After a crash that snapshot could supersede our
+   * whole log, so until it is installed or removed we neither accept entries nor campaign.
    */
   replacing: number | null = null
 
   lastContact: Instant | null = null
-  /** Until then a leader may count on our not voting for anybody else: it reads by that, see `Leading.leaseHolds`. */
+  /** Until then a leader's lease relies on our not voting for another server: see `LeaderState.leaseHolds`. */
   quietUntil: Instant
   electionDeadline: Instant
   electionSpan: Millis = 0
-  /** It was said that we cannot stand for election; not again before a leader was heard. */
+  /** We have logged that we cannot campaign. Reset when a leader is heard from. */
   warned = false
 
   standing: Standing | null = null
@@ -137,16 +137,18 @@ export class RaftState {
     this.codec = options.codec
     this.now = options.now
     this.electionDeadline = options.now
-    // Whom we heard just before we went down is forgotten; what we owe it is not.
-    const known = options.saved.hardState.term > 0
-    this.quietUntil = known ? options.now + options.timing.leaderLeaseTimeoutMs * LEASES_OF_REST : options.now
+    // We may have acknowledged a leader just before the restart, and its lease is still valid.
+    const hasRunBefore = options.saved.hardState.term > 0
+    this.quietUntil = hasRunBefore
+      ? options.now + options.timing.leaderLeaseTimeoutMs * RESTART_VOTE_DELAY_LEASES
+      : options.now
 
     const { hardState, snapshot, entries } = options.saved
     const usable = usableEntries(snapshot, entries)
     this.snapshot = snapshot
     this.log = logFrom(snapshot, usable)
     this.writes = new Writes(this.log.lastIndex)
-    // A crash after storing a snapshot, but before the log gave way to it: finish that.
+    // Finish dropping the old log if we crashed right after storing a snapshot.
     if (snapshot !== null && usable.length === 0) {
       this.writes.replaced(entries[0]?.index ?? snapshot.index + 1, snapshot.index)
     }
@@ -167,23 +169,26 @@ export class RaftState {
     this.awaitLeader()
   }
 
-  /** @returns the index of the new entry, of our term */
+  /**
+   * Appends an entry of the current term.
+   * @returns its index
+   */
   append(type: EntryType, data: Uint8Array, extensions: Uint8Array | null): Index {
     const index = this.log.lastIndex + 1
     this.log.append({ index, term: this.term, type, data, extensions })
     return index
   }
 
-  /** Drops what conflicts with the leader's log (paper, figure 2), or what never reached our disk. */
+  /** Drops entries that conflict with the leader's log (paper, figure 2) or that could not be persisted. */
   truncate(from: Index): void {
-    assert(from > this.commitIndex, 'a committed entry would be dropped')
+    assert(from > this.commitIndex, 'cannot truncate a committed entry')
     this.log.truncateFrom(from)
     this.writes.truncated(from)
     this.configurations.truncateFrom(from)
     this.disown(from - 1)
   }
 
-  /** The log goes no further than `index` now: nobody is told that we have what came after. */
+  /** Rejects the held responses that would acknowledge entries after `index`, which were dropped. */
   disown(index: Index): void {
     for (const { id, body } of this.writes.disowned(index)) {
       this.effects.push({ kind: 'answer', id, body: this.turnedDown(body) })
@@ -191,8 +196,8 @@ export class RaftState {
   }
 
   /**
-   * Moves the commit index as far as the cluster and our own disk allow.
-   * @returns whether it moved
+   * Advances the commit index to what is both committed in the cluster and durable here.
+   * @returns whether it advanced
    */
   advance(): boolean {
     if (this.restoring !== null || this.role === 'shutdown') return false
@@ -203,7 +208,7 @@ export class RaftState {
     this.effects.push({ kind: 'commit', entries })
     this.configurations.commitTo(to)
     if (this.floor !== null && entries.at(-1)!.term > this.floor.term) {
-      // What is committed never goes away again, and says more than the floor.
+      // A committed entry of a later term is permanent and a stricter bound than the floor.
       this.floor = null
       this.saveHardState()
     }
@@ -215,15 +220,15 @@ export class RaftState {
     this.writes.setHardState({ term, votedTerm, votedFor, floor })
   }
 
-  /** Gives answers that were held until a write was durable. A success that came too late for its term is none. */
-  release(free: { id: number; body: RaftReply }[]): void {
-    for (const { id, body } of free) {
+  /** Sends the responses that were held for a write. A success from an earlier term becomes a rejection. */
+  release(released: { id: number; body: RaftReply }[]): void {
+    for (const { id, body } of released) {
       const stale = body.type !== 'timeout-now' && body.term < this.term
       this.effects.push({ kind: 'answer', id, body: stale ? this.turnedDown(body) : body })
     }
   }
 
-  /** Answers when the hard state is durable, and the log up to `index`. */
+  /** Sends a response once the hard state and the log up to `index` are durable. */
   answer(id: number, body: RaftReply, index: Index): void {
     if (!this.writes.waitsFor(index)) this.effects.push({ kind: 'answer', id, body })
     else if (this.writes.failing) this.effects.push({ kind: 'answer', id, body: this.turnedDown(body) })
@@ -243,7 +248,7 @@ export class RaftState {
     }
   }
 
-  /** Steps back, into `term` if that is newer. A follower that only learns of a newer term goes on waiting as it did. */
+  /** Steps down and adopts `term` if it is newer. An existing follower keeps its election deadline. */
   becomeFollower(term: Term, why: RefusedWhy = 'lost-leadership'): void {
     const wasFollower = this.role === 'follower'
     this.stopLeading(term > this.term ? 'lost-leadership' : why, term > this.term)
@@ -262,20 +267,20 @@ export class RaftState {
     this.announce()
   }
 
-  /** @param leader its address, or "" when it fell silent */
+  /** @param leader its address, or "" if it has timed out */
   follow(leader: string): void {
     if (this.leader === leader) return
     this.leader = leader
     this.announce()
   }
 
-  /** A new wait, of a new random length. A lone voter has nobody to wait for. */
+  /** Picks a new random election timeout. A sole voter does not wait. */
   awaitLeader(): void {
     this.electionSpan = this.timing.heartbeatTimeoutMs * (1 + this.random.float())
     this.electionDeadline = this.isSoleVoter() ? this.now : this.now + this.electionSpan
   }
 
-  /** Everyone who waits for us as a leader is told that we are none. */
+  /** Drops the leader state and rejects all pending requests. */
   stopLeading(why: RefusedWhy, newTerm = false): void {
     const { leading } = this
     if (leading === null) return
@@ -287,7 +292,7 @@ export class RaftState {
     for (const { ticket } of changes) this.refuse(ticket, why)
     if (restore !== null) this.refuse(restore.ticket, why)
     if (transfer === null) return
-    // Somebody stood for a newer term, as was asked.
+    // A newer term means that the transfer started an election, as intended.
     if (newTerm) this.resolve(transfer.ticket)
     else this.refuse(transfer.ticket, why)
   }
@@ -305,13 +310,13 @@ export class RaftState {
     })
   }
 
-  /** Whoever wants our vote must have a log that ends here or later. */
+  /** A candidate's log must end here or later to get our vote. */
   get owed(): LogEnd {
     const { end } = this.log
     return this.floor !== null && endsBefore(end, this.floor) ? this.floor : end
   }
 
-  /** What our log stands on is being exchanged. */
+  /** A snapshot is replacing our state. */
   get unsettled(): boolean {
     return this.restoring !== null || this.replacing !== null
   }
@@ -359,11 +364,11 @@ export class RaftState {
   }
 
   describe(): string {
-    return `Node at ${this.address} [${ROLE_WORDS[this.role]}]`
+    return `Node at ${this.address} [${ROLE_NAMES[this.role]}]`
   }
 }
 
-const ROLE_WORDS: Record<Role, string> = {
+const ROLE_NAMES: Record<Role, string> = {
   follower: 'Follower',
   candidate: 'Candidate',
   leader: 'Leader',
@@ -371,8 +376,8 @@ const ROLE_WORDS: Record<Role, string> = {
 }
 
 /**
- * The saved entries that go with the snapshot. A crash between storing an installed snapshot and dropping the old log
- * leaves entries that end before the snapshot, or differ from it: then none are used.
+ * Returns the persisted entries that are consistent with the snapshot. A crash between storing an installed snapshot
+ * and dropping the old log leaves entries that end before the snapshot or conflict with it; then none are usable.
  */
 export function usableEntries(snapshot: SnapshotMeta | null, entries: Entry[]): Entry[] {
   if (entries.length === 0) return entries

@@ -1,24 +1,24 @@
 /**
- * Proposals that wait for their index to be committed, oldest first. Two plain arrays and a head, because this is the
- * one structure that every write passes through: nothing is allocated for a proposal and nothing is searched.
+ * FIFO queue of the proposals waiting to be committed. Every write passes through it, so it uses two plain arrays and a
+ * head index, with no allocation or search per proposal.
  */
 import type { Index } from '../../base/units.ts'
 
-/** The spent front is cut off when it is this long and at least half of the whole. */
-const SPENT_MAX = 4096
+/** The consumed prefix is removed once it is this long and at least half of the array. */
+const CONSUMED_MAX = 4096
 
 export class Tickets {
   private indexes: Index[] = []
   private tickets: number[] = []
   private head = 0
 
-  /** Indexes come in rising order. */
+  /** Indexes must be increasing. */
   push(index: Index, ticket: number): void {
     this.indexes.push(index)
     this.tickets.push(ticket)
   }
 
-  /** Forgets the tickets of all entries up to `index`. */
+  /** Removes the tickets of all entries up to `index`. */
   settleTo(index: Index): void {
     const { indexes } = this
     let head = this.head
@@ -28,14 +28,14 @@ export class Tickets {
       this.indexes.length = 0
       this.tickets.length = 0
       this.head = 0
-    } else if (head >= SPENT_MAX && head * 2 >= indexes.length) {
+    } else if (head >= CONSUMED_MAX && head * 2 >= indexes.length) {
       this.indexes.splice(0, head)
       this.tickets.splice(0, head)
       this.head = 0
     }
   }
 
-  /** Takes out all that wait, in order. */
+  /** Removes and returns all pending tickets, in order. */
   drain(): number[] {
     const waiting = this.tickets.slice(this.head)
     this.indexes.length = 0

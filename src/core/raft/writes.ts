@@ -1,57 +1,56 @@
 /**
- * What must reach the disk, in which order, and who waits for it. One write is under way at a time; whatever is asked
- * meanwhile gathers in the next one. So a busy log groups its commits by itself, and a failed write (disk full) leaves
- * the disk at a known place: its content goes back to the front of the queue.
- * An answer to a peer that depends on a write is held here until that write is durable, and turned into a refusal if
- * the write fails. Nothing here touches a disk: the driver performs the `persist` effect.
- * Read: Raft paper, figure 2 ("updated on stable storage before responding to RPCs").
+ * Orders and batches disk writes, and holds the responses that depend on them. One write is in flight at a time, and
+ * later changes accumulate in the next one, which gives group commit under load. After a failed write (such as a full
+ * disk) the disk is in a known state, and the write's content is queued again. A held response is released when its
+ * write is durable, or becomes a rejection if the write fails. The driver does the I/O, through the `persist` effect.
+ * See the Raft paper, figure 2 ("updated on stable storage before responding to RPCs").
  */
 import { assert } from '../../base/assert.ts'
 import type { Index, Instant } from '../../base/units.ts'
 import type { RaftLog } from './log.ts'
 import type { HardState, RaftEffect, RaftReply } from './messages.ts'
 
-/** After a failed write the next try waits this long: long enough not to spin, short enough to go unnoticed. */
+/** Delay before retrying a failed write. */
 export const RETRY_MS = 250
 
 type Persist = Extract<RaftEffect, { kind: 'persist' }>
 
-interface Held {
+interface HeldResponse {
   write: number
   id: number
   body: RaftReply
-  /** It says that the log is durable so far. */
+  /** The response acknowledges the log up to this index. */
   index: Index
 }
 
 export class Writes {
-  /** All entries up to here are on the disk, and are the ones in the log. */
+  /** The disk matches the in-memory log up to this index. */
   durableIndex: Index
-  /** Set from a failed write until one succeeds: not to try, nor to promise anything, before then. */
+  /** When to retry. Set from a failed write until one succeeds; nothing may be acknowledged meanwhile. */
   retryAt: Instant | null = null
 
-  /** Numbers of the newest write handed out, and of the newest that is durable. */
+  /** Number of the last write issued. `completed` is that of the last durable one. */
   private issued = 0
   private settled = 0
   private under: { effect: Persist; lastIndex: Index; replacing: boolean } | null = null
 
-  /** What the next write will hold. Entries from `nextIndex` on were never handed out. */
+  /** The content of the next write. Entries from `nextIndex` on have not been issued. */
   private nextIndex: Index
   private truncateFrom: Index | null = null
   private hardState: HardState | null = null
   private compactTo: Index | null = null
-  /** The old log has to go before entries can follow that do not follow on it: they wait for the write after. */
+  /** A snapshot replaced the log. The next write drops the old log, and new entries wait for the write after it. */
   private replacing = false
-  /** The write that brings the newest hard state. */
+  /** Number of the write that contains the latest hard state. */
   private hardStateWrite = 0
-  private held: Held[] = []
+  private held: HeldResponse[] = []
 
   constructor(durableIndex: Index) {
     this.durableIndex = durableIndex
     this.nextIndex = durableIndex + 1
   }
 
-  /** True while the disk refuses writes. */
+  /** True from a failed write until one succeeds. */
   get failing(): boolean {
     return this.retryAt !== null
   }
@@ -65,7 +64,7 @@ export class Writes {
     this.hardStateWrite = this.issued + 1
   }
 
-  /** The log dropped its entries from `index` on. */
+  /** Records that the log was truncated from `index`. */
   truncated(index: Index): void {
     if (index < this.nextIndex) {
       this.truncateFrom = this.truncateFrom === null ? index : Math.min(this.truncateFrom, index)
@@ -79,7 +78,7 @@ export class Writes {
     this.compactTo = index
   }
 
-  /** All entries, from `firstIndex` on, gave way to a snapshot that ends at `index`. */
+  /** Records that a snapshot ending at `index` replaced all entries from `firstIndex` on. */
   replaced(firstIndex: Index, index: Index): void {
     this.truncated(firstIndex)
     this.nextIndex = index + 1
@@ -89,12 +88,12 @@ export class Writes {
     if (this.under !== null) this.under.lastIndex = index
   }
 
-  /** The next write, if there is something to write and nothing under way. */
+  /** Returns the next write, if there are pending changes and no write is in flight. */
   flush(now: Instant, log: RaftLog): Persist | null {
     if (this.under !== null || (this.retryAt !== null && now < this.retryAt)) return null
     if (!this.pending(log)) return null
     const { replacing } = this
-    // On a full disk a compaction goes without the entries that do not fit: it frees the space for them.
+    // On a full disk, compact first without the pending entries, to free space for them.
     const withoutEntries = replacing || (this.failing && this.compactTo !== null)
     const lastIndex = withoutEntries ? this.nextIndex - 1 : log.lastIndex
     const effect: Persist = {
@@ -114,14 +113,14 @@ export class Writes {
     return effect
   }
 
-  /** When `flush` next has something to do without further input; null when an input must come first. */
+  /** When `flush` can retry a failed write, or null if it is waiting for input. */
   wakeAt(log: RaftLog): Instant | null {
     return this.retryAt !== null && this.under === null && this.pending(log) ? this.retryAt : null
   }
 
-  /** @returns the answers that may go out now */
-  persisted(write: number): Held[] {
-    assert(this.under !== null && this.under.effect.write === write, 'persisted: no such write is under way')
+  /** @returns the responses that may now be sent */
+  persisted(write: number): HeldResponse[] {
+    assert(this.under !== null && this.under.effect.write === write, 'persisted: no such write is in flight')
     this.settled = write
     this.durableIndex = Math.max(this.durableIndex, this.under.lastIndex)
     this.under = null
@@ -129,13 +128,13 @@ export class Writes {
     return this.release(write)
   }
 
-  /** @returns all held answers: they cannot be given as they stand */
-  failed(write: number, now: Instant): Held[] {
-    assert(this.under !== null && this.under.effect.write === write, 'persist-failed: no such write is under way')
+  /** @returns all held responses, which must become rejections */
+  failed(write: number, now: Instant): HeldResponse[] {
+    assert(this.under !== null && this.under.effect.write === write, 'persist-failed: no such write is in flight')
     const { effect, replacing } = this.under
     this.under = null
     this.retryAt = now + RETRY_MS
-    // The write left nothing, but asking for the cut again costs nothing and mends a disk that left something.
+    // A failed write should leave nothing behind, but truncating again is cheap and repairs a partial write.
     this.nextIndex = this.durableIndex + 1
     this.truncateFrom = Math.min(
       this.nextIndex,
@@ -149,23 +148,23 @@ export class Writes {
     return this.release(Number.POSITIVE_INFINITY)
   }
 
-  /** Whether an answer must wait that depends on the hard state, and on the log up to `index`. */
+  /** Whether a response that depends on the hard state and on the log up to `index` must wait. */
   waitsFor(index: Index): boolean {
     return index > this.durableIndex || this.hardStateWrite > this.settled
   }
 
-  /** Keeps an answer until the hard state is durable, and the log up to `index`. */
+  /** Holds a response until the hard state and the log up to `index` are durable. */
   hold(id: number, body: RaftReply, index: Index): void {
     const write = index > this.durableIndex ? this.writeOf(index) : 0
     this.held.push({ write: Math.max(write, this.hardStateWrite), id, body, index })
   }
 
-  /** @returns the answers that speak for entries after `index`, which are gone: they will not become true */
-  disowned(index: Index): Held[] {
+  /** Removes and returns the held responses that acknowledge entries after `index`. */
+  disowned(index: Index): HeldResponse[] {
     if (this.held.length === 0) return this.held
-    const gone = this.held.filter((each) => each.index > index)
-    if (gone.length > 0) this.held = this.held.filter((each) => each.index <= index)
-    return gone
+    const dropped = this.held.filter((each) => each.index > index)
+    if (dropped.length > 0) this.held = this.held.filter((each) => each.index <= index)
+    return dropped
   }
 
   private writeOf(index: Index): number {
@@ -182,10 +181,10 @@ export class Writes {
     )
   }
 
-  private release(write: number): Held[] {
+  private release(write: number): HeldResponse[] {
     if (this.held.length === 0) return this.held
-    const free = this.held.filter((each) => each.write <= write)
+    const released = this.held.filter((each) => each.write <= write)
     this.held = this.held.filter((each) => each.write > write)
-    return free
+    return released
   }
 }

@@ -126,7 +126,7 @@ suite('snapshots of a server of Consul', () => {
   test('that are damaged are named', async () => {
     const state = join(folder, 'raft/snapshots', STORED.snapshotName, 'state.bin')
     writeSync(openSync(state, 'r+'), 'x', 1000)
-    await assert.rejects(drain(), { fault: 'corrupt', message: new RegExp(`"${state}": its checksum does not match`) })
+    await assert.rejects(drain(), { fault: 'corrupt', message: new RegExp(`"${state}": checksum mismatch`) })
     truncateSync(state, 1000)
     await assert.rejects(drain(), { fault: 'corrupt', message: /state\.bin has 1000 bytes, not \d+/ })
   })

@@ -1,17 +1,16 @@
 /**
- * A command longer than `CHUNK_BYTES` travels the Raft log in pieces, one entry each; what belongs together is told by
- * a small protobuf in the entry's extensions (docs/internals/fsm-and-snapshots.md). This file splits, reads the
- * notes, and puts the pieces together again.
+ * Splits and reassembles large commands. A command longer than `CHUNK_BYTES` is stored as several Raft entries, each
+ * with a small protobuf in its extensions that identifies the chunk (docs/internals/fsm-and-snapshots.md).
  */
 import { assert } from '../../base/assert.ts'
 import type { Term } from '../../base/units.ts'
 
 export const CHUNK_BYTES = 512 * 1024
-/** Consul refuses values over 512 KiB and transactions alike, so a real command never has more than a few pieces. */
+/** Consul limits values and transactions to 512 KiB by default, so real commands have only a few chunks. */
 export const CHUNKS_MAX = 1024
 
 export interface ChunkNote {
-  /** Chosen at random by the proposer; equal on all pieces. Up to 64 bits. */
+  /** Random 64-bit ID shared by all chunks of a command. */
   operation: bigint
   sequence: number
   count: number
@@ -26,19 +25,19 @@ export function splitCommand(data: Uint8Array, operation: bigint): Chunk[] {
   const count = Math.ceil(data.length / CHUNK_BYTES)
   return Array.from({ length: count }, (_, sequence) => ({
     data: data.subarray(sequence * CHUNK_BYTES, (sequence + 1) * CHUNK_BYTES),
-    extensions: encodeNote({ operation, sequence, count }),
+    extensions: encodeChunkInfo({ operation, sequence, count }),
   }))
 }
 
-function encodeNote(note: ChunkNote): Uint8Array {
+function encodeChunkInfo(info: ChunkNote): Uint8Array {
   const out: number[] = []
-  putField(out, 1, note.operation)
-  if (note.sequence > 0) putField(out, 2, BigInt(note.sequence))
-  putField(out, 3, BigInt(note.count))
+  putField(out, 1, info.operation)
+  if (info.sequence > 0) putField(out, 2, BigInt(info.sequence))
+  putField(out, 3, BigInt(info.count))
   return Uint8Array.from(out)
 }
 
-/** @returns undefined when the bytes are not a chunk's note */
+/** @returns undefined if the bytes are not valid chunk metadata */
 export function decodeNote(bytes: Uint8Array): ChunkNote | undefined {
   let operation = 0n
   let sequence = 0n
@@ -58,43 +57,43 @@ export function decodeNote(bytes: Uint8Array): ChunkNote | undefined {
   return { operation, sequence: Number(sequence), count: Number(count) }
 }
 
-/** One piece of a command whose others are still to come: part of the state, for snapshots. */
+/** A chunk of an incomplete command. Snapshots include these. */
 export interface PendingChunk extends ChunkNote {
   term: Term
   data: Uint8Array
 }
 
-/** Collects pieces in log order. A change of term drops what is incomplete, as its proposer is told to submit anew. */
+/** Collects chunks in log order. A term change discards incomplete commands, whose proposers get an error and retry. */
 export class ChunkAssembler {
   #term: Term = 0
   readonly #open = new Map<bigint, { pieces: (Uint8Array | undefined)[]; missing: number }>()
 
-  /** @returns the whole command when this was the last missing piece */
-  add(term: Term, note: ChunkNote, data: Uint8Array): Uint8Array | undefined {
+  /** @returns the complete command if this was its last missing chunk */
+  add(term: Term, info: ChunkNote, data: Uint8Array): Uint8Array | undefined {
     if (term !== this.#term) {
       this.#open.clear()
       this.#term = term
     }
-    let open = this.#open.get(note.operation)
+    let open = this.#open.get(info.operation)
     if (open === undefined) {
-      open = { pieces: new Array(note.count).fill(undefined), missing: note.count }
-      this.#open.set(note.operation, open)
+      open = { pieces: new Array(info.count).fill(undefined), missing: info.count }
+      this.#open.set(info.operation, open)
     }
-    if (note.sequence >= open.pieces.length || open.pieces[note.sequence] !== undefined) return undefined
-    open.pieces[note.sequence] = data
+    if (info.sequence >= open.pieces.length || open.pieces[info.sequence] !== undefined) return undefined
+    open.pieces[info.sequence] = data
     open.missing -= 1
     if (open.missing > 0) return undefined
-    this.#open.delete(note.operation)
+    this.#open.delete(info.operation)
     return concat(open.pieces)
   }
 
-  /** Goes on from what `pending` gave when the snapshot was taken. */
+  /** Restores the chunks that `pending` returned when the snapshot was taken. */
   restore(pending: PendingChunk[]): void {
     this.#open.clear()
-    for (const piece of pending) this.add(piece.term, piece, piece.data)
+    for (const chunk of pending) this.add(chunk.term, chunk, chunk.data)
   }
 
-  /** What is incomplete now: part of the state, for a snapshot. */
+  /** Returns the chunks of incomplete commands, for a snapshot. */
   pending(): PendingChunk[] {
     const out: PendingChunk[] = []
     for (const [operation, { pieces }] of this.#open)
@@ -106,12 +105,12 @@ export class ChunkAssembler {
 }
 
 function concat(pieces: (Uint8Array | undefined)[]): Uint8Array {
-  const out = new Uint8Array(pieces.reduce((sum, piece) => sum + (piece?.length ?? 0), 0))
+  const out = new Uint8Array(pieces.reduce((sum, chunk) => sum + (chunk?.length ?? 0), 0))
   let at = 0
-  for (const piece of pieces) {
-    assert(piece !== undefined, 'a complete command lacks a piece')
-    out.set(piece, at)
-    at += piece.length
+  for (const chunk of pieces) {
+    assert(chunk !== undefined, 'a complete command is missing a chunk')
+    out.set(chunk, at)
+    at += chunk.length
   }
   return out
 }

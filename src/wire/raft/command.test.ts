@@ -12,7 +12,7 @@ import { decodeCommand, encodeCommand } from './command.ts'
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
 
-/** A KV put as a real server logged it. */
+/** A KV put from a Consul server's log. */
 const KVS_SET = Buffer.from(
   '0284aa4461746163656e746572a3646331a6446972456e7487ab437265617465496e64657800a5466c616773cfffffffffffffffff' +
     'a34b6579a66170702f7a7aa94c6f636b496e64657800ab4d6f64696679496e64657800a753657373696f6ea0a556616c7565a3000102' +
@@ -21,7 +21,7 @@ const KVS_SET = Buffer.from(
 )
 
 suite('log commands', () => {
-  test('a put holds all 64 bits of flags and its bytes', () => {
+  test('a put preserves its 64-bit flags and binary value', () => {
     const command = decodeCommand(KVS_SET)
     assert.deepEqual(command, {
       type: 'KVS',
@@ -43,7 +43,7 @@ suite('log commands', () => {
     assert.equal(hex(encodeCommand(command)), hex(KVS_SET))
   })
 
-  test('what JSON lets in comes out of the log again, however deep it nests', () => {
+  test('values at the maximum JSON nesting depth round-trip', () => {
     const within = JSON_DEPTH_MAX - 2
     const body = Buffer.from(
       `{"a":${'{"b":'.repeat(within / 2)}${'['.repeat(within / 2)}1${']'.repeat(within / 2)}${'}'.repeat(within / 2)}}`,
@@ -51,11 +51,11 @@ suite('log commands', () => {
     const Config = decodeJson(body, untypedMap)!
     const Entry = { ...emptyEntry('proxy-defaults', 'global'), Config } as ConfigEntryRequest['Entry']
     const command: Command = { type: 'ConfigEntry', body: { Datacenter: 'dc1', Op: 'upsert', Token: '', Entry } }
-    const { body: back } = decodeCommand(encodeCommand(command)) as { body: { Entry: { Config: unknown } } }
-    assert.equal(JSON.stringify(back.Entry.Config), JSON.stringify(Config))
+    const { body: decoded } = decodeCommand(encodeCommand(command)) as { body: { Entry: { Config: unknown } } }
+    assert.equal(JSON.stringify(decoded.Entry.Config), JSON.stringify(Config))
   })
 
-  test('coordinates carry the bit that lets an older server pass over them', () => {
+  test('coordinate updates have the ignorable bit', () => {
     const command: Command = {
       type: 'CoordinateBatchUpdate',
       body: [{ Node: 'n1', Segment: '', Coord: { Vec: [1, 2.5], Error: 1.5, Adjustment: 0, Height: 1e-5 } }],
@@ -65,24 +65,24 @@ suite('log commands', () => {
     assert.deepEqual(decodeCommand(data), command)
   })
 
-  test("nothing of our own enters a log: every type that we know is Consul's, by its number", () => {
-    // Numbers of agent/structs/structs.go: what the FSM of 1.8.7 applies, and what leaders since 1.9 alone propose.
+  test("all command types are Consul's, with its numbers", () => {
+    // From agent/structs/structs.go: the types that the 1.8.7 FSM applies, then those added since 1.9.
     const old = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 13, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 30]
     const known = [...old, 31, 35, 36, 37, 38, 39, 40, 42, 43]
     assert.deepEqual(
       Object.values(COMMAND_NUMBERS).sort((a, b) => a - b),
       known,
     )
-    // Commands go out with the byte of their type alone, and what 1.8.7 marks as ignorable is marked so by us, no more.
+    // Exactly the types that 1.8.7 marks as ignorable have that bit.
     const ignorable = new Set<CommandType>(['CoordinateBatchUpdate', 'ConnectCALeaf'])
     for (const [type, number] of Object.entries(COMMAND_NUMBERS) as [CommandType, number][]) {
-      const nothing = type === 'CoordinateBatchUpdate' ? [] : undefined
-      const [byte] = encodeCommand({ type, body: nothing } as unknown as Command)
+      const emptyBody = type === 'CoordinateBatchUpdate' ? [] : undefined
+      const [byte] = encodeCommand({ type, body: emptyBody } as unknown as Command)
       assert.equal(byte, number | (ignorable.has(type) ? IGNORABLE : 0), type)
     }
   })
 
-  test('what a sender leaves out goes as zero, and comes back as zero', () => {
+  test('omitted fields round-trip as zero values', () => {
     const data = encodeCommand({ type: 'Deregister', body: { Node: 'n1' } })
     assert.deepEqual(decodeCommand(data), {
       type: 'Deregister',
@@ -90,19 +90,19 @@ suite('log commands', () => {
     })
   })
 
-  test('types that we do not interpret are kept whole', () => {
+  test('unknown types are preserved', () => {
     const data = Uint8Array.from([99 | 128, 0x81, 0xa1, 0x41, 0xc0])
     const command = decodeCommand(data)
     assert.deepEqual(command, { type: 'Opaque', number: 99, ignorable: true, data: data.subarray(1) })
     assert.equal(hex(encodeCommand(command)), hex(data))
   })
 
-  test('a command cut off anywhere is refused', () => {
+  test('a truncated command is rejected', () => {
     for (let end = 0; end < KVS_SET.length; end++)
       assert.throws(() => decodeCommand(KVS_SET.subarray(0, end)), { name: 'MsgpackError', fault: 'truncated' })
   })
 
-  test('random bytes are refused by the codec and by nothing else', () => {
+  test('random bytes cause only MsgpackError', () => {
     const interpreted = fc.constantFrom(...Object.values(COMMAND_NUMBERS))
     const property = fc.property(interpreted, fc.uint8Array({ maxLength: 200 }), (type, body) => {
       try {
@@ -114,7 +114,7 @@ suite('log commands', () => {
     fc.assert(property, { numRuns: 2000 })
   })
 
-  test('a real command with bytes changed is refused by the codec, or read', () => {
+  test('a mutated command either decodes or throws MsgpackError', () => {
     const property = fc.property(
       fc.array(fc.tuple(fc.nat(KVS_SET.length - 2), fc.nat(255)), { maxLength: 4 }),
       (edits) => {
@@ -133,18 +133,18 @@ suite('log commands', () => {
   const captured = vectors('fsm').filter(
     (v): v is Vector & { file: string } => typeof v.file === 'string' && typeof v.typeByte === 'number',
   )
-  test('every captured log entry is read as it was meant', { skip: noVectors }, () => {
+  test('every captured log entry decodes to the expected value', { skip: noVectors }, () => {
     assert.ok(captured.length > 50)
     for (const vector of captured) {
       const data = vectorFile('fsm', vector.file)
       const command = decodeCommand(data)
-      assert.ok(command.type !== 'Opaque', `${vector.name} is passed over`)
-      const said = command.type === 'ConfigEntry' ? unwrapped(command.body, vector.decoded) : command.body
-      assert.ok(says(said, vector.decoded), `${vector.name}: ${JSON.stringify(vector.decoded)}`)
+      assert.ok(command.type !== 'Opaque', `${vector.name} has an unknown type`)
+      const actual = command.type === 'ConfigEntry' ? unwrapped(command.body, vector.decoded) : command.body
+      assert.ok(says(actual, vector.decoded), `${vector.name}: ${JSON.stringify(vector.decoded)}`)
     }
   })
 
-  test('every captured log entry is written as it was, byte by byte', { skip: noVectors }, () => {
+  test('every captured log entry re-encodes to the same bytes', { skip: noVectors }, () => {
     for (const vector of captured) {
       const data = vectorFile('fsm', vector.file)
       assert.equal(hex(encodeCommand(decodeCommand(data))), hex(data), vector.name)
@@ -152,9 +152,9 @@ suite('log commands', () => {
   })
 })
 
-/** The vectors show what is inside of the raw string; an entry that stands in one of its own they show as its bytes. */
+/** Converts a body to the vectors' format, which decodes the outer raw string but leaves a nested entry as bytes. */
 function unwrapped(body: ConfigEntryRequest, decoded: unknown): unknown {
-  const isOwn = body.Entry.Kind === 'proxy-defaults'
+  const isNested = body.Entry.Kind === 'proxy-defaults'
   const [, shown] = (decoded as { $bytesOf: [string, { Entry: unknown }] }).$bytesOf
-  return { $bytesOf: [body.Entry.Kind, isOwn ? { ...body, Entry: shown.Entry } : body] }
+  return { $bytesOf: [body.Entry.Kind, isNested ? { ...body, Entry: shown.Entry } : body] }
 }

@@ -1,7 +1,7 @@
 /**
- * Log commands as bytes: one byte for the type, then the body in msgpack (docs/internals/fsm-and-snapshots.md), or in
- * protobuf, as those about peerings and resources are.
- * Types that we do not interpret are kept whole: a log may hold them when real servers share it.
+ * Encoding of Raft log commands: a type byte followed by a msgpack body (docs/internals/fsm-and-snapshots.md), or a
+ * protobuf body for peerings and resources. Unknown types are preserved as raw bytes, since Consul servers in the same
+ * cluster may write them.
  */
 import { COMMAND_NUMBERS, type Command, type CommandType, IGNORABLE } from '../../model/command.ts'
 import type { NodeCoordinate } from '../../model/coordinate.ts'
@@ -43,7 +43,7 @@ import { systemMetadataRequest } from '../structs/system-metadata.ts'
 import { txnRequest } from '../structs/txn.ts'
 import { serviceVirtualIp } from '../structs/virtual-ip.ts'
 
-/** A command of a type that we only hand on. `data` is its body, without the type byte. */
+/** A command of an unknown type. `data` is its body, without the type byte. */
 export interface OpaqueCommand {
   type: 'Opaque'
   /** Consul's number, without the ignorable bit. */
@@ -92,7 +92,7 @@ const BODIES: Bodies = {
   ManualVirtualIPs: serviceVirtualIp,
 }
 
-/** The byte in front, ignorable bit included: Consul sets it on what an older server may do without. */
+/** Type bytes, including the ignorable bit that Consul sets on commands that older servers may skip. */
 const TYPE_BYTES: Record<CommandType, number> = {
   ...COMMAND_NUMBERS,
   CoordinateBatchUpdate: COMMAND_NUMBERS.CoordinateBatchUpdate | IGNORABLE,
@@ -103,12 +103,12 @@ const TYPES = new Map<number, CommandType>(
   Object.entries(COMMAND_NUMBERS).map(([type, number]) => [number, type as CommandType]),
 )
 
-/** @param type the byte in front, without the ignorable bit */
+/** @param type the type byte without the ignorable bit */
 export function isKnownCommand(type: number): boolean {
   return TYPES.has(type)
 }
 
-/** One entry of the log, and of the message that brings it to a follower, which may have twice that. */
+/** Maximum size of one command: half the size limit of a Raft request. */
 const COMMAND_BYTES_MAX = 128 << 20
 
 const writer = new Writer(4096, 'plain', COMMAND_BYTES_MAX)
@@ -131,12 +131,12 @@ export function encodeCommand(command: Command | OpaqueCommand): Uint8Array {
 }
 
 /**
- * Larger byte values in the result, which are those of keys, are views of `data`: nobody may write to it afterwards, and who
- * keeps one keeps the log around it. The store copies them. Bytes after the body are ignored, as Consul does.
- * @throws MsgpackError when it is empty, cut off, or no body of its type
+ * Large byte values in the result (KV values) are views of `data`. Do not modify `data` afterwards, and note that
+ * retaining a view retains the whole buffer; the store copies them. Trailing bytes are ignored, as in Consul.
+ * @throws MsgpackError if the command is empty, truncated or malformed
  */
 export function decodeCommand(data: Uint8Array): Command | OpaqueCommand {
-  if (data.length === 0) throw new MsgpackError('truncated', 'a command without its type', 0)
+  if (data.length === 0) throw new MsgpackError('truncated', 'empty command', 0)
   const number = data[0]! & ~IGNORABLE
   const type = TYPES.get(number)
   if (type === undefined)

@@ -8,7 +8,7 @@ import { laterState } from '../archive/later.testing.ts'
 import { load, REAL } from '../archive/states.testing.ts'
 import { decodeCommand, encodeCommand } from './command.ts'
 
-/** The commands that make the rows of a state, in an order in which each finds what it needs. */
+/** Yields commands that recreate the rows of a state, in dependency order. */
 function* commandsOf(txn: ReadTxn): Generator<Command> {
   for (const { Meta, ...node } of txn.prefix('nodes', '')) yield { type: 'Register', body: { ...node, NodeMeta: Meta } }
   const on = (Node: string) => ({ Node, Address: '', SkipNodeUpdate: true })
@@ -36,7 +36,7 @@ function* commandsOf(txn: ReadTxn): Generator<Command> {
     yield { type: 'ConnectCA', body: { ...ca, Op: 'set-provider-state', ProviderState } }
   for (const Config of txn.prefix('ca-config', ''))
     yield { type: 'ConnectCA', body: { ...ca, Op: 'set-config', Config: { ...Config, ModifyIndex: 0 } } }
-  // Those that others rest on.
+  // Kinds that other entries depend on.
   const first = ['proxy-defaults', 'service-defaults', 'service-resolver', 'service-splitter']
   const rank = ({ Kind }: { Kind: string }) => (first.indexOf(Kind) + first.length + 1) % (first.length + 1)
   for (const Entry of [...txn.prefix('config-entries', '')].sort((a, b) => rank(a) - rank(b)))
@@ -46,7 +46,7 @@ function* commandsOf(txn: ReadTxn): Generator<Command> {
   for (const Entry of txn.prefix('system-metadata', '')) yield { type: 'SystemMetadata', body: { Op: 'upsert', Entry } }
 }
 
-/** How many fields that are not known the rows of each table have, at whatever depth. */
+/** Counts the unknown fields in the rows of each table, at any depth. */
 function others(txn: ReadTxn, tables: readonly TableName[]): Record<string, number> {
   const count = (value: unknown): number => {
     if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return 0
@@ -58,7 +58,7 @@ function others(txn: ReadTxn, tables: readonly TableName[]): Record<string, numb
   )
 }
 
-test('what a later version says in its log is in the state, at every depth', () => {
+test("unknown fields from a newer version's log reach the state at every depth", () => {
   const { rows } = load([laterState(REAL['state.bin']!)])
   const store = makeStore(memoryRows())
   let index = 0
@@ -79,11 +79,11 @@ test('what a later version says in its log is in the state, at every depth', () 
       ] as const),
       ...(['ca-roots', 'ca-provider-state', 'ca-config', 'config-entries', 'federation-states'] as const),
     ]
-    const wanted = others(txn, tables)
-    for (const [table, count] of Object.entries(wanted)) assert.ok(count > 0, table)
+    const expected = others(txn, tables)
+    for (const [table, count] of Object.entries(expected)) assert.ok(count > 0, table)
     assert.deepEqual(
       store.read((now) => others(now, tables)),
-      wanted,
+      expected,
     )
   })
 })

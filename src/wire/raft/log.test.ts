@@ -28,13 +28,13 @@ const entries: fc.Arbitrary<Entry> = fc.record(
 )
 
 suite('log entries on disk', () => {
-  test('come back as they were', () => {
+  test('round-trip', () => {
     fc.assert(
       fc.property(entries, (entry) => assert.deepEqual(decodeEntry(entry.index, plain(encodeEntry(entry))), entry)),
     )
   })
 
-  test('a changed bit, a missing byte or the wrong place is found out', () => {
+  test('a flipped bit, truncation or a wrong index is detected', () => {
     const entry: Entry = {
       index: 7,
       term: 3,
@@ -52,17 +52,17 @@ suite('log entries on disk', () => {
     assert.throws(() => decodeEntry(8, good), /it says it is entry 7/)
   })
 
-  test('random bytes are refused as corrupt', () => {
+  test('random bytes are rejected as corrupt', () => {
     fc.assert(fc.property(bytes, (noise) => assert.throws(() => decodeEntry(1, noise), CorruptEntry)))
   })
 })
 
-suite('the record of the vote, as formats 1 and 2 of a data directory have it', () => {
+suite('the log state of data directory formats 1 and 2', () => {
   const FLOOR =
     '020000004a157e59000000000000144000000000000010400000000000007042000000000000224000000000000080420000' +
     '000000001c4031302e302e302e313a38333030ff'
 
-  test('is read, also with an address that is not UTF-8', () => {
+  test('decodes, even with an address that is not UTF-8', () => {
     assert.deepEqual(decodeLogState(Buffer.from(FLOOR, 'hex')), {
       first: 5,
       last: 4,
@@ -73,7 +73,7 @@ suite('the record of the vote, as formats 1 and 2 of a data directory have it', 
     })
   })
 
-  test('is read in its first form too', () => {
+  test('decodes in its first format', () => {
     const bytes = Buffer.from(
       '01000000c8b04f8a000000000000f03f00000000000022400000000000000040000000000000f03f613a31',
       'hex',
@@ -85,7 +85,7 @@ suite('the record of the vote, as formats 1 and 2 of a data directory have it', 
     })
   })
 
-  test('a changed bit or a missing byte is found out', () => {
+  test('a flipped bit or truncation is detected', () => {
     const good = plain(Buffer.from(FLOOR, 'hex'))
     for (let bit = 0; bit < good.length * 8; bit++) {
       const bad = good.slice()
@@ -97,7 +97,7 @@ suite('the record of the vote, as formats 1 and 2 of a data directory have it', 
 })
 
 suite('Raft configurations', () => {
-  test('come back as they were', () => {
+  test('round-trip', () => {
     const suffrage = fc.constantFrom<Suffrage>('voter', 'nonvoter', 'staging')
     const server = fc.record({ id: fc.string(), address: fc.string(), suffrage }, { noNullPrototype: true })
     fc.assert(
@@ -107,14 +107,14 @@ suite('Raft configurations', () => {
     )
   })
 
-  test('stand as the library writes them', { skip: noVectors }, () => {
+  test("match hashicorp/raft's encoding", { skip: noVectors }, () => {
     const golden = vectorFile('raft', 'lib-configuration.bin')
     const configuration = decodeConfiguration(golden)
     assert.ok(configuration.servers.length > 0)
     assert.equal(hex(encodeConfiguration(configuration)), hex(golden))
   })
 
-  test('name the voters in the legacy form', () => {
+  test('list only voters in the legacy form', () => {
     const servers = [
       { id: 'a', address: '127.0.0.1:1', suffrage: 'voter' as const },
       { id: 'b', address: '127.0.0.1:2', suffrage: 'nonvoter' as const },
@@ -122,7 +122,7 @@ suite('Raft configurations', () => {
     assert.equal(hex(encodePeers({ servers })), `91ab${hex(Buffer.from('127.0.0.1:1'))}`)
   })
 
-  test('random bytes are refused by the codec and by nothing else', () => {
+  test('random bytes cause only MsgpackError', () => {
     fc.assert(
       fc.property(bytes, (noise) => {
         try {
@@ -135,7 +135,7 @@ suite('Raft configurations', () => {
   })
 })
 
-/** Without Node's Buffer around it, as strict comparison wants. */
+/** Converts a Buffer to a plain Uint8Array for strict comparison. */
 function plain(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes)
 }

@@ -1,7 +1,7 @@
 /**
- * A Raft configuration as bytes in the log and on the wire, in the library's form (docs/internals/raft.md). And the log's
- * entries as formats 1 and 2 of a data directory have them, and simulated disks: a fixed header under a checksum, then
- * extensions and data. The checksum also covers index and term, so that an entry that lands in another's place is found out.
+ * Encodes Raft configurations as hashicorp/raft does, for the log and the wire (docs/internals/raft.md). Also encodes
+ * log entries for data directory formats 1 and 2 and for simulated disks: a fixed, checksummed header followed by
+ * extensions and data. The checksum covers index and term, so a misplaced entry is detected.
  */
 import { Buffer } from 'node:buffer'
 import { textFromBytes } from '../../base/text.ts'
@@ -19,8 +19,8 @@ import { type Codec, filled, int, list, struct, text } from '../schema.ts'
 import { crc32 } from '../zlib.ts'
 
 /**
- * Header, little-endian: u8 format, u8 type, u8 1 when there are extensions, u8 0, u32 checksum of all but itself,
- * f64 index, f64 term, u32 length of the extensions. Indexes and terms are whole numbers below 2^53.
+ * Header, little-endian: u8 format, u8 type, u8 1 if there are extensions, u8 0, u32 checksum of all other bytes, f64
+ * index, f64 term, u32 length of the extensions. Indexes and terms are integers below 2^53.
  */
 const HEADER_BYTES = 28
 const FORMAT = 1
@@ -49,25 +49,25 @@ export function encodeEntry(entry: Entry): Uint8Array {
 }
 
 /**
- * Data and extensions of the result are views of `bytes`.
- * @param index where the entry was found
- * @throws CorruptEntry when `bytes` are not what was written for that index
+ * The result's data and extensions are views of `bytes`.
+ * @param index the index under which the entry was stored
+ * @throws CorruptEntry if `bytes` are corrupt or belong to another index
  */
 export function decodeEntry(index: number, bytes: Uint8Array): Entry {
-  const from = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  if (from.length < HEADER_BYTES) throw new CorruptEntry(`${from.length} bytes are too few`)
-  if (from[0] !== FORMAT) throw new CorruptEntry(`unknown format ${from[0]}`)
-  if (from.readUInt32LE(CHECKSUM_AT) !== checksum(from)) throw new CorruptEntry('its checksum does not match')
-  if (from.readDoubleLE(8) !== index) throw new CorruptEntry(`it says it is entry ${from.readDoubleLE(8)}`)
-  const type = TYPE_NAMES[from[1]!]
-  const dataAt = HEADER_BYTES + from.readUInt32LE(24)
-  if (type === undefined || dataAt > from.length) throw new CorruptEntry('its header makes no sense')
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  if (buffer.length < HEADER_BYTES) throw new CorruptEntry(`${buffer.length} bytes: too short`)
+  if (buffer[0] !== FORMAT) throw new CorruptEntry(`unknown format ${buffer[0]}`)
+  if (buffer.readUInt32LE(CHECKSUM_AT) !== checksum(buffer)) throw new CorruptEntry('checksum mismatch')
+  if (buffer.readDoubleLE(8) !== index) throw new CorruptEntry(`header has index ${buffer.readDoubleLE(8)}`)
+  const type = TYPE_NAMES[buffer[1]!]
+  const dataAt = HEADER_BYTES + buffer.readUInt32LE(24)
+  if (type === undefined || dataAt > buffer.length) throw new CorruptEntry('invalid header')
   return {
     index,
-    term: from.readDoubleLE(16),
+    term: buffer.readDoubleLE(16),
     type,
     data: bytes.subarray(dataAt),
-    extensions: from[2] === 1 ? bytes.subarray(HEADER_BYTES, dataAt) : null,
+    extensions: buffer[2] === 1 ? bytes.subarray(HEADER_BYTES, dataAt) : null,
   }
 }
 
@@ -75,39 +75,39 @@ function checksum(entry: Buffer): number {
   return crc32(entry.subarray(CHECKSUM_AT + 4), crc32(entry.subarray(0, CHECKSUM_AT)))
 }
 
-/** What stands beside the entries: the vote, and which entries count. */
+/** Metadata stored alongside the entries: the hard state and the valid index range. */
 export interface LogState {
   hardState: HardState
-  /** Entries from `first` to `last` are the log; others that still lie about are not. Empty: `last` = `first` - 1. */
+  /** The log is the entries from `first` to `last`; any others are leftovers. If empty, `last` is `first` - 1. */
   first: number
   last: number
 }
 
 /**
- * Little-endian: u8 format, 3 bytes 0, u32 checksum as above, f64 first, last, term, voted term, index and term of the
- * floor (0 for none), then the vote's text. The first format has no floor, and the text where that begins.
+ * Little-endian: u8 format, 3 zero bytes, u32 checksum as above, f64 first, last, term, voted term, floor index and
+ * floor term (0 for none), then the voted-for address. Format 1 omits the floor.
  */
 const STATE_BYTES = { 1: 40, 2: 56 }
 
-/** @throws CorruptEntry when `bytes` are not what was written */
+/** @throws CorruptEntry if `bytes` are corrupt */
 export function decodeLogState(bytes: Uint8Array): LogState {
-  const from = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  const format = from[0]
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const format = buffer[0]
   if (format !== 1 && format !== 2) throw new CorruptEntry(`unknown format ${format}`)
-  const head = STATE_BYTES[format]
-  if (from.length < head) throw new CorruptEntry(`${from.length} bytes are too few`)
-  if (from.readUInt32LE(CHECKSUM_AT) !== checksum(from)) throw new CorruptEntry('its checksum does not match')
+  const headerBytes = STATE_BYTES[format]
+  if (buffer.length < headerBytes) throw new CorruptEntry(`${buffer.length} bytes: too short`)
+  if (buffer.readUInt32LE(CHECKSUM_AT) !== checksum(buffer)) throw new CorruptEntry('checksum mismatch')
   return {
-    first: from.readDoubleLE(8),
-    last: from.readDoubleLE(16),
+    first: buffer.readDoubleLE(8),
+    last: buffer.readDoubleLE(16),
     hardState: {
-      term: from.readDoubleLE(24),
-      votedTerm: from.readDoubleLE(32),
-      votedFor: textFromBytes(from.subarray(head)),
+      term: buffer.readDoubleLE(24),
+      votedTerm: buffer.readDoubleLE(32),
+      votedFor: textFromBytes(buffer.subarray(headerBytes)),
       floor:
-        format === 1 || from.readDoubleLE(40) === 0
+        format === 1 || buffer.readDoubleLE(40) === 0
           ? null
-          : { index: from.readDoubleLE(40), term: from.readDoubleLE(48) },
+          : { index: buffer.readDoubleLE(40), term: buffer.readDoubleLE(48) },
     },
   }
 }
@@ -133,19 +133,19 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
   return { servers: configuration.read(new Reader(bytes)).Servers.map(serverOf) }
 }
 
-/** As in an archive's meta.json and in a struct: see `decodeConfiguration` for the bytes. */
+/** Converts a server to the form used in encoded configurations and in an archive's meta.json. */
 export function wireServer(server: Server): WireServer {
   return { Suffrage: SUFFRAGES.indexOf(server.suffrage), ID: server.id, Address: server.address }
 }
 
-/** A suffrage that is not in our list counts as none. */
+/** An unknown suffrage is treated as non-voter. */
 export function serverOf(server: WireServer): Server {
   return { id: server.ID, address: server.Address, suffrage: SUFFRAGES[server.Suffrage] ?? 'nonvoter' }
 }
 
 const peers: Codec<string[]> = filled(list(text), () => [])
 
-/** The legacy form of a configuration: the voters' addresses. Written beside the real one, for old readers. */
+/** Encodes the legacy form of a configuration, a list of voter addresses, which is still written for old readers. */
 export function encodePeers({ servers }: Configuration): Uint8Array {
   const voters = servers.filter((server) => server.suffrage === 'voter')
   return encodeWith((w) =>
@@ -156,7 +156,10 @@ export function encodePeers({ servers }: Configuration): Uint8Array {
   )
 }
 
-/** A legacy peer list as a configuration: voters known by their addresses alone. @throws MsgpackError */
+/**
+ * Decodes a legacy peer list into voters whose IDs are their addresses.
+ * @throws MsgpackError
+ */
 export function decodePeers(bytes: Uint8Array): Configuration {
   return { servers: peers.read(new Reader(bytes)).map((address) => ({ id: address, address, suffrage: 'voter' })) }
 }

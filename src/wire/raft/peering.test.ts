@@ -1,4 +1,4 @@
-/** The log of two real clusters that peered with each other, applied: after each step the state is what theirs was. */
+/** Applies the recorded log of two peered Consul clusters, and checks that the state matches theirs after each step. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { suite, test } from 'node:test'
@@ -20,22 +20,22 @@ const recorded = (name: string) => Buffer.from(RECORDED[name]!, 'hex')
 const command = (name: string) => decodeCommand(recorded(name)) as Command
 const DONE: Result = { kind: 'done' }
 
-function begin() {
+function setUp() {
   const store = makeStore(memoryRows())
-  const apply = (index: number, what: string | Command) =>
-    store.apply(index, typeof what === 'string' ? command(what) : what).result
-  const fails = (index: number, what: Command, message: RegExp) => {
-    const result = apply(index, what)
+  const apply = (index: number, input: string | Command) =>
+    store.apply(index, typeof input === 'string' ? command(input) : input).result
+  const assertFails = (index: number, input: Command, message: RegExp) => {
+    const result = apply(index, input)
     assert.match(result.kind === 'failed' ? result.message : result.kind, message)
   }
-  return { store, apply, fails }
+  return { store, apply, fails: assertFails }
 }
 
 const all = (store: Store, table: 'peerings' | 'peering-secrets' | 'peering-trust-bundles' | 'resources') =>
   store.read((txn: ReadTxn) => [...txn.prefix(table, '')])
 
-/** A row as a snapshot has it, the record's type in front. */
-function written<T>(type: number, codec: Codec<T>, row: unknown): string {
+/** Encodes a row as a snapshot record: the type byte, then the row. */
+function encodeRecord<T>(type: number, codec: Codec<T>, row: unknown): string {
   const w = new Writer()
   w.byte(type)
   codec.write(w, row as T)
@@ -43,7 +43,7 @@ function written<T>(type: number, codec: Codec<T>, row: unknown): string {
 }
 
 suite('peerings in the log', () => {
-  test('recorded commands and records are written again as they were', () => {
+  test('recorded commands and records re-encode to the same bytes', () => {
     const codecs: Record<number, Codec<unknown>> = {
       ...{ 35: peeringRecord, 38: trustBundleRecord, 40: peeringSecretsRecord, 42: resourceRecord },
     }
@@ -52,30 +52,30 @@ suite('peerings in the log', () => {
       if (name.startsWith('record-')) {
         const codec = codecs[bytes[0]!]!
         const row = codec.read(new Reader(bytes, 1))
-        assert.equal(written(bytes[0]!, codec, row), RECORDED[name], name)
+        assert.equal(encodeRecord(bytes[0]!, codec, row), RECORDED[name], name)
       } else assert.equal(Buffer.from(encodeCommand(command(name))).toString('hex'), RECORDED[name], name)
     }
   })
 
-  test('the cluster that gave the token: made, established, marked for deletion, gone', () => {
-    const { store, apply } = begin()
+  test('the accepting cluster creates, establishes, marks for deletion and deletes a peering', () => {
+    const { store, apply } = setUp()
     assert.deepEqual(apply(40, '35-PeeringWrite-token'), DONE)
-    const [made] = all(store, 'peerings') as Peering[]
-    assert.deepEqual([made?.Name, made?.State, made?.CreateIndex, made?.ModifyIndex], ['b', 1, 40, 40])
+    const [created] = all(store, 'peerings') as Peering[]
+    assert.deepEqual([created?.Name, created?.State, created?.CreateIndex, created?.ModifyIndex], ['b', 1, 40, 40])
     assert.deepEqual(apply(41, '40-PeeringSecrets-exchange'), DONE)
     assert.deepEqual(apply(42, '35-PeeringWrite-active'), DONE)
     assert.equal(
-      written(40, peeringSecretsRecord, all(store, 'peering-secrets')[0]),
+      encodeRecord(40, peeringSecretsRecord, all(store, 'peering-secrets')[0]),
       RECORDED['record-40-PeeringSecrets'],
     )
     assert.deepEqual(apply(43, '38-TrustBundleWrite'), DONE)
     assert.equal(
-      written(38, trustBundleRecord, all(store, 'peering-trust-bundles')[0]),
+      encodeRecord(38, trustBundleRecord, all(store, 'peering-trust-bundles')[0]),
       RECORDED['record-38-TrustBundle'],
     )
-    const [trusting] = all(store, 'peerings') as Peering[]
+    const [withTrustBundle] = all(store, 'peerings') as Peering[]
     assert.deepEqual(
-      [trusting?.PeerCAPems?.length, trusting?.Remote?.Datacenter, trusting?.ModifyIndex],
+      [withTrustBundle?.PeerCAPems?.length, withTrustBundle?.Remote?.Datacenter, withTrustBundle?.ModifyIndex],
       [1, 'dc2', 43],
     )
     assert.deepEqual(apply(44, '35-PeeringWrite-deleting'), DONE)
@@ -89,67 +89,67 @@ suite('peerings in the log', () => {
     )
   })
 
-  test('the cluster that used the token is told that the other ended it', () => {
-    const { store, apply } = begin()
+  test('the dialing cluster records that its peer terminated the peering', () => {
+    const { store, apply } = setUp()
     assert.deepEqual(apply(19, '35-PeeringWrite-establish'), DONE)
     const [secrets] = all(store, 'peering-secrets')
     assert.deepEqual(apply(28, '37-PeeringTerminateByID'), DONE)
-    const [ended] = all(store, 'peerings') as Peering[]
-    assert.deepEqual([ended?.State, ended?.CreateIndex, ended?.ModifyIndex], [6, 19, 28])
+    const [terminated] = all(store, 'peerings') as Peering[]
+    assert.deepEqual([terminated?.State, terminated?.CreateIndex, terminated?.ModifyIndex], [6, 19, 28])
     assert.deepEqual(all(store, 'peering-secrets'), [secrets])
   })
 
-  test('what must not be is refused as every server does, and changes nothing', () => {
-    const { store, apply, fails } = begin()
+  test("invalid commands fail with Consul's errors and change nothing", () => {
+    const { store, apply, fails: assertFails } = setUp()
     const write = (change: Partial<Peering>, SecretsRequest: PeeringSecretsRequest | null = null): Command => {
       const { body } = command('35-PeeringWrite-token') as Extract<Command, { type: 'PeeringWrite' }>
       return { type: 'PeeringWrite', body: { Peering: { ...body.Peering!, ...change }, SecretsRequest } }
     }
     const ID = '688e9199-1431-a147-b00c-05598d39c368'
     const DeletedAt = { Seconds: 1, Nanos: 0 }
-    fails(1, { type: 'PeeringWrite', body: { Peering: null, SecretsRequest: null } }, /Missing Peering ID/)
-    fails(2, write({ Name: '' }), /Missing Peering Name/)
-    fails(3, write({ State: 5 }), /Missing deletion time/)
-    fails(4, write({ DeletedAt }), /Unexpected state .*: UNDEFINED/)
-    fails(5, write({ DeletedAt, State: 5 }), /cannot create a new peering marked for deletion/)
-    fails(6, command('38-TrustBundleWrite'), /unknown peering b/)
-    fails(7, command('40-PeeringSecrets-exchange'), /unknown peering/)
+    assertFails(1, { type: 'PeeringWrite', body: { Peering: null, SecretsRequest: null } }, /Missing Peering ID/)
+    assertFails(2, write({ Name: '' }), /Missing Peering Name/)
+    assertFails(3, write({ State: 5 }), /Missing deletion time/)
+    assertFails(4, write({ DeletedAt }), /Unexpected state .*: UNDEFINED/)
+    assertFails(5, write({ DeletedAt, State: 5 }), /cannot create a new peering marked for deletion/)
+    assertFails(6, command('38-TrustBundleWrite'), /unknown peering b/)
+    assertFails(7, command('40-PeeringSecrets-exchange'), /unknown peering/)
     assert.deepEqual(all(store, 'peerings'), [])
     assert.deepEqual(apply(8, '35-PeeringWrite-token'), DONE)
-    const kept = () => [all(store, 'peerings'), all(store, 'peering-secrets')]
-    const before = kept()
-    fails(9, write({ ID }), /with the name "b" and a different ID/)
-    fails(10, write({ Name: 'c' }), /a different name/)
-    fails(11, write({ PeerServerAddresses: ['x'] }), /from false to true/)
-    fails(12, command('36-PeeringDelete'), /without first marking for deletion/)
-    // The very token's secret is in use.
-    fails(13, command('35-PeeringWrite-token'), /already in use/)
-    fails(14, command('35-PeeringWrite-active'), /invalid pending stream secret/)
-    assert.deepEqual(kept(), before)
+    const tables = () => [all(store, 'peerings'), all(store, 'peering-secrets')]
+    const before = tables()
+    assertFails(9, write({ ID }), /with the name "b" and a different ID/)
+    assertFails(10, write({ Name: 'c' }), /a different name/)
+    assertFails(11, write({ PeerServerAddresses: ['x'] }), /from false to true/)
+    assertFails(12, command('36-PeeringDelete'), /without first marking for deletion/)
+    // The token's own secret is already in use.
+    assertFails(13, command('35-PeeringWrite-token'), /already in use/)
+    assertFails(14, command('35-PeeringWrite-active'), /invalid pending stream secret/)
+    assert.deepEqual(tables(), before)
     assert.deepEqual(apply(15, '40-PeeringSecrets-exchange'), DONE)
-    fails(16, command('40-PeeringSecrets-exchange'), /already in use/)
+    assertFails(16, command('40-PeeringSecrets-exchange'), /already in use/)
     assert.deepEqual(apply(17, '35-PeeringWrite-deleting'), DONE)
     assert.deepEqual(apply(18, '35-PeeringWrite-deleting'), DONE)
-    fails(19, write({}), /marked for deletion/)
-    fails(20, command('38-TrustBundleWrite'), /marked for deletion/)
+    assertFails(19, write({}), /marked for deletion/)
+    assertFails(20, command('38-TrustBundleWrite'), /marked for deletion/)
   })
 })
 
-test('resources are written and deleted by whoever knows their version', () => {
-  const { store, apply, fails } = begin()
+test('resource writes and deletes require the current version', () => {
+  const { store, apply, fails: assertFails } = setUp()
   const write = command('42-Resource-write') as Extract<Command, { type: 'Resource' }>
   const { Resource } = write.body.Write!
   const changed = (change: Partial<Resource>): Command => ({
     type: 'Resource',
     body: { ...write.body, Write: { Resource: { ...Resource!, ...change } } },
   })
-  fails(31, changed({ Version: '7' }), /CAS operation failed/)
+  assertFails(31, changed({ Version: '7' }), /CAS operation failed/)
   assert.deepEqual(apply(34, write), DONE)
   assert.deepEqual(all(store, 'resources'), [{ ...Resource, Version: '34' }])
-  fails(35, write, /CAS operation failed/)
-  fails(36, changed({ Version: '34', ID: { ...Resource!.ID!, Uid: 'other' } }), /given uid/)
+  assertFails(35, write, /CAS operation failed/)
+  assertFails(36, changed({ Version: '34', ID: { ...Resource!.ID!, Uid: 'other' } }), /given uid/)
   assert.deepEqual(apply(37, '42-Resource-delete'), DONE)
   assert.deepEqual(apply(38, '42-Resource-delete'), DONE)
   assert.deepEqual(all(store, 'resources'), [])
-  fails(39, { type: 'Resource', body: { Type: 9, Write: null, Delete: null } }, /unexpected request type/)
+  assertFails(39, { type: 'Resource', body: { Type: 9, Write: null, Delete: null } }, /unexpected request type/)
 })

@@ -1,7 +1,7 @@
 /**
- * Raft's messages as bytes, on connections of their own (docs/internals/raft.md): one byte for the type, then
- * a struct; the answer is an error text, then a struct. Names on the wire are hashicorp/raft's, ours are core/raft's.
- * Bytes of a snapshot follow its request as they are, and are handed on as they come.
+ * Wire encoding of Raft RPCs, which use dedicated connections (docs/internals/raft.md). A request is a type byte
+ * followed by a struct, and a response is an error string followed by a struct. Field names on the wire are
+ * hashicorp/raft's. Snapshot data follows its request unencoded and is streamed.
  */
 import { Buffer } from 'node:buffer'
 import { bytesFromText, textFromBytes } from '../../base/text.ts'
@@ -18,7 +18,7 @@ import { ValueScanner } from '../msgpack/stream.ts'
 import { bool, bytes, type Codec, int, keyOf, list, struct, text } from '../schema.ts'
 import { decodeConfiguration, encodeConfiguration, encodePeers } from './log.ts'
 
-/** Type 4 is younger than Consul 1.8.7: only peers that know it may be asked (`PRE_VOTE_KNOWN`). */
+/** Consul 1.8.7 does not know type 4, so it may only be sent to peers that support pre-vote. */
 const TYPE_BYTES = { append: 0, vote: 1, install: 2, 'timeout-now': 3, 'pre-vote': 4 } as const satisfies Record<
   WireType,
   number
@@ -29,7 +29,9 @@ const TYPES = Object.keys(TYPE_BYTES) as WireType[]
 const PROTOCOL = 3
 const PROTOCOL_MIN = 2
 const SNAPSHOT_VERSION = 1
-/** 64 entries, each at most a transaction or a registration; what our own servers send stays below one megabyte. */
+/**
+ * Allows for 64 entries of the size of a large transaction or registration. Our own requests stay below one megabyte.
+ */
 const REQUEST_BYTES_MAX = 256 << 20
 const REPLY_BYTES_MAX = 64 * 1024
 const WRONG_PROTOCOL = 'operation not supported with current protocol version'
@@ -46,7 +48,7 @@ const ENTRY_TYPE_NAMES = Object.keys(ENTRY_TYPES) as EntryType[]
 const NO_DATA = new Uint8Array()
 const wireEntry = struct<WireEntry>({ Index: int, Term: int, Type: int, Data: bytes, Extensions: bytes })
 
-/** Fields in the order in which every peer writes them: that of their names. */
+/** Peers write fields in alphabetical order. */
 const DATA = keyOf('Data')
 const EXTENSIONS = keyOf('Extensions')
 const INDEX = keyOf('Index')
@@ -54,7 +56,7 @@ const TERM = keyOf('Term')
 const TYPE = keyOf('Type')
 const FIELD_COUNT = 5
 
-/** Straight between our entries and the wire: the hottest of all structs here, so its usual form is written and read without looking fields up. */
+/** Hand-written codec for the hottest struct. It handles the usual field order without field lookups. */
 const entry: Codec<Entry> = {
   write(w, value) {
     const { index, term, type, data, extensions } = value!
@@ -72,8 +74,8 @@ const entry: Codec<Entry> = {
   },
   read(r) {
     const { at } = r
-    const usual = readUsual(r)
-    if (usual !== undefined) return usual
+    const fast = readFastPath(r)
+    if (fast !== undefined) return fast
     r.at = at
     const { Index, Term, Type, Data, Extensions } = wireEntry.read(r)
     return { index: Index, term: Term, type: entryType(Type, r), data: Data ?? NO_DATA, extensions: Extensions }
@@ -83,13 +85,16 @@ const entry: Codec<Entry> = {
   shape: { kind: 'opaque' },
 }
 
-/** An entry by itself, as Consul's servers have it on their disks. @throws MsgpackError */
+/**
+ * Decodes a single entry as Consul servers store it on disk.
+ * @throws MsgpackError
+ */
 export function decodeStoredEntry(stored: Uint8Array): Entry {
   return entry.read(new Reader(stored))
 }
 
-/** @returns undefined, somewhere inside the entry, when its fields are others or in another order */
-function readUsual(r: Reader): Entry | undefined {
+/** @returns undefined if the fields or their order differ, leaving the reader inside the entry */
+function readFastPath(r: Reader): Entry | undefined {
   if (r.mapHeader() !== FIELD_COUNT || !r.key(DATA)) return undefined
   const data = r.bytes() ?? NO_DATA
   if (!r.key(EXTENSIONS)) return undefined
@@ -105,11 +110,11 @@ function readUsual(r: Reader): Entry | undefined {
 
 function entryType(number: number, r: Reader): EntryType {
   const type = ENTRY_TYPE_NAMES[number]
-  if (type === undefined) throw new MsgpackError('range', `a log entry of type ${number}`, r.at)
+  if (type === undefined) throw new MsgpackError('range', `unknown log entry type ${number}`, r.at)
   return type
 }
 
-/** An address, written as bytes. */
+/** An address, encoded as bytes. */
 const address: Codec<string> = {
   write: (w, value) => w.bytes(bytesFromText(value ?? '')),
   read: (r) => textFromBytes(r.bytes() ?? NO_DATA),
@@ -155,13 +160,13 @@ const installRequest = struct({
 })
 const installReply = struct({ ...HEADER, Term: int, Success: bool })
 const headerOnly = struct(HEADER)
-/** Consul's has no term, and its servers pass over what they do not know. */
+/** `Term` is our extension. Consul servers ignore unknown fields. */
 const timeoutNow = struct({ ...HEADER, Term: int })
 
 export function encodeRequest(body: RaftRequest): Uint8Array {
   switch (body.type) {
     case 'append':
-      return typed(body.type, appendRequest, {
+      return encodeTyped(body.type, appendRequest, {
         ProtocolVersion: PROTOCOL,
         Term: body.term,
         Leader: body.leader,
@@ -171,7 +176,7 @@ export function encodeRequest(body: RaftRequest): Uint8Array {
         LeaderCommitIndex: body.commit,
       })
     case 'vote':
-      return typed(body.type, voteRequest, {
+      return encodeTyped(body.type, voteRequest, {
         ProtocolVersion: PROTOCOL,
         Term: body.term,
         Candidate: body.candidate,
@@ -180,7 +185,7 @@ export function encodeRequest(body: RaftRequest): Uint8Array {
         LeadershipTransfer: body.leadershipTransfer,
       })
     case 'install':
-      return typed(body.type, installRequest, {
+      return encodeTyped(body.type, installRequest, {
         ProtocolVersion: PROTOCOL,
         SnapshotVersion: SNAPSHOT_VERSION,
         Term: body.term,
@@ -194,10 +199,10 @@ export function encodeRequest(body: RaftRequest): Uint8Array {
       })
     case 'timeout-now':
       return body.term === null
-        ? typed(body.type, headerOnly, { ProtocolVersion: PROTOCOL })
-        : typed(body.type, timeoutNow, { ProtocolVersion: PROTOCOL, Term: body.term })
+        ? encodeTyped(body.type, headerOnly, { ProtocolVersion: PROTOCOL })
+        : encodeTyped(body.type, timeoutNow, { ProtocolVersion: PROTOCOL, Term: body.term })
     case 'pre-vote':
-      return typed(body.type, preVoteRequest, {
+      return encodeTyped(body.type, preVoteRequest, {
         ProtocolVersion: PROTOCOL,
         Term: body.term,
         Candidate: body.candidate,
@@ -207,7 +212,7 @@ export function encodeRequest(body: RaftRequest): Uint8Array {
   }
 }
 
-function typed<T>(type: WireType, codec: Codec<T>, value: T): Uint8Array {
+function encodeTyped<T>(type: WireType, codec: Codec<T>, value: T): Uint8Array {
   return encodeWith((w) => {
     w.byte(TYPE_BYTES[type])
     codec.write(w, value)
@@ -217,7 +222,7 @@ function typed<T>(type: WireType, codec: Codec<T>, value: T): Uint8Array {
 export function encodeReply(body: RaftReply): Uint8Array {
   switch (body.type) {
     case 'append':
-      return succeeded(appendReply, {
+      return encodeSuccess(appendReply, {
         ProtocolVersion: PROTOCOL,
         Term: body.term,
         LastLog: body.lastIndex,
@@ -225,25 +230,30 @@ export function encodeReply(body: RaftReply): Uint8Array {
         NoRetryBackoff: body.noRetryBackoff,
       })
     case 'vote':
-      return succeeded(voteReply, { ProtocolVersion: PROTOCOL, Term: body.term, Peers: null, Granted: body.granted })
+      return encodeSuccess(voteReply, {
+        ProtocolVersion: PROTOCOL,
+        Term: body.term,
+        Peers: null,
+        Granted: body.granted,
+      })
     case 'install':
-      // The library leaves this version at 0.
-      return succeeded(installReply, { ProtocolVersion: 0, Term: body.term, Success: body.success })
+      // hashicorp/raft leaves the version at 0 in this response.
+      return encodeSuccess(installReply, { ProtocolVersion: 0, Term: body.term, Success: body.success })
     case 'timeout-now':
-      return succeeded(headerOnly, { ProtocolVersion: PROTOCOL })
+      return encodeSuccess(headerOnly, { ProtocolVersion: PROTOCOL })
     case 'pre-vote':
-      return succeeded(preVoteReply, { ProtocolVersion: PROTOCOL, Term: body.term, Granted: body.granted })
+      return encodeSuccess(preVoteReply, { ProtocolVersion: PROTOCOL, Term: body.term, Granted: body.granted })
   }
 }
 
-function succeeded<T>(codec: Codec<T>, value: T): Uint8Array {
+function encodeSuccess<T>(codec: Codec<T>, value: T): Uint8Array {
   return encodeWith((w) => {
     w.text('')
     codec.write(w, value)
   })
 }
 
-/** The answer to a request that was not even looked at. */
+/** Encodes an error response to a request that was not processed. */
 export function encodeRefusal(error: string): Uint8Array {
   return encodeWith((w) => {
     w.text(error)
@@ -253,32 +263,32 @@ export function encodeRefusal(error: string): Uint8Array {
 
 export type RaftIncoming =
   | { kind: 'request'; body: RaftRequest }
-  /** To be answered by `encodeRefusal`; the connection goes on. */
+  /** Respond with `encodeRefusal` and keep the connection open. */
   | { kind: 'refused'; error: string }
-  /** Bytes of the snapshot whose request came last; views of what was pushed. */
+  /** Data of the most recently requested snapshot, as a view of the pushed chunk. */
   | { kind: 'snapshot'; bytes: Uint8Array; last: boolean }
 
-/** Cuts what a peer sends into requests. */
+/** Parses a peer's byte stream into requests. */
 export class RequestReader {
   readonly #scanner = new ValueScanner(REQUEST_BYTES_MAX)
   #type: WireType | undefined
   #parts: Uint8Array[] = []
-  /** Bytes of a snapshot still to come. */
+  /** Remaining bytes of the snapshot being received. */
   #snapshot = 0
 
   /**
-   * @param chunk given away: entries may be views of it
+   * @param chunk must not be reused, since entries may be views of it
    * @throws MsgpackError, after which the connection must be closed
    */
   push(chunk: Uint8Array): RaftIncoming[] {
-    const found: RaftIncoming[] = []
+    const incoming: RaftIncoming[] = []
     let at = 0
     while (at < chunk.length) {
       if (this.#snapshot > 0) {
         const piece = chunk.subarray(at, at + this.#snapshot)
         at += piece.length
         this.#snapshot -= piece.length
-        found.push({ kind: 'snapshot', bytes: piece, last: this.#snapshot === 0 })
+        incoming.push({ kind: 'snapshot', bytes: piece, last: this.#snapshot === 0 })
         continue
       }
       if (this.#type === undefined) {
@@ -294,40 +304,41 @@ export class RequestReader {
         this.#parts.push(part)
         break
       }
-      const whole = this.#parts.length === 0 ? part : joined([...this.#parts, part])
+      const message = this.#parts.length === 0 ? part : concat([...this.#parts, part])
       this.#parts = []
       at = end
       const type = this.#type
       this.#type = undefined
-      this.#read(type, new Reader(whole, 0, whole.length, true), found)
+      this.#read(type, new Reader(message, 0, message.length, true), incoming)
     }
-    return found
+    return incoming
   }
 
-  #read(type: WireType, r: Reader, found: RaftIncoming[]): void {
+  #read(type: WireType, r: Reader, incoming: RaftIncoming[]): void {
     const { version, body } = readRequest(type, r)
     if (version < PROTOCOL_MIN || version > PROTOCOL) {
-      // The bytes of a snapshot would come all the same, and nobody would know what to do with them.
-      if (type === 'install') throw new MsgpackError('range', `a snapshot by protocol version ${version}`, r.at)
-      found.push({ kind: 'refused', error: WRONG_PROTOCOL })
+      // The snapshot data would still follow, so the connection cannot continue.
+      if (type === 'install')
+        throw new MsgpackError('range', `snapshot with unsupported protocol version ${version}`, r.at)
+      incoming.push({ kind: 'refused', error: WRONG_PROTOCOL })
       return
     }
-    found.push({ kind: 'request', body })
+    incoming.push({ kind: 'request', body })
     if (body.type !== 'install') return
     this.#snapshot = body.size
-    if (body.size === 0) found.push({ kind: 'snapshot', bytes: NO_DATA, last: true })
+    if (body.size === 0) incoming.push({ kind: 'snapshot', bytes: NO_DATA, last: true })
   }
 }
 
-/** In memory of its own: what is kept of it, as entries are, then holds nothing else. */
-function joined(parts: Uint8Array[]): Uint8Array {
-  const whole = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0))
+/** Concatenates into a dedicated buffer, so that retained entries do not pin a shared pool. */
+function concat(parts: Uint8Array[]): Uint8Array {
+  const message = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0))
   let at = 0
   for (const part of parts) {
-    whole.set(part, at)
+    message.set(part, at)
     at += part.length
   }
-  return whole
+  return message
 }
 
 function readRequest(type: WireType, r: Reader): { version: number; body: RaftRequest } {
@@ -360,7 +371,7 @@ function readRequest(type: WireType, r: Reader): { version: number; body: RaftRe
     case 'install': {
       const m = installRequest.read(r)
       if (m.SnapshotVersion !== SNAPSHOT_VERSION || m.Size < 0 || !Number.isSafeInteger(m.Size)) {
-        throw new MsgpackError('range', `a snapshot of version ${m.SnapshotVersion} and size ${m.Size}`, r.at)
+        throw new MsgpackError('range', `invalid snapshot: version ${m.SnapshotVersion}, size ${m.Size}`, r.at)
       }
       const body: InstallRequest = {
         type,
@@ -392,20 +403,20 @@ function readRequest(type: WireType, r: Reader): { version: number; body: RaftRe
   }
 }
 
-/** What a peer answers, or the text with which it did not. */
+/** A peer's response or its error message. */
 export type RaftAnswer = { ok: true; body: RaftReply } | { ok: false; error: string }
 
-/** Cuts a peer's answers, which come in the order of our requests. */
+/** Parses a peer's responses, which arrive in request order. */
 export class ReplyReader {
   readonly #scanner = new ValueScanner(REPLY_BYTES_MAX)
   #error: string | undefined
   #parts: Uint8Array[] = []
 
   /**
-   * @param next the type of the oldest request that is not answered; undefined when all are
+   * @param next returns the type of the oldest outstanding request, or undefined if there is none
    * @throws MsgpackError, after which the connection must be closed
    */
-  push(chunk: Uint8Array, next: () => WireType | undefined, answered: (answer: RaftAnswer) => void): void {
+  push(chunk: Uint8Array, next: () => WireType | undefined, onResponse: (response: RaftAnswer) => void): void {
     let at = 0
     while (at < chunk.length) {
       const end = this.#scanner.push(chunk, at)
@@ -414,18 +425,18 @@ export class ReplyReader {
         this.#parts.push(part)
         return
       }
-      const whole = this.#parts.length === 0 ? part : Buffer.concat([...this.#parts, part])
+      const message = this.#parts.length === 0 ? part : Buffer.concat([...this.#parts, part])
       this.#parts = []
       at = end
       if (this.#error === undefined) {
-        this.#error = text.read(new Reader(whole))
+        this.#error = text.read(new Reader(message))
         continue
       }
       const type = next()
       if (type === undefined) throw new MsgpackError('malformed', 'a response without a request', 0)
       const error = this.#error
       this.#error = undefined
-      answered(error === '' ? { ok: true, body: readReply(type, new Reader(whole)) } : { ok: false, error })
+      onResponse(error === '' ? { ok: true, body: readReply(type, new Reader(message)) } : { ok: false, error })
     }
   }
 }

@@ -136,7 +136,7 @@ suite('the data directory of a server of Consul', () => {
     for (const to of [fresh, empty]) {
       const { code, stderr } = await migrate(old, to)
       assert.equal(code, 1)
-      assert.ok(stderr.includes(`"${state}": its checksum does not match`), stderr)
+      assert.ok(stderr.includes(`"${state}": checksum mismatch`), stderr)
     }
     assert.equal(readdirSync(root).includes('not-yet'), false)
     assert.deepEqual(readdirSync(empty), [])

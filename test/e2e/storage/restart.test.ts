@@ -294,7 +294,7 @@ describe('a data directory is refused', () => {
     for (let n = 0; n < 10; n++) await put(agent, `/v1/kv/n${n}`, `distinctive ${n}`)
     await agent.kill('SIGKILL')
     const path = damageLog(join(dataDir, 'raft', 'log'), 'distinctive 9')
-    assert.match(await refused(dataDir), new RegExp(`raft log "${path}", at byte \\d+: its checksum does not match`))
+    assert.match(await refused(dataDir), new RegExp(`raft log "${path}", at byte \\d+: checksum mismatch`))
     // Its operator may want to go on with the rest.
     const id = readFileSync(join(dataDir, 'node-id'), 'utf8').trim()
     const peers = [{ id, address: `127.0.0.1:${ports.server}` }]

@@ -146,7 +146,7 @@ test('a leader that falls in the middle of a restore takes back the state of tho
     await cluster.until('it has what the others have', async () => {
       return (await get(fallen, 'key').catch(() => undefined)) === 'after it' && (await get(fallen, 'later/4')) === 'x'
     })
-    assert.ok(fallen.log.some(({ message }) => message.startsWith('this server’s state differs from the cluster’s')))
+    assert.ok(fallen.log.some(({ message }) => message.startsWith('local state has diverged from the leader')))
     // Its own word counts again: alone with one of the others it makes a majority.
     await others.find((member) => member !== leader)!.stop()
     await put(leader, 'with it', 'x')
