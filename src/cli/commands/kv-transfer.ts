@@ -1,4 +1,4 @@
-/** `consul kv export` and `import`: a tree of keys as JSON, and back. The form of the JSON is Consul's. */
+/** `consul kv export` and `import`: transfer a tree of keys in Consul's JSON format. */
 import type { KVPair } from '../../api/kv.ts'
 import { decodeBase64 } from '../../base/base64.ts'
 import { textOfFile } from '../../base/file-text.ts'
@@ -12,7 +12,7 @@ import { oneKey } from './kv.ts'
 
 const exportTree = command({
   usage: 'consul kv export [KEY_OR_PREFIX]',
-  about: `Prints every key that begins with the argument, with flags and value, as JSON that "consul kv import" reads: so a tree moves from one cluster to another.
+  about: `Prints all keys with the given prefix, with their flags and values, as JSON. "consul kv import" reads this format, so a tree can be copied between clusters.
 
     $ consul kv export vault`,
   flags: ALL_HTTP_FLAGS,
@@ -29,15 +29,15 @@ const exportTree = command({
 
 const importTree = command({
   usage: 'consul kv import [DATA]',
-  about: `Stores the keys that "consul kv export" has printed. An argument that begins with @ is the name of a file to read them from; - is standard input; anything else is the JSON itself.
+  about: `Imports keys from the output of "consul kv export". DATA is the JSON itself, @FILE to read a file, or - for standard input.
 
     $ consul kv import @tree.json
     $ consul kv export vault | ssh other consul kv import -
 
-With -prefix the keys go below that one:
+Use -prefix to import the keys under another path:
 
     $ consul kv import -prefix=backup @tree.json`,
-  flags: [...ALL_HTTP_FLAGS, text('prefix', 'Put this before every key, with a slash between them.')],
+  flags: [...ALL_HTTP_FLAGS, text('prefix', 'Prefix to add to every key, separated by a slash.')],
   async run(io, flags, args) {
     let entries: Entry[]
     try {
@@ -48,7 +48,7 @@ With -prefix the keys go below that one:
     }
     return withAgent(io, flags, 'Error! Failed writing data', async (consul) => {
       for (const entry of entries) {
-        const key = below(flags.prefix ?? '', entry.key)
+        const key = withPrefix(flags.prefix ?? '', entry.key)
         const value = decodeBase64(entry.value)
         if (!value.ok) {
           io.err(`Error base 64 decoding value for key ${entry.key}: ${value.problem}`)
@@ -67,27 +67,29 @@ With -prefix the keys go below that one:
   },
 })
 
-/** The key itself stays as it was exported, whatever slashes it has. */
-function below(prefix: string, key: string): string {
+/** Joins prefix and key with one slash. Other slashes in the key are preserved. */
+function withPrefix(prefix: string, key: string): string {
   return prefix === '' ? key : `${prefix.replace(/\/+$/, '')}/${key.replace(/^\/+/, '')}`
 }
 
 interface Entry {
   key: string
   flags: bigint
-  /** Base 64. */
+  /** Base64-encoded. */
   value: string
   namespace?: string
 }
 
-/** Tabs and the order of fields as Consul prints them; flags of 64 bits are written by hand, JSON.stringify has none. */
+/**
+ * Uses Consul's indentation and field order. Formatted by hand because JSON.stringify cannot write the 64-bit flags.
+ */
 function entryText(pair: KVPair): string {
   const value = Buffer.from(pair.Value).toString('base64')
   const fields = [`"key": ${goJson(pair.Key)}`, `"flags": ${pair.Flags}`, `"value": "${value}"`]
   return `\t{\n${fields.map((field) => `\t\t${field}`).join(',\n')}\n\t}`
 }
 
-/** Go's encoder escapes what would end a script in HTML. */
+/** Quotes a string like Go's encoder, which escapes HTML-sensitive characters. */
 function goJson(text: string): string {
   return JSON.stringify(text).replace(
     /[<>&\u2028\u2029]/g,
@@ -122,19 +124,19 @@ function parseEntries(text: string): Entry[] {
   } catch (error) {
     throw new ImportError(`Cannot unmarshal data: ${messageOf(error)}`, { cause: error })
   }
-  if (!Array.isArray(parsed)) throw new ImportError('Cannot unmarshal data: it is not a list')
+  if (!Array.isArray(parsed)) throw new ImportError('Cannot unmarshal data: expected a JSON array')
   return parsed.map(readEntry)
 }
 
 function readEntry(item: unknown): Entry {
-  // As Go reads it: names in any case, and what is null says nothing.
+  // As in Go: field names are case-insensitive, and null is ignored.
   const given = typeof item === 'object' && item !== null ? Object.entries(item) : []
   const fields: Partial<Record<string, unknown>> = Object.fromEntries(
     given.filter(([, value]) => value !== null).map(([name, value]) => [name.toLowerCase(), value]),
   )
   const { key = '', flags = 0n, value = '', namespace } = fields
   if (typeof key !== 'string' || typeof value !== 'string' || typeof flags !== 'bigint') {
-    throw new ImportError('Cannot unmarshal data: an entry needs a key and a value as text, and flags as a number')
+    throw new ImportError('Cannot unmarshal data: key and value must be strings, and flags must be a number')
   }
   return { key, flags, value, namespace: typeof namespace === 'string' ? namespace : undefined }
 }

@@ -1,4 +1,4 @@
-/** `consul kv`: what is asked of the agent, and what is printed. The printed forms were taken from Consul 1.8.7. */
+/** `consul kv`: the requests sent and the output printed. Expected output was recorded from Consul 1.8.7. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -72,7 +72,7 @@ suite('get', () => {
       assert.deepEqual(await run(['kv', 'get', ...argv], { env }), { code: 0, out: '', err: '', ...expected })
     })
   }
-  test('64 bits of flags', async () => {
+  test('prints 64-bit flags exactly', async () => {
     const { env } = await agent
     assert.match((await run(['kv', 'get', '-detailed', 'big'], { env })).out, /^Flags {12}18446744073709551615$/m)
   })
@@ -103,7 +103,7 @@ suite('put', () => {
   })
   const written = { out: 'Success! Data written to: a\n' }
   const failed = (err: string) => ({ code: 1, err: `${err}\n` })
-  /** The arguments, what is printed, and the body that the agent got. */
+  /** Arguments, expected output, and expected request body. */
   const cases: [string[], Partial<Ran>, string?][] = [
     [['a'], written, ''],
     [['a', 'v'], written, 'v'],
@@ -120,7 +120,7 @@ suite('put', () => {
     [['-release', '-session=s', 'a', 'v'], { out: 'Success! Lock released on: a\n' }, 'v'],
     [['-release', '-session=t', 'a', 'v'], failed('Error! Did not release lock')],
     [['-acquire', 'a'], failed('Error! Missing -session (required with -acquire and -release)')],
-    // Without an index: only if there is no such key yet.
+    // Without an index, -cas writes only if the key does not exist.
     [['-cas', 'a', 'v'], written, 'v'],
     [
       ['-cas', '-modify-index=0', 'b', 'v'],
@@ -141,8 +141,8 @@ suite('put', () => {
     test(`kv put ${argv.join(' ')}`, async () => {
       const { env, asked } = await agent
       const before = asked.length
-      const ran = await run(['kv', 'put', ...argv], { env, stdin: 'from stdin' })
-      assert.deepEqual(ran, { code: 0, out: '', err: '', ...expected })
+      const result = await run(['kv', 'put', ...argv], { env, stdin: 'from stdin' })
+      assert.deepEqual(result, { code: 0, out: '', err: '', ...expected })
       if (body !== undefined)
         assert.deepEqual(
           asked.slice(before).map((each) => each.body),
@@ -156,7 +156,7 @@ suite('put', () => {
     assert.equal(code, 0)
     assert.equal(asked.at(-1)!.body, '\xff\n')
   })
-  test('a folder is no file', async () => {
+  test('rejects a directory as input', async () => {
     const { code, err } = await run(['kv', 'put', 'a', `@${folder}`])
     assert.equal(code, 1)
     assert.equal(err, `Error! Failed to read file: read ${folder}: is a directory\n`)
@@ -209,22 +209,22 @@ suite('export and import', () => {
     'PUT /v1/kv/new/place/dir//x/': { body: 'true' },
     'PUT /v1/kv/refused': { status: 403, body: 'no' },
   })
-  test('the form is that of Consul', async () => {
+  test("exports in Consul's format", async () => {
     const { env } = await agent
     assert.deepEqual(await run(['kv', 'export', '/a'], { env }), { code: 0, out: exported, err: '' })
     assert.deepEqual(await run(['kv', 'export', 'none'], { env }), { code: 0, out: '[]\n', err: '' })
   })
-  test('what was exported is imported', async () => {
+  test('imports its own export', async () => {
     const { env, asked } = await agent
     const before = asked.length
-    const ran = await run(['kv', 'import', '-'], { env, stdin: exported })
-    assert.deepEqual(ran, { code: 0, out: 'Imported: a<b>\nImported: b\n', err: '' })
+    const result = await run(['kv', 'import', '-'], { env, stdin: exported })
+    assert.deepEqual(result, { code: 0, out: 'Imported: a<b>\nImported: b\n', err: '' })
     assert.deepEqual(
       asked.slice(before).map(({ body }) => body),
       ['hi', ''],
     )
   })
-  test('a file may be saved as Windows tools save it', async () => {
+  test('imports UTF-16 files with a BOM and CRLF', async () => {
     const { env, asked } = await agent
     const before = asked.length
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-import-'))
@@ -234,7 +234,7 @@ suite('export and import', () => {
     rmSync(folder, { recursive: true })
     assert.deepEqual([code, asked.length - before], [0, 2])
   })
-  test('names may be written in any case, and what is null is as if not said', async () => {
+  test('field names are case-insensitive, and null means omitted', async () => {
     const { env, asked } = await agent
     const stdin = '[{"KEY":"a<b>","Flags":18446744073709551615,"VALUE":"aGk="},{"Key":"b","flags":null,"value":null}]'
     const { code } = await run(['kv', 'import', '-'], { env, stdin })
@@ -247,12 +247,12 @@ suite('export and import', () => {
       ],
     )
   })
-  test('-prefix puts them below another key, with one slash between', async () => {
+  test('-prefix is joined to each key with one slash', async () => {
     const { env } = await agent
     const stdin = '[{"key":"b"},{"key":"/dir//x/"}]'
     for (const prefix of ['new/place', 'new/place/']) {
-      const ran = await run(['kv', 'import', `-prefix=${prefix}`, '-'], { env, stdin })
-      assert.deepEqual(ran, { code: 0, out: 'Imported: new/place/b\nImported: new/place/dir//x/\n', err: '' })
+      const result = await run(['kv', 'import', `-prefix=${prefix}`, '-'], { env, stdin })
+      assert.deepEqual(result, { code: 0, out: 'Imported: new/place/b\nImported: new/place/dir//x/\n', err: '' })
     }
   })
   const refused: [string[], RegExp][] = [

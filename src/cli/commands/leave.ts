@@ -1,11 +1,11 @@
-/** `consul leave`: the asked agent leaves its cluster and ends. */
+/** `consul leave`: makes the agent leave the cluster and shut down. */
 import { withAgent } from '../client.ts'
 import { type Command, command } from '../command.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
 
 const leave: Command = command({
   usage: 'consul leave [options]',
-  about: 'Makes the asked agent leave its cluster in good order, and end.',
+  about: 'Makes the agent leave the cluster gracefully and shut down.',
   flags: CLIENT_FLAGS,
   async run(io, flags, args) {
     if (args.length > 0) {

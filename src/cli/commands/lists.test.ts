@@ -1,9 +1,9 @@
-/** Commands that print lists of what an agent tells. The printed forms were taken from Consul 1.8.7. */
+/** Commands that print lists from the agent. Expected output was recorded from Consul 1.8.7. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { cannedAgent, type Ran, run } from '../canned.suite.ts'
 
-/** Runs each command, and compares all that it printed. */
+/** Defines a test per command line that compares the complete output. */
 function prints(agent: ReturnType<typeof cannedAgent>, cases: [string, Partial<Ran>][]): void {
   for (const [line, expected] of cases) {
     test(line, async () => {
@@ -82,7 +82,7 @@ suite('members', () => {
     ],
     ['members -status=none', { code: 2 }],
   ])
-  test('an expression that is none', async () => {
+  test('rejects an invalid regular expression', async () => {
     const { code, out, err } = await run(['members', '-status=('])
     assert.equal(code, 1)
     assert.equal(out, '')
@@ -111,7 +111,7 @@ suite('leave', () => {
 })
 
 suite('keygen', () => {
-  test('32 bytes in base 64, others each time', async () => {
+  test('prints 32 random bytes in base64', async () => {
     const [first, second] = [await run(['keygen']), await run(['keygen'])]
     assert.equal(Buffer.from(first.out, 'base64').length, 32)
     assert.match(first.out, /^[A-Za-z0-9+/]{43}=\n$/)

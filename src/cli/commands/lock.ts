@@ -1,4 +1,6 @@
-/** `consul lock`: runs a command while a lock or semaphore is held (locking.ts), and ends it when that is lost. */
+/**
+ * `consul lock`: runs a command while holding a lock or semaphore (locking.ts), and terminates it if the lock is lost.
+ */
 import type { Consul } from '../../api/index.ts'
 import { LOCK_KEY } from '../../api/lock-format.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -12,7 +14,7 @@ import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { aborted, interruptible } from '../interrupt.ts'
 import { type Held, InUseError, joinPath, makeLock } from '../locking.ts'
 
-/** How long a command has to end by itself, once it may not run any more. */
+/** Time between SIGTERM and SIGKILL. */
 const KILL_GRACE_MS = 5_000
 const MONITOR_RETRY = 3
 
@@ -20,27 +22,27 @@ export const commands = {
   lock: command({
     usage: 'consul lock [options] prefix child...',
     about:
-      'Takes the lock at a prefix of the key/value store, runs a command while it is held, and gives it back. A lost lock ends the command: first by a signal to terminate, then by force.',
+      'Acquires a lock at a KV prefix, runs a command while holding it, and then releases it. If the lock is lost, the command receives SIGTERM, and SIGKILL after a grace period.',
     flags: [
       ...CLIENT_FLAGS,
       ...SERVER_FLAGS,
       yes('child-exit-code', 'Exit with 2 when the command failed.'),
-      whole('monitor-retry', 'How many errors of the agent to overlook while the lock is watched, one a second.', '3'),
-      whole('n', 'How many may hold the lock at once; more than one makes it a semaphore.', '1'),
-      text('name', 'Name of the session that holds the lock. Without one it is made from the command.'),
-      yes('pass-stdin', "Let the command read this one's standard input."),
-      yes('shell', 'Run the command by a shell, which SHELL in the environment may name.', 'true'),
-      duration('timeout', 'How long to wait for the lock, as "1s" or "3h"; 0 is without end.'),
-      duration('try', 'The old name of -timeout.'),
-      yes('verbose', 'Tell what happens.'),
+      whole('monitor-retry', 'Number of consecutive errors to retry while monitoring the lock, one per second.', '3'),
+      whole('n', 'Maximum number of concurrent holders. More than one creates a semaphore.', '1'),
+      text('name', "Name of the lock's session. Derived from the command by default."),
+      yes('pass-stdin', 'Pass standard input to the command.'),
+      yes('shell', 'Run the command in a shell, which the SHELL environment variable can override.', 'true'),
+      duration('timeout', 'Maximum time to wait for the lock, such as "1s" or "3h". 0 waits forever.'),
+      duration('try', 'Deprecated alias of -timeout.'),
+      yes('verbose', 'Print progress messages.'),
     ],
     async run(io, flags, args) {
       const limit = flags.n ?? 1
       const timeoutMs = Number(flags.timeout ?? flags.try ?? 0) / NANOS_PER_MS
       const monitorRetries = flags['monitor-retry'] ?? MONITOR_RETRY
-      const [given = '', ...child] = args
-      const prefix = given.replace(/^\//, '')
-      const fault =
+      const [rawPrefix = '', ...child] = args
+      const prefix = rawPrefix.replace(/^\//, '')
+      const failure =
         limit <= 0
           ? 'Lock holder limit must be positive'
           : child.length === 0
@@ -50,13 +52,13 @@ export const commands = {
               : monitorRetries < 0
                 ? "Number for 'monitor-retry' must be >= 0"
                 : undefined
-      if (fault !== undefined) {
-        io.err(fault)
+      if (failure !== undefined) {
+        io.err(failure)
         return 1
       }
       return withAgent(io, flags, 'Error querying Consul agent', async (consul) => {
         await consul.agent.self()
-        const wish: Wish = {
+        const options: LockCommandOptions = {
           prefix,
           child,
           limit,
@@ -68,13 +70,13 @@ export const commands = {
           childExitCode: flags['child-exit-code'] ?? false,
           verbose: flags.verbose ?? false,
         }
-        return interruptible((signal) => hold(io, consul, wish, signal))
+        return interruptible((signal) => runWithLock(io, consul, options, signal))
       })
     },
   }),
 }
 
-interface Wish {
+interface LockCommandOptions {
   prefix: string
   child: string[]
   limit: number
@@ -87,20 +89,22 @@ interface Wish {
   verbose: boolean
 }
 
-async function hold(io: Io, consul: Consul, wish: Wish, signal: AbortSignal): Promise<number> {
-  const { prefix, limit, verbose } = wish
-  const tell = (line: string) => {
+async function runWithLock(io: Io, consul: Consul, options: LockCommandOptions, signal: AbortSignal): Promise<number> {
+  const { prefix, limit, verbose } = options
+  const logVerbose = (line: string) => {
     if (verbose) io.out(line)
   }
-  // A lock is kept where a semaphore would keep its list, so that one is never taken for the other.
+  // A lock uses the same key as a semaphore's holder list, so that mixing the two is detected as a conflict.
   const path = limit === 1 ? joinPath(prefix, LOCK_KEY) : prefix
-  tell(limit === 1 ? `Setting up lock at path: ${path}` : `Setting up semaphore (limit ${limit}) at prefix: ${prefix}`)
+  logVerbose(
+    limit === 1 ? `Setting up lock at path: ${path}` : `Setting up semaphore (limit ${limit}) at prefix: ${prefix}`,
+  )
   if (path === '') {
     io.err('Lock setup failed: missing prefix')
     return 1
   }
-  const lock = makeLock(consul, { ...wish, path })
-  tell('Attempting lock acquisition')
+  const lock = makeLock(consul, { ...options, path })
+  logVerbose('Attempting lock acquisition')
   let held: Held | null
   try {
     held = await lock.acquire(signal)
@@ -114,7 +118,7 @@ async function hold(io: Io, consul: Consul, wish: Wish, signal: AbortSignal): Pr
   }
   let code = 0
   if (signal.aborted) io.err('Shutdown triggered during lock acquisition')
-  else code = await runChild(io, wish, held, signal, tell)
+  else code = await runChild(io, options, held, signal, logVerbose)
   try {
     await held.release()
   } catch (error) {
@@ -123,77 +127,77 @@ async function hold(io: Io, consul: Consul, wish: Wish, signal: AbortSignal): Pr
   }
   try {
     await lock.destroy()
-    tell('Cleanup succeeded')
+    logVerbose('Cleanup succeeded')
   } catch (error) {
     if (!(error instanceof InUseError)) {
       io.err(`Lock cleanup failed: ${messageOf(error)}`)
       return 1
     }
-    tell('Cleanup aborted, lock in use')
+    logVerbose('Cleanup aborted, lock in use')
   }
-  return wish.childExitCode ? code : 0
+  return options.childExitCode ? code : 0
 }
 
-/** @returns 2 when the command failed by itself */
+/** @returns 2 if the command failed without being killed, otherwise 0 */
 async function runChild(
   io: Io,
-  { child: args, shell, passStdin }: Wish,
+  { child: args, shell, passStdin }: LockCommandOptions,
   held: Held,
   shutdown: AbortSignal,
-  tell: (line: string) => void,
+  logVerbose: (line: string) => void,
 ): Promise<number> {
-  tell('Starting handler')
-  if (passStdin) tell('Stdin passed to handler process')
+  logVerbose('Starting handler')
+  if (passStdin) logVerbose('Stdin passed to handler process')
   let child: Child
   try {
     const env = { ...io.env, CONSUL_LOCK_HELD: 'true' }
     child = await startChild({ args, shell, env, stdin: passStdin ? 'inherit' : undefined })
   } catch (error) {
     io.err(`Error starting handler: ${messageOf(error)}`)
-    tell('Child terminated, releasing lock')
+    logVerbose('Child terminated, releasing lock')
     return 2
   }
-  const ended = child.ended.then(childFault)
+  const exited = child.ended.then(childFault)
   const first = await Promise.race([
-    ended.then((fault) => ({ kind: 'ended' as const, fault })),
+    exited.then((failure) => ({ kind: 'ended' as const, failure })),
     aborted(held.lost).then(() => ({ kind: 'lost' as const })),
     aborted(shutdown).then(() => ({ kind: 'shutdown' as const })),
   ])
   if (first.kind === 'ended') {
-    if (first.fault !== undefined) io.err(`Error running handler: ${first.fault}`)
-    tell('Child terminated, releasing lock')
-    return first.fault === undefined ? 0 : 2
+    if (first.failure !== undefined) io.err(`Error running handler: ${first.failure}`)
+    logVerbose('Child terminated, releasing lock')
+    return first.failure === undefined ? 0 : 2
   }
-  tell(first.kind === 'lost' ? 'Lock lost, killing child' : 'Shutdown triggered, killing child')
-  await killChild(io, child, ended, tell)
+  logVerbose(first.kind === 'lost' ? 'Lock lost, killing child' : 'Shutdown triggered, killing child')
+  await killChild(io, child, exited, logVerbose)
   return 0
 }
 
 async function killChild(
   io: Io,
   child: Child,
-  ended: Promise<string | undefined>,
-  tell: (line: string) => void,
+  exited: Promise<string | undefined>,
+  logVerbose: (line: string) => void,
 ): Promise<void> {
-  tell(`Terminating child pid ${child.pid}`)
-  // A shell ends without what it runs, which would go on beside the next holder.
-  const family = familyOf(child.pid)
-  signalFamily(family, 'SIGTERM')
+  logVerbose(`Terminating child pid ${child.pid}`)
+  // Signal the whole tree: a shell's children outlive it and would run alongside the next lock holder.
+  const tree = familyOf(child.pid)
+  signalFamily(tree, 'SIGTERM')
   let timer: NodeJS.Timeout | undefined
   const grace = new Promise<'late'>((resolve) => {
     timer = setTimeout(() => resolve('late'), KILL_GRACE_MS)
   })
-  const result = await Promise.race([ended.then((fault) => ({ fault })), grace])
+  const result = await Promise.race([exited.then((failure) => ({ failure })), grace])
   if (result !== 'late') {
-    if (result.fault !== undefined) io.err(`Error running handler: ${result.fault}`)
-    await Promise.race([allEnded(family), grace])
+    if (result.failure !== undefined) io.err(`Error running handler: ${result.failure}`)
+    await Promise.race([allEnded(tree), grace])
     clearTimeout(timer)
-    signalFamily(family, 'SIGKILL')
-    tell('Child terminated')
+    signalFamily(tree, 'SIGKILL')
+    logVerbose('Child terminated')
     return
   }
-  tell(`Child did not exit after grace period of ${KILL_GRACE_MS / 1000}s`)
-  tell(`Killing child pid ${child.pid}`)
-  signalFamily(family, 'SIGKILL')
-  await ended
+  logVerbose(`Child did not exit after grace period of ${KILL_GRACE_MS / 1000}s`)
+  logVerbose(`Killing child pid ${child.pid}`)
+  signalFamily(tree, 'SIGKILL')
+  await exited
 }

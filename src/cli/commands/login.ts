@@ -1,6 +1,6 @@
 /**
- * `consul login` and `logout`: a token for somebody whom an auth method knows, and its end. With methods of the type oidc people
- * prove who they are in a browser, which comes back here. Source: Consul's command/login/login.go.
+ * `consul login` and `logout`: obtain an ACL token from an auth method, and destroy it. OIDC logins go through a
+ * browser that redirects back to this command. Source: Consul's command/login/login.go.
  */
 import { randomBytes } from 'node:crypto'
 import type { AclToken } from '../../api/acl.ts'
@@ -13,39 +13,42 @@ import { pairs, text, yes } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS, CLIENT_FLAGS, type HttpFlagValues, SERVER_FLAGS } from '../http-flags.ts'
 
 const AWS_FLAGS = [
-  text('aws-access-key-id', 'AWS access key to sign with. With -aws-secret-access-key.'),
-  yes('aws-auto-bearer-token', 'Make the bearer token from AWS credentials. For auth methods of the type aws-iam.'),
-  yes('aws-include-entity', 'Prove the IAM role or user in the bearer token too.'),
-  text('aws-region', 'Region of the calls to AWS, that of -aws-sts-endpoint.'),
-  text('aws-secret-access-key', 'The secret of -aws-access-key-id.'),
-  text('aws-server-id-header-value', 'Value that the auth method expects in the signed request, against replays.'),
-  text('aws-session-token', 'AWS session token, with both AWS keys.'),
-  text('aws-sts-endpoint', "URL of AWS's token service."),
+  text('aws-access-key-id', 'AWS access key ID for signing the request. Requires -aws-secret-access-key.'),
+  yes('aws-auto-bearer-token', 'Build the bearer token from AWS credentials. For aws-iam auth methods.'),
+  yes('aws-include-entity', 'Include a signed request for the IAM role or user in the bearer token.'),
+  text('aws-region', 'AWS region for API calls. Must match the region of -aws-sts-endpoint.'),
+  text('aws-secret-access-key', 'Secret key that belongs to -aws-access-key-id.'),
+  text(
+    'aws-server-id-header-value',
+    'Server ID header value that the auth method expects in the signed request, to prevent replay attacks.',
+  ),
+  text('aws-session-token', 'AWS session token. Requires both AWS key flags.'),
+  text('aws-sts-endpoint', 'URL of the AWS STS endpoint.'),
 ] as const
 const CALLBACK_ADDRESS = 'localhost:8550'
 
 const login = command({
   usage: 'consul login [options]',
-  about: `Trades a bearer token, that an auth method accepts, for an ACL token, and writes that to a file. "consul logout" ends it.
+  about: `Exchanges a bearer token for an ACL token through an auth method, and writes the ACL token to a file. Use "consul logout" to destroy it.
 
     $ consul login -method=minikube -bearer-token-file=/run/secrets/kubernetes.io/serviceaccount/token -token-sink-file=consul.token
 
-With -type=oidc there is no bearer token: you log in at your OpenID provider, in a browser.
+With -type=oidc, you log in to your OIDC provider in a browser instead of supplying a bearer token.
 
     $ consul login -method=sso -type=oidc -token-sink-file=consul.token`,
   flags: [
     ...ALL_HTTP_FLAGS,
     ...AWS_FLAGS,
-    text('bearer-token-file', 'File with the bearer token.'),
+    text('bearer-token-file', 'File containing the bearer token.'),
     pairs('meta', 'Metadata of the new token, as key=value. May be repeated.'),
     text('method', 'Name of the auth method.'),
     text(
       'oidc-callback-listen-addr',
-      'Where this command waits for the browser to come back from the provider, with -type=oidc. The method must allow http://, this address and /oidc/callback.',
+      'Listen address for the browser redirect, with -type=oidc. The auth method must allow the redirect URI http://ADDRESS/oidc/callback.',
       `"${CALLBACK_ADDRESS}"`,
     ),
-    text('token-sink-file', 'File that the secret of the new token is written to.'),
-    text('type', 'Type of the auth method: "oidc" for a login with a browser. Others need not be named.'),
+    text('token-sink-file', "File to write the new token's secret ID to."),
+    text('type', 'Type of the auth method. Only "oidc", for a browser login, needs to be specified.'),
   ],
   async run(io, flags, rest) {
     const { method = '', meta, type = '' } = flags
@@ -55,7 +58,7 @@ With -type=oidc there is no bearer token: you log in at your OpenID provider, in
     if (sink === '') return fail(io, "Missing required '-token-sink-file' flag")
     if (type === 'oidc') {
       const address = flags['oidc-callback-listen-addr'] || CALLBACK_ADDRESS
-      return logIn(io, flags, sink, (consul) => byBrowser(io, consul, address, method, meta))
+      return logIn(io, flags, sink, (consul) => loginWithBrowser(io, consul, address, method, meta))
     }
     if (AWS_FLAGS.some(({ name }) => flags[name] !== undefined)) {
       return fail(io, 'Auth methods of the type aws-iam are not available in Proconsul.')
@@ -70,14 +73,14 @@ With -type=oidc there is no bearer token: you log in at your OpenID provider, in
       return fail(io, openError(error, file))
     }
     if (bearer === '') return fail(io, `No bearer token found in ${file}`)
-    const wish = { AuthMethod: method, BearerToken: bearer, ...(meta !== undefined && { Meta: meta }) }
-    return logIn(io, flags, sink, (consul) => consul.acl.login(wish))
+    const request = { AuthMethod: method, BearerToken: bearer, ...(meta !== undefined && { Meta: meta }) }
+    return logIn(io, flags, sink, (consul) => consul.acl.login(request))
   },
 })
 
 const logout = command({
   usage: 'consul logout [options]',
-  about: 'Ends the token that "consul login" has made, which is the one this command asks with.',
+  about: 'Destroys the token that this command runs with. It must have been created by "consul login".',
   flags: [...CLIENT_FLAGS, ...SERVER_FLAGS],
   async run(io, flags, rest) {
     if (rest.length > 0) return fail(io, 'Should have no non-flag arguments.')
@@ -90,57 +93,57 @@ const logout = command({
 
 export const commands = { login, logout }
 
-function fail(io: Io, why: string): number {
-  io.err(why)
+function fail(io: Io, reason: string): number {
+  io.err(reason)
   return 1
 }
 
-/** Whoever logs in shows no token: the one that the environment names may be the one that is to be written. */
+/** Logs in without sending a token: the token file in the environment may be the sink that is about to be written. */
 function logIn(
   io: Io,
   flags: HttpFlagValues,
   sink: string,
-  ask: (consul: Consul) => Promise<AclToken>,
+  authenticate: (consul: Consul) => Promise<AclToken>,
 ): Promise<number> {
   const env = { ...io.env, CONSUL_HTTP_TOKEN: undefined, CONSUL_HTTP_TOKEN_FILE: undefined }
   return withAgent({ ...io, env }, { ...flags, token: '', 'token-file': '' }, 'Error logging in', async (consul) => {
-    const { SecretID } = await ask(consul)
+    const { SecretID } = await authenticate(consul)
     try {
-      await keepSecret(sink, SecretID)
+      await writeSecret(sink, SecretID)
       return 0
     } catch (error) {
-      return fail(io, `Error writing token to file sink: ${fileFault(error, sink)}`)
+      return fail(io, `Error writing token to file sink: ${fileErrorMessage(error, sink)}`)
     }
   })
 }
 
-/** Whole or not at all, since others read it meanwhile; and for its owner alone. */
-async function keepSecret(path: string, secret: string): Promise<void> {
+/** Writes the secret atomically, because other processes may be reading it, and readable only by the owner. */
+async function writeSecret(path: string, secret: string): Promise<void> {
   const { closeSync, fsyncSync, openSync, renameSync, rmSync, writeFileSync } = await import('node:fs')
   const { dirname } = await import('node:path')
   await makeFolders(dirname(path), 0o755)
-  const unfinished = `${path}-${randomBytes(8).toString('hex')}.tmp`
+  const tempPath = `${path}-${randomBytes(8).toString('hex')}.tmp`
   try {
-    const file = openSync(unfinished, 'wx', 0o600)
+    const file = openSync(tempPath, 'wx', 0o600)
     try {
       writeFileSync(file, secret)
       fsyncSync(file)
     } finally {
       closeSync(file)
     }
-    renameSync(unfinished, path)
+    renameSync(tempPath, path)
   } catch (error) {
-    rmSync(unfinished, { force: true })
+    rmSync(tempPath, { force: true })
     throw error
   }
 }
 
-function fileFault(error: unknown, file: string): string {
+function fileErrorMessage(error: unknown, file: string): string {
   const { syscall = 'write', path = file, dest } = error as NodeJS.ErrnoException & { dest?: string }
   return `${syscall} ${path}${dest === undefined ? '' : ` ${dest}`}: ${systemWords(error)}`
 }
 
-async function byBrowser(
+async function loginWithBrowser(
   io: Io,
   consul: Consul,
   address: string,
@@ -151,16 +154,16 @@ async function byBrowser(
   const { interruptible } = await import('../interrupt.ts')
   const ClientNonce = randomBytes(20).toString('hex')
   return interruptible(async (signal) => {
-    const back = await awaitBrowser(address, signal)
+    const callback = await awaitBrowser(address, signal)
     try {
-      const wish = { AuthMethod, RedirectURI: back.url, ClientNonce, ...(Meta !== undefined && { Meta }) }
-      const url = await consul.acl.oidcAuthUrl(wish)
+      const request = { AuthMethod, RedirectURI: callback.url, ClientNonce, ...(Meta !== undefined && { Meta }) }
+      const url = await consul.acl.oidcAuthUrl(request)
       io.out(`\nComplete the login via your OIDC provider. Launching browser to:\n\n    ${url}\n`)
       openBrowser(url, io.env)
-      const { State, Code } = await back.answer
+      const { State, Code } = await callback.answer
       return await consul.acl.oidcCallback({ AuthMethod, State, Code, ClientNonce })
     } finally {
-      back.close()
+      callback.close()
     }
   })
 }

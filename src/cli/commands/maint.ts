@@ -1,4 +1,4 @@
-/** `consul maint`: takes a node or a service out of use for a while. */
+/** `consul maint`: controls the maintenance mode of a node or service. */
 import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/health.ts'
@@ -10,15 +10,15 @@ import { CLIENT_FLAGS } from '../http-flags.ts'
 export const commands = {
   maint: command({
     usage: 'consul maint [options]',
-    about: `Marks the node of the asked agent, or one of its services, as under maintenance by a critical check: nobody finds it until that ends. The mark outlives a restart of the agent.
+    about: `Puts the agent's node, or one of its services, into maintenance mode. This adds a critical health check, which excludes it from service discovery. Maintenance mode persists across agent restarts.
 
-Without -enable or -disable it shows what is marked.`,
+Without -enable or -disable, lists what is currently in maintenance mode.`,
     flags: [
       ...CLIENT_FLAGS,
-      yes('disable', 'End the maintenance.'),
-      yes('enable', 'Begin the maintenance.'),
-      text('reason', 'Why, for others to read.'),
-      text('service', 'Id of the service, in place of the node.'),
+      yes('disable', 'Disable maintenance mode.'),
+      yes('enable', 'Enable maintenance mode.'),
+      text('reason', "Reason for the maintenance, stored in the check's notes."),
+      text('service', 'ID of the service to act on, instead of the node.'),
     ],
     async run(io, flags) {
       const { enable = false, disable = false, reason = '', service = '' } = flags
@@ -46,11 +46,16 @@ Without -enable or -disable it shows what is marked.`,
   }),
 }
 
-function conflictOf(wish: { enable: boolean; disable: boolean; reason: string; service: string }): string | undefined {
-  if (wish.enable && wish.disable) return 'Only one of -enable or -disable may be provided'
-  if (!wish.enable && wish.reason !== '') return 'Reason may only be provided with -enable'
-  const either = wish.enable || wish.disable
-  return !either && wish.service !== '' ? 'Service requires either -enable or -disable' : undefined
+function conflictOf(options: {
+  enable: boolean
+  disable: boolean
+  reason: string
+  service: string
+}): string | undefined {
+  if (options.enable && options.disable) return 'Only one of -enable or -disable may be provided'
+  if (!options.enable && options.reason !== '') return 'Reason may only be provided with -enable'
+  const either = options.enable || options.disable
+  return !either && options.service !== '' ? 'Service requires either -enable or -disable' : undefined
 }
 
 async function list(io: Io, consul: Consul): Promise<number> {

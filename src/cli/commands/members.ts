@@ -1,4 +1,4 @@
-/** `consul members`: who is in the gossip pool, as the asked agent sees it. */
+/** `consul members`: lists the members of a gossip pool, as seen by the agent. */
 import type { AgentMember } from '../../api/agent.ts'
 import { compileGoRegexp, type GoRegexp } from '../../base/go-regexp.ts'
 import { joinHostPort } from '../../base/host-port.ts'
@@ -8,17 +8,17 @@ import { columnize } from '../columns.ts'
 import { command } from '../command.ts'
 import { CLIENT_FLAGS, PARTITION_FLAG } from '../http-flags.ts'
 
-/** Serf's member states, by their numbers. */
+/** Serf's member statuses, indexed by their numeric value. */
 const STATUS = ['none', 'alive', 'leaving', 'left', 'failed']
 const ALL_SEGMENTS = '_all'
-/** Partitions (tag `ap`) are a feature of Consul Enterprise; elsewhere all members are in this one. */
+/** Partitions (tag `ap`) exist only in Consul Enterprise; all other members are in this one. */
 const DEFAULT_PARTITION = 'default'
-/** Exit code when no member fits. */
+/** Exit code if no member matches. */
 const NONE_FOUND = 2
 
 const members = command({
   usage: 'consul members [options]',
-  about: 'Lists the members of the cluster, as the asked agent knows them by gossip.',
+  about: 'Lists the cluster members that the agent knows through gossip.',
   flags: [
     ...CLIENT_FLAGS,
     PARTITION_FLAG,
@@ -26,7 +26,7 @@ const members = command({
     {
       name: 'filter',
       kind: 'string',
-      help: 'Show only the members that meet this expression: Tags.role == "consul", for instance.',
+      help: 'Show only members that match this filter expression, such as Tags.role == "consul".',
     },
     {
       name: 'segment',
@@ -40,7 +40,7 @@ const members = command({
       initial: '".*"',
       help: 'Show only the members whose status matches this regular expression.',
     },
-    { name: 'wan', kind: 'bool', help: 'Show the servers of all datacenters, in place of this one datacenter.' },
+    { name: 'wan', kind: 'bool', help: 'List the WAN pool (the servers of all datacenters) instead of the LAN pool.' },
   ],
   async run(io, flags) {
     let status: GoRegexp
@@ -82,7 +82,7 @@ function standard(members: AgentMember[]): string[][] {
     const build = tags.build ? tags.build.split(':')[0]! : '< 0.3'
     return [...start, type, build, tags.vsn ?? '', tags.dc ?? '', tags.segment ?? '', tags.ap ?? '']
   })
-  // Consul puts the partition before the segment; here it is last, so that scripts which count columns go on working.
+  // Consul prints the partition before the segment. Here it is last, so that scripts that count columns keep working.
   return [['Node', 'Address', 'Status', 'Type', 'Build', 'Protocol', 'DC', 'Segment', 'Partition'], ...rows]
 }
 
@@ -100,8 +100,8 @@ function statusOf(member: AgentMember): string {
   return STATUS[member.Status] ?? 'unknown'
 }
 
-function segmentOf({ Tags: tags }: AgentMember, asked: string): string {
-  if (asked === ALL_SEGMENTS && tags.role === 'consul') return '<all>'
+function segmentOf({ Tags: tags }: AgentMember, requestedSegment: string): string {
+  if (requestedSegment === ALL_SEGMENTS && tags.role === 'consul') return '<all>'
   return tags.segment || '<default>'
 }
 

@@ -1,6 +1,6 @@
 /**
- * `consul migrate`: whether a datacenter of Consul can become one of Proconsul without losing anything, and a data directory of
- * ours from one of Consul's.
+ * `consul migrate`: checks whether a Consul datacenter can move to Proconsul without losing features, and converts
+ * Consul data directories.
  */
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
@@ -12,29 +12,29 @@ import type { Finding } from '../migrate/finding.ts'
 export const commands = {
   migrate: group(
     'consul migrate <subcommand> [options] [args]',
-    `Prepares the way from Consul to Proconsul.
+    `Tools for migrating from Consul to Proconsul.
 
     $ consul migrate check /etc/consul.d
     $ consul migrate data /opt/consul.before /opt/consul`,
   ),
   'migrate check': command({
     usage: 'consul migrate check [options] [CONFIG_DIR...]',
-    about: `Asks an agent of a running datacenter of Consul what is in use there, and reads configuration files. Tells what works alike in Proconsul, what differs, and what is missing.
+    about: `Queries a running Consul datacenter and reads configuration files to find the features in use. Reports which of them work the same in Proconsul, which differ, and which are missing.
 
     $ consul migrate check -http-addr=10.0.0.1:8500 /etc/consul.d
 
-Each directory holds the files of one agent. The token needs the rights to read everything: that of a management token, or operator:read, acl:read, and agent, node and service "read" for all names.
+Each directory contains the configuration of one agent. The token must be able to read everything: use a management token, or one with operator:read, acl:read, and read access to all agents, nodes and services.
 
-The exit code is 0 only when nothing that is in use would be lost, and 2 when it would or could not be looked at. Nothing is changed.`,
+The exit code is 0 if no feature in use would be lost, and 2 if one would be or if something could not be checked. The command changes nothing.`,
     flags: [
       ...ALL_HTTP_FLAGS,
-      text('format', 'Print for people ("pretty") or for programs ("json").', '"pretty"'),
-      text('config-format', "Read every file in this format, 'json' or 'hcl', whatever it ends in."),
+      text('format', 'Output format: "pretty" or "json".', '"pretty"'),
+      text('config-format', "Parse all files in this format, 'json' or 'hcl', regardless of their extension."),
     ],
     async run(io, flags, paths) {
       const format = flags.format ?? 'pretty'
       if (!['pretty', 'json'].includes(format)) {
-        io.err(`Invalid format "${format}": it is pretty or json`)
+        io.err(`Invalid format "${format}": must be pretty or json`)
         return 1
       }
       const configFormat = flags['config-format'] ?? ''
@@ -42,10 +42,10 @@ The exit code is 0 only when nothing that is in use would be lost, and 2 when it
         io.err("-config-format must be either 'hcl' or 'json'")
         return 1
       }
-      return withAgent(io, flags, 'Error asking the agent', async (consul) => {
+      return withAgent(io, flags, 'Error querying the agent', async (consul) => {
         const { inDatacenter } = await import('../migrate/datacenter.ts')
         const { isSafe, told } = await import('../migrate/finding.ts')
-        // That no agent answers should not be told for each part, and leaves the files to be read.
+        // Report an unreachable agent once instead of once per feature, and still check the files.
         const findings: Finding[] = await consul.agent.members().then(
           () => inDatacenter(consul),
           (error: unknown) => {
@@ -66,19 +66,19 @@ The exit code is 0 only when nothing that is in use would be lost, and 2 when it
   }),
   'migrate data': command({
     usage: 'consul migrate data OLD_DATA_DIR NEW_DATA_DIR',
-    about: `Makes a data directory for Proconsul from that of a stopped agent of Consul, server or client. The node then starts as the same node, with the same data.
+    about: `Creates a Proconsul data directory from that of a stopped Consul server or client agent. The node keeps its identity and its data.
 
     $ mv /opt/consul /opt/consul.before
     $ consul migrate data /opt/consul.before /opt/consul
 
-Nothing in the old directory is changed. All servers together can go back to theirs, and have the state of then; one alone must not, since it has acknowledged writes since.
+The old directory is not modified. To roll back, return all servers to their old directories together, which restores the state at the time of the migration. Never roll back a single server, because it has acknowledged writes since then.
 
-The new directory must be empty, or not be there yet. Run this as root or as the user of the old directory: as root, all files are given to the user to whom the new directory belongs or, if it is not there yet, the old one.`,
+The new directory must be empty or not exist. Run this command as root or as the owner of the old directory. When run as root, the new files belong to the owner of the new directory, or of the old one if the new one does not exist.`,
     flags: [],
     async run(io, _flags, paths) {
       const [from, to] = paths
       if (from === undefined || to === undefined || paths.length > 2) {
-        io.err('This command takes two arguments: the data directory of Consul, and a new one for Proconsul')
+        io.err('This command takes two arguments: the Consul data directory and the new Proconsul data directory')
         return 1
       }
       const { interruptible } = await import('../interrupt.ts')
@@ -93,17 +93,17 @@ The new directory must be empty, or not be there yet. Run this as root or as the
       const progress = progressLines(io.out, () => performance.now())
       let interrupted = () => false
       try {
-        const taken = await interruptible((signal) => {
+        const result = await interruptible((signal) => {
           interrupted = () => signal.aborted
           return takeOver({ from, to, log, progress, signal })
         })
-        io.out(takenOver(taken, from, to))
+        io.out(takenOver(result, from, to))
         return 0
       } catch (error) {
         io.err(
           interrupted()
-            ? `Interrupted: nothing was taken over, and ${from} is as it was`
-            : `Error taking over ${from}: ${messageOf(error)}`,
+            ? `Interrupted: nothing was migrated, and ${from} is unchanged`
+            : `Error migrating ${from}: ${messageOf(error)}`,
         )
         return 1
       }

@@ -1,4 +1,4 @@
-/** `consul monitor`: follows an agent's log. */
+/** `consul monitor`: streams an agent's log. */
 import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
 import { text, yes } from '../flag-kinds.ts'
@@ -9,11 +9,11 @@ const ENDED = 'Remote side ended the monitor! This usually means that the\nremot
 export const commands = {
   monitor: command({
     usage: 'consul monitor [options]',
-    about: "Prints the asked agent's log as it is written, until it is interrupted.",
+    about: "Streams the agent's log until interrupted.",
     flags: [
       ...CLIENT_FLAGS,
       yes('log-json', 'Print the log as JSON.'),
-      text('log-level', 'The least level that is shown; it may be below what the agent itself logs.', '"INFO"'),
+      text('log-level', "Minimum log level to show. It can be more verbose than the agent's own log level.", '"INFO"'),
     ],
     async run(io, flags) {
       const json = flags['log-json'] ?? false

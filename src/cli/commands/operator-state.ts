@@ -1,4 +1,4 @@
-/** `consul operator autopilot state`: what the autopilot knows of the servers. */
+/** `consul operator autopilot state`: shows Autopilot's view of the servers. */
 import type { AutopilotServer, AutopilotState } from '../../api/operator.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { withAgent } from '../client.ts'
@@ -9,7 +9,7 @@ import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 export const commands = {
   'operator autopilot state': command({
     usage: 'consul operator autopilot state [options]',
-    about: 'Shows the servers as the autopilot sees them: their health, who votes, and how many may fail.',
+    about: 'Shows the Autopilot state: server health, voters and failure tolerance.',
     flags: [...CLIENT_FLAGS, ...SERVER_FLAGS, FORMAT],
     unparsed: 'Failed to parse args',
     async run(io, flags) {

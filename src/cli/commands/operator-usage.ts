@@ -1,4 +1,7 @@
-/** `consul operator usage`: how much of a cluster is used, by datacenter. Source of the tables: Consul's command/operator/usage. */
+/**
+ * `consul operator usage`: node and service counts by datacenter. Source of the tables: Consul's
+ * command/operator/usage.
+ */
 import type { ServiceUsage } from '../../api/operator.ts'
 import { withAgent } from '../client.ts'
 import { tabbed } from '../columns.ts'
@@ -11,7 +14,7 @@ type Usage = [datacenter: string, usage: ServiceUsage][]
 export const commands = {
   'operator usage': group(
     'consul operator usage <subcommand> [options]',
-    `Tells how much of the cluster is used.
+    `Reports cluster usage.
 
     $ consul operator usage instances -all-datacenters
 
@@ -19,23 +22,23 @@ Each subcommand has its own help.`,
   ),
   'operator usage instances': command({
     usage: 'consul operator usage instances [options]',
-    about: 'Counts nodes, services and their instances, and those that take part in the mesh by kind.',
+    about: 'Counts nodes, services and service instances, and mesh instances by kind.',
     flags: [
       ...CLIENT_FLAGS,
       ...SERVER_FLAGS,
-      yes('all-datacenters', 'Count in every datacenter.'),
-      yes('billable', 'Leave out the mesh. Not with -connect.'),
-      yes('connect', 'Show the mesh alone. Not with -billable.'),
+      yes('all-datacenters', 'Include all datacenters.'),
+      yes('billable', 'Omit service mesh instances. Cannot be combined with -connect.'),
+      yes('connect', 'Show only service mesh instances. Cannot be combined with -billable.'),
     ],
     async run(io, flags, args) {
-      const { billable, connect, 'all-datacenters': everywhere = false } = flags
+      const { billable, connect, 'all-datacenters': allDatacenters = false } = flags
       if (args.length > 0 || (billable && connect)) {
-        const fault = args.length > 0 ? `Too many arguments (expected 0, got ${args.length})` : undefined
-        io.err(fault ?? 'Cannot specify both -billable and -connect flags')
+        const problem = args.length > 0 ? `Too many arguments (expected 0, got ${args.length})` : undefined
+        io.err(problem ?? 'Cannot specify both -billable and -connect flags')
         return 1
       }
       return withAgent(io, flags, 'Error fetching usage information', async ({ operator }) => {
-        const found = await operator.usage({ global: everywhere, stale: flags.stale })
+        const found = await operator.usage({ global: allDatacenters, stale: flags.stale })
         const usage: Usage = Object.entries(found).sort(([a], [b]) => (a < b ? -1 : 1))
         if (!connect) {
           const counts = usage.map(([, { BillableServiceInstances: count }]) => count)
@@ -43,10 +46,10 @@ Each subcommand has its own help.`,
           for (const [at, [datacenter]] of usage.entries()) {
             io.out(`${datacenter} Billable Service Instances: ${counts[at]}`)
           }
-          io.out(`\nBillable Services\n${services(usage, everywhere)}\n`)
+          io.out(`\nBillable Services\n${services(usage, allDatacenters)}\n`)
           io.out(`\nNodes\n${nodes(usage)}\n\n`)
         }
-        if (!billable) io.out(`Connect Services\n${mesh(usage, everywhere)}`)
+        if (!billable) io.out(`Connect Services\n${mesh(usage, allDatacenters)}`)
         return 0
       })
     },
@@ -55,13 +58,13 @@ Each subcommand has its own help.`,
 
 const sum = (counts: readonly number[]): number => counts.reduce((total, count) => total + count, 0)
 
-function services(usage: Usage, everywhere: boolean): string {
+function services(usage: Usage, allDatacenters: boolean): string {
   const rows = usage.map(([datacenter, { Services, BillableServiceInstances: count }]) => [
-    ...(everywhere ? [datacenter] : []),
+    ...(allDatacenters ? [datacenter] : []),
     String(Services),
     String(count),
   ])
-  if (!everywhere) return table([['Services', 'Service instances'], ...rows])
+  if (!allDatacenters) return table([['Services', 'Service instances'], ...rows])
   const total = [
     'Total',
     String(sum(usage.map(([, { Services }]) => Services))),
@@ -76,13 +79,13 @@ function nodes(usage: Usage): string {
   return table([['Datacenter', 'Count', '', ''], ...rows, ['', ''], ['Total', total]])
 }
 
-function mesh(usage: Usage, everywhere: boolean): string {
+function mesh(usage: Usage, allDatacenters: boolean): string {
   const rows = usage.flatMap(([datacenter, { ConnectServiceInstances: counts }]) =>
     Object.keys(counts)
       .sort()
-      .map((kind) => [...(everywhere ? [datacenter] : []), kind, String(counts[kind])]),
+      .map((kind) => [...(allDatacenters ? [datacenter] : []), kind, String(counts[kind])]),
   )
-  if (!everywhere) return table([['Type', 'Service instances'], ...rows])
+  if (!allDatacenters) return table([['Type', 'Service instances'], ...rows])
   const total = String(sum(rows.map((row) => Number(row.at(-1)))))
   return table([['Datacenter', 'Type', 'Service instances'], ...rows, ['', '', ''], ['Total', '', total]])
 }

@@ -1,4 +1,4 @@
-/** `consul operator`: tools for those who run the servers. */
+/** `consul operator`: Raft and Autopilot commands. */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-flags.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -8,15 +8,15 @@ import { command, group } from '../command.ts'
 import { named, text } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 
-const UNPARSED = 'Failed to parse args'
-const UNCONNECTED = 'Error initializing client'
+const PARSE_ERROR = 'Failed to parse args'
+const CONNECT_ERROR = 'Error initializing client'
 const HTTP = [...CLIENT_FLAGS, ...SERVER_FLAGS] as const
-const ENTERPRISE = 'A feature of Consul Enterprise.'
+const ENTERPRISE = 'Consul Enterprise only.'
 
 export const commands = {
   operator: group(
     'consul operator <subcommand> [options]',
-    `Tools for those who run the servers: Raft's members, and the autopilot that looks after them.
+    `Tools for cluster operators: manage Raft peers and Autopilot.
 
     $ consul operator raft list-peers
     $ consul operator autopilot get-config
@@ -25,7 +25,7 @@ Each subcommand has its own help.`,
   ),
   'operator autopilot': group(
     'consul operator autopilot <subcommand> [options]',
-    `Shows and changes the settings of the autopilot, which looks after the servers.
+    `Reads and updates the configuration of Autopilot, which manages the servers automatically.
 
     $ consul operator autopilot get-config
     $ consul operator autopilot set-config -cleanup-dead-servers=false
@@ -34,9 +34,9 @@ Each subcommand has its own help.`,
   ),
   'operator autopilot get-config': command({
     usage: 'consul operator autopilot get-config [options]',
-    about: 'Shows the settings of the autopilot.',
+    about: 'Shows the Autopilot configuration.',
     flags: HTTP,
-    unparsed: UNPARSED,
+    unparsed: PARSE_ERROR,
     run: (io, flags) =>
       withAgent(
         io,
@@ -54,13 +54,13 @@ Each subcommand has its own help.`,
           io.out(`UpgradeVersionTag = ${quoteGo(config.UpgradeVersionTag)}`)
           return 0
         },
-        UNCONNECTED,
+        CONNECT_ERROR,
       ),
   }),
   'operator autopilot set-config': command({
     usage: 'consul operator autopilot set-config [options]',
-    about: 'Changes settings of the autopilot. What is not given stays as it is.',
-    unparsed: UNPARSED,
+    about: 'Updates the Autopilot configuration. Settings that are not specified keep their values.',
+    unparsed: PARSE_ERROR,
     flags: [
       ...HTTP,
       {
@@ -75,38 +75,42 @@ Each subcommand has its own help.`,
         kind: 'bool',
         numbers: 'strconv',
         valueName: 'true|false',
-        help: `Do not wait for enough new servers before they vote. ${ENTERPRISE}`,
+        help: `Do not wait for enough upgraded servers before promoting them to voters. ${ENTERPRISE}`,
       },
       {
         name: 'last-contact-threshold',
         kind: 'duration',
         numbers: 'strconv',
         valueName: '200ms',
-        help: 'How long a healthy server may hear nothing from the leader.',
+        help: 'Maximum time without contact with the leader before a server is considered unhealthy.',
       },
       {
         name: 'max-trailing-logs',
         kind: 'uint64',
         numbers: 'strconv',
         valueName: 'value',
-        help: 'How many log entries a healthy server may lag.',
+        help: 'Maximum number of log entries a server may lag behind before it is considered unhealthy.',
       },
       {
         name: 'min-quorum',
         kind: 'uint64',
         numbers: 'strconv',
         valueName: 'value',
-        help: 'How many servers must stay when failed ones are removed.',
+        help: 'Minimum number of servers to keep when removing failed ones.',
       },
-      named('redundancy-zone-tag', 'value', `Node metadata that names a server's zone. ${ENTERPRISE}`),
+      named('redundancy-zone-tag', 'value', `Node metadata key that holds a server's redundancy zone. ${ENTERPRISE}`),
       {
         name: 'server-stabilization-time',
         kind: 'duration',
         numbers: 'strconv',
         valueName: '10s',
-        help: 'How long a new server must be healthy before it votes.',
+        help: 'How long a new server must be healthy before it is promoted to voter.',
       },
-      named('upgrade-version-tag', 'value', `Node metadata that names a server's version. ${ENTERPRISE}`),
+      named(
+        'upgrade-version-tag',
+        'value',
+        `Node metadata key that holds a server's version for upgrades. ${ENTERPRISE}`,
+      ),
     ],
     run: (io, flags) =>
       withAgent(
@@ -138,12 +142,12 @@ Each subcommand has its own help.`,
           io.out(changed ? 'Configuration updated!' : 'Configuration could not be atomically updated, please try again')
           return changed ? 0 : 1
         },
-        UNCONNECTED,
+        CONNECT_ERROR,
       ),
   }),
   'operator raft': group(
     'consul operator raft <subcommand> [options]',
-    `Shows and changes which servers are members of Raft.
+    `Lists and changes the Raft peers.
 
     $ consul operator raft list-peers
     $ consul operator raft remove-peer -address="10.0.1.8:8300"
@@ -152,9 +156,10 @@ Each subcommand has its own help.`,
   ),
   'operator raft list-peers': command({
     usage: 'consul operator raft list-peers [options]',
-    about: "Lists Raft's members: name, id, address, role, vote, protocol, and the last log entry that each has.",
+    about:
+      'Lists the Raft peers with their name, ID, address, state, voter status, protocol version and last log index.',
     flags: HTTP,
-    unparsed: UNPARSED,
+    unparsed: PARSE_ERROR,
     run: (io, flags) =>
       withAgent(
         io,
@@ -162,7 +167,7 @@ Each subcommand has its own help.`,
         'Error getting peers: Failed to retrieve raft configuration',
         async ({ operator }) => {
           const servers = await operator.raftServers({ stale: flags.stale })
-          const ahead = servers.find(({ Leader }) => Leader)?.LastIndex ?? 0
+          const leaderIndex = servers.find(({ Leader }) => Leader)?.LastIndex ?? 0
           const rows = servers.map(({ Node, ID, Address, Leader, Voter, ProtocolVersion, LastIndex = 0 }) => [
             Node,
             ID,
@@ -171,7 +176,7 @@ Each subcommand has its own help.`,
             String(Voter),
             ProtocolVersion === '' ? '<=1' : ProtocolVersion,
             String(LastIndex),
-            trailing(Leader, ahead, LastIndex),
+            trailing(Leader, leaderIndex, LastIndex),
           ])
           const heading = [
             'Node',
@@ -186,14 +191,15 @@ Each subcommand has its own help.`,
           io.out(columnize([heading, ...rows]))
           return 0
         },
-        UNCONNECTED,
+        CONNECT_ERROR,
       ),
   }),
   'operator raft transfer-leader': command({
     usage: 'consul operator raft transfer-leader [options]',
-    about: 'Lets another server lead, before the leader is stopped for instance: sooner than its failure would.',
-    flags: [...HTTP, text('id', 'Id of the server that shall lead. Without it, the one that is furthest.')],
-    unparsed: UNPARSED,
+    about:
+      'Transfers Raft leadership to another server, for example before stopping the leader. This is faster than waiting for an election.',
+    flags: [...HTTP, text('id', 'ID of the server to become leader. Defaults to the most up-to-date one.')],
+    unparsed: PARSE_ERROR,
     run: (io, flags) =>
       withAgent(
         io,
@@ -208,15 +214,15 @@ Each subcommand has its own help.`,
           io.out('Success')
           return 0
         },
-        UNCONNECTED,
+        CONNECT_ERROR,
       ),
   }),
   'operator raft remove-peer': command({
     usage: 'consul operator raft remove-peer [options]',
     about:
-      'Removes a server from Raft that is gone for good and did not leave. Prefer "consul force-leave" where the server is still listed as a member.',
-    flags: [...HTTP, text('address', 'Address of the server, as IP:port.'), text('id', 'Id of the server.')],
-    unparsed: UNPARSED,
+      'Removes a permanently failed server from the Raft configuration. If the server still appears in "consul members", use "consul force-leave" instead.',
+    flags: [...HTTP, text('address', 'Address of the server, as IP:port.'), text('id', 'ID of the server.')],
+    unparsed: PARSE_ERROR,
     run: (io, flags) =>
       withAgent(
         io,
@@ -230,13 +236,13 @@ Each subcommand has its own help.`,
           io.out(`Removed peer with ${address === '' ? `id ${quoteGo(id)}` : `address ${quoteGo(address)}`}`)
           return 0
         },
-        UNCONNECTED,
+        CONNECT_ERROR,
       ),
   }),
 }
 
-function trailing(leads: boolean, ahead: number, own: number): string {
-  if (leads) return '-'
-  const entries = Math.max(0, ahead - own)
+function trailing(isLeader: boolean, leaderIndex: number, lastIndex: number): string {
+  if (isLeader) return '-'
+  const entries = Math.max(0, leaderIndex - lastIndex)
   return `${entries} ${entries === 1 ? 'commit' : 'commits'}`
 }

@@ -1,4 +1,4 @@
-/** What `consul peering` prints of an agent's answers; the forms were taken from Consul 1.16.4. */
+/** Output of `consul peering`. Expected output was recorded from Consul 1.16.4. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { cannedAgent, type Ran, run } from '../canned.suite.ts'
@@ -85,7 +85,7 @@ suite('peerings', () => {
     })
   }
 
-  test('there are none', async () => {
+  test('lists no peerings', async () => {
     const { env } = await cannedAgent({ 'GET /v1/peerings': { body: [] } })
     assert.equal((await run(['peering', 'list'], { env })).out, 'There are no peering connections.\n')
   })

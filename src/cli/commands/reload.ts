@@ -1,4 +1,4 @@
-/** `consul reload`: an agent reads its configuration again. */
+/** `consul reload`: makes the agent reload its configuration. */
 import { withAgent } from '../client.ts'
 import { command } from '../command.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
@@ -7,7 +7,7 @@ export const commands = {
   reload: command({
     usage: 'consul reload',
     about:
-      'Makes the asked agent read its configuration files again. Services, checks, watches, node meta, the log level and a few more settings change so; the others need a restart. A configuration that cannot be read changes nothing.',
+      'Makes the agent reload its configuration files. Services, checks, watches, node metadata, the log level and some other settings are reloadable; the rest require a restart. If the configuration is invalid, nothing changes.',
     flags: CLIENT_FLAGS,
     run: (io, flags) =>
       withAgent(io, flags, 'Error reloading', async (consul) => {

@@ -1,4 +1,4 @@
-/** `consul rtt`: how far two nodes are from each other. */
+/** `consul rtt`: estimates the round-trip time between two nodes. */
 import type { Coordinate, CoordinateEntry } from '../../api/coordinate.ts'
 import { roundTripMs } from '../../api/coordinate.ts'
 import type { Consul } from '../../api/index.ts'
@@ -12,8 +12,8 @@ import { CLIENT_FLAGS } from '../http-flags.ts'
 const rtt: Command = command({
   usage: 'consul rtt [options] node1 [node2]',
   about:
-    "Prints the estimated round trip between two nodes, or between a node and the asked agent's, from the network coordinates that gossip keeps.",
-  flags: [...CLIENT_FLAGS, yes('wan', 'Between servers of all datacenters, each given as name.datacenter.')],
+    "Estimates the round-trip time between two nodes from their network coordinates. If node2 is omitted, the agent's own node is used.",
+  flags: [...CLIENT_FLAGS, yes('wan', 'Use WAN coordinates. Specify each server as name.datacenter.')],
   async run(io, flags, names) {
     if (names.length < 1 || names.length > 2) {
       const { commandHelp } = await import('../help.ts')
@@ -23,10 +23,10 @@ const rtt: Command = command({
     return withAgent(io, flags, 'Error getting coordinates', async (consul) => {
       const [first, second = await ownName(io, consul, flags.wan === true)] = names as [string, string?]
       if (second === undefined) return 1
-      const asked: [string, string] = [first, second]
-      const found = flags.wan ? await wanPlaces(io, consul, asked) : await lanPlaces(consul, asked)
+      const nodes: [string, string] = [first, second]
+      const found = flags.wan ? await wanCoordinates(io, consul, nodes) : await lanCoordinates(consul, nodes)
       if (found === undefined) return 1
-      const missing = asked.find((_, i) => found[i] === undefined)
+      const missing = nodes.find((_, i) => found[i] === undefined)
       const [a, b] = found
       if (a === undefined || b === undefined) {
         io.err(`Could not find a coordinate for node ${quoteGo(missing ?? '')}`)
@@ -39,7 +39,7 @@ const rtt: Command = command({
   },
 })
 
-/** What the asked agent is called; undefined when it does not say, and then that was told. */
+/** Returns the agent's node name, or prints an error and returns undefined. */
 async function ownName(io: Io, consul: Consul, wan: boolean): Promise<string | undefined> {
   try {
     const { Config } = await consul.agent.self()
@@ -51,24 +51,24 @@ async function ownName(io: Io, consul: Consul, wan: boolean): Promise<string | u
   }
 }
 
-type Places = [Coordinate | undefined, Coordinate | undefined]
+type CoordinatePair = [Coordinate | undefined, Coordinate | undefined]
 
-/** Compared in the segment of a node that is in one alone. */
-async function lanPlaces(consul: Consul, asked: [string, string]): Promise<Places> {
+/** If a node is in exactly one segment, the coordinates of that segment are used. */
+async function lanCoordinates(consul: Consul, nodes: [string, string]): Promise<CoordinatePair> {
   const { value } = await consul.coordinate.nodes()
-  const [a, b] = asked.map((name) => value.filter(({ Node }) => Node === name)) as [
+  const [a, b] = nodes.map((name) => value.filter(({ Node }) => Node === name)) as [
     CoordinateEntry[],
     CoordinateEntry[],
   ]
   let segment = ''
   for (const entries of [a, b]) if (entries.length === 1) segment = entries[0]!.Segment
-  const place = (entries: CoordinateEntry[]) => entries.find(({ Segment }) => Segment === segment)?.Coord
-  return [place(a), place(b)]
+  const coordinateIn = (entries: CoordinateEntry[]) => entries.find(({ Segment }) => Segment === segment)?.Coord
+  return [coordinateIn(a), coordinateIn(b)]
 }
 
-/** Only places of one area are compared; undefined when the names are none, and then that was told. */
-async function wanPlaces(io: Io, consul: Consul, asked: [string, string]): Promise<Places | undefined> {
-  const parts = asked.map((name) => name.split('.'))
+/** Finds both coordinates within one area. Prints an error and returns undefined if a name is malformed. */
+async function wanCoordinates(io: Io, consul: Consul, nodes: [string, string]): Promise<CoordinatePair | undefined> {
+  const parts = nodes.map((name) => name.split('.'))
   if (parts.some(({ length }) => length !== 2)) {
     io.err('Node names must be specified as <node name>.<datacenter> with -wan')
     return undefined
@@ -76,13 +76,13 @@ async function wanPlaces(io: Io, consul: Consul, asked: [string, string]): Promi
   const datacenters = await consul.coordinate.datacenters()
   const areas = [...new Set(datacenters.map(({ AreaID }) => AreaID))]
   for (const area of areas) {
-    const places = parts.map(([node, datacenter]) =>
+    const entries = parts.map(([node, datacenter]) =>
       datacenters
         .filter(({ Datacenter, AreaID }) => Datacenter === datacenter && AreaID === area)
         .flatMap(({ Coordinates }) => Coordinates ?? [])
         .find(({ Node }) => Node === node),
     )
-    if (places[0] !== undefined && places[1] !== undefined) return [places[0].Coord, places[1].Coord]
+    if (entries[0] !== undefined && entries[1] !== undefined) return [entries[0].Coord, entries[1].Coord]
   }
   return [undefined, undefined]
 }

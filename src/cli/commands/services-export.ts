@@ -1,4 +1,4 @@
-/** `consul services export`: lets other clusters use a service, by the configuration entry that lists who may. */
+/** `consul services export`: adds consumers of a service to the exported-services config entry. */
 import { ApiError } from '../../api/client.ts'
 import type { ConfigEntries } from '../../api/config.ts'
 import { withAgent } from '../client.ts'
@@ -7,7 +7,7 @@ import { text } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, NAMESPACE_FLAG, PARTITION_FLAG } from '../http-flags.ts'
 
 const KIND = 'exported-services'
-/** The entry of this kind is named after the partition, and there is one. */
+/** The entry is named after its partition, and only the default partition exists. */
 const ENTRY = 'default'
 
 interface Exported {
@@ -22,21 +22,21 @@ interface ExportedServices {
 
 const exportService = command({
   usage: 'consul services export [options] -name <service name> -consumer-peers <other cluster>',
-  about: `Lets peered clusters use a service of this one. It adds them to the configuration entry exported-services/default; who is there already stays.
+  about: `Exports a service to peered clusters by adding them to the exported-services/default config entry. Existing consumers are kept.
 
     $ consul services export -name=web -consumer-peers=east,west`,
   flags: [
     ...CLIENT_FLAGS,
     NAMESPACE_FLAG,
     PARTITION_FLAG,
-    text('consumer-partitions', 'Partitions that may use it, separated by commas. A feature of Consul Enterprise.'),
-    text('consumer-peers', 'Peered clusters that may use it, separated by commas.'),
+    text('consumer-partitions', 'Comma-separated partitions to export to. Consul Enterprise only.'),
+    text('consumer-peers', 'Comma-separated peers to export to.'),
     text('name', 'Name of the service. Required.'),
   ],
   async run(io, flags) {
     const { name = '', 'consumer-peers': peers = '', 'consumer-partitions': partitions = '' } = flags
-    const fail = (why: string) => {
-      io.err(why)
+    const fail = (reason: string) => {
+      io.err(reason)
       return 1
     }
     if (name === '') return fail('-name is required')
@@ -52,9 +52,14 @@ const exportService = command({
     ]
     return withAgent(io, flags, 'Error writing config entry', async ({ config }) => {
       const entry = await read(config)
-      const written = JSON.stringify({ ...entry, Kind: KIND, Name: ENTRY, Services: added(entry, name, wanted) })
+      const written = JSON.stringify({
+        ...entry,
+        Kind: KIND,
+        Name: ENTRY,
+        Services: withConsumers(entry, name, wanted),
+      })
       if (!(await config.set(written, { cas: entry.ModifyIndex ?? 0 }))) {
-        return fail(`${KIND}/${ENTRY} was changed by somebody else meanwhile: run the command again`)
+        return fail(`${KIND}/${ENTRY} was modified concurrently: run the command again`)
       }
       const to = [peers && `cluster peers "${peers}"`, partitions && `partitions "${partitions}"`].filter(Boolean)
       io.out(`Exported service "${name}" to ${to.join(' and to ')}`)
@@ -72,14 +77,18 @@ async function read(config: ConfigEntries): Promise<ExportedServices> {
   }
 }
 
-function added({ Services }: ExportedServices, name: string, wanted: NonNullable<Exported['Consumers']>): Exported[] {
+function withConsumers(
+  { Services }: ExportedServices,
+  name: string,
+  wanted: NonNullable<Exported['Consumers']>,
+): Exported[] {
   const services = Services ?? []
   const before = services.find((service) => service.Name === name)
-  const has = before?.Consumers ?? []
+  const consumers = before?.Consumers ?? []
   const missing = wanted.filter(
-    ({ Peer, Partition }) => !has.some((each) => (Peer ? each.Peer === Peer : each.Partition === Partition)),
+    ({ Peer, Partition }) => !consumers.some((each) => (Peer ? each.Peer === Peer : each.Partition === Partition)),
   )
-  const after = { ...before, Name: name, Consumers: [...has, ...missing] }
+  const after = { ...before, Name: name, Consumers: [...consumers, ...missing] }
   return before === undefined ? [...services, after] : services.map((service) => (service === before ? after : service))
 }
 

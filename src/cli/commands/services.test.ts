@@ -1,4 +1,4 @@
-/** `consul services`: what is registered from flags and files. */
+/** `consul services`: registration from flags and files. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -26,7 +26,7 @@ const both = () =>
     services: [{ Name: 'db' }],
   })
 
-test('from flags', async () => {
+test('registers from flags', async () => {
   const argv = ['-name=web', '-id=web-1', '-port=80', '-address=10.0.0.1', '-tag=a', '-tag', 'b', '-meta=k=v', '-kind=']
   const { code, out, err } = await services([
     'register',
@@ -47,7 +47,7 @@ test('from flags', async () => {
   })
 })
 
-test('from a file, with all that it says', async () => {
+test('registers all services and fields of a JSON file', async () => {
   const { code, out } = await services(['register', both()])
   assert.deepEqual([code, out], [0, 'Registered service: db\nRegistered service: web\n'])
   assert.deepEqual(
@@ -66,7 +66,7 @@ test('from a file, with all that it says', async () => {
   )
 })
 
-test('from a file in HCL, with a sidecar', async () => {
+test('registers from an HCL file, with a sidecar', async () => {
   const text =
     'service { name = "api" tags = ["a"] connect { sidecar_service { port = 9 } } check { tcp = "x:1" interval = "5s" } }'
   const { code, out } = await services(['register', file('api.hcl', text)])
@@ -81,7 +81,7 @@ test('from a file in HCL, with a sidecar', async () => {
   })
 })
 
-test('deregistered by file and by id', async () => {
+test('deregisters by file and by ID', async () => {
   assert.equal((await services(['deregister', both()])).out, 'Deregistered service: db\nDeregistered service: web-1\n')
   assert.equal((await services(['deregister', '-id=db'])).out, 'Deregistered service: db\n')
 })
@@ -114,7 +114,7 @@ for (const [argv, message] of REFUSED) {
   })
 }
 
-test('one without a name is refused by the agent, and told as one without a name', async () => {
+test("reports the agent's error for a service without a name", async () => {
   const refusal = { status: 400, body: 'Missing service name' }
   const { env } = await cannedAgent({ 'PUT /v1/agent/service/register': refusal })
   const { code, err } = await run(['services', 'register', file('no-name.json', { service: { port: 1 } })], { env })
@@ -122,35 +122,35 @@ test('one without a name is refused by the agent, and told as one without a name
   assert.match(err, /^Error registering service "": .*Missing service name/)
 })
 
-test('one that listens on a Unix socket', async () => {
+test('registers a service on a Unix socket', async () => {
   const { code } = await services(['register', '-name=web', '-socket=/run/web.sock'])
   assert.equal(code, 0)
   assert.deepEqual(JSON.parse(agent.asked.at(-1)!.body), { Name: 'web', SocketPath: '/run/web.sock' })
 })
 
-test('exporting one adds to those who may use it already', async () => {
+test('export adds to the existing consumers', async () => {
   const entry = {
     ...{ Kind: 'exported-services', Name: 'default', ModifyIndex: 12 },
     Services: [{ Name: 'db', Consumers: [{ Peer: 'east' }] }, { Name: 'web' }],
   }
-  const answers = {
+  const responses = {
     'GET /v1/config/exported-services/default': { body: entry },
     'PUT /v1/config?cas=12': { body: 'true' },
   }
-  const { env, asked } = await cannedAgent(answers)
-  const ran = await run(['services', 'export', '-name=db', '-consumer-peers=west,east'], { env })
-  assert.deepEqual(ran, { code: 0, out: 'Exported service "db" to cluster peers "west,east"\n', err: '' })
+  const { env, asked } = await cannedAgent(responses)
+  const result = await run(['services', 'export', '-name=db', '-consumer-peers=west,east'], { env })
+  assert.deepEqual(result, { code: 0, out: 'Exported service "db" to cluster peers "west,east"\n', err: '' })
   assert.deepEqual(JSON.parse(asked.at(-1)!.body).Services, [
     { Name: 'db', Consumers: [{ Peer: 'east' }, { Peer: 'west' }] },
     { Name: 'web' },
   ])
 })
 
-test('the first export makes the entry, unless somebody else just did', async () => {
+test('the first export creates the entry, and reports a concurrent write', async () => {
   const { env, asked } = await cannedAgent({ 'PUT /v1/config?cas=0': { body: 'false' } })
   const { code, err } = await run(['services', 'export', '-name=db', '-consumer-peers=west'], { env })
   assert.equal(code, 1)
-  assert.match(err, /was changed by somebody else/)
+  assert.match(err, /was modified concurrently/)
   assert.deepEqual(JSON.parse(asked.at(-1)!.body), {
     ...{ Kind: 'exported-services', Name: 'default' },
     Services: [{ Name: 'db', Consumers: [{ Peer: 'west' }] }],

@@ -1,4 +1,4 @@
-/** `consul services`: registers services with the asked agent, and takes them away, by flags or by definition files. */
+/** `consul services`: registers and deregisters services with the agent, from flags or definition files. */
 import type { ServiceDefinition } from '../../api/agent.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
@@ -7,7 +7,7 @@ import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
 const services = group(
   'consul services <subcommand> [options] [args]',
-  `Registers services with the asked agent, and takes them away again.
+  `Registers and deregisters services with the agent.
 
     $ consul services register web.json
     $ consul services deregister web.json
@@ -18,14 +18,14 @@ Each subcommand has its own help.`,
 
 const register = command({
   usage: 'consul services register [options] [FILE...]',
-  about: `Registers one or more services with the asked agent: those of the files, or the one that the flags describe. Files are configuration files in HCL or JSON, with "service" or "services". The service stays until it is deregistered.
+  about: `Registers services with the agent, from files or from flags. Files are HCL or JSON configuration files with a "service" or "services" key. A service stays registered until it is deregistered.
 
     $ consul services register web.json
     $ consul services register -name=web -port=8080 -tag=v1`,
   flags: [
     ...ALL_HTTP_FLAGS,
-    { name: 'address', kind: 'string', help: "Address of the service; without one, the agent's." },
-    { name: 'id', kind: 'string', help: 'Id of the instance; without one, its name.' },
+    { name: 'address', kind: 'string', help: "Address of the service. Defaults to the agent's address." },
+    { name: 'id', kind: 'string', help: 'ID of the service instance. Defaults to the service name.' },
     { name: 'kind', kind: 'string', help: 'Kind of the service, for proxies and gateways.' },
     {
       name: 'meta',
@@ -35,13 +35,13 @@ const register = command({
     },
     { name: 'name', kind: 'string', help: 'Name of the service.' },
     { name: 'port', kind: 'int', help: 'Port of the service.' },
-    { name: 'socket', kind: 'string', help: 'Path of the Unix socket of the service, in place of address and port.' },
+    { name: 'socket', kind: 'string', help: "Path of the service's Unix socket, instead of an address and port." },
     { name: 'tag', kind: 'strings', help: 'A tag of the service. May be repeated.' },
     {
       name: 'tagged-address',
       kind: 'pairs',
       valueName: 'value',
-      help: 'A further address of the service under a name, as name=address:port. May be repeated.',
+      help: 'Additional tagged address, as name=address:port. May be repeated.',
     },
   ],
   async run(io, flags, args) {
@@ -89,11 +89,11 @@ const register = command({
 
 const deregister = command({
   usage: 'consul services deregister [options] [FILE...]',
-  about: `Takes one or more services away from the asked agent, which must be the one where they were registered: those of the files, or the one that -id names.
+  about: `Deregisters the services in the given files, or the one given by -id. Run it against the agent that they were registered with.
 
     $ consul services deregister web.json db.json
     $ consul services deregister -id=web`,
-  flags: [...ALL_HTTP_FLAGS, { name: 'id', kind: 'string', help: 'Id of the service. Not together with files.' }],
+  flags: [...ALL_HTTP_FLAGS, { name: 'id', kind: 'string', help: 'ID of the service. Cannot be combined with files.' }],
   async run(io, flags, args) {
     const { id = '' } = flags
     if (args.length === 0 && id === '') {
@@ -127,7 +127,10 @@ class DefinitionError extends Error {
   override name = 'DefinitionError'
 }
 
-/** Every service of the files; what is odd about them is told. @throws Error that says so */
+/**
+ * Loads all services from the files and prints any warnings.
+ * @throws DefinitionError
+ */
 async function servicesOf(io: Io, paths: string[]): Promise<ServiceDefinition[]> {
   const { servicesOfFiles } = await import('../services-files.ts')
   try {

@@ -1,4 +1,4 @@
-/** `consul snapshot inspect`: what a snapshot file says of itself, and what in it takes the room. */
+/** `consul snapshot inspect`: shows a snapshot's metadata and the size of each record type. */
 
 import { createReadStream } from 'node:fs'
 import { open, readFile, stat } from 'node:fs/promises'
@@ -12,30 +12,30 @@ import { FORMAT, text, whole, yes } from '../flag-kinds.ts'
 import { oneFile } from './snapshot.ts'
 
 const DEPTH = 2
-/** Of the library's snapshots, all that there are. */
+/** The only snapshot version of hashicorp/raft. */
 const SNAPSHOT_VERSION = 1
-/** The state as a server keeps it, with one of these beside it: Consul's, or ours. */
+/** An unpacked snapshot in a data directory. Its metadata file has Consul's name or ours. */
 const BARE_STATE = 'state.bin'
 const META_FILES = ['meta.json', 'meta']
 
 const inspect = command({
   usage: 'consul snapshot inspect [options] FILE',
-  about: `Shows what a snapshot file says of itself (id, size, index, term, version), and how much room each type of record takes in it.
+  about: `Shows a snapshot's metadata (ID, size, index, term, version) and the count and size of each record type.
 
     $ consul snapshot inspect backup.snap
 
-Shows which folders of keys take the most:
+Show which KV prefixes use the most space:
 
     $ consul snapshot inspect -kvdetails -kvdepth=3 -kvfilter=apps/ backup.snap
 
-What a later version of Consul wrote and this one does not know stands in a table of its own: a restore keeps it, and later snapshots have it, but it has no effect here.
+Data from a newer Consul version that this version does not understand is listed in a separate table. A restore preserves it and later snapshots include it, but it has no effect.
 
-FILE may also be the state.bin of a server's data directory, with its meta.json beside it.`,
+FILE may also be a state.bin in a server's data directory, with its meta.json in the same directory.`,
   flags: [
     FORMAT,
-    yes('kvdetails', 'Show also how much room the keys take, folder by folder.'),
-    whole('kvdepth', 'With -kvdetails: how many parts of a key name its folder.', String(DEPTH)),
-    text('kvfilter', 'With -kvdetails: only keys that begin with this.'),
+    yes('kvdetails', 'Also show the space used by each KV prefix.'),
+    whole('kvdepth', 'Number of key segments to group by. Used with -kvdetails.', String(DEPTH)),
+    text('kvfilter', 'Include only keys with this prefix. Used with -kvdetails.'),
   ],
   async run(io, flags, args) {
     const file = oneFile(io, args)
@@ -53,9 +53,9 @@ FILE may also be the state.bin of a server's data directory, with its meta.json 
       return fail(`Error opening snapshot file: ${openError(error, file)}`)
     }
     try {
-      const keysBy = kvdetails ? { depth: kvdepth, prefix: kvfilter } : undefined
+      const grouping = kvdetails ? { depth: kvdepth, prefix: kvfilter } : undefined
       const found =
-        basename(file).toLowerCase() === BARE_STATE ? await ofState(file, keysBy) : await ofArchive(file, keysBy)
+        basename(file).toLowerCase() === BARE_STATE ? await ofState(file, grouping) : await ofArchive(file, grouping)
       io.out(format === 'json' ? json(found) : pretty(found))
       return 0
     } catch (error) {
@@ -64,18 +64,18 @@ FILE may also be the state.bin of a server's data directory, with its meta.json 
   },
 })
 
-type KeysBy = { depth: number; prefix: string } | undefined
+type KeyGrouping = { depth: number; prefix: string } | undefined
 
-async function ofArchive(file: string, keysBy: KeysBy): Promise<Inspected> {
+async function ofArchive(file: string, grouping: KeyGrouping): Promise<Inspected> {
   const { inspectArchive } = await import('../../agent/raft/archive.ts')
-  return inspectArchive(createReadStream(file), keysBy)
+  return inspectArchive(createReadStream(file), grouping)
 }
 
-async function ofState(file: string, keysBy: KeysBy): Promise<Inspected> {
+async function ofState(file: string, grouping: KeyGrouping): Promise<Inspected> {
   const { inspectState } = await import('../../agent/raft/archive.ts')
   const { size } = await stat(file)
-  const { meta, ...found } = await inspectState(await metaBeside(file), createReadStream(file), keysBy)
-  // Ours are written before the size is known.
+  const { meta, ...found } = await inspectState(await metaBeside(file), createReadStream(file), grouping)
+  // Our metadata is written before the size is known.
   return { ...found, meta: { ...meta, size: meta.size || size } }
 }
 
@@ -92,7 +92,7 @@ async function metaBeside(file: string): Promise<Uint8Array> {
   throw new Error(messageOf(first))
 }
 
-/** Two tables, one under the other, as Consul prints them: each line one space in. */
+/** Formats the tables as Consul does, with each line indented by one space. */
 function pretty({ meta, tally, unknown, fault }: Inspected): string {
   const head = [
     [' ID', meta.id],
@@ -108,10 +108,10 @@ function pretty({ meta, tally, unknown, fault }: Inspected): string {
   return parts.join('\n\n')
 }
 
-/** Only later versions have any, so that for others all is as Consul prints it. */
+/** Printed only for snapshots from newer versions, so other output matches Consul's. */
 function unknownTable(unknown: Inspected['unknown']): string {
   const rows = unknown.map(({ record, what, count }) => [` ${record}`, what || 'all of it', String(count)])
-  return ` Kept and given back, but without effect in this version:\n${tabbed([[' Type', 'What', 'Count'], [' ----', '----', '----'], ...rows])}`
+  return ` Preserved in later snapshots, but ignored by this version:\n${tabbed([[' Type', 'What', 'Count'], [' ----', '----', '----'], ...rows])}`
 }
 
 function table(heading: string, tallies: readonly Tally[], bytes: number): string {
@@ -122,7 +122,7 @@ function table(heading: string, tallies: readonly Tally[], bytes: number): strin
 
 const UNITS = ['B', 'KB', 'MB', 'GB', 'TB']
 
-/** Powers of 1024 under the names of powers of 1000, as Consul writes them. */
+/** Uses powers of 1024 with the units KB, MB and so on, as Consul does. */
 function sizeText(bytes: number): string {
   if (bytes === 0) return '0'
   const power = Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1)
@@ -130,12 +130,12 @@ function sizeText(bytes: number): string {
 }
 
 function json({ meta: { id, size, index, term }, tally, unknown, fault }: Inspected): string {
-  const told = (tallies: readonly Tally[]) =>
+  const toStats = (tallies: readonly Tally[]) =>
     tallies.map(({ name, bytes, count }) => ({ Name: name, Sum: bytes, Count: count }))
-  const shown = {
+  const report = {
     Meta: { ID: id, Size: size, Index: index, Term: term, Version: SNAPSHOT_VERSION },
-    Stats: told(tally.records),
-    StatsKV: tally.keys.length === 0 ? null : told(tally.keys),
+    Stats: toStats(tally.records),
+    StatsKV: tally.keys.length === 0 ? null : toStats(tally.keys),
     TotalSize: tally.bytes,
     TotalSizeKV: tally.keyBytes,
     ...(unknown.length > 0 && {
@@ -143,7 +143,7 @@ function json({ meta: { id, size, index, term }, tally, unknown, fault }: Inspec
     }),
     ...(fault !== undefined && { Fault: fault }),
   }
-  return JSON.stringify(shown, null, 3)
+  return JSON.stringify(report, null, 3)
 }
 
 export const commands = { 'snapshot inspect': inspect }

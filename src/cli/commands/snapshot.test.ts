@@ -1,4 +1,4 @@
-/** `consul snapshot inspect` of a file that a real server wrote, and the names that `save` gives its files. */
+/** `consul snapshot inspect` on a snapshot written by Consul, and the file names of `save`. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { copyFileSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
@@ -13,32 +13,32 @@ const FILE = new URL('../../wire/archive/testdata/snapshot-a.tar.gz', import.met
 
 const inspect = (...argv: string[]) => run(['snapshot', 'inspect', ...argv])
 
-test('the file in a table, and the same as JSON', async () => {
+test('prints a table, or the same data as JSON', async () => {
   const { code, out, err } = await inspect(FILE)
   assert.deepEqual([code, err], [0, ''])
   const [head, records, ...more] = out.split('\n\n')
   assert.match(head!, /^ ID {11}\d+-\d+-\d+\n Size {9}\d+\n Index {8}250\n Term {9}\d+\n Version {6}1$/)
   assert.match(records!, /^ Type +Count +Size\n ---- +---- +----\n KVS +14 +[\d.]+KB\n.*\n Total +[\d.]+KB\n$/s)
   assert.deepEqual(more, [])
-  const told = JSON.parse((await inspect('-format=json', FILE)).out)
-  assert.equal(told.Meta.Index, 250)
-  assert.equal(told.StatsKV, null)
-  assert.equal(told.TotalSize, told.Meta.Size)
+  const report = JSON.parse((await inspect('-format=json', FILE)).out)
+  assert.equal(report.Meta.Index, 250)
+  assert.equal(report.StatsKV, null)
+  assert.equal(report.TotalSize, report.Meta.Size)
 })
 
-test('with the folders that its keys are in', async () => {
+test('-kvdetails groups keys by prefix', async () => {
   const { out } = await inspect('-kvdetails', '-kvdepth=1', FILE)
   assert.match(out.split('\n\n')[2]!, /^ Key Name +Count +Size\n/)
   const { StatsKV } = JSON.parse((await inspect('-kvdetails', '-kvfilter=no/such', '-format=json', FILE)).out)
   assert.equal(StatsKV, null)
 })
 
-test('a state as a server keeps it, with its meta data beside it', async () => {
+test('reads a bare state.bin with its metadata file', async () => {
   execFileSync('tar', ['xzf', FILE, '-C', folder])
   const state = join(folder, 'state.bin')
   const { out } = await inspect(FILE)
   assert.equal((await inspect(state)).out, out)
-  // The name that our own servers give them.
+  // The name that Proconsul servers use.
   renameSync(join(folder, 'meta.json'), join(folder, 'meta'))
   assert.equal((await inspect(state)).out, out)
   rmSync(join(folder, 'meta'))
@@ -46,7 +46,7 @@ test('a state as a server keeps it, with its meta data beside it', async () => {
   assert.deepEqual([code, err], [1, `Error reading snapshot: open ${folder}/meta.json: no such file or directory\n`])
 })
 
-test('what it cannot read, or show, is refused', async () => {
+test('rejects invalid flags and unreadable files', async () => {
   const broken = join(folder, 'broken.snap')
   copyFileSync(import.meta.filename, broken)
   for (const [argv, message] of [
@@ -62,7 +62,7 @@ test('what it cannot read, or show, is refused', async () => {
   }
 })
 
-test('save puts into the name what is asked for', async () => {
+test('save appends the requested values to the file name', async () => {
   const { env } = await cannedAgent({
     'GET /v1/snapshot': { headers: { 'X-Consul-Index': '7' }, body: readFileSync(FILE) },
     'GET /v1/agent/self': {

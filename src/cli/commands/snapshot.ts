@@ -1,4 +1,4 @@
-/** `consul snapshot`: the whole state of a datacenter in one file. */
+/** `consul snapshot save` and `restore`. */
 
 import { createReadStream } from 'node:fs'
 import { open, rename, rm } from 'node:fs/promises'
@@ -16,35 +16,32 @@ const HTTP = [...CLIENT_FLAGS, ...SERVER_FLAGS] as const
 
 const save = command({
   usage: 'consul snapshot save [options] FILE',
-  about: `Saves the whole state of a datacenter to a file: key/value store, catalog, sessions, ACLs and the rest. The file is checked before it gets its name.
+  about: `Saves a snapshot of a datacenter's state to a file: KV store, catalog, sessions, ACLs and everything else. The snapshot is verified before it is renamed to FILE.
 
     $ consul snapshot save backup.snap
 
-With -append-filename the name tells where the state is from: backup-1.16.4-dc1.snap.
+Use -append-filename to record the snapshot's origin in its name, as in backup-1.16.4-dc1.snap:
 
     $ consul snapshot save -append-filename=version,dc backup.snap`,
   flags: [
     ...HTTP,
-    text(
-      'append-filename',
-      "What to add to the file's name, before its ending: version, dc, node, status; several with commas between them.",
-    ),
+    text('append-filename', 'Comma-separated values to insert before the file extension: version, dc, node, status.'),
   ],
   async run(io, flags, args) {
-    const given = oneFile(io, args)
-    if (given === undefined) return 1
+    const path = oneFile(io, args)
+    if (path === undefined) return 1
     const wanted = (flags['append-filename'] ?? '').split(',').filter((part) => part !== '')
     const unknown = wanted.find((part) => !Object.hasOwn(NAME_PARTS, part))
     if (unknown !== undefined) {
-      io.err(`-append-filename does not know ${quoteGo(unknown)}: it takes ${Object.keys(NAME_PARTS).join(', ')}`)
+      io.err(`Invalid -append-filename value ${quoteGo(unknown)}: must be one of ${Object.keys(NAME_PARTS).join(', ')}`)
       return 1
     }
     return withAgent(io, flags, 'Error saving snapshot', async (consul) => {
       const { snapshot } = consul
-      const file = await namedFile(consul, given, wanted)
+      const file = await withSuffixes(consul, path, wanted)
       const { index, archive } = await snapshot.save({ stale: flags.stale })
       const unverified = `${file}.unverified`
-      const failed = (what: string, error: unknown) => {
+      const fail = (what: string, error: unknown) => {
         io.err(`Error ${what}: ${messageOf(error)}`)
         return 1
       }
@@ -52,18 +49,18 @@ With -append-filename the name tells where the state is from: backup-1.16.4-dc1.
         try {
           await writeDurably(unverified, archive)
         } catch (error) {
-          return failed('writing unverified snapshot file', openError(error, unverified))
+          return fail('writing unverified snapshot file', openError(error, unverified))
         }
         try {
-          await metaOf(unverified)
+          await verifyFile(unverified)
         } catch (error) {
-          return failed('verifying snapshot file', error)
+          return fail('verifying snapshot file', error)
         }
         try {
           await rename(unverified, file)
           await syncFolderOf(file)
         } catch (error) {
-          return failed(`renaming ${quoteGo(unverified)} to ${quoteGo(file)}`, error)
+          return fail(`renaming ${quoteGo(unverified)} to ${quoteGo(file)}`, error)
         }
       } finally {
         await rm(unverified, { force: true })
@@ -74,7 +71,7 @@ With -append-filename the name tells where the state is from: backup-1.16.4-dc1.
   },
 })
 
-/** In this order, whatever the order asked for. */
+/** File name suffixes, always appended in this order. */
 const NAME_PARTS: Record<string, (consul: Consul) => Promise<string>> = {
   async version({ operator }) {
     const { Servers } = await operator.health()
@@ -88,18 +85,18 @@ const NAME_PARTS: Record<string, (consul: Consul) => Promise<string>> = {
   },
 }
 
-async function namedFile(consul: Consul, file: string, wanted: string[]): Promise<string> {
-  const ending = extname(file)
-  let name = ending === '' ? file : file.slice(0, -ending.length)
-  for (const [part, tell] of Object.entries(NAME_PARTS)) if (wanted.includes(part)) name += `-${await tell(consul)}`
-  return name + ending
+async function withSuffixes(consul: Consul, file: string, wanted: string[]): Promise<string> {
+  const extension = extname(file)
+  let name = extension === '' ? file : file.slice(0, -extension.length)
+  for (const [part, lookUp] of Object.entries(NAME_PARTS)) if (wanted.includes(part)) name += `-${await lookUp(consul)}`
+  return name + extension
 }
 
 const restore = command({
   usage: 'consul snapshot restore [options] FILE',
-  about: `Replaces the whole state of a datacenter by that of a snapshot file. Meant for disasters: no server should fail while it runs.
+  about: `Replaces the entire state of a datacenter with a snapshot. This is intended for disaster recovery, and is not designed to tolerate server failures while it runs.
 
-A file of a later version may hold what this one does not know. It is kept, and later snapshots have it again, but it has no effect; before anything is replaced, the command names it on standard error. "consul snapshot inspect" shows it beforehand.`,
+A snapshot from a newer version may contain data that this version does not understand. Such data is preserved and included in later snapshots, but has no effect. The command lists it on standard error before restoring; use "consul snapshot inspect" to see it in advance.`,
   flags: HTTP,
   async run(io, flags, args) {
     const file = oneFile(io, args)
@@ -111,7 +108,7 @@ A file of a later version may hold what this one does not know. It is kept, and 
         io.err(`Error opening snapshot file: ${openError(error, file)}`)
         return 1
       }
-      await tellUnknown(io, file)
+      await warnUnknownRecords(io, file)
       await snapshot.restore(createReadStream(file))
       io.out('Restored snapshot')
       return 0
@@ -119,12 +116,12 @@ A file of a later version may hold what this one does not know. It is kept, and 
   },
 })
 
-/** Whether the file will do is for the servers to say. */
-async function tellUnknown(io: Io, file: string): Promise<void> {
+/** Warns about records that this version does not understand. Validation is left to the servers. */
+async function warnUnknownRecords(io: Io, file: string): Promise<void> {
   const { describeUnknown, unknownInArchive } = await import('../../agent/raft/archive.ts')
   const unknown = await unknownInArchive(createReadStream(file)).catch(() => [])
   if (unknown.length === 0) return
-  io.err(`Kept, but without effect in this version: ${unknown.map(describeUnknown).join(', ')}`)
+  io.err(`Preserved but ignored by this version: ${unknown.map(describeUnknown).join(', ')}`)
 }
 
 export function oneFile(io: Io, args: string[]): string | undefined {
@@ -133,8 +130,8 @@ export function oneFile(io: Io, args: string[]): string | undefined {
   return undefined
 }
 
-/** Reads the file to its end, and checks it. */
-async function metaOf(file: string) {
+/** Reads and verifies the whole archive. */
+async function verifyFile(file: string) {
   const { verifyArchive } = await import('../../agent/raft/archive.ts')
   return verifyArchive(createReadStream(file))
 }
@@ -161,7 +158,7 @@ async function syncFolderOf(path: string): Promise<void> {
 export const commands = {
   snapshot: group(
     'consul snapshot <subcommand> [options] [args]',
-    `Saves the whole state of a datacenter to a file, and restores it from there.
+    `Saves, inspects and restores snapshots of a datacenter's state.
 
     $ consul snapshot save backup.snap
     $ consul snapshot inspect backup.snap

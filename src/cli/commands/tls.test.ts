@@ -1,4 +1,4 @@
-/** `consul tls`: the files that it makes, what stands in them, and what is refused before anything is written. */
+/** `consul tls`: the files it creates, their contents, and validation before anything is written. */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -19,48 +19,48 @@ after(() => {
 const DAY_MS = 86_400_000
 const [CA, CA_KEY] = ['consul-agent-ca.pem', 'consul-agent-ca-key.pem']
 const certificate = (name: string) => new X509Certificate(readFileSync(name))
-const lifeOf = (found: X509Certificate) =>
+const validDays = (found: X509Certificate) =>
   Math.round((Date.parse(found.validTo) - Date.parse(found.validFrom)) / DAY_MS)
 
-/** An authority in a folder that is otherwise empty. */
-function authority(...flags: string[]) {
+/** Creates a CA in an otherwise empty directory. */
+function createCa(...flags: string[]) {
   for (const name of readdirSync(folder)) rmSync(join(folder, name))
   return run(['tls', 'ca', 'create', ...flags])
 }
 
 suite('tls ca create', () => {
-  test('saves an authority and its key, and never writes over one', async () => {
+  test('saves a CA and its key, and never overwrites them', async () => {
     const out = `==> Saved ${CA}\n==> Saved ${CA_KEY}\n`
-    assert.deepEqual(await authority(), { code: 0, out, err: '' })
-    const made = certificate(CA)
-    assert.ok(made.ca && made.verify(made.publicKey))
-    assert.equal(made.subject, `CN=Consul Agent CA ${BigInt(`0x${made.serialNumber}`)}`)
-    assert.equal(lifeOf(made), 1825)
+    assert.deepEqual(await createCa(), { code: 0, out, err: '' })
+    const created = certificate(CA)
+    assert.ok(created.ca && created.verify(created.publicKey))
+    assert.equal(created.subject, `CN=Consul Agent CA ${BigInt(`0x${created.serialNumber}`)}`)
+    assert.equal(validDays(created), 1825)
     assert.equal(statSync(CA_KEY).mode & 0o777, 0o600)
-    const kept = readFileSync(CA, 'utf8')
+    const original = readFileSync(CA, 'utf8')
     assert.deepEqual(await run(['tls', 'ca', 'create']), { code: 1, out: '', err: `${CA} already exists.\n` })
-    assert.equal(readFileSync(CA, 'utf8'), kept)
+    assert.equal(readFileSync(CA, 'utf8'), original)
   })
 
-  test('names it as it is told', async () => {
+  test('applies the domain, cluster ID, common name and lifetime', async () => {
     const flags = ['-domain', 'Example', '-cluster-id', 'AB-1', '-common-name', 'Ours, + "all"', '-days', '3']
-    await authority(...flags)
-    const made = certificate('Example-agent-ca.pem')
-    assert.equal(made.toLegacyObject().subject.CN, 'Ours, + "all"')
-    assert.equal(made.subjectAltName, 'URI:spiffe://ab-1.example')
-    assert.equal(lifeOf(made), 3)
+    await createCa(...flags)
+    const created = certificate('Example-agent-ca.pem')
+    assert.equal(created.toLegacyObject().subject.CN, 'Ours, + "all"')
+    assert.equal(created.subjectAltName, 'URI:spiffe://ab-1.example')
+    assert.equal(validDays(created), 3)
   })
 })
 
 suite('tls cert create', () => {
   const create = (...flags: string[]) => run(['tls', 'cert', 'create', ...flags])
 
-  test('makes certificates that agents know each other by', async () => {
-    await authority()
-    const made = await create('-server', '-node', 'n1', '-additional-dnsname', 'db.example', '-dc', 'east')
-    assert.equal(made.err, '')
+  test('creates certificates that work for mutual TLS', async () => {
+    await createCa()
+    const created = await create('-server', '-node', 'n1', '-additional-dnsname', 'db.example', '-dc', 'east')
+    assert.equal(created.err, '')
     assert.match(
-      made.out,
+      created.out,
       /^==> WARNING: .*\n==> Saved east-server-consul-0.pem\n==> Saved east-server-consul-0-key.pem\n$/s,
     )
     const server = certificate('east-server-consul-0.pem')
@@ -81,15 +81,17 @@ suite('tls cert create', () => {
     )
     await new Promise<void>((done) => listener.listen(0, '127.0.0.1', done))
     const { port } = listener.address() as AddressInfo
-    const asked = { host: '127.0.0.1', port, ca, ...read('dc1-client-consul-0'), servername: 'server.east.consul' }
-    const socket = connect(asked)
-    const said = await new Promise((done, fail) => socket.on('data', (bytes) => done(String(bytes))).on('error', fail))
+    const options = { host: '127.0.0.1', port, ca, ...read('dc1-client-consul-0'), servername: 'server.east.consul' }
+    const socket = connect(options)
+    const received = await new Promise((done, fail) =>
+      socket.on('data', (bytes) => done(String(bytes))).on('error', fail),
+    )
     listener.close()
-    assert.equal(said, 'in')
+    assert.equal(received, 'in')
   })
 
-  test('makes some for the command line, which no server can use', async () => {
-    await authority()
+  test('creates CLI certificates without server names', async () => {
+    await createCa()
     assert.match((await create('-cli')).out, /^==> Using .*\n==> Saved dc1-cli-consul-0\.pem\n/)
     assert.equal(certificate('dc1-cli-consul-0.pem').subjectAltName, 'DNS:cli.dc1.consul, DNS:localhost')
     await create('-cli', '-additional-ipaddress', '10.0.0.1', '-additional-dnsname', 'admin.example')
@@ -99,8 +101,8 @@ suite('tls cert create', () => {
     )
   })
 
-  test('signs with an authority as editors and OpenSSL save it', async () => {
-    await authority()
+  test('accepts CA files with a BOM, CRLF or EC parameters', async () => {
+    await createCa()
     writeFileSync('ca.pem', `\ufeff${readFileSync(CA, 'utf8').replaceAll('\n', '\r\n')}`)
     const curve = '-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n'
     writeFileSync('key.pem', curve + readFileSync(CA_KEY, 'utf8'))
@@ -113,23 +115,23 @@ suite('tls cert create', () => {
     ['no role', [], 'Please provide either -server, -client, or -cli'],
     ['two roles', ['-server', '-cli'], 'Please provide either -server, -client, or -cli'],
     ['a node name for a client', ['-client', '-node', 'n'], '-node requires -server'],
-    ['what is no address', ['-client', '-additional-ipaddress', 'x'], /"x" is not an IP address/],
-    ['an authority that is not there', ['-cli', '-ca', 'no'], 'Error reading CA: open no: no such file or directory'],
-    ['a key that is not there', ['-cli', '-key', 'no'], 'Error reading CA key: open no: no such file or directory'],
-    ['a certificate for a key', ['-cli', '-key', CA], 'unknown PEM block type for signing key: CERTIFICATE'],
-    ['a key for a certificate', ['-cli', '-ca', CA_KEY], /first PEM-block should be CERTIFICATE type/],
-    ["another authority's key", ['-cli', '-key', 'b-agent-ca-key.pem'], /doesn't match parent's PublicKey/],
+    ['an invalid IP address', ['-client', '-additional-ipaddress', 'x'], /"x" is not an IP address/],
+    ['a missing CA', ['-cli', '-ca', 'no'], 'Error reading CA: open no: no such file or directory'],
+    ['a missing key', ['-cli', '-key', 'no'], 'Error reading CA key: open no: no such file or directory'],
+    ['a certificate as the key', ['-cli', '-key', CA], 'unknown PEM block type for signing key: CERTIFICATE'],
+    ['a key as the certificate', ['-cli', '-ca', CA_KEY], /first PEM-block should be CERTIFICATE type/],
+    ["another CA's key", ['-cli', '-key', 'b-agent-ca-key.pem'], /doesn't match parent's PublicKey/],
     ['no days', ['-cli', '-days', '0'], EXPIRED],
-    ['days that are over', ['-cli', '-days', '-3'], EXPIRED],
-    ['an authority that has expired', ['-cli', '-domain', 'b'], EXPIRED],
+    ['negative days', ['-cli', '-days', '-3'], EXPIRED],
+    ['an expired CA', ['-cli', '-domain', 'b'], EXPIRED],
     [
-      'a name that the authority may not sign for',
+      'a name outside the name constraints',
       ['-client', '-additional-dnsname', 'a.b'],
       `${PERMITTED}: DNS name "a.b" is not permitted by any constraint`,
     ],
   ]
-  test('refuses what nobody would believe, and writes nothing', async (t) => {
-    await authority('-name-constraint')
+  test('rejects invalid requests and writes nothing', async (t) => {
+    await createCa('-name-constraint')
     await run(['tls', 'ca', 'create', '-domain', 'b', '-days', '-1'])
     const before = readdirSync(folder)
     for (const [what, flags, message] of REFUSED) {

@@ -1,10 +1,10 @@
-/** `consul tls`: certificates for a cluster of one's own. What makes them is in tls-ca.ts and tls-cert.ts. */
+/** The `consul tls` command groups. The subcommands are in tls-ca.ts and tls-cert.ts. */
 import { group } from '../command.ts'
 
 export const commands = {
   tls: group(
     'consul tls <subcommand> <subcommand> [options]',
-    `Makes a certificate authority for a cluster, and certificates for its agents.
+    `Creates a certificate authority (CA) for a cluster, and certificates for its agents.
 
     $ consul tls ca create
     $ consul tls cert create -server
@@ -14,13 +14,13 @@ Each subcommand has its own help.`,
   ),
   'tls ca': group(
     'consul tls ca <subcommand> [options] filename-prefix',
-    `Makes the certificate authority of a cluster.
+    `Creates the certificate authority (CA) of a cluster.
 
     $ consul tls ca create`,
   ),
   'tls cert': group(
     'consul tls cert <subcommand> [options] [filename-prefix]',
-    `Makes certificates for the agents of a cluster.
+    `Creates certificates for the agents of a cluster.
 
     $ consul tls cert create -server
     $ consul tls cert create -client`,

@@ -42,10 +42,7 @@ test('what a later version wrote is told before it is restored, listed, saved ag
 
     const { stdout, stderr } = await cli('snapshot', 'restore', file)
     assert.equal(stdout, 'Restored snapshot\n')
-    assert.match(
-      stderr,
-      /^Kept, but without effect in this version: 1 Unknown\(50\), .*kind rate-limit in 1 ConfigEntry/,
-    )
+    assert.match(stderr, /^Preserved but ignored by this version: 1 Unknown\(50\), .*kind rate-limit in 1 ConfigEntry/)
     assert.match(agent.output(), /snapshot contains data that this version stores but does not use: what=.*rate-limit/)
 
     const Limits = [{ Per: 's', Reads: 100 }]
