@@ -1,8 +1,7 @@
 /**
- * Compiling a discovery chain: from a service's name and the configuration entries it leads to, a graph of routers,
- * splitters and resolvers that ends in targets. Also what refuses configuration entries that would make no sense
- * together: mixed protocols, circles, subsets that do not exist. Pure; which entries are read is in chain-entries.ts.
- * Source: Consul's agent/consul/discoverychain/compile.go.
+ * Compiles a service's discovery chain from its config entries into a graph of routers, splitters and resolvers that
+ * ends in targets. Compilation also rejects inconsistent entries: mixed protocols, cycles, missing subsets. It is pure;
+ * chain-entries.ts selects the entries. Source: Consul's agent/consul/discoverychain/compile.go.
  */
 import type { Nanos } from '../../base/units.ts'
 import type { MeshGatewayConfig } from '../../model/catalog.ts'
@@ -31,11 +30,11 @@ import { customizationHash } from './customization-hash.ts'
 import { dropUnused, flattenSplitters, type Graph, refuseCircles } from './discovery-graph.ts'
 
 export const DEFAULT_NAMESPACE = 'default'
-/** This edition has one alone, which stands in every id. */
+/** The only partition of the community edition. It appears in every ID. */
 const PARTITION = 'default'
 export const DEFAULT_PROTOCOL = 'tcp'
 const CONNECT_TIMEOUT: Nanos = 5e9
-/** One may lead to the next, and each is a step deeper into the stack. */
+/** Maximum number of splitters in a chain, which bounds the recursion depth. */
 const SPLITTERS_MAX = 500
 const ADVANCED_PROTOCOLS = new Set(['http', 'http2', 'grpc'])
 
@@ -43,7 +42,7 @@ export function isHttpLike(protocol: string): boolean {
   return ADVANCED_PROTOCOLS.has(protocol)
 }
 
-/** The entries that a chain may need, by the name they were asked under. */
+/** The entries that a chain may need, by the name that they were looked up under. */
 export interface ChainEntries {
   routers: Map<string, ServiceRouter>
   splitters: Map<string, ServiceSplitter>
@@ -55,7 +54,7 @@ export interface ChainEntries {
 export interface ChainQuestion {
   service: string
   namespace: string
-  /** Where it is evaluated, and from where it will be used. */
+  /** The datacenter that the chain is evaluated in, and the one that it will be used from. */
   datacenter: string
   useInDatacenter: string
   trustDomain: string
@@ -64,14 +63,14 @@ export interface ChainQuestion {
   overrideConnectTimeout?: Nanos | undefined
 }
 
-/** @throws ConsulError refused, when the entries contradict each other */
-export function compileChain(question: ChainQuestion, entries: ChainEntries): CompiledDiscoveryChain {
-  if (question.service === '') throw graphFault('serviceName is required')
-  return new Compiler(question, entries).compile()
+/** @throws ConsulError refused, if the entries are inconsistent */
+export function compileChain(request: ChainQuestion, entries: ChainEntries): CompiledDiscoveryChain {
+  if (request.service === '') throw graphError('serviceName is required')
+  return new Compiler(request, entries).compile()
 }
 
-/** Where an entry leads; what is "" or not there stays as it is. */
-interface Place {
+/** The target of a redirect or failover. Empty or missing fields keep their current value. */
+interface TargetOverride {
   Service: string
   ServiceSubset: string
   Namespace?: string
@@ -87,7 +86,7 @@ function nodeKeyOf({ Type, Name }: DiscoveryNode): string {
   return `${Type}:${Name}`
 }
 
-function graphFault(message: string): ConsulError {
+function graphError(message: string): ConsulError {
   return new ConsulError('refused', message)
 }
 
@@ -100,45 +99,45 @@ class Compiler {
   private readonly nodes: Graph = new Map()
   private readonly targets = new Map<string, DiscoveryTarget>()
   private readonly retained = new Set<string>()
-  /** The protocol asked for knows no routes and splits, so they are passed over. */
+  /** The protocol override supports neither routing nor splitting, so routers and splitters are skipped. */
   private readonly plain: boolean
   private advanced = false
   private protocol = ''
   private customized = { meshGateway: false, protocol: false, connectTimeout: false }
 
-  constructor(question: ChainQuestion, entries: ChainEntries) {
-    this.question = question
+  constructor(request: ChainQuestion, entries: ChainEntries) {
+    this.question = request
     this.entries = entries
     this.resolvers = new Map(entries.resolvers)
-    const override = question.overrideProtocol ?? ''
+    const override = request.overrideProtocol ?? ''
     this.plain = override !== '' && !ADVANCED_PROTOCOLS.has(override)
   }
 
   compile(): CompiledDiscoveryChain {
-    const { question } = this
+    const { question: request } = this
     const start = this.assemble()
     refuseCircles(this.nodes, start)
     flattenSplitters(this.nodes)
     dropUnused(this.nodes, start)
     for (const id of [...this.targets.keys()]) if (!this.retained.has(id)) this.targets.delete(id)
     if (this.advanced && !ADVANCED_PROTOCOLS.has(this.protocol)) {
-      throw graphFault(
-        `discovery chain "${question.service}" uses a protocol "${this.protocol}" that does not permit advanced routing or splitting behavior`,
+      throw graphError(
+        `discovery chain "${request.service}" uses a protocol "${this.protocol}" that does not permit advanced routing or splitting behavior`,
       )
     }
-    const override = question.overrideProtocol ?? ''
+    const override = request.overrideProtocol ?? ''
     if (override !== '' && override !== this.protocol) {
       this.protocol = override
       this.customized.protocol = true
     }
     const { globalProxy, services } = this.entries
-    const own = services.get(question.service)
+    const own = services.get(request.service)
     const extensions = [...(globalProxy?.EnvoyExtensions ?? []), ...(own?.EnvoyExtensions ?? [])]
     return {
-      ServiceName: question.service,
-      Namespace: question.namespace,
+      ServiceName: request.service,
+      Namespace: request.namespace,
       Partition: PARTITION,
-      Datacenter: question.datacenter,
+      Datacenter: request.datacenter,
       CustomizationHash: this.hash(),
       Default: this.isDefault(start),
       Protocol: this.protocol,
@@ -152,7 +151,7 @@ class Compiler {
     }
   }
 
-  /** The service's own instances, and nothing that an entry changed on the way. */
+  /** Whether the chain just resolves to the service's own instances, unmodified by any entry. */
   private isDefault(start: string): boolean {
     const resolver = this.nodes.get(start)?.Resolver ?? null
     if (resolver === null || !resolver.Default) return false
@@ -215,43 +214,43 @@ class Compiler {
     this.recordProtocol(service, own !== undefined ? own.Protocol : globalProtocol(this.entries.globalProxy))
   }
 
-  private recordProtocol(service: string, said: string): void {
-    const protocol = said === '' ? DEFAULT_PROTOCOL : said.toLowerCase()
+  private recordProtocol(service: string, configured: string): void {
+    const protocol = configured === '' ? DEFAULT_PROTOCOL : configured.toLowerCase()
     if (this.protocol === '') this.protocol = protocol
     else if (this.protocol !== protocol) {
-      throw graphFault(
+      throw graphError(
         `discovery chain "${this.question.service}" uses inconsistent protocols; service "${service}" has "${protocol}" which is not "${this.protocol}"`,
       )
     }
   }
 
   private target(service: string, subset: string, namespace: string, datacenter: string): DiscoveryTarget {
-    const { question } = this
-    const Namespace = namespace || question.namespace
-    const Datacenter = datacenter || question.datacenter
+    const { question: request } = this
+    const Namespace = namespace || request.namespace
+    const Datacenter = datacenter || request.datacenter
     const name = `${subset === '' ? '' : `${subset}.`}${service}.${Namespace}`
-    const SNI = `${name}.${Datacenter}.internal.${question.trustDomain}`
-    const said = { Service: service, ServiceSubset: subset, Namespace, Datacenter, SNI, Name: SNI }
-    return this.recordTarget(`${name}.${PARTITION}.${Datacenter}`, said)
+    const SNI = `${name}.${Datacenter}.internal.${request.trustDomain}`
+    const fields = { Service: service, ServiceSubset: subset, Namespace, Datacenter, SNI, Name: SNI }
+    return this.recordTarget(`${name}.${PARTITION}.${Datacenter}`, fields)
   }
 
-  /** In another cluster, which knows by itself where its instances are. */
+  /** A target in a peered cluster, which does its own resolution. */
   private peerTarget(service: string, subset: string, namespace: string, peer: string): DiscoveryTarget {
     const Namespace = namespace || DEFAULT_NAMESPACE
-    const said = { Service: service, ServiceSubset: subset, Namespace, Peer: peer }
-    return this.recordTarget(`${service}.${Namespace}.${PARTITION}.external.${peer}`, said)
+    const fields = { Service: service, ServiceSubset: subset, Namespace, Peer: peer }
+    return this.recordTarget(`${service}.${Namespace}.${PARTITION}.external.${peer}`, fields)
   }
 
-  private recordTarget(ID: string, said: DeepPartial<DiscoveryTarget>): DiscoveryTarget {
+  private recordTarget(ID: string, fields: DeepPartial<DiscoveryTarget>): DiscoveryTarget {
     const known = this.targets.get(ID)
     if (known !== undefined) return known
-    const target = withDefaults(discoveryTarget, { ...said, ID, Partition: PARTITION })
+    const target = withDefaults(discoveryTarget, { ...fields, ID, Partition: PARTITION })
     this.targets.set(ID, target)
     return target
   }
 
-  /** Another service begins without a subset; what is "" stays as it was. */
-  private rewritten(from: DiscoveryTarget, to: Place): DiscoveryTarget {
+  /** Applies a redirect to a target. Changing the service resets the subset; empty fields keep their value. */
+  private rewritten(from: DiscoveryTarget, to: TargetOverride): DiscoveryTarget {
     const moved = to.Service !== '' && to.Service !== from.Service
     const service = moved ? to.Service : from.Service
     const subset = to.ServiceSubset || (moved ? '' : from.ServiceSubset)
@@ -274,12 +273,12 @@ class Compiler {
       return undefined
     }
     if (this.splitterNodes.size >= SPLITTERS_MAX) {
-      throw graphFault(`discovery chain "${this.question.service}" has more than ${SPLITTERS_MAX} splitters`)
+      throw graphError(`discovery chain "${this.question.service}" has more than ${SPLITTERS_MAX} splitters`)
     }
     const Splits: DiscoverySplit[] = []
     const node = withDefaults(discoveryNode, { Type: 'splitter', Name: name })
     node.Splits = Splits
-    // Known from here on, so that a circle ends here rather than never.
+    // Record the node before recursing, so that a cycle terminates.
     this.record(node)
     for (const split of entry.Splits ?? []) {
       const compiled: DiscoverySplit = { Definition: split, Weight: split.Weight, NextNode: '' }
@@ -289,7 +288,7 @@ class Compiler {
         (to !== service && split.ServiceSubset === '' ? this.splitter(to) : undefined) ??
         this.resolver(this.target(to, split.ServiceSubset, DEFAULT_NAMESPACE, ''), false)
       compiled.NextNode = nodeKeyOf(next)
-      // A splitter can hash in one way only: the first one counts.
+      // A splitter can have only one hash policy; the first one wins.
       const { LoadBalancer } = next
       if (next.Resolver !== null && LoadBalancer !== null && isHashBased(LoadBalancer))
         node.LoadBalancer ??= LoadBalancer
@@ -298,22 +297,22 @@ class Compiler {
     return node
   }
 
-  private resolver(asked: DiscoveryTarget, forFailover: boolean): DiscoveryNode {
-    let target = asked
+  private resolver(initial: DiscoveryTarget, forFailover: boolean): DiscoveryNode {
+    let target = initial
     const seen: string[] = []
     for (;;) {
       const known = this.resolverNodes.get(target.ID)
       if (known !== undefined) return known
-      // What another cluster's service speaks is not known here.
+      // The protocol of a peer's service is unknown here.
       if (target.Peer === '') this.recordServiceProtocol(target.Service)
       let entry = this.resolvers.get(target.Service)
       if (entry === undefined) {
         entry = defaultResolver(target.Service)
         this.resolvers.set(target.Service, entry)
       }
-      const circle = seen.includes(target.ID)
+      const isCycle = seen.includes(target.ID)
       seen.push(target.ID)
-      if (circle) throw graphFault(`detected circular resolver redirect: [${seen.join(' -> ')}]`)
+      if (isCycle) throw graphError(`detected circular resolver redirect: [${seen.join(' -> ')}]`)
       const { Redirect: redirect } = entry
       if (redirect !== null) {
         const to = this.rewritten(target, redirect)
@@ -333,7 +332,7 @@ class Compiler {
   private resolved(target: DiscoveryTarget, entry: ServiceResolver, forFailover: boolean): DiscoveryNode {
     const subset = entry.Subsets !== null ? ownValue(entry.Subsets, target.ServiceSubset) : undefined
     if (target.ServiceSubset !== '' && subset === undefined) {
-      throw graphFault(`service "${target.Service}" does not have a subset named "${target.ServiceSubset}"`)
+      throw graphError(`service "${target.Service}" does not have a subset named "${target.ServiceSubset}"`)
     }
     const ConnectTimeout = this.connectTimeout(entry)
     target.ConnectTimeout = ConnectTimeout
@@ -349,7 +348,7 @@ class Compiler {
       target.SNI = defaults.ExternalSNI
       target.External = true
     }
-    if (target.External) refuseExternal(target, entry)
+    if (target.External) validateExternalTarget(target, entry)
     this.chooseMeshGateway(target, defaults)
     this.retained.add(target.ID)
     if (forFailover) return node
@@ -386,13 +385,13 @@ class Compiler {
     const failover = ownValue(entry.Failover, target.ServiceSubset) ?? ownValue(entry.Failover, '*')
     if (failover === undefined) return
     const { Datacenters } = failover
-    const places: Place[] =
+    const overrides: TargetOverride[] =
       Datacenters !== null && Datacenters.length > 0
         ? Datacenters.map((Datacenter) => ({ ...failover, Datacenter }))
         : failover.Targets !== null && failover.Targets.length > 0
           ? failover.Targets
           : [failover]
-    const targets = places.map((place) => this.rewritten(target, place)).filter(({ ID }) => ID !== target.ID)
+    const targets = overrides.map((override) => this.rewritten(target, override)).filter(({ ID }) => ID !== target.ID)
     if (targets.length === 0) return
     const Targets: string[] = []
     const Policy = failover.Policy ?? this.entries.globalProxy?.FailoverPolicy ?? null
@@ -401,7 +400,7 @@ class Compiler {
   }
 }
 
-function refuseExternal(target: DiscoveryTarget, entry: ServiceResolver): void {
+function validateExternalTarget(target: DiscoveryTarget, entry: ServiceResolver): void {
   const what =
     entry.Redirect !== null
       ? 'redirects'
@@ -411,7 +410,7 @@ function refuseExternal(target: DiscoveryTarget, entry: ServiceResolver): void {
           ? 'failover'
           : undefined
   if (what === undefined) return
-  throw graphFault(`service "${target.Service}" has an external SNI set; cannot define ${what} for external services`)
+  throw graphError(`service "${target.Service}" has an external SNI set; cannot define ${what} for external services`)
 }
 
 function isDefault(entry: ServiceResolver): boolean {
@@ -431,7 +430,7 @@ function defaultResolver(Name: string): ServiceResolver {
   return completeEntry({ Kind: 'service-resolver', Name })
 }
 
-/** What no route matched goes to the service itself. */
+/** The catch-all route to the service itself. */
 function defaultRoute(Service: string): ServiceRoute {
   return withDefaults(serviceRoute, {
     Match: { HTTP: { PathPrefix: '/' } },
@@ -439,7 +438,9 @@ function defaultRoute(Service: string): ServiceRoute {
   })
 }
 
-/** The protocol that `proxy-defaults` says for all; its configuration is untyped, and numbers count as text. */
+/**
+ * Returns the protocol in `proxy-defaults`. Its `Config` is untyped, so numbers and booleans are converted to strings.
+ */
 export function globalProtocol(proxy: ProxyDefaults | undefined): string {
   const config = proxy?.Config ?? null
   if (config === null) return ''

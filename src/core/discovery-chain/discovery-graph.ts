@@ -1,6 +1,6 @@
 /**
- * What is done to the graph of a discovery chain once it is put together (discovery-chain.ts): circles are refused, a
- * splitter behind a splitter is taken into it, and what nothing leads to any more goes.
+ * Post-processes the graph that discovery-chain.ts assembles: rejects cycles, flattens nested splitters and removes
+ * unreachable nodes.
  */
 import { assert } from '../../base/assert.ts'
 import type { HeaderModifiers } from '../../model/config-entries/common.ts'
@@ -8,12 +8,12 @@ import { splitWeight } from '../../model/config-entries/rules-routing.ts'
 import type { DiscoveryNode, DiscoverySplit } from '../../model/discovery-chain.ts'
 import { ConsulError } from '../../model/errors.ts'
 
-/** By type and name. */
+/** Nodes by `type:name`. */
 export type Graph = Map<string, DiscoveryNode>
 
 export function nodeIn(graph: Graph, key: string): DiscoveryNode {
   const node = graph.get(key)
-  assert(node !== undefined, 'a chain leads to a node that it does not have')
+  assert(node !== undefined, 'discovery chain refers to a missing node')
   return node
 }
 
@@ -21,22 +21,25 @@ export function nodeIn(graph: Graph, key: string): DiscoveryNode {
 export function refuseCircles(graph: Graph, start: string): void {
   const path: string[] = []
   const onPath = new Set<string>()
-  /** No circle begins behind these: by how many ways a node can be reached may be without bounds. */
-  const clear = new Set<string>()
+  /** Nodes known to lead to no cycle. Skipping them matters, since the number of paths can be exponential. */
+  const acyclic = new Set<string>()
   const visit = (key: string): void => {
     path.push(key)
     if (onPath.has(key)) throw new ConsulError('refused', `detected circular reference: [${path.join(' -> ')}]`)
     onPath.add(key)
-    // The last way first, as Consul's own search does, which decides what circle is named.
-    for (const next of nextNodes(nodeIn(graph, key)).reverse()) if (!clear.has(next)) visit(next)
+    // Visit in reverse order like Consul, so that the error names the same cycle.
+    for (const next of nextNodes(nodeIn(graph, key)).reverse()) if (!acyclic.has(next)) visit(next)
     onPath.delete(key)
-    clear.add(key)
+    acyclic.add(key)
     path.pop()
   }
   visit(start)
 }
 
-/** More ways than percent can be told apart; splitters behind splitters double them at each step. */
+/**
+ * Maximum number of splits after flattening. Weights cannot distinguish more, and each level of nesting can double
+ * them.
+ */
 const SPLITS_MAX = 10_000
 
 /** @throws ConsulError refused */
@@ -53,17 +56,19 @@ export function flattenSplitters(graph: Graph): void {
           continue
         }
         changed = true
-        for (const each of inner) flat.push(throughBoth(split, each))
+        for (const each of inner) flat.push(mergeSplits(split, each))
         if (flat.length > SPLITS_MAX)
-          throw new ConsulError('refused', `more than ${SPLITS_MAX} ways lead through "${node.Name}"`)
+          throw new ConsulError('refused', `splitter "${node.Name}" expands to more than ${SPLITS_MAX} splits`)
       }
       node.Splits = flat
     }
   }
 }
 
-/** One way in place of two: a request meets the outer splitter's headers first, an answer meets them last. */
-function throughBoth(outer: DiscoverySplit, inner: DiscoverySplit): DiscoverySplit {
+/**
+ * Merges an outer and an inner split. The outer one's header modifiers apply first to requests and last to responses.
+ */
+function mergeSplits(outer: DiscoverySplit, inner: DiscoverySplit): DiscoverySplit {
   const weight = Math.fround(Math.fround(outer.Weight * inner.Weight) / 100)
   const [before, after] = [outer.Definition, inner.Definition]
   return {
@@ -77,7 +82,7 @@ function throughBoth(outer: DiscoverySplit, inner: DiscoverySplit): DiscoverySpl
   }
 }
 
-/** The second wins where both name a header. */
+/** `second` takes precedence where both name a header. */
 function mergedHeaders(first: HeaderModifiers | null, second: HeaderModifiers | null): HeaderModifiers | null {
   if (first === null || second === null) return first ?? second
   const joined = (a: Record<string, string> | null, b: Record<string, string> | null) =>
@@ -91,11 +96,11 @@ function mergedHeaders(first: HeaderModifiers | null, second: HeaderModifiers | 
 
 export function dropUnused(graph: Graph, start: string): void {
   const used = new Set<string>()
-  const left = [start]
-  for (let key = left.pop(); key !== undefined; key = left.pop()) {
+  const pending = [start]
+  for (let key = pending.pop(); key !== undefined; key = pending.pop()) {
     if (used.has(key)) continue
     used.add(key)
-    for (const next of nextNodes(nodeIn(graph, key))) left.push(next)
+    for (const next of nextNodes(nodeIn(graph, key))) pending.push(next)
   }
   for (const key of [...graph.keys()]) if (!used.has(key)) graph.delete(key)
 }

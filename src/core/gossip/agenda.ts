@@ -1,4 +1,4 @@
-/** What a gossip core means to do later: closures with a time. Nothing here has a clock; whoever ticks it says what time it is. */
+/** The timers of a gossip core: callbacks with deadlines. There is no clock here; each tick supplies the time. */
 import { Deadlines } from '../../base/deadlines.ts'
 import type { Instant } from '../../base/units.ts'
 
@@ -6,30 +6,33 @@ export type Plan = () => void
 
 export class Agenda {
   readonly #deadlines = new Deadlines<Plan>()
-  /** Of the input that is being handled. */
+  /** The time of the input being handled. */
   now: Instant
 
   constructor(now: Instant) {
     this.now = now
   }
 
-  /** @returns the plan, which is the handle to cancel it */
+  /** @returns a handle for `cancel` */
   after(ms: number, run: Plan): Plan {
     this.#deadlines.set(run, this.now + ms)
     return run
   }
 
-  cancel(plan: Plan | undefined): void {
-    if (plan !== undefined) this.#deadlines.delete(plan)
+  cancel(callback: Plan | undefined): void {
+    if (callback !== undefined) this.#deadlines.delete(callback)
   }
 
-  /** Runs what is due, but no more than was planned before: a plan that plans itself anew waits for the next tick. */
+  /**
+   * Runs the due timers, at most as many as existed before, so that a timer that reschedules itself cannot loop
+   * forever.
+   */
   run(now: Instant): void {
     this.now = now
     for (let left = this.#deadlines.size; left > 0; left--) {
-      const plan = this.#deadlines.takeDue(now)
-      if (plan === undefined) return
-      plan()
+      const callback = this.#deadlines.takeDue(now)
+      if (callback === undefined) return
+      callback()
     }
   }
 

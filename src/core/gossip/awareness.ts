@@ -1,12 +1,12 @@
 /**
- * How well this node itself keeps up (Lifeguard's local health multiplier): a score that grows when its own probes and
- * claims turn out badly, and slows its accusations down. Source: Dadgar, Phillips, Currey 2018, section "LHA-Probe".
+ * Lifeguard's local health multiplier. The score rises when this node's probes fail or it has to refute suspicions, and
+ * lengthens its probe timeouts. Source: Dadgar, Phillips, Currey 2018, section "LHA-Probe".
  */
 export class Awareness {
   #score = 0
   readonly #max: number
 
-  /** @param max scores stay below it */
+  /** @param max exclusive upper bound of the score */
   constructor(max: number) {
     this.#max = max
   }
@@ -19,7 +19,7 @@ export class Awareness {
     this.#score = Math.min(this.#max - 1, Math.max(0, this.#score + delta))
   }
 
-  /** 0 is well. */
+  /** Scales a timeout by the score. A healthy node has a score of 0. */
   scale(ms: number): number {
     return ms * (this.#score + 1)
   }

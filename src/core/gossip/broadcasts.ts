@@ -1,14 +1,14 @@
 /**
- * What is to be told to everybody: each message rides on packets a bounded number of times, those told least go first,
- * among these the longest, among these the newest. A newer message about the same subject takes the older one's place.
- * Source: docs/internals/memberlist.md.
+ * The transmit-limited broadcast queue. Each message is piggybacked on a bounded number of packets. Priority goes to
+ * the fewest transmits, then the longest message, then the newest. A newer message invalidates an older one with the
+ * same subject. Source: docs/internals/memberlist.md.
  */
 
 export interface Broadcast {
   /** A newer broadcast about the same subject replaces this one; "" replaces nothing. */
   subject: string
   bytes: Uint8Array
-  /** Told often enough, or replaced. */
+  /** Called when the retransmit limit is reached or the message is replaced. */
   done?: () => void
 }
 
@@ -17,20 +17,20 @@ interface Item extends Broadcast {
   transmits: number
 }
 
-/** How often one message is sent by each node that holds it. */
+/** How many times each node retransmits a message. */
 export function retransmitLimit(mult: number, nodes: number): number {
   return mult * Math.ceil(Math.log10(nodes + 1))
 }
 
 export class Broadcasts {
-  /** By how often they were sent; each sorted as they are to be sent. */
+  /** Messages by number of transmits; each tier is sorted in send order. */
   readonly #tiers: Item[][] = []
   readonly #bySubject = new Map<string, Item>()
   readonly #limit: () => number
   #nextId = 1
   #size = 0
 
-  /** @param limit transmissions of one message, for the pool as it is now */
+  /** @param limit returns the retransmit limit for the current pool size */
   constructor(limit: () => number) {
     this.#limit = limit
   }
@@ -50,38 +50,38 @@ export class Broadcasts {
   }
 
   /**
-   * Messages for one packet.
-   * @param overhead bytes that each of them costs beyond its own
-   * @param room bytes that they may take in all
+   * Takes the messages for one packet.
+   * @param overhead bytes added to each message
+   * @param budget total bytes available
    */
-  take(overhead: number, room: number): Uint8Array[] {
+  take(overhead: number, budget: number): Uint8Array[] {
     const out: Uint8Array[] = []
     if (this.#size === 0) return out
-    const again: Item[] = []
+    const requeue: Item[] = []
     const limit = this.#limit()
     for (const tier of this.#tiers) {
       if (tier === undefined) continue
-      for (let i = 0; i < tier.length && room > overhead; ) {
+      for (let i = 0; i < tier.length && budget > overhead; ) {
         const item = tier[i]!
         const cost = item.bytes.length + overhead
-        if (cost > room) {
-          i = firstFitting(tier, i + 1, room - overhead)
+        if (cost > budget) {
+          i = firstFitting(tier, i + 1, budget - overhead)
           continue
         }
         tier.splice(i, 1)
         this.#size -= 1
-        room -= cost
+        budget -= cost
         out.push(item.bytes)
         item.transmits += 1
         if (item.transmits >= limit) this.#finish(item)
-        else again.push(item)
+        else requeue.push(item)
       }
     }
-    for (const item of again) this.#insert(item)
+    for (const item of requeue) this.#insert(item)
     return out
   }
 
-  /** Forgets the ones that were told most, down to `sizeMax`. */
+  /** Drops the most transmitted messages until at most `sizeMax` remain. */
   prune(sizeMax: number): void {
     for (let t = this.#tiers.length - 1; t >= 0 && this.#size > sizeMax; t--) {
       for (const item of [...this.#tiers[t]!].sort((a, b) => a.id - b.id)) {
@@ -115,9 +115,9 @@ export class Broadcasts {
 
   #drop(item: Item): void {
     const tier = this.#tiers[item.transmits]!
-    const place = tier.indexOf(item)
-    if (place === -1) return
-    tier.splice(place, 1)
+    const position = tier.indexOf(item)
+    if (position === -1) return
+    tier.splice(position, 1)
     this.#size -= 1
     this.#finish(item)
   }
@@ -132,7 +132,7 @@ function precedes(a: Item, b: Item): boolean {
   return a.bytes.length > b.bytes.length || (a.bytes.length === b.bytes.length && a.id > b.id)
 }
 
-/** Tiers run from long to short, so what fits begins somewhere and goes on to the end. */
+/** Binary search for the first message that fits. Tiers are sorted from long to short. */
 function firstFitting(tier: readonly Item[], from: number, bytesMax: number): number {
   let low = from
   let high = tier.length

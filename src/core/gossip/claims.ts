@@ -1,6 +1,6 @@
 /**
- * What a node believes of the others, and what changes it: claims that somebody is alive, suspect or dead, weighed by
- * incarnations; suspicions that run out; and the defence against wrong claims about itself.
+ * Memberlist's node state machine: handles alive, suspect and dead messages by incarnation number, times out
+ * suspicions, and refutes false claims about this node.
  *
  * Source: SWIM (Das, Gupta, Motivala 2002), Lifeguard (2018), docs/internals/memberlist.md.
  */
@@ -11,8 +11,8 @@ import { NODE_ALIVE } from './messages.ts'
 import { type GossipAddress, LIVENESS, type Node, OUR_VSN, sameAddress, sameBytes } from './nodes.ts'
 import { Suspicion, suspicionMinMs } from './suspicion.ts'
 
-/** An agent that moved says so again with each push/pull: every 30 s on a LAN. Whoever has not for longer is gone, too. */
-const MOVED_MS = 60_000
+/** How long a pending address change stays valid. A live agent repeats it with each push/pull, every 30 s on a LAN. */
+const PENDING_MOVE_TTL_MS = 60_000
 
 export class Claims {
   readonly #list: MemberlistContext
@@ -24,24 +24,24 @@ export class Claims {
     this.#delegate = delegate
   }
 
-  /** Of the newest that this node has said of itself. */
+  /** This node's current incarnation number. */
   get incarnation(): number {
     return this.#incarnation
   }
 
-  /** Tells everybody what this node is now: at first, and when its tags change. */
+  /** Broadcasts this node's alive message, at startup and when its tags change. */
   assert(): void {
     this.#incarnation += 1
-    this.alive(this.#own(this.#incarnation), true)
+    this.alive(this.#ownAlive(this.#incarnation), true)
   }
 
-  /** @param own our own word about ourselves */
+  /** @param own whether this node generated the message about itself */
   alive(claim: Alive, own: boolean): void {
     const { options, agenda } = this.#list
     const isSelf = claim.Node === options.name
     if (this.#list.leaving && isSelf) return
     let node = this.#list.nodes.get(claim.Node)
-    // Each claim comes a dozen times or more: what is known already is not looked at any closer.
+    // Fast path: each message arrives a dozen times or more, so drop known ones early.
     if (
       node !== undefined &&
       !isSelf &&
@@ -55,9 +55,9 @@ export class Claims {
     if (vsn === null || vsn.length < 6 || vsn[0] === 0 || vsn[1] === 0 || vsn[0]! > vsn[1]!) return
     if (claim.Node === '' || claim.Addr === '') return
     if (!own) {
-      const refusal = this.#delegate.refusal([{ ...claim, Name: claim.Node, State: NODE_ALIVE }])
-      if (refusal !== undefined) {
-        this.#list.log('warn', `memberlist: ignoring alive message for '${claim.Node}': ${refusal}`)
+      const rejection = this.#delegate.refusal([{ ...claim, Name: claim.Node, State: NODE_ALIVE }])
+      if (rejection !== undefined) {
+        this.#list.log('warn', `memberlist: ignoring alive message for '${claim.Node}': ${rejection}`)
         return
       }
     }
@@ -90,10 +90,10 @@ export class Claims {
       const reclaimed = node.state === 'dead' && (same || (reclaimMs > 0 && agenda.now - node.since > reclaimMs))
       if (same && !reclaimed && node.state !== 'left') {
         if (node.moved === undefined) {
-          const places = `from ${textOf(node.address)} to ${textOf(address)}`
+          const change = `from ${textOf(node.address)} to ${textOf(address)}`
           this.#list.log(
             'info',
-            `memberlist: ${node.name} says it moved ${places}: waiting for the old address to fail`,
+            `memberlist: ${node.name} says it moved ${change}: waiting for the old address to fail`,
           )
         }
         node.moved = { claim, at: agenda.now }
@@ -115,7 +115,7 @@ export class Claims {
     }
     if (!isSelf && !moves && claim.Incarnation <= node.incarnation) return
     if (isSelf && claim.Incarnation < node.incarnation) return
-    this.#acquit(node)
+    this.#clearSuspicion(node)
     const before = { state: node.state, meta: node.meta }
     if (isSelf && !own) {
       if (claim.Incarnation === node.incarnation && sameBytes(claim.Meta, node.meta) && sameBytes(vsn, node.vsn)) return
@@ -145,7 +145,7 @@ export class Claims {
     if (node.suspicion !== undefined) {
       if (node.suspicion.timer.confirm(claim.From)) {
         this.#list.broadcast(claim)
-        this.#planVerdict(node, node.suspicion.timer)
+        this.#scheduleSuspectTimeout(node, node.suspicion.timer)
       }
       return
     }
@@ -163,26 +163,26 @@ export class Claims {
     const { config } = this.#list.options
     const size = this.#list.nodes.size
     const wanted = config.suspicionMult - 2
-    // With so few nodes the confirmations could never come.
+    // A small pool cannot supply that many confirmations.
     const expected = size - 2 < wanted ? 0 : wanted
     const minMs = suspicionMinMs(config.suspicionMult, size, config.probeIntervalMs)
     const maxMs = minMs * config.suspicionMaxTimeoutMult
-    this.#planVerdict(node, new Suspicion(this.#list.agenda.now, claim.From, expected, minMs, maxMs))
+    this.#scheduleSuspectTimeout(node, new Suspicion(this.#list.agenda.now, claim.From, expected, minMs, maxMs))
   }
 
-  #planVerdict(node: Node, timer: Suspicion): void {
+  #scheduleSuspectTimeout(node: Node, timer: Suspicion): void {
     this.#list.agenda.cancel(node.suspicion?.plan)
-    const plan = this.#list.agenda.after(Math.max(0, timer.end - this.#list.agenda.now), () => {
+    const timeout = this.#list.agenda.after(Math.max(0, timer.end - this.#list.agenda.now), () => {
       node.suspicion = undefined
       if (node.state !== 'suspect') return
       if (timer.isLonely) this.#list.meters.lonelyVerdicts.add(1)
       this.#list.log('info', `memberlist: Marking ${node.name} as failed, suspect timeout reached`)
       this.dead({ type: 'dead', Incarnation: node.incarnation, Node: node.name, From: this.#list.options.name })
     })
-    node.suspicion = { timer, plan }
+    node.suspicion = { timer, plan: timeout }
   }
 
-  #acquit(node: Node): void {
+  #clearSuspicion(node: Node): void {
     this.#list.agenda.cancel(node.suspicion?.plan)
     node.suspicion = undefined
   }
@@ -190,7 +190,7 @@ export class Claims {
   dead(claim: Dead): void {
     const node = this.#list.nodes.get(claim.Node)
     if (node === undefined || claim.Incarnation < node.incarnation) return
-    this.#acquit(node)
+    this.#clearSuspicion(node)
     if (node.state === 'dead' || node.state === 'left') return
     if (node.name === this.#list.options.name && !this.#list.leaving) {
       this.#refute(node, claim.Incarnation)
@@ -200,29 +200,29 @@ export class Claims {
     this.bury(node, claim)
   }
 
-  bury(node: Node, claim: { Incarnation: number; From: string }, told?: () => void): void {
+  bury(node: Node, claim: { Incarnation: number; From: string }, onSent?: () => void): void {
     const { Incarnation, From } = claim
     this.#list.meters.dead.add(1)
-    this.#list.broadcast({ type: 'dead', Incarnation, Node: node.name, From }, told)
+    this.#list.broadcast({ type: 'dead', Incarnation, Node: node.name, From }, onSent)
     node.incarnation = Incarnation
     node.state = From === node.name ? 'left' : 'dead'
     node.since = this.#list.agenda.now
     this.#delegate.left(node)
     const { moved } = node
     node.moved = undefined
-    // Else it would take until that agent happens to speak of itself again.
-    if (moved !== undefined && this.#list.agenda.now - moved.at <= MOVED_MS) this.alive(moved.claim, false)
+    // Apply a pending address change now rather than wait for the agent's next alive message.
+    if (moved !== undefined && this.#list.agenda.now - moved.at <= PENDING_MOVE_TTL_MS) this.alive(moved.claim, false)
   }
 
-  /** Somebody is wrong about us: say so with a later incarnation, and take it as a sign of our own slowness. */
+  /** Refutes a claim about this node with a higher incarnation, and counts it against local health. */
   #refute(self: Node, accused: number): void {
     this.#incarnation = Math.max(this.#incarnation, accused) + 1
     self.incarnation = this.#incarnation
     this.#list.awareness.add(1)
-    this.#list.broadcast({ ...this.#own(this.#incarnation), Meta: self.meta })
+    this.#list.broadcast({ ...this.#ownAlive(this.#incarnation), Meta: self.meta })
   }
 
-  #own(incarnation: number): Alive {
+  #ownAlive(incarnation: number): Alive {
     const { name, address } = this.#list.options
     return {
       type: 'alive',

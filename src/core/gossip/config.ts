@@ -1,6 +1,6 @@
 /**
- * The constants of gossip, as Consul 1.8.7 sets them for its pools (docs/internals/memberlist.md, docs/internals/serf.md).
- * All can be set otherwise; those of the LAN and the WAN by `gossip_lan` and `gossip_wan`.
+ * Gossip defaults, as Consul 1.8.7 sets them for its pools (docs/internals/memberlist.md, docs/internals/serf.md).
+ * `gossip_lan` and `gossip_wan` override them.
  */
 import type { Millis } from '../../base/units.ts'
 
@@ -10,7 +10,7 @@ export interface MemberlistConfig {
   retransmitMult: number
   suspicionMult: number
   suspicionMaxTimeoutMult: number
-  /** 0 turns it off. */
+  /** 0 disables push/pull. */
   pushPullIntervalMs: Millis
   probeIntervalMs: Millis
   probeTimeoutMs: Millis
@@ -19,7 +19,7 @@ export interface MemberlistConfig {
   gossipToTheDeadMs: Millis
   awarenessMax: number
   udpBytesMax: number
-  /** A dead node's name may be taken over by another address after so long; 0: never. */
+  /** Time after which another address may reclaim a dead node's name; 0 means never. */
   deadNodeReclaimMs: Millis
   tcpPings: boolean
 }
@@ -53,7 +53,7 @@ export const WAN: MemberlistConfig = {
   gossipToTheDeadMs: 60_000,
 }
 
-/** What dev mode lays over LAN and WAN alike. */
+/** Overrides for both pools in dev mode. */
 export const DEV = {
   suspicionMult: 3,
   probeIntervalMs: 100,
@@ -64,13 +64,13 @@ export const DEV = {
 export interface SerfConfig {
   reapIntervalMs: Millis
   reconnectIntervalMs: Millis
-  /** A failed member is forgotten after so long. */
+  /** Time after which a failed member is reaped. */
   reconnectTimeoutMs: Millis
-  /** A member that left is forgotten after so long. */
+  /** Time after which a member that left is reaped. */
   tombstoneTimeoutMs: Millis
   intentTimeoutMs: Millis
   broadcastTimeoutMs: Millis
-  /** How long a leaver goes on gossiping after it has said so. */
+  /** How long a leaving node keeps gossiping after broadcasting its leave. */
   leavePropagateMs: Millis
   eventRing: number
   queryRing: number
@@ -79,7 +79,7 @@ export interface SerfConfig {
   queryBytesMax: number
   queryResponseBytesMax: number
   queryTimeoutMult: number
-  /** A node whose name another one claims asks the others, and gives way if they say so. Servers only log. */
+  /** On a name conflict, query the pool and shut down if in the minority. Servers only log conflicts. */
   resolveConflicts: boolean
 }
 

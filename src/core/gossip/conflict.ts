@@ -1,6 +1,6 @@
 /**
- * Two nodes with one name: tells of it, and when the name is ours asks the others whose it is. The minority gives way.
- * Source: docs/internals/serf.md.
+ * Handles node name conflicts. It logs them and, if the name is this node's, queries the pool for the rightful owner.
+ * The node in the minority shuts down. Source: docs/internals/serf.md.
  */
 import type { Level } from '../../base/log.ts'
 import type { GossipCodec } from './messages.ts'
@@ -12,7 +12,7 @@ export interface ConflictsOptions {
   address: GossipAddress
   codec: GossipCodec
   queries: Queries
-  /** Off: conflicts are only told of. */
+  /** If false, conflicts are only logged. */
   resolve: boolean
   log(level: Level, message: string): void
   giveWay(): void
@@ -20,7 +20,7 @@ export interface ConflictsOptions {
 
 export class Conflicts {
   readonly #options: ConflictsOptions
-  #asking = false
+  #resolving = false
 
   constructor(options: ConflictsOptions) {
     this.#options = options
@@ -41,12 +41,12 @@ export class Conflicts {
       'error',
       `serf: Node name conflicts with another node at ${other.host}:${other.port}. Names must be unique! ${resolution}`,
     )
-    if (resolve) this.#ask()
+    if (resolve) this.#resolve()
   }
 
-  #ask(): void {
-    if (this.#asking) return
-    this.#asking = true
+  #resolve(): void {
+    if (this.#resolving) return
+    this.#resolving = true
     const { name, address, codec, queries, log, giveWay } = this.#options
     let responses = 0
     let ours = 0
@@ -65,7 +65,7 @@ export class Conflicts {
           }
         },
         done: () => {
-          this.#asking = false
+          this.#resolving = false
           const votes = `[${ours} / ${responses}]`
           if (ours >= Math.floor(responses / 2) + 1) {
             log('info', `serf: majority in name conflict resolution ${votes}`)
@@ -76,6 +76,6 @@ export class Conflicts {
         },
       },
     )
-    if (error !== '') this.#asking = false
+    if (error !== '') this.#resolving = false
   }
 }

@@ -1,7 +1,7 @@
 /**
- * Network coordinates: this node's place in a space where distance is round-trip time, moved a little at each answered
- * probe (Vivaldi, Dabek et al. 2004; adjustment terms and gravity after Ledlie et al. 2007). Seconds throughout.
- * Source of the constants: docs/internals/serf.md.
+ * Network coordinates: this node's position in a space where distance estimates round-trip time, updated on each
+ * acknowledged probe (Vivaldi, Dabek et al. 2004; adjustment and gravity after Ledlie et al. 2007). All values are in
+ * seconds. Source of the constants: docs/internals/serf.md.
  */
 import type { Random } from '../../base/random.ts'
 import type { Coordinate } from '../../model/coordinate.ts'
@@ -21,7 +21,7 @@ export function originCoordinate(): Coordinate {
   return { Vec: new Array<number>(DIMENSIONS).fill(0), Error: ERROR_MAX, Adjustment: 0, Height: HEIGHT_MIN }
 }
 
-/** Finite throughout, and of our dimensions. */
+/** Whether all values are finite and the dimensionality matches. */
 export function isCoordinate(value: Coordinate): boolean {
   return (
     value.Vec?.length === DIMENSIONS &&
@@ -60,12 +60,12 @@ export class CoordinateClient {
     return { Vec: [...Vec!], Error: error, Adjustment, Height }
   }
 
-  /** How often the sums went astray and it began anew. */
+  /** How many times the coordinate became invalid and was reset. */
   get resets(): number {
     return this.#resets
   }
 
-  /** @returns why the observation was refused, or undefined */
+  /** @returns why the observation was rejected, or undefined */
   update(node: string, other: Coordinate, rttSeconds: number): string | undefined {
     if (other.Vec?.length !== DIMENSIONS) return 'dimensions are not compatible'
     if (!isCoordinate(other)) return 'coordinate is invalid'
@@ -86,7 +86,7 @@ export class CoordinateClient {
     this.#latencies.delete(node)
   }
 
-  /** The median of the last few: one slow answer moves nothing. */
+  /** Median filter over the last samples, which removes single outliers. */
   #filter(node: string, rtt: number): number {
     const samples = this.#latencies.get(node) ?? []
     samples.push(rtt)
@@ -104,7 +104,7 @@ export class CoordinateClient {
     const total = Math.max(own.Error + other.Error, ZERO)
     const weight = own.Error / total
     const error = Math.min(ERROR_MAX, CE * weight * wrongness + own.Error * (1 - CE * weight))
-    this.#coordinate = { ...this.#pushed(CC * weight * (rtt - distance), other), Error: error }
+    this.#coordinate = { ...this.#applyForce(CC * weight * (rtt - distance), other), Error: error }
   }
 
   #adjust(other: Coordinate, rtt: number): void {
@@ -115,26 +115,26 @@ export class CoordinateClient {
     this.#coordinate.Adjustment = sum / (2 * ADJUSTMENT_WINDOW)
   }
 
-  /** Keeps the whole cloud from drifting away from the origin. */
+  /** Keeps the coordinates from drifting away from the origin. */
   #gravity(): void {
     const origin = originCoordinate()
     const distance = distanceSeconds(origin, this.#coordinate)
-    this.#coordinate = this.#pushed(-1 * (distance / GRAVITY_RHO) ** 2, origin)
+    this.#coordinate = this.#applyForce(-1 * (distance / GRAVITY_RHO) ** 2, origin)
   }
 
-  /** Moved by `force` seconds along the line from `other` to here. */
-  #pushed(force: number, other: Coordinate): Coordinate {
+  /** Returns the coordinate moved by `force` seconds away from `other`. */
+  #applyForce(force: number, other: Coordinate): Coordinate {
     const own = this.#coordinate
     const apart = difference(own.Vec!, other.Vec!)
     const length = magnitude(apart)
-    const direction = length > ZERO ? apart.map((value) => value / length) : this.#anyDirection()
+    const direction = length > ZERO ? apart.map((value) => value / length) : this.#randomDirection()
     const Vec = own.Vec!.map((value, i) => value + direction[i]! * force)
     const Height =
       length > ZERO ? Math.max(HEIGHT_MIN, ((own.Height + other.Height) * force) / length + own.Height) : own.Height
     return { ...own, Vec, Height }
   }
 
-  #anyDirection(): number[] {
+  #randomDirection(): number[] {
     const direction = Array.from({ length: DIMENSIONS }, () => this.#random.float() - 0.5)
     const length = magnitude(direction)
     return length > ZERO ? direction.map((value) => value / length) : [1, ...new Array<number>(DIMENSIONS - 1).fill(0)]

@@ -1,6 +1,6 @@
 /**
- * Leaving in good order, and making others count a failed member as one that left: an intent is told first, and each step
- * waits until it was told often enough, though not for ever. Source: docs/internals/serf.md.
+ * Graceful leave and force-leave. Both broadcast a leave intent, and each step waits for its broadcast to finish or
+ * time out. Source: docs/internals/serf.md.
  */
 import type { Agenda } from './agenda.ts'
 import type { SerfConfig } from './config.ts'
@@ -16,8 +16,8 @@ export interface DeparturesOptions {
   config: SerfConfig
   list: Memberlist
   roster: Roster
-  /** @param told often enough */
-  tell(intent: LeaveIntent, told: () => void): void
+  /** Broadcasts an intent. @param onSent called when the retransmit limit is reached */
+  tell(intent: LeaveIntent, onSent: () => void): void
   warn(message: string): void
 }
 
@@ -29,7 +29,7 @@ export class Departures {
     this.#options = options
   }
 
-  /** This node has not begun to leave. */
+  /** Whether this node has not started to leave. */
   get staying(): boolean {
     return this.#state === 'alive'
   }
@@ -46,26 +46,26 @@ export class Departures {
       this.#state = 'left'
       done()
     }
-    const intent = this.#intend(name, false)
-    const farewell = () =>
+    const intent = this.#applyIntent(name, false)
+    const leaveMemberlist = () =>
       list.leave(
-        this.#once('timeout waiting for leave broadcast', () => {
+        this.#withTimeout('timeout waiting for leave broadcast', () => {
           if (hadOthers) agenda.after(config.leavePropagateMs, finish)
           else finish()
         }),
       )
-    if (hadOthers) tell(intent, this.#once('timeout while waiting for graceful leave', farewell))
-    else farewell()
+    if (hadOthers) tell(intent, this.#withTimeout('timeout while waiting for graceful leave', leaveMemberlist))
+    else leaveMemberlist()
   }
 
   force(name: string, prune: boolean, done: () => void): void {
     const { list, tell } = this.#options
-    const intent = this.#intend(name, prune)
-    if (list.hasOthers) tell(intent, this.#once('timed out broadcasting node removal', done))
+    const intent = this.#applyIntent(name, prune)
+    if (list.hasOthers) tell(intent, this.#withTimeout('timed out broadcasting node removal', done))
     else done()
   }
 
-  #intend(Node: string, Prune: boolean): LeaveIntent {
+  #applyIntent(Node: string, Prune: boolean): LeaveIntent {
     const { clock, roster } = this.#options
     const intent = { type: 'leave', LTime: clock.time, Node, Prune } as const
     clock.increment()
@@ -73,18 +73,18 @@ export class Departures {
     return intent
   }
 
-  /** Runs when called or when the time to tell is up, whichever comes first. */
-  #once(late: string, run: () => void): () => void {
+  /** Returns a callback that calls `run` once: when invoked or after the broadcast timeout, whichever is first. */
+  #withTimeout(timeoutMessage: string, run: () => void): () => void {
     const { agenda, config, warn } = this.#options
-    let over = false
+    let finished = false
     const finish = () => {
-      if (over) return
-      over = true
-      agenda.cancel(plan)
+      if (finished) return
+      finished = true
+      agenda.cancel(timer)
       run()
     }
-    const plan = agenda.after(config.broadcastTimeoutMs, () => {
-      warn(`serf: ${late}`)
+    const timer = agenda.after(config.broadcastTimeoutMs, () => {
+      warn(`serf: ${timeoutMessage}`)
       finish()
     })
     return finish

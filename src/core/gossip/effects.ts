@@ -1,10 +1,10 @@
-/** What a gossip core wants done, by whoever drives it. */
+/** The effects that a gossip core asks its driver to perform. */
 import type { Fields, Level } from '../../base/log.ts'
 import type { Millis } from '../../base/units.ts'
 import type { StreamMessage } from './messages.ts'
 import type { GossipAddress } from './nodes.ts'
 
-/** One packet: messages as bytes, in order, each with its type byte. `crc`: the receiver understands checksums. */
+/** Sends one packet of encoded messages, each with its type byte. `crc` is set if the receiver supports checksums. */
 export interface SendEffect {
   kind: 'send'
   to: GossipAddress
@@ -12,7 +12,10 @@ export interface SendEffect {
   crc: boolean
 }
 
-/** Dials, says `message`, and unless `oneWay` reads one answer: told by `stream-reply` or `stream-failed`. */
+/**
+ * Opens a stream, sends `message` and, unless `oneWay`, reads one reply. The result is a `stream-reply` or
+ * `stream-failed` input.
+ */
 export interface OpenStreamEffect {
   kind: 'open-stream'
   id: number
@@ -22,7 +25,7 @@ export interface OpenStreamEffect {
   timeoutMs: Millis
 }
 
-/** What is said on a stream that a peer opened, before it is closed; null: nothing. */
+/** Replies on an inbound stream and closes it. A null message closes it without a reply. */
 export interface AnswerStreamEffect {
   kind: 'answer-stream'
   id: number

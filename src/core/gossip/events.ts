@@ -1,6 +1,6 @@
 /**
- * User events: told to all, handed on once each. A ring of the last Lamport times tells what was seen; what is older than
- * the ring is dropped, since nobody could tell. Source: docs/internals/serf.md.
+ * Deduplicates user events and queries. A ring buffer indexed by Lamport time records what was seen; anything older
+ * than the buffer is dropped, since it could be a duplicate. Source: docs/internals/serf.md.
  */
 import { LamportClock } from './lamport.ts'
 import type { UserEvent, UserEvents } from './messages.ts'
@@ -10,10 +10,10 @@ export class EventRing {
   readonly clock = new LamportClock()
   readonly #slots: (UserEvents | null)[]
   #timeMin = 0
-  /** The latest that was handed on. */
+  /** Lamport time of the latest delivered event. */
   latest = 0
 
-  /** @param latest what was handed on before a restart */
+  /** @param latest Lamport time of the last event delivered before a restart */
   constructor(size: number, latest = 0) {
     this.#slots = new Array<UserEvents | null>(size).fill(null)
     this.clock.increment()
@@ -22,21 +22,21 @@ export class EventRing {
     this.latest = latest
   }
 
-  /** What was told before we joined is not our business. */
+  /** Ignores events from before this node joined. */
   ignoreBefore(time: number): void {
     if (time > this.#timeMin && time < Number.MAX_SAFE_INTEGER) this.#timeMin = time
   }
 
-  /** @returns true when it is new: to be handed on, and told to others */
+  /** @returns whether the event is new and must be delivered and rebroadcast */
   accept({ LTime, Name, Payload }: Pick<UserEvent, 'LTime' | 'Name' | 'Payload'>): boolean {
     if (!this.clock.believes(LTime)) return false
     this.clock.witness(LTime)
     if (LTime < this.#timeMin || isTooOld(LTime, this.clock.time, this.#slots.length)) return false
-    const place = LTime % this.#slots.length
-    const slot = this.#slots[place]!
+    const position = LTime % this.#slots.length
+    const slot = this.#slots[position]!
     const event = { Name, Payload }
     if (slot === null || slot.LTime !== LTime) {
-      this.#slots[place] = { LTime, Events: [event] }
+      this.#slots[position] = { LTime, Events: [event] }
       this.latest = Math.max(this.latest, LTime)
       return true
     }
@@ -51,16 +51,16 @@ export class EventRing {
   }
 }
 
-/** Different events with one Lamport time: as many as nodes that fire at once, in truth a few. */
+/** Maximum number of distinct events with one Lamport time. In practice only a few nodes fire at once. */
 const SLOT_EVENTS_MAX = 1024
 
-/** Queries that were seen, by their ids. */
+/** Recently seen queries, by Lamport time and ID. */
 export class QueryRing {
   readonly clock = new LamportClock()
   readonly #slots: ({ time: number; ids: Set<number> } | null)[]
   readonly #timeMin: number
 
-  /** @param latest what was answered before a restart */
+  /** @param latest Lamport time of the last query handled before a restart */
   constructor(size: number, latest = 0) {
     this.#slots = new Array(size).fill(null)
     this.clock.increment()
@@ -72,10 +72,10 @@ export class QueryRing {
     if (!this.clock.believes(LTime)) return false
     this.clock.witness(LTime)
     if (LTime < this.#timeMin || isTooOld(LTime, this.clock.time, this.#slots.length)) return false
-    const place = LTime % this.#slots.length
-    const slot = this.#slots[place]!
+    const position = LTime % this.#slots.length
+    const slot = this.#slots[position]!
     if (slot === null || slot.time !== LTime) {
-      this.#slots[place] = { time: LTime, ids: new Set([id]) }
+      this.#slots[position] = { time: LTime, ids: new Set([id]) }
       return true
     }
     if (slot.ids.has(id) || slot.ids.size >= SLOT_EVENTS_MAX) return false

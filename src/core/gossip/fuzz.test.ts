@@ -1,6 +1,6 @@
 /**
- * A pool that is told nonsense: messages whose fields are of the right sort and the wrong sense, from anybody, on packets
- * and streams. It neither throws nor grows, its own members stay what they are, and it goes on working.
+ * Fuzzes a pool with well-typed but nonsensical packets and streams. It must not throw or grow without bound, must keep
+ * its real members, and must keep working.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -67,7 +67,8 @@ function packet(): PacketMessage {
     () => ({ type: 'ackResp', SeqNo: random.int(99), Payload: blob() }),
     () => ({ type: 'nackResp', SeqNo: random.int(99) }),
     () => ({ type: 'suspect', Incarnation, Node: name(), From: name() }),
-    // A dead claim of a name's own is a farewell: whoever can forge that can make members leave, in Serf too.
+    // A dead message from the node itself means that it left. Forging one removes a member in Serf too, so real names
+    // are excluded.
     () => ({ type: 'dead', Incarnation, Node: pick(['ghost', 'nobody']), From: name() }),
     () => ({ type: 'alive', Incarnation, Node: name(), Addr: address(), Port: 8301, Meta: blob(), Vsn: vsn() }),
     () => ({ type: 'user', body: gossipCodec.encodeSerf(serf()) }),
@@ -97,7 +98,7 @@ function stream(): StreamMessage {
   ])()
 }
 
-test(`nonsense neither throws nor grows, and moves nobody (seed ${SEED})`, (context) => {
+test(`fuzzed messages cause no exception, unbounded growth or lost member (seed ${SEED})`, (context) => {
   const sim = new Simulation({ seed: SEED })
   const all = ['n0', 'n1', 'n2'].map((each) => sim.add(each))
   sim.acquaint()
@@ -109,20 +110,20 @@ test(`nonsense neither throws nor grows, and moves nobody (seed ${SEED})`, (cont
     if (round % 50 === 0) sim.run(100)
     for (const member of all) member.effects.length = 0
   }
-  // Time to refute, to forget, and to find together again.
-  const together = sim.run(600_000, () =>
+  // Allow time to refute, reap and converge.
+  const converged = sim.run(600_000, () =>
     all.every((member) => all.every(({ name: other }) => member.serf.member(other)?.status === 'alive')),
   )
   context.diagnostic(JSON.stringify(view(all[0]!)))
-  assert.notEqual(together, -1, all.map((member) => JSON.stringify(view(member))).join('\n'))
+  assert.notEqual(converged, -1, all.map((member) => JSON.stringify(view(member))).join('\n'))
   for (const { serf: pool } of all) {
     assert.ok(pool.members().length <= 12)
     const { intent_queue, event_queue, query_queue } = pool.stats()
     for (const size of [intent_queue, event_queue, query_queue]) assert.ok(Number(size) <= 4096, String(size))
   }
-  // It still works: an event is heard by all.
+  // The pool still works: an event reaches all members.
   sim.tell(all[0]!, { kind: 'user-event', ticket: sim.ticket(), name: 'still', payload: null, coalesce: false })
-  const heard = () =>
+  const delivered = () =>
     all.every(({ effects }) => effects.some((effect) => effect.kind === 'user-event' && effect.name === 'still'))
-  assert.notEqual(sim.run(60_000, heard), -1)
+  assert.notEqual(sim.run(60_000, delivered), -1)
 })

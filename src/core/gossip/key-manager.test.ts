@@ -1,4 +1,4 @@
-/** Keys changed on all members at once: whoever answers, whoever refuses, whoever is silent, and a whole rotation. */
+/** Tests pool-wide keyring operations with members that succeed, fail or do not respond. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { base64 } from './keyring.ts'
@@ -15,7 +15,7 @@ function pool(size: number, options: Partial<SimOptions> = {}): { sim: Simulatio
   return { sim, all }
 }
 
-function ask(sim: Simulation, member: SimMember, params: Partial<KeyRequestParams>): KeyOutcome {
+function request(sim: Simulation, member: SimMember, params: Partial<KeyRequestParams>): KeyOutcome {
   const ticket = sim.ticket()
   sim.tell(member, { kind: 'keys', ticket, operation: 'list', key: '', relayFactor: 0, ...params })
   let outcome: KeyOutcome | undefined
@@ -28,11 +28,11 @@ function ask(sim: Simulation, member: SimMember, params: Partial<KeyRequestParam
   return outcome
 }
 
-suite('keys of all members', () => {
-  test('are listed with how many have them', () => {
+suite('pool-wide keyring operations', () => {
+  test('list counts the members that have each key', () => {
     const { sim, all } = pool(5, { keys: [OLD] })
     all[3]!.keyring.install(NEW)
-    assert.deepEqual(ask(sim, all[0]!, {}), {
+    assert.deepEqual(request(sim, all[0]!, {}), {
       messages: {},
       keys: { [base64(OLD)]: 5, [base64(NEW)]: 1 },
       primaryKeys: { [base64(OLD)]: 5 },
@@ -41,10 +41,10 @@ suite('keys of all members', () => {
     })
   })
 
-  test('each member that refuses is named, with its reason', () => {
+  test('each failing member is reported with its reason', () => {
     const { sim, all } = pool(3, { keys: [OLD] })
     all[1]!.keyring.install(NEW)
-    const used = ask(sim, all[0]!, { operation: 'use', key: base64(NEW) })
+    const used = request(sim, all[0]!, { operation: 'use', key: base64(NEW) })
     assert.equal(used.error, '2/3 nodes reported failure')
     assert.deepEqual(used.messages, {
       n0: 'Requested key is not in the keyring',
@@ -52,18 +52,18 @@ suite('keys of all members', () => {
     })
   })
 
-  test('without encryption there is nothing to list or change', () => {
+  test('list and install fail without encryption', () => {
     const { sim, all } = pool(1)
-    const listed = ask(sim, all[0]!, {})
+    const listed = request(sim, all[0]!, {})
     assert.equal(listed.error, '1/1 nodes reported failure')
     assert.deepEqual(listed.messages, { n0: 'Keyring is empty (encryption not enabled)' })
-    const installed = ask(sim, all[0]!, { operation: 'install', key: base64(NEW) })
+    const installed = request(sim, all[0]!, { operation: 'install', key: base64(NEW) })
     assert.deepEqual(installed.messages, { n0: 'No keyring to modify (encryption not enabled)' })
   })
 
-  test('what is no base 64, and no key, is refused', () => {
+  test('rejects invalid base64 and invalid key sizes', () => {
     const { sim, all } = pool(2, { keys: [OLD] })
-    const wrong = ask(sim, all[0]!, { operation: 'install', key: 'not a key' })
+    const wrong = request(sim, all[0]!, { operation: 'install', key: 'not a key' })
     assert.deepEqual(wrong, {
       messages: {},
       keys: {},
@@ -71,23 +71,23 @@ suite('keys of all members', () => {
       nodes: 0,
       error: 'illegal base64 data at input byte 3',
     })
-    const short = ask(sim, all[0]!, { operation: 'install', key: 'c2hvcnQ=' })
+    const short = request(sim, all[0]!, { operation: 'install', key: 'c2hvcnQ=' })
     assert.equal(short.messages.n1, 'key size must be 16, 24 or 32 bytes')
   })
 
-  test('a silent member is counted as missing', () => {
+  test('an unresponsive member is counted as missing', () => {
     const { sim, all } = pool(4, { keys: [OLD] })
     sim.pause(all[2]!, 120_000)
-    const listed = ask(sim, all[0]!, {})
+    const listed = request(sim, all[0]!, {})
     assert.equal(listed.error, '3/4 nodes reported success')
     assert.deepEqual(listed.keys, { [base64(OLD)]: 3 })
   })
 
-  test('answers that are lost on their way come over others', () => {
+  test('relaying compensates for lost responses', () => {
     const direct = pool(40, { keys: [OLD], loss: 0.25 })
     const relayed = pool(40, { keys: [OLD], loss: 0.25 })
-    const alone = ask(direct.sim, direct.all[0]!, {})
-    const helped = ask(relayed.sim, relayed.all[0]!, { relayFactor: 5 })
+    const alone = request(direct.sim, direct.all[0]!, {})
+    const helped = request(relayed.sim, relayed.all[0]!, { relayFactor: 5 })
     assert.ok((alone.keys[base64(OLD)] ?? 0) < 38, String(alone.keys[base64(OLD)]))
     assert.ok((helped.keys[base64(OLD)] ?? 0) >= 38, String(helped.keys[base64(OLD)]))
   })

@@ -1,7 +1,6 @@
 /**
- * Changes of the gossip keys on all members of a pool at once: asks each by one of Serf's key queries and puts the
- * answers together, in Serf's words. What a member does with its keys is queries.ts's and keyring.ts's affair.
- * Source: docs/internals/serf.md.
+ * Pool-wide keyring operations: sends one of Serf's key queries and aggregates the responses, with Serf's error
+ * messages. Members handle the queries in queries.ts and keyring.ts. Source: docs/internals/serf.md.
  */
 import { decodeBase64 } from '../../base/base64.ts'
 import type { GossipCodec } from './messages.ts'
@@ -18,30 +17,30 @@ const QUERIES: Record<KeyOperation, string> = {
 
 export interface KeyRequestParams {
   operation: KeyOperation
-  /** In base64; "" to list. */
+  /** Base64-encoded; "" for `list`. */
   key: string
-  /** Through how many others each member answers besides directly. */
+  /** Number of other members through which each response is also relayed. */
   relayFactor: number
 }
 
-/** What the members said. */
+/** The aggregated responses. */
 export interface KeyOutcome {
-  /** Complaints and remarks, by member. */
+  /** Errors and warnings by member name. */
   messages: Record<string, string>
-  /** How many members have each key, in base64. */
+  /** Number of members that have each base64-encoded key. */
   keys: Record<string, number>
-  /** How many members seal with each key. */
+  /** Number of members that use each key as primary. */
   primaryKeys: Record<string, number>
-  /** Members that were asked. */
+  /** Number of members queried. */
   nodes: number
-  /** Why it was not done everywhere, or "". */
+  /** Why the operation did not succeed on all members, or "". */
   error: string
 }
 
 export interface KeyManagerOptions {
   queries: Queries
   codec: GossipCodec
-  /** Members that are alive or suspect, this node among them. */
+  /** Number of alive or suspect members, including this node. */
   nodes(): number
   warn(message: string): void
 }
@@ -53,7 +52,7 @@ export class KeyManager {
     this.#options = options
   }
 
-  /** @param done once, as soon as all members have answered, at the latest when the query is over */
+  /** @param done called once, when all members have responded or the query times out */
   ask({ operation, key, relayFactor }: KeyRequestParams, done: (outcome: KeyOutcome) => void): void {
     const { codec, nodes, queries } = this.#options
     const outcome: KeyOutcome = { messages: {}, keys: {}, primaryKeys: {}, nodes: 0, error: '' }
@@ -63,14 +62,14 @@ export class KeyManager {
       return
     }
     outcome.nodes = nodes()
-    let answers = 0
+    let responses = 0
     let failures = 0
-    let over = false
+    let finished = false
     const finish = () => {
-      if (over) return
-      over = true
+      if (finished) return
+      finished = true
       if (failures > 0) outcome.error = `${failures}/${outcome.nodes} nodes reported failure`
-      else if (answers !== outcome.nodes) outcome.error = `${answers}/${outcome.nodes} nodes reported success`
+      else if (responses !== outcome.nodes) outcome.error = `${responses}/${outcome.nodes} nodes reported success`
       done(outcome)
     }
     const payload = codec.encodeSerf({ type: 'keyRequest', Key: decoded.bytes })
@@ -78,11 +77,11 @@ export class KeyManager {
       { name: QUERIES[operation], payload, relayFactor },
       {
         ack: () => {},
-        response: (from, answer) => {
-          if (over) return
-          answers += 1
-          if (!this.#add(outcome, from, answer)) failures += 1
-          if (answers === outcome.nodes) finish()
+        response: (from, response) => {
+          if (finished) return
+          responses += 1
+          if (!this.#add(outcome, from, response)) failures += 1
+          if (responses === outcome.nodes) finish()
         },
         done: finish,
       },
@@ -90,17 +89,17 @@ export class KeyManager {
     if (error !== '') done({ ...outcome, nodes: 0, error })
   }
 
-  /** @returns whether that member did as asked */
+  /** @returns whether the member reported success */
   #add(outcome: KeyOutcome, from: string, payload: Uint8Array | null): boolean {
     const { codec, warn } = this.#options
     try {
-      const answer = codec.decodeSerf(payload ?? new Uint8Array(0))
-      if (answer.type !== 'keyResponse') throw new Error(answer.type)
-      if (answer.Message !== '' || !answer.Result) outcome.messages[from] = answer.Message
-      if (answer.Message !== '' && answer.Result) warn(`serf: ${answer.Message}`)
-      for (const key of answer.Keys ?? []) outcome.keys[key] = (outcome.keys[key] ?? 0) + 1
-      outcome.primaryKeys[answer.PrimaryKey] = (outcome.primaryKeys[answer.PrimaryKey] ?? 0) + 1
-      return answer.Result
+      const response = codec.decodeSerf(payload ?? new Uint8Array(0))
+      if (response.type !== 'keyResponse') throw new Error(response.type)
+      if (response.Message !== '' || !response.Result) outcome.messages[from] = response.Message
+      if (response.Message !== '' && response.Result) warn(`serf: ${response.Message}`)
+      for (const key of response.Keys ?? []) outcome.keys[key] = (outcome.keys[key] ?? 0) + 1
+      outcome.primaryKeys[response.PrimaryKey] = (outcome.primaryKeys[response.PrimaryKey] ?? 0) + 1
+      return response.Result
     } catch {
       outcome.messages[from] = `Failed to decode key query response: [${[...(payload ?? [])].join(' ')}]`
       return false

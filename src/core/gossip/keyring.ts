@@ -1,6 +1,6 @@
 /**
- * The gossip keys of one pool: the first seals, any of them opens. Installing, using and removing keys follow Serf's
- * rules and say what is wrong in its words. Saving them is the driver's affair. Source: docs/internals/memberlist.md.
+ * The gossip keys of one pool. The first key encrypts, and any key decrypts. Installing, using and removing keys follow
+ * Serf's rules and error messages. The driver persists them. Source: docs/internals/memberlist.md.
  */
 import { sameBytes } from './nodes.ts'
 
@@ -15,28 +15,28 @@ export class GossipKeyring {
     return this.#keys
   }
 
-  /** @returns what is wrong, or "" */
+  /** @returns an error message, or "" */
   install(key: Uint8Array): string {
     if (![16, 24, 32].includes(key.length)) return 'key size must be 16, 24 or 32 bytes'
-    if (this.#place(key) === -1) this.#keys.push(key)
+    if (this.#indexOf(key) === -1) this.#keys.push(key)
     return ''
   }
 
   use(key: Uint8Array): string {
-    const place = this.#place(key)
-    if (place === -1) return 'Requested key is not in the keyring'
-    this.#keys.unshift(...this.#keys.splice(place, 1))
+    const position = this.#indexOf(key)
+    if (position === -1) return 'Requested key is not in the keyring'
+    this.#keys.unshift(...this.#keys.splice(position, 1))
     return ''
   }
 
   remove(key: Uint8Array): string {
-    const place = this.#place(key)
-    if (place === 0) return 'Removing the primary key is not allowed'
-    if (place > 0) this.#keys.splice(place, 1)
+    const position = this.#indexOf(key)
+    if (position === 0) return 'Removing the primary key is not allowed'
+    if (position > 0) this.#keys.splice(position, 1)
     return ''
   }
 
-  #place(key: Uint8Array): number {
+  #indexOf(key: Uint8Array): number {
     return this.#keys.findIndex((known) => sameBytes(known, key))
   }
 }

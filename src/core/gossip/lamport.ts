@@ -1,8 +1,8 @@
-/** No pool counts so far; half of what a number holds exactly. */
-const FAR = 2 ** 52
+/** Half of the largest exact integer. No pool counts this far. */
+const PLAUSIBLE_MAX = 2 ** 52
 const STEP_MAX = 2 ** 20
 
-/** A Lamport clock as Serf keeps them: a message carries the value, whoever hears a later one goes beyond it. */
+/** Serf's Lamport clock: messages carry its value, and witnessing a later time advances the clock past it. */
 export class LamportClock {
   #time = 0
 
@@ -16,11 +16,11 @@ export class LamportClock {
   }
 
   /**
-   * Values beyond what a clock can reach by counting are not believed: they would stop it for ever, and whatever was told
-   * with them could never be gainsaid. Once it has been driven that far, it goes on in small steps.
+   * Rejects times that counting cannot reach. They would saturate the clock, and their messages could never be
+   * superseded. A clock that was already pushed that far still accepts small steps.
    */
   believes(time: number): boolean {
-    return time < FAR || time < this.#time + STEP_MAX
+    return time < PLAUSIBLE_MAX || time < this.#time + STEP_MAX
   }
 
   witness(time: number): void {

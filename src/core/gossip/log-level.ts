@@ -1,6 +1,7 @@
 /**
- * Our servers' own tag, which real agents pass over. Servers are told apart by it: what ours can read depends on their own
- * version, not on the Consul that their `build` names. Its number goes up with what may stand in the log.
+ * A tag that only Proconsul servers set and Consul agents ignore. The Raft log entries that such a server can read
+ * depend on its own version, not on the Consul version in its `build` tag. The value is raised whenever new kinds of
+ * entry are added.
  */
 export const LOG_TAG = 'proconsul'
 export const LOG_LEVEL = 1

@@ -1,4 +1,4 @@
-/** Coming back after a restart: with the clocks of before, and by asking those who were known then. */
+/** Tests rejoining after a restart, with the saved Lamport clocks and previously known nodes. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type SimMember, Simulation } from './simulation.suite.ts'
@@ -11,7 +11,8 @@ function pool(size: number): { sim: Simulation; all: SimMember[] } {
   return { sim, all }
 }
 
-const heard = ({ effects }: SimMember) => effects.flatMap((effect) => (effect.kind === 'user-event' ? effect.name : []))
+const delivered = ({ effects }: SimMember) =>
+  effects.flatMap((effect) => (effect.kind === 'user-event' ? effect.name : []))
 
 const previous = (member: SimMember) => ({
   name: member.name,
@@ -20,60 +21,60 @@ const previous = (member: SimMember) => ({
 })
 
 suite('after a restart', () => {
-  test('those who were known are asked one after the other, until one answers', () => {
+  test('previously known nodes are tried in order until one responds', () => {
     const { sim, all } = pool(4)
-    const [back, dead, living, other] = all as [SimMember, SimMember, SimMember, SimMember]
-    sim.kill(back)
+    const [restarted, dead, living, other] = all as [SimMember, SimMember, SimMember, SimMember]
+    sim.kill(restarted)
     sim.kill(dead)
-    sim.restart(back)
-    back.log.length = 0
-    sim.tell(back, { kind: 'rejoin', previous: [back, dead, living, other].map(previous) })
-    sim.run(15_000, () => back.serf.members().length === 4)
+    sim.restart(restarted)
+    restarted.log.length = 0
+    sim.tell(restarted, { kind: 'rejoin', previous: [restarted, dead, living, other].map(previous) })
+    sim.run(15_000, () => restarted.serf.members().length === 4)
     assert.deepEqual(
-      back.log.filter((line) => line.includes('e-join')),
+      restarted.log.filter((line) => line.includes('e-join')),
       [
         'serf: Attempting re-join to previously known node: n1: 10.0.0.1:8301',
         'serf: Attempting re-join to previously known node: n2: 10.0.0.2:8301',
         'serf: Re-joined to previously known node: n2: 10.0.0.2:8301',
       ],
     )
-    assert.equal(back.serf.member('n3')?.status, 'alive')
+    assert.equal(restarted.serf.member('n3')?.status, 'alive')
   })
 
-  test('with nobody left it says so, and stays alone', () => {
+  test('logs a warning and stays alone if no node responds', () => {
     const { sim, all } = pool(2)
-    const [back, dead] = all as [SimMember, SimMember]
-    sim.kill(back)
+    const [restarted, dead] = all as [SimMember, SimMember]
+    sim.kill(restarted)
     sim.kill(dead)
-    sim.restart(back)
-    sim.tell(back, { kind: 'rejoin', previous: [dead].map(previous) })
+    sim.restart(restarted)
+    sim.tell(restarted, { kind: 'rejoin', previous: [dead].map(previous) })
     sim.run(15_000)
-    assert.ok(back.log.includes('serf: Failed to re-join any previously known node'))
-    assert.equal(back.serf.members().length, 1)
+    assert.ok(restarted.log.includes('serf: Failed to re-join any previously known node'))
+    assert.equal(restarted.serf.members().length, 1)
   })
 
-  test('events that were handed on before are not handed on again; without the clocks they would be', () => {
-    for (const remembers of [true, false]) {
+  test('the saved clocks prevent events from being delivered twice', () => {
+    for (const restoresClocks of [true, false]) {
       const { sim, all } = pool(3)
-      const [back, living] = all as [SimMember, SimMember, SimMember]
+      const [restarted, living] = all as [SimMember, SimMember, SimMember]
       const fire = (name: string) => {
         sim.tell(living, { kind: 'user-event', ticket: sim.ticket(), name, payload: null, coalesce: false })
         sim.run(3000)
       }
       fire('first')
       fire('second')
-      assert.deepEqual(heard(back), ['first', 'second'])
-      const clocks = back.serf.clocks()
+      assert.deepEqual(delivered(restarted), ['first', 'second'])
+      const clocks = restarted.serf.clocks()
       assert.equal(clocks.event, 2)
-      sim.kill(back)
+      sim.kill(restarted)
       sim.run(1000)
       fire('missed')
-      back.effects.length = 0
-      sim.restart(back, remembers ? clocks : undefined)
-      sim.tell(back, { kind: 'rejoin', previous: [living].map(previous) })
-      sim.run(15_000, () => heard(back).includes('missed'))
-      assert.deepEqual(heard(back), remembers ? ['missed'] : ['first', 'second', 'missed'])
-      assert.ok(back.serf.clocks().member >= clocks.member)
+      restarted.effects.length = 0
+      sim.restart(restarted, restoresClocks ? clocks : undefined)
+      sim.tell(restarted, { kind: 'rejoin', previous: [living].map(previous) })
+      sim.run(15_000, () => delivered(restarted).includes('missed'))
+      assert.deepEqual(delivered(restarted), restoresClocks ? ['missed'] : ['first', 'second', 'missed'])
+      assert.ok(restarted.serf.clocks().member >= clocks.member)
     }
   })
 })

@@ -1,7 +1,6 @@
 /**
- * Meeting others: at addresses that somebody names, at those that were known before a restart, and now and then at that
- * of a member that failed. What two nodes tell each other when they meet is push-pull.ts's.
- * Source: docs/internals/serf.md.
+ * Joins other nodes: at given addresses, at those known before a restart, and periodically at a failed member's. The
+ * state exchange itself is in push-pull.ts. Source: docs/internals/serf.md.
  */
 import type { Level } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
@@ -19,16 +18,16 @@ export interface MeetingsOptions {
   config: SerfConfig
   list: Memberlist
   roster: Roster
-  /** This node has not begun to leave. */
+  /** Whether this node has not started to leave. */
   staying(): boolean
-  /** Tells all that this node is here. */
+  /** Broadcasts this node's join intent. */
   announce(): void
   log(level: Level, message: string): void
 }
 
 export interface JoinWish {
   addresses: readonly GossipAddress[]
-  /** What is wrong with other addresses, that could not be tried. */
+  /** Errors of the addresses that could not be resolved. */
   unresolved?: readonly string[]
   ignoreOldEvents: boolean
 }
@@ -36,18 +35,18 @@ export interface JoinWish {
 export class Meetings {
   readonly #options: MeetingsOptions
   #ignoreOldEvents = 0
-  #reconnectPlan: Plan | undefined
+  #reconnectTimer: Plan | undefined
 
   constructor(options: MeetingsOptions) {
     this.#options = options
   }
 
-  /** Somebody is being joined whose old events are none of our business. */
+  /** Whether a join that ignores old events is in progress. */
   get ignoresOldEvents(): boolean {
     return this.#ignoreOldEvents > 0
   }
 
-  /** @param done how many answered, and what went wrong when none did */
+  /** @param done receives the number of nodes joined, and the errors if there were none */
   join({ addresses, unresolved = [], ignoreOldEvents }: JoinWish, done: (joined: number, error: string) => void): void {
     const { list, staying, announce, log } = this.#options
     if (!staying()) {
@@ -61,7 +60,7 @@ export class Meetings {
     const finish = () => {
       if (ignoreOldEvents) this.#ignoreOldEvents -= 1
       if (joined > 0) announce()
-      done(joined, joined > 0 || errors.length === 0 ? '' : manyErrors(errors))
+      done(joined, joined > 0 || errors.length === 0 ? '' : formatErrors(errors))
     }
     if (waiting === 0) finish()
     for (const to of addresses) {
@@ -77,7 +76,7 @@ export class Meetings {
     }
   }
 
-  /** One after the other, until one answers. */
+  /** Tries the previously known nodes in order until one responds. */
   rejoin(previous: readonly PreviousAddress[], at = 0): void {
     const { name, list, staying, log } = this.#options
     const known = previous[at]
@@ -100,12 +99,12 @@ export class Meetings {
     })
   }
 
-  /** While somebody is missing, now and then one of them is looked for. */
+  /** Periodically tries to reconnect to a random failed member, while there are any. */
   seekFailed(): void {
-    if (this.#reconnectPlan !== undefined || !this.#options.roster.anyGone) return
+    if (this.#reconnectTimer !== undefined || !this.#options.roster.anyGone) return
     const { agenda, random, config, list, roster, staying, log } = this.#options
-    this.#reconnectPlan = agenda.after(config.reconnectIntervalMs, () => {
-      this.#reconnectPlan = undefined
+    this.#reconnectTimer = agenda.after(config.reconnectIntervalMs, () => {
+      this.#reconnectTimer = undefined
       const member = roster.pickFailed(random.float(), (bound) => random.int(bound))
       if (member !== undefined && staying()) {
         log('info', `serf: attempting reconnect to ${member.name} ${member.addr}:${member.port}`)
@@ -116,7 +115,7 @@ export class Meetings {
   }
 }
 
-function manyErrors(errors: readonly string[]): string {
+function formatErrors(errors: readonly string[]): string {
   const lines = errors.map((error) => `\t* ${error}`).join('\n')
   return `${errors.length} error${errors.length === 1 ? '' : 's'} occurred:\n${lines}\n\n`
 }

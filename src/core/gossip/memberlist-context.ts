@@ -1,4 +1,4 @@
-/** What the parts of memberlist share: its owner, its settings, and the moves that each of them makes. Types alone. */
+/** Types shared by the components of memberlist: its delegate, options and common operations. */
 import type { Metrics } from '../../base/metrics.ts'
 import type { Random } from '../../base/random.ts'
 import type { Instant } from '../../base/units.ts'
@@ -10,25 +10,25 @@ import type { Alive, Dead, GossipCodec, NodeState, PacketMessage, StreamMessage,
 import type { MemberlistMeters } from './meters.ts'
 import type { GossipAddress, Node, NodeTable } from './nodes.ts'
 
-/** Memberlist's owner: Serf. */
+/** Memberlist's callbacks, implemented by Serf. */
 export interface Delegate {
-  /** This node's tags. */
+  /** This node's encoded tags. */
   meta(): Uint8Array
   user(body: Uint8Array, from: GossipAddress): void
-  /** Messages to ride along, without their user type byte. */
-  broadcasts(cost: number, room: number): Uint8Array[]
+  /** Returns the messages to piggyback, without their user type byte. */
+  broadcasts(cost: number, budget: number): Uint8Array[]
   localState(join: boolean): Uint8Array
   mergeState(state: Uint8Array, join: boolean): void
   joined(node: Node): void
   left(node: Node): void
   updated(node: Node): void
   conflict(known: Node, other: GossipAddress): void
-  /** Whether these tags are of one agent, rather than of two that share a name. */
+  /** Whether these tags belong to the same agent, rather than to two that share a name. */
   sameAgent(a: Uint8Array | null, b: Uint8Array | null): boolean
   ackPayload(): Uint8Array | null
-  /** An ack that came straight back. */
+  /** Called for an ack of a direct ping. */
   acked(node: Node, rttMs: number, payload: Uint8Array | null): void
-  /** Why this claim of life, or this join, is not to be believed. */
+  /** Returns a reason to reject an alive message or a join, or undefined to accept it. */
   refusal(nodes: readonly NodeState[]): string | undefined
 }
 
@@ -38,20 +38,20 @@ export interface MemberlistOptions {
   config: MemberlistConfig
   codec: GossipCodec
   random: Random
-  /** Bytes that encryption adds to each packet; asked at each, as keys come and go. */
+  /** Encryption overhead per packet in bytes. It is a function because the keyring can change. */
   sealBytes: () => number
-  /** Whether a member may have this address; all may without it. */
+  /** Whether a member may have this address. By default all are allowed. */
   allowed?: ((address: string) => boolean) | undefined
   metrics: Metrics
   gossiped?: ((began: Instant) => void) | undefined
-  /** Whom this node knows; it begins with nobody unless told otherwise. */
+  /** The initial node table; empty by default. */
   nodes?: NodeTable
 }
 
-/** Told what the other node answered, or null and why it did not. */
+/** Receives the peer's reply, or null and an error message. */
 export type StreamDone = (reply: StreamMessage | null, error: string) => void
 
-/** Memberlist as its parts see it. */
+/** The interface of memberlist that its components use. */
 export interface MemberlistContext {
   readonly options: MemberlistOptions
   readonly agenda: Agenda
@@ -60,16 +60,16 @@ export interface MemberlistContext {
   readonly meters: MemberlistMeters
   readonly leaving: boolean
   openStream(to: GossipAddress, message: StreamMessage, timeoutMs: number, done: StreamDone): void
-  /** One message with whatever news fits beside it. */
+  /** Sends a message with as many piggybacked broadcasts as fit. */
   send(to: GossipAddress, message: PacketMessage): void
-  /** Exactly these messages, to a node that is known. */
+  /** Sends exactly these messages to a known node. */
   sendTo(node: Node, messages: readonly PacketMessage[]): void
-  /** Told to all by and by. @param done once it was told often enough, or replaced */
+  /** Queues a broadcast. @param done called when the retransmit limit is reached or the message is replaced */
   broadcast(message: Alive | Suspect | Dead, done?: () => void): void
   suspectNode(node: Node): void
-  /** Probing and push/pull begin when there is somebody to speak with. */
+  /** Starts probing and push/pull once another node is known. */
   meetOthers(): void
-  /** Forgets nodes that died long ago. */
+  /** Removes nodes that died or left long ago. */
   forgetOld(): void
   log(level: LogEffect['level'], message: string, fields?: LogEffect['fields']): void
 }

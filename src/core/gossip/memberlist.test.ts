@@ -1,4 +1,4 @@
-/** Memberlist's rules one by one: what a node believes of claims, how it defends itself, probes, helps and spreads news. */
+/** Tests memberlist on a single node: state transitions, refutation, direct and indirect probes, and gossip. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { Registry } from '../../base/metrics.ts'
@@ -14,13 +14,13 @@ const SELF: GossipAddress = { host: '10.0.0.1', port: 8301 }
 const FAR: GossipAddress = { host: '10.9.9.9', port: 1 }
 const meta = gossipCodec.encodeTags({})
 
-/** One node, its time turned by hand, everything it says read back from bytes. */
+/** A node with a manual clock, whose outgoing messages are decoded from their bytes. */
 class Node {
   now = 0
   readonly serf
   readonly told: string[] = []
   readonly warned: string[] = []
-  /** Whoever is pinged answers at once. */
+  /** Whether every ping is acknowledged immediately. */
   answered = false
   readonly metrics = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
 
@@ -54,10 +54,10 @@ class Node {
   }
 
   hear(...messages: PacketMessage[]): PacketMessage[] {
-    return said(this.step({ kind: 'packet', from: FAR, messages }))
+    return sentMessages(this.step({ kind: 'packet', from: FAR, messages }))
   }
 
-  /** Ticks through the time; @returns all that was said, to whom. */
+  /** Advances the clock. @returns all messages sent, with their destinations */
   pass(ms: number): { to: GossipAddress; message: PacketMessage }[] {
     const end = this.now + ms
     const out: { to: GossipAddress; message: PacketMessage }[] = []
@@ -68,7 +68,7 @@ class Node {
       this.serf.step(this.now, { kind: 'tick' })
       for (const effect of this.effects()) {
         if (effect.kind !== 'send') continue
-        for (const message of said([effect])) {
+        for (const message of sentMessages([effect])) {
           out.push({ to: effect.to, message })
           if (message.type === 'ping' && this.answered)
             this.hear({ type: 'ackResp', SeqNo: message.SeqNo, Payload: null })
@@ -84,13 +84,13 @@ class Node {
   }
 }
 
-function said(effects: readonly SerfEffect[]): PacketMessage[] {
+function sentMessages(effects: readonly SerfEffect[]): PacketMessage[] {
   return effects.flatMap((effect) =>
     effect.kind === 'send' ? effect.parts.flatMap((part) => decodePacket(part).messages) : [],
   )
 }
 
-const alive = (Node: string, Incarnation = 1, over: Partial<Alive> = {}): Alive => ({
+const alive = (Node: string, Incarnation = 1, overrides: Partial<Alive> = {}): Alive => ({
   type: 'alive',
   Node,
   Incarnation,
@@ -98,7 +98,7 @@ const alive = (Node: string, Incarnation = 1, over: Partial<Alive> = {}): Alive 
   Port: 8301,
   Meta: meta,
   Vsn: OUR_VSN,
-  ...over,
+  ...overrides,
 })
 const suspect = (Node: string, From: string, Incarnation = 1): PacketMessage => ({
   type: 'suspect',
@@ -109,8 +109,8 @@ const suspect = (Node: string, From: string, Incarnation = 1): PacketMessage => 
 const dead = (Node: string, From: string, Incarnation = 1): PacketMessage => ({ type: 'dead', Node, From, Incarnation })
 const QUIET = { probeIntervalMs: 0, pushPullIntervalMs: 0 }
 
-suite('claims about others', () => {
-  test('life: new ones are believed, old ones not, and senseless versions never', () => {
+suite('messages about other nodes', () => {
+  test('alive: accepts newer incarnations, ignores older ones and invalid protocol versions', () => {
     const node = new Node(QUIET)
     node.hear(alive('a'))
     assert.equal(node.status('a'), 'alive')
@@ -130,7 +130,7 @@ suite('claims about others', () => {
     assert.deepEqual(node.told, ['join me', 'join a', 'update a'])
   })
 
-  test('death: only of the known, and not of an older life; left by its own word, failed by others', () => {
+  test('dead: ignores unknown nodes and old incarnations, and means left only if sent by the node itself', () => {
     const node = new Node(QUIET)
     node.hear(dead('a', 'z'), alive('a', 3), dead('a', 'z', 2))
     assert.equal(node.status('a'), 'alive')
@@ -145,19 +145,19 @@ suite('claims about others', () => {
     assert.equal(node.status('a'), 'left')
   })
 
-  test('suspicion runs out into death, sooner with more accusers, and life ends it', () => {
-    const failedAfter = (accusers: string[]) => {
+  test('a suspicion times out sooner with more confirmations, and an alive message cancels it', () => {
+    const failedAfter = (reporters: string[]) => {
       const node = new Node({ pushPullIntervalMs: 0 })
       node.answered = true
       for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) node.hear(alive(name))
-      for (const from of accusers) node.hear(suspect('a', from))
+      for (const from of reporters) node.hear(suspect('a', from))
       for (let ms = 0; ms < 60_000; ms += 100) {
         if (node.status('a') === 'failed') return ms
         node.pass(100)
       }
       return -1
     }
-    // Seven nodes: the least time is 4 s, the most six times that; two confirmations suffice.
+    // With seven nodes the timeout ranges from 4 s to 24 s, and two confirmations reach the minimum.
     assert.equal(failedAfter(['b']), 24_000)
     assert.equal(failedAfter(['b', 'b', 'b']), 24_000)
     const one = failedAfter(['b', 'c'])
@@ -171,7 +171,7 @@ suite('claims about others', () => {
     assert.equal(node.status('a'), 'alive')
   })
 
-  test('another address for a living name is a conflict; for one that left, a move; for a dead one, after a while', () => {
+  test('a new address conflicts with a live node, replaces one that left, and reclaims a dead one after a delay', () => {
     const moved = { Addr: '10.7.7.7' }
     const node = new Node(QUIET)
     node.hear(alive('a'), alive('a', 9, moved))
@@ -188,7 +188,7 @@ suite('claims about others', () => {
     assert.equal(node.serf.member('a')!.addr, '10.8.8.8')
   })
 
-  test('an agent that is back at another address is taken up once its old one has failed', () => {
+  test('an agent that restarts at a new address is accepted once the old address has failed', () => {
     const Meta = gossipCodec.encodeTags({ id: 'x' })
     const moved = alive('a', 1, { Meta, Addr: '10.7.7.7' })
     const node = new Node(QUIET)
@@ -198,7 +198,7 @@ suite('claims about others', () => {
     node.hear(dead('a', 'z', 9))
     assert.deepEqual([node.status('a'), node.serf.member('a')!.addr], ['alive', '10.7.7.7'])
 
-    // A claim of long ago is not dug out: that agent is gone, too.
+    // An expired address change is not applied.
     const late = new Node(QUIET)
     late.answered = true
     late.hear(alive('a', 9, { Meta }), moved)
@@ -206,7 +206,7 @@ suite('claims about others', () => {
     late.hear(dead('a', 'z', 99))
     assert.equal(late.status('a'), 'failed')
 
-    // Another agent with the same name has to wait.
+    // A different agent with the same name has to wait.
     const other = new Node(QUIET)
     other.hear(alive('a', 9, { Meta }), alive('a', 1, { Meta: gossipCodec.encodeTags({ id: 'y' }), Addr: '10.7.7.7' }))
     other.hear(dead('a', 'z', 9))
@@ -215,18 +215,18 @@ suite('claims about others', () => {
   })
 })
 
-suite('claims about oneself', () => {
+suite('messages about this node', () => {
   const about = (claim: PacketMessage) => {
     const node = new Node(QUIET)
     node.hear(alive('a'))
-    // What it has to tell of before.
+    // Drain the initial broadcasts.
     node.pass(30_000)
     node.hear(claim)
-    const answer = node.pass(1000).find(({ message }) => message.type === 'alive' && message.Node === 'me')
-    return { incarnation: answer?.message.type === 'alive' ? answer.message.Incarnation : undefined, node }
+    const reply = node.pass(1000).find(({ message }) => message.type === 'alive' && message.Node === 'me')
+    return { incarnation: reply?.message.type === 'alive' ? reply.message.Incarnation : undefined, node }
   }
 
-  test('suspected, called dead, or spoken for: a later incarnation says otherwise, and awareness grows', () => {
+  test('suspect, dead and foreign alive messages are refuted with a higher incarnation and raise the awareness score', () => {
     for (const [claim, incarnation] of [
       [suspect('me', 'a', 1), 2],
       [suspect('me', 'a', 7), 8],
@@ -240,7 +240,7 @@ suite('claims about oneself', () => {
     }
   })
 
-  test('what is old or what one says oneself needs no answer', () => {
+  test("stale messages and the node's own alive message are not refuted", () => {
     for (const claim of [
       suspect('me', 'a', 0),
       dead('me', 'a', 0),
@@ -255,17 +255,17 @@ suite('claims about oneself', () => {
 })
 
 suite('probes', () => {
-  const ping = (over = {}): PacketMessage => ({
+  const ping = (overrides = {}): PacketMessage => ({
     type: 'ping',
     SeqNo: 42,
     Node: 'me',
     SourceAddr: '10.0.0.9',
     SourcePort: 7,
     SourceNode: 'x',
-    ...over,
+    ...overrides,
   })
 
-  test('a ping is answered to the source that it names, else to where it came from; one for another is not', () => {
+  test('a ping is acked to its source address or else its sender, and ignored if meant for another node', () => {
     const node = new Node(QUIET)
     const to = (input: PacketMessage) =>
       node
@@ -275,13 +275,13 @@ suite('probes', () => {
     assert.deepEqual(to(ping({ SourceAddr: '', SourcePort: 0 })), [FAR])
     assert.deepEqual(to(ping({ Node: '' })), [{ host: '10.0.0.9', port: 7 }])
     assert.deepEqual(to(ping({ Node: 'somebody' })), [])
-    const [answer] = node.hear(ping())
-    assert.ok(answer?.type === 'ackResp' && answer.SeqNo === 42 && answer.Payload?.[0] === 1)
+    const [reply] = node.hear(ping())
+    assert.ok(reply?.type === 'ackResp' && reply.SeqNo === 42 && reply.Payload?.[0] === 1)
   })
 
-  test('a helper passes the ack on under the asker’s number, or says in time that it has none', () => {
+  test('an indirect ping is acked with the requester’s sequence number, or nacked on timeout', () => {
     const node = new Node()
-    const asked: PacketMessage = {
+    const request: PacketMessage = {
       ...ping(),
       type: 'indirectPing',
       Target: '10.5.5.5',
@@ -289,20 +289,20 @@ suite('probes', () => {
       Node: 'y',
       Nack: true,
     } as PacketMessage
-    const [own] = node.hear(asked)
+    const [own] = node.hear(request)
     assert.ok(own?.type === 'ping' && own.Node === 'y' && own.SourceNode === 'me')
     const before = node.pass(LAN.probeTimeoutMs - 1)
     assert.deepEqual(before, [])
-    // Its own news rides along.
+    // The node's own broadcasts are piggybacked after the nack.
     const [nack] = node.pass(2)
     assert.deepEqual(nack, { to: { host: '10.0.0.9', port: 7 }, message: { type: 'nackResp', SeqNo: 42 } })
-    // Late is better than never.
+    // A late ack is still relayed.
     const [relayed] = node.hear({ type: 'ackResp', SeqNo: own.type === 'ping' ? own.SeqNo : 0, Payload: null })
     assert.deepEqual(relayed, { type: 'ackResp', SeqNo: 42, Payload: null })
     assert.deepEqual(node.hear({ type: 'ackResp', SeqNo: own.type === 'ping' ? own.SeqNo : 0, Payload: null }), [])
   })
 
-  /** The first probe of `a` by a node that also knows helpers, as it goes when nobody answers. */
+  /** Runs a node with `helpers` additional members until it sends its first ping. */
   function firstProbe(helpers: number) {
     const node = new Node({ pushPullIntervalMs: 0, gossipIntervalMs: 0 })
     node.hear(alive('a'))
@@ -315,8 +315,8 @@ suite('probes', () => {
     return { node, ping: ping.type === 'ping' ? ping : undefined }
   }
 
-  test('no answer: others and a stream are tried, then suspicion; each answer in time prevents it', () => {
-    for (const [name, answers, suspects] of [
+  test('a probe leads to suspicion unless a matching ack arrives in time', () => {
+    for (const [name, respond, suspects] of [
       ['none', () => {}, true],
       ['a direct one', (node: Node, SeqNo: number) => node.hear({ type: 'ackResp', SeqNo, Payload: null }), false],
       [
@@ -334,7 +334,7 @@ suite('probes', () => {
       ],
     ] as const) {
       const { node, ping } = firstProbe(0)
-      answers(node, ping!.SeqNo)
+      respond(node, ping!.SeqNo)
       node.pass(LAN.probeIntervalMs)
       assert.equal(
         node.warned.some((text) => /Suspect a has failed/.test(text)),
@@ -344,7 +344,7 @@ suite('probes', () => {
     }
   })
 
-  test('a stream that answers prevents suspicion, with a warning', () => {
+  test('an ack over TCP prevents suspicion and logs a warning', () => {
     const node = new Node({ pushPullIntervalMs: 0, gossipIntervalMs: 0 })
     node.hear(alive('a'))
     let stream: Extract<SerfEffect, { kind: 'open-stream' }> | undefined
@@ -361,22 +361,22 @@ suite('probes', () => {
     assert.ok(!node.warned.some((text) => /Suspect a/.test(text)))
   })
 
-  test('helpers are asked for a nack, and missing ones raise the awareness', () => {
+  test('indirect pings request nacks, and missing nacks raise the awareness score', () => {
     const { node, ping } = firstProbe(3)
     const probed = ping!.Node
-    const asked = node.pass(LAN.probeTimeoutMs + 1).filter(({ message }) => message.type === 'indirectPing')
-    assert.equal(asked.length, 3)
-    for (const { message } of asked)
+    const request = node.pass(LAN.probeTimeoutMs + 1).filter(({ message }) => message.type === 'indirectPing')
+    assert.equal(request.length, 3)
+    for (const { message } of request)
       assert.ok(message.type === 'indirectPing' && message.Nack && message.Node === probed)
     node.hear({ type: 'nackResp', SeqNo: ping!.SeqNo })
     node.pass(LAN.probeIntervalMs - LAN.probeTimeoutMs - 1)
-    // Of three nacks one came: two are held against ourselves.
+    // Only one of three nacks arrived, so two count against this node.
     assert.equal(node.serf.healthScore(), 2)
   })
 })
 
 suite('push/pull', () => {
-  const state = (Name: string, State: number, over: Partial<NodeState> = {}): NodeState => ({
+  const state = (Name: string, State: number, overrides: Partial<NodeState> = {}): NodeState => ({
     Name,
     Addr: '10.3.3.3',
     Port: 8301,
@@ -384,7 +384,7 @@ suite('push/pull', () => {
     Incarnation: 4,
     State,
     Vsn: OUR_VSN,
-    ...over,
+    ...overrides,
   })
   const offer = (nodes: NodeState[]): PushPull => ({
     type: 'pushPull',
@@ -395,10 +395,10 @@ suite('push/pull', () => {
   const exchange = (node: Node, nodes: NodeState[]) =>
     node.step({ kind: 'stream-request', id: 1, from: FAR, message: offer(nodes) })
 
-  test('the answer is our own state as it was before', () => {
+  test('responds with the local state from before the merge', () => {
     const node = new Node(QUIET)
-    const answer = exchange(node, [state('a', 0)]).find((effect) => effect.kind === 'answer-stream')
-    const message = answer?.kind === 'answer-stream' ? answer.message : null
+    const reply = exchange(node, [state('a', 0)]).find((effect) => effect.kind === 'answer-stream')
+    const message = reply?.kind === 'answer-stream' ? reply.message : null
     assert.ok(message?.type === 'pushPull' && !message.Join)
     assert.deepEqual(
       message.nodes.map(({ Name, State, Incarnation }) => [Name, State, Incarnation]),
@@ -406,7 +406,7 @@ suite('push/pull', () => {
     )
   })
 
-  test('states are believed as claims: life as life, farewell as farewell, death only as suspicion', () => {
+  test('merges alive and left states as such, and dead states only as suspicions', () => {
     const node = new Node(QUIET)
     for (const name of ['a', 'b', 'c', 'd']) node.hear(alive(name, 4, { Addr: '10.3.3.3' }))
     exchange(node, [state('a', 1), state('b', 2), state('c', 3), state('e', 0), state('f', 2)])
@@ -416,7 +416,7 @@ suite('push/pull', () => {
     assert.deepEqual([node.status('a'), node.status('b')], ['failed', 'failed'])
   })
 
-  test('versions that do not fit refuse it all', () => {
+  test('incompatible protocol versions reject the whole merge', () => {
     const node = new Node(QUIET)
     exchange(node, [state('a', 0), state('b', 0, { Vsn: Uint8Array.of(3, 5, 4, 2, 5, 4) })])
     assert.equal(node.status('a'), undefined)
@@ -425,7 +425,7 @@ suite('push/pull', () => {
 })
 
 suite('gossip', () => {
-  test('a packet never exceeds its budget, sealed or not', () => {
+  test('a packet never exceeds the size limit', () => {
     const node = new Node(QUIET)
     for (let i = 0; i < 200; i++) node.hear(alive(`node-with-a-long-name-${i}`, 1, { Addr: `10.4.0.${i}` }))
     let packets = 0
@@ -443,18 +443,18 @@ suite('gossip', () => {
     assert.ok(packets > 100)
   })
 
-  test('the dead are told for a while, so that they may object', () => {
+  test('dead nodes still receive gossip for a while, so that they can refute', () => {
     const node = new Node(QUIET)
     node.hear(alive('a'), dead('a', 'z'))
-    const heard = node.pass(1000).filter(({ to, message }) => to.host === '10.0.1.97' && message.type === 'dead')
-    assert.ok(heard.length > 0)
+    const sent = node.pass(1000).filter(({ to, message }) => to.host === '10.0.1.97' && message.type === 'dead')
+    assert.ok(sent.length > 0)
     node.pass(LAN.gossipToTheDeadMs)
     node.hear(alive('b'))
     assert.ok(!node.pass(5000).some(({ to }) => to.host === '10.0.1.97'))
   })
 })
 
-test('what happens is counted under memberlist’s and Serf’s names', () => {
+test('records metrics under memberlist’s and Serf’s names', () => {
   const node = new Node({ pushPullIntervalMs: 0 })
   const counted = (name: string) =>
     node.metrics
@@ -467,11 +467,11 @@ test('what happens is counted under memberlist’s and Serf’s names', () => {
   const probes = counted('memberlist.probeNode')[0] as number
   assert.ok(probes >= 4, `${probes} probes`)
   node.answered = false
-  // Nobody answers: b is suspected, then held for dead; and comes back.
+  // Without acks, b is suspected and declared dead. Then it comes back.
   while (node.status('b') !== 'failed') node.pass(1000)
   assert.deepEqual(counted('memberlist.node.instances'), ['alive=1', 'suspect=0', 'dead=1', 'left=0'])
   node.hear(alive('b', 9))
-  // Our own word, and twice b's.
+  // One for this node and two for b.
   assert.deepEqual(counted('memberlist.msg.alive'), [3])
   assert.deepEqual(counted('memberlist.msg.suspect'), [1])
   assert.deepEqual(counted('memberlist.msg.dead'), [1])

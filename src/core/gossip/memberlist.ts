@@ -1,7 +1,7 @@
 /**
- * Memberlist: who is in the pool. Holds its parts together (claims.ts: what is believed; probe.ts: who is pinged;
- * push-pull.ts: what is told over streams), hands them what comes in, and spreads news by gossip. It knows no socket and
- * no clock; Serf, above it, gives what rides along and hears what changes.
+ * Memberlist: the pool's membership protocol. It wires together the node state machine (claims.ts), failure detection
+ * (probe.ts) and state exchange (push-pull.ts), dispatches incoming messages to them, and gossips broadcasts. It has no
+ * socket or clock. Serf, its delegate, supplies piggybacked messages and is notified of changes.
  *
  * Source: SWIM (Das, Gupta, Motivala 2002), Lifeguard (2018), docs/internals/memberlist.md.
  */
@@ -17,11 +17,11 @@ import { type GossipAddress, LIVENESS, type Node, Nodes, type NodeTable, protoco
 import { Prober } from './probe.ts'
 import { Exchanges } from './push-pull.ts'
 
-/** What a message costs in a compound packet beyond its own bytes. */
+/** Overhead of each message in a compound packet, in bytes. */
 const COMPOUND_COST = 2
 const COMPOUND_HEADER = 2
 const USER_TYPE = 8
-/** Nodes that left stay known for so long, lest an old claim of life bring them back. */
+/** How long nodes that left are retained, so that a stale alive message cannot bring them back. */
 const LEFT_MS = 24 * 3_600_000
 
 export class Memberlist implements MemberlistContext {
@@ -39,27 +39,27 @@ export class Memberlist implements MemberlistContext {
   readonly #streams = new Map<number, StreamDone>()
   #nextStream = 1
   #leaving = false
-  #gossipPlan: Plan | undefined
+  #gossipTimer: Plan | undefined
   #periodic = false
   readonly #gossipPhase: number
 
-  constructor(options: MemberlistOptions, agenda: Agenda, delegate: Delegate, out: TransportEffect[]) {
+  constructor(options: MemberlistOptions, timers: Agenda, delegate: Delegate, out: TransportEffect[]) {
     this.options = options
-    this.agenda = agenda
+    this.agenda = timers
     this.#delegate = delegate
     this.#out = out
     this.nodes = options.nodes ?? new Nodes(options.random)
     this.awareness = new Awareness(options.config.awarenessMax)
     this.meters = memberlistMeters(options.metrics)
-    this.#measure()
+    this.#registerGauges()
     this.#queue = new Broadcasts(() => retransmitLimit(options.config.retransmitMult, this.nodes.size))
     this.claims = new Claims(this, delegate)
     this.#prober = new Prober(this, delegate)
     this.#exchanges = new Exchanges(this, this.claims, delegate)
-    this.#gossipPhase = agenda.now + options.random.float() * options.config.gossipIntervalMs
+    this.#gossipPhase = timers.now + options.random.float() * options.config.gossipIntervalMs
   }
 
-  #measure(): void {
+  #registerGauges(): void {
     const { metrics } = this.options
     metrics.gauge('memberlist.health.score', () => this.awareness.score)
     for (const state of LIVENESS) {
@@ -77,7 +77,7 @@ export class Memberlist implements MemberlistContext {
     return this.nodes.all().some((node) => node.name !== this.options.name && isUp(node))
   }
 
-  /** Nodes that are not known to be gone, this one among them. */
+  /** Number of alive or suspect nodes, including this one. */
   get aliveCount(): number {
     let count = 0
     for (const node of this.nodes.all()) if (isUp(node)) count += 1
@@ -124,12 +124,15 @@ export class Memberlist implements MemberlistContext {
     }
   }
 
-  /** Tells everybody that this node's tags have changed. */
+  /** Broadcasts this node's changed tags. */
   update(): void {
     this.claims.assert()
   }
 
-  /** Says farewell. @param done once it was told often enough, or at once when nobody is there to hear it */
+  /**
+   * Broadcasts that this node leaves. @param done called when the broadcast has finished, or at once if there are no
+   * other nodes
+   */
   leave(done: () => void): void {
     this.#leaving = true
     const self = this.nodes.get(this.options.name)
@@ -141,16 +144,16 @@ export class Memberlist implements MemberlistContext {
     this.claims.bury(self, { Incarnation: self.incarnation, From: self.name }, done)
   }
 
-  /** @param done how many states were learned, or why none was */
+  /** @param done receives an error message, or "" on success */
   join(to: GossipAddress, done: (error: string) => void): void {
     this.#exchanges.exchange(to, true, done)
   }
 
   answer(id: number, from: GossipAddress, message: StreamMessage): void {
-    const say = (answer: StreamMessage | null) => this.#out.push({ kind: 'answer-stream', id, message: answer })
+    const respond = (response: StreamMessage | null) => this.#out.push({ kind: 'answer-stream', id, message: response })
     switch (message.type) {
       case 'pushPull': {
-        say(this.#exchanges.localState(message.Join))
+        respond(this.#exchanges.localState(message.Join))
         const error = this.#exchanges.merge(message)
         if (error !== '') {
           this.log('error', 'memberlist: Failed push/pull merge', { error, from: `${from.host}:${from.port}` })
@@ -160,18 +163,18 @@ export class Memberlist implements MemberlistContext {
       case 'ping':
         if (message.Node !== '' && message.Node !== this.options.name) {
           this.log('warn', `memberlist: Got ping for unexpected node ${message.Node}`)
-          say(null)
+          respond(null)
           return
         }
-        say({ type: 'ackResp', SeqNo: message.SeqNo, Payload: null })
+        respond({ type: 'ackResp', SeqNo: message.SeqNo, Payload: null })
         return
       case 'user':
-        say(null)
+        respond(null)
         this.#delegate.user(message.body, from)
         return
       case 'ackResp':
       case 'err':
-        say(null)
+        respond(null)
         return
     }
   }
@@ -188,34 +191,34 @@ export class Memberlist implements MemberlistContext {
     this.#out.push({ kind: 'open-stream', id, to, message, oneWay: false, timeoutMs })
   }
 
-  /** One message with whatever news fits beside it. */
+  /** Sends a message with as many piggybacked broadcasts as fit. */
   send(to: GossipAddress, message: PacketMessage): void {
     const first = this.options.codec.encode(message)
-    const room = this.options.config.udpBytesMax - first.length - COMPOUND_HEADER - this.options.sealBytes()
-    this.#out.push({ kind: 'send', to, parts: [first, ...this.#news(room)], crc: false })
+    const budget = this.options.config.udpBytesMax - first.length - COMPOUND_HEADER - this.options.sealBytes()
+    this.#out.push({ kind: 'send', to, parts: [first, ...this.#takeBroadcasts(budget)], crc: false })
   }
 
-  /** Exactly these messages, to a node that is known. */
+  /** Sends exactly these messages to a known node. */
   sendTo(node: Node, messages: readonly PacketMessage[]): void {
     const parts = messages.map((message) => this.options.codec.encode(message))
     this.#out.push({ kind: 'send', to: node.address, parts, crc: protocolMax(node) >= 5 })
   }
 
-  /** A user message, straight to an address. */
+  /** Sends a user message directly to an address. */
   sendUser(to: GossipAddress, body: Uint8Array): void {
     this.#out.push({ kind: 'send', to, parts: [userMessage(body)], crc: false })
   }
 
-  /** There is news to be told: at the next beat. */
+  /** Schedules a gossip round for the next interval, because there are broadcasts to send. */
   stirGossip(): void {
-    if (this.#gossipPlan !== undefined || this.nodes.size < 2) return
+    if (this.#gossipTimer !== undefined || this.nodes.size < 2) return
     const { gossipIntervalMs } = this.options.config
     if (gossipIntervalMs <= 0) return
-    // A beat that is due by less than the numbers can tell is over.
-    const beats = Math.floor((this.agenda.now - this.#gossipPhase) / gossipIntervalMs + 1e-6) + 1
-    const wait = this.#gossipPhase + beats * gossipIntervalMs - this.agenda.now
-    this.#gossipPlan = this.agenda.after(wait, () => {
-      this.#gossipPlan = undefined
+    // The epsilon treats a tick that is due within rounding error as already past.
+    const ticks = Math.floor((this.agenda.now - this.#gossipPhase) / gossipIntervalMs + 1e-6) + 1
+    const wait = this.#gossipPhase + ticks * gossipIntervalMs - this.agenda.now
+    this.#gossipTimer = this.agenda.after(wait, () => {
+      this.#gossipTimer = undefined
       if (this.#gossip()) this.stirGossip()
       this.options.gossiped?.(this.agenda.now)
     })
@@ -225,7 +228,7 @@ export class Memberlist implements MemberlistContext {
     this.claims.suspect({ type: 'suspect', Incarnation: node.incarnation, Node: node.name, From: this.options.name })
   }
 
-  /** Forgets nodes that died long ago. */
+  /** Removes nodes that died or left long ago. */
   forgetOld(): void {
     const { now } = this.agenda
     this.nodes.forget(
@@ -241,7 +244,7 @@ export class Memberlist implements MemberlistContext {
 
   // ---- dissemination
 
-  /** @returns whether there may be more to tell at the next beat */
+  /** @returns whether broadcasts may remain for the next round */
   #gossip(): boolean {
     const { config } = this.options
     const { now } = this.agenda
@@ -251,31 +254,31 @@ export class Memberlist implements MemberlistContext {
         node.name !== this.options.name &&
         (isUp(node) || (node.state === 'dead' && now - node.since <= config.gossipToTheDeadMs)),
     )
-    const room = config.udpBytesMax - COMPOUND_HEADER - this.options.sealBytes()
+    const budget = config.udpBytesMax - COMPOUND_HEADER - this.options.sealBytes()
     for (const node of targets) {
-      const parts = this.#news(room)
+      const parts = this.#takeBroadcasts(budget)
       if (parts.length === 0) return false
       this.#out.push({ kind: 'send', to: node.address, parts, crc: protocolMax(node) >= 5 })
     }
     return true
   }
 
-  #news(room: number): Uint8Array[] {
-    const parts = this.#queue.take(COMPOUND_COST, room)
-    for (const part of parts) room -= part.length + COMPOUND_COST
-    if (room > COMPOUND_COST + 1) {
-      for (const body of this.#delegate.broadcasts(COMPOUND_COST + 1, room)) parts.push(userMessage(body))
+  #takeBroadcasts(budget: number): Uint8Array[] {
+    const parts = this.#queue.take(COMPOUND_COST, budget)
+    for (const part of parts) budget -= part.length + COMPOUND_COST
+    if (budget > COMPOUND_COST + 1) {
+      for (const body of this.#delegate.broadcasts(COMPOUND_COST + 1, budget)) parts.push(userMessage(body))
     }
     return parts
   }
 
-  /** Told to all by and by. @param done once it was told often enough, or replaced */
+  /** Queues a broadcast. @param done called when the retransmit limit is reached or the message is replaced */
   broadcast(message: Alive | Suspect | Dead, done?: () => void): void {
     this.#queue.queue({ subject: message.Node, bytes: this.options.codec.encode(message), done })
     this.stirGossip()
   }
 
-  /** Probing and push/pull begin when there is somebody to speak with. */
+  /** Starts probing and push/pull once another node is known. */
   meetOthers(): void {
     if (this.#periodic) return
     this.#periodic = true

@@ -1,4 +1,4 @@
-/** Member entries against those of a lone Consul 1.16.4 server, as `/v1/agent/members` showed them. */
+/** Compares member entries with `/v1/agent/members` of a single Consul 1.16.4 server. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { lanMember, type MemberIdentity, wanMember } from './members.ts'
@@ -44,7 +44,7 @@ const VERSIONS = {
 }
 
 suite('members', () => {
-  test('a server in the LAN pool tells where its WAN port is', () => {
+  test('a server in the LAN pool advertises its WAN port', () => {
     assert.deepEqual(lanMember(SELF, '1.16.4'), {
       Name: 'x',
       Addr: '127.0.0.1',
@@ -54,7 +54,7 @@ suite('members', () => {
     })
   })
 
-  test('a client agent tells of no ports but its own', () => {
+  test('a client agent advertises only its Serf port', () => {
     const { Tags, ...rest } = lanMember({ ...SELF, server: false }, '1.16.4')
     assert.deepEqual(rest, { Name: 'x', Addr: '127.0.0.1', Port: 25003, ...VERSIONS })
     const { build, dc, id, segment, vsn, vsn_max, vsn_min } = TAGS
@@ -71,13 +71,13 @@ suite('members', () => {
     })
   })
 
-  test('every server tells whether access control is on', () => {
+  test('a server advertises whether ACLs are enabled', () => {
     const secured = { ...SELF, acls: true }
     assert.equal(lanMember(secured, '1.16.4').Tags.acls, '1')
     assert.equal(wanMember(secured, '1.16.4').Tags.acls, '1')
   })
 
-  test('what is not so is not said', () => {
+  test('tags that do not apply are omitted', () => {
     const plain = { ...SELF, bootstrap: false, ports: { ...SELF.ports, serfWan: -1 } }
     const { bootstrap: _, ...tags } = TAGS
     assert.deepEqual(lanMember(plain, '1.16.4').Tags, tags)

@@ -1,13 +1,13 @@
 /**
- * How an agent presents itself to its pools: the member entry and the tags that Consul 1.16.4's servers and client agents
- * carry (docs/internals/serf.md). Gossip itself, which tells members of one another, is not here.
+ * Builds this agent's member entry and Serf tags, matching those of Consul 1.16.4's servers and client agents
+ * (docs/internals/serf.md).
  */
 
 import { LOG_LEVEL, LOG_TAG } from './log-level.ts'
 import type { SerfMember } from './roster.ts'
 
 export interface MemberIdentity {
-  /** A client agent otherwise. */
+  /** False for a client agent. */
   server: boolean
   nodeName: string
   nodeId: string
@@ -16,11 +16,11 @@ export interface MemberIdentity {
   advertiseAddrWan: string
   bootstrap: boolean
   bootstrapExpect: number
-  /** Access control is on here. */
+  /** Whether ACLs are enabled. */
   acls?: boolean
-  /** 3 unless said otherwise. */
+  /** Defaults to 3. */
   raftProtocol?: number
-  /** A server tells by it that it can be spoken to in TLS. */
+  /** Whether the server accepts TLS, advertised as `use_tls`. */
   speaksTls?: boolean
   ports: { server: number; serfLan: number; serfWan: number }
 }
@@ -41,7 +41,7 @@ export interface PoolMember {
 
 const STATUS_NUMBERS = { alive: 1, leaving: 2, left: 3, failed: 4 } as const
 
-/** A member in the shape that the API and Serf's conflict answers share; statuses are Serf's numbers. */
+/** Converts a member to the shape used by the API and by Serf's conflict responses, with Serf's numeric status. */
 export function poolMember({ name, addr, port, tags, status, vsn }: SerfMember): PoolMember {
   return {
     Name: name,
@@ -61,7 +61,7 @@ export function poolMember({ name, addr, port, tags, status, vsn }: SerfMember):
 const ALIVE = STATUS_NUMBERS.alive
 const VERSIONS = { ProtocolMin: 1, ProtocolMax: 5, ProtocolCur: 2, DelegateMin: 2, DelegateMax: 5, DelegateCur: 4 }
 
-/** @param build the version that peers shall count on, e.g. "1.16.4" */
+/** @param build the Consul version to advertise, e.g. "1.16.4" */
 export function lanMember(self: MemberIdentity, build: string): PoolMember {
   const tags = self.server ? serverTags(self, build) : clientTags(self, build)
   if (self.server && self.ports.serfWan > 0) tags.wan_join_port = String(self.ports.serfWan)
@@ -75,7 +75,7 @@ export function lanMember(self: MemberIdentity, build: string): PoolMember {
   }
 }
 
-/** For servers whose WAN port is not turned off (negative): the others are in no such pool. */
+/** Only for servers whose WAN port is enabled (not negative). */
 export function wanMember(self: MemberIdentity, build: string): PoolMember {
   return {
     Name: `${self.nodeName}.${self.datacenter}`,
@@ -105,9 +105,9 @@ function serverTags(self: MemberIdentity, build: string): Record<string, string>
   const tags: Record<string, string> = {
     ...clientTags(self, build),
     [LOG_TAG]: String(LOG_LEVEL),
-    // Servers before 1.11 go by the older access control until all say that they know this one.
+    // Servers before 1.11 use legacy ACLs until all servers advertise the new system.
     acls: self.acls ? '1' : '0',
-    // Real leaders look at these before they write federation states, and intentions in configuration entries.
+    // Consul leaders check these feature flags before writing federation states and service-intentions entries.
     ft_fs: '1',
     ft_si: '1',
     port: String(self.ports.server),

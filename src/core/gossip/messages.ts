@@ -1,7 +1,7 @@
 /**
- * What gossip says: memberlist's messages, Serf's within them, and the codec that the cores are given, since packets
- * are filled by encoded size. Fields that cross the wire keep their wire names; addresses are IP text here, normalised
- * by the codec. Types alone. Source: docs/internals/memberlist.md, docs/internals/serf.md.
+ * Types of memberlist's and Serf's messages, and the codec interface. The cores need the codec because they fill
+ * packets by encoded size. Fields keep their wire names; addresses are IP strings, normalised by the codec. Source:
+ * docs/internals/memberlist.md, docs/internals/serf.md.
  */
 import type { Coordinate } from '../../model/coordinate.ts'
 
@@ -11,9 +11,9 @@ export type Vsn = Uint8Array
 export interface Ping {
   type: 'ping'
   SeqNo: number
-  /** Who is meant; whoever else receives it keeps quiet. "" means anybody. */
+  /** The intended recipient; other nodes do not reply. "" matches any node. */
   Node: string
-  /** "" when the sender leaves it to the packet. */
+  /** "" means to reply to the packet's source address. */
   SourceAddr: string
   SourcePort: number
   SourceNode: string
@@ -25,7 +25,7 @@ export interface IndirectPing {
   Target: string
   Port: number
   Node: string
-  /** The asker wants to hear of failure, too. */
+  /** Whether the requester wants a nack on failure. */
   Nack: boolean
   SourceAddr: string
   SourcePort: number
@@ -67,7 +67,7 @@ export interface Alive {
   Vsn: Vsn | null
 }
 
-/** On a packet: a Serf message. On a stream: the same, alone. */
+/** Wraps a Serf message, in a packet or alone on a stream. */
 export interface UserMessage {
   type: 'user'
   body: Uint8Array
@@ -75,10 +75,7 @@ export interface UserMessage {
 
 export type PacketMessage = Ping | IndirectPing | Ack | Nack | Suspect | Dead | Alive | UserMessage
 
-/**
- * Memberlist's node states as they stand in a push/pull. Suspect (1) and dead (2) are taken alike, as one who may have
- * failed, and so need no name.
- */
+/** Node states in a push/pull. Suspect (1) and dead (2) are both merged as suspicions and need no constant. */
 export const NODE_ALIVE = 0
 export const NODE_LEFT = 3
 
@@ -141,7 +138,7 @@ export interface UserEvent {
   LTime: number
   Name: string
   Payload: Uint8Array | null
-  /** May be merged with others of its name before it is handed on. */
+  /** Whether the event may be coalesced with others of the same name before delivery. */
   CC: boolean
 }
 
@@ -161,7 +158,7 @@ export interface Query {
   Payload: Uint8Array | null
 }
 
-/** In a query: an ack is wanted. In a response: this is one. */
+/** In a query, requests an ack. In a response, marks it as an ack. */
 export const FLAG_ACK = 1
 export const FLAG_NO_BROADCAST = 2
 
@@ -174,7 +171,7 @@ export interface QueryResponse {
   Payload: Uint8Array | null
 }
 
-/** A member as another one knows it; an answer about a name that two claim. */
+/** The response to a name conflict query: the member as the responder knows it. */
 export interface ConflictResponse {
   type: 'conflictResponse'
   Name: string
@@ -199,7 +196,7 @@ export interface KeyResponse {
   type: 'keyResponse'
   Result: boolean
   Message: string
-  /** In base64. */
+  /** Base64-encoded. */
   Keys: string[] | null
   PrimaryKey: string
 }
@@ -208,7 +205,7 @@ export interface Relay {
   type: 'relay'
   DestAddr: { IP: string; Port: number }
   DestName: string
-  /** A whole message, type byte and all. */
+  /** The complete message, including its type byte. */
   body: Uint8Array
 }
 
@@ -226,19 +223,19 @@ export type SerfMessage =
 
 export type Filter = { kind: 'nodes'; names: string[] } | { kind: 'tag'; tag: string; expr: string }
 
-/** Bytes out of messages and back. Decoders throw on bytes that make no sense, and on nothing else. */
+/** Encodes and decodes messages. Decoders throw only on malformed input. */
 export interface GossipCodec {
-  /** With its type byte; what a compound packet is made of. */
+  /** Includes the type byte, as needed for a compound packet. */
   encode(message: PacketMessage): Uint8Array
   encodeSerf(message: SerfMessage): Uint8Array
   decodeSerf(bytes: Uint8Array): SerfMessage
   encodeTags(tags: Readonly<Record<string, string>>): Uint8Array
   decodeTags(meta: Uint8Array | null): Record<string, string>
   encodeFilter(filter: Filter): Uint8Array
-  /** undefined: a sort that this version does not know. */
+  /** Returns undefined for an unknown filter type. */
   decodeFilter(bytes: Uint8Array): Filter | undefined
-  /** The payload of an ack, version byte and all. */
+  /** Encodes an ack's payload, including the version byte. */
   encodeCoordinate(coordinate: Coordinate): Uint8Array
-  /** undefined: another version. */
+  /** Returns undefined for an unknown version. */
   decodeCoordinate(payload: Uint8Array): Coordinate | undefined
 }

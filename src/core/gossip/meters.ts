@@ -1,19 +1,16 @@
-/**
- * What a pool counts of itself, under the names of memberlist and Serf (github.com/hashicorp). Nothing of it comes back to
- * those who decide.
- */
+/** A pool's metrics, under the names that HashiCorp's memberlist and Serf use. The protocol logic never reads them. */
 import type { Metrics } from '../../base/metrics.ts'
 
 /** Durations are in milliseconds, sizes in bytes. */
 export function memberlistMeters(metrics: Metrics) {
   return {
-    /** Claims that changed what this node believes, and our own. */
+    /** Messages that changed a node's state, including this node's own. */
     alive: metrics.counter('memberlist.msg.alive'),
     suspect: metrics.counter('memberlist.msg.suspect'),
     dead: metrics.counter('memberlist.msg.dead'),
-    /** Probes that were given more time, since this node itself is slow. */
+    /** Probes whose timeout was extended because this node is unhealthy. */
     patientProbes: metrics.counter('memberlist.degraded.probe'),
-    /** Suspects that were declared dead though fewer than expected had confirmed it. */
+    /** Suspects declared dead with fewer confirmations than expected. */
     lonelyVerdicts: metrics.counter('memberlist.degraded.timeout'),
     probe: metrics.sample('memberlist.probeNode'),
     pushPull: metrics.sample('memberlist.pushPullNode'),
@@ -33,7 +30,7 @@ export function serfMeters(metrics: Metrics) {
     responses: metrics.counter('serf.query_responses'),
     acksAgain: metrics.counter('serf.query_duplicate_acks'),
     responsesAgain: metrics.counter('serf.query_duplicate_responses'),
-    /** How far this node's coordinate was moved by a ping, and pings that could not move it. */
+    /** How far a ping moved this node's coordinate, and pings whose coordinate was rejected. */
     adjustment: metrics.sample('serf.coordinate.adjustment-ms'),
     misplaced: metrics.counter('serf.coordinate.rejected'),
   }

@@ -160,7 +160,7 @@ test('nested splitters are rejected before the number of splits explodes', () =>
   ]).flat()
   const refused = results.filter(({ kind }) => kind === 'failed')
   assert.ok(refused.length > 0 && refused.length < results.length)
-  assert.match(refused[0]!.kind === 'failed' ? refused[0]!.message : '', /more than 10000 ways/)
+  assert.match(refused[0]!.kind === 'failed' ? refused[0]!.message : '', /more than 10000 splits/)
   const next = (i: number) =>
     completeEntry({ Kind: 'service-splitter', Name: `s${i}`, Splits: [{ Weight: 100, Service: `s${i - 1}` }] })
   rows.write((txn) => {
