@@ -94,7 +94,7 @@ export function makeCluster(options: { applied?: number } = {}): TestCluster {
       }
       if (meaning.kind === 'handler') throw new Error(`${method} is not of the state`)
       const proposed = proposal(method, args, can)
-      if ('answer' in proposed) return proposed.answer
+      if ('response' in proposed) return proposed.response
       const { result, index } = apply(proposed.command)
       if (result.kind === 'failed')
         throw new ConsulError('refused', `${(meaning as Write<M>).refusal ?? ''}${result.message}`)

@@ -1,4 +1,4 @@
-/** Logins in unlucky moments and in other datacenters. What they are in peace is in test/e2e/acl/login.test.ts. */
+/** Tests login races and logins in secondary datacenters. The ordinary cases are in test/e2e/acl/login.test.ts. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeCluster } from '../../../test/support/cluster.ts'
@@ -13,8 +13,10 @@ import { pendingLogins } from './pending.ts'
 const ROLE = '11111111-2222-3333-4444-555555555555'
 const INDEXES = { CreateIndex: 0, ModifyIndex: 0 }
 
-/** Where whoever comes is the service account "web", and has the role of that name. */
-function secured({ tokens = 'all' as 'all' | 'local' | 'none', global = false } = {}) {
+/**
+ * Sets up an auth method that accepts any bearer token as a service account name and binds it to the role of that name.
+ */
+function setup({ tokens = 'all' as 'all' | 'local' | 'none', global = false } = {}) {
   const cluster = makeCluster({ applied: 9 })
   const env = { ...cluster.env, tokens }
   const grants = { Policies: null, ServiceIdentities: null, NodeIdentities: null }
@@ -34,7 +36,7 @@ function secured({ tokens = 'all' as 'all' | 'local' | 'none', global = false } 
     asked.push([name, args])
     return true
   }) as Caller['call']
-  const acts = loginActs({
+  const handlers = loginActs({
     ...{ primaryDatacenter: 'dc1', env, call, store: cluster.store },
     host: { now: () => 0, date: () => 0, random: seededRandom(1) },
     replica: {
@@ -54,13 +56,13 @@ function secured({ tokens = 'all' as 'all' | 'local' | 'none', global = false } 
       () => 'info',
     ),
   })
-  const login = (BearerToken = 'web') => acts['ACL.Login']({ Auth: { AuthMethod: 'm', BearerToken, Meta: null } })
-  return { acts, login, world }
+  const login = (BearerToken = 'web') => handlers['ACL.Login']({ Auth: { AuthMethod: 'm', BearerToken, Meta: null } })
+  return { acts: handlers, login, world }
 }
 
 suite('logins', () => {
-  test('a role that goes while somebody logs in leaves him with nothing', async () => {
-    const { login, world } = secured()
+  test('a login is denied if its only role is deleted concurrently', async () => {
+    const { login, world } = setup()
     assert.deepEqual((await login()).Roles, [{ ID: ROLE, Name: 'web' }])
     world.before = () => world.apply({ type: 'ACLRoleDelete', body: { RoleIDs: [ROLE] } })
     await assert.rejects(login(), { code: 'permission-denied', message: 'Permission denied' })
@@ -71,18 +73,18 @@ suite('logins', () => {
     )
   })
 
-  test('nobody logs in where no tokens may be', async () => {
-    const { login, acts } = secured({ tokens: 'none' })
-    const why = /Token replication is required for auth methods to function/
-    await assert.rejects(login(), why)
-    await assert.rejects(acts['ACL.Logout']({ Token: 'x' }), why)
+  test('login and logout fail without token replication', async () => {
+    const { login, acts: handlers } = setup({ tokens: 'none' })
+    const reason = /Token replication is required for auth methods to function/
+    await assert.rejects(login(), reason)
+    await assert.rejects(handlers['ACL.Logout']({ Token: 'x' }), reason)
   })
 
-  test('what the primary datacenter gave is taken back there', async () => {
-    const { login, world } = secured({ global: true })
+  test('the logout of a global token is forwarded to the primary datacenter', async () => {
+    const { login, world } = setup({ global: true })
     const token = await login()
     assert.equal(token.Local, false)
-    const other = secured({ tokens: 'local' })
+    const other = setup({ tokens: 'local' })
     const options = { CAS: false, AllowMissingLinks: true, ProhibitUnprivileged: false, FromReplication: true }
     other.world.apply({ type: 'ACLTokenSet', body: { ...options, Tokens: [token] } })
     assert.equal(await other.acts['ACL.Logout']({ Token: token.SecretID, Datacenter: 'dc2' }), true)
@@ -91,14 +93,14 @@ suite('logins', () => {
   })
 })
 
-suite('logins that a browser is away for', () => {
+suite('pending OIDC logins', () => {
   const flow: CodeFlow = {
     begin: async ({ state }) => state,
-    finish: () => Promise.reject(new Error('nobody comes back')),
+    finish: () => Promise.reject(new Error('not used')),
   }
   const asked = { AuthMethod: 'm', redirect: 'r', ClientNonce: '', Meta: null }
 
-  test('are there for one answer, and for ten minutes', async () => {
+  test('can be taken once, within ten minutes', async () => {
     let now = 0
     const logins = pendingLogins({ now: () => now, random: seededRandom(1) })
     const [first, second] = [await logins.begin(asked, flow), await logins.begin(asked, flow)]
@@ -109,7 +111,7 @@ suite('logins that a browser is away for', () => {
     assert.equal(logins.take(second), undefined)
   })
 
-  test('make room for newer ones when there are too many', async () => {
+  test('evict the oldest when full', async () => {
     const logins = pendingLogins({ now: () => 0, random: seededRandom(1) })
     const first = await logins.begin(asked, flow)
     let last = ''

@@ -1,6 +1,6 @@
 /**
- * Logins: a token of the cluster for whoever an auth method vouches for, and its end. The leader does them.
- * Source: Consul's agent/consul/acl_endpoint.go (Login, Logout), auth/login.go.
+ * Login and logout RPC handlers, which run on the leader: they create an ACL token for an identity that an auth method
+ * has validated, and delete it again. Source: Consul's agent/consul/acl_endpoint.go (Login, Logout), auth/login.go.
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import type { Log } from '../../base/log.ts'
@@ -37,7 +37,7 @@ export interface LoginActsParts {
   replica: Pick<Replica, 'propose'>
   vouchers: Vouchers
   env: Env
-  /** Asks another datacenter's servers. */
+  /** Forwards a call to another datacenter. */
   call: Caller['call']
   log: Log
 }
@@ -47,7 +47,7 @@ export function loginActs({
   host,
   store,
   replica,
-  vouchers,
+  vouchers: validators,
   env,
   call,
   log,
@@ -69,7 +69,7 @@ export function loginActs({
   }
 
   async function flowOf(method: AclAuthMethod): Promise<CodeFlow> {
-    const { flow } = await vouchers.of(method)
+    const { flow } = await validators.of(method)
     if (flow !== undefined) return flow
     throw refused(`auth method ${quoteGo(method.Name)} is of type ${quoteGo(method.Type)}, not "oidc"`)
   }
@@ -80,8 +80,8 @@ export function loginActs({
       if (Auth === null) throw refused('Invalid Login request: Missing auth parameters')
       if (Token) throw refused('do not provide a token when logging in')
       const method = methodNamed(Auth.AuthMethod)
-      const identity = await (await vouchers.of(method)).identify(Auth.BearerToken)
-      return tokenFor(method, identity, described('token created via login', Auth.Meta))
+      const identity = await (await validators.of(method)).identify(Auth.BearerToken)
+      return tokenFor(method, identity, describe('token created via login', Auth.Meta))
     },
 
     async 'ACL.Logout'(args) {
@@ -116,18 +116,19 @@ export function loginActs({
       const { AuthMethod, State, Code, ClientNonce, Meta } = Auth
       const method = methodNamed(AuthMethod)
       const flow = await flowOf(method)
-      const failed = (why: string) => refused(`Provider login failed: ${why}`)
+      const failed = (reason: string) => refused(`Provider login failed: ${reason}`)
       if (Code === '') throw failed('OAuth code parameter not provided')
-      const begun = pending.take(State)
-      if (begun === undefined || begun.AuthMethod !== AuthMethod) throw failed('Expired or missing OAuth state.')
-      if (begun.ClientNonce !== ClientNonce) throw failed('the client nonce is not the one that the login began with')
-      const identity = await flow.finish(begun, Code, host.date() / 1000)
-      log.debug('login by way of a browser', { method: method.Name })
-      return tokenFor(method, identity, described('token created via OIDC login', Meta ?? begun.Meta))
+      const login = pending.take(State)
+      if (login === undefined || login.AuthMethod !== AuthMethod) throw failed('Expired or missing OAuth state.')
+      if (login.ClientNonce !== ClientNonce)
+        throw failed('the client nonce does not match the one that started the login')
+      const identity = await flow.finish(login, Code, host.date() / 1000)
+      log.debug('OIDC login completed', { method: method.Name })
+      return tokenFor(method, identity, describe('token created via OIDC login', Meta ?? login.Meta))
     },
   }
 }
 
-function described(how: string, meta: Record<string, string> | null): string {
-  return meta === null || Object.keys(meta).length === 0 ? how : `${how}: ${jsonTextMap(meta)}`
+function describe(prefix: string, meta: Record<string, string> | null): string {
+  return meta === null || Object.keys(meta).length === 0 ? prefix : `${prefix}: ${jsonTextMap(meta)}`
 }

@@ -1,9 +1,9 @@
-/** Certificates of those who sign for servers, as operators paste them into a method. */
+/** Checks the PEM CA certificates in an auth method's configuration. */
 import { X509Certificate } from 'node:crypto'
 
 const PEM = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g
 
-/** Whether at least one can be read. */
+/** Whether the text contains at least one valid certificate. */
 export function hasCertificate(text: string): boolean {
   return (text.match(PEM) ?? []).some((pem) => {
     try {

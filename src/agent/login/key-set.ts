@@ -4,33 +4,33 @@ import type { Errand, ErrandAnswer } from '../../host/host.ts'
 import { JsonError } from '../../wire/json/decode.ts'
 import { headerOf, isSignedBy, type JWK, jsonOf, tokenFault } from './signatures.ts'
 
-export type Ask = (errand: Errand) => Promise<ErrandAnswer>
+export type Ask = (request: Errand) => Promise<ErrandAnswer>
 
-/** Longer than any server in good health takes. */
-const PATIENCE_MS = 30_000
+/** Request timeout, far above the response time of a healthy server. */
+const TIMEOUT_MS = 30_000
 
-/** Of what a server says that has no good answer. */
-const TOLD_CHARS_MAX = 500
+/** Maximum length of an error response body quoted in a message. */
+const ERROR_BODY_MAX = 500
 
 export interface Got {
-  /** Of an answer that is not 200: its status, and what else it says. */
+  /** Status text and body of a response other than 200. */
   refusal?: { reason: string; text: string }
   json: Record<string, unknown>
   headers: ErrandAnswer['headers']
 }
 
-/** @throws Error whose message says why there is no answer; JsonError, for one that makes no sense */
-export async function getJson(ask: Ask, url: string, ca: string): Promise<Got> {
-  const errand = { method: 'GET', url, headers: { Accept: 'application/json' }, body: '' } as const
-  const { status, reason, headers, body } = await ask({ ...errand, timeoutMs: PATIENCE_MS, ...(ca !== '' && { ca }) })
+/** @throws Error if the request fails; JsonError if the response is not valid JSON */
+export async function getJson(send: Ask, url: string, ca: string): Promise<Got> {
+  const request = { method: 'GET', url, headers: { Accept: 'application/json' }, body: '' } as const
+  const { status, reason, headers, body } = await send({ ...request, timeoutMs: TIMEOUT_MS, ...(ca !== '' && { ca }) })
   if (status === 200) return { json: jsonOf(body), headers }
-  return { refusal: { reason, text: Buffer.from(body).toString().slice(0, TOLD_CHARS_MAX) }, json: {}, headers }
+  return { refusal: { reason, text: Buffer.from(body).toString().slice(0, ERROR_BODY_MAX) }, json: {}, headers }
 }
 
 export interface KeySet {
-  /** Fetches the keys now. @throws Error that says why they are unavailable */
+  /** Fetches the keys now. @throws Error if they are unavailable */
   load(): Promise<void>
-  /** @throws Error that says why the signature is invalid or cannot be checked */
+  /** @throws Error if the signature is invalid or cannot be checked */
   verify(token: string): Promise<void>
 }
 
@@ -39,7 +39,7 @@ export interface KeySetDeps {
   now(): Instant
 }
 
-/** How long keys are cached when the response does not say, and at most. */
+/** Cache lifetime of keys if the response has no `max-age`, and its upper bound. */
 const DEFAULT_TTL_MS: Millis = 300_000
 const TTL_MS_MAX: Millis = 3_600_000
 /** While the server fails, expired keys stay in use and are refreshed this often. */
@@ -101,8 +101,8 @@ export function remoteKeySet({ ask, now }: KeySetDeps, url: string, ca: string):
     },
 
     async verify(token) {
-      const fault = tokenFault(token)
-      if (fault !== undefined) throw new Error(`oidc: malformed jwt: ${fault}`)
+      const problem = tokenFault(token)
+      if (problem !== undefined) throw new Error(`oidc: malformed jwt: ${problem}`)
       const { kid = '' } = headerOf(token)
       const verifiesWith = (all: JWK[]) => isSignedBy(token, kid === '' ? all : all.filter((key) => key.kid === kid))
       const cached = keys

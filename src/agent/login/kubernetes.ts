@@ -1,6 +1,6 @@
 /**
- * Logging in with the token of a Kubernetes service account: the cluster's own API says whose it is. An annotation of the
- * account may give it another name here. Source: Consul's agent/consul/authmethod/kubeauth/k8s.go.
+ * The Kubernetes auth method: validates a service account token with the TokenReview API. An annotation on the account
+ * may override its name. Source: Consul's agent/consul/authmethod/kubeauth/k8s.go.
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -14,7 +14,7 @@ import type { Ask } from './key-set.ts'
 import { jsonOf, tokenFault } from './signatures.ts'
 
 const NAME_ANNOTATION = 'consul.hashicorp.com/service-name'
-const PATIENCE_MS = 30_000
+const TIMEOUT_MS = 30_000
 /** As in client-go. */
 const RETRIES_MAX = 10
 const HAS_SCHEME = /^[a-z][a-z\d+.-]*:\/\//i
@@ -23,7 +23,7 @@ export interface KubernetesDeps extends Pick<Host, 'now' | 'wake'> {
   ask: Ask
 }
 
-/** What the API says, as far as it matters here. */
+/** The fields of a Kubernetes API response that are used here. */
 interface Reply {
   message?: unknown
   metadata?: { annotations?: Record<string, unknown> }
@@ -40,15 +40,15 @@ export async function serviceAccount(
   if (malformed !== undefined) throw refused(`failed to parse and validate JWT: ${malformed}`)
   const review = { kind: 'TokenReview', apiVersion: 'authentication.k8s.io/v1', spec: { token } }
   const { status = {} } = await call(deps, config, '/apis/authentication.k8s.io/v1/tokenreviews', review)
-  const failed = (why: string) => refused(`lookup failed: ${why}`)
+  const failed = (reason: string) => refused(`lookup failed: ${reason}`)
   if (typeof status.error === 'string' && status.error !== '') throw failed(status.error)
   if (status.authenticated !== true) throw failed('service account jwt not valid')
   const parts = String(status.user?.username ?? '').split(':')
   const [system, kind, namespace = '', account = ''] = parts
   if (parts.length !== 4) throw failed('unexpected username format')
   if (system !== 'system' || kind !== 'serviceaccount') throw failed('username returned is not a service account')
-  const place = `/api/v1/namespaces/${encodeURIComponent(namespace)}/serviceaccounts/${encodeURIComponent(account)}`
-  const { metadata } = await call(deps, config, place).catch((error: Error) => {
+  const accountPath = `/api/v1/namespaces/${encodeURIComponent(namespace)}/serviceaccounts/${encodeURIComponent(account)}`
+  const { metadata } = await call(deps, config, accountPath).catch((error: Error) => {
     throw refused(`annotation lookup failed: ${error.message}`)
   })
   const name = metadata?.annotations?.[NAME_ANNOTATION]
@@ -56,7 +56,7 @@ export async function serviceAccount(
 }
 
 async function call(deps: KubernetesDeps, config: KubernetesConfig, path: string, body?: object): Promise<Reply> {
-  const answer = await sendWithRetries(deps, {
+  const response = await sendWithRetries(deps, {
     method: body === undefined ? 'GET' : 'POST',
     url: baseOf(config.Host) + path,
     headers: {
@@ -66,13 +66,15 @@ async function call(deps: KubernetesDeps, config: KubernetesConfig, path: string
     },
     body: body === undefined ? '' : JSON.stringify(body),
     ca: config.CACert,
-    timeoutMs: PATIENCE_MS,
+    timeoutMs: TIMEOUT_MS,
   }).catch((error: Error) => {
     throw refused(error.message)
   })
-  const reply = replyIn(answer.body)
-  if (answer.status >= 200 && answer.status <= 299 && reply !== undefined) return reply
-  throw refused(typeof reply?.message === 'string' ? reply.message : `the Kubernetes API has answered ${answer.reason}`)
+  const reply = parseReply(response.body)
+  if (response.status >= 200 && response.status <= 299 && reply !== undefined) return reply
+  throw refused(
+    typeof reply?.message === 'string' ? reply.message : `the Kubernetes API responded with ${response.reason}`,
+  )
 }
 
 async function sendWithRetries({ ask, now, wake }: KubernetesDeps, request: Errand): Promise<ErrandAnswer> {
@@ -92,7 +94,7 @@ function retryDelay({ status, headers }: ErrandAnswer): Millis | undefined {
   return status >= 500 && seconds !== undefined ? Number(seconds) * 1000 : undefined
 }
 
-function replyIn(body: Uint8Array): Reply | undefined {
+function parseReply(body: Uint8Array): Reply | undefined {
   try {
     return jsonOf(body)
   } catch {
@@ -100,7 +102,7 @@ function replyIn(body: Uint8Array): Reply | undefined {
   }
 }
 
-/** @returns what is wrong with where the API is said to be */
+/** @returns an error message if the API server's address is invalid */
 export function hostFault(host: string): string | undefined {
   try {
     const { path } = parseUrl(withScheme(host))
@@ -114,7 +116,7 @@ function baseOf(host: string): string {
   return withScheme(host).replace(/\/+$/, '')
 }
 
-/** A name alone, with or without a port, is one that speaks HTTPS. */
+/** A bare host, with or without a port, defaults to HTTPS. */
 function withScheme(host: string): string {
   return HAS_SCHEME.test(host) ? host : `https://${host}`
 }

@@ -1,7 +1,7 @@
 /**
- * Logging in by way of a browser: an OpenID provider asks people who they are and sends them back with a code, which is
- * traded here for a token that says it. The package `openid-client` speaks the protocol, and loads with the first login.
- * Sources: OpenID Connect Core 1.0 section 3.1; Consul's internal/go-sso/oidcauth/oidc.go.
+ * The OIDC authorization code flow: the provider authenticates the user in a browser and redirects back with a code,
+ * which is exchanged here for an ID token. The protocol is implemented by `openid-client`, which is loaded at the first
+ * login. Sources: OpenID Connect Core 1.0 section 3.1; Consul's internal/go-sso/oidcauth/oidc.go.
  */
 import type { ClientAuth, ServerMetadata } from 'openid-client'
 import type { Log } from '../../base/log.ts'
@@ -13,49 +13,49 @@ import type { Ask } from './key-set.ts'
 import { issuerAlias, type Provider, providedClaims } from './provider.ts'
 import { isAllowedRedirect } from './redirects.ts'
 
-/** A login that has begun. */
+/** The state of an authorization request in progress. */
 export interface Begun {
   redirect: string
   state: string
   nonce: string
-  /** Proves to the provider that who began the login also ends it (RFC 7636). */
+  /** PKCE code verifier (RFC 7636). */
   verifier: string
 }
 
 export interface CodeFlow {
-  /** @returns where the browser goes. Rejects with ConsulError refused */
-  begin(begun: Begun): Promise<string>
-  /** @param now seconds since 1970. Rejects with ConsulError refused */
-  finish(begun: Begun, code: string, now: number): Promise<Identity>
+  /** @returns the authorization URL for the browser. Rejects with ConsulError refused */
+  begin(authRequest: Begun): Promise<string>
+  /** @param now Unix time in seconds. Rejects with ConsulError refused */
+  finish(authRequest: Begun, code: string, now: number): Promise<Identity>
 }
 
-const PATIENCE_MS = 30_000
+const TIMEOUT_MS = 30_000
 
 export function codeFlow(
-  ask: Ask,
+  sendRequest: Ask,
   provider: Provider,
   config: TokenConfig,
   log: Pick<Log, 'debug' | 'warn'>,
 ): CodeFlow {
-  // The browser's answer comes to us without the issuer that some providers add to it.
+  // The callback reaches this server without the `iss` parameter that some providers add, so do not require it.
   const metadata: ServerMetadata = { ...provider.metadata, authorization_response_iss_parameter_supported: false }
   const { code_challenge_methods_supported: challenges = [] } = metadata
-  const isChallenged = challenges.includes('S256')
+  const usesPkce = challenges.includes('S256')
 
   /** @param send performs the library's HTTP requests */
   async function open(
     redirect: string,
-    send = (request: Fetch) => fetched(ask, config, request),
+    send = (request: Fetch) => fetchVia(sendRequest, config, request),
     issuer = metadata.issuer,
   ) {
     const oidc = await import('openid-client')
     const { OIDCClientID: id, OIDCClientSecret: secret } = config
-    const { token_endpoint_auth_methods_supported: ways = ['client_secret_basic'] } = metadata
-    const auth = ways.includes('client_secret_basic') ? basicAuth(id, secret) : oidc.ClientSecretPost(secret)
+    const { token_endpoint_auth_methods_supported: authMethods = ['client_secret_basic'] } = metadata
+    const auth = authMethods.includes('client_secret_basic') ? basicAuth(id, secret) : oidc.ClientSecretPost(secret)
     const client = new oidc.Configuration({ ...metadata, issuer }, id, {}, auth)
     oidc.allowInsecureRequests(client)
     client[oidc.customFetch] = (url, { method, headers, body }) => {
-      // The library tidies it up, and providers compare it letter by letter.
+      // The library normalizes the redirect URI, but providers compare it exactly.
       if (body instanceof URLSearchParams && body.has('redirect_uri')) body.set('redirect_uri', redirect)
       return send({ url, method, headers, body })
     }
@@ -67,12 +67,12 @@ export function codeFlow(
     callback.search = new URLSearchParams({ code, state }).toString()
     const checks = {
       ...{ expectedState: state, expectedNonce: nonce, idTokenExpected: true },
-      ...(isChallenged && { pkceCodeVerifier: verifier }),
+      ...(usesPkce && { pkceCodeVerifier: verifier }),
     }
     // A code is valid once, and the library accepts one issuer: an alias is checked against the same response.
     let response: Promise<Response> | undefined
     const sendOnce = async (request: Fetch) => {
-      response ??= fetched(ask, config, request)
+      response ??= fetchVia(sendRequest, config, request)
       return (await response).clone()
     }
     const grant = async (issuer: string) => {
@@ -84,11 +84,11 @@ export function codeFlow(
       return await Promise.any([metadata.issuer, ...(alias === undefined ? [] : [alias])].map(grant))
     } catch (error) {
       const [first] = (error as AggregateError).errors
-      throw refused(`Provider login failed: Error exchanging oidc code: ${innermost(first)}`)
+      throw refused(`Provider login failed: Error exchanging oidc code: ${rootMessage(first)}`)
     }
   }
 
-  async function more(
+  async function fetchUserInfo(
     { oidc, client }: Awaited<ReturnType<typeof open>>,
     token: string,
     subject: string,
@@ -97,7 +97,7 @@ export function codeFlow(
     try {
       return await oidc.fetchUserInfo(client, token, subject)
     } catch (error) {
-      log.warn('error reading /userinfo endpoint', { error: innermost(error) })
+      log.warn('error reading /userinfo endpoint', { error: rootMessage(error) })
       return {}
     }
   }
@@ -110,21 +110,21 @@ export function codeFlow(
       }
       const { oidc, client } = await open(redirect)
       const values = config.OIDCACRValues.join(' ')
-      const challenge = isChallenged ? await oidc.calculatePKCECodeChallenge(verifier) : ''
+      const challenge = usesPkce ? await oidc.calculatePKCECodeChallenge(verifier) : ''
       const url = oidc.buildAuthorizationUrl(client, {
         ...{ redirect_uri: redirect, scope: ['openid', ...config.OIDCScopes].join(' '), state, nonce },
         ...(values !== '' && { acr_values: values }),
-        ...(isChallenged && { code_challenge: challenge, code_challenge_method: 'S256' }),
+        ...(usesPkce && { code_challenge: challenge, code_challenge_method: 'S256' }),
       })
       return url.href
     },
 
-    async finish(begun, code, now) {
-      const tokens = await exchangeCode(begun, code)
+    async finish(authRequest, code, now) {
+      const tokens = await exchangeCode(authRequest, code)
       try {
-        const proved = await providedClaims(provider, config, tokens.id_token!, now, config.OIDCClientID)
-        const { nonce: _, ...claims } = proved
-        const info = await more(await open(begun.redirect), tokens.access_token, String(claims.sub))
+        const verified = await providedClaims(provider, config, tokens.id_token!, now, config.OIDCClientID)
+        const { nonce: _, ...claims } = verified
+        const info = await fetchUserInfo(await open(authRequest.redirect), tokens.access_token, String(claims.sub))
         const all = { ...claims, ...info }
         if (config.VerboseOIDCLogging) log.debug('OIDC provider response', { claims: JSON.stringify(all) })
         return identityOfClaims(config, claimsFrom(all, config))
@@ -153,25 +153,32 @@ interface Fetch {
   body: unknown
 }
 
-/** What the library asks goes the way of all that we ask. */
-async function fetched(ask: Ask, config: TokenConfig, { url, method, headers, body }: Fetch): Promise<Response> {
+/** Sends the library's requests through the agent's own HTTP client. */
+async function fetchVia(
+  sendRequest: Ask,
+  config: TokenConfig,
+  { url, method, headers, body }: Fetch,
+): Promise<Response> {
   const {
     status,
     contentType,
     body: bytes,
-  } = await ask({
-    ...{ method: method === 'POST' ? 'POST' : 'GET', url, headers, timeoutMs: PATIENCE_MS },
+  } = await sendRequest({
+    ...{ method: method === 'POST' ? 'POST' : 'GET', url, headers, timeoutMs: TIMEOUT_MS },
     body: body instanceof URLSearchParams || typeof body === 'string' ? String(body) : '',
     ...(config.OIDCDiscoveryCACert !== '' && { ca: config.OIDCDiscoveryCACert }),
   })
   return new Response(Buffer.from(bytes), { status, headers: { 'content-type': contentType } })
 }
 
-/** The library's errors say what went wrong in what caused them; a provider's own words come first. */
-function innermost(error: unknown): string {
-  const { error: code, error_description: words } = error as { error?: unknown; error_description?: unknown }
-  if (typeof code === 'string') return typeof words === 'string' ? `${code}: ${words}` : code
+/**
+ * The most specific message of a library error: the provider's error description if there is one, or else the root
+ * cause.
+ */
+function rootMessage(error: unknown): string {
+  const { error: code, error_description: description } = error as { error?: unknown; error_description?: unknown }
+  if (typeof code === 'string') return typeof description === 'string' ? `${code}: ${description}` : code
   if (!(error instanceof Error)) return messageOf(error)
   if (error.cause instanceof Response) return `${error.message}: ${error.cause.status}`
-  return error.cause instanceof Error ? innermost(error.cause) : error.message
+  return error.cause instanceof Error ? rootMessage(error.cause) : error.message
 }

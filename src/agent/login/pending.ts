@@ -1,6 +1,6 @@
 /**
- * Logins that a browser is away for. Only the server that sent it knows of them: after an election people begin anew. What
- * anybody may begin is bounded, and the oldest make room.
+ * OIDC logins that await the browser's callback. They are held only in the leader's memory, so users must start over
+ * after an election. Anyone can start a login, so their number is bounded and the oldest are evicted.
  */
 import type { Instant } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
@@ -8,35 +8,35 @@ import type { Begun, CodeFlow } from './oidc.ts'
 
 export interface Pending extends Begun {
   AuthMethod: string
-  /** Whoever finishes the login must know it again; "" for none. */
+  /** Must be repeated in the callback; "" if not used. */
   ClientNonce: string
   Meta: Record<string, string> | null
 }
 
 export interface PendingLogins {
-  /** @returns where the browser goes */
+  /** @returns the authorization URL for the browser */
   begin(login: Omit<Pending, 'state' | 'nonce' | 'verifier'>, flow: CodeFlow): Promise<string>
-  /** Each is there for one answer. */
+  /** Removes and returns a login, so that each state is valid once. */
   take(state: string): Pending | undefined
 }
 
-const PATIENCE_MS = 10 * 60_000
-/** Some megabytes. */
+const LOGIN_TTL_MS = 10 * 60_000
+/** Bounds memory use to a few megabytes. */
 const PENDING_MAX = 10_000
-/** RFC 6749 section 10.10 asks for 160 bits. */
+/** RFC 6749 section 10.10 recommends 160 bits. */
 const SECRET_BYTES = 20
 
 export function pendingLogins(host: Pick<Host, 'now' | 'random'>): PendingLogins {
-  /** By their states, the oldest first. */
+  /** By OAuth state, oldest first. */
   const logins = new Map<string, { login: Pending; until: Instant }>()
   const secret = () => Buffer.from(host.random.bytes(SECRET_BYTES)).toString('hex')
 
   return {
-    async begin(asked, flow) {
-      const login = { ...asked, state: secret(), nonce: secret(), verifier: secret() + secret() }
+    async begin(request, flow) {
+      const login = { ...request, state: secret(), nonce: secret(), verifier: secret() + secret() }
       const url = await flow.begin(login)
       if (logins.size >= PENDING_MAX) logins.delete(logins.keys().next().value!)
-      logins.set(login.state, { login, until: host.now() + PATIENCE_MS })
+      logins.set(login.state, { login, until: host.now() + LOGIN_TTL_MS })
       return url
     },
 

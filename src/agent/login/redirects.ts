@@ -1,18 +1,18 @@
 /**
- * Where a provider may send people back to: places that the method lists, letter by letter. On the reader's own machine the
- * port does not count, since programs listen where they can (RFC 8252 section 7.3).
+ * Checks an OIDC redirect URI against the method's allowed list. The match is exact, except that the port of a loopback
+ * address is ignored, since native clients listen on any free port (RFC 8252 section 7.3).
  */
 
-const HERE = ['localhost', '127.0.0.1', '[::1]']
+const LOOPBACK_HOSTS = ['localhost', '127.0.0.1', '[::1]']
 
 export function isAllowedRedirect(uri: string, allowed: readonly string[]): boolean {
-  const asked = URL.parse(uri)
-  if (asked === null) return false
-  if (!HERE.includes(asked.hostname)) return allowed.includes(uri)
-  const wanted = withoutPort(asked)
+  const requested = URL.parse(uri)
+  if (requested === null) return false
+  if (!LOOPBACK_HOSTS.includes(requested.hostname)) return allowed.includes(uri)
+  const expected = withoutPort(requested)
   return allowed.some((each) => {
     const url = URL.parse(each)
-    return url !== null && withoutPort(url) === wanted
+    return url !== null && withoutPort(url) === expected
   })
 }
 

@@ -1,6 +1,6 @@
 /**
- * JSON web tokens and the keys that vouch for them. The library `jose` does the cryptography; the words for what cannot be
- * read are those of go-jose, as users of Consul know them.
+ * Parses JWTs and public keys and verifies signatures. `jose` does the cryptography; error texts follow go-jose, which
+ * Consul uses.
  */
 import { createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
 import type { JWK } from 'jose'
@@ -11,12 +11,15 @@ import { decodeJson, untypedMap } from '../../wire/json/decode.ts'
 export type { JWK } from 'jose'
 export type Key = KeyObject | JWK
 
-/** Of signatures that keys vouch for which everybody may know: a secret that both sides share is none. */
+/** Only asymmetric algorithms are accepted, no HMAC. */
 const ALGORITHMS = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512', 'ES256', 'ES384', 'ES512', 'EdDSA', 'Ed25519']
 
 const NO_KEY = 'data does not contain any valid RSA, ECDSA, or ED25519 public keys'
 
-/** @param pem a public key, or a certificate that has one; @returns what is wrong with it */
+/**
+ * @param pem a public key or a certificate
+ * @returns the key, or an error message
+ */
 export function readKey(pem: string): KeyObject | string {
   const [, , base64] = /-----BEGIN ([^-]+)-----([A-Za-z0-9+/=\s]*)-----END \1-----/.exec(pem) ?? []
   if (base64 === undefined) return NO_KEY
@@ -39,14 +42,14 @@ export function withoutWhitespace(token: string): string {
   return token.replace(/\p{White_Space}/gu, '')
 }
 
-/** Why the text is no signed token at all. */
+/** @returns an error message if the text is not a well-formed compact JWS */
 export function tokenFault(token: string): string | undefined {
   const parts = token.split('.')
   if (parts.length !== 3) return 'square/go-jose: compact JWS format must have three parts'
   for (const part of parts) {
-    const odd = part.search(/[^\w-]/)
-    const wrong = odd >= 0 ? odd : part.length % 4 === 1 ? part.length - 1 : -1
-    if (wrong >= 0) return `illegal base64 data at input byte ${wrong}`
+    const invalidAt = part.search(/[^\w-]/)
+    const errorAt = invalidAt >= 0 ? invalidAt : part.length % 4 === 1 ? part.length - 1 : -1
+    if (errorAt >= 0) return `illegal base64 data at input byte ${errorAt}`
   }
   try {
     headerOf(token)
@@ -61,28 +64,28 @@ export function headerOf(token: string): { alg?: unknown; kid?: unknown } {
   return jsonOf(Buffer.from(token.split('.', 1)[0]!, 'base64url'))
 }
 
-/** What a token says, whoever signed it. */
+/** The claims of a JWT, without signature verification. */
 export interface Read {
   payload: Payload
   claims: Registered
 }
 
-/** @param fault makes what is thrown, of why it cannot be read */
-export function readClaims(token: string, fault: (why: string) => Error): Read {
+/** @param makeError builds the error to throw if parsing fails */
+export function readClaims(token: string, makeError: (reason: string) => Error): Read {
   try {
     const payload = jsonOf(Buffer.from(token.split('.')[1] ?? '', 'base64url'))
     return { payload, claims: registeredOf(payload) }
   } catch (error) {
-    throw fault(messageOf(error))
+    throw makeError(messageOf(error))
   }
 }
 
-/** @throws JsonError, in Go's words */
+/** @throws JsonError with Go's error text */
 export function jsonOf(bytes: Uint8Array): Record<string, unknown> {
   return decodeJson(bytes, untypedMap) ?? {}
 }
 
-/** Whether one of the keys has signed the token. */
+/** Whether one of the keys verifies the token's signature. */
 export async function isSignedBy(token: string, keys: readonly Key[]): Promise<boolean> {
   const { compactVerify } = await import('jose')
   for (const key of keys) {
@@ -90,7 +93,7 @@ export async function isSignedBy(token: string, keys: readonly Key[]): Promise<b
       await compactVerify(token, key, { algorithms: ALGORITHMS })
       return true
     } catch {
-      // Another key may fit, and one that cannot be used is nobody's.
+      // The key does not match or is unusable: try the next one.
     }
   }
   return false

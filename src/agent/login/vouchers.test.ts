@@ -37,9 +37,9 @@ function setUp(Type: string, Config: Record<string, unknown>, serve: (request: E
     () => {},
     () => 'error',
   )
-  const vouchers = makeVouchers(host, log)
+  const validators = makeVouchers(host, log)
   const method = { Name: 'm', Type, Config, DisplayName: '', Description: '', MaxTokenTTL: 0, TokenLocality: '' }
-  const validator = () => vouchers.of({ ...method, CreateIndex: 1, ModifyIndex: 1 })
+  const validator = () => validators.of({ ...method, CreateIndex: 1, ModifyIndex: 1 })
   return { clock, requests, validator, login: async (jwt: string) => (await validator()).identify(jwt) }
 }
 
@@ -150,11 +150,11 @@ suite('the Kubernetes API', () => {
 
 suite('an issuer without a scheme', () => {
   const key = newKey('one', 'RS256')
-  const begun = { redirect: 'http://localhost/callback', state: 's', nonce: 'n', verifier: 'v' }
+  const authRequest = { redirect: 'http://localhost/callback', state: 's', nonce: 'n', verifier: 'v' }
 
   async function logIn(type: 'jwt' | 'oidc', issuer: string, claims: object) {
     const id_token = await sign(key, { aud: 'consul', sub: 'ada', nonce: 'n', ...claims })
-    const client = { OIDCClientID: 'consul', OIDCClientSecret: 'secret', AllowedRedirectURIs: [begun.redirect] }
+    const client = { OIDCClientID: 'consul', OIDCClientSecret: 'secret', AllowedRedirectURIs: [authRequest.redirect] }
     const Config = { OIDCDiscoveryURL: issuer, ClaimMappings: { sub: 'name' }, ...(type === 'oidc' && client) }
     let exchanges = 0
     const { login, validator } = setUp(type, Config, ({ url }) => {
@@ -166,13 +166,13 @@ suite('an issuer without a scheme', () => {
       return { json: { issuer, jwks_uri: `${issuer}/keys`, token_endpoint: `${issuer}/token` } }
     })
     const { flow } = await validator()
-    const { names } = await (flow?.finish(begun, 'code', Date.now() / 1000) ?? login(id_token))
+    const { names } = await (flow?.finish(authRequest, 'code', Date.now() / 1000) ?? login(id_token))
     return names['value.name']
   }
 
   const GOOGLE = 'https://accounts.google.com'
   for (const type of ['jwt', 'oidc'] as const) {
-    test(`is accepted from Google alone (${type})`, async () => {
+    test(`is accepted only from Google (${type})`, async () => {
       assert.equal(await logIn(type, GOOGLE, { iss: 'accounts.google.com' }), 'ada')
       assert.equal(await logIn(type, GOOGLE, { iss: GOOGLE }), 'ada')
       await assert.rejects(logIn(type, GOOGLE, { iss: 'sso.example' }), /different provider|"iss"/)

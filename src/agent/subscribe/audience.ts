@@ -1,4 +1,7 @@
-/** All who follow one service and may see the same of it: each change, and what there is, is encoded once for all of them. */
+/**
+ * The subscribers of one service that have the same permissions. Each change and the initial snapshot are encoded once
+ * for all of them.
+ */
 import type { Index } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { mayReadInstance } from '../../core/methods/health.ts'
@@ -8,37 +11,37 @@ import type { GrpcError } from '../../wire/grpc/frames.ts'
 import type { Follower } from './follower.ts'
 import { eventFrame, Snapshot } from './snapshot.ts'
 
-/** What there is now. Read bit by bit; `release` when that is over. */
+/** A point-in-time view of the instances. It is iterated incrementally and must be released afterwards. */
 export interface View {
   index: Index
   instances: Iterable<CheckServiceNode>
   release(): void
 }
 
-/** Changes of so many instances are told by one event: as much as is encoded without a stop. */
+/** Maximum number of instances per event, which is encoded without yielding. */
 const EVENT_INSTANCES_MAX = 32
 
 export class Audience {
-  readonly #can: Authorizer
+  readonly #authorizer: Authorizer
   readonly #since: Index
-  /** They know what there is, and are told what changes. */
-  readonly #followers = new Set<Follower>()
-  /** Not told yet: of however many commits, each instance once. */
+  /** Subscribers that have received the snapshot and now receive changes. */
+  readonly #subscribers = new Set<Follower>()
+  /** Unpublished changes, coalesced to one update per instance across commits. */
   #changes: { index: Index; updates: Map<string, ServiceHealthUpdate> } | undefined
-  /** How often changes have been told. */
-  #told = 0
-  /** Some are being told. */
-  #telling = false
-  /** The last that was told or shown to anybody. */
+  /** Number of change batches published. */
+  #published = 0
+  /** A batch is being published. */
+  #publishing = false
+  /** The highest index sent to any subscriber. */
   #index: Index = 0
-  /** Replaced at the end: whoever is still at work then stops. */
-  #life = {}
+  /** Replaced by `end`, which makes running generators stop. */
+  #epoch = {}
   #snapshot: Snapshot | undefined
   #size = 0
 
-  /** @param since all up to there is in what its first follower is shown */
-  constructor(can: Authorizer, since: Index) {
-    this.#can = can
+  /** @param since the index of the first subscriber's snapshot; changes up to it are ignored */
+  constructor(authorizer: Authorizer, since: Index) {
+    this.#authorizer = authorizer
     this.#since = since
   }
 
@@ -46,101 +49,101 @@ export class Audience {
     return this.#size === 0
   }
 
-  /** @returns whether they are to be told: by `tell` */
+  /** Queues changes. @returns whether the caller must schedule `publish` */
   note(index: Index, updates: ReadonlyMap<string, ServiceHealthUpdate>): boolean {
     if (index <= this.#since) return false
-    const known = this.#changes
-    if (known === undefined) this.#changes = { index, updates: new Map(updates) }
+    const existing = this.#changes
+    if (existing === undefined) this.#changes = { index, updates: new Map(updates) }
     else {
-      known.index = index
-      for (const [instance, update] of updates) known.updates.set(instance, update)
+      existing.index = index
+      for (const [instance, update] of updates) existing.updates.set(instance, update)
     }
-    return known === undefined && !this.#telling
+    return existing === undefined && !this.#publishing
   }
 
-  /** Tells a follower a step. */
+  /** Publishes the queued changes, one subscriber per step. */
   *tell(): Generator<unknown> {
-    const life = this.#life
+    const epoch = this.#epoch
     while (this.#changes !== undefined) {
       const { index, updates } = this.#changes
       this.#changes = undefined
-      this.#telling = true
-      yield* this.#tellChanges(index, updates, life)
-      if (life !== this.#life) return
-      this.#telling = false
-      this.#told += 1
+      this.#publishing = true
+      yield* this.#publishBatch(index, updates, epoch)
+      if (epoch !== this.#epoch) return
+      this.#publishing = false
+      this.#published += 1
     }
     yield* this.#admit()
     if (this.#snapshot?.stale) this.forget()
   }
 
   /**
-   * What changed at once comes as one event, unless it is a crowd: then only the last one tells the new index, so that
-   * whoever waits for it is shown all.
+   * Sends a batch as one event, or as several if it is large. Only the last carries the new index, so that a blocking
+   * query sees the whole batch.
    */
-  *#tellChanges(index: Index, updates: ReadonlyMap<string, ServiceHealthUpdate>, life: object): Generator<unknown> {
-    let seen: ServiceHealthUpdate[] = []
+  *#publishBatch(index: Index, updates: ReadonlyMap<string, ServiceHealthUpdate>, epoch: object): Generator<unknown> {
+    let visible: ServiceHealthUpdate[] = []
     for (const update of updates.values()) {
-      if (!this.#shows(update.CheckServiceNode)) continue
-      if (seen.length === EVENT_INSTANCES_MAX) {
-        yield* this.#tellAll(Math.min(this.#index, index - 1), seen, life)
-        if (life !== this.#life) return
-        seen = []
+      if (!this.#isVisible(update.CheckServiceNode)) continue
+      if (visible.length === EVENT_INSTANCES_MAX) {
+        yield* this.#broadcast(Math.min(this.#index, index - 1), visible, epoch)
+        if (epoch !== this.#epoch) return
+        visible = []
       }
-      seen.push(update)
+      visible.push(update)
     }
-    if (seen.length > 0) yield* this.#tellAll(index, seen, life)
+    if (visible.length > 0) yield* this.#broadcast(index, visible, epoch)
   }
 
-  *#tellAll(index: Index, updates: readonly ServiceHealthUpdate[], life: object): Generator<unknown> {
+  *#broadcast(index: Index, updates: readonly ServiceHealthUpdate[], epoch: object): Generator<unknown> {
     this.#index = Math.max(this.#index, index)
     const frame = changesFrame(index, updates)
     this.#snapshot?.change(index, frame)
-    for (const follower of [...this.#followers]) {
-      follower.change(frame)
+    for (const subscriber of [...this.#subscribers]) {
+      subscriber.change(frame)
       yield frame.length
-      if (life !== this.#life) return
+      if (epoch !== this.#epoch) return
     }
   }
 
   /**
-   * @param since what the follower may see has changed at this index at the latest: it is told that index or a later one
-   * @returns the work of showing what there is; it is encoded anew when nobody has asked lately
+   * @param since the index of the subscriber's last ACL change; its snapshot has at least this index
+   * @returns the task that sends the snapshot, which is encoded first unless a cached one exists
    */
-  join(follower: Follower, look: () => View, since: Index): Generator<void> {
+  join(subscriber: Follower, openView: () => View, since: Index): Generator<void> {
     this.#size += 1
-    const known = this.#snapshot
-    const view = known === undefined ? look() : undefined
-    const snapshot = known ?? new Snapshot(view!.index)
+    const existing = this.#snapshot
+    const view = existing === undefined ? openView() : undefined
+    const snapshot = existing ?? new Snapshot(view!.index)
     if (view !== undefined) this.#index = Math.max(this.#index, view.index)
     this.#snapshot = snapshot
     snapshot.raise(since)
-    // Nobody is shown less than what the state held when they came.
-    snapshot.showTo(follower, this.#told + Number(this.#telling) + Number(this.#changes !== undefined))
+    // The snapshot must include all changes that were committed before the subscriber joined.
+    snapshot.showTo(subscriber, this.#published + Number(this.#publishing) + Number(this.#changes !== undefined))
     return view === undefined ? this.#admit() : this.#make(snapshot, view)
   }
 
-  leave(follower: Follower): void {
+  leave(subscriber: Follower): void {
     this.#size -= 1
-    this.#followers.delete(follower)
-    this.#snapshot?.leave(follower)
+    this.#subscribers.delete(subscriber)
+    this.#snapshot?.leave(subscriber)
     if (this.empty) this.forget()
   }
 
-  /** What there is will be looked up again. Not while somebody waits for it. */
+  /** Drops the cached snapshot, unless a subscriber is still receiving it. */
   forget(): void {
-    if (this.#size > this.#followers.size) return
+    if (this.#size > this.#subscribers.size) return
     if (this.#snapshot !== undefined) this.#snapshot.over = true
     this.#snapshot = undefined
   }
 
-  end(why: GrpcError): void {
-    for (const follower of this.#followers) follower.end(why)
-    this.#snapshot?.end(why)
+  end(reason: GrpcError): void {
+    for (const subscriber of this.#subscribers) subscriber.end(reason)
+    this.#snapshot?.end(reason)
     this.#snapshot = undefined
     this.#changes = undefined
-    this.#telling = false
-    this.#life = {}
+    this.#publishing = false
+    this.#epoch = {}
   }
 
   *#make(snapshot: Snapshot, view: View): Generator<void> {
@@ -153,19 +156,19 @@ export class Audience {
   }
 
   *#visible(instances: Iterable<CheckServiceNode>): Generator<CheckServiceNode | undefined> {
-    for (const instance of instances) yield this.#shows(instance) ? instance : undefined
+    for (const instance of instances) yield this.#isVisible(instance) ? instance : undefined
   }
 
-  #shows(instance: CheckServiceNode): boolean {
-    return this.#can.all || mayReadInstance(this.#can, instance)
+  #isVisible(instance: CheckServiceNode): boolean {
+    return this.#authorizer.all || mayReadInstance(this.#authorizer, instance)
   }
 
-  /** Who has been shown all that there is follows from now on: one a step. */
+  /** Starts sending changes to the subscribers that have received the whole snapshot, one per step. */
   *#admit(): Generator<void> {
     for (;;) {
-      const follower = this.#snapshot?.finishOne(this.#told)
-      if (follower === undefined) return
-      this.#followers.add(follower)
+      const subscriber = this.#snapshot?.finishOne(this.#published)
+      if (subscriber === undefined) return
+      this.#subscribers.add(subscriber)
       yield
     }
   }

@@ -1,8 +1,8 @@
 /**
- * A service that this agent follows by a stream of changes from one server, and from the next when that ends. What was
- * known goes on being shown until another server has told all that there is: nobody sees an empty list, or an older one,
- * in between. Where no server streams, whoever waits is told to ask otherwise.
- * Source: Consul's agent/submatview (rpc_materializer.go, materializer.go).
+ * Materializes the health of one service from a server's event stream, and fails over to the next server when the
+ * stream ends. The old view is served until the next server has sent a complete snapshot, so callers never see an empty
+ * or older list in between. If no server supports streaming, callers fall back to blocking queries. Source: Consul's
+ * agent/submatview (rpc_materializer.go, materializer.go).
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -22,25 +22,25 @@ import type { Peers } from './peers.ts'
 import type { Begin } from './slices.ts'
 import { View } from './view.ts'
 
-/** A server of Consul puts all instances of a node into one event. */
+/** Maximum event size. A Consul server puts all instances of a node into one event. */
 const EVENT_BYTES_MAX = 64 << 20
-/** By then a server must have said something: it may first have to catch up with what was seen elsewhere. */
+/** Timeout for a server's first event. The server may first have to catch up with the requested index. */
 const FIRST_EVENT_MS: Millis = 15_000
-/** Who wants an answer sooner gets it by other means after this. */
+/** Minimum time that a caller waits for the first view before falling back to RPC. */
 const FIRST_VIEW_MS: Millis = 1_000
-/** After so many failures in a row nothing is expected of streams for now. */
+/** Consecutive failures after which streaming is abandoned for now. */
 const FAILURES_MAX = 4
-/** The first failure is made good at once, later ones after a doubling pause, each a random part of it. */
-const PAUSE_MS: Millis = 200
+/** Base of the exponential backoff, with full jitter. The first retry is immediate. */
+const BACKOFF_MS: Millis = 200
 
-/** The servers of this agent's datacenter, as far as they serve streams. */
+/** The servers of this datacenter that support streaming. */
 export interface Upstream {
   peers: Pick<Peers, 'at'>
-  /** In the order in which they are to be asked. */
+  /** In order of preference. */
   servers(): readonly ServerInfo[]
-  /** Others go first from now on. */
+  /** Moves the server to the end of the list. */
   failed(server: ServerInfo): void
-  /** It serves no streams. */
+  /** Records that the server does not support streaming. */
   refuses(server: ServerInfo): void
 }
 
@@ -52,60 +52,60 @@ export interface FollowingParts {
   log: Log
 }
 
-/** What there is, by a list that is never changed. */
+/** The current instances. The list is immutable. */
 export interface Shown {
   index: Index
   instances: readonly CheckServiceNode[]
 }
 
 /**
- * How a stream ended: the server does not serve any; it refuses the token; it wants all to be forgotten; it knows less than
- * is known here; anything else.
+ * Why a stream ended. `unserved`: the server does not support streaming. `denied`: it rejected the token. `reset`: it
+ * asked for the view to be discarded. `behind`: its state is older than the view. `lost`: any other failure.
  */
-type End = 'unserved' | 'denied' | 'reset' | 'behind' | 'lost'
+type EndReason = 'unserved' | 'denied' | 'reset' | 'behind' | 'lost'
 
-interface Waiting {
+interface Waiter {
   index: Index
-  settle(anew: boolean): void
+  settle(replaced: boolean): void
 }
 
 export class Following {
-  readonly #parts: FollowingParts
+  readonly #deps: FollowingParts
   #view: View | undefined
-  /** Those who wait have seen another state than that which is shown next: its index says nothing to them. */
-  #anew = false
+  /** The view was replaced, so the indexes of waiting callers cannot be compared with the next one. */
+  #replaced = false
   /** The highest index of the views that were replaced. */
   #replacedIndex: Index = 0
   #failures = 0
-  /** So many servers in a row knew less than is shown. */
+  /** Number of consecutive servers whose snapshot was older than the view. */
   #behind = 0
-  readonly #waiting = new Set<Waiting>()
-  #telling = false
-  #answer: Http2Answer | undefined
-  /** When it was given up, and is to be asked for otherwise; null while something may come of it. */
+  readonly #waiters = new Set<Waiter>()
+  #notifying = false
+  #stream: Http2Answer | undefined
+  /** When streaming was abandoned in favor of RPC; null while it is active. */
   overSince: Instant | null = null
-  /** When somebody last wanted to know. */
+  /** Time of the last read. */
   askedAt: Instant = 0
 
-  constructor(parts: FollowingParts) {
-    this.#parts = parts
-    void this.#follow()
+  constructor(deps: FollowingParts) {
+    this.#deps = deps
+    void this.#run()
   }
 
   get watched(): boolean {
-    return this.#waiting.size > 0
+    return this.#waiters.size > 0
   }
 
   /**
-   * What there is once its index is above that, or when the time is up.
-   * @returns undefined when it is to be asked for otherwise: no server streams, or none has said all in time
+   * Returns the view once its index exceeds `above`, or at the deadline.
+   * @returns undefined if the caller must fall back to RPC: no server streams, or no snapshot arrived in time
    */
   async next(above: Index, until: Instant, signal: Gone | undefined): Promise<Shown | undefined> {
-    const { host } = this.#parts
+    const { host } = this.#deps
     this.askedAt = host.now()
-    let anew = false
-    if (this.#view === undefined) anew = await this.#wait(0, Math.max(until, host.now() + FIRST_VIEW_MS), signal)
-    if (!anew && this.#view !== undefined && this.#view.index <= above) {
+    let replaced = false
+    if (this.#view === undefined) replaced = await this.#wait(0, Math.max(until, host.now() + FIRST_VIEW_MS), signal)
+    if (!replaced && this.#view !== undefined && this.#view.index <= above) {
       const outdated = this.#view.index < above && above <= this.#replacedIndex
       await this.#wait(above, outdated ? Math.min(until, host.now() + OUTDATED_INDEX_WAIT_MS) : until, signal)
     }
@@ -115,159 +115,160 @@ export class Following {
   }
 
   stop(): void {
-    this.overSince ??= this.#parts.host.now()
+    this.overSince ??= this.#deps.host.now()
     this.#view = undefined
-    this.#answer?.cancel()
-    for (const waiting of [...this.#waiting]) waiting.settle(false)
+    this.#stream?.cancel()
+    for (const waiter of [...this.#waiters]) waiter.settle(false)
   }
 
-  /** @returns whether another state was shown than that of which the index was */
+  /** @returns whether the view was replaced during the wait */
   #wait(index: Index, until: Instant, signal: Gone | undefined): Promise<boolean> {
     return new Promise((resolve) => {
       if (this.overSince !== null || signal?.aborted) return resolve(false)
-      const leave = () => waiting.settle(false)
-      const waiting: Waiting = {
+      const giveUp = () => waiter.settle(false)
+      const waiter: Waiter = {
         index,
-        settle: (anew) => {
-          this.#waiting.delete(waiting)
+        settle: (replaced) => {
+          this.#waiters.delete(waiter)
           cancel()
-          signal?.removeEventListener('abort', leave)
-          resolve(anew)
+          signal?.removeEventListener('abort', giveUp)
+          resolve(replaced)
         },
       }
-      const cancel = this.#parts.host.wake(until, leave)
-      this.#waiting.add(waiting)
-      signal?.addEventListener('abort', leave)
+      const cancel = this.#deps.host.wake(until, giveUp)
+      this.#waiters.add(waiter)
+      signal?.addEventListener('abort', giveUp)
     })
   }
 
-  async #follow(): Promise<void> {
-    const { host, upstream, log, subject } = this.#parts
+  async #run(): Promise<void> {
+    const { host, upstream, log, subject } = this.#deps
     while (this.overSince === null) {
       const [server] = upstream.servers()
       if (server === undefined || this.#failures > FAILURES_MAX) break
-      const end = await this.#listen(server)
+      const end = await this.#subscribe(server)
       if (this.overSince !== null || end === 'denied') break
-      log.debug('a stream of changes has ended', { service: subject.NamedSubject?.Key, server: server.name, end })
+      log.debug('event stream ended', { service: subject.NamedSubject?.Key, server: server.name, end })
       if (end === 'unserved') upstream.refuses(server)
       else {
         if (end !== 'reset') upstream.failed(server)
         this.#failures += 1
-        const pause = this.#failures === 1 ? 0 : host.random.float() * PAUSE_MS * 2 ** (this.#failures - 1)
-        if (pause > 0) await new Promise<void>((done) => void host.wake(host.now() + pause, done))
+        const backoffMs = this.#failures === 1 ? 0 : host.random.float() * BACKOFF_MS * 2 ** (this.#failures - 1)
+        if (backoffMs > 0) await new Promise<void>((done) => void host.wake(host.now() + backoffMs, done))
       }
     }
     this.stop()
   }
 
-  /** Takes in what a server says, until it says no more. */
-  async #listen(server: ServerInfo): Promise<End> {
-    const { host, upstream, subject, log } = this.#parts
+  /** Subscribes on one server and applies its events until the stream ends. */
+  async #subscribe(server: ServerInfo): Promise<EndReason> {
+    const { host, upstream, subject, log } = this.#deps
     const peer = await upstream.peers.at(server.address).catch((error: unknown) => {
-      log.debug('no connection for streams', { server: server.name, error: messageOf(error) })
+      log.debug('failed to connect for streaming', { server: server.name, error: messageOf(error) })
     })
     if (peer === undefined || this.overSince !== null) return 'lost'
     return new Promise((resolve) => {
       let cancelFirst: Cancel | undefined
       let ended = false
-      const end = (how: End) => {
+      const end = (reason: EndReason) => {
         if (ended) return
         ended = true
         cancelFirst?.()
-        this.#answer?.cancel()
-        this.#answer = undefined
-        resolve(how)
+        this.#stream?.cancel()
+        this.#stream = undefined
+        resolve(reason)
       }
-      const take = this.#taking(end)
+      const onEvent = this.#eventHandler(end)
       const unframe = makeUnframe(EVENT_BYTES_MAX)
       const message = encode(subscribeRequest, { ...subject, Index: this.#view?.index ?? 0 })
       try {
-        const answer = peer.call(SUBSCRIBE_PATH, { ...GRPC_HEADERS, te: 'trailers' }, frame(message), {
+        const stream = peer.call(SUBSCRIBE_PATH, { ...GRPC_HEADERS, te: 'trailers' }, frame(message), {
           data(chunk) {
             if (ended) return
             cancelFirst?.()
             try {
-              for (const bytes of unframe(chunk)) if (!ended) take(bytes)
+              for (const bytes of unframe(chunk)) if (!ended) onEvent(bytes)
             } catch (error) {
-              log.error('a stream of changes cannot be read', { server: server.name, error: messageOf(error) })
+              log.error('failed to decode event stream', { server: server.name, error: messageOf(error) })
               end('lost')
             }
           },
           close: (trailers) =>
             end(trailers === undefined ? (peer.greeted ? 'lost' : 'unserved') : this.#endOf(trailers)),
         })
-        this.#answer = answer
+        this.#stream = stream
         cancelFirst = host.wake(host.now() + FIRST_EVENT_MS, () => end('lost'))
       } catch {
-        // The connection was closed just now.
+        // The connection has just been closed.
         end(peer.greeted ? 'lost' : 'unserved')
       }
     })
   }
 
-  /** @returns takes in event after event of one stream */
-  #taking(end: (how: End) => void): (bytes: Uint8Array) => void {
-    /** What is not yet shown, since more belongs to it. */
-    let coming = this.#view === undefined ? new View() : undefined
+  /** @returns the handler for the events of one stream */
+  #eventHandler(end: (reason: EndReason) => void): (bytes: Uint8Array) => void {
+    /** The snapshot being received, which is not served until it is complete. */
+    let incoming = this.#view === undefined ? new View() : undefined
     return (bytes) => {
       const event = decode(subscribeEvent, bytes)
       if (event.NewSnapshotToFollow) {
-        coming = new View()
+        incoming = new View()
         return
       }
-      const view = coming ?? this.#view!
+      const view = incoming ?? this.#view!
       if (!view.take(event)) return
-      if (coming !== undefined) {
+      if (incoming !== undefined) {
         const { index = 0 } = this.#view ?? {}
-        // A state that was restored, or a service that is gone, may have a lower index; then all servers say so.
-        if (coming.index < index && this.#behind < this.#parts.upstream.servers().length) {
+        // The index may really be lower after a restore or a deregistration. Accept that once all servers have been
+        // tried.
+        if (incoming.index < index && this.#behind < this.#deps.upstream.servers().length) {
           this.#behind += 1
           end('behind')
           return
         }
-        if (coming.index < index) this.#forgetView()
-        this.#view = coming
-        coming = undefined
+        if (incoming.index < index) this.#discardView()
+        this.#view = incoming
+        incoming = undefined
         this.#behind = 0
       }
       this.#failures = 0
-      this.#tell()
+      this.#notify()
     }
   }
 
-  #forgetView(): void {
+  #discardView(): void {
     this.#replacedIndex = Math.max(this.#replacedIndex, this.#view?.index ?? 0)
     this.#view = undefined
-    this.#anew = true
+    this.#replaced = true
   }
 
-  #endOf(trailers: Record<string, string>): End {
+  #endOf(trailers: Record<string, string>): EndReason {
     const status = Number(trailers['grpc-status'])
     if (status === GRPC.unimplemented) return 'unserved'
     if (status === GRPC.aborted) {
-      this.#forgetView()
+      this.#discardView()
       return 'reset'
     }
     const { code } = errorFromText(trailers['grpc-message'] ?? '')
     return code === 'acl-not-found' || code === 'permission-denied' ? 'denied' : 'lost'
   }
 
-  /** One after another, so that many do not hold up the rest. */
-  #tell(): void {
-    if (!this.watched) this.#anew = false
-    if (this.#telling || !this.watched) return
-    this.#telling = true
-    this.#parts.begin(this.#tellAll())
+  /** Wakes the waiting callers in a time-sliced task, so that many of them do not block the event loop. */
+  #notify(): void {
+    if (!this.watched) this.#replaced = false
+    if (this.#notifying || !this.watched) return
+    this.#notifying = true
+    this.#deps.begin(this.#wakeWaiters())
   }
 
-  *#tellAll(): Generator<void> {
-    const anew = this.#anew
-    this.#anew = false
-    this.#telling = false
-    for (const waiting of [...this.#waiting]) {
+  *#wakeWaiters(): Generator<void> {
+    const replaced = this.#replaced
+    this.#replaced = false
+    this.#notifying = false
+    for (const waiter of [...this.#waiters]) {
       if (this.#view === undefined) return
-      if (!this.#waiting.has(waiting) || !(anew || waiting.index < this.#view.index)) continue
-      waiting.settle(anew)
+      if (!this.#waiters.has(waiter) || !(replaced || waiter.index < this.#view.index)) continue
+      waiter.settle(replaced)
       yield
     }
   }

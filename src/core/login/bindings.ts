@@ -1,7 +1,6 @@
 /**
- * Binding rules: what those get who log in by an auth method, of whom the rule's selector is true. A rule names a service, a
- * node or a role, in whose name `${…}` stands for what is known of them.
- * Source: Consul's agent/consul/auth/binder.go.
+ * Evaluates binding rules. A rule whose selector matches the identity grants a service identity, a node identity or a
+ * role, whose name may interpolate the identity's attributes with `${…}`. Source: Consul's agent/consul/auth/binder.go.
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import type { AclBindingRule, AclLink, AclNodeIdentity, AclServiceIdentity } from '../../model/acl.ts'
@@ -19,24 +18,27 @@ function isBindType(text: string): text is BindType {
   return Object.hasOwn(NAMES, text)
 }
 
-/** What is wrong with a rule, for whom the method lets in. @param blank one of them, of whom nothing is known */
+/**
+ * Validates a binding rule and returns the error message, if any.
+ * @param blank an identity of the rule's auth method with empty attributes
+ */
 export function ruleFault({ Selector, BindType, BindName }: AclBindingRule, blank: Identity): string | undefined {
-  const selectorFault = filterFault(Selector, blank.selectable)
-  if (selectorFault !== undefined) return `invalid Binding Rule: Selector is invalid: ${selectorFault}`
-  const fault = (why: string) => `Invalid Binding Rule: ${why}`
-  if (BindType === '') return fault('no BindType is set')
-  if (BindName === '') return fault('no BindName is set')
-  if (!isBindType(BindType)) return fault(`unknown BindType ${quoteGo(BindType)}`)
+  const selectorError = filterFault(Selector, blank.selectable)
+  if (selectorError !== undefined) return `invalid Binding Rule: Selector is invalid: ${selectorError}`
+  const invalid = (reason: string) => `Invalid Binding Rule: ${reason}`
+  if (BindType === '') return invalid('no BindType is set')
+  if (BindName === '') return invalid('no BindName is set')
+  if (!isBindType(BindType)) return invalid(`unknown BindType ${quoteGo(BindType)}`)
   const names = Object.fromEntries(Object.keys(blank.names).map((name) => [name, 'fake']))
   try {
-    return NAMES[BindType].test(fillIn(BindName, names)) ? undefined : fault('invalid BindName')
+    return NAMES[BindType].test(fillIn(BindName, names)) ? undefined : invalid('invalid BindName')
   } catch (error) {
-    if (error instanceof TemplateFault) return fault(`invalid BindName: ${error.message}`)
+    if (error instanceof TemplateFault) return invalid(`invalid BindName: ${error.message}`)
     throw error
   }
 }
 
-/** What a token is given for who its bearer is. */
+/** The grants of a login token. */
 export interface Bindings {
   ServiceIdentities: AclServiceIdentity[]
   NodeIdentities: AclNodeIdentity[]
@@ -44,9 +46,9 @@ export interface Bindings {
 }
 
 /**
- * @param rules those of the method; one that has become invalid is nobody's
- * @param roleId of the role with that name; roles that there are not count for nothing
- * @throws ConsulError refused, when a name comes out that cannot be one
+ * @param rules the auth method's rules; one with an invalid selector never matches
+ * @param roleId looks up a role by name; missing roles are skipped
+ * @throws ConsulError refused if a computed name is invalid
  */
 export function bindingsFor(
   rules: readonly AclBindingRule[],
@@ -56,7 +58,7 @@ export function bindingsFor(
 ): Bindings {
   const names = Object.fromEntries(Object.entries(identity.names).map(([name, text]) => [name, text.toLowerCase()]))
   const bindings: Bindings = { ServiceIdentities: [], NodeIdentities: [], Roles: [] }
-  for (const { BindType, BindName } of rules.filter((rule) => isFor(rule, identity))) {
+  for (const { BindType, BindName } of rules.filter((rule) => matches(rule, identity))) {
     const name = boundName(BindType, BindName, names)
     if (BindType === 'service') bindings.ServiceIdentities.push({ ServiceName: name, Datacenters: null })
     else if (BindType === 'node') bindings.NodeIdentities.push({ NodeName: name, Datacenter: datacenter })
@@ -68,14 +70,14 @@ export function bindingsFor(
   return bindings
 }
 
-function isFor({ Selector }: AclBindingRule, { row, selectable }: Identity): boolean {
+function matches({ Selector }: AclBindingRule, { row, selectable }: Identity): boolean {
   if (filterFault(Selector, selectable) !== undefined) return false
   return makeFilter(Selector, selectable)?.(row) ?? true
 }
 
 function boundName(type: string, template: string, names: Record<string, string>): string {
   const target = `${quoteGo(type)} bind name for bind target`
-  const refused = (why: string) => new ConsulError('refused', why)
+  const refused = (reason: string) => new ConsulError('refused', reason)
   if (!isBindType(type)) throw refused(`cannot compute ${target}: unknown binding rule bind type: ${type}`)
   let name: string
   try {

@@ -1,6 +1,7 @@
 /**
- * What a JSON web token says, once its signature is known to be good: whether it is for us and holds now, and what of it binding
- * rules get to know. Source: Consul's internal/go-sso/oidcauth/{jwt,oidcjwt}.go, go-jose's jwt/validation.go.
+ * Validates the claims of a JWT whose signature has been verified (issuer, audience, times), and maps claims to the
+ * attributes that binding rules see. Source: Consul's internal/go-sso/oidcauth/{jwt,oidcjwt}.go, go-jose's
+ * jwt/validation.go.
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { NANOS_PER_SECOND } from '../../base/units.ts'
@@ -11,7 +12,7 @@ import type { Claims } from './identity.ts'
 
 export type Payload = Record<string, unknown>
 
-/** What every token may say of itself. Times are seconds since 1970, 0 for none. */
+/** The registered claims. Times are Unix seconds, 0 if absent. */
 export interface Registered {
   issuer: string
   audience: string[]
@@ -20,9 +21,9 @@ export interface Registered {
   issuedAt: number
 }
 
-export const refused = (why: string) => new ConsulError('refused', why)
+export const refused = (reason: string) => new ConsulError('refused', reason)
 
-/** @throws Error in go-jose's words, where they are not what they should be */
+/** @throws Error with go-jose's text if a claim has the wrong type */
 export function registeredOf({ iss = '', aud = [], exp, nbf, iat }: Payload): Registered {
   const audience = typeof aud === 'string' ? [aud] : aud
   if (!Array.isArray(audience) || audience.some((each) => typeof each !== 'string')) {
@@ -36,19 +37,20 @@ export function registeredOf({ iss = '', aud = [], exp, nbf, iat }: Payload): Re
   return { issuer: iss, audience, expires, notBefore, issuedAt }
 }
 
-/** In place of a time that the token does not say. */
+/** Default leeway for deriving a missing `exp` or `nbf` claim. */
 const LEEWAY_S = 150
-/** By which clocks may differ. */
+/** Default allowed clock skew. */
 const SKEW_S = 60
 
-/** Unset is 0, and none is less. */
-function seconds(nanos: number, unset: number): number {
-  return nanos === 0 ? unset : Math.max(0, nanos / NANOS_PER_SECOND)
+/** Converts a configured leeway: 0 selects the default, and a negative value means no leeway. */
+function seconds(nanos: number, fallback: number): number {
+  return nanos === 0 ? fallback : Math.max(0, nanos / NANOS_PER_SECOND)
 }
 
 /**
- * Of a token that keys vouch for which the method knows.
- * @param now seconds since 1970
+ * Validates the registered claims of a JWT that was verified with static keys or a JWKS.
+ * @param now Unix time in seconds
+ * @returns an error message, or undefined if they are valid
  */
 export function claimsFault(claims: Registered, config: TokenConfig, now: number): string | undefined {
   const { issuer, audience, issuedAt } = claims
@@ -59,14 +61,15 @@ export function claimsFault(claims: Registered, config: TokenConfig, now: number
   const expires = claims.expires || latest + Math.trunc(seconds(config.ExpirationLeeway, LEEWAY_S))
   const notBefore = claims.notBefore || issuedAt || expires - Math.trunc(seconds(config.NotBeforeLeeway, LEEWAY_S))
   const skew = seconds(config.ClockSkewLeeway, SKEW_S)
-  const fault = (why: string) => `error validating claims: ${why}`
-  const invalid = (why: string) => fault(`square/go-jose/jwt: validation failed, ${why}`)
+  const validationError = (reason: string) => `error validating claims: ${reason}`
+  const invalid = (reason: string) => validationError(`square/go-jose/jwt: validation failed, ${reason}`)
   if (config.BoundIssuer !== '' && config.BoundIssuer !== issuer) return invalid('invalid issuer claim (iss)')
   if (now + skew < notBefore) return invalid('token not valid yet (nbf)')
   if (now - skew > expires) return invalid('token is expired (exp)')
-  if (now + skew < issuedAt) return fault('square/go-jose/jwt: validation field, token issued in the future (iat)')
+  if (now + skew < issuedAt)
+    return validationError('square/go-jose/jwt: validation field, token issued in the future (iat)')
   if (config.BoundAudiences.length === 0 && audience.length > 0) {
-    return fault('audience claim found in JWT but no audiences are bound')
+    return validationError('audience claim found in JWT but no audiences are bound')
   }
   return audienceFault(audience, config)
 }
@@ -76,7 +79,7 @@ export function audienceFault(audience: string[], { BoundAudiences: bound }: Tok
   return 'error validating claims: aud claim does not match any bound audience'
 }
 
-/** @throws ConsulError refused, for claims that are no text or lists of it */
+/** @throws ConsulError refused for mapped claims that are not scalars or lists of scalars */
 export function claimsFrom(payload: Payload, { ClaimMappings, ListClaimMappings }: TokenConfig): Claims {
   const claims: Claims = { values: {}, lists: {} }
   for (const [source, name] of Object.entries(ClaimMappings)) {
@@ -91,7 +94,7 @@ export function claimsFrom(payload: Payload, { ClaimMappings, ListClaimMappings 
   for (const [source, name] of Object.entries(ListClaimMappings)) {
     const found = claimAt(payload, source)
     if (found === undefined || found === null) continue
-    // Some providers say a list of one as that one.
+    // Some providers send a one-element list as a scalar.
     const list = Array.isArray(found) ? found : [found]
     if (!Array.isArray(found) && textOf(found) === undefined) {
       throw refused(`${quoteGo(source)} list claim could not be converted to string list`)
@@ -106,14 +109,14 @@ export function claimsFrom(payload: Payload, { ClaimMappings, ListClaimMappings 
   return claims
 }
 
-/** Numbers lose what is behind the point. */
+/** Numbers are truncated to integers. */
 function textOf(value: unknown): string | undefined {
   if (typeof value === 'string') return value
   if (typeof value === 'boolean') return String(value)
   return typeof value === 'number' ? BigInt(Math.trunc(value)).toString() : undefined
 }
 
-/** @param source a claim's name, or a way to one inside of another: RFC 6901, "/address/city" */
+/** @param source a claim name, or a JSON pointer (RFC 6901) such as "/address/city" */
 function claimAt(payload: Payload, source: string): unknown {
   if (!source.startsWith('/')) return own(payload, source)
   const parts = source.slice(1).split('/')

@@ -1,53 +1,58 @@
 /**
- * Reads the `Config` of auth methods, which people write by hand: names in any case of letters, numbers as text, one thing
- * where a list is expected. Rules and words are those of mitchellh/mapstructure 1.5.0 with `WeaklyTypedInput`.
+ * Decodes the `Config` of auth methods leniently: keys are case-insensitive, numbers may be strings, and a single value
+ * may stand for a list. Rules and error texts are those of mitchellh/mapstructure 1.5.0 with `WeaklyTypedInput`.
  */
 import { parseGoBool } from '../../base/go-flags.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { textFromBytes } from '../../base/text.ts'
 
-export type Kind = 'text' | 'texts' | 'map' | 'flag' | 'nanos'
+export type Kind = 'string' | 'strings' | 'map' | 'boolean' | 'nanos'
 
 interface Values {
-  text: string
-  texts: string[]
+  string: string
+  strings: string[]
   map: Record<string, string>
-  flag: boolean
+  boolean: boolean
   nanos: number
 }
 
-const BLANK: { [K in Kind]: () => Values[K] } = {
-  text: () => '',
-  texts: () => [],
+const ZERO_VALUES: { [K in Kind]: () => Values[K] } = {
+  string: () => '',
+  strings: () => [],
   map: () => ({}),
-  flag: () => false,
+  boolean: () => false,
   nanos: () => 0,
 }
 
 export type Read<Shape extends Record<string, Kind>> = { [Name in keyof Shape]: Values[Shape[Name]] }
 
-/** @returns all values, blank where nothing is given; or what is wrong, in one text */
+/** @returns all fields, with zero values for missing ones; or one message that lists all errors */
 export function readConfig<const Shape extends Record<string, Kind>>(
   shape: Shape,
   config: Record<string, unknown> | null,
 ): Read<Shape> | string {
-  const left = new Map(Object.entries(config ?? {}))
-  const faults: string[] = []
+  const unused = new Map(Object.entries(config ?? {}))
+  const errors: string[] = []
   const values = Object.entries(shape).map(([name, kind]) => {
-    const given = left.has(name) ? name : [...left.keys()].find((key) => key.toLowerCase() === name.toLowerCase())
-    const value = given === undefined ? undefined : left.get(given)
-    if (given !== undefined) left.delete(given)
-    return [name, value === undefined || value === null ? BLANK[kind]() : READERS[kind](plain(value), name, faults)]
+    const matchedKey = unused.has(name)
+      ? name
+      : [...unused.keys()].find((key) => key.toLowerCase() === name.toLowerCase())
+    const value = matchedKey === undefined ? undefined : unused.get(matchedKey)
+    if (matchedKey !== undefined) unused.delete(matchedKey)
+    return [
+      name,
+      value === undefined || value === null ? ZERO_VALUES[kind]() : READERS[kind](plain(value), name, errors),
+    ]
   })
-  if (left.size > 0) faults.push(`'' has invalid keys: ${[...left.keys()].sort().join(', ')}`)
-  if (faults.length === 0) return Object.fromEntries(values) as Read<Shape>
-  const lines = faults.sort().map((fault) => `* ${fault}`)
-  return `error decoding config: ${faults.length} error(s) decoding:\n\n${lines.join('\n')}`
+  if (unused.size > 0) errors.push(`'' has invalid keys: ${[...unused.keys()].sort().join(', ')}`)
+  if (errors.length === 0) return Object.fromEntries(values) as Read<Shape>
+  const lines = errors.sort().map((error) => `* ${error}`)
+  return `error decoding config: ${errors.length} error(s) decoding:\n\n${lines.join('\n')}`
 }
 
-type Reader<T> = (value: unknown, name: string, faults: string[]) => T
+type Reader<T> = (value: unknown, name: string, errors: string[]) => T
 
-const text: Reader<string> = (value, name, faults) => {
+const readString: Reader<string> = (value, name, errors) => {
   switch (typeof value) {
     case 'string':
       return value
@@ -57,62 +62,62 @@ const text: Reader<string> = (value, name, faults) => {
     case 'bigint':
       return String(value)
     default:
-      faults.push(unconvertible(name, 'string', value))
+      errors.push(unconvertible(name, 'string', value))
       return ''
   }
 }
 
 const READERS: { [K in Kind]: Reader<Values[K]> } = {
-  text,
+  text: readString,
 
-  texts(value, name, faults) {
+  strings(value, name, errors) {
     const items = Array.isArray(value) ? value : isMap(value) && Object.keys(value).length === 0 ? [] : [value]
-    return items.map((item, i) => (item === null ? '' : text(plain(item), `${name}[${i}]`, faults)))
+    return items.map((item, i) => (item === null ? '' : readString(plain(item), `${name}[${i}]`, errors)))
   },
 
-  map(value, name, faults) {
+  map(value, name, errors) {
     if (Array.isArray(value)) {
       const merged = {}
-      for (const [i, item] of value.entries()) Object.assign(merged, READERS.map(plain(item), `${name}[${i}]`, faults))
+      for (const [i, item] of value.entries()) Object.assign(merged, READERS.map(plain(item), `${name}[${i}]`, errors))
       return merged
     }
     if (isMap(value)) {
       return Object.fromEntries(
         Object.entries(value).map(([key, item]) => [
           key,
-          item === null ? '' : text(plain(item), `${name}[${key}]`, faults),
+          item === null ? '' : readString(plain(item), `${name}[${key}]`, errors),
         ]),
       )
     }
-    faults.push(`'${name}' expected a map, got '${KINDS[typeof value] ?? 'invalid'}'`)
+    errors.push(`'${name}' expected a map, got '${KINDS[typeof value] ?? 'invalid'}'`)
     return {}
   },
 
-  flag(value, name, faults) {
+  boolean(value, name, errors) {
     if (typeof value === 'boolean') return value
     if (typeof value === 'number' || typeof value === 'bigint') return Number(value) !== 0
-    if (typeof value !== 'string') faults.push(unconvertible(name, 'bool', value))
+    if (typeof value !== 'string') errors.push(unconvertible(name, 'bool', value))
     else if (value !== '') {
       const parsed = parseGoBool(value)
       if (parsed !== undefined) return parsed
-      faults.push(`cannot parse '${name}' as bool: strconv.ParseBool: parsing ${quoteGo(value)}: invalid syntax`)
+      errors.push(`cannot parse '${name}' as bool: strconv.ParseBool: parsing ${quoteGo(value)}: invalid syntax`)
     }
     return false
   },
 
-  nanos(value, name, faults) {
+  nanos(value, name, errors) {
     if (typeof value === 'number' || typeof value === 'bigint') return Math.trunc(Number(value))
     if (typeof value === 'boolean') return value ? 1 : 0
-    if (typeof value !== 'string') faults.push(unconvertible(name, 'time.Duration', value))
+    if (typeof value !== 'string') errors.push(unconvertible(name, 'time.Duration', value))
     else if (value !== '') {
       if (/^[+-]?\d+$/.test(value)) return Number(value)
-      faults.push(`cannot parse '${name}' as int: strconv.ParseInt: parsing ${quoteGo(value)}: invalid syntax`)
+      errors.push(`cannot parse '${name}' as int: strconv.ParseInt: parsing ${quoteGo(value)}: invalid syntax`)
     }
     return 0
   },
 }
 
-/** Text may come out of the log as bytes. */
+/** Strings decoded from the Raft log may be byte arrays. */
 function plain(value: unknown): unknown {
   return value instanceof Uint8Array ? textFromBytes(value) : value
 }
@@ -123,13 +128,13 @@ function isMap(value: unknown): value is Record<string, unknown> {
 
 const KINDS: Record<string, string> = { string: 'string', number: 'float64', bigint: 'int64', boolean: 'bool' }
 
-/** Go's name of what any JSON becomes. */
+/** The Go type name of a decoded JSON value. */
 export function goType(value: unknown): string {
   if (Array.isArray(value)) return '[]interface {}'
   return isMap(value) ? 'map[string]interface {}' : (KINDS[typeof value] ?? '<nil>')
 }
 
-/** As Go's `%v` writes it. */
+/** Formats a value like Go's `%v`. */
 export function goText(value: unknown): string {
   const known = plain(value)
   if (known === null || known === undefined) return '<nil>'

@@ -1,19 +1,19 @@
 /**
- * Who logs in, as an auth method vouches for him: what selectors of binding rules may ask, and what names may be made of.
- * Which of it there is follows from the method's configuration, so rules can be checked before anybody logs in.
+ * The identity that an auth method has validated: the fields for binding rule selectors and the variables for bind
+ * names. Their names follow from the method's configuration, so rules can be validated before any login.
  */
 import type { Fields } from '../filter/filter.ts'
 import type { MethodConfig, TokenConfig } from './config.ts'
 
 export interface Identity {
-  /** What selectors look at. */
+  /** The value that selectors are evaluated against. */
   row: unknown
   selectable: Fields
-  /** By which `${…}` in names of bindings stands for something. */
+  /** The variables for `${…}` in bind names. */
   names: Record<string, string>
 }
 
-/** Of a token, by the names that the method gives them. */
+/** A JWT's claims, by their mapped names. */
 export interface Claims {
   values: Record<string, string>
   lists: Record<string, string[]>
@@ -27,7 +27,7 @@ export interface ServiceAccount {
 
 const text = { kind: 'text' } as const
 const CLAIMS: Fields = {
-  // In Consul, `value.team matches "^admin$"` holds for a JWT without that claim, and grants a token.
+  // Strict because in Consul, `value.team matches "^admin$"` is true for a JWT without that claim, and grants a token.
   value: { kind: 'map', of: text, strictPatterns: true },
   list: { kind: 'map', of: { kind: 'list', of: text } },
 }
@@ -47,7 +47,7 @@ export function identityOfAccount(account: ServiceAccount): Identity {
   return { row: { serviceaccount: account }, selectable: SERVICE_ACCOUNT, names: Object.fromEntries(names) }
 }
 
-/** Nobody, as whom rules are tried. */
+/** An identity with empty attributes, for validating binding rules. */
 export function blankIdentity(config: MethodConfig): Identity {
   if (config.type === 'kubernetes') return identityOfAccount({ namespace: '', name: '', uid: '' })
   return identityOfClaims(config, { values: {}, lists: {} })

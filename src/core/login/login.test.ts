@@ -1,4 +1,6 @@
-/** What tokens say, and what binding rules make of it. What Consul makes of them is compared in test/interop/acl/login.test.ts. */
+/**
+ * Tests claim validation, claim mapping and binding rules. test/interop/acl/login.test.ts compares them with Consul.
+ */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -20,33 +22,33 @@ const rule = (BindType: string, BindName: string, Selector = ''): AclBindingRule
   ...{ ID: 'id', Description: '', AuthMethod: 'm', Selector, BindType, BindName, CreateIndex: 1, ModifyIndex: 1 },
 })
 
-suite('when a token holds', () => {
+suite('JWT validity period', () => {
   const NANOS = 1e9
-  const holds = (said: Record<string, unknown>, now: number, config: Record<string, unknown> = {}) =>
-    claimsFault(registeredOf(said), configured(config), now) === undefined
+  const isValid = (jwtClaims: Record<string, unknown>, now: number, config: Record<string, unknown> = {}) =>
+    claimsFault(registeredOf(jwtClaims), configured(config), now) === undefined
 
-  test('clocks may differ by a minute, or by what is configured', () => {
+  test('allows a clock skew of one minute, or the configured one', () => {
     assert.deepEqual(
-      [1059, 1060, 1061].map((now) => holds({ exp: 1000 }, now)),
+      [1059, 1060, 1061].map((now) => isValid({ exp: 1000 }, now)),
       [true, true, false],
     )
-    assert.equal(holds({ exp: 1000 }, 1001, { ClockSkewLeeway: -1 }), false)
-    assert.equal(holds({ exp: 1000 }, 1009, { ClockSkewLeeway: 10 * NANOS }), true)
-    assert.deepEqual([holds({ nbf: 1000 }, 939), holds({ nbf: 1000 }, 940)], [false, true])
+    assert.equal(isValid({ exp: 1000 }, 1001, { ClockSkewLeeway: -1 }), false)
+    assert.equal(isValid({ exp: 1000 }, 1009, { ClockSkewLeeway: 10 * NANOS }), true)
+    assert.deepEqual([isValid({ nbf: 1000 }, 939), isValid({ nbf: 1000 }, 940)], [false, true])
   })
 
-  test('one that says no end has one all the same', () => {
-    assert.deepEqual([holds({ iat: 1000 }, 1210), holds({ iat: 1000 }, 1211)], [true, false])
-    assert.deepEqual([holds({ iat: 1000 }, 1061, { ExpirationLeeway: -1 })], [false])
-    assert.equal(holds({ iat: 1000 }, 1111, { ExpirationLeeway: 50 * NANOS }), false)
-    assert.equal(holds({}, 1000), false)
+  test('a JWT without exp still expires', () => {
+    assert.deepEqual([isValid({ iat: 1000 }, 1210), isValid({ iat: 1000 }, 1211)], [true, false])
+    assert.deepEqual([isValid({ iat: 1000 }, 1061, { ExpirationLeeway: -1 })], [false])
+    assert.equal(isValid({ iat: 1000 }, 1111, { ExpirationLeeway: 50 * NANOS }), false)
+    assert.equal(isValid({}, 1000), false)
   })
 
-  test('it holds for one stretch of time, and that has an end', () => {
+  test('is one contiguous, finite interval', () => {
     const time = fc.option(fc.integer({ min: 1, max: 2000 }), { nil: undefined })
     fc.assert(
       fc.property(time, time, time, (exp, nbf, iat) => {
-        const good = Array.from({ length: 2500 }, (_, now) => now).filter((now) => holds({ exp, nbf, iat }, now))
+        const good = Array.from({ length: 2500 }, (_, now) => now).filter((now) => isValid({ exp, nbf, iat }, now))
         assert.equal(good.length, good.length && good.at(-1)! - good[0]! + 1)
         assert.ok(good.at(-1) !== 2499)
       }),
@@ -55,14 +57,14 @@ suite('when a token holds', () => {
   })
 })
 
-suite('what a token says', () => {
-  test('claims are found by name or way, and become text', () => {
+suite('claim mapping', () => {
+  test('finds claims by name or JSON pointer and converts them to strings', () => {
     const config = configured({
       ClaimMappings: { a: 'a', '/b/c~1d': 'deep', n: 'n', none: 'none', '/list/1': 'second', '/list/length': 'length' },
       ListClaimMappings: { list: 'list', a: 'one' },
     })
-    const said = { a: 'x', b: { 'c/d': true }, n: 2.9, list: ['p', '', 3], none: null }
-    assert.deepEqual(claimsFrom(said, config), {
+    const jwtClaims = { a: 'x', b: { 'c/d': true }, n: 2.9, list: ['p', '', 3], none: null }
+    assert.deepEqual(claimsFrom(jwtClaims, config), {
       values: { a: 'x', deep: 'true', n: '2', second: '' },
       lists: { list: ['p', '3'], one: ['x'] },
     })
@@ -91,7 +93,7 @@ suite('what a token says', () => {
   })
 })
 
-test('whatever tokens say, only rules that are for them count, and only good names come out', () => {
+test('only matching rules apply, and only valid names are bound', () => {
   const config = configured({ ClaimMappings: { name: 'name' }, ListClaimMappings: { groups: 'groups' } })
   const blank = blankIdentity(config)
   const types = ['service', 'node', 'role'] as const
@@ -107,9 +109,9 @@ test('whatever tokens say, only rules that are for them count, and only good nam
   fc.assert(
     fc.property(word, fc.boolean(), fc.constantFrom(...types), (name, isIn, type) => {
       const identity = identityOfClaims(config, { values: { name }, lists: { groups: isIn ? ['in'] : [] } })
-      const own = rules.filter(({ BindType }) => BindType === type)
+      const ofType = rules.filter(({ BindType }) => BindType === type)
       const good = (type === 'role' ? ROLE_NAME : IDENTITY_NAME).test(name.toLowerCase())
-      const bind = () => bindingsFor(own, identity, 'dc1', (role) => `id of ${role}`)
+      const bind = () => bindingsFor(ofType, identity, 'dc1', (role) => `id of ${role}`)
       if (isIn && !good) return assert.throws(bind, ConsulError)
       const { ServiceIdentities, NodeIdentities, Roles } = bind()
       const expected = isIn ? name.toLowerCase() : 'fixed'
@@ -123,22 +125,22 @@ test('whatever tokens say, only rules that are for them count, and only good nam
   )
 })
 
-suite('configurations of methods', () => {
-  test('of providers need who asks, and whom they may send back to', () => {
+suite('auth method configuration', () => {
+  test('oidc requires a discovery URL, client credentials and redirect URIs', () => {
     const all = {
       ...{ OIDCDiscoveryURL: 'u', OIDCClientID: 'i', OIDCClientSecret: 's', AllowedRedirectURIs: ['r'] },
       ...{ VerboseOIDCLogging: 'true', OIDCScopes: 'profile' },
     }
-    const fault = (Config: Record<string, unknown>) => configOf({ Type: 'oidc', Config })
-    const good = fault(all)
+    const parse = (Config: Record<string, unknown>) => configOf({ Type: 'oidc', Config })
+    const good = parse(all)
     assert.ok(typeof good !== 'string' && good.type === 'oidc')
     assert.deepEqual([good.VerboseOIDCLogging, good.OIDCScopes], [true, ['profile']])
     for (const key of ['OIDCDiscoveryURL', 'OIDCClientID', 'OIDCClientSecret', 'AllowedRedirectURIs']) {
-      assert.equal(fault({ ...all, [key]: undefined }), `'${key}' must be set for type "oidc"`)
+      assert.equal(parse({ ...all, [key]: undefined }), `'${key}' must be set for type "oidc"`)
     }
-    assert.equal(fault({ ...all, JWKSURL: 'x' }), `'JWKSURL' must not be set for type "oidc"`)
-    // Clients in Go send all keys, with nothing in those of other types.
-    assert.notEqual(typeof fault({ ...all, JWKSURL: '', JWTValidationPubKeys: null, ClockSkewLeeway: 0 }), 'string')
-    assert.match(String(fault({ ...all, VerboseOIDCLogging: 'x' })), /cannot parse 'VerboseOIDCLogging' as bool/)
+    assert.equal(parse({ ...all, JWKSURL: 'x' }), `'JWKSURL' must not be set for type "oidc"`)
+    // Go clients send all keys, with zero values for those of other types.
+    assert.notEqual(typeof parse({ ...all, JWKSURL: '', JWTValidationPubKeys: null, ClockSkewLeeway: 0 }), 'string')
+    assert.match(String(parse({ ...all, VerboseOIDCLogging: 'x' })), /cannot parse 'VerboseOIDCLogging' as bool/)
   })
 })

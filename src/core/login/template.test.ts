@@ -1,30 +1,32 @@
-/** Names with `${…}`: more than two hundred are held against the real Consul's verdict in test/interop/acl/login.test.ts. */
+/**
+ * Tests bind name interpolation. test/interop/acl/login.test.ts compares more than two hundred templates with Consul.
+ */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { fillIn, TemplateFault } from './template.ts'
 
-const hole = (text: string) => `\x24{${text}}`
+const interpolation = (text: string) => `\x24{${text}}`
 
-suite('templates of names', () => {
+suite('bind name templates', () => {
   const names = { 'value.name': 'web', 'value.port': '80', empty: '' }
   for (const [template, expected] of [
     ['plain $$ and } stay', 'plain $$ and } stay'],
-    [`$$ is one$ before ${hole('empty')}$$`, '$ is one$ before $'],
-    [`${hole('value.name')}-${hole(' value.port ')}`, 'web-80'],
-    [hole('value.port + 1'), '81'],
-    [hole('value.name == "web" ? "front" : "back"'), 'front'],
-    [hole('value.port > 100 || !(1 == 2) && value.port != "80" ? 1.5 : 2'), '2'],
-    [hole(`"a \\"${hole('value.name')}\\"\\n"`), 'a "web"\n'],
+    [`$$ is one$ before ${interpolation('empty')}$$`, '$ is one$ before $'],
+    [`${interpolation('value.name')}-${interpolation(' value.port ')}`, 'web-80'],
+    [interpolation('value.port + 1'), '81'],
+    [interpolation('value.name == "web" ? "front" : "back"'), 'front'],
+    [interpolation('value.port > 100 || !(1 == 2) && value.port != "80" ? 1.5 : 2'), '2'],
+    [interpolation(`"a \\"${interpolation('value.name')}\\"\\n"`), 'a "web"\n'],
   ] as const) {
     test(JSON.stringify(template), () => assert.equal(fillIn(template, names), expected))
   }
 
-  test('text and variables in any order come out in that order', () => {
+  test('concatenates literals and variables in order', () => {
     const text = fc.string({ unit: fc.constantFrom('a', '-', '}', '"', ' ', 'é', '\n'), maxLength: 5 })
     const piece = fc.oneof(
       text.map((each) => [each, each] as const),
-      fc.constantFrom(...Object.entries(names)).map(([name, value]) => [hole(name), value] as const),
+      fc.constantFrom(...Object.entries(names)).map(([name, value]) => [interpolation(name), value] as const),
     )
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 8 }), (pieces) => {
@@ -34,7 +36,7 @@ suite('templates of names', () => {
     )
   })
 
-  test('sums and products come out as everywhere', () => {
+  test('integer arithmetic matches JavaScript', () => {
     const { expression } = fc.letrec<{ expression: string }>((tie) => ({
       expression: fc.oneof(
         { maxDepth: 5 },
@@ -48,12 +50,12 @@ suite('templates of names', () => {
       fc.property(expression, (text) => {
         const expected: number = new Function(`return ${text}`)()
         fc.pre(Number.isSafeInteger(expected))
-        assert.equal(fillIn(hole(text), {}), String(expected === 0 ? 0 : expected))
+        assert.equal(fillIn(interpolation(text), {}), String(expected === 0 ? 0 : expected))
       }),
     )
   })
 
-  test('whatever is written comes out or is refused', () => {
+  test('throws only TemplateError on arbitrary input', () => {
     const unit = fc.constantFrom(
       '\x24{',
       '}',

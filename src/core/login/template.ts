@@ -1,8 +1,8 @@
 /**
- * Names with `${…}` in them, as binding rules have them: variables, numbers, quoted text with `${…}` of its own, arithmetic,
- * comparisons, and `condition ? one : other`. Read and worked out in one go, since names are short and logins rare. What
- * is taken, and the words for what is not, are those of hashicorp/hil of April 2020, which Consul 1.16 has. (Prepared
- * queries keep to an older version of the language: core/hil/hil.ts.)
+ * Evaluates the `${…}` interpolations in bind names: variables, numbers, quoted strings with nested interpolations,
+ * arithmetic, comparisons, and `condition ? a : b`. It parses and evaluates in one pass, since names are short and
+ * logins rare. Syntax and error texts are those of hashicorp/hil of April 2020, which Consul 1.16 uses. (Prepared
+ * queries use an older version of the language: core/hil/hil.ts.)
  */
 import { parseGoBool } from '../../base/go-flags.ts'
 import { quoteGo } from '../../base/go-quote.ts'
@@ -14,8 +14,8 @@ type Value =
   | { type: 'bool'; value: boolean }
 type Type = Value['type']
 
-/** `line:column`, both from 1. */
-interface Place {
+/** Both 1-based. */
+interface Position {
   line: number
   column: number
 }
@@ -23,18 +23,18 @@ interface Place {
 interface Token {
   kind: 'end' | 'invalid' | 'quote' | 'integer' | 'float' | 'name' | 'sign'
   text: string
-  at: Place
+  at: Position
 }
 
-/** What is wrong with a template. */
+/** A syntax or evaluation error. */
 export class TemplateFault extends Error {
   override name = 'TemplateFault'
 }
 
-/** Deeper nesting is nobody's name; our recursion is bounded by it. */
+/** Maximum nesting depth, which bounds the recursion. */
 const DEPTH_MAX = 200
 
-/** By precedence, the weakest first. */
+/** By precedence, lowest first. */
 const OPERATORS = [['||'], ['&&'], ['==', '!='], ['>', '>=', '<', '<='], ['+', '-'], ['*', '/', '%']] as const
 
 const SPACE = /[ \t\r\n]*/y
@@ -43,8 +43,8 @@ const NUMBER = /\d+(\.\d+)?/y
 const NAME = /[\p{L}_](?:[\p{L}\p{N}\p{M}_.-]|(?<=\.)\*(?![\p{L}\p{N}\p{M}_*-]))*/uy
 
 /**
- * @param names what variables stand for
- * @throws TemplateFault
+ * @param names the values of the variables
+ * @throws TemplateError
  */
 export function fillIn(template: string, names: Record<string, string>): string {
   return template.includes('${') ? new Reader(template, names).whole() : template
@@ -56,10 +56,10 @@ class Reader {
   #at = 0
   #depth = 0
   #peeked: Token | undefined
-  /** The last offset whose place was computed: the next one is counted on from there. */
+  /** The last computed position, from which the next one is counted. */
   #counted = { at: 0, line: 1, column: 1 }
-  /** What cannot be worked out counts once all has been read. */
-  #fault: string | undefined
+  /** The first evaluation error. It is thrown only after parsing, so that syntax errors take precedence. */
+  #error: string | undefined
 
   constructor(text: string, names: Record<string, string>) {
     this.#text = text
@@ -68,11 +68,11 @@ class Reader {
 
   whole(): string {
     const found = this.#sequence(false)
-    if (this.#fault !== undefined) throw new TemplateFault(this.#fault)
+    if (this.#error !== undefined) throw new TemplateFault(this.#error)
     return found
   }
 
-  /** Text and `${…}` in turn, up to the end or the closing quote. */
+  /** Parses alternating literals and interpolations, up to the end or the closing quote. */
   #sequence(quoted: boolean): string {
     let out = ''
     for (;;) {
@@ -88,7 +88,7 @@ class Reader {
     }
   }
 
-  /** Up to an interpolation, and in quotes to where they close; `$$` is a dollar sign. */
+  /** Parses up to the next interpolation or the closing quote. `$$` is a dollar sign. */
   #literal(quoted: boolean): string {
     const start = this.#at
     let out = ''
@@ -111,31 +111,31 @@ class Reader {
     this.#depth += 1
     if (this.#depth > DEPTH_MAX) throw new TemplateFault('nested too deeply')
     const { at } = this.#peek()
-    const asked = this.#binary(0)
-    if (!this.#takes('?')) {
+    const condition = this.#binary(0)
+    if (!this.#accept('?')) {
       this.#depth -= 1
-      return asked
+      return condition
     }
     const yes = this.#expression()
     this.#require(':', ':')
     const no = this.#expression()
     this.#depth -= 1
-    return this.#choose(asked, yes, no, at)
+    return this.#choose(condition, yes, no, at)
   }
 
-  #choose(asked: Value, yes: Value, no: Value, at: Place): Value {
-    if (!converts(asked.type, 'bool')) {
-      this.#note(at, `condition must be type bool, not type ${asked.type}`)
+  #choose(condition: Value, yes: Value, no: Value, at: Position): Value {
+    if (!converts(condition.type, 'bool')) {
+      this.#typeError(at, `condition must be type bool, not type ${condition.type}`)
       return yes
     }
     const type = yes.type === 'string' ? no.type : yes.type
     if (!converts(yes.type, type) || !converts(no.type, type)) {
-      this.#note(at, `true and false expression types must match; have type ${yes.type} and type ${no.type}`)
+      this.#typeError(at, `true and false expression types must match; have type ${yes.type} and type ${no.type}`)
       return yes
     }
-    // Both are worked out, whichever is taken.
+    // Both branches are evaluated, whichever is selected.
     const both = [this.#as(type, yes), this.#as(type, no)] as const
-    return this.#as('bool', asked).value ? both[0] : both[1]
+    return this.#as('bool', condition).value ? both[0] : both[1]
   }
 
   #binary(level: number): Value {
@@ -158,7 +158,7 @@ class Reader {
       case 'integer': {
         const value = Number(text)
         if (value < 2 ** 63) return { type: 'int', value }
-        return this.#wrong(at, `invalid integer: strconv.Atoi: parsing ${quoteGo(text)}: value out of range`)
+        return this.#syntaxError(at, `invalid integer: strconv.Atoi: parsing ${quoteGo(text)}: value out of range`)
       }
       case 'float':
         return { type: 'float', value: Number(text) }
@@ -172,7 +172,8 @@ class Reader {
       this.#require(')', '")"')
       return inner
     }
-    if (text !== '-' && text !== '!') return this.#wrong(at, `expected expression but found ${shown(token)}`)
+    if (text !== '-' && text !== '!')
+      return this.#syntaxError(at, `expected expression but found ${describeToken(token)}`)
     this.#depth += 1
     if (this.#depth > DEPTH_MAX) throw new TemplateFault('nested too deeply')
     const operand = this.#term()
@@ -182,40 +183,40 @@ class Reader {
       : this.#compute('==', { type: 'bool', value: false }, operand, at)
   }
 
-  #named(name: string, at: Place): Value {
-    const place = `${at.line}:${at.column}`
-    if (this.#takes('(')) {
+  #named(name: string, at: Position): Value {
+    const location = `${at.line}:${at.column}`
+    if (this.#accept('(')) {
       while (this.#peek().text !== ')') {
         this.#expression()
-        if (!this.#takes(',')) break
+        if (!this.#accept(',')) break
       }
       this.#require(')', '")"')
-      this.#fault ??= `${place}: unknown function called: ${name}`
+      this.#error ??= `${location}: unknown function called: ${name}`
       return { type: 'string', value: '' }
     }
     const known = Object.hasOwn(this.#names, name)
-    if (!known) this.#fault ??= `${place}: unknown variable accessed: ${name}`
+    if (!known) this.#error ??= `${location}: unknown variable accessed: ${name}`
     const bracket = this.#peek()
-    if (this.#takes('[')) {
+    if (this.#accept('[')) {
       this.#expression()
       this.#require(']', '"]"')
-      this.#note(bracket.at, 'invalid index operation into non-indexable type: TypeString')
+      this.#typeError(bracket.at, 'invalid index operation into non-indexable type: TypeString')
     }
     return { type: 'string', value: known ? this.#names[name]! : '' }
   }
 
-  #compute(operator: string, left: Value, right: Value, at: Place): Value {
+  #compute(operator: string, left: Value, right: Value, at: Position): Value {
     const isLogical = operator === '&&' || operator === '||'
     const isEquality = operator === '==' || operator === '!='
     const isFloat = left.type === 'float' || right.type === 'float'
     const type: Type = isLogical ? 'bool' : isEquality ? left.type : isFloat ? 'float' : 'int'
-    const wrong = [left, right].findIndex((each) => !converts(each.type, type))
-    if (wrong >= 0) {
-      const given = TYPES[[left, right][wrong]!.type]
+    const mismatch = [left, right].findIndex((each) => !converts(each.type, type))
+    if (mismatch >= 0) {
+      const given = TYPES[[left, right][mismatch]!.type]
       const what = isLogical
         ? `logical operators require boolean operands, not ${given}`
-        : `operand ${wrong + 1} should be ${TYPES[type]}, got ${given}`
-      this.#note(at, what)
+        : `operand ${mismatch + 1} should be ${TYPES[type]}, got ${given}`
+      this.#typeError(at, what)
       return left
     }
     const one = this.#as(type, left).value
@@ -225,32 +226,32 @@ class Reader {
     const [a, b] = [Number(one), Number(other)]
     const order = { '<': a < b, '<=': a <= b, '>': a > b, '>=': a >= b }[operator]
     if (order !== undefined) return { type: 'bool', value: order }
-    if (type === 'float' && operator === '%') this.#note(at, 'modulo cannot be used with floats')
-    if (type === 'int' && '/%'.includes(operator) && b === 0) this.#fault ??= '__builtin_IntMath: divide by zero'
+    if (type === 'float' && operator === '%') this.#typeError(at, 'modulo cannot be used with floats')
+    if (type === 'int' && '/%'.includes(operator) && b === 0) this.#error ??= '__builtin_IntMath: divide by zero'
     const value = { '+': a + b, '-': a - b, '*': a * b, '/': a / b, '%': a % b }[operator]!
     return type === 'float' ? { type, value } : { type: 'int', value: Math.trunc(value) }
   }
 
-  /** Into a type that it converts to. */
+  /** Converts a value. The caller has checked that the types are convertible. */
   #as<T extends Type>(type: T, from: Value): Extract<Value, { type: T }> {
-    const made = (value: Value['value']) => ({ type, value }) as Extract<Value, { type: T }>
-    if (from.type === type) return made(from.value)
-    if (type === 'string') return made(from.type === 'float' ? floatText(from.value) : String(from.value))
-    if (from.type !== 'string') return made(type === 'int' ? Math.trunc(Number(from.value)) : Number(from.value))
+    const typed = (value: Value['value']) => ({ type, value }) as Extract<Value, { type: T }>
+    if (from.type === type) return typed(from.value)
+    if (type === 'string') return typed(from.type === 'float' ? floatText(from.value) : String(from.value))
+    if (from.type !== 'string') return typed(type === 'int' ? Math.trunc(Number(from.value)) : Number(from.value))
     const { value: text } = from
     const invalid = (call: string, parse: string) => {
-      this.#fault ??= `__builtin_StringTo${call}: strconv.${parse}: parsing ${quoteGo(text)}: invalid syntax`
+      this.#error ??= `__builtin_StringTo${call}: strconv.${parse}: parsing ${quoteGo(text)}: invalid syntax`
     }
     if (type === 'bool') {
       const flag = parseGoBool(text)
       if (flag === undefined) invalid('Bool', 'ParseBool')
-      return made(flag ?? false)
+      return typed(flag ?? false)
     }
     const pattern = type === 'int' ? /^[+-]?\d+$/ : /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i
-    if (pattern.test(text)) return made(Number(text))
+    if (pattern.test(text)) return typed(Number(text))
     if (type === 'int') invalid('Int', 'ParseInt')
     else invalid('Float', 'ParseFloat')
-    return made(0)
+    return typed(0)
   }
 
   #peek(): Token {
@@ -264,23 +265,23 @@ class Reader {
     return token
   }
 
-  #takes(sign: string): boolean {
+  #accept(sign: string): boolean {
     const { kind, text } = this.#peek()
     const found = kind === 'sign' && text === sign
     if (found) this.#next()
     return found
   }
 
-  #require(sign: string, wanted: string): void {
+  #require(sign: string, expected: string): void {
     const token = this.#next()
     if (token.kind !== 'sign' || token.text !== sign) {
-      this.#wrong(token.at, `expected ${wanted} but found ${shown(token)}`)
+      this.#syntaxError(token.at, `expected ${expected} but found ${describeToken(token)}`)
     }
   }
 
   #scan(): Token {
     this.#match(SPACE)
-    const at = this.#place(this.#at)
+    const at = this.#position(this.#at)
     if (this.#at === this.#text.length) return { kind: 'end', text: '', at }
     if (this.#text[this.#at] === '"') {
       this.#at += 1
@@ -302,7 +303,7 @@ class Reader {
     return found
   }
 
-  #place(at: number): Place {
+  #position(at: number): Position {
     const from = at < this.#counted.at ? { at: 0, line: 1, column: 1 } : this.#counted
     let { line, column } = from
     for (const char of this.#text.slice(from.at, at)) {
@@ -313,16 +314,16 @@ class Reader {
     return { line, column }
   }
 
-  #fail(at: number, why: string): never {
-    return this.#wrong(this.#place(at), why)
+  #fail(at: number, reason: string): never {
+    return this.#syntaxError(this.#position(at), reason)
   }
 
-  #wrong({ line, column }: Place, why: string): never {
-    throw new TemplateFault(`parse error at ${line}:${column}: ${why}`)
+  #syntaxError({ line, column }: Position, reason: string): never {
+    throw new TemplateFault(`parse error at ${line}:${column}: ${reason}`)
   }
 
-  #note({ line, column }: Place, why: string): void {
-    this.#fault ??= `At column ${column}, line ${line}: ${why}`
+  #typeError({ line, column }: Position, reason: string): void {
+    this.#error ??= `At column ${column}, line ${line}: ${reason}`
   }
 }
 
@@ -332,7 +333,7 @@ function converts(from: Type, to: Type): boolean {
   return from === to || to === 'string' || from === 'string' || (from !== 'bool' && to !== 'bool')
 }
 
-function shown({ kind, text }: Token): string {
+function describeToken({ kind, text }: Token): string {
   switch (kind) {
     case 'end':
       return 'end of string'
@@ -348,7 +349,7 @@ function shown({ kind, text }: Token): string {
   }
 }
 
-/** Go's shortest form: an exponent of two digits from 1e+21 on. */
+/** Formats like Go's shortest representation, whose exponents have at least two digits. */
 function floatText(value: number): string {
   return String(value === 0 ? 0 : value).replace(/e([+-])(\d)$/, 'e$10$2')
 }

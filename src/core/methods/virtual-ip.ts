@@ -1,5 +1,5 @@
 /**
- * The methods of virtual addresses (core/store/mesh/virtual-ip.ts). Source: Consul's agent/consul/catalog_endpoint.go and
+ * RPC methods for virtual IPs (core/store/mesh/virtual-ip.ts). Source: Consul's agent/consul/catalog_endpoint.go and
  * internal_endpoint.go.
  */
 import { quoteGo } from '../../base/go-quote.ts'
@@ -7,15 +7,15 @@ import { addressOf, manualVirtualIpLosers, virtualIp } from '../store/mesh/virtu
 import { demand, refused } from './refuse.ts'
 import type { MethodTable } from './table.ts'
 
-/** Of one service. */
+/** Maximum number of manual virtual IPs per service. */
 const MANUAL_MAX = 8
 const IPV4 = /^((25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(\.(?!$)|$)){4}$/
 
 export const virtualIpMethods = {
   'Catalog.VirtualIPForService': {
     kind: 'read',
-    run(txn, { ServiceName, PeerName = '' }, can) {
-      demand(can, 'service', 'read', ServiceName)
+    run(txn, { ServiceName, PeerName = '' }, authorizer) {
+      demand(authorizer, 'service', 'read', ServiceName)
       const row = virtualIp(txn, ServiceName, PeerName)
       return row === undefined ? '' : addressOf(row)
     },
@@ -24,22 +24,23 @@ export const virtualIpMethods = {
   'Internal.AssignManualServiceVIPs': {
     kind: 'write',
     inTurn: true,
-    propose(txn, { Service, ManualVIPs }, can, env) {
-      demand(can, 'mesh', 'write', '')
-      const given = ManualVIPs ?? []
-      if (given.length > MANUAL_MAX) {
+    propose(txn, { Service, ManualVIPs }, authorizer, env) {
+      demand(authorizer, 'mesh', 'write', '')
+      const addresses = ManualVIPs ?? []
+      if (addresses.length > MANUAL_MAX) {
         throw refused(`cannot associate more than ${MANUAL_MAX} manual virtual IPs with the same service`)
       }
-      const wrong = given.find((address) => !IPV4.test(address))
-      if (wrong !== undefined) throw refused(`${quoteGo(wrong)} is not a valid IPv4 address`)
-      // Servers of 1.8 know neither the addresses nor the command: they have no row of the service either.
+      const invalid = addresses.find((address) => !IPV4.test(address))
+      if (invalid !== undefined) throw refused(`${quoteGo(invalid)} is not a valid IPv4 address`)
+      // Consul 1.8 servers support neither virtual IPs nor this command, so with one present the service counts as not
+      // found.
       if (virtualIp(txn, Service) === undefined || env.olderServer?.() !== undefined) {
         return { response: { Found: false, UnassignedFrom: null } }
       }
-      const losers = manualVirtualIpLosers(txn, Service, given)
+      const unassignedFrom = manualVirtualIpLosers(txn, Service, addresses)
       const named = { ServiceName: { Name: Service }, Peer: '' }
       const body = { Service: named, IP: null, ManualIPs: ManualVIPs, CreateIndex: 0, ModifyIndex: 0 }
-      return { command: { type: 'ManualVirtualIPs', body }, done: { Found: true, UnassignedFrom: losers } }
+      return { command: { type: 'ManualVirtualIPs', body }, done: { Found: true, UnassignedFrom: unassignedFrom } }
     },
     reply: () => ({ Found: true, UnassignedFrom: null }),
   },

@@ -1,6 +1,6 @@
 /**
- * Which stored rows decide the authorization of a command, and for which of them the command changes the owner. The leader
- * uses both to keep a write from being authorized against a row that an earlier, unapplied command is about to replace
+ * Computes which stored rows a command's authorization depends on, and which of them get a new owner. The leader uses
+ * both to keep a write from being authorized against a row that an earlier, unapplied command is about to replace
  * (agent/dispatch/pending-writes.ts). Updates that keep the owner, such as a check's status, change no key.
  */
 import type { Node, NodeService } from '../../model/catalog.ts'
@@ -12,7 +12,7 @@ import { changesNode } from '../store/catalog/same.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { checkKey, fold, nodeKey, queryKey, serviceKey } from '../store/engine/tables.ts'
 
-/** Opaque keys of rows. */
+/** Rows are identified by opaque keys. */
 export interface WriteScope {
   /** Includes all of `changes`. */
   depends: string[]
@@ -22,7 +22,7 @@ export interface WriteScope {
 /** Intentions move between rows and config entries, and are rarely written: one key covers them all. */
 const INTENTIONS = 'intentions'
 
-/** @returns undefined for commands whose authorization depends on no row that can change its owner */
+/** @returns undefined if the command's authorization depends on no row whose owner can change */
 export function writeScope(txn: ReadTxn, command: Command): WriteScope | undefined {
   if (command.type === 'KVS') return undefined
   const scope = new Scope(txn)
