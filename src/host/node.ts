@@ -1,6 +1,4 @@
-/**
- * The real world as a `Host`: Node's clock, timers, sockets and files. It decides nothing about Consul.
- */
+/** The real `Host`: Node's clock, timers, sockets and files. Contains no Consul logic. */
 
 import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
@@ -24,7 +22,7 @@ const systemRandom: Random = {
   bytes: (length) => randomBytes(length),
 }
 
-/** Node's timers hold 31 bits of milliseconds; a longer wait wakes early and is armed again by its owner. */
+/** Node's timers are limited to 31 bits of milliseconds. A longer wait fires early, and its owner re-arms it. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
 /** The exit code of a program that cannot be started. */
@@ -32,12 +30,12 @@ const NOT_STARTED = 255
 
 const loadExchange = lazyModule(() => import('./net/exchange.ts'))
 const loadLookup = lazyModule(() => import('./net/lookup.ts'))
-const loadErrand = lazyModule(() => import('./http-client/errand.ts'))
+const loadOutboundRequest = lazyModule(() => import('./http-client/errand.ts'))
 const loadRelay = lazyModule(() => import('./http-client/relay.ts'))
 const loadProbes = lazyModule(() => import('./probes/probes.ts'))
 const loadPrograms = lazyModule(() => import('./process/programs.ts'))
 
-/** @param log where everything that runs on this host logs to */
+/** @param log the logger for everything that runs on this host */
 export function nodeHost(log: Log): Host {
   return {
     now: () => performance.now(),
@@ -53,35 +51,35 @@ export function nodeHost(log: Log): Host {
     messages: (bind, handle, limits) => listenMessages(bind, handle, undefined, limits),
     listen: listenStream,
     dial: dialStream,
-    // Only agents with recursors ask for it.
-    exchange: async (...asked) => (await loadExchange()).exchangeMessage(...asked),
-    // Only joining by name asks for it.
+    // Loaded lazily: only recursors need it.
+    exchange: async (...args) => (await loadExchange()).exchangeMessage(...args),
+    // Loaded lazily: only joining by host name needs it.
     lookup: async (name) => {
       const [{ lookUp }, { lookup }] = await Promise.all([loadLookup(), import('node:dns/promises')])
-      return lookUp(name, async (asked) =>
-        (await lookup(asked, { all: true, order: 'verbatim' })).map(({ address }) => address),
+      return lookUp(name, async (hostName) =>
+        (await lookup(hostName, { all: true, order: 'verbatim' })).map(({ address }) => address),
       )
     },
-    // Only auth methods ask for it.
-    ask: async (errand) => (await loadErrand()).runErrand(errand),
-    // Only agents that show metrics in the web UI ask for it.
-    relay: async (wish) => (await loadRelay()).passOn(wish),
-    // The disk brings the embedded engine with it: dev mode never pays for loading that.
+    // Loaded lazily: only auth methods and Vault need it.
+    ask: async (request) => (await loadOutboundRequest()).runErrand(request),
+    // Loaded lazily: only the web UI's metrics proxy needs it.
+    relay: async (request) => (await loadRelay()).passOn(request),
+    // Loaded lazily, so that dev mode never loads the storage engine.
     disk: async (path, encryption) => {
       if (path === '') return (await import('./disk/memory.ts')).memoryDisk()
       return (await import('./disk/disk.ts')).openDisk(path, log, encryption)
     },
-    // Only agents with an audit log ask for it.
+    // Loaded lazily: only the audit log needs it.
     eventFile: async (options) => (await import('./disk/event-file.ts')).openEventFile(options),
-    // Only agents that have checks to try pay for loading the clients.
-    probe: (probe, gone) =>
+    // Loaded lazily: only agents that run checks need the probe clients.
+    probe: (probe, signal) =>
       loadProbes().then(
-        ({ tryProbe }) => tryProbe(probe, gone),
+        ({ tryProbe }) => tryProbe(probe, signal),
         (error: unknown) => ({ status: 'critical', output: messageOf(error) }),
       ),
-    run: (program, print, gone) =>
+    run: (program, print, signal) =>
       loadPrograms().then(
-        ({ runProgram }) => runProgram(program, print, gone),
+        ({ runProgram }) => runProgram(program, print, signal),
         () => NOT_STARTED,
       ),
     profiler: openProfiler(),

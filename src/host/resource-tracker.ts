@@ -1,6 +1,6 @@
 /**
- * Wraps a host to record what an agent holds, for the test harness's leak checks (docs/testing.md). It costs a little per
- * timer and request, so an agent has it only when a test asks for it.
+ * Wraps a host to record the resources that an agent holds, for the test harness's leak checks (docs/testing.md). It
+ * adds a small cost per timer and request, so it is enabled only by tests.
  */
 import type { Interval } from '../base/metrics.ts'
 import type { Host, HttpHandler, Listener } from './host.ts'
@@ -10,17 +10,17 @@ export interface Resources {
   ports: number[]
   /** Timers that have neither fired nor been cancelled, each with its callback's source text. */
   timers: { id: number; dueInMs: number; callback: string }[]
-  /** Reads whose client has gone and whose handler still runs. Writes are left out: they finish regardless. */
+  /** Reads whose client has disconnected while the handler still runs. Writes are excluded: they finish regardless. */
   abandonedReads: { id: number; url: string }[]
-  /** Blocking queries, the agent's own included. */
+  /** Blocking queries, including the agent's own. */
   blockingQueries: number
-  /** Streams that a server feeds for client agents. */
+  /** Streams that a server serves to client agents. */
   subscriptions: number
 }
 
 export interface ResourceTracker {
   host: Host
-  /** @param metrics any interval of the agent's metrics; their gauges are read afresh */
+  /** @param metrics any interval of the agent's metrics; its gauges are read at call time */
   report(metrics: Interval | undefined): Resources
 }
 

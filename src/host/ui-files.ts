@@ -1,4 +1,4 @@
-/** The files of the web UI, as they are served: read once, and pressed once. */
+/** Loads the web UI's files for serving; they are read and compressed once. */
 import { createHash } from 'node:crypto'
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { basename, extname, join, resolve, sep } from 'node:path'
@@ -11,14 +11,14 @@ import { hasCode } from './disk/error.ts'
 export interface UiFile {
   type: string
   bytes: Uint8Array
-  /** Where it is worth it. */
+  /** Only for compressible content types. */
   gzipped?: Uint8Array
 }
 
-/** By their paths below the folder, with slashes. */
+/** Keyed by path relative to the UI directory, with forward slashes. */
 export type UiFiles = ReadonlyMap<string, UiFile>
 
-/** In the single executable, all files as one. */
+/** The asset that bundles all UI files in the single executable. */
 const ASSET = 'ui.json'
 
 const TYPES: Readonly<Record<string, string>> = {
@@ -32,28 +32,30 @@ const TYPES: Readonly<Record<string, string>> = {
   '.woff2': 'font/woff2',
   '.txt': 'text/plain; charset=utf-8',
 }
-const PRESSED = /^(text|application)\/|svg/
-/** A folder with more is not that of a web UI. */
+const COMPRESSIBLE = /^(text|application)\/|svg/
+/** Maximum total size of a UI directory. */
 const BYTES_MAX = 256 << 20
 
-const press = promisify(gzip)
+const gzipAsync = promisify(gzip)
 
 /**
- * @param folder of the user's own UI; "" for ours
- * @returns undefined when there is none; @throws when it cannot be read, or is too large
+ * @param folder a custom UI directory; "" for the built-in UI
+ * @returns undefined if there is no UI
+ * @throws if it is unreadable or too large
  */
 export async function readUiFiles(folder: string): Promise<UiFiles | undefined> {
-  const texts = folder === '' && isSea() ? packed() : await read(folder === '' ? await ownFolder() : resolve(folder))
+  const texts =
+    folder === '' && isSea() ? readBundled() : await read(folder === '' ? await builtInFolder() : resolve(folder))
   if (texts === undefined || texts.size === 0) return undefined
   const files = [...texts].map(async ([path, bytes]) => {
     const type = TYPES[extname(path).toLowerCase()] ?? 'application/octet-stream'
-    const gzipped = PRESSED.test(type) ? await press(bytes, { level: 9 }) : undefined
+    const gzipped = COMPRESSIBLE.test(type) ? await gzipAsync(bytes, { level: 9 }) : undefined
     return [path, gzipped === undefined ? { type, bytes } : { type, bytes, gzipped }] as const
   })
   return new Map(await Promise.all(files))
 }
 
-function packed(): Map<string, Uint8Array> | undefined {
+function readBundled(): Map<string, Uint8Array> | undefined {
   try {
     const all = JSON.parse(getAsset(ASSET, 'utf8')) as Record<string, string>
     return new Map(Object.entries(all).map(([path, text]) => [path, Buffer.from(text, 'base64')]))
@@ -62,11 +64,11 @@ function packed(): Map<string, Uint8Array> | undefined {
   }
 }
 
-/** Beside the program that was built, or in the checkout where it will be. */
-async function ownFolder(): Promise<string | undefined> {
+/** Finds the built-in UI: next to the built program, or in a checkout's `dist`. */
+async function builtInFolder(): Promise<string | undefined> {
   const here = fileURLToPath(new URL('.', import.meta.url))
-  for (const place of ['../ui', '../../dist/ui']) {
-    const folder = join(here, place)
+  for (const candidate of ['../ui', '../../dist/ui']) {
+    const folder = join(here, candidate)
     const names = await readdir(folder).catch((): string[] => [])
     if (names.includes('index.html')) return folder
   }
@@ -83,8 +85,7 @@ async function read(folder: string | undefined): Promise<Map<string, Uint8Array>
       const path = join(entry.parentPath, entry.name)
       const bytes = await readFile(path)
       total += bytes.length
-      if (total > BYTES_MAX)
-        throw new Error(`${folder} holds more than the ${BYTES_MAX >> 20} MiB that a web UI may have`)
+      if (total > BYTES_MAX) throw new Error(`UI directory ${folder} exceeds ${BYTES_MAX >> 20} MiB`)
       files.set(path.slice(folder.length + 1).replaceAll(sep, '/'), bytes)
     }
   } catch (error) {
@@ -94,24 +95,25 @@ async function read(folder: string | undefined): Promise<Map<string, Uint8Array>
   return files
 }
 
-/** Of all files together. */
+/** Maximum total size of the metrics provider scripts. */
 const SCRIPT_BYTES_MAX = 4 << 20
 
 /**
- * @param paths of scripts that register where metrics come from
- * @returns all of them as one, each under its name, and the hash of it in its own; undefined without any. @throws when one cannot be read
+ * @param paths scripts that register metrics providers
+ * @returns the concatenated scripts, under a file name that contains their hash; undefined if there are none
+ * @throws if one cannot be read
  */
 export async function readMetricsScript(paths: readonly string[]): Promise<{ name: string; file: UiFile } | undefined> {
   if (paths.length === 0) return undefined
-  const parts: Buffer[] = []
+  const chunks: Buffer[] = []
   let total = 0
   for (const path of paths) {
     const { size } = await stat(path)
     total += size
     if (total > SCRIPT_BYTES_MAX) throw new Error(`${path}: more than ${SCRIPT_BYTES_MAX >> 20} MiB`)
-    parts.push(Buffer.from(`// ${basename(path)}\n\n`), await readFile(path), Buffer.from('\n\n'))
+    chunks.push(Buffer.from(`// ${basename(path)}\n\n`), await readFile(path), Buffer.from('\n\n'))
   }
-  const bytes = Buffer.concat(parts)
+  const bytes = Buffer.concat(chunks)
   const hash = createHash('sha256').update(bytes).digest('hex').slice(0, 8).toUpperCase()
   return { name: `metrics-${hash}.js`, file: { type: TYPES['.js']!, bytes } }
 }

@@ -1,4 +1,4 @@
-/** Whoever leads, the mesh has one root certificate, and all servers have the same. */
+/** The CA manager: all servers share one root certificate, whichever of them leads. */
 
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
@@ -20,15 +20,15 @@ import { type AuthorityParts, makeAuthority } from './authority.ts'
 
 const CONNECT = { enabled: true, caProvider: 'consul', caConfig: {}, clusterId: '', vaultCredentialDirs: [] }
 
-function stage(
-  given: Partial<AuthorityParts['config']> = {},
+function setup(
+  overrides: Partial<AuthorityParts['config']> = {},
   primary?: IndexedCaRoots,
-  signs?: (request: string) => Promise<string>,
+  signAtPrimary?: (request: string) => Promise<string>,
 ) {
   const cluster = makeCluster()
   const written: Command[] = []
-  const said: string[] = []
-  let told = () => {}
+  const logged: string[] = []
+  let primaryRoots = () => {}
   const host = {
     now: () => 0,
     metrics: NO_METRICS,
@@ -37,14 +37,14 @@ function stage(
     random: seededRandom(1),
   }
   const call = async (method: string, args: { MinQueryIndex?: number; CSR: string }) => {
-    if (method === 'ConnectCA.SignIntermediate') return signs!(args.CSR)
-    // The second asks for what comes next: nothing does.
+    if (method === 'ConnectCA.SignIntermediate') return signAtPrimary!(args.CSR)
+    // The second query blocks forever: the roots never change.
     if (args.MinQueryIndex) await new Promise(() => {})
     return primary
   }
-  const duty = () =>
+  const newManager = () =>
     makeAuthority({
-      config: { datacenter: 'dc1', primaryDatacenter: 'dc1', connect: CONNECT, ...given },
+      config: { datacenter: 'dc1', primaryDatacenter: 'dc1', connect: CONNECT, ...overrides },
       host,
       store: cluster.store,
       caller: { call } as unknown as Pick<Caller, 'call'>,
@@ -58,28 +58,28 @@ function stage(
       log: makeLog(
         'connect',
         ({ message, fields }) => {
-          said.push(`${message} ${fields?.error ?? ''}`.trim())
-          told()
+          logged.push(`${message} ${fields?.error ?? ''}`.trim())
+          primaryRoots()
         },
         () => 'info',
       ),
     })
   return {
-    ...{ cluster, written, said, duty },
+    ...{ cluster, written, logged, newManager },
     roots: () => cluster.call('ConnectCA.Roots', { Datacenter: 'dc1' }),
-    /** What is logged next. */
+    /** Resolves with the next log line. */
     async next(): Promise<string> {
-      if (said.length === 0) await new Promise<void>((done) => (told = done))
-      return said.shift()!
+      if (logged.length === 0) await new Promise<void>((done) => (primaryRoots = done))
+      return logged.shift()!
     },
   }
 }
 
 suite('the root certificate', { timeout: 60_000 }, () => {
-  test('is made by the first leader, and kept by all others', async () => {
-    const { cluster, duty, roots, next, written } = stage()
+  test('is created by the first leader and reused by later ones', async () => {
+    const { cluster, newManager, roots, next, written } = setup()
     assert.throws(roots, new ConsulError('refused', 'CA has not finished initializing'))
-    const first = duty()
+    const first = newManager()
     first.start()
     assert.match(await next(), /^initialized primary datacenter CA/)
     const { Roots, ActiveRootID, TrustDomain } = roots()
@@ -87,7 +87,7 @@ suite('the root certificate', { timeout: 60_000 }, () => {
     assert.equal(TrustDomain, `${Roots![0]!.ExternalTrustDomain}.consul`)
     first.stop()
     const before = written.length
-    duty().start()
+    newManager().start()
     for (let i = 0; i < 10; i++) await turn()
     assert.equal(written.length, before)
 
@@ -98,112 +98,118 @@ suite('the root certificate', { timeout: 60_000 }, () => {
     assert.deepEqual(state(follower), state(cluster))
   })
 
-  test('is found again by a leader whose predecessor had only its key written', async () => {
-    const { duty, next, written } = stage()
-    duty().start()
+  test('is recovered by a new leader if its predecessor stored only the provider state', async () => {
+    const { newManager, next, written } = setup()
+    newManager().start()
     await next()
-    const begun = stage()
-    for (const command of written.slice(0, -1)) begun.cluster.apply(command)
-    begun.duty().start()
-    await begun.next()
-    assert.deepEqual(begun.written.map(opOf), ['set-roots-config'])
-    assert.deepEqual(rootOf(begun.written[0]!), rootOf(written.at(-1)!))
+    const partial = setup()
+    for (const command of written.slice(0, -1)) partial.cluster.apply(command)
+    partial.newManager().start()
+    await partial.next()
+    assert.deepEqual(partial.written.map(opOf), ['set-roots-config'])
+    assert.deepEqual(rootOf(partial.written[0]!), rootOf(written.at(-1)!))
   })
 
-  test('is none of ours where another provider keeps it, or the mesh is off', async () => {
-    const vault = stage({ connect: { ...CONNECT, caProvider: 'aws-pca' } })
-    vault.duty().start()
-    assert.match(await vault.next(), /CA provider "aws-pca" is not built$/)
-    const off = stage({ connect: { ...CONNECT, enabled: false } })
-    off.duty().start()
+  test('is not created for an unsupported provider, or with Connect disabled', async () => {
+    const vault = setup({ connect: { ...CONNECT, caProvider: 'aws-pca' } })
+    vault.newManager().start()
+    assert.match(await vault.next(), /CA provider "aws-pca" is not implemented$/)
+    const off = setup({ connect: { ...CONNECT, enabled: false } })
+    off.newManager().start()
     for (let i = 0; i < 10; i++) await turn()
     assert.deepEqual([vault.written, off.written], [[], []])
   })
 
-  test('of another datacenter is that of the primary one, which signs what signs there', async () => {
-    const primary = stage()
-    const authority = primary.duty()
-    authority.start()
+  test("of a secondary datacenter is the primary's, which signs its intermediate", async () => {
+    const primary = setup()
+    const ca = primary.newManager()
+    ca.start()
     await primary.next()
-    const told = { ...primary.roots(), LastContact: 0, KnownLeader: true }
-    const other = stage({ datacenter: 'dc2' }, told, authority.signAuthority)
-    const its = other.duty()
-    its.start()
+    const primaryRoots = { ...primary.roots(), LastContact: 0, KnownLeader: true }
+    const other = setup({ datacenter: 'dc2' }, primaryRoots, ca.signAuthority)
+    const secondaryCa = other.newManager()
+    secondaryCa.start()
     assert.match(await other.next(), /^received new intermediate certificate/)
     const { ActiveRootID, TrustDomain, Roots } = other.roots()
-    assert.deepEqual([ActiveRootID, TrustDomain], [told.ActiveRootID, told.TrustDomain])
+    assert.deepEqual([ActiveRootID, TrustDomain], [primaryRoots.ActiveRootID, primaryRoots.TrustDomain])
     const [signing] = Roots![0]!.IntermediateCerts!
-    const { CertPEM } = await its.sign(await requestFor(`spiffe://${TrustDomain}/ns/default/dc/dc2/svc/web`), allowAll)
-    const [leaf, between] = CertPEM.match(/-----BEGIN[^-]+-----[^-]+-----END[^-]+-----/g)!.map(
+    const { CertPEM } = await secondaryCa.sign(
+      await requestFor(`spiffe://${TrustDomain}/ns/default/dc/dc2/svc/web`),
+      allowAll,
+    )
+    const [leaf, intermediate] = CertPEM.match(/-----BEGIN[^-]+-----[^-]+-----END[^-]+-----/g)!.map(
       (each) => new X509Certificate(each),
     )
-    assert.equal(between!.toString(), new X509Certificate(signing!).toString())
-    assert.ok(leaf!.checkIssued(between!) && between!.checkIssued(new X509Certificate(told.Roots![0]!.RootCert)))
+    assert.equal(intermediate!.toString(), new X509Certificate(signing!).toString())
+    assert.ok(
+      leaf!.checkIssued(intermediate!) &&
+        intermediate!.checkIssued(new X509Certificate(primaryRoots.Roots![0]!.RootCert)),
+    )
   })
 
-  test('of another datacenter is known there even while the primary does not sign', async () => {
-    const primary = stage()
-    primary.duty().start()
+  test('is replicated to a secondary datacenter even if the primary does not sign', async () => {
+    const primary = setup()
+    primary.newManager().start()
     await primary.next()
-    const told = { ...primary.roots(), LastContact: 0, KnownLeader: true }
-    const other = stage({ datacenter: 'dc2' }, told, () => Promise.reject(new Error('no')))
-    other.duty().start()
+    const primaryRoots = { ...primary.roots(), LastContact: 0, KnownLeader: true }
+    const other = setup({ datacenter: 'dc2' }, primaryRoots, () => Promise.reject(new Error('no')))
+    other.newManager().start()
     assert.match(await other.next(), /^Primary datacenter refused .* no$/)
-    assert.equal(other.roots().ActiveRootID, told.ActiveRootID)
+    assert.equal(other.roots().ActiveRootID, primaryRoots.ActiveRootID)
   })
 })
 
-suite('the authority', { timeout: 60_000 }, () => {
+suite('the CA manager', { timeout: 60_000 }, () => {
   async function ready() {
-    const staged = stage()
-    const authority = staged.duty()
-    authority.start()
-    await staged.next()
-    const { TrustDomain } = staged.roots()
+    const fixture = setup()
+    const ca = fixture.newManager()
+    ca.start()
+    await fixture.next()
+    const { TrustDomain } = fixture.roots()
     const web = `spiffe://${TrustDomain}/ns/default/dc/dc1/svc/web`
-    return { ...staged, authority, web, domain: TrustDomain }
+    return { ...fixture, authority: ca, web, domain: TrustDomain }
   }
 
-  test('signs for a service', async () => {
-    const { authority, web, roots } = await ready()
-    const issued = await authority.sign(await requestFor(web), allowAll)
+  test('signs a service certificate', async () => {
+    const { authority: ca, web, roots } = await ready()
+    const issued = await ca.sign(await requestFor(web), allowAll)
     assert.deepEqual([issued.Service, issued.ServiceURI, issued.SerialNumber], ['web', web, '02'])
     assert.ok(new X509Certificate(issued.CertPEM).checkIssued(new X509Certificate(roots().Roots![0]!.RootCert)))
   })
 
-  test('gives agents the trust domain that they do not know yet', async () => {
-    const { authority, domain } = await ready()
+  test('fills in the trust domain for agents that do not know it yet', async () => {
+    const { authority: ca, domain } = await ready()
     const request = await requestFor('spiffe://dummy.trustdomain/agent/client/dc/dc1/id/n1')
-    assert.equal((await authority.sign(request, allowAll)).AgentURI, `spiffe://${domain}/agent/client/dc/dc1/id/n1`)
+    assert.equal((await ca.sign(request, allowAll)).AgentURI, `spiffe://${domain}/agent/client/dc/dc1/id/n1`)
   })
 
-  test('refuses names that nobody gets, or not with this token', async () => {
-    const { authority, web } = await ready()
-    const refused = async (name: string, message: string | RegExp, can: Authorizer = allowAll) =>
-      assert.rejects(authority.sign(await requestFor(name), can), { message })
+  test('rejects invalid SPIFFE IDs and unauthorized tokens', async () => {
+    const { authority: ca, web } = await ready()
+    const refused = async (name: string, message: string | RegExp, authorizer: Authorizer = allowAll) =>
+      assert.rejects(ca.sign(await requestFor(name), authorizer), { message })
     await refused(web.replace('dc1', 'dc2'), 'SPIFFE ID in CSR from a different datacenter: dc2, we are dc1')
     await refused(web.replace('.consul', '.other'), /from a different trust domain/)
     await refused('spiffe://a.consul', /must be a service, mesh-gateway, or agent ID/)
     await refused(web, 'Permission denied', { all: false, allowed: () => false })
   })
 
-  test('takes a new root, which whoever knows the former one believes', async () => {
-    const { authority, web, roots, cluster } = await ready()
+  test('rotates to a new root that the old one cross-signs', async () => {
+    const { authority: ca, web, roots, cluster } = await ready()
     const [before] = roots().Roots!
     const configuration = { ...CONFIGURATION, Config: { PrivateKeyType: 'rsa', PrivateKeyBits: 2048 } }
-    await authority.configure(configuration)
+    await ca.configure(configuration)
     const { Roots, ActiveRootID } = roots()
     const active = Roots!.find(({ ID }) => ID === ActiveRootID)!
     assert.deepEqual([Roots!.length, active.PrivateKeyType], [2, 'rsa'])
     const crossed = new X509Certificate(active.IntermediateCerts![0]!)
     assert.ok(crossed.checkIssued(new X509Certificate(before!.RootCert)))
-    const { CertPEM } = await authority.sign(await requestFor(web), allowAll)
+    const { CertPEM } = await ca.sign(await requestFor(web), allowAll)
     assert.ok(CertPEM.endsWith(active.IntermediateCerts![0]!))
-    await authority.configure(configuration)
+    await ca.configure(configuration)
     assert.equal(roots().ActiveRootID, ActiveRootID)
 
     const afterDays = (days: number) => cluster.store.read((txn) => withoutOldRoots(txn, Date.UTC(2026, 0, 1 + days)))
-    assert.equal(afterDays(5), undefined, 'leaves of the former one live for three days')
+    assert.equal(afterDays(5), undefined, 'leaf certificates of the old root are valid for three days')
     cluster.apply(afterDays(7)!)
     assert.deepEqual(
       roots().Roots!.map(({ ID }) => ID),
@@ -212,25 +218,25 @@ suite('the authority', { timeout: 60_000 }, () => {
   })
 
   test('signs requests that arrive while the root is being replaced', async () => {
-    const { authority, web, cluster } = await ready()
+    const { authority: ca, web, cluster } = await ready()
     const request = await requestFor(web)
     // This host's clock stands still, so a rate limit would never let a second request pass.
     const unlimited = { CSRMaxPerSecond: 0 }
-    await authority.configure({ ...CONFIGURATION, Config: unlimited })
+    await ca.configure({ ...CONFIGURATION, Config: unlimited })
     const signing: Promise<unknown>[] = []
     const { apply } = cluster
     cluster.apply = (command) => {
-      if (/set-roots|provider-state/.test(opOf(command))) signing.push(authority.sign(request, allowAll))
+      if (/set-roots|provider-state/.test(opOf(command))) signing.push(ca.sign(request, allowAll))
       return apply(command)
     }
-    await authority.configure({ ...CONFIGURATION, Config: { ...unlimited, PrivateKeyType: 'ec', PrivateKeyBits: 384 } })
+    await ca.configure({ ...CONFIGURATION, Config: { ...unlimited, PrivateKeyType: 'ec', PrivateKeyBits: 384 } })
     assert.equal((await Promise.all(signing)).length, 3)
   })
 
-  test('keeps with a configuration what the tests of clients have it keep', async () => {
-    const { authority, cluster } = await ready()
+  test('stores the provider state that client test suites set through test_state', async () => {
+    const { authority: ca, cluster } = await ready()
     const state = async (Config: Record<string, unknown>) => {
-      await authority.configure({ ...CONFIGURATION, State: {}, Config })
+      await ca.configure({ ...CONFIGURATION, State: {}, Config })
       return cluster.store.read((txn) => rootsAndConfig(txn).config!.State)
     }
     assert.equal(await state({ LeafCertTTL: '80h' }), null)
@@ -238,11 +244,11 @@ suite('the authority', { timeout: 60_000 }, () => {
     assert.deepEqual(await state({ LeafCertTTL: '81h' }), { foo: 'bar' })
   })
 
-  test('stays as it is when a configuration makes no sense', async () => {
-    const { authority, roots } = await ready()
+  test('rejects an invalid configuration and keeps the roots', async () => {
+    const { authority: ca, roots } = await ready()
     const before = roots()
-    const refused = (given: Partial<CaConfiguration>, message: RegExp) =>
-      assert.rejects(authority.configure({ ...CONFIGURATION, ...given }), { message })
+    const refused = (overrides: Partial<CaConfiguration>, message: RegExp) =>
+      assert.rejects(ca.configure({ ...CONFIGURATION, ...overrides }), { message })
     await refused({ Provider: 'nope' }, /^could not initialize provider: unknown CA provider "nope"$/)
     await refused({ Config: { LeafCertTTL: '30m' } }, /^error configuring provider: leaf cert TTL must be greater/)
     await refused({ Config: { LeafCertTTL: ['72h'] } }, /'LeafCertTTL' is no duration: \["72h"\]$/)
@@ -260,8 +266,8 @@ const CONFIGURATION: CaConfiguration = {
 }
 
 async function requestFor(value: string): Promise<string> {
-  const wish = { names: [{ type: 'url', value } as const], authority: false, keyType: 'ec', keyBits: 256 }
-  return (await certifierHere.make('request', wish)).request
+  const options = { names: [{ type: 'url', value } as const], authority: false, keyType: 'ec', keyBits: 256 }
+  return (await certifierHere.make('request', options)).request
 }
 
 const opOf = (command: Command) => (command.type === 'ConnectCA' ? command.body.Op : command.type)

@@ -1,6 +1,7 @@
 /**
- * The certificate authority of the mesh, which works while this server leads: root certificates, and certificates for services
- * and agents. In the primary datacenter it makes its root, in others the primary's root signs for it.
+ * The service mesh CA, which runs while this server is the leader. It manages the roots and signs certificates for
+ * services and agents. In the primary datacenter it creates its own root; in a secondary one, the primary's root signs
+ * its intermediate.
  */
 
 import { isDeepStrictEqual } from 'node:util'
@@ -31,21 +32,21 @@ import type { FilePolicy } from './vault-files.ts'
 import { type Environment, vaultSettings } from './vault-settings.ts'
 import type { LoginCache } from './vault-token.ts'
 
-/** Between tries, doubled after each. */
-const PAUSE_MS: Millis = 1_000
-const PAUSE_MS_MAX: Millis = 60_000
-/** How often the leader checks whether the intermediate is due, or the provider has a new root. */
-const RENEWAL_MS: Millis = 3_600_000
+/** Initial retry backoff, doubled after each failure. */
+const BACKOFF_MS: Millis = 1_000
+const BACKOFF_MS_MAX: Millis = 60_000
+/** How often the leader checks whether the intermediate needs renewal, or the provider has a new root. */
+const RENEWAL_INTERVAL_MS: Millis = 3_600_000
 
 export interface AuthorityParts {
   config: Pick<RuntimeConfig, 'datacenter' | 'primaryDatacenter' | 'connect'>
   host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'ask' | 'metrics'>
   store: Pick<Store, 'read'>
   caller: Pick<Caller, 'call'>
-  /** The agent's own: the primary datacenter signs for whoever has a token that may write as an operator. */
+  /** The agent's tokens. The primary datacenter signs an intermediate only for a token with `operator:write`. */
   tokens: Pick<AgentTokens, 'get'>
   certifier: Certifier
-  /** For the `VAULT_*` variables; the process's by default. */
+  /** For the `VAULT_*` variables. Defaults to `process.env`. */
   env?: Environment
   propose(command: Command): Promise<{ result: Result }>
   log: Log
@@ -55,45 +56,46 @@ export interface Authority {
   start(): void
   stop(): void
   sign: Sign
-  /** For another datacenter. @returns PEM */
+  /** Signs the intermediate CSR of a secondary datacenter. @returns PEM */
   signAuthority(request: string): Promise<string>
-  configure(wanted: CaConfiguration): Promise<void>
+  configure(requested: CaConfiguration): Promise<void>
 }
 
 const isEmpty = (state: CaConfiguration['State']) => Object.keys(state ?? {}).length === 0
 
-/** Does nothing where the mesh is turned off. */
-export function makeAuthority(parts: AuthorityParts): Authority {
-  const { config, host, store, caller, tokens, certifier, env = process.env, log } = parts
+/** Does nothing if Connect is disabled. */
+export function makeAuthority(deps: AuthorityParts): Authority {
+  const { config, host, store, caller, tokens, certifier: signer, env = process.env, log } = deps
   const { connect, datacenter, primaryDatacenter } = config
   const isPrimary = primaryDatacenter === datacenter
-  const rows = authorityRows(store, parts.propose)
+  const rows = authorityRows(store, deps.propose)
   const logins: LoginCache = {}
-  /** Another with each term: what a former one began is given up. */
+  /** Identifies the current leadership term; work started in an earlier one is abandoned. */
   let term: object | undefined
   let provider: Provider | undefined
-  /** The primary datacenter's. */
+  /** The active root of the primary datacenter. */
   let primaryRoot: CaRoot | undefined
   let cancelRetry: Cancel = () => {}
   let cancelRenewal: Cancel = () => {}
-  let reading: Reading | undefined
-  /** Root and configuration are changed by one at a time. */
-  let turn: Promise<unknown> = Promise.resolve()
+  let rootsWatch: Reading | undefined
+  /** Serializes changes to the root and the configuration. */
+  let queue: Promise<unknown> = Promise.resolve()
 
-  function inTurn<T>(run: () => Promise<T>): Promise<T> {
-    const mine = turn.then(run)
-    turn = mine.catch(() => {})
-    return mine
+  function serialize<T>(run: () => Promise<T>): Promise<T> {
+    const result = queue.then(run)
+    queue = result.catch(() => {})
+    return result
   }
 
   async function makeProvider(configuration: CaConfiguration): Promise<Provider> {
     const { Provider: name } = configuration
     if (name !== 'consul' && name !== 'vault') {
-      const why = name === 'aws-pca' ? 'the CA provider "aws-pca" is not built' : `unknown CA provider "${name}"`
-      throw new ConsulError('refused', `could not initialize provider: ${why}`)
+      const reason =
+        name === 'aws-pca' ? 'the CA provider "aws-pca" is not implemented' : `unknown CA provider "${name}"`
+      throw new ConsulError('refused', `could not initialize provider: ${reason}`)
     }
     try {
-      const common = { host, certifier, isPrimary, log: log.named(name) }
+      const common = { host, certifier: signer, isPrimary, log: log.named(name) }
       return name === 'vault'
         ? await vaultProvider({ ...common, env, logins, filePolicy: filePolicy() }, configuration)
         : builtInProvider({ ...common, store, write: rows.write }, configuration)
@@ -112,25 +114,29 @@ export function makeAuthority(parts: AuthorityParts): Authority {
       }
     }
     const allowedDirs = connect.vaultCredentialDirs
-    return { allowedDirs, local: settingsOf(first('')), stored: settingsOf(rows.configuration()) }
+    return { allowedDirs, local: settingsOf(initialConfiguration('')), stored: settingsOf(rows.configuration()) }
   }
 
-  /** Stops whichever provider is left unused, so that it does not go on renewing its token. */
-  function install(own: object | undefined, made: Provider): void {
-    const unused = term === own ? provider : made
-    if (term === own) provider = made
+  /**
+   * Installs the provider if the term is still current. Stops whichever provider is left unused, so that it does not
+   * keep renewing its token.
+   */
+  function install(startedTerm: object | undefined, created: Provider): void {
+    const unused = term === startedTerm ? provider : created
+    if (term === startedTerm) provider = created
     if (unused !== provider) unused?.stop?.()
   }
 
-  const first = (clusterId: string) => firstConfiguration(connect.caProvider, connect.caConfig, clusterId)
-  const inTerm = (own: object | undefined) => ({
-    ...{ host, store, rows, certifier, makeProvider, log },
+  const initialConfiguration = (clusterId: string) =>
+    firstConfiguration(connect.caProvider, connect.caConfig, clusterId)
+  const primaryDeps = (startedTerm: object | undefined) => ({
+    ...{ host, store, rows, certifier: signer, makeProvider, log },
     stillLeads() {
-      if (term !== own) throw new ConsulError('not-leader')
+      if (term !== startedTerm) throw new ConsulError('not-leader')
     },
   })
   const secondary = {
-    ...{ host, store, rows, certifier, log },
+    ...{ host, store, rows, certifier: signer, log },
     signAtPrimary: (CSR: string) =>
       caller.call('ConnectCA.SignIntermediate', {
         ...{ Datacenter: primaryDatacenter, CSR },
@@ -138,38 +144,43 @@ export function makeAuthority(parts: AuthorityParts): Authority {
       }),
   }
 
-  async function begin(own: object, pauseMs: Millis): Promise<void> {
+  async function initialize(startedTerm: object, backoffMs: Millis): Promise<void> {
     try {
-      const made = await inTurn(() => beginPrimary(inTerm(own), () => first(connect.clusterId || uuid(host.random))))
-      install(own, made)
+      const created = await serialize(() =>
+        beginPrimary(primaryDeps(startedTerm), () => initialConfiguration(connect.clusterId || uuid(host.random))),
+      )
+      install(startedTerm, created)
     } catch (error) {
-      if (term !== own) return
+      if (term !== startedTerm) return
       log.error('Failed to initialize Connect CA', { error: messageOf(error) })
-      cancelRetry = host.wake(host.now() + pauseMs, () => void begin(own, Math.min(2 * pauseMs, PAUSE_MS_MAX)))
+      cancelRetry = host.wake(
+        host.now() + backoffMs,
+        () => void initialize(startedTerm, Math.min(2 * backoffMs, BACKOFF_MS_MAX)),
+      )
     }
   }
 
-  /** @param root the primary's */
-  async function follow(own: object, root: CaRoot): Promise<void> {
-    if (rows.configuration() === undefined) await rows.write({ Op: 'set-config', Config: first('') })
-    const made = provider ?? (await makeProvider({ ...rows.configuration()!, ClusterID: root.ExternalTrustDomain }))
-    install(own, made)
-    if (term !== own) return
+  /** @param root the primary datacenter's active root */
+  async function syncFromPrimary(startedTerm: object, root: CaRoot): Promise<void> {
+    if (rows.configuration() === undefined) await rows.write({ Op: 'set-config', Config: initialConfiguration('') })
+    const created = provider ?? (await makeProvider({ ...rows.configuration()!, ClusterID: root.ExternalTrustDomain }))
+    install(startedTerm, created)
+    if (term !== startedTerm) return
     primaryRoot = root
-    await takeRoot(secondary, made, root)
+    await takeRoot(secondary, created, root)
   }
 
-  /** What signs leaves is replaced in time, where that is not the root itself. */
-  function renewLater(own: object): void {
-    cancelRenewal = host.wake(host.now() + RENEWAL_MS, () => {
-      inTurn(() => renewDue(own)).catch((error: unknown) => {
-        if (term === own) log.error('error renewing intermediate certs', { error: messageOf(error) })
+  /** Schedules the periodic renewal of the intermediate that signs leaf certificates, if there is one. */
+  function scheduleRenewal(startedTerm: object): void {
+    cancelRenewal = host.wake(host.now() + RENEWAL_INTERVAL_MS, () => {
+      serialize(() => renewIfDue(startedTerm)).catch((error: unknown) => {
+        if (term === startedTerm) log.error('error renewing intermediate certs', { error: messageOf(error) })
       })
-      renewLater(own)
+      scheduleRenewal(startedTerm)
     })
   }
 
-  async function renewDue(own: object): Promise<void> {
+  async function renewIfDue(startedTerm: object): Promise<void> {
     const configuration = rows.configuration()
     if (provider === undefined || configuration === undefined) return
     const pruned = store.read((txn) => withoutOldRoots(txn, host.date()))
@@ -177,35 +188,39 @@ export function makeAuthority(parts: AuthorityParts): Authority {
       log.info('pruning old unused root CA')
       await rows.propose(pruned)
     }
-    if (isPrimary) await keepSigner(inTerm(own), provider, configuration)
+    if (isPrimary) await keepSigner(primaryDeps(startedTerm), provider, configuration)
     else if (primaryRoot !== undefined) await takeRoot(secondary, provider, primaryRoot)
   }
 
   /** Adopts a root that was rotated in the provider, without waiting for the next periodic check. */
-  async function syncRoot(own: object | undefined): Promise<void> {
+  async function syncRoot(startedTerm: object | undefined): Promise<void> {
     const configuration = rows.configuration()
-    if (isPrimary && provider?.externalRoot && configuration) await keepSigner(inTerm(own), provider, configuration)
+    if (isPrimary && provider?.externalRoot && configuration)
+      await keepSigner(primaryDeps(startedTerm), provider, configuration)
   }
 
   return {
     start() {
       if (!connect.enabled) return
-      const own = {}
-      term = own
-      renewLater(own)
+      const startedTerm = {}
+      term = startedTerm
+      scheduleRenewal(startedTerm)
       if (isPrimary) {
-        void begin(own, PAUSE_MS)
+        void initialize(startedTerm, BACKOFF_MS)
         return
       }
-      reading = keepReading({
+      rootsWatch = keepReading({
         host,
         read: (blocking, signal) =>
           caller.call('ConnectCA.Roots', { ...blocking, Datacenter: primaryDatacenter }, { signal }),
         async tell({ Roots, ActiveRootID }) {
           const root = Roots?.find(({ ID }) => ID === ActiveRootID)
-          if (root !== undefined) await inTurn(() => follow(own, root))
+          if (root !== undefined) await serialize(() => syncFromPrimary(startedTerm, root))
         },
-        failed: (error) => log.warn('no certificate from the primary datacenter yet', { error: messageOf(error) }),
+        failed: (error) =>
+          log.warn('failed to get an intermediate certificate from the primary datacenter, will retry', {
+            error: messageOf(error),
+          }),
       })
     },
 
@@ -215,51 +230,51 @@ export function makeAuthority(parts: AuthorityParts): Authority {
       provider = undefined
       cancelRetry()
       cancelRenewal()
-      reading?.stop()
-      reading = undefined
+      rootsWatch?.stop()
+      rootsWatch = undefined
     },
 
     sign: makeSigning({
       reportLimit: limitReporter({ now: () => host.now(), metrics: host.metrics, log }),
       host,
       datacenter,
-      certifier,
+      certifier: signer,
       rows,
       provider: () => provider,
-      reconfigured: () => turn,
+      reconfigured: () => queue,
     }),
 
     async signAuthority(request) {
-      const own = term
-      // Otherwise the other datacenter could get a certificate of a root that nobody trusts yet.
-      if (provider?.externalRoot) await inTurn(() => syncRoot(own))
+      const startedTerm = term
+      // Otherwise the secondary could get an intermediate from a root that is not trusted yet.
+      if (provider?.externalRoot) await serialize(() => syncRoot(startedTerm))
       if (provider === undefined) throw new ConsulError('refused', 'CA has not finished initializing')
       return provider.signAuthority(request)
     },
 
-    configure: (wanted) =>
-      inTurn(async () => {
-        const own = term
-        const before = rows.configuration() ?? first(connect.clusterId || uuid(host.random))
-        // Whoever reads it, changes something and writes it back may leave it as it was.
-        const isOwn = isEmpty(wanted.State) || isDeepStrictEqual(wanted.State, before.State)
-        if (!isOwn) throw new ConsulError('refused', 'CA Provider State is read-only')
-        if (isSameConfiguration(wanted, before)) return syncRoot(own)
-        // The cluster's id may not be changed, and is not asked of whoever writes a configuration.
-        const next = { ...wanted, ClusterID: before.ClusterID, State: stateOf(wanted, before) }
+    configure: (requested) =>
+      serialize(async () => {
+        const startedTerm = term
+        const before = rows.configuration() ?? initialConfiguration(connect.clusterId || uuid(host.random))
+        // A read-modify-write may send the state back unchanged.
+        const isStateUnchanged = isEmpty(requested.State) || isDeepStrictEqual(requested.State, before.State)
+        if (!isStateUnchanged) throw new ConsulError('refused', 'CA Provider State is read-only')
+        if (isSameConfiguration(requested, before)) return syncRoot(startedTerm)
+        // The cluster ID is immutable, and callers need not send it.
+        const next = { ...requested, ClusterID: before.ClusterID, State: stateOf(requested, before) }
         if (isPrimary) {
-          install(own, await reconfigurePrimary(inTerm(own), provider, next))
+          install(startedTerm, await reconfigurePrimary(primaryDeps(startedTerm), provider, next))
           return
         }
         if (primaryRoot === undefined) throw new ConsulError('refused', 'CA has not finished initializing')
-        const made = await makeProvider(next)
+        const created = await makeProvider(next)
         try {
-          await takeRoot(secondary, made, primaryRoot, next)
+          await takeRoot(secondary, created, primaryRoot, next)
         } catch (error) {
-          made.stop?.()
+          created.stop?.()
           throw error
         }
-        install(own, made)
+        install(startedTerm, created)
       }),
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Consul's own provider: its keys lie in the replicated state, so that each server can sign once it leads.
- * Source: Consul's agent/connect/ca/provider_consul.go.
+ * The built-in CA provider. Its keys are stored in the replicated state, so that any server can sign once it is the
+ * leader. Source: Consul's agent/connect/ca/provider_consul.go.
  */
 import { createHash, createPrivateKey, type KeyObject } from 'node:crypto'
 import { type AuthoritySettings, authoritySettings } from '../../core/leader/authority-settings.ts'
@@ -17,14 +17,14 @@ import type { Provider } from './provider.ts'
 export interface BuiltInParts {
   host: Pick<Host, 'date'>
   store: Pick<Store, 'read'>
-  /** @returns what the state makes of it: for a serial number, the number */
+  /** @returns the command's numeric result, such as the next serial number */
   write(request: Partial<CaRequest> & Pick<CaRequest, 'Op'>): Promise<number>
   certifier: Certifier
   isPrimary: boolean
 }
 
-export function builtInProvider(parts: BuiltInParts, configuration: CaConfiguration): Provider {
-  const { host, store, write, certifier, isPrimary } = parts
+export function builtInProvider(deps: BuiltInParts, configuration: CaConfiguration): Provider {
+  const { host, store, write, certifier: signer, isPrimary } = deps
   const settings = authoritySettings(configuration)
   const { crossSigns, leafMs, intermediateMs } = settings
   const { ClusterID: clusterId } = configuration
@@ -47,16 +47,16 @@ export function builtInProvider(parts: BuiltInParts, configuration: CaConfigurat
 
   async function root() {
     const row = stored()
-    const isMade = row !== undefined && row.RootCert !== ''
-    const made = await certifier.make('makeRoot', {
+    const exists = row !== undefined && row.RootCert !== ''
+    const result = await signer.make('makeRoot', {
       ...{ privateKey: settings.privateKey, certificate: settings.certificate },
-      ...(isMade && { privateKey: row.PrivateKey, certificate: row.RootCert }),
+      ...(exists && { privateKey: row.PrivateKey, certificate: row.RootCert }),
       ...{ keyType: settings.keyType, keyBits: settings.keyBits, lifeMs: settings.rootMs, clusterId },
-      serial: isMade || settings.certificate !== '' ? 0 : await nextSerial(),
+      serial: exists || settings.certificate !== '' ? 0 : await nextSerial(),
       now: host.date(),
     })
-    if (!isMade) await save({ PrivateKey: made.privateKey, RootCert: made.certificate })
-    return made
+    if (!exists) await save({ PrivateKey: result.privateKey, RootCert: result.certificate })
+    return result
   }
 
   return {
@@ -65,30 +65,30 @@ export function builtInProvider(parts: BuiltInParts, configuration: CaConfigurat
 
     async signLeaf(request, names) {
       const serial = await nextSerial()
-      const wish = { request, names, authority: authority(), serial, now: host.date(), lifeMs: leafMs }
-      return certifier.make('signLeaf', wish)
+      const options = { request, names, authority: authority(), serial, now: host.date(), lifeMs: leafMs }
+      return signer.make('signLeaf', options)
     },
 
     async signAuthority(request) {
       const serial = await nextSerial()
-      const wish = { request, authority: authority(), serial, now: host.date(), lifeMs: intermediateMs }
-      return certifier.make('signAuthority', wish)
+      const options = { request, authority: authority(), serial, now: host.date(), lifeMs: intermediateMs }
+      return signer.make('signAuthority', options)
     },
 
     ...(crossSigns && {
       async crossSign(certificate: string) {
         const serial = await nextSerial()
-        return certifier.make('crossSign', { certificate, authority: authority(), serial, now: host.date() })
+        return signer.make('crossSign', { certificate, authority: authority(), serial, now: host.date() })
       },
     }),
 
     async renew(rootCertificate, sign) {
       const names = [{ type: 'url', value: `spiffe://${trustDomainOf(clusterId)}` } as const]
       const { keyType, keyBits } = settings
-      const asked = await certifier.make('request', { names, authority: true, keyType, keyBits })
-      const certificate = await sign(asked.request)
-      // Key and certificate together: a key whose request was refused would leave nothing to sign with.
-      await save({ PrivateKey: asked.privateKey, IntermediateCert: certificate, RootCert: rootCertificate })
+      const csr = await signer.make('request', { names, authority: true, keyType, keyBits })
+      const certificate = await sign(csr.request)
+      // Save key and certificate together: storing the key before its CSR is signed could leave nothing to sign with.
+      await save({ PrivateKey: csr.privateKey, IntermediateCert: certificate, RootCert: rootCertificate })
       return certificate
     },
 
@@ -104,8 +104,8 @@ function newRow(ID: string): CaProviderState {
 }
 
 /**
- * Under what the keys lie. Consul 1.8 leaves the kind of key out of the name, and later versions find that and rename it: so
- * it is taken wherever it is free, or holds such a key.
+ * The ID of the provider's state row. Consul 1.8 omits the key type from the ID, and later versions migrate such a row.
+ * So the short ID is used whenever it is free or holds a key of the configured type.
  */
 function rowId(
   settings: AuthoritySettings,
@@ -113,13 +113,13 @@ function rowId(
   rowOf: (id: string) => CaProviderState | undefined,
 ): string {
   const { privateKey, certificate, keyType, keyBits } = settings
-  const [short, full] = [
+  const [legacyId, currentId] = [
     `${privateKey},${certificate},${isPrimary}`,
     `${privateKey},${certificate},${keyType},${keyBits},${isPrimary}`,
   ].map((text) => createHash('sha256').update(text).digest('hex').match(/../g)!.join(':')) as [string, string]
-  if (rowOf(full) !== undefined) return full
-  const key = rowOf(short)?.PrivateKey ?? ''
-  return key === '' || privateKey !== '' || isOfKind(createPrivateKey(key), keyType, keyBits) ? short : full
+  if (rowOf(currentId) !== undefined) return currentId
+  const key = rowOf(legacyId)?.PrivateKey ?? ''
+  return key === '' || privateKey !== '' || isOfKind(createPrivateKey(key), keyType, keyBits) ? legacyId : currentId
 }
 
 function isOfKind(key: KeyObject, type: string, bits: number): boolean {

@@ -1,6 +1,6 @@
 /**
- * How many certificates are signed: so many a second, or so many at once. Whoever would have to wait for long is sent away,
- * and comes again at a moment of its own choosing. Source: Consul's agent/consul/leader_connect_ca.go (SignCertificate).
+ * Limits certificate signing by rate or by concurrency. A request that would wait too long is rejected, and its client
+ * retries later. Source: Consul's agent/consul/leader_connect_ca.go (SignCertificate).
  */
 import { IGNORE_LIMITS, type Limit } from '../../base/limits.ts'
 import type { Instant, Millis } from '../../base/units.ts'
@@ -15,21 +15,21 @@ const SIGNING: Limit = {
 }
 
 export interface Limits {
-  /** 0: no limit. */
+  /** 0 disables the rate limit. */
   perSecondMax: number
-  /** Heeded where there is no limit of the other kind. */
+  /** Applies only without a rate limit. */
   atOnceMax: number
 }
 
 export interface Pace {
-  /** Runs it when its turn has come. @throws ConsulError when that would take too long */
+  /** Runs the task when the limits allow it. @throws ConsulError if the wait would be too long */
   run<T>(limits: Limits, task: () => Promise<T>): Promise<T>
 }
 
 export function makePace(host: Pick<Host, 'now' | 'wake'>, reportLimit = IGNORE_LIMITS): Pace {
-  /** When the next may begin. */
+  /** The earliest start of the next task. */
   let next: Instant = 0
-  let busy = 0
+  let running = 0
   const waiting: (() => void)[] = []
 
   const until = (at: Instant) => new Promise<void>((done) => host.wake(at, done))
@@ -38,28 +38,28 @@ export function makePace(host: Pick<Host, 'now' | 'wake'>, reportLimit = IGNORE_
     return new ConsulError('refused', 'Rate limit reached, try again later')
   }
 
-  async function takePlace(atOnceMax: number): Promise<void> {
-    if (busy < atOnceMax) {
-      busy += 1
+  async function acquire(atOnceMax: number): Promise<void> {
+    if (running < atOnceMax) {
+      running += 1
       return
     }
     await new Promise<void>((resolve, reject) => {
-      const mine = () => {
+      const startAt = () => {
         cancel()
         resolve()
       }
       const cancel = host.wake(host.now() + WAIT_MS_MAX, () => {
-        waiting.splice(waiting.indexOf(mine), 1)
+        waiting.splice(waiting.indexOf(startAt), 1)
         reject(tooMany())
       })
-      waiting.push(mine)
+      waiting.push(startAt)
     })
   }
 
-  function leavePlace(): void {
+  function release(): void {
     const first = waiting.shift()
-    // Whoever waits takes it over.
-    if (first === undefined) busy -= 1
+    // Hand the slot to the next waiter, if any.
+    if (first === undefined) running -= 1
     else first()
   }
 
@@ -67,18 +67,18 @@ export function makePace(host: Pick<Host, 'now' | 'wake'>, reportLimit = IGNORE_
     async run({ perSecondMax, atOnceMax }, task) {
       if (perSecondMax > 0) {
         const now = host.now()
-        const mine = Math.max(now, next)
-        if (mine - now > WAIT_MS_MAX) throw tooMany()
-        next = mine + 1000 / perSecondMax
-        if (mine > now) await until(mine)
+        const startAt = Math.max(now, next)
+        if (startAt - now > WAIT_MS_MAX) throw tooMany()
+        next = startAt + 1000 / perSecondMax
+        if (startAt > now) await until(startAt)
         return task()
       }
       if (atOnceMax <= 0) return task()
-      await takePlace(atOnceMax)
+      await acquire(atOnceMax)
       try {
         return await task()
       } finally {
-        leavePlace()
+        release()
       }
     },
   }

@@ -1,7 +1,8 @@
 /**
- * The authority of the primary datacenter: its root is made once, and replaced when the configuration asks for another. Leaves
- * that the former root has signed are believed until they end, and those of the new one also by whoever knows only the former.
- * Source: Consul's agent/consul/leader_connect_ca.go (primaryInitialize, UpdateConfiguration).
+ * The CA of the primary datacenter. Its root is created once, and rotated when the configuration requires another. Leaf
+ * certificates of the old root stay trusted until they expire, and cross-signing makes those of the new root valid for
+ * peers that know only the old one. Source: Consul's agent/consul/leader_connect_ca.go (primaryInitialize,
+ * UpdateConfiguration).
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Log } from '../../base/log.ts'
@@ -18,20 +19,20 @@ export interface PrimaryParts extends SignerParts {
   store: Pick<Store, 'read'>
   rows: AuthorityRows
   makeProvider: MakeProvider
-  /** @throws when this server does not lead any more */
+  /** @throws if this server is no longer the leader */
   stillLeads(): void
   log: Log
 }
 
-/** @param first the configuration of a cluster that has none */
-export async function beginPrimary(parts: PrimaryParts, first: () => CaConfiguration): Promise<Provider> {
-  const { rows, makeProvider, log } = parts
-  const former = rows.configuration()
-  const configuration = former ?? first()
+/** @param initialConfiguration used if the cluster has no CA configuration yet */
+export async function beginPrimary(deps: PrimaryParts, initialConfiguration: () => CaConfiguration): Promise<Provider> {
+  const { rows, makeProvider, log } = deps
+  const stored = rows.configuration()
+  const configuration = stored ?? initialConfiguration()
   const provider = await makeProvider(configuration)
   try {
-    if (former === undefined) await rows.write({ Op: 'set-config', Config: configuration })
-    await keepSigner(parts, provider, configuration)
+    if (stored === undefined) await rows.write({ Op: 'set-config', Config: configuration })
+    await keepSigner(deps, provider, configuration)
   } catch (error) {
     provider.stop?.()
     throw error
@@ -42,47 +43,47 @@ export async function beginPrimary(parts: PrimaryParts, first: () => CaConfigura
 
 /** Creates the first root, adopts one that was rotated in the provider, and renews the intermediate when it is due. */
 export async function keepSigner(
-  parts: PrimaryParts,
+  deps: PrimaryParts,
   provider: Provider,
   configuration: CaConfiguration,
 ): Promise<void> {
-  const { rows, log } = parts
+  const { rows, log } = deps
   const active = rows.active()
-  if (active === undefined) return activate(parts, provider, await rootFrom(provider, configuration))
-  const isDue = provider.makeSigning !== undefined && (await isSignerDue(parts, provider, active))
+  if (active === undefined) return activate(deps, provider, await rootFrom(provider, configuration))
+  const isDue = provider.makeSigning !== undefined && (await isSignerDue(deps, provider, active))
   // A root that has vanished from the provider is replaced only once a new intermediate is needed.
   const current = isDue ? await provider.root() : await provider.externalRoot?.()
   if (current !== undefined && current.id !== active.ID) {
     const root = rootOf(current, configuration.Provider, configuration.ClusterID)
     const IntermediateCerts = await crossSignedIfPossible(provider, root, active, log)
-    await activate(parts, provider, { ...root, IntermediateCerts })
+    await activate(deps, provider, { ...root, IntermediateCerts })
     log.info('CA rotated to the new root found in the provider', { provider: configuration.Provider, id: root.ID })
   } else if (isDue) {
-    await activate(parts, provider, active)
+    await activate(deps, provider, active)
   }
 }
 
-/** @returns the provider that signs from now on. @throws ConsulError, and then the previous configuration stays */
+/** @returns the new provider. @throws ConsulError, leaving the previous configuration in effect */
 export async function reconfigurePrimary(
-  parts: PrimaryParts,
+  deps: PrimaryParts,
   before: Provider | undefined,
-  wanted: CaConfiguration,
+  requested: CaConfiguration,
 ): Promise<Provider> {
-  const { rows, makeProvider, stillLeads, log } = parts
-  const next = await makeProvider(wanted)
+  const { rows, makeProvider, stillLeads, log } = deps
+  const next = await makeProvider(requested)
   try {
-    const root = await rootFrom(next, wanted)
+    const root = await rootFrom(next, requested)
     const active = rows.active()
     stillLeads()
     if (active?.ID !== root.ID) {
-      await rotate(parts, before, next, root, wanted)
+      await rotate(deps, before, next, root, requested)
       return next
     }
-    // The root stays, but its intermediate may have moved: to another mount, or to another provider.
-    const isOtherProvider = rows.configuration()?.Provider !== wanted.Provider
-    if (isOtherProvider && !next.makeSigning) await activate(parts, next, root, wanted)
-    else if (next.makeSigning && (await isSignerDue(parts, next, active))) await activate(parts, next, active, wanted)
-    else await rows.write({ Op: 'set-config', Config: wanted })
+    // The root is unchanged, but its intermediate may have moved to another mount or provider.
+    const isOtherProvider = rows.configuration()?.Provider !== requested.Provider
+    if (isOtherProvider && !next.makeSigning) await activate(deps, next, root, requested)
+    else if (next.makeSigning && (await isSignerDue(deps, next, active))) await activate(deps, next, active, requested)
+    else await rows.write({ Op: 'set-config', Config: requested })
     log.info('CA provider config updated')
     return next
   } catch (error) {
@@ -92,24 +93,24 @@ export async function reconfigurePrimary(
 }
 
 async function rotate(
-  parts: PrimaryParts,
+  deps: PrimaryParts,
   before: Provider | undefined,
   next: Provider,
   root: CaRoot,
-  wanted: CaConfiguration,
+  requested: CaConfiguration,
 ): Promise<void> {
-  const { rows, log } = parts
+  const { rows, log } = deps
   const active = rows.active()
   try {
-    const IntermediateCerts = active === undefined ? [] : await crossSigned(before, root, active, wanted, log)
-    await activate(parts, next, { ...root, IntermediateCerts }, wanted)
+    const IntermediateCerts = active === undefined ? [] : await crossSigned(before, root, active, requested, log)
+    await activate(deps, next, { ...root, IntermediateCerts }, requested)
   } catch (error) {
-    await next.forget(rows.configuration()).catch((why) => log.warn(CLEANUP_FAILED, { error: messageOf(why) }))
+    await next.forget(rows.configuration()).catch((reason) => log.warn(CLEANUP_FAILED, { error: messageOf(reason) }))
     throw error
   }
-  log.info('CA rotated to new root under provider', { provider: wanted.Provider })
-  // What it keeps is of no use any more, and does no harm.
-  await before?.forget(wanted).catch((error) => log.warn(CLEANUP_FAILED, { error: messageOf(error) }))
+  log.info('CA rotated to new root under provider', { provider: requested.Provider })
+  // The old provider's leftovers are harmless, so a failed cleanup is only logged.
+  await before?.forget(requested).catch((error) => log.warn(CLEANUP_FAILED, { error: messageOf(error) }))
 }
 
 const CLEANUP_FAILED = 'failed to clean up CA provider'
@@ -119,12 +120,12 @@ async function rootFrom(provider: Provider, { Provider: name, ClusterID }: CaCon
 }
 
 /** Commits the root as the active one, with a new intermediate if the provider uses one. */
-async function activate(parts: PrimaryParts, provider: Provider, root: CaRoot, wanted?: CaConfiguration) {
-  const { host, store, rows, stillLeads } = parts
+async function activate(deps: PrimaryParts, provider: Provider, root: CaRoot, requested?: CaConfiguration) {
+  const { host, store, rows, stillLeads } = deps
   stillLeads()
-  const signed = provider.makeSigning ? await withSigner(parts, root, await provider.makeSigning()) : root
+  const signed = provider.makeSigning ? await withSigner(deps, root, await provider.makeSigning()) : root
   stillLeads()
-  await rows.propose(store.read((txn) => withRoot(txn, signed, host.date(), wanted)))
+  await rows.propose(store.read((txn) => withRoot(txn, signed, host.date(), requested)))
 }
 
 async function crossSigned(
@@ -142,8 +143,9 @@ async function crossSigned(
     return crossSignedIfPossible(before, root, active, log)
   }
   if (before?.crossSign !== undefined) return [await before.crossSign(root.RootCert, active.RootCert)]
-  const way = 'ForceWithoutCrossSigning does it all the same, and interrupts services until they have new certificates.'
-  throw new ConsulError('refused', `The current CA Provider does not support cross-signing. ${way}`)
+  const advice =
+    'Set ForceWithoutCrossSigning to rotate anyway; this disrupts services until they have new certificates.'
+  throw new ConsulError('refused', `The current CA Provider does not support cross-signing. ${advice}`)
 }
 
 /** A rotation inside the provider has already happened, so it is adopted even if the previous root can no longer sign. */
@@ -157,7 +159,7 @@ async function crossSignedIfPossible(provider: Provider, root: CaRoot, active: C
   }
 }
 
-/** What asks for nothing new changes nothing. */
+/** Whether an update leaves the provider and its configuration unchanged. */
 export function isSameConfiguration(one: CaConfiguration, other: CaConfiguration): boolean {
   return one.Provider === other.Provider && isDeepStrictEqual(one.Config ?? {}, other.Config ?? {})
 }

@@ -1,30 +1,39 @@
-/** Who keeps the keys that sign. Source: Consul's agent/connect/ca/provider.go. */
+/** The interface of a CA provider, which holds the signing keys. Source: Consul's agent/connect/ca/provider.go. */
 import type { AlternativeName } from '../../host/x509/certificate.ts'
 import type { CertificateFacts } from '../../host/x509/mesh.ts'
 import type { CaConfiguration } from '../../model/connect-ca.ts'
 
 export interface Provider {
-  /** Of a primary datacenter: made when there is none. */
+  /** Primary datacenter only: returns the root, creating it if necessary. */
   root(): Promise<CertificateFacts>
-  /** Of providers whose root can be rotated without a change of the configuration: the current one. Never creates one. */
+  /**
+   * Returns the current root of a provider in which it can be rotated without a configuration change. Never creates
+   * one.
+   */
   externalRoot?(): Promise<CertificateFacts | undefined>
-  /** What leaves are signed with, in PEM; '' before there is one. */
+  /** The certificate (PEM) that signs leaf certificates; '' if there is none yet. */
   signing(): Promise<string>
-  /** In a primary datacenter whose root signs no leaves itself: makes the certificate that does, anew. @returns PEM */
+  /**
+   * Primary datacenter only, if the root does not sign leaf certificates itself: generates a new intermediate. @returns
+   * PEM
+   */
   makeSigning?(): Promise<string>
-  /** @param names in place of the request's */
+  /** @param names replace the SANs of the CSR */
   signLeaf(request: string, names: AlternativeName[]): Promise<CertificateFacts>
-  /** For another datacenter. @returns PEM */
+  /** Signs the intermediate CSR of a secondary datacenter. @returns PEM */
   signAuthority(request: string): Promise<string>
-  /** Signs a new root with the active root `by`; all in PEM. Absent where it cannot. */
+  /** Cross-signs a new root with the active root `by`; all are PEM. Absent if unsupported. */
   crossSign?(certificate: string, by: string): Promise<string>
-  /** Of another datacenter than the primary one: has the primary's authority sign a new key, and signs with it from then on. */
+  /** Secondary datacenter only: generates a key, has the primary sign its CSR, and switches to the new intermediate. */
   renew(root: string, sign: (request: string) => Promise<string>): Promise<string>
-  /** Nothing signs with it any more. @param next what does instead, which may use the same places */
+  /**
+   * Deletes the provider's keys and state after it was replaced. @param next its successor, which may share the same
+   * mounts
+   */
   forget(next?: CaConfiguration): Promise<void>
-  /** This server leads no more. */
+  /** Stops background work, for example when this server loses leadership. */
   stop?(): void
 }
 
-/** @throws ConsulError for a configuration that cannot be */
+/** @throws ConsulError for an invalid configuration */
 export type MakeProvider = (configuration: CaConfiguration) => Promise<Provider>

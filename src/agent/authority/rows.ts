@@ -1,4 +1,4 @@
-/** What the authority reads and writes of the replicated state. */
+/** The CA's reads and writes of the replicated state. */
 import { caCommand } from '../../core/leader/authority.ts'
 import { rootsAndConfig } from '../../core/store/mesh/connect-ca.ts'
 import type { Store } from '../../core/store/store.ts'
@@ -9,7 +9,7 @@ import { ConsulError } from '../../model/errors.ts'
 export interface AuthorityRows {
   configuration(): CaConfiguration | undefined
   active(): CaRoot | undefined
-  /** @returns the number that the state answers with, if it does. @throws ConsulError when it refuses */
+  /** @returns the command's numeric result, or 0. @throws ConsulError if the command fails */
   propose(command: Command): Promise<number>
   write(request: Partial<CaRequest> & Pick<CaRequest, 'Op'>): Promise<number>
 }
@@ -18,11 +18,11 @@ export function authorityRows(
   store: Pick<Store, 'read'>,
   proposeCommand: (command: Command) => Promise<{ result: Result }>,
 ): AuthorityRows {
-  async function propose(command: Command, stale = 'could not atomically update roots and config'): Promise<number> {
+  async function propose(command: Command, casError = 'could not atomically update roots and config'): Promise<number> {
     const { result } = await proposeCommand(command)
     if (result.kind === 'failed') throw new ConsulError('refused', result.message)
     if (result.kind === 'bool' && !result.value) {
-      throw new ConsulError('refused', stale)
+      throw new ConsulError('refused', casError)
     }
     return result.kind === 'number' ? result.value : 0
   }

@@ -1,6 +1,6 @@
 /**
- * The authority of any other datacenter: its certificate is signed by the primary's root, which is this datacenter's root,
- * too. Source: Consul's agent/consul/leader_connect_ca.go (secondaryInitializeIntermediateCA, renewIntermediate).
+ * The CA of a secondary datacenter. It shares the primary's root, which signs its intermediate. Source: Consul's
+ * agent/consul/leader_connect_ca.go (secondaryInitializeIntermediateCA, renewIntermediate).
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -18,36 +18,36 @@ export interface SecondaryParts {
   store: Pick<Store, 'read'>
   rows: AuthorityRows
   certifier: Certifier
-  /** Asks the primary datacenter. @returns PEM */
+  /** Sends the CSR to the primary datacenter. @returns PEM */
   signAtPrimary(request: string): Promise<string>
   log: Log
 }
 
 /**
- * Takes the primary's root over, and has it sign for this datacenter where that is due.
- * @throws when the primary does not sign: its root is taken over all the same
+ * Adopts the primary's root, and requests a new intermediate if one is due.
+ * @throws if the primary does not sign; its root is adopted even then
  */
 export async function takeRoot(
-  parts: SecondaryParts,
+  deps: SecondaryParts,
   provider: Provider,
   root: CaRoot,
   configuration?: CaConfiguration,
 ): Promise<void> {
-  const { host, store, rows, log } = parts
+  const { host, store, rows, log } = deps
   const active = rows.active()
-  const adopt = (taken: CaRoot) =>
-    rows.propose(store.read((txn) => withRoot(txn, { ...taken, Active: true }, host.date(), configuration)))
-  if (active?.ID === root.ID && !(await isSignerDue(parts, provider, active))) {
+  const adopt = (adopted: CaRoot) =>
+    rows.propose(store.read((txn) => withRoot(txn, { ...adopted, Active: true }, host.date(), configuration)))
+  if (active?.ID === root.ID && !(await isSignerDue(deps, provider, active))) {
     if (configuration !== undefined) await rows.write({ Op: 'set-config', Config: configuration })
     return
   }
   try {
-    await adopt(await withSigner(parts, root, await provider.renew(root.RootCert, parts.signAtPrimary)))
+    await adopt(await withSigner(deps, root, await provider.renew(root.RootCert, deps.signAtPrimary)))
     log.info('received new intermediate certificate from primary datacenter')
   } catch (error) {
     if (active?.ID !== root.ID) await adopt(root)
-    const why = { error: messageOf(error) }
-    log.warn('Primary datacenter refused to sign our intermediate CA certificate', why)
+    const fields = { error: messageOf(error) }
+    log.warn('Primary datacenter refused to sign our intermediate CA certificate', fields)
     throw error
   }
 }

@@ -1,4 +1,4 @@
-/** The certificate by which an authority signs its leaves, where that is not the root itself. */
+/** The intermediate certificate with which a CA signs leaf certificates, if the root does not sign them itself. */
 import type { Host } from '../../host/host.ts'
 import type { Certifier } from '../../host/x509/certifier.ts'
 import type { CaRoot } from '../../model/connect-ca.ts'
@@ -9,24 +9,30 @@ export interface SignerParts {
   certifier: Certifier
 }
 
-/** Whether there is nothing to sign with, nobody would believe it, or half of its time is over. */
+/**
+ * Whether the intermediate is missing, is not the active root's signing certificate, or is past half of its lifetime.
+ */
 export async function isSignerDue(
-  { host, certifier }: SignerParts,
+  { host, certifier: signer }: SignerParts,
   provider: Provider,
   active: CaRoot,
 ): Promise<boolean> {
   const signing = await provider.signing()
   if (signing === '') return true
-  const { keyId, notBefore, notAfter } = await certifier.make('factsOf', signing)
+  const { keyId, notBefore, notAfter } = await signer.make('factsOf', signing)
   return keyId !== active.SigningKeyID || host.date() > (notBefore + notAfter) / 2
 }
 
-/** @param signing PEM. @returns the root with it, and without what has expired */
-export async function withSigner({ host, certifier }: SignerParts, root: CaRoot, signing: string): Promise<CaRoot> {
-  const { keyId } = await certifier.make('factsOf', signing)
+/** @param signing the new intermediate, as PEM. @returns the root with it added and expired intermediates removed */
+export async function withSigner(
+  { host, certifier: signer }: SignerParts,
+  root: CaRoot,
+  signing: string,
+): Promise<CaRoot> {
+  const { keyId } = await signer.make('factsOf', signing)
   const valid: string[] = []
   for (const each of root.IntermediateCerts ?? []) {
-    if ((await certifier.make('factsOf', each)).notAfter > host.date()) valid.push(each)
+    if ((await signer.make('factsOf', each)).notAfter > host.date()) valid.push(each)
   }
   return { ...root, IntermediateCerts: [...valid, signing], SigningKeyID: keyId }
 }

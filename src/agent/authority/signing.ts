@@ -1,4 +1,6 @@
-/** Signs certificates for whoever may have them. Source: Consul's agent/consul/leader_connect_ca.go (SignCertificate). */
+/**
+ * Authorizes CSRs and signs leaf certificates. Source: Consul's agent/consul/leader_connect_ca.go (SignCertificate).
+ */
 import type { ReportLimit } from '../../base/limits.ts'
 import type { WallMs } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
@@ -21,55 +23,55 @@ export interface SigningParts {
   datacenter: string
   certifier: Certifier
   rows: AuthorityRows
-  /** undefined while there is none. */
+  /** Undefined until the CA is initialized. */
   provider(): Provider | undefined
   /** Resolves when no change of the root or the configuration is in progress. */
   reconfigured(): Promise<unknown>
 }
 
-/** @returns a certificate for the request, if the asker may have it */
-export type Sign = (request: string, can: Authorizer) => Promise<IssuedCert>
+/** Signs the CSR if the caller is authorized for its identity. */
+export type Sign = (request: string, authorizer: Authorizer) => Promise<IssuedCert>
 
 export function makeSigning({
   host,
   reportLimit,
   datacenter,
-  certifier,
+  certifier: signer,
   rows,
   provider,
   reconfigured,
 }: SigningParts): Sign {
-  const pace = makePace(host, reportLimit)
-  let known: { configuration: CaConfiguration; settings: AuthoritySettings } | undefined
+  const limiter = makePace(host, reportLimit)
+  let cached: { configuration: CaConfiguration; settings: AuthoritySettings } | undefined
 
   function settingsOf(configuration: CaConfiguration): AuthoritySettings {
-    if (known?.configuration !== configuration) known = { configuration, settings: authoritySettings(configuration) }
-    return known.settings
+    if (cached?.configuration !== configuration) cached = { configuration, settings: authoritySettings(configuration) }
+    return cached.settings
   }
 
-  return async (request, can) => {
+  return async (request, authorizer) => {
     const before = provider()
     try {
-      return await sign(request, can)
+      return await sign(request, authorizer)
     } catch (error) {
       if (!(error instanceof ConsulError) || error.code !== 'refused') throw error
-      // A rotation deletes the previous provider's key, possibly under a request that was about to use it.
+      // A rotation deletes the previous provider's key, possibly while a request was about to use it.
       await reconfigured()
       if (provider() === before) throw error
-      return sign(request, can)
+      return sign(request, authorizer)
     }
   }
 
-  async function sign(request: string, can: Authorizer): Promise<IssuedCert> {
-    const names = await certifier.make('readNames', { request })
-    const id = askedId(names, can, datacenter)
-    const [signer, root, configuration] = [provider(), rows.active(), rows.configuration()]
-    if (signer === undefined || configuration === undefined) throw unready('provider is nil')
-    if (root === undefined) throw unready('no root certificate')
+  async function sign(request: string, authorizer: Authorizer): Promise<IssuedCert> {
+    const names = await signer.make('readNames', { request })
+    const id = askedId(names, authorizer, datacenter)
+    const [activeProvider, root, configuration] = [provider(), rows.active(), rows.configuration()]
+    if (activeProvider === undefined || configuration === undefined) throw uninitializedError('provider is nil')
+    if (root === undefined) throw uninitializedError('no root certificate')
     const granted = grantedNames(names, id, trustDomainOf(configuration.ClusterID))
     if (msOf(root.NotAfter) < host.date()) throw new ConsulError('refused', 'root expired')
-    return pace.run(settingsOf(configuration), async () => {
-      const leaf = await signer.signLeaf(request, granted)
+    return limiter.run(settingsOf(configuration), async () => {
+      const leaf = await activeProvider.signLeaf(request, granted)
       const index = await rows.propose({ type: 'ConnectCALeaf', body: { Op: 'increment-index' } })
       const uri = granted.find(({ type }) => type === 'url')!.value
       return issued(leaf, root, id, uri, index)
@@ -77,8 +79,8 @@ export function makeSigning({
   }
 }
 
-function unready(why: string): ConsulError {
-  return new ConsulError('refused', `CA is uninitialized and unable to sign certificates yet: ${why}`)
+function uninitializedError(reason: string): ConsulError {
+  return new ConsulError('refused', `CA is uninitialized and unable to sign certificates yet: ${reason}`)
 }
 
 function issued(leaf: CertificateFacts, root: CaRoot, id: AskingId, uri: string, index: number): IssuedCert {
@@ -101,7 +103,7 @@ function issued(leaf: CertificateFacts, root: CaRoot, id: AskingId, uri: string,
   }
 }
 
-/** Certificates tell whole seconds. */
+/** Certificates have a resolution of one second. */
 const utc = (date: WallMs) => timeOf(Math.floor(date / 1000) * 1000)
 
 function hexOf(serial: bigint): string {

@@ -8,11 +8,11 @@ import { type LoginCache, openToken } from './vault-token.ts'
 
 export interface VaultClient {
   /** @param path below the mount. @returns the response's `data`; rejects with Vault's error message */
-  read(place: VaultPlace, path: string): Promise<VaultData>
-  write(place: VaultPlace, path: string, data: VaultData): Promise<VaultData>
-  delete(place: VaultPlace, path: string): Promise<void>
+  read(mount: VaultPlace, path: string): Promise<VaultData>
+  write(mount: VaultPlace, path: string, data: VaultData): Promise<VaultData>
+  delete(mount: VaultPlace, path: string): Promise<void>
   /** The raw body, such as PEM. @returns undefined if nothing is mounted there */
-  text(place: VaultPlace, path: string): Promise<string | undefined>
+  text(mount: VaultPlace, path: string): Promise<string | undefined>
   stop(): void
 }
 
@@ -31,8 +31,8 @@ export async function openVault(settings: VaultSettings, deps: VaultClientDeps):
   const send = await connectToVault(host, settings, files, env)
   const token = await openToken({ host, send, files, logins, log }, settings)
 
-  async function request(method: VaultRequest['method'], place: VaultPlace, path: string, data?: VaultData) {
-    const first = { method, namespace: place.namespace, path: place.path + path, token: token.current(), data }
+  async function request(method: VaultRequest['method'], mount: VaultPlace, path: string, data?: VaultData) {
+    const first = { method, namespace: mount.namespace, path: mount.path + path, token: token.current(), data }
     try {
       return await send(first)
     } catch (error) {
@@ -45,11 +45,11 @@ export async function openVault(settings: VaultSettings, deps: VaultClientDeps):
 
   const dataOf = (body: string): VaultData => (JSON.parse(body || '{}') as { data?: VaultData }).data ?? {}
   return {
-    read: (place, path) => request('GET', place, path).then(dataOf),
-    write: (place, path, data) => request('POST', place, path, data).then(dataOf),
-    delete: async (place, path) => void (await request('DELETE', place, path)),
-    text: (place, path) =>
-      request('GET', place, path).catch((error: unknown) =>
+    read: (mount, path) => request('GET', mount, path).then(dataOf),
+    write: (mount, path, data) => request('POST', mount, path, data).then(dataOf),
+    delete: async (mount, path) => void (await request('DELETE', mount, path)),
+    text: (mount, path) =>
+      request('GET', mount, path).catch((error: unknown) =>
         hasStatus(error, 404) ? undefined : Promise.reject(error),
       ),
     stop: token.stop,

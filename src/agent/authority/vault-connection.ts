@@ -26,7 +26,7 @@ export class VaultError extends ConsulError {
   readonly status: number
 
   constructor({ method, path }: VaultRequest, response: ErrandAnswer) {
-    super('refused', `Vault refuses ${method} ${path}: ${errorsIn(response)}`)
+    super('refused', `Vault rejected ${method} ${path}: ${errorsIn(response)}`)
     this.status = response.status
   }
 }

@@ -30,7 +30,7 @@ export interface VaultFiles {
 const SETTING = 'proconsul.vault_credential_dirs'
 const EXEMPTION_ENDS =
   "; it is exempt only while Vault's address, namespace, auth method and TLS settings stay the same"
-/** Room for a bundle of all public root certificates. */
+/** Large enough for a bundle of all public root certificates. */
 const FILE_BYTES_MAX = 4 << 20
 const PATH_CHARS_MAX = 4096
 
@@ -72,7 +72,9 @@ function pathsOf({ tls, login }: VaultSettings): Record<string, string> {
   return Object.fromEntries(Object.entries(paths).filter(([, path]) => path !== ''))
 }
 
-/** Whether both send their credentials to the same endpoint of the same server, and verify that server alike. */
+/**
+ * Whether both send their credentials to the same endpoint of the same server, and verify that server in the same way.
+ */
 function hasSameDestination(one: VaultSettings, other: VaultSettings): boolean {
   const destination = ({ address, namespace, login, tls }: VaultSettings) => [
     ...[address, namespace, login?.type, login?.mount],

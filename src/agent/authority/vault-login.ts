@@ -1,20 +1,20 @@
 /**
- * What an auth method of Vault wants to know of whoever logs in there: where, and what to say. Files are read anew each time,
- * since others renew them. Source: Consul's agent/connect/ca/provider_vault_auth*.go.
+ * Builds the login request for a Vault auth method. Credential files are read for each login, since other programs
+ * rotate them. Source: Consul's agent/connect/ca/provider_vault_auth*.go.
  */
 import { ConsulError } from '../../model/errors.ts'
 import type { VaultLogin } from './vault-settings.ts'
 
 const ACCOUNT_TOKEN = '/var/run/secrets/kubernetes.io/serviceaccount/token'
-/** They take a name in the path. */
-const BY_NAME: Record<string, string> = {
+/** Methods that take a name in the login path, with the parameter that holds it. */
+const NAME_IN_PATH: Record<string, string> = {
   ...{ ldap: 'username', userpass: 'username', okta: 'username', radius: 'username' },
   oci: 'role',
 }
-/** They take what `params` say as it is. */
-const AS_GIVEN = new Set(['cf', 'github', 'kerberos', 'cert'])
-/** They sign with the credentials of a cloud, whose libraries we do not bring. */
-const OF_CLOUDS = new Set(['aws', 'azure', 'gcp', 'alicloud'])
+/** Methods that take `params` unchanged. */
+const PASSTHROUGH_METHODS = new Set(['cf', 'github', 'kerberos', 'cert'])
+/** Methods that sign with cloud credentials. Their SDKs are not bundled. */
+const CLOUD_METHODS = new Set(['aws', 'azure', 'gcp', 'alicloud'])
 
 export interface LoginRequest {
   path: string
@@ -43,12 +43,12 @@ export async function loginRequest(login: VaultLogin, read: (path: string) => Pr
     if (!files[name]) throw refused(`missing '${name}' value`)
     return (await read(files[name])).trim()
   }
-  if (Object.hasOwn(BY_NAME, type)) {
-    const name = BY_NAME[type]!
+  if (Object.hasOwn(NAME_IN_PATH, type)) {
+    const name = NAME_IN_PATH[type]!
     if (text(name) === '') throw refused(`failed to get '${name}' from auth method params`)
     return { path: `${path}/${text(name)}`, data: params }
   }
-  if (AS_GIVEN.has(type)) return { path, data: params }
+  if (PASSTHROUGH_METHODS.has(type)) return { path, data: params }
   switch (type) {
     case 'approle': {
       if (isInline) return { path, data: params }
@@ -64,9 +64,11 @@ export async function loginRequest(login: VaultLogin, read: (path: string) => Pr
       return { path, data: { role, jwt: await contentOf(type === 'jwt' ? 'path' : 'token_path') } }
     }
     case 'token':
-      throw refused("'token' is no auth method here: give the token itself, as Token")
+      throw refused("'token' is not supported as an auth method: set Token instead")
     default:
-      throw refused(`auth method "${type}" is not ${OF_CLOUDS.has(type) ? 'built yet in Proconsul' : 'supported'}`)
+      throw refused(
+        `auth method "${type}" is not ${CLOUD_METHODS.has(type) ? 'implemented yet in Proconsul' : 'supported'}`,
+      )
   }
 }
 
@@ -75,6 +77,6 @@ function textOf(params: VaultLogin['params'], name: string): string {
   return typeof value === 'string' ? value.trim() : ''
 }
 
-function refused(why: string): ConsulError {
-  return new ConsulError('refused', why)
+function refused(reason: string): ConsulError {
+  return new ConsulError('refused', reason)
 }

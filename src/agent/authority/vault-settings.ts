@@ -1,4 +1,7 @@
-/** What a configuration says of Vault. Source: Consul's agent/connect/ca/provider_vault.go (ParseVaultCAConfig). */
+/**
+ * Parses the configuration of the Vault CA provider. Source: Consul's agent/connect/ca/provider_vault.go
+ * (ParseVaultCAConfig).
+ */
 import { type AuthoritySettings, authoritySettings } from '../../core/leader/authority-settings.ts'
 import type { CaConfiguration } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -6,10 +9,10 @@ import { ConsulError } from '../../model/errors.ts'
 export interface VaultSettings extends AuthoritySettings {
   address: string
   namespace: string
-  /** One of these two. */
+  /** Exactly one of `token` and `login` is set. */
   token: string
   login: VaultLogin | undefined
-  /** Where Vault keeps the root, and what signs leaves: paths that end with a slash. */
+  /** The PKI mounts of the root and the intermediate. Paths end with a slash. */
   root: VaultPlace
   intermediate: VaultPlace
   tls: { caFile: string; caPath: string; certFile: string; keyFile: string; serverName: string; skipVerify: boolean }
@@ -26,7 +29,7 @@ export interface VaultLogin {
   params: Readonly<Record<string, unknown>>
 }
 
-const ADDRESS = 'https://127.0.0.1:8200'
+const DEFAULT_ADDRESS = 'https://127.0.0.1:8200'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
@@ -36,16 +39,16 @@ export type Environment = Readonly<Record<string, string | undefined>>
  */
 export function vaultSettings(configuration: Pick<CaConfiguration, 'Config'>, env: Environment = {}): VaultSettings {
   const common = authoritySettings(configuration)
-  const given = lowered(configuration.Config ?? {})
-  const text = (name: string) => String(given.get(name) ?? '')
+  const raw = withLowerCaseKeys(configuration.Config ?? {})
+  const text = (name: string) => String(raw.get(name) ?? '')
   const namespace = text('namespace') || (env.VAULT_NAMESPACE ?? '')
-  const place = (what: string, name: string, ownNamespace: string): VaultPlace => {
+  const mount = (what: string, name: string, ownNamespace: string): VaultPlace => {
     const path = text(name)
     if (path === '') throw new ConsulError('refused', `must provide a valid path ${what} PKI backend`)
     return { namespace: text(ownNamespace) || namespace, path: path.endsWith('/') ? path : `${path}/` }
   }
   const token = text('token')
-  const login = loginOf(given.get('authmethod') ?? given.get('auth_method'))
+  const login = loginOf(raw.get('authmethod') ?? raw.get('auth_method'))
   if (token === '' && login === undefined) {
     throw new ConsulError('refused', 'must provide a Vault token or configure a Vault auth method')
   }
@@ -53,9 +56,9 @@ export function vaultSettings(configuration: Pick<CaConfiguration, 'Config'>, en
     throw new ConsulError('refused', 'only one of Vault token or Vault auth method can be provided, but not both')
   }
   return {
-    ...{ ...common, token, login, address: text('address') || env.VAULT_ADDR || ADDRESS, namespace },
-    root: place('to a root', 'rootpkipath', 'rootpkinamespace'),
-    intermediate: place('for the intermediate', 'intermediatepkipath', 'intermediatepkinamespace'),
+    ...{ ...common, token, login, address: text('address') || env.VAULT_ADDR || DEFAULT_ADDRESS, namespace },
+    root: mount('to a root', 'rootpkipath', 'rootpkinamespace'),
+    intermediate: mount('for the intermediate', 'intermediatepkipath', 'intermediatepkinamespace'),
     tls: {
       ...{ caFile: text('cafile'), caPath: text('capath'), certFile: text('certfile'), keyFile: text('keyfile') },
       ...{ serverName: text('tlsservername'), skipVerify: text('tlsskipverify').toLowerCase() === 'true' },
@@ -63,13 +66,13 @@ export function vaultSettings(configuration: Pick<CaConfiguration, 'Config'>, en
   }
 }
 
-function lowered(given: object): Map<string, unknown> {
-  return new Map(Object.entries(given).map(([name, value]) => [name.toLowerCase(), value]))
+function withLowerCaseKeys(raw: object): Map<string, unknown> {
+  return new Map(Object.entries(raw).map(([name, value]) => [name.toLowerCase(), value]))
 }
 
-function loginOf(given: unknown): VaultLogin | undefined {
-  if (typeof given !== 'object' || given === null) return undefined
-  const fields = lowered(given)
+function loginOf(raw: unknown): VaultLogin | undefined {
+  if (typeof raw !== 'object' || raw === null) return undefined
+  const fields = withLowerCaseKeys(raw)
   const type = String(fields.get('type') ?? '')
   const params = fields.get('params')
   return {

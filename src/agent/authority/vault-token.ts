@@ -35,7 +35,7 @@ export interface VaultTokenDeps {
 interface Lease {
   token: string
   renewable: boolean
-  /** What each renewal asks for: the TTL that the token was created with, not what is left of it. */
+  /** The increment that each renewal requests: the token's initial TTL, not its remaining one. */
   incrementMs: Millis
   /** Infinite for a token without a TTL. */
   expiresAt: Instant
@@ -76,7 +76,7 @@ export async function openToken(deps: VaultTokenDeps, settings: VaultSettings): 
     return lookUp(token)
   }
 
-  /** A new login comes first, since it picks up changes to the role's policies. */
+  /** Prefers a new login, since that picks up changes to the role's policies. */
   async function logInOrResume(): Promise<Lease> {
     try {
       return await logIn()

@@ -1,4 +1,4 @@
-/** A client agent's certificate from the servers, over days: renewed in time, and asked for anew when that has failed. */
+/** Renewal of a client agent's certificate over simulated days, including a new bootstrap after it has expired. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
@@ -8,31 +8,31 @@ import { LIFE_MS, stage } from '../leaves.testing.ts'
 import { followCertificate } from './follow.ts'
 import type { Certified } from './introduce.ts'
 
-/** From its first certificate on. */
-async function follow() {
-  const theatre = stage()
-  const { host, leaves, cache, turn } = theatre
+/** Starts renewal with an initial certificate. */
+async function setup() {
+  const fixture = stage()
+  const { host, leaves, cache, turn } = fixture
   const certificate = (signerId: string, ModifyIndex: number): IssuedCert => {
     const [notBefore, notAfter] = [host.now(), host.now() + LIFE_MS]
     const CertPEM = JSON.stringify({ signerId, notBefore, notAfter })
     return { CertPEM, ModifyIndex, ValidBefore: timeOf(notAfter) } as IssuedCert
   }
   const roots = { Index: 5, ActiveRootID: 'first' } as Certified['roots']
-  const taken: Certified[] = []
-  const begun: number[] = []
+  const applied: Certified[] = []
+  const bootstraps: number[] = []
   let token = 'first'
-  let told = () => {}
-  const following = followCertificate({
+  let onTokenChange = () => {}
+  const renewal = followCertificate({
     ...{ leaves, cache, host: { ...host, log: silentLog } },
     config: { datacenter: 'dc1', nodeName: 'n', automatic: { client: { names: [] } } } as never,
-    tokens: { forAgent: () => token, onChange: (run) => (told = run as () => void) },
+    tokens: { forAgent: () => token, onChange: (run) => (onTokenChange = run as () => void) },
     introduction: {
       async renewed(certified) {
-        taken.push(certified)
+        applied.push(certified)
       },
       async again(known) {
         assert.deepEqual(known, ['server:8300'])
-        begun.push(host.now())
+        bootstraps.push(host.now())
         return { issued: certificate('first', 99), roots }
       },
     },
@@ -41,55 +41,55 @@ async function follow() {
   })
   await turn(0)
   return {
-    ...{ ...theatre, following, taken, begun },
+    ...{ ...fixture, renewal, applied, bootstraps },
     change(next: string) {
       token = next
-      told()
+      onTokenChange()
     },
   }
 }
 
-suite('a certificate from the servers', () => {
-  test('is not asked for again at the start, and renewed before it ends', async () => {
-    const { turn, taken, signed, following } = await follow()
+suite('a server-issued agent certificate', () => {
+  test('is not requested again at startup, and is renewed before it expires', async () => {
+    const { turn, applied, signed, renewal } = await setup()
     await turn(0.59 * LIFE_MS)
-    assert.deepEqual([taken.length, signed.length], [0, 0])
+    assert.deepEqual([applied.length, signed.length], [0, 0])
     await turn(0.32 * LIFE_MS)
-    assert.equal(taken.length, 1)
+    assert.equal(applied.length, 1)
     assert.deepEqual(signed, ['spiffe://x.consul/agent/client/dc/dc1/id/n'])
-    following.stop()
+    renewal.stop()
   })
 
-  test('is renewed soon after the mesh has another root, and both are taken up', async () => {
-    const { turn, rotate, taken, signed, following } = await follow()
+  test('is renewed soon after a root rotation, and the new roots are applied too', async () => {
+    const { turn, rotate, applied, signed, renewal } = await setup()
     await rotate()
     await turn(31_000)
     assert.equal(signed.length, 1)
-    assert.equal(taken.at(-1)?.roots.ActiveRootID, 'second')
-    assert.match(taken.at(-1)!.issued.CertPEM, /second/)
-    following.stop()
+    assert.equal(applied.at(-1)?.roots.ActiveRootID, 'second')
+    assert.match(applied.at(-1)!.issued.CertPEM, /second/)
+    renewal.stop()
   })
 
-  test('stays when the agent has another token, which the next one is asked for with', async () => {
-    const { turn, change, signed, tokens, following } = await follow()
+  test('survives a change of the agent token, which the next renewal uses', async () => {
+    const { turn, change, signed, tokens, renewal } = await setup()
     change('second')
     await turn(0.5 * LIFE_MS)
     assert.equal(signed.length, 0)
     await turn(0.45 * LIFE_MS)
     assert.deepEqual(tokens, ['second'])
-    following.stop()
+    renewal.stop()
   })
 
-  test('that could not be renewed in time is asked for as at the start, once it has ended', async () => {
-    const { turn, lose, begun, taken, following } = await follow()
+  test('is bootstrapped again after it expires without renewal', async () => {
+    const { turn, lose, bootstraps, applied, renewal } = await setup()
     lose(true)
     await turn(LIFE_MS)
-    assert.deepEqual([begun, taken], [[], []])
+    assert.deepEqual([bootstraps, applied], [[], []])
     await turn(120_000)
-    assert.equal(begun.length, 1)
+    assert.equal(bootstraps.length, 1)
     lose(false)
     await turn(0.91 * LIFE_MS)
-    assert.equal(taken.length, 1)
-    following.stop()
+    assert.equal(applied.length, 1)
+    renewal.stop()
   })
 })

@@ -1,7 +1,7 @@
 /**
- * The certificate that a client agent has from the servers, from then on: renewed in time, or when the mesh has another root.
- * One that has expired all the same lets nobody in any more: then it is asked for as at the start.
- * Source: Consul's agent/auto-config/run.go.
+ * Keeps a client agent's server-issued certificate current: renews it before it expires and after a root rotation. An
+ * expired certificate can no longer authenticate RPCs, so the agent then bootstraps again. Source: Consul's
+ * agent/auto-config/run.go.
  */
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
@@ -16,10 +16,10 @@ import type { Leaves } from '../leaves.ts'
 import { keepReading } from '../rpc/keep-reading.ts'
 import type { Certified, Introduction } from './introduce.ts'
 
-/** Clocks differ, and whoever renews it may be about to be done. */
+/** Grace period after expiry, for clock skew and for a renewal that is about to complete. */
 const LEEWAY_MS: Millis = 10_000
-const PAUSE_MS: Millis = 1_000
-const PAUSE_MS_MAX: Millis = 60_000
+const BACKOFF_MS: Millis = 1_000
+const BACKOFF_MS_MAX: Millis = 60_000
 
 export interface FollowParts {
   config: Pick<RuntimeConfig, 'datacenter' | 'nodeName' | 'automatic'>
@@ -29,18 +29,18 @@ export interface FollowParts {
   tokens: Pick<AgentTokens, 'forAgent' | 'onChange'>
   introduction: Pick<Introduction, 'again' | 'renewed'>
   first: Certified
-  /** Of the servers that gossip knows: `host:port`. */
+  /** The servers known through gossip, as `host:port`. */
   servers(): string[]
 }
 
-export function followCertificate(parts: FollowParts): { stop(): void } {
-  const { config, host, leaves, cache, tokens, introduction, servers } = parts
+export function followCertificate(deps: FollowParts): { stop(): void } {
+  const { config, host, leaves, cache, tokens, introduction, servers } = deps
   const log = host.log.named('auto_config')
-  const gone = new AbortController()
-  let current = parts.first
-  /** What ends each wait, where it is of no use any more. */
+  const stopped = new AbortController()
+  let current = deps.first
+  /** Functions that cancel the pending waits. */
   const waits = new Set<() => void>()
-  const hurry = () => {
+  const cancelWaits = () => {
     for (const end of waits) end()
   }
 
@@ -49,78 +49,78 @@ export function followCertificate(parts: FollowParts): { stop(): void } {
     await introduction.renewed(current)
   }
 
-  /** Gossip tells of servers soon after the start. */
-  async function known(): Promise<void> {
-    while (servers().length === 0 && !gone.signal.aborted) await pause(PAUSE_MS)
+  /** Waits until gossip has found a server, which happens soon after startup. */
+  async function waitForServers(): Promise<void> {
+    while (servers().length === 0 && !stopped.signal.aborted) await sleep(BACKOFF_MS)
   }
 
-  const reading = keepReading({
+  const rootsWatch = keepReading({
     host,
     async read(blocking, signal) {
-      await known()
+      await waitForServers()
       const { reply } = await cache.get('ConnectCA.Roots', { Datacenter: config.datacenter, ...blocking }, { signal })
       return reply
     },
     async tell(roots) {
-      // A snapshot of another cluster may bring other roots under the same index.
+      // Restoring another cluster's snapshot can change the roots without changing the index.
       if (roots.Index === current.roots.Index && roots.ActiveRootID === current.roots.ActiveRootID) return
       log.debug('roots watch fired - updating CA certificates')
       await changed({ roots })
     },
-    failed: (error) => log.debug('the root certificates cannot be had', { error: messageOf(error) }),
+    failed: (error) => log.debug('failed to fetch the CA roots', { error: messageOf(error) }),
   })
 
-  const wishOf = (token: string, index: number): LeafWish => ({
+  const leafRequest = (token: string, index: number): LeafWish => ({
     ...{ service: '', agent: config.nodeName, names: config.automatic.client!.names },
     ...{ token, index, waitMs: 0 },
   })
 
-  /** Until there is another one, or another token to ask with. */
+  /** Waits for a new certificate. Resolves with undefined if the agent token changes first. */
   async function next(token: string): Promise<IssuedCert | undefined> {
-    const over = new AbortController()
+    const controller = new AbortController()
     let end = () => {}
     const ended = new Promise<undefined>((done) => {
       end = () => {
-        over.abort()
+        controller.abort()
         done(undefined)
       }
     })
     waits.add(end)
-    const renewed = leaves.get(wishOf(token, current.issued.ModifyIndex), over.signal)
+    const renewed = leaves.get(leafRequest(token, current.issued.ModifyIndex), controller.signal)
     return Promise.race([renewed.then(({ issued }) => issued), ended]).finally(() => waits.delete(end))
   }
 
-  async function follow(): Promise<void> {
+  async function renewLoop(): Promise<void> {
     let token: string | undefined
-    await known()
-    for (let pauseMs = PAUSE_MS; !gone.signal.aborted; ) {
+    await waitForServers()
+    for (let backoffMs = BACKOFF_MS; !stopped.signal.aborted; ) {
       try {
         if (token !== tokens.forAgent()) {
           token = tokens.forAgent()
-          // It is the agent's, whoever asked for it.
-          await leaves.put(wishOf(token, 0), current.issued)
+          // Seed the cache for the new token: the certificate belongs to the agent, whichever token requested it.
+          await leaves.put(leafRequest(token, 0), current.issued)
         }
         const issued = await next(token)
-        pauseMs = PAUSE_MS
+        backoffMs = BACKOFF_MS
         if (issued === undefined || issued.CertPEM === current.issued.CertPEM) continue
         log.debug('leaf certificate watch fired - updating TLS certificate')
         await changed({ issued })
       } catch (error) {
-        if (gone.signal.aborted) return
-        log.warn('the certificate of this agent is not renewed yet', { error: messageOf(error) })
-        if (host.date() > msOf(current.issued.ValidBefore) + LEEWAY_MS) await begin().catch(() => {})
-        else await pause(pauseMs)
+        if (stopped.signal.aborted) return
+        log.warn('failed to renew the agent certificate, will retry', { error: messageOf(error) })
+        if (host.date() > msOf(current.issued.ValidBefore) + LEEWAY_MS) await rebootstrap().catch(() => {})
+        else await sleep(backoffMs)
         token = undefined
-        pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)
+        backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)
       }
     }
   }
 
-  async function begin(): Promise<void> {
-    current = (await introduction.again(servers(), gone.signal)) ?? current
+  async function rebootstrap(): Promise<void> {
+    current = (await introduction.again(servers(), stopped.signal)) ?? current
   }
 
-  function pause(ms: Millis): Promise<void> {
+  function sleep(ms: Millis): Promise<void> {
     return new Promise((done) => {
       const end = () => {
         cancel()
@@ -132,13 +132,13 @@ export function followCertificate(parts: FollowParts): { stop(): void } {
     })
   }
 
-  tokens.onChange(hurry)
-  void follow()
+  tokens.onChange(cancelWaits)
+  void renewLoop()
   return {
     stop() {
-      gone.abort()
-      hurry()
-      reading.stop()
+      stopped.abort()
+      cancelWaits()
+      rootsWatch.stop()
     },
   }
 }

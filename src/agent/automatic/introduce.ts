@@ -1,6 +1,7 @@
 /**
- * How a client agent begins that has a CA file and no certificate: it asks the servers for one (`auto_encrypt`), or for all
- * of its configuration (`auto_config`), again and again until one answers. Source: Consul's agent/auto-config.
+ * Bootstraps a client agent that has a CA file but no certificate. It requests a certificate (`auto_encrypt`) or its
+ * whole configuration (`auto_config`) from the servers, and retries until one responds. Source: Consul's
+ * agent/auto-config.
  */
 import { readFileSync } from 'node:fs'
 import { joinHostPort } from '../../base/host-port.ts'
@@ -21,9 +22,9 @@ import { type FirstMethod, firstCall } from '../tls/first-call.ts'
 import type { AgentTls, GivenPapers } from '../tls/tls.ts'
 import { keep, kept, settingsOf } from './kept.ts'
 
-/** Between tries, doubled after each; so many agents of a cluster that was down do not come together. */
-const PAUSE_MS: Millis = 1_000
-const PAUSE_MS_MAX: Millis = 60_000
+/** Initial retry backoff, doubled after each failure. Jitter spreads out the agents of a cluster that was down. */
+const BACKOFF_MS: Millis = 1_000
+const BACKOFF_MS_MAX: Millis = 60_000
 const JITTER = 0.25
 
 export interface IntroduceParts {
@@ -34,42 +35,42 @@ export interface IntroduceParts {
   tokens: Pick<AgentTokens, 'forAgent'>
   certifier: Certifier
   expiry: Pick<Expiry, 'watch'>
-  /** Reads the configuration again, with these settings under it. */
-  reread(given: Record<string, unknown>): RuntimeConfig | Promise<RuntimeConfig>
+  /** Reloads the configuration, with these settings at the lowest precedence. */
+  reread(received: Record<string, unknown>): RuntimeConfig | Promise<RuntimeConfig>
 }
 
-/** What the servers have signed, with its key, and the roots that are behind it. */
+/** The certificate that the servers issued, with its key and the CA roots. */
 export interface Certified {
   issued: IssuedCert
   roots: IndexedCaRoots
 }
 
 export interface Introduction {
-  /** As it is with what the servers have given. */
+  /** The configuration, including the settings from the servers. */
   config: RuntimeConfig
   reread(): RuntimeConfig | Promise<RuntimeConfig>
-  /** Undefined where the mesh is off: then the servers sign nothing. */
+  /** Undefined if Connect is disabled: the servers then issue no certificate. */
   certified: Certified | undefined
-  /** Asks anew, as at the start: for when the certificate has expired. Those that gossip knows come first. */
+  /** Bootstraps again after the certificate has expired. The servers known through gossip are tried first. */
   again(known: readonly string[], signal: AbortSignal): Promise<Certified | undefined>
-  /** Takes up, and keeps, what has been renewed. */
+  /** Applies and persists a renewed certificate or new roots. */
   renewed(certified: Certified): Promise<void>
 }
 
-/** @param signal gives it up. Rejects then, and for what only a changed configuration can mend. */
-export async function introduce(parts: IntroduceParts, signal: AbortSignal): Promise<Introduction> {
-  const { host, disk, tls, tokens, certifier, expiry } = parts
+/** Rejects if `signal` is aborted, or on an error that requires a configuration change. */
+export async function introduce(deps: IntroduceParts, signal: AbortSignal): Promise<Introduction> {
+  const { host, disk, tls, tokens, certifier: signer, expiry } = deps
   const log = host.log.named('auto_config')
-  const client = parts.config.automatic.client!
-  let { config } = parts
-  /** With `auto_config`. */
+  const client = deps.config.automatic.client!
+  let { config } = deps
+  /** Set only with `auto_config`. */
   let response: AutoConfigResponse | undefined
 
   async function addresses(known: readonly string[]): Promise<Address[]> {
     const found: Address[] = []
     for (const server of [...known, ...client.servers]) {
       if (isDiscovery(server)) {
-        log.error('cloud providers are not asked for addresses', { address: shownAddress(server) })
+        log.error('cloud auto-join is not supported for server addresses', { address: shownAddress(server) })
         continue
       }
       const { at = [], problem } = await resolveJoin(host, server, config.ports.server)
@@ -79,80 +80,80 @@ export async function introduce(parts: IntroduceParts, signal: AbortSignal): Pro
     return found
   }
 
-  async function askOnce<M extends FirstMethod>(
+  async function tryServers<M extends FirstMethod>(
     method: M,
     args: Args<M>,
     known: readonly string[],
-    gone: AbortSignal,
+    signal: AbortSignal,
   ): Promise<Reply<M> | undefined> {
     for (const address of await addresses(known)) {
-      if (gone.aborted) return undefined
+      if (signal.aborted) return undefined
       const addr = joinHostPort(address.host, address.port)
       log.debug(`making ${method} RPC`, { addr })
       try {
-        return await firstCall({ host, tls, datacenter: config.datacenter }, address, method, args, gone)
+        return await firstCall({ host, tls, datacenter: config.datacenter }, address, method, args, signal)
       } catch (error) {
-        if (!gone.aborted) log.error(`${method} RPC failed`, { addr, error: messageOf(error) })
+        if (!signal.aborted) log.error(`${method} RPC failed`, { addr, error: messageOf(error) })
       }
     }
     return undefined
   }
 
-  /** @param args made anew for each try */
-  async function ask<M extends FirstMethod>(
+  /** @param args called for each attempt */
+  async function callWithRetry<M extends FirstMethod>(
     method: M,
     args: () => Promise<Args<M>>,
     known: readonly string[],
-    gone: AbortSignal,
+    signal: AbortSignal,
   ): Promise<Reply<M>> {
-    for (let pauseMs = PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+    for (let backoffMs = BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
       try {
-        const reply = await askOnce(method, await args(), known, gone)
+        const reply = await tryServers(method, await args(), known, signal)
         if (reply !== undefined) return reply
         const what = client.by === 'auto_config' ? 'No server' : 'No servers'
-        if (!gone.aborted) log.error(`${what} successfully responded to the ${client.by.replace('_', '-')} request`)
+        if (!signal.aborted) log.error(`${what} successfully responded to the ${client.by.replace('_', '-')} request`)
       } catch (error) {
         log.error(messageOf(error))
       }
-      if (!gone.aborted) await pause(pauseMs * (1 + JITTER * host.random.float()), gone)
-      if (!gone.aborted) continue
-      log.info('interrupted while asking the servers')
+      if (!signal.aborted) await sleep(backoffMs * (1 + JITTER * host.random.float()), signal)
+      if (!signal.aborted) continue
+      log.info('interrupted while requesting the initial configuration from the servers')
       throw new Error(`interrupted during ${client.by}`)
     }
   }
 
-  function pause(ms: Millis, gone: AbortSignal): Promise<void> {
+  function sleep(ms: Millis, signal: AbortSignal): Promise<void> {
     return new Promise((done) => {
       const end = () => {
         cancel()
-        gone.removeEventListener('abort', end)
+        signal.removeEventListener('abort', end)
         done()
       }
       const cancel = host.wake(host.now() + ms, end)
-      gone.addEventListener('abort', end)
+      signal.addEventListener('abort', end)
     })
   }
 
-  async function request() {
-    // Nobody has told the trust domain yet; the servers write it in.
+  async function makeCsr() {
+    // The trust domain is not known yet; the servers fill it in.
     const at = { host: 'unknown', partition: 'default', datacenter: config.datacenter }
     const id = { type: 'url', value: meshIdText({ kind: 'agent', ...at, agent: config.nodeName }) } as const
-    return certifier.make('request', {
+    return signer.make('request', {
       names: [...client.names, id],
       ...{ authority: false, keyType: 'ec', keyBits: 256 },
     })
   }
 
-  async function adopt(certified: Certified | undefined, more: Partial<GivenPapers> = {}): Promise<void> {
-    await tls.adopt({ ...(certified && papersOf(certified)), ...more })
+  async function adopt(certified: Certified | undefined, extra: Partial<GivenPapers> = {}): Promise<void> {
+    await tls.adopt({ ...(certified && credentialsOf(certified)), ...extra })
     if (certified !== undefined) expiry.watch(certified.issued.CertPEM, true)
   }
 
-  async function certify(known: readonly string[], gone: AbortSignal): Promise<Certified> {
-    const { request: CSR, privateKey } = await request()
+  async function autoEncrypt(known: readonly string[], signal: AbortSignal): Promise<Certified> {
+    const { request: CSR, privateKey } = await makeCsr()
     const { datacenter: Datacenter } = config
     const args = async () => ({ Datacenter, CSR, Token: tokens.forAgent() })
-    const signed = await ask('AutoEncrypt.Sign', args, known, gone)
+    const signed = await callWithRetry('AutoEncrypt.Sign', args, known, signal)
     const certified = { issued: { ...signed.IssuedCert, PrivateKeyPEM: privateKey }, roots: signed.ConnectCARoots }
     await adopt(certified, {
       authorities: signed.ManualCARoots ?? [],
@@ -174,42 +175,42 @@ export async function introduce(parts: IntroduceParts, signal: AbortSignal): Pro
     return text.trim()
   }
 
-  async function configure(known: readonly string[], gone: AbortSignal): Promise<AutoConfigResponse> {
-    const { request: CSR, privateKey } = await request()
+  async function autoConfig(known: readonly string[], signal: AbortSignal): Promise<AutoConfigResponse> {
+    const { request: CSR, privateKey } = await makeCsr()
     const { datacenter: Datacenter, nodeName: Node } = config
-    const more = { Segment: '', Partition: '', ConsulToken: '' }
-    const args = async () => ({ Datacenter, Node, ...more, JWT: introToken(), CSR })
-    const answer = await ask('AutoConfig.InitialConfiguration', args, known, gone)
-    const { Certificate } = answer
-    return { ...answer, Certificate: Certificate && { ...Certificate, PrivateKeyPEM: privateKey } }
+    const extra = { Segment: '', Partition: '', ConsulToken: '' }
+    const args = async () => ({ Datacenter, Node, ...extra, JWT: introToken(), CSR })
+    const reply = await callWithRetry('AutoConfig.InitialConfiguration', args, known, signal)
+    const { Certificate } = reply
+    return { ...reply, Certificate: Certificate && { ...Certificate, PrivateKeyPEM: privateKey } }
   }
 
-  const reread = () => parts.reread(response?.Config ? settingsOf(response.Config) : {})
+  const reread = () => deps.reread(response?.Config ? settingsOf(response.Config) : {})
 
-  async function take(given: AutoConfigResponse): Promise<Certified | undefined> {
-    response = given
+  async function applyResponse(received: AutoConfigResponse): Promise<Certified | undefined> {
+    response = received
     config = await reread()
     await tls.take(config)
-    const { Certificate: issued, CARoots: roots, Config, ExtraCACertificates } = given
+    const { Certificate: issued, CARoots: roots, Config, ExtraCACertificates } = received
     const certified = issued && roots ? { issued, roots } : undefined
     await adopt(certified, {
       authorities: ExtraCACertificates ?? [],
       verifyServerHostname: Config?.TLS?.VerifyServerHostname ?? false,
     })
-    await keep(disk, given)
+    await keep(disk, received)
     return certified
   }
 
   async function begin(): Promise<Certified | undefined> {
     if (client.by === 'auto_encrypt') {
-      const certified = await certify([], signal)
+      const certified = await autoEncrypt([], signal)
       log.info('automatically upgraded to TLS')
       return certified
     }
-    const before = await kept(disk)
-    if (before === undefined) log.info('retrieving initial agent auto configuration remotely')
+    const persisted = await kept(disk)
+    if (persisted === undefined) log.info('retrieving initial agent auto configuration remotely')
     else log.info('read persisted configuration')
-    return take(before ?? (await configure([], signal)))
+    return applyResponse(persisted ?? (await autoConfig([], signal)))
   }
 
   const certified = await begin()
@@ -217,9 +218,9 @@ export async function introduce(parts: IntroduceParts, signal: AbortSignal): Pro
     config,
     reread,
     certified,
-    async again(known, gone) {
+    async again(known, signal) {
       log.warn("agent's client certificate has expired")
-      return client.by === 'auto_encrypt' ? certify(known, gone) : take(await configure(known, gone))
+      return client.by === 'auto_encrypt' ? autoEncrypt(known, signal) : applyResponse(await autoConfig(known, signal))
     },
     async renewed({ issued, roots }) {
       await adopt({ issued, roots })
@@ -230,7 +231,7 @@ export async function introduce(parts: IntroduceParts, signal: AbortSignal): Pro
   }
 }
 
-function papersOf({ issued, roots }: Certified): Pick<GivenPapers, 'roots' | 'cert' | 'key'> {
+function credentialsOf({ issued, roots }: Certified): Pick<GivenPapers, 'roots' | 'cert' | 'key'> {
   return {
     roots: (roots.Roots ?? []).map(({ RootCert }) => RootCert),
     cert: issued.CertPEM,

@@ -8,17 +8,17 @@ import { tellReady } from './ready.ts'
 
 const MSG_DONTWAIT = 0x40
 
-const library = systemLibrary()
+const libc = systemLibrary()
 
-suite('telling that all is ready', { skip: library === undefined && 'this Node cannot ask the system' }, () => {
-  /** What has come to a socket of that name. A datagram is there as soon as it is sent. */
-  function heardAt(path: string, run: (failed: (why: string) => void) => void): string {
-    const { socket, bind, recv, close } = library!
+suite('readiness notification', { skip: libc === undefined && 'needs node:ffi' }, () => {
+  /** Returns the datagram that `run` sends to the socket. It is readable as soon as it is sent. */
+  function receiveAt(path: string, run: (failed: (reason: string) => void) => void): string {
+    const { socket, bind, recv, close } = libc!
     const fd = socket(AF_UNIX, SOCK_DGRAM, 0)
     try {
       const address = unixAddress(path)
       assert.equal(bind(fd, address, address.length), 0)
-      run((why) => assert.fail(why))
+      run((reason) => assert.fail(reason))
       const bytes = new Uint8Array(100)
       return Buffer.from(bytes.subarray(0, Number(recv(fd, bytes, 100n, MSG_DONTWAIT)))).toString()
     } finally {
@@ -26,23 +26,23 @@ suite('telling that all is ready', { skip: library === undefined && 'this Node c
     }
   }
 
-  test('one datagram, to a socket in a folder or to an abstract one', () => {
+  test('sends one datagram to a path socket or an abstract socket', () => {
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-ready-'))
     for (const path of [join(folder, 'notify'), `@proconsul-ready-${process.pid}`]) {
       assert.equal(
-        heardAt(path, (failed) => tellReady(path, failed)),
+        receiveAt(path, (failed) => tellReady(path, failed)),
         'READY=1',
       )
     }
     rmSync(folder, { recursive: true })
   })
 
-  test('where nobody listens, that is told; where nobody asks, nothing is', () => {
-    const told: string[] = []
-    tellReady('/nowhere/at/all', (why) => told.push(why))
-    tellReady(`/${'x'.repeat(200)}`, (why) => told.push(why.slice(0, 28)))
-    tellReady(undefined, (why) => told.push(why))
-    tellReady('', (why) => told.push(why))
-    assert.deepEqual(told, ['nobody listens at /nowhere/at/all', 'Unix socket path is too long'])
+  test('reports a failed send, and does nothing without a socket', () => {
+    const errors: string[] = []
+    tellReady('/nowhere/at/all', (reason) => errors.push(reason))
+    tellReady(`/${'x'.repeat(200)}`, (reason) => errors.push(reason.slice(0, 28)))
+    tellReady(undefined, (reason) => errors.push(reason))
+    tellReady('', (reason) => errors.push(reason))
+    assert.deepEqual(errors, ['failed to send to /nowhere/at/all', 'Unix socket path is too long'])
   })
 })

@@ -5,9 +5,9 @@ import { suite, test } from 'node:test'
 import { systemLibrary } from '../net/unix-datagram.ts'
 import { endedChildren, reapOrphans } from './reap.ts'
 
-suite('ended processes without a parent', () => {
-  test('are taken leave of at the second look, and Node’s own children never', async () => {
-    const looks = [
+suite('orphaned zombies', () => {
+  test('are reaped in the second scan, so Node’s own children never are', async () => {
+    const scans = [
       [7, 8],
       [8, 9],
       [9, 7],
@@ -15,25 +15,25 @@ suite('ended processes without a parent', () => {
     const reaped: number[] = []
     await new Promise<void>((done) => {
       reapOrphans({
-        ended: async () => new Map(looks.shift()!.map((pid) => [String(pid), pid])),
+        ended: async () => new Map(scans.shift()!.map((pid) => [String(pid), pid])),
         reap: (pid) => reaped.push(pid),
-        after: (_, run) => (looks.length === 0 ? done() : run()),
+        after: (_, run) => (scans.length === 0 ? done() : run()),
       })
     })
     assert.deepEqual(reaped, [8, 9])
   })
 
-  const alone = ['--pid', '--fork', '--mount-proc', '--kill-child']
-  const canBeFirst = process.platform === 'linux' && spawnSync('unshare', [...alone, 'true']).status === 0
-  const skip = (!canBeFirst || systemLibrary() === undefined) && 'no processes of its own can be had here'
+  const pidNamespace = ['--pid', '--fork', '--mount-proc', '--kill-child']
+  const canBePid1 = process.platform === 'linux' && spawnSync('unshare', [...pidNamespace, 'true']).status === 0
+  const skip = (!canBePid1 || systemLibrary() === undefined) && 'needs a PID namespace and node:ffi'
 
-  test('do not stay with an agent that is process 1', { skip }, async () => {
+  test('are reaped by an agent that is PID 1', { skip }, async () => {
     const program = `
       import { spawn } from 'node:child_process'
       import { once } from 'node:events'
       import { endedChildren, reapOrphans } from ${JSON.stringify(import.meta.resolve('./reap.ts'))}
-      import { systemLibrary } from ${JSON.stringify(import.meta.resolve('../net/unix-datagram.ts'))}
-      const { waitpid } = systemLibrary()
+      import { loadLibc } from ${JSON.stringify(import.meta.resolve('../net/unix-datagram.ts'))}
+      const { waitpid } = loadLibc()
       await once(spawn('sh', ['-c', 'sleep 0.05 & exit 0']), 'close')
       let most = 0
       reapOrphans({
@@ -50,7 +50,7 @@ suite('ended processes without a parent', () => {
         reap: (pid) => waitpid(pid, new Uint8Array(4), 1),
         after: (ms, run) => setTimeout(run, 20),
       })`
-    const child = spawn('unshare', [...alone, process.execPath, '--input-type=module', '-e', program])
+    const child = spawn('unshare', [...pidNamespace, process.execPath, '--input-type=module', '-e', program])
     let out = ''
     child.stdout.on('data', (bytes) => {
       out += bytes

@@ -1,6 +1,6 @@
 /**
- * Starts a program and hears what it prints: both outputs come by one pipe, in the order in which they were written. Who
- * decides that it may run, and what its words mean, are the callers.
+ * Starts a child process and streams its output. Stdout and stderr share one pipe, which preserves their order. Callers
+ * decide whether the program may run, and interpret its output.
  */
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
 import type { Readable } from 'node:stream'
@@ -11,46 +11,46 @@ import { withUsualOpenFiles } from './open-files.ts'
 
 export interface RunningChild {
   child: ChildProcess
-  /** Once it has ended and all that it said was heard. Rejects when it could not be started. */
+  /** Resolves when the child has exited and all its output was read. Rejects if it could not be started. */
   ended: Promise<{ code: number | null; signal: NodeJS.Signals | null }>
-  /** Hears no more: whoever has inherited its output would keep us waiting. */
+  /** Stops reading output, so that a process that inherited the pipe cannot delay `ended`. */
   silence(): void
 }
 
 export interface ChildOptions extends Pick<SpawnOptions, 'env' | 'detached' | 'signal'> {
-  /** What it reads; nothing when not given. */
+  /** Standard input; empty by default. */
   input?: string
 }
 
-/** Rejects for arguments that no program can be given, such as a byte 0. */
+/** Rejects for invalid arguments, such as one with a NUL byte. */
 export async function runChild(
   args: readonly string[],
   { input, ...options }: ChildOptions,
-  hear: (bytes: Uint8Array) => void,
+  onOutput: (bytes: Uint8Array) => void,
 ): Promise<RunningChild> {
   const [program = '', ...rest] = await withUsualOpenFiles(await inBytes(args, options.env))
   const stdin = input === undefined ? undefined : await childInput(input)
   const output = await outputPipe()
-  const said = output?.fd ?? 'pipe'
+  const outputFd = output?.fd ?? 'pipe'
   let child: ChildProcess
   try {
     child = spawn(program, rest, {
       ...options,
-      stdio: [stdin?.fd ?? (input === undefined ? 'ignore' : 'pipe'), said, said],
+      stdio: [stdin?.fd ?? (input === undefined ? 'ignore' : 'pipe'), outputFd, outputFd],
     })
   } catch (error) {
     output?.open().destroy()
     throw error
   } finally {
-    // Not awaited: the child may fail before anybody listens.
+    // Not awaited: the child's `error` event could fire before its listener is attached.
     void stdin?.close().catch(() => {})
   }
-  // Without descriptors for its pipes a child has no streams, and fails with an `error` event.
-  const heard =
-    output === undefined ? [child.stdout, child.stderr].filter((stream) => stream != null) : [reading(output)]
-  for (const stream of heard) stream.on('data', hear)
+  // If no descriptors were left for its pipes, the child has no streams and emits `error`.
+  const streams =
+    output === undefined ? [child.stdout, child.stderr].filter((stream) => stream != null) : [openReadEnd(output)]
+  for (const stream of streams) stream.on('data', onOutput)
   if (input !== undefined) writeInput(child.stdin, input)
-  const closed = heard.map((stream) => new Promise<void>((done) => void stream.once('close', done)))
+  const closed = streams.map((stream) => new Promise<void>((done) => void stream.once('close', done)))
   const ended = new Promise<Awaited<RunningChild['ended']>>((done, failed) => {
     child.once('error', failed)
     child.once('exit', (code, signal) => void Promise.all(closed).then(() => done({ code, signal })))
@@ -59,12 +59,12 @@ export async function runChild(
     child,
     ended,
     silence() {
-      for (const stream of heard) stream.destroy()
+      for (const stream of streams) stream.destroy()
     },
   }
 }
 
-function reading(pipe: ChildPipe): Readable {
+function openReadEnd(pipe: ChildPipe): Readable {
   const stream = pipe.open()
   stream.on('error', () => {})
   return stream

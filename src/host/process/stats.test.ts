@@ -1,18 +1,18 @@
-/** What the process and its machine are said to cost. */
+/** Process and host metrics. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { cpuOf, shares } from './machine-stats.ts'
 import { busyShare } from './process-stats.ts'
 import { processText } from './process-text.ts'
 
-test('how busy the event loop is does not depend on how many ask', () => {
+test('event loop utilization does not depend on the number of readers', () => {
   let [active, idle] = [0, 0]
   const busy = busyShare(() => ({ active, idle, utilization: 0 }))
   const seen: number[] = []
   for (let second = 1; second <= 60; second++) {
     active += 250
     idle += 750
-    // One asks each second, another at once after it.
+    // Two readers, one right after the other, every second.
     seen.push(busy(second * 1000), busy(second * 1000))
   }
   assert.deepEqual(new Set(seen), new Set([0.25]))
@@ -20,10 +20,10 @@ test('how busy the event loop is does not depend on how many ask', () => {
     active += 1000
     busy(second * 1000)
   }
-  assert.ok(busy(80_000) === 1, 'and what was long ago is forgotten')
+  assert.ok(busy(80_000) === 1, 'old samples leave the window')
 })
 
-test('a processor’s time is told in shares of the time since the last look', () => {
+test('CPU usage is a percentage of the time since the previous sample', () => {
   const first = cpuOf('cpu3 100 0 50 800 50 0 0 0 0 0')
   assert.deepEqual(first, { name: 'cpu3', user: 100, system: 50, idle: 800, iowait: 50, busy: 200 })
   assert.deepEqual(shares(first, undefined), { total: 0, user: 0, idle: 100, iowait: 0, system: 0 })
@@ -31,7 +31,7 @@ test('a processor’s time is told in shares of the time since the last look', (
   assert.deepEqual(shares(next, first), { total: 50, user: 30, idle: 50, iowait: 10, system: 10 })
 })
 
-test('Prometheus is told of the process as of any other', () => {
+test('exports the standard Prometheus process metrics', () => {
   const text = processText()
   assert.match(text, /^# TYPE process_cpu_seconds_total counter\nprocess_cpu_seconds_total \d/m)
   assert.match(text, /^process_resident_memory_bytes [1-9]\d{6,}$/m)
