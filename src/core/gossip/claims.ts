@@ -93,7 +93,7 @@ export class Claims {
           const change = `from ${textOf(node.address)} to ${textOf(address)}`
           this.#list.log(
             'info',
-            `memberlist: ${node.name} says it moved ${change}: waiting for the old address to fail`,
+            `memberlist: ${node.name} changed its address ${change}; waiting for the old address to fail`,
           )
         }
         node.moved = { claim, at: agenda.now }

@@ -1,4 +1,4 @@
-/** Memberlist's table of nodes: whom this node knows, in what state, and how to pick some at random. No rules of change. */
+/** Memberlist's node table, with random selection. State transitions are in claims.ts. */
 import type { Random } from '../../base/random.ts'
 import type { Instant } from '../../base/units.ts'
 import type { Plan } from './agenda.ts'
@@ -22,18 +22,18 @@ export interface Node {
   state: Liveness
   since: Instant
   suspicion: { timer: Suspicion; plan: Plan } | undefined
-  /** The same agent claims to be alive elsewhere, while nobody has found yet that it is gone from here. */
+  /** A pending address change: the same agent is alive at another address, but the old one has not failed yet. */
   moved?: { claim: Alive; at: Instant } | undefined
 }
 
-/** What this implementation speaks: memberlist 2 (1..5 understood), Serf 4 (2..5 understood). */
+/** Protocol versions: memberlist 2 (1 to 5 understood), Serf 4 (2 to 5 understood). */
 export const OUR_VSN: Vsn = Uint8Array.of(1, 5, 2, 2, 5, 4)
 
 export function protocolMax(node: Node): number {
   return node.vsn[1] ?? 0
 }
 
-/** What is asked of such a table; large simulations bring one that shares what all members know alike. */
+/** The node table's interface. Large simulations supply an implementation that shares state between members. */
 export type NodeTable = Pick<Nodes, 'get' | 'size' | 'all' | 'add' | 'nextProbe' | 'forget' | 'pick'>
 
 export class Nodes {
@@ -58,17 +58,17 @@ export class Nodes {
     return this.#list
   }
 
-  /** At a random place, so that nobody can tell when a newcomer is probed. */
+  /** Inserts at a random position, so that new nodes are not always probed last. */
   add(node: Node): void {
     this.#byName.set(node.name, node)
-    const place = this.#random.int(this.#list.length + 1)
+    const position = this.#random.int(this.#list.length + 1)
     this.#list.push(node)
-    this.#list[this.#list.length - 1] = this.#list[place]!
-    this.#list[place] = node
+    this.#list[this.#list.length - 1] = this.#list[position]!
+    this.#list[position] = node
   }
 
-  /** The next to be probed, in rounds over a shuffled list; undefined when none of them may be. */
-  nextProbe(may: (node: Node) => boolean, newRound: () => void): Node | undefined {
+  /** Returns the next eligible node, round-robin over a shuffled list, or undefined if there is none. */
+  nextProbe(isEligible: (node: Node) => boolean, newRound: () => void): Node | undefined {
     for (let seen = 0; seen <= this.#list.length; seen++) {
       if (this.#probeAt >= this.#list.length) {
         newRound()
@@ -77,27 +77,27 @@ export class Nodes {
         if (this.#list.length === 0) return undefined
       }
       const node = this.#list[this.#probeAt++]!
-      if (may(node)) return node
+      if (isEligible(node)) return node
     }
     return undefined
   }
 
-  forget(isForgotten: (node: Node) => boolean): void {
-    let kept = 0
+  forget(shouldRemove: (node: Node) => boolean): void {
+    let remaining = 0
     for (const node of this.#list) {
-      if (isForgotten(node)) this.#byName.delete(node.name)
-      else this.#list[kept++] = node
+      if (shouldRemove(node)) this.#byName.delete(node.name)
+      else this.#list[remaining++] = node
     }
-    this.#list.length = kept
+    this.#list.length = remaining
   }
 
-  /** Up to `count` different nodes; with many that do not fit, perhaps fewer than there are. */
-  pick(count: number, fits: (node: Node) => boolean): Node[] {
+  /** Picks up to `count` distinct random nodes. May return fewer than exist if many do not match. */
+  pick(count: number, matches: (node: Node) => boolean): Node[] {
     const out: Node[] = []
     const size = this.#list.length
     for (let tries = 0; tries < 3 * size && out.length < count; tries++) {
       const node = this.#list[this.#random.int(size)]!
-      if (fits(node) && !out.includes(node)) out.push(node)
+      if (matches(node) && !out.includes(node)) out.push(node)
     }
     return out
   }
@@ -106,9 +106,9 @@ export class Nodes {
     const list = this.#list
     for (let i = list.length - 1; i > 0; i--) {
       const j = this.#random.int(i + 1)
-      const held = list[i]!
+      const swapped = list[i]!
       list[i] = list[j]!
-      list[j] = held
+      list[j] = swapped
     }
   }
 }

@@ -18,16 +18,16 @@ function member(name: string, tags: Record<string, string>, status: SerfMember['
   return { name, addr: '127.0.0.1', port: 8301, vsn: versions, status, tags: { ...server, ...tags } }
 }
 
-test('a server is older when it neither tells our level nor is a real one of 1.16', () => {
+test('a server is older unless it has the current proconsul tag or runs Consul 1.16 or later', () => {
   const today = member('ours', { build: '1.8.7', [LOG_TAG]: String(LOG_LEVEL) })
-  const real = member('real', { build: '1.16.4:2b5841d3' })
+  const consul = member('real', { build: '1.16.4:2b5841d3' })
   const client = member('client', { role: 'node', build: '1.8.7' })
-  assert.equal(olderServer([today, real, client]), undefined)
+  assert.equal(olderServer([today, consul, client]), undefined)
   assert.equal(olderServer([today, member('old', { build: '1.8.7:3e8b2a5a' })]), 'old')
   assert.equal(olderServer([member('newer', { build: '1.15.9' })]), 'newer')
 })
 
-test('a newer one is a real one that is not older', () => {
+test('a newer server is a Consul server that is not older', () => {
   const ours = member('ours', { build: '1.8.7', [LOG_TAG]: String(LOG_LEVEL) })
   assert.equal(hasNewerServer([ours, member('old', { build: '1.8.7:3e8b2a5a' })]), false)
   assert.equal(hasForeignServer([ours, member('old', { build: '1.8.7:3e8b2a5a' })]), true)
@@ -36,7 +36,7 @@ test('a newer one is a real one that is not older', () => {
   assert.equal(hasNewerServer([member('client', { role: 'node', build: '1.16.4' })]), false)
 })
 
-test('a later version is named by what it says of itself', () => {
+test('a later version is named by its tags', () => {
   assert.equal(laterVersion(member('real', { build: '1.18.2:abcdef01' })), 'Consul 1.18.2')
   assert.equal(laterVersion(member('real', { build: '2.0.0' })), 'Consul 2.0.0')
   assert.equal(laterVersion(member('ours', { build: '1.8.7', [LOG_TAG]: String(LOG_LEVEL + 1) })), 'a later Proconsul')
@@ -45,20 +45,20 @@ test('a later version is named by what it says of itself', () => {
   assert.equal(laterVersion(member('client', { role: 'node', build: '1.20.0' })), undefined)
 })
 
-test('a real server that knows no more than ours ends at what ours keep without knowing it', () => {
+test('a Consul server up to 1.16 would crash on unknown entries', () => {
   const ours = member('ours', { build: '1.16.4', [LOG_TAG]: String(LOG_LEVEL) })
   assert.equal(endsAtUnknown([ours, member('later', { build: '2.0.0' })]), undefined)
   assert.equal(endsAtUnknown([ours, member('real', { build: '1.16.4:2b5841d3' })]), 'real')
   assert.equal(endsAtUnknown([ours, member('gone', { build: '1.16.4' }, 'left')]), undefined)
 })
 
-test('one that failed may come back and read the log, one that left may not', () => {
+test('a failed server counts as older, one that left does not', () => {
   const tags = { build: '1.8.7' }
   assert.equal(olderServer([member('away', tags, 'failed')]), 'away')
   assert.equal(olderServer([member('gone', tags, 'left')]), undefined)
 })
 
-test('one that left may be wanted back, unless real servers are there that have no patience', () => {
+test('a server that left counts as recently older, unless there are Consul 1.16 servers', () => {
   const gone = member('gone', { build: '1.8.7' }, 'left')
   const ours = member('ours', { build: '1.16.4:', [LOG_TAG]: String(LOG_LEVEL) })
   assert.equal(olderServerLately([ours, gone]), 'gone')
@@ -66,7 +66,7 @@ test('one that left may be wanted back, unless real servers are there that have 
   assert.equal(olderServerLately([ours, gone, member('real', { build: '1.16.4:2b5841d3' })]), undefined)
 })
 
-test('a datacenter knows intentions in entries once all its servers do', () => {
+test('a datacenter supports intention entries once all its servers do', () => {
   const [one, other] = [
     member('a', { build: '1.16.4', dc: 'dc1', ft_si: '1' }),
     member('b', { build: '1.8.7', dc: 'dc1' }),

@@ -1,50 +1,50 @@
 /**
- * Which servers would end at what came into the log after Consul 1.8.7, which expect some of it, and which may write what
- * ours do not know.
+ * Classifies servers by their tags: which would crash on log entries added after Consul 1.8.7, which expect those
+ * entries, and which may write entries unknown to Proconsul.
  */
 import { LOG_LEVEL, LOG_TAG } from './log-level.ts'
 import { isServer } from './pools.ts'
 import type { SerfMember } from './roster.ts'
 
-/** From this version on, real servers know all kinds of entries and operations that ours write. */
-const KNOWING_SINCE = [1, 16] as const
+/** First Consul version that understands every entry and operation that Proconsul writes. */
+const COMPATIBLE_SINCE = [1, 16] as const
 
-/** The name of one, if there is any; also of one that is away for now. */
+/** Returns the name of a server that cannot read all entries, including a failed one. */
 export function olderServer(members: readonly SerfMember[]): string | undefined {
   return members.find(({ tags, status }) => status !== 'left' && isServer(tags) && !readsAll(tags))?.name
 }
 
 /**
- * The same, and one that has left: gossip remembers it for a day, in which its operator may want it back. Where real servers
- * are there that know all, their leaders don't wait either.
+ * Like `olderServer`, but includes servers that left: gossip retains them for a day, and the operator may bring them
+ * back. Not if there are Consul servers of 1.16 or later, whose leaders do not wait for them either.
  */
 export function olderServerLately(members: readonly SerfMember[]): string | undefined {
-  const lately = hasNewerServer(members) ? [] : members
-  return olderServer(members) ?? lately.find(({ tags }) => isServer(tags) && !readsAll(tags))?.name
+  const candidates = hasNewerServer(members) ? [] : members
+  return olderServer(members) ?? candidates.find(({ tags }) => isServer(tags) && !readsAll(tags))?.name
 }
 
-/** Whether there is a server of Consul's own that is new enough to expect what its leaders write, also one that is away. */
+/** Whether there is a Consul server, possibly failed, that is new enough to expect the newer entries. */
 export function hasNewerServer(members: readonly SerfMember[]): boolean {
   return members.some(
     ({ tags, status }) => status !== 'left' && isServer(tags) && tags[LOG_TAG] === undefined && readsAll(tags),
   )
 }
 
-/** Whether some server is one of Consul's own, of whatever version. */
+/** Whether any server runs Consul, of any version. */
 export function hasForeignServer(members: readonly SerfMember[]): boolean {
   return members.some(({ tags, status }) => status !== 'left' && isServer(tags) && tags[LOG_TAG] === undefined)
 }
 
-/** Whether all servers of a datacenter say that they know intentions in configuration entries; false when none is known. */
+/** Whether all servers of a datacenter advertise support for service-intentions entries. False if none is known. */
 export function knowIntentionEntries(members: readonly SerfMember[], datacenter: string): boolean {
   const servers = members.filter(({ tags, status }) => status !== 'left' && isServer(tags) && tags.dc === datacenter)
   return servers.length > 0 && servers.every(({ tags }) => tags.ft_si === '1')
 }
 
-/** The last version of Consul all of whose commands ours know. */
+/** The latest Consul version whose commands Proconsul fully understands. */
 export const KNOWN_CONSUL = '1.16'
 
-/** What runs there, where its leader may write commands that this version does not know; undefined elsewhere. */
+/** Returns the server's product and version if, as leader, it may write commands unknown to this version. */
 export function laterVersion({ tags }: Pick<SerfMember, 'tags'>): string | undefined {
   if (!isServer(tags)) return undefined
   const { [LOG_TAG]: level, build = '' } = tags
@@ -55,7 +55,7 @@ export function laterVersion({ tags }: Pick<SerfMember, 'tags'>): string | undef
   return isLater ? `Consul ${build.split(':')[0]}` : undefined
 }
 
-/** A server of Consul's own that ends at what ours do not know, if there is one. */
+/** Returns the name of a Consul server that would crash on entries that Proconsul does not know either. */
 export function endsAtUnknown(members: readonly SerfMember[]): string | undefined {
   return members.find((member) => hasForeignServer([member]) && laterVersion(member) === undefined)?.name
 }
@@ -63,5 +63,5 @@ export function endsAtUnknown(members: readonly SerfMember[]): string | undefine
 function readsAll({ [LOG_TAG]: level, build = '' }: Readonly<Record<string, string>>): boolean {
   if (level !== undefined) return Number(level) >= LOG_LEVEL
   const [major = 0, minor = 0] = build.split('.').map(Number)
-  return major > KNOWING_SINCE[0] || (major === KNOWING_SINCE[0] && minor >= KNOWING_SINCE[1])
+  return major > COMPATIBLE_SINCE[0] || (major === COMPATIBLE_SINCE[0] && minor >= COMPATIBLE_SINCE[1])
 }

@@ -1,4 +1,7 @@
-/** The parts of gossip by their tables: timers, awareness, suspicion, broadcasts, clocks, rings, coordinates, keys, admission. */
+/**
+ * Unit tests of gossip components: timers, awareness, suspicion, broadcasts, clocks, rings, coordinates, keyring and
+ * admission.
+ */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -16,40 +19,40 @@ import { isServer, lanRefusal, wanRefusal } from './pools.ts'
 import type { Candidate } from './serf.ts'
 import { Suspicion, suspicionMinMs, suspicionTimeoutMs } from './suspicion.ts'
 
-suite('agenda', () => {
-  test('plans run in order of their time, cancelled ones never', () => {
-    const agenda = new Agenda(0)
+suite('timers', () => {
+  test('run in deadline order unless cancelled', () => {
+    const timers = new Agenda(0)
     const ran: string[] = []
-    agenda.after(20, () => ran.push('late'))
-    agenda.after(10, () => {
+    timers.after(20, () => ran.push('late'))
+    timers.after(10, () => {
       ran.push('early')
-      agenda.cancel(doomed)
+      timers.cancel(doomed)
     })
-    const doomed = agenda.after(15, () => ran.push('doomed'))
-    agenda.after(40, () => ran.push('not yet'))
-    assert.equal(agenda.next(), 10)
-    agenda.run(30)
+    const doomed = timers.after(15, () => ran.push('doomed'))
+    timers.after(40, () => ran.push('not yet'))
+    assert.equal(timers.next(), 10)
+    timers.run(30)
     assert.deepEqual(ran, ['early', 'late'])
-    assert.equal(agenda.next(), 40)
+    assert.equal(timers.next(), 40)
   })
 
-  test('a plan that plans itself anew at once waits for the next tick', () => {
-    const agenda = new Agenda(0)
+  test('a timer that reschedules itself immediately waits for the next tick', () => {
+    const timers = new Agenda(0)
     let ran = 0
     const again = () => {
       ran += 1
-      agenda.after(0, again)
+      timers.after(0, again)
     }
-    agenda.after(1, again)
-    agenda.run(5)
+    timers.after(1, again)
+    timers.run(5)
     assert.equal(ran, 1)
-    agenda.run(5)
+    timers.run(5)
     assert.equal(ran, 2)
   })
 })
 
 suite('awareness', () => {
-  test('the score stays within its bounds and scales times', () => {
+  test('the score stays within its bounds and scales timeouts', () => {
     const awareness = new Awareness(8)
     for (const [delta, score] of [
       [-1, 0],
@@ -67,7 +70,7 @@ suite('awareness', () => {
 })
 
 suite('suspicion', () => {
-  test('the least time grows with the logarithm of the pool', () => {
+  test('the minimum timeout grows with the logarithm of the pool size', () => {
     for (const [nodes, ms] of [
       [0, 4000],
       [1, 4000],
@@ -80,8 +83,8 @@ suite('suspicion', () => {
       assert.equal(suspicionMinMs(4, nodes, 1000), ms)
   })
 
-  test('the timeout falls with confirmations, from the most to the least', () => {
-    // Three expected confirmations, between 2 s and 30 s, as the Lifeguard paper draws it.
+  test('the timeout falls from the maximum to the minimum with confirmations', () => {
+    // Three expected confirmations between 2 s and 30 s, as in the Lifeguard paper.
     for (const [confirmations, ms] of [
       [0, 30_000],
       [1, 16_000],
@@ -92,7 +95,7 @@ suite('suspicion', () => {
     assert.equal(suspicionTimeoutMs(0, 0, 2000, 30_000), 2000)
   })
 
-  test('only new accusers count, the first one not at all, and no more than expected', () => {
+  test('counts each confirming node once, excluding the initiator, up to the expected number', () => {
     const suspicion = new Suspicion(100, 'me', 2, 1000, 6000)
     assert.equal(suspicion.end, 6100)
     assert.equal(suspicion.confirm('me'), false)
@@ -109,7 +112,7 @@ suite('suspicion', () => {
 suite('broadcasts', () => {
   const message = (length: number, fill = 0) => new Uint8Array(length).fill(fill)
 
-  test('how often each is told', () => {
+  test('the retransmit limit grows with the pool size', () => {
     for (const [nodes, limit] of [
       [1, 4],
       [9, 4],
@@ -121,7 +124,7 @@ suite('broadcasts', () => {
       assert.equal(retransmitLimit(4, nodes), limit)
   })
 
-  test('those told least first, among these the longest, among these the newest', () => {
+  test('orders by fewest transmits, then longest, then newest', () => {
     const queue = new Broadcasts(() => 10)
     queue.queue({ subject: '', bytes: message(5, 1) })
     queue.queue({ subject: '', bytes: message(9, 2) })
@@ -137,7 +140,7 @@ suite('broadcasts', () => {
     )
   })
 
-  test('what does not fit makes room for what does', () => {
+  test('skips a message that does not fit in favour of smaller ones', () => {
     const queue = new Broadcasts(() => 10)
     for (const length of [50, 20, 7]) queue.queue({ subject: '', bytes: message(length, length) })
     assert.deepEqual(
@@ -147,7 +150,7 @@ suite('broadcasts', () => {
     assert.deepEqual(queue.take(2, 8), [])
   })
 
-  test('each is told as often as the limit says, and its owner hears when that is over', () => {
+  test('sends each message up to the limit and then calls done', () => {
     const queue = new Broadcasts(() => 3)
     let done = 0
     queue.queue({ subject: 'a', bytes: message(1), done: () => done++ })
@@ -157,7 +160,7 @@ suite('broadcasts', () => {
     assert.deepEqual(queue.take(0, 10), [])
   })
 
-  test('a newer one about the same subject takes the place of the older', () => {
+  test('a newer message replaces an older one with the same subject', () => {
     const queue = new Broadcasts(() => 3)
     let replaced = 0
     queue.queue({ subject: 'a', bytes: message(1, 1), done: () => replaced++ })
@@ -171,7 +174,7 @@ suite('broadcasts', () => {
     )
   })
 
-  test('a queue that is too long forgets what was told most, and of that the oldest', () => {
+  test('pruning drops the most transmitted messages, oldest first', () => {
     const queue = new Broadcasts(() => 10)
     for (const fill of [1, 2]) queue.queue({ subject: '', bytes: message(4, fill) })
     queue.take(0, 100)
@@ -187,24 +190,24 @@ suite('broadcasts', () => {
     assert.deepEqual([queue.size, cleared], [0, 1])
   })
 
-  test('whatever is queued, packets hold no more than their room and nothing is told too often', () => {
+  test('packets never exceed their budget and messages never exceed the limit', () => {
     const lengths = fc.array(fc.integer({ min: 1, max: 60 }), { minLength: 1, maxLength: 40 })
     fc.assert(
-      fc.property(lengths, fc.integer({ min: 1, max: 120 }), fc.integer({ min: 1, max: 5 }), (all, room, limit) => {
+      fc.property(lengths, fc.integer({ min: 1, max: 120 }), fc.integer({ min: 1, max: 5 }), (all, budget, limit) => {
         const queue = new Broadcasts(() => limit)
-        const told = all.map(() => 0)
+        const transmits = all.map(() => 0)
         all.forEach((length, i) => {
           const bytes = message(length)
           bytes[0] = i
           queue.queue({ subject: '', bytes })
         })
         for (let round = 0; round < limit * all.length + 1; round++) {
-          const packet = queue.take(2, room)
-          assert.ok(packet.reduce((sum, bytes) => sum + bytes.length + 2, 0) <= room)
-          for (const bytes of packet) told[bytes[0]!]! += 1
+          const packet = queue.take(2, budget)
+          assert.ok(packet.reduce((sum, bytes) => sum + bytes.length + 2, 0) <= budget)
+          for (const bytes of packet) transmits[bytes[0]!]! += 1
         }
         all.forEach((length, i) => {
-          assert.equal(told[i], length + 2 <= room ? limit : 0)
+          assert.equal(transmits[i], length + 2 <= budget ? limit : 0)
         })
       }),
     )
@@ -212,7 +215,7 @@ suite('broadcasts', () => {
 })
 
 suite('clocks and rings', () => {
-  test('a clock goes beyond what it hears, and believes no absurd time', () => {
+  test('a clock advances past witnessed times and ignores implausible ones', () => {
     const clock = new LamportClock()
     clock.witness(0)
     assert.equal(clock.time, 1)
@@ -223,14 +226,14 @@ suite('clocks and rings', () => {
     assert.equal(clock.increment(), 43)
   })
 
-  test('an event is new once, old ones and those from before the joining never', () => {
+  test('an event is accepted once, and never if it is too old or predates the join', () => {
     const ring = new EventRing(4)
     const event = (LTime: number, Name: string) => ring.accept({ LTime, Name, Payload: null })
     assert.equal(event(1, 'a'), true)
     assert.equal(event(1, 'a'), false)
     assert.equal(event(1, 'b'), true)
     assert.equal(event(9, 'a'), true)
-    // The clock is at 10 now, and the ring holds four times.
+    // The clock is now at 10, and the ring has four slots.
     assert.equal(event(5, 'a'), false)
     assert.equal(event(6, 'a'), true)
     ring.ignoreBefore(20)
@@ -242,7 +245,7 @@ suite('clocks and rings', () => {
     )
   })
 
-  test('a question is new once, by its number', () => {
+  test('a query is accepted once per ID', () => {
     const ring = new QueryRing(4)
     assert.deepEqual(
       [ring.accept(1, 7), ring.accept(1, 7), ring.accept(1, 8), ring.accept(2, 7)],
@@ -254,7 +257,7 @@ suite('clocks and rings', () => {
 })
 
 suite('coordinates', () => {
-  test('two nodes settle at their distance', () => {
+  test('two nodes converge on their round-trip time', () => {
     const [a, b] = [new CoordinateClient(seededRandom(1)), new CoordinateClient(seededRandom(2))]
     for (let i = 0; i < 500; i++) {
       assert.equal(a.update('b', b.coordinate, 0.1), undefined)
@@ -264,10 +267,10 @@ suite('coordinates', () => {
     assert.ok(a.coordinate.Error < 0.5)
   })
 
-  test('what cannot be is refused, and moves nothing', () => {
+  test('invalid observations are rejected without effect', () => {
     const client = new CoordinateClient(seededRandom(1))
     const origin = originCoordinate()
-    const refused: (readonly [Coordinate, number])[] = [
+    const invalid: (readonly [Coordinate, number])[] = [
       [{ ...origin, Vec: [0, 0] }, 0.1],
       [{ ...origin, Vec: null }, 0.1],
       [{ ...origin, Height: Number.NaN }, 0.1],
@@ -276,11 +279,11 @@ suite('coordinates', () => {
       [origin, 10.5],
       [origin, Number.NaN],
     ]
-    for (const [other, rtt] of refused) assert.notEqual(client.update('x', other, rtt), undefined)
+    for (const [other, rtt] of invalid) assert.notEqual(client.update('x', other, rtt), undefined)
     assert.deepEqual(client.coordinate, origin)
   })
 
-  test('one slow answer among quick ones moves nothing by its own weight', () => {
+  test('a single slow sample is filtered out', () => {
     const steady = new CoordinateClient(seededRandom(1))
     const once = new CoordinateClient(seededRandom(1))
     const other = originCoordinate()
@@ -289,25 +292,28 @@ suite('coordinates', () => {
     assert.deepEqual(once.coordinate, steady.coordinate)
   })
 
-  test('whatever is heard, the coordinate stays one', () => {
-    const heard = fc.record({
+  test('the coordinate stays valid for any input', () => {
+    const observation = fc.record({
       Vec: fc.array(fc.double({ min: -1e300, max: 1e300, noNaN: true }), { minLength: 8, maxLength: 8 }),
       Error: fc.double({ noNaN: true }),
       Adjustment: fc.double({ noNaN: true }),
       Height: fc.double({ noNaN: true }),
     })
     fc.assert(
-      fc.property(fc.array(fc.tuple(heard, fc.double({ min: 0, max: 10, noNaN: true })), { maxLength: 10 }), (all) => {
-        const client = new CoordinateClient(seededRandom(1))
-        for (const [other, rtt] of all) client.update('x', other, rtt)
-        assert.ok(isCoordinate(client.coordinate))
-      }),
+      fc.property(
+        fc.array(fc.tuple(observation, fc.double({ min: 0, max: 10, noNaN: true })), { maxLength: 10 }),
+        (all) => {
+          const client = new CoordinateClient(seededRandom(1))
+          for (const [other, rtt] of all) client.update('x', other, rtt)
+          assert.ok(isCoordinate(client.coordinate))
+        },
+      ),
     )
   })
 })
 
-suite('keys', () => {
-  test('the ring keeps its rules', () => {
+suite('keyring', () => {
+  test("install, use and remove follow Serf's rules", () => {
     const [a, b] = [new Uint8Array(16).fill(1), new Uint8Array(24).fill(2)]
     const ring = new GossipKeyring([a])
     assert.notEqual(ring.install(new Uint8Array(15)), '')
@@ -324,8 +330,8 @@ suite('keys', () => {
   })
 })
 
-suite('who may be in a pool', () => {
-  const server = (over: Record<string, string> = {}): Record<string, string> => ({
+suite('pool admission', () => {
+  const server = (overrides: Record<string, string> = {}): Record<string, string> => ({
     role: 'consul',
     dc: 'dc1',
     id: 'id-x',
@@ -334,7 +340,7 @@ suite('who may be in a pool', () => {
     vsn: '2',
     raft_vsn: '3',
     segment: '',
-    ...over,
+    ...overrides,
   })
   const candidate = (name: string, tags: Record<string, string>, left = false): Candidate => ({
     name,
@@ -343,9 +349,9 @@ suite('who may be in a pool', () => {
     tags,
     left,
   })
-  const refusal = lanRefusal({ nodeName: 'me', nodeId: 'id-me', datacenter: 'dc1', segment: '' })
+  const rejectionReason = lanRefusal({ nodeName: 'me', nodeId: 'id-me', datacenter: 'dc1', segment: '' })
 
-  test('on the LAN: own ids, one datacenter, one segment', () => {
+  test('the LAN requires unique node IDs, one datacenter and one segment', () => {
     const old = { build: '0.8.4:' }
     for (const [candidates, expected] of [
       [[candidate('x', server())], undefined],
@@ -359,18 +365,18 @@ suite('who may be in a pool', () => {
       [[candidate('x', server({ dc: 'dc2' }))], /Member 'x' part of wrong datacenter 'dc2'/],
       [[candidate('x', { role: 'node', dc: 'dc2' })], /wrong datacenter/],
       [[candidate('x', server({ segment: 'alpha' }))], /wrong segment 'alpha' \(expected ''\)/],
-      // Who has left does no harm any more.
+      // A member that left is not checked.
       [[candidate('x', server({ dc: 'dc2' }), true)], undefined],
-      // Neither server nor client of Consul's: no datacenter to be wrong.
+      // A member that is not a Consul agent has no datacenter to check.
       [[candidate('x', { role: 'lb' })], undefined],
     ] as const) {
-      const found = refusal(candidates)
+      const found = rejectionReason(candidates)
       if (expected === undefined) assert.equal(found, undefined)
       else assert.match(found ?? '', expected)
     }
   })
 
-  test('on the WAN: servers alone, whose tags make sense', () => {
+  test('the WAN admits only servers with valid tags', () => {
     assert.equal(wanRefusal([candidate('x', server({ dc: 'dc9' }))]), undefined)
     for (const tags of [
       { role: 'node', build: '1.8.7:' },

@@ -1,6 +1,6 @@
 /**
- * Where this node stands in the network, and where the others said they stand: each answered ping moves it a little.
- * Keeps what is needed between pings; the arithmetic is coordinate.ts's. Source: docs/internals/serf.md.
+ * Tracks this node's network coordinate and the last ones reported by other nodes, updating them on each ping ack. The
+ * math is in coordinate.ts. Source: docs/internals/serf.md.
  */
 import type { Level } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -33,34 +33,34 @@ export class Places {
     return this.#client.resets
   }
 
-  /** Where that node said it stood when it last answered. */
+  /** Returns the coordinate in a node's last ack. */
   of(name: string): Coordinate | undefined {
     return this.#others.get(name)
   }
 
-  /** What rides on each of our acks. */
+  /** Returns the payload of this node's acks. */
   payload(): Uint8Array {
     this.#encoded ??= this.#codec.encodeCoordinate(this.own)
     return this.#encoded
   }
 
-  /** @param payload what rode on that node's ack */
+  /** @param payload the payload of the node's ack */
   answered(name: string, rttMs: number, payload: Uint8Array | null): void {
     if (payload === null || payload.length === 0) return
     let other: Coordinate | undefined
     try {
       other = this.#codec.decodeCoordinate(payload)
     } catch (error) {
-      const why = messageOf(error)
-      this.#log('error', `serf: Failed to decode coordinate from ping: ${why}`)
+      const reason = messageOf(error)
+      this.#log('error', `serf: Failed to decode coordinate from ping: ${reason}`)
       return
     }
     if (other === undefined) return
     const before = this.own
-    const refused = this.#client.update(name, other, rttMs / 1000)
-    if (refused !== undefined) {
+    const rejection = this.#client.update(name, other, rttMs / 1000)
+    if (rejection !== undefined) {
       this.#meters.misplaced.add(1)
-      this.#log('trace', `serf: Rejected coordinate from ${name}: ${refused}`)
+      this.#log('trace', `serf: Rejected coordinate from ${name}: ${rejection}`)
       return
     }
     this.#meters.adjustment.add(distanceSeconds(before, this.own) * 1000)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isCutOff } from './pools.ts'
 
-test('who has lost all servers is told apart from who never had or needs any', () => {
+test('isCutOff distinguishes having lost all servers from needing none', () => {
   const server = (name: string, status: 'alive' | 'failed' | 'left', dc = 'dc1') => ({
     name,
     status,

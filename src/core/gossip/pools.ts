@@ -1,6 +1,6 @@
 /**
- * Who may be in Consul's pools: agents of one datacenter with ids of their own on the LAN, servers alone on the WAN. The
- * words are Consul's, since a peer that is turned away prints them (agent/consul/merge.go).
+ * Admission rules of Consul's pools: the LAN takes agents of one datacenter with unique node IDs, the WAN only servers.
+ * The messages are Consul's, because a rejected peer prints them (agent/consul/merge.go).
  */
 import { fold } from '../../base/text.ts'
 import type { Candidate, SerfMember } from './serf.ts'
@@ -12,12 +12,12 @@ export interface LanRules {
   segment: string
 }
 
-/** Agents since 0.8.5 have ids of their own; older ones may share theirs. */
+/** Agents have unique node IDs since 0.8.5; older ones may share one. */
 const UNIQUE_IDS_SINCE = [0, 8, 5] as const
 const BUILD = /(\d+)\.(\d+)\.(\d+)/
-const WHOLE_NUMBER = /^[+-]?\d+$/
+const INTEGER = /^[+-]?\d+$/
 
-/** @returns why they may not be in the pool, or undefined */
+/** Returns a function that gives the reason to reject candidates, or undefined to admit them. */
 export function lanRefusal(rules: LanRules): (candidates: readonly Candidate[]) => string | undefined {
   return (candidates) => {
     const byId = new Map<string, string>()
@@ -25,7 +25,7 @@ export function lanRefusal(rules: LanRules): (candidates: readonly Candidate[]) 
       const { id = '' } = tags
       if (id !== '') {
         if (left) continue
-        // Names that differ only in case are one node, whose agent has restarted under another spelling.
+        // Names that differ only in case are the same node, restarted with a different spelling.
         if (id === rules.nodeId && fold(name) !== fold(rules.nodeName)) {
           return `Member '${name}' has conflicting node ID '${id}' with this agent's ID`
         }
@@ -47,13 +47,13 @@ export function lanRefusal(rules: LanRules): (candidates: readonly Candidate[]) 
 }
 
 export function wanRefusal(candidates: readonly Candidate[]): string | undefined {
-  const stranger = candidates.find(({ tags }) => !isServer(tags))
-  return stranger && `Member '${stranger.name}' is not a server`
+  const nonServer = candidates.find(({ tags }) => !isServer(tags))
+  return nonServer && `Member '${nonServer.name}' is not a server`
 }
 
 /**
- * An agent that has lost all servers it could work with: none of them is alive. A server needs no others, so that it has only
- * lost some when they have failed; in the WAN those of its own datacenter don't count.
+ * Whether an agent has no live server to talk to. A server needs no others, so it is cut off only if some have failed.
+ * In the WAN, servers of its own datacenter do not count.
  */
 export function isCutOff(
   members: readonly Pick<SerfMember, 'name' | 'tags' | 'status'>[],
@@ -69,11 +69,11 @@ export function isCutOff(
   )
 }
 
-/** Tags that say, consistently, that their bearer is a server. */
+/** Whether the tags are a valid set of server tags. */
 export function isServer(tags: Readonly<Record<string, string>>): boolean {
   if (tags.role !== 'consul' || !BUILD.test(tags.build ?? '')) return false
   const optional = [tags.expect, tags.raft_vsn, tags.wan_join_port].map((text) => text ?? '0')
-  return [tags.port ?? '', tags.vsn ?? '', ...optional].every((text) => WHOLE_NUMBER.test(text))
+  return [tags.port ?? '', tags.vsn ?? '', ...optional].every((text) => INTEGER.test(text))
 }
 
 function hasUniqueId(build: string): boolean {

@@ -1,27 +1,30 @@
 /**
- * Failure detection: one node at a time is pinged; if it does not answer, others are asked to ping it and a stream is
- * tried; only then is it suspected. Also the helper's side of that, and answering pings. Lifeguard's part: a node that
- * misses answers it should have had doubts itself first (awareness.ts). Source: docs/internals/memberlist.md.
+ * Failure detection. One node at a time is pinged; without an ack, indirect pings and a TCP ping follow, and only then
+ * is it suspected. This file also answers pings and indirect ping requests. Following Lifeguard, missing nacks count
+ * against this node's own health (awareness.ts). Source: docs/internals/memberlist.md.
  */
 import type { Plan } from './agenda.ts'
 import type { Delegate, MemberlistContext } from './memberlist-context.ts'
 import type { Ack, IndirectPing, Nack, PacketMessage, Ping } from './messages.ts'
 import { type GossipAddress, type Node, protocolMax } from './nodes.ts'
 
-interface Waiting {
+interface AckHandler {
   ack(payload: Uint8Array | null): void
   nack(): void
 }
 
-/** Helpers' pings at a time; more are passed over, as a flood of them would be somebody's attack on a third. */
-const HELPING_MAX = 4096
+/**
+ * Maximum number of concurrent indirect pings for other nodes. More are dropped, so that this node cannot be used to
+ * flood a third party.
+ */
+const INDIRECT_PINGS_MAX = 4096
 
 export class Prober {
   readonly #list: MemberlistContext
   readonly #delegate: Delegate
-  readonly #waiting = new Map<number, Waiting>()
+  readonly #ackHandlers = new Map<number, AckHandler>()
   #seqNo = 0
-  #helping = 0
+  #indirectPings = 0
   #probing = false
   #started = false
 
@@ -34,31 +37,31 @@ export class Prober {
     const { config, random } = this.#list.options
     if (this.#started || config.probeIntervalMs <= 0) return
     this.#started = true
-    const beat = () => {
-      this.#list.agenda.after(config.probeIntervalMs, beat)
+    const tick = () => {
+      this.#list.agenda.after(config.probeIntervalMs, tick)
       if (!this.#probing && !this.#list.leaving) this.#probeNext()
     }
-    this.#list.agenda.after(random.float() * config.probeIntervalMs, beat)
+    this.#list.agenda.after(random.float() * config.probeIntervalMs, tick)
   }
 
   receive(message: Ping | IndirectPing | Ack | Nack, from: GossipAddress): void {
     switch (message.type) {
       case 'ping':
-        this.#answer(message, from)
+        this.#handlePing(message, from)
         return
       case 'indirectPing':
-        this.#help(message, from)
+        this.#handleIndirectPing(message, from)
         return
       case 'ackResp':
-        this.#waiting.get(message.SeqNo)?.ack(message.Payload)
+        this.#ackHandlers.get(message.SeqNo)?.ack(message.Payload)
         return
       case 'nackResp':
-        this.#waiting.get(message.SeqNo)?.nack()
+        this.#ackHandlers.get(message.SeqNo)?.nack()
         return
     }
   }
 
-  #answer(ping: Ping, from: GossipAddress): void {
+  #handlePing(ping: Ping, from: GossipAddress): void {
     const { name } = this.#list.options
     if (ping.Node !== '' && ping.Node !== name) {
       this.#list.log('warn', `memberlist: Got ping for unexpected node '${ping.Node}' from=${from.host}:${from.port}`)
@@ -68,34 +71,34 @@ export class Prober {
     this.#list.send(source(ping, from), { type: 'ackResp', SeqNo: ping.SeqNo, Payload: payload })
   }
 
-  #help(asked: IndirectPing, from: GossipAddress): void {
-    if (asked.Target === '' || this.#helping >= HELPING_MAX) return
+  #handleIndirectPing(request: IndirectPing, from: GossipAddress): void {
+    if (request.Target === '' || this.#indirectPings >= INDIRECT_PINGS_MAX) return
     const { agenda, options } = this.#list
-    const back = source(asked, from)
-    const seqNo = this.#next()
-    this.#helping += 1
-    let answered = false
-    const nackPlan = asked.Nack
+    const replyTo = source(request, from)
+    const seqNo = this.#nextSeqNo()
+    this.#indirectPings += 1
+    let acked = false
+    const nackTimer = request.Nack
       ? agenda.after(options.config.probeTimeoutMs, () => {
-          if (!answered) this.#list.send(back, { type: 'nackResp', SeqNo: asked.SeqNo })
+          if (!acked) this.#list.send(replyTo, { type: 'nackResp', SeqNo: request.SeqNo })
         })
       : undefined
-    const close = agenda.after(options.config.probeIntervalMs, () => this.#closeHelp(seqNo))
-    this.#waiting.set(seqNo, {
+    const close = agenda.after(options.config.probeIntervalMs, () => this.#finishIndirectPing(seqNo))
+    this.#ackHandlers.set(seqNo, {
       ack: () => {
-        answered = true
-        agenda.cancel(nackPlan)
+        acked = true
+        agenda.cancel(nackTimer)
         agenda.cancel(close)
-        this.#closeHelp(seqNo)
-        this.#list.send(back, { type: 'ackResp', SeqNo: asked.SeqNo, Payload: null })
+        this.#finishIndirectPing(seqNo)
+        this.#list.send(replyTo, { type: 'ackResp', SeqNo: request.SeqNo, Payload: null })
       },
       nack: () => {},
     })
-    this.#list.send({ host: asked.Target, port: asked.Port }, this.#ping(asked.Node, seqNo))
+    this.#list.send({ host: request.Target, port: request.Port }, this.#ping(request.Node, seqNo))
   }
 
-  #closeHelp(seqNo: number): void {
-    if (this.#waiting.delete(seqNo)) this.#helping -= 1
+  #finishIndirectPing(seqNo: number): void {
+    if (this.#ackHandlers.delete(seqNo)) this.#indirectPings -= 1
   }
 
   #probeNext(): void {
@@ -110,24 +113,24 @@ export class Prober {
   #probe(node: Node): void {
     const { agenda, awareness, options } = this.#list
     const { config } = options
-    const seqNo = this.#next()
+    const seqNo = this.#nextSeqNo()
     const intervalMs = awareness.scale(config.probeIntervalMs)
     const sent = agenda.now
     let direct = true
     let nacks = 0
     let nacksExpected = 0
-    let contact = false
+    let tcpAcked = false
     this.#probing = true
     if (intervalMs > config.probeIntervalMs) this.#list.meters.patientProbes.add(1)
 
     const finish = () => {
       this.#list.meters.probe.add(agenda.now - sent)
       this.#probing = false
-      this.#waiting.delete(seqNo)
+      this.#ackHandlers.delete(seqNo)
       agenda.cancel(timeout)
       agenda.cancel(end)
     }
-    this.#waiting.set(seqNo, {
+    this.#ackHandlers.set(seqNo, {
       ack: (payload) => {
         finish()
         awareness.add(-1)
@@ -139,16 +142,16 @@ export class Prober {
     })
     const timeout: Plan = agenda.after(config.probeTimeoutMs, () => {
       direct = false
-      nacksExpected = this.#askOthers(node, seqNo)
+      nacksExpected = this.#sendIndirectPings(node, seqNo)
       if (!config.tcpPings || protocolMax(node) < 3) return
       const tcpMs = Math.max(1, sent + intervalMs - agenda.now)
       this.#list.openStream(node.address, this.#ping(node.name, seqNo), tcpMs, (reply) => {
-        if (reply?.type === 'ackResp' && reply.SeqNo === seqNo) contact = true
+        if (reply?.type === 'ackResp' && reply.SeqNo === seqNo) tcpAcked = true
       })
     })
     const end: Plan = agenda.after(intervalMs, () => {
       finish()
-      if (contact) {
+      if (tcpAcked) {
         this.#list.log(
           'warn',
           `memberlist: Was able to connect to ${node.name} but other probes failed, network may be misconfigured`,
@@ -156,7 +159,7 @@ export class Prober {
         awareness.add(-1)
         return
       }
-      // Somebody else has settled it meanwhile.
+      // Another node has declared it dead or left meanwhile.
       if (node.state === 'dead' || node.state === 'left') return
       awareness.add(nacksExpected > 0 ? Math.max(0, nacksExpected - nacks) : 1)
       this.#list.log('info', `memberlist: Suspect ${node.name} has failed, no acks received`)
@@ -168,14 +171,14 @@ export class Prober {
       this.#list.send(node.address, ping)
       return
     }
-    // Told of the suspicion with the ping, it can refute at once.
+    // Send the suspicion along with the ping, so that the node can refute it immediately.
     const { incarnation: Incarnation, name: Node } = node
     const suspect: PacketMessage = { type: 'suspect', Incarnation, Node, From: options.name }
     this.#list.sendTo(node, [ping, suspect])
   }
 
-  /** @returns how many of those asked will say when they fail, too */
-  #askOthers(node: Node, seqNo: number): number {
+  /** Sends indirect ping requests. @returns the number of nacks to expect */
+  #sendIndirectPings(node: Node, seqNo: number): number {
     const { options, nodes } = this.#list
     const helpers = nodes.pick(
       options.config.indirectChecks,
@@ -202,7 +205,7 @@ export class Prober {
     return { type: 'ping', SeqNo, Node, SourceAddr: address.host, SourcePort: address.port, SourceNode: name }
   }
 
-  #next(): number {
+  #nextSeqNo(): number {
     this.#seqNo = (this.#seqNo + 1) >>> 0
     return this.#seqNo
   }

@@ -1,14 +1,13 @@
 /**
- * Push/pull: now and then, and to join, two nodes tell each other all they know over a stream. Decides with whom and how
- * often, and what of another's state is merged. What a merged state changes is claims.ts's affair.
- * Source: docs/internals/memberlist.md.
+ * Push/pull: two nodes exchange their full state over a stream, periodically and on join. This file picks the peer and
+ * the interval and validates the remote state; claims.ts applies it. Source: docs/internals/memberlist.md.
  */
 import type { Claims } from './claims.ts'
 import type { Delegate, MemberlistContext } from './memberlist-context.ts'
 import { NODE_ALIVE, NODE_LEFT, type NodeState, type PushPull } from './messages.ts'
 import { type GossipAddress, OUR_VSN, wireState } from './nodes.ts'
 
-/** Above so many nodes push/pull slows down with the logarithm of their number. */
+/** Pool size above which the interval grows with the logarithm of the size. */
 const SCALE_FROM = 32
 
 export class Exchanges {
@@ -24,27 +23,28 @@ export class Exchanges {
 
   start(): void {
     const { random, config } = this.#list.options
-    this.#plan(random.float() * config.pushPullIntervalMs)
+    this.#schedule(random.float() * config.pushPullIntervalMs)
   }
 
-  /** @param done told why nothing was merged, or "" */
+  /** @param done receives an error message, or "" on success */
   exchange(to: GossipAddress, join: boolean, done: (error: string) => void): void {
     const { incarnation } = this.#claims
     const { agenda, meters } = this.#list
-    const began = agenda.now
+    const startedAt = agenda.now
     this.#list.openStream(to, this.localState(join), this.#list.options.config.tcpTimeoutMs, (reply, error) => {
-      meters.pushPull.add(agenda.now - began)
+      meters.pushPull.add(agenda.now - startedAt)
       if (reply === null) done(error)
       else if (reply.type === 'err') done(`remote error: ${reply.Error}`)
       else if (reply.type !== 'pushPull') done(`received invalid message: ${reply.type}`)
       else {
-        const refused = this.merge({ ...reply, Join: join })
-        // Whoever held us for gone did not believe what it was told just now. That we have refuted it since is gossip,
-        // which it may miss: so it is told once more, as memberlist tells the next one of those that it joins.
-        if (join && refused === '' && this.#claims.incarnation > incarnation && !this.#list.leaving) {
+        const mergeError = this.merge({ ...reply, Join: join })
+        // If the merge made this node refute its own death, the peer has just ignored its state. The refutation goes by
+        // gossip, which the peer may miss, so exchange once more. Memberlist gets the same effect only for the next
+        // node that it joins.
+        if (join && mergeError === '' && this.#claims.incarnation > incarnation && !this.#list.leaving) {
           this.exchange(to, false, () => {})
         }
-        done(refused)
+        done(mergeError)
       }
     })
   }
@@ -54,26 +54,26 @@ export class Exchanges {
     return { type: 'pushPull', Join: join, nodes, userState: this.#delegate.localState(join) }
   }
 
-  /** @returns why nothing was merged, or "" */
+  /** @returns an error message, or "" on success */
   merge(remote: PushPull): string {
-    const misfit = this.#versionMisfit(remote.nodes)
-    if (misfit !== '') return misfit
+    const versionError = this.#verifyVersions(remote.nodes)
+    if (versionError !== '') return versionError
     if (remote.Join) {
-      const refusal = this.#delegate.refusal(remote.nodes)
-      if (refusal !== undefined) return refusal
+      const rejection = this.#delegate.refusal(remote.nodes)
+      if (rejection !== undefined) return rejection
     }
     for (const node of remote.nodes) {
       const { Name: Node, Incarnation } = node
       if (node.State === NODE_ALIVE) this.#claims.alive({ type: 'alive', ...node, Node }, false)
       else if (node.State === NODE_LEFT) this.#claims.dead({ type: 'dead', Incarnation, Node, From: Node })
-      // Another's word that somebody is dead only makes us suspect it: it may still speak up.
+      // A remote dead state only raises a suspicion, so that the node can still refute it.
       else this.#claims.suspect({ type: 'suspect', Incarnation, Node, From: this.#list.options.name })
     }
     if (remote.userState.length > 0) this.#delegate.mergeState(remote.userState, remote.Join)
     return ''
   }
 
-  #plan(firstMs?: number): void {
+  #schedule(firstMs?: number): void {
     const { pushPullIntervalMs } = this.#list.options.config
     if (pushPullIntervalMs <= 0) return
     const nodes = this.#list.nodes.size
@@ -88,11 +88,11 @@ export class Exchanges {
           if (error !== '') this.#list.log('error', `memberlist: Push/Pull with ${node.name} failed`, { error })
         })
       }
-      this.#plan()
+      this.#schedule()
     })
   }
 
-  #versionMisfit(remote: readonly NodeState[]): string {
+  #verifyVersions(remote: readonly NodeState[]): string {
     const all = [
       ...remote
         .filter(({ State }) => State === NODE_ALIVE)

@@ -1,7 +1,7 @@
 /**
- * Queries: a question to all members, or to those that filters name, whose answers come straight back to the asker, over
- * relays if wished. Serf's own questions (who holds this name, which keys) are answered here; others are the owner's.
- * Source: docs/internals/serf.md.
+ * Serf queries: a request broadcast to all members, or those that match its filters, which respond directly and
+ * optionally through relays. Internal queries (name conflicts, keyring operations) are handled here, others by the
+ * pool's owner. Source: docs/internals/serf.md.
  */
 import { compileGoRegexp } from '../../base/go-regexp.ts'
 import type { Level } from '../../base/log.ts'
@@ -30,7 +30,7 @@ export const CONFLICT_QUERY = '_serf_conflict'
 const PING_QUERY = '_serf_ping'
 const INTERNAL = '_serf_'
 const NANOS_PER_MS = 1e6
-/** A filter's expression is a peer's; longer ones than this match nothing. */
+/** Maximum length of a filter's regular expression, which comes from a peer. Longer ones match nothing. */
 const EXPRESSION_MAX = 1024
 
 export interface QueryParams {
@@ -59,15 +59,15 @@ export interface QueriesOptions {
   meters: SerfMeters
   tags(): Readonly<Record<string, string>>
   broadcast(bytes: Uint8Array): void
-  /** A question that is not Serf's own. */
+  /** Called for a query that is not internal to Serf. */
   asked(query: Query): void
   keysChanged(): void
-  /** Lamport time of the latest query before a restart; 0 without one. */
+  /** Lamport time of the last query before a restart, or 0. */
   latest: number
   log(level: Level, message: string): void
 }
 
-interface Asked extends QueryHandlers {
+interface PendingQuery extends QueryHandlers {
   id: number
   acks: Set<string>
   responses: Set<string>
@@ -76,7 +76,7 @@ interface Asked extends QueryHandlers {
 export class Queries {
   readonly ring: QueryRing
   readonly #options: QueriesOptions
-  readonly #asked = new Map<number, Asked>()
+  readonly #pending = new Map<number, PendingQuery>()
   #latest: number
 
   constructor(options: QueriesOptions) {
@@ -85,12 +85,12 @@ export class Queries {
     this.#latest = options.latest
   }
 
-  /** Lamport time of the latest query that was meant for this node. */
+  /** Lamport time of the last query that matched this node. */
   get latest(): number {
     return this.#latest
   }
 
-  /** @returns why it cannot be asked, or "" */
+  /** Sends a query. @returns an error message, or "" */
   ask(params: QueryParams, handlers: QueryHandlers): string {
     const { codec, config, list, random, agenda } = this.#options
     const { address, name } = list.options
@@ -113,9 +113,9 @@ export class Queries {
     if (bytes.length > config.queryBytesMax) return `query exceeds limit of ${config.queryBytesMax} bytes`
     const { LTime } = query
     this.ring.clock.increment()
-    this.#asked.set(LTime, { ...handlers, id: query.ID, acks: new Set(), responses: new Set() })
+    this.#pending.set(LTime, { ...handlers, id: query.ID, acks: new Set(), responses: new Set() })
     agenda.after(timeoutMs, () => {
-      this.#asked.delete(LTime)
+      this.#pending.delete(LTime)
       handlers.done()
     })
     this.receive(query)
@@ -128,41 +128,41 @@ export class Queries {
     return list.options.config.gossipIntervalMs * config.queryTimeoutMult * Math.ceil(Math.log10(list.nodes.size + 1))
   }
 
-  /** @returns true when it is news, to be told to others */
+  /** @returns whether the query is new and must be rebroadcast */
   receive(query: Query): boolean {
     if (!this.ring.accept(query.LTime, query.ID)) return false
     const { meters } = this.#options
     meters.queries.add(1)
     meters.query(query.Name).add(1)
-    const tellOthers = (query.Flags & FLAG_NO_BROADCAST) === 0
-    if (!this.#isMeant(query)) return tellOthers
+    const rebroadcast = (query.Flags & FLAG_NO_BROADCAST) === 0
+    if (!this.#matchesFilters(query)) return rebroadcast
     this.#latest = Math.max(this.#latest, query.LTime)
-    if ((query.Flags & FLAG_ACK) !== 0) this.#send(query, FLAG_ACK, null)
+    if ((query.Flags & FLAG_ACK) !== 0) this.#sendResponse(query, FLAG_ACK, null)
     this.#handle(query)
-    return tellOthers
+    return rebroadcast
   }
 
   respond(query: Query, payload: Uint8Array): string {
-    return this.#send(query, 0, payload)
+    return this.#sendResponse(query, 0, payload)
   }
 
   responded({ LTime, ID, From, Flags, Payload }: QueryResponse): void {
-    const asked = this.#asked.get(LTime)
-    if (asked === undefined || asked.id !== ID) return
+    const pending = this.#pending.get(LTime)
+    if (pending === undefined || pending.id !== ID) return
     const isAck = (Flags & FLAG_ACK) !== 0
-    const heard = isAck ? asked.acks : asked.responses
+    const seen = isAck ? pending.acks : pending.responses
     const { acks, acksAgain, responses, responsesAgain } = this.#options.meters
-    if (heard.has(From)) {
+    if (seen.has(From)) {
       ;(isAck ? acksAgain : responsesAgain).add(1)
       return
     }
-    heard.add(From)
+    seen.add(From)
     ;(isAck ? acks : responses).add(1)
-    if (isAck) asked.ack(From)
-    else asked.response(From, Payload)
+    if (isAck) pending.ack(From)
+    else pending.response(From, Payload)
   }
 
-  #isMeant(query: Query): boolean {
+  #matchesFilters(query: Query): boolean {
     const { codec, list, tags } = this.#options
     for (const raw of query.Filters ?? []) {
       let filter: Filter | undefined
@@ -184,33 +184,33 @@ export class Queries {
       this.#options.asked(query)
       return
     }
-    const answer = this.#answer(query)
-    if (answer === undefined) return
-    const error = this.#send(query, 0, this.#options.codec.encodeSerf(answer))
+    const response = this.#handleInternal(query)
+    if (response === undefined) return
+    const error = this.#sendResponse(query, 0, this.#options.codec.encodeSerf(response))
     if (error !== '') this.#options.log('warn', `serf: Failed to respond to query ${query.Name}: ${error}`)
   }
 
-  #answer(query: Query): SerfMessage | undefined {
+  #handleInternal(query: Query): SerfMessage | undefined {
     switch (query.Name) {
       case PING_QUERY:
         return undefined
       case CONFLICT_QUERY:
-        return this.#conflictAnswer(query)
+        return this.#handleConflict(query)
       case '_serf_install-key':
-        return this.#keyAnswer(query, 'install key', (ring, key) => ring.install(key))
+        return this.#handleKeyChange(query, 'install key', (ring, key) => ring.install(key))
       case '_serf_use-key':
-        return this.#keyAnswer(query, 'change primary key', (ring, key) => ring.use(key))
+        return this.#handleKeyChange(query, 'change primary key', (ring, key) => ring.use(key))
       case '_serf_remove-key':
-        return this.#keyAnswer(query, 'remove key', (ring, key) => ring.remove(key))
+        return this.#handleKeyChange(query, 'remove key', (ring, key) => ring.remove(key))
       case '_serf_list-keys':
-        return this.#listAnswer(query)
+        return this.#handleListKeys(query)
       default:
         this.#options.log('warn', `serf: Unhandled internal query '${query.Name}'`)
         return undefined
     }
   }
 
-  #conflictAnswer(query: Query): SerfMessage | undefined {
+  #handleConflict(query: Query): SerfMessage | undefined {
     const name = new TextDecoder().decode(query.Payload ?? new Uint8Array(0))
     const { list, roster } = this.#options
     if (name === list.options.name) return undefined
@@ -218,8 +218,12 @@ export class Queries {
     return member === undefined ? undefined : conflictResponse(member)
   }
 
-  /** @param deed in words, for the log */
-  #keyAnswer(query: Query, deed: string, change: (ring: GossipKeyring, key: Uint8Array) => string): KeyResponse {
+  /** @param action description for the log */
+  #handleKeyChange(
+    query: Query,
+    action: string,
+    change: (ring: GossipKeyring, key: Uint8Array) => string,
+  ): KeyResponse {
     const { codec, keyring, keysChanged, log } = this.#options
     const response: KeyResponse = { type: 'keyResponse', Result: false, Message: '', Keys: null, PrimaryKey: '' }
     if (keyring === undefined || keyring.keys.length === 0) {
@@ -234,15 +238,15 @@ export class Queries {
       response.Message = change(keyring, request.Key ?? new Uint8Array(0))
       response.Result = response.Message === ''
       if (response.Result) keysChanged()
-      else log('error', `serf: Failed to ${deed}: ${response.Message}`)
+      else log('error', `serf: Failed to ${action}: ${response.Message}`)
     } catch {
       response.Message = 'Failed to decode key request'
     }
     return response
   }
 
-  /** As many keys as an answer holds. */
-  #listAnswer(query: Query): KeyResponse {
+  /** Truncates the list of keys to fit into a response. */
+  #handleListKeys(query: Query): KeyResponse {
     const { codec, config, keyring, log } = this.#options
     const response: KeyResponse = { type: 'keyResponse', Result: false, Message: '', Keys: null, PrimaryKey: '' }
     if (keyring === undefined || keyring.keys.length === 0) {
@@ -269,8 +273,8 @@ export class Queries {
     return this.#options.codec.encodeSerf({ type: 'queryResponse', LTime, ID, From, Flags, Payload })
   }
 
-  /** @returns why it was not sent, or "" */
-  #send(query: Query, flags: number, payload: Uint8Array | null): string {
+  /** @returns an error message, or "" */
+  #sendResponse(query: Query, flags: number, payload: Uint8Array | null): string {
     const { codec, config, list, roster } = this.#options
     const bytes = this.#encoded(query, flags, payload)
     if (bytes.length > config.queryResponseBytesMax) {
@@ -278,12 +282,12 @@ export class Queries {
     }
     const { SourceNode, Addr: host, Port: port } = query
     if (SourceNode === list.options.name) {
-      // Our own question: there is nobody to send to.
+      // Deliver the response to this node's own query locally.
       const response = codec.decodeSerf(bytes)
       if (response.type === 'queryResponse') this.responded(response)
       return ''
     }
-    if (host === '' || port === 0) return 'no address to answer to'
+    if (host === '' || port === 0) return 'query has no return address'
     const to: GossipAddress = { host, port }
     list.sendUser(to, bytes)
     const { RelayFactor } = query
@@ -307,7 +311,7 @@ function conflictResponse(member: SerfMember): SerfMessage {
   return { type: 'conflictResponse', ...poolMember(member) }
 }
 
-/** Unanchored, in linear time: the expression is a peer's. What is none matches nothing. */
+/** Unanchored match in linear time, since the expression is untrusted. An invalid expression matches nothing. */
 function matches(expression: string, value: string): boolean {
   if (expression.length > EXPRESSION_MAX) return false
   try {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { reconnectMs, reconnectTags } from './reconnect.ts'
 
-test('a failed member is forgotten after as long as it asked for, or as long as any', () => {
+test('the rc_tm tag overrides the default reconnect timeout', () => {
   assert.deepEqual(reconnectTags(900_000), { rc_tm: '15m0s' })
   assert.deepEqual(reconnectTags(0), {})
   assert.equal(reconnectMs({ rc_tm: '15m0s' }, 5), 900_000)

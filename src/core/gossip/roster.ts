@@ -1,7 +1,7 @@
 /**
- * Serf's members: their state apart from memberlist's, for a member may be leaving, have left or have failed, and stays
- * known for long after. Intents (join, leave) with Lamport times settle what the latest word is, in whatever order words
- * come. Source: docs/internals/serf.md.
+ * Serf's member list. It is separate from memberlist's nodes because a member can be leaving, left or failed, and is
+ * retained long afterwards. Join and leave intents are ordered by Lamport time, regardless of their order of arrival.
+ * Source: docs/internals/serf.md.
  */
 import type { Instrument } from '../../base/metrics.ts'
 import type { Instant } from '../../base/units.ts'
@@ -26,7 +26,7 @@ export interface SerfMember {
 interface Entry extends SerfMember {
   statusTime: number
   goneSince: Instant
-  /** Left, but said to be back by a later word, though memberlist has not heard of it yet. */
+  /** Left, but with a later join intent that memberlist has not confirmed yet. */
   returning: boolean
 }
 
@@ -37,12 +37,12 @@ export interface RosterOptions {
   agenda: Agenda
   clock: LamportClock
   config: SerfConfig
-  /** Members that came back soon after they had failed. */
+  /** Counts members that come back soon after failing. */
   flaps: Instrument
   decodeTags(meta: Uint8Array | null): Record<string, string>
-  /** This node has not begun to leave. */
+  /** Whether this node has not started to leave. */
   staying(): boolean
-  /** Somebody says that we left: say that we did not. */
+  /** Refutes a leave intent about this node. */
   refute(): void
   tell(kind: MemberEventKind, member: SerfMember, note: string): void
   warn(message: string): void
@@ -54,9 +54,9 @@ interface Intent {
   at: Instant
 }
 
-/** A member that is back within this time flaps. */
+/** A failed member that returns within this time counts as a flap. */
 const FLAP_MS = 60_000
-/** Names that nobody has met yet, of which somebody spoke. */
+/** Maximum number of buffered intents for unknown members. */
 const INTENTS_MAX = 16_384
 
 export class Roster {
@@ -64,7 +64,7 @@ export class Roster {
   readonly #members = new Map<string, Entry>()
   readonly #intents = new Map<string, Intent>()
   #gone = 0
-  #reapPlan: Plan | undefined
+  #reapTimer: Plan | undefined
 
   constructor(options: RosterOptions) {
     this.#options = options
@@ -88,13 +88,14 @@ export class Roster {
     return count
   }
 
-  /** For push/pull: when each member's state was last spoken of, and who left. */
+  /** Returns each member's status time and the members that left, for push/pull. */
   times(): { StatusLTimes: Record<string, number>; LeftMembers: string[] } {
     const StatusLTimes: Record<string, number> = {}
     const LeftMembers: string[] = []
     for (const { name, status, statusTime, returning } of this.#members.values()) {
       StatusLTimes[name] = statusTime
-      // With the time of the later word, that it left would count as later still: all who know better believed it.
+      // Omit a returning member: with its join's status time, the leave would appear newer and override the join on
+      // other nodes.
       if (status === 'left' && !returning) LeftMembers.push(name)
     }
     return { StatusLTimes, LeftMembers }
@@ -149,12 +150,12 @@ export class Roster {
     this.#options.tell('update', entry, '')
   }
 
-  /** @returns true when it is news, to be told to others */
+  /** @returns whether the intent is new and must be rebroadcast */
   joinIntent({ LTime, Node }: Pick<JoinIntent, 'LTime' | 'Node'>): boolean {
     if (!this.#options.clock.believes(LTime)) return false
     this.#options.clock.witness(LTime)
     const entry = this.#members.get(Node)
-    if (entry === undefined) return this.#keepIntent(Node, 'join', LTime)
+    if (entry === undefined) return this.#bufferIntent(Node, 'join', LTime)
     if (LTime <= entry.statusTime) return false
     entry.statusTime = LTime
     if (entry.status === 'leaving') entry.status = 'alive'
@@ -162,14 +163,14 @@ export class Roster {
     return true
   }
 
-  /** @returns true when it is news, to be told to others */
+  /** @returns whether the intent is new and must be rebroadcast */
   leaveIntent({ LTime, Node, Prune }: Pick<LeaveIntent, 'LTime' | 'Node' | 'Prune'>): boolean {
     if (!this.#options.clock.believes(LTime)) return false
     this.#options.clock.witness(LTime)
     const entry = this.#members.get(Node)
-    if (entry === undefined) return this.#keepIntent(Node, 'leave', LTime)
+    if (entry === undefined) return this.#bufferIntent(Node, 'leave', LTime)
     if (Node === this.#options.self && this.#options.staying()) {
-      // Of two words with one time each member believes the one that it heard first: some may believe this one.
+      // Also refute at equal times: each member keeps whichever intent it received first, so some may have this one.
       if (LTime >= entry.statusTime) this.#options.refute()
       return false
     }
@@ -192,7 +193,7 @@ export class Roster {
     return true
   }
 
-  /** One failed member at random, or undefined; how eagerly depends on how many there are. */
+  /** Picks a random failed member with probability failed/alive, otherwise returns undefined. */
   pickFailed(float: number, index: (bound: number) => number): SerfMember | undefined {
     const failed = this.all().filter(({ status }) => status === 'failed')
     const up = Math.max(1, this.size - failed.length - this.count('left'))
@@ -208,10 +209,10 @@ export class Roster {
     entry.status = status
     entry.goneSince = this.#options.agenda.now
     this.#gone += 1
-    this.#planReap()
+    this.#scheduleReap()
   }
 
-  /** A member that is on its way out is given the time to go. */
+  /** A leaving member is removed only after its leave has had time to propagate. */
   #prune(entry: Entry): void {
     const { agenda, config } = this.#options
     if (entry.status !== 'leaving') {
@@ -229,22 +230,22 @@ export class Roster {
     this.#options.tell('reap', entry, '')
   }
 
-  #keepIntent(name: string, type: 'join' | 'leave', time: number): boolean {
+  #bufferIntent(name: string, type: 'join' | 'leave', time: number): boolean {
     const known = this.#intents.get(name)
     if (known !== undefined && known.time >= time) return false
     if (known === undefined && this.#intents.size >= INTENTS_MAX) return false
     this.#intents.set(name, { type, time, at: this.#options.agenda.now })
-    this.#planReap()
+    this.#scheduleReap()
     return true
   }
 
-  #planReap(): void {
-    if (this.#reapPlan !== undefined) return
+  #scheduleReap(): void {
+    if (this.#reapTimer !== undefined) return
     const { agenda, config } = this.#options
-    this.#reapPlan = agenda.after(config.reapIntervalMs, () => {
-      this.#reapPlan = undefined
+    this.#reapTimer = agenda.after(config.reapIntervalMs, () => {
+      this.#reapTimer = undefined
       this.#reap()
-      if (this.#gone > 0 || this.#intents.size > 0) this.#planReap()
+      if (this.#gone > 0 || this.#intents.size > 0) this.#scheduleReap()
     })
   }
 

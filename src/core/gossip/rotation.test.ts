@@ -1,4 +1,4 @@
-/** Keys are rotated in a pool that lives, under load and loss: nobody is called dead, nobody is left outside. */
+/** Rotates the gossip keys in a running pool with packet loss. No member may fail or be locked out. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { base64 } from './keyring.ts'
@@ -24,13 +24,13 @@ for (const [size, loss] of [
   [100, 0.05],
   [300, 0],
 ] as const) {
-  test(`rotation of keys among ${size} members, ${loss * 100}% of packets lost: no member lost`, (context) => {
+  test(`key rotation among ${size} members with ${loss * 100}% packet loss loses no member`, (context) => {
     const sim = new Simulation({ seed: SEED, latencyMs: [0.2, 5], loss, keys: [OLD] })
     const all = Array.from({ length: size }, (_, i) => sim.add(`n${i}`))
     sim.acquaint()
-    const began = sim.now
+    const startedAt = sim.now
     let tries = 0
-    // As an operator does it: each step again until all have answered.
+    // Like an operator, retry each step until all members have responded.
     for (const [operation, key] of [
       ['install', NEW],
       ['use', NEW],
@@ -43,7 +43,7 @@ for (const [size, loss] of [
       } while (error !== '')
       sim.run(5000)
     }
-    context.diagnostic(`three steps took ${tries} queries and ${Math.round((sim.now - began) / 1000)} s`)
+    context.diagnostic(`three steps took ${tries} queries and ${Math.round((sim.now - startedAt) / 1000)} s`)
     for (const { keyring, events, name } of all) {
       assert.deepEqual(keyring.keys, [NEW], name)
       assert.deepEqual(
@@ -51,7 +51,7 @@ for (const [size, loss] of [
         [],
       )
     }
-    // Whoever missed it is outside, and comes in again with the right key.
+    // A node that missed the rotation cannot join until it has the new key.
     const late = sim.add('late')
     sim.join(late, all[0]!)
     sim.run(5000)

@@ -1,23 +1,23 @@
 /**
- * What Serf has to tell everybody: intents, queries and events, each in a queue of its own, all bounded. They ride on
- * memberlist's packets after its own news. Source: docs/internals/memberlist.md, docs/internals/serf.md.
+ * Serf's bounded broadcast queues for intents, queries and events. They are piggybacked on memberlist's packets after
+ * its own broadcasts. Source: docs/internals/memberlist.md, docs/internals/serf.md.
  */
 import type { Instrument } from '../../base/metrics.ts'
 import { Broadcasts } from './broadcasts.ts'
 
 export type RumourKind = 'intent' | 'query' | 'event'
 
-/** In the order in which they are told. */
+/** In order of priority. */
 const KINDS: readonly RumourKind[] = ['intent', 'query', 'event']
 
 export interface RumoursOptions {
-  /** Transmissions of one message, for the pool as it is now. */
+  /** The retransmit limit for the current pool size. */
   transmits(): number
-  /** Messages of one kind that may wait. */
+  /** Maximum length of each queue. */
   sizeMax(): number
-  /** There is something to tell. */
+  /** Called when a message is queued. */
   stir(): void
-  /** The length of each message that is sent. */
+  /** Records the size of each message sent. */
   sent: Instrument
 }
 
@@ -35,22 +35,25 @@ export class Rumours {
     return this.#queues[kind].size
   }
 
-  /** @param told often enough, or dropped for newer ones */
-  tell(kind: RumourKind, bytes: Uint8Array, told?: () => void): void {
+  /** @param onSent called when the retransmit limit is reached or the message is pruned */
+  tell(kind: RumourKind, bytes: Uint8Array, onSent?: () => void): void {
     const queue = this.#queues[kind]
-    queue.queue({ subject: '', bytes, done: told })
+    queue.queue({ subject: '', bytes, done: onSent })
     queue.prune(this.#options.sizeMax())
     this.#options.stir()
   }
 
-  /** @param cost of each beyond its bytes. @param room bytes for all */
-  take(cost: number, room: number): Uint8Array[] {
+  /**
+   * @param cost overhead of each message in bytes
+   * @param budget total bytes available
+   */
+  take(cost: number, budget: number): Uint8Array[] {
     const out: Uint8Array[] = []
     for (const kind of KINDS) {
-      for (const bytes of this.#queues[kind].take(cost, room)) {
+      for (const bytes of this.#queues[kind].take(cost, budget)) {
         out.push(bytes)
         this.#options.sent.add(bytes.length)
-        room -= bytes.length + cost
+        budget -= bytes.length + cost
       }
     }
     return out

@@ -1,4 +1,4 @@
-/** What goes into and comes out of a pool of Serf, and what it is made of. Types alone. */
+/** Types of a Serf pool's options, inputs and effects. */
 import type { Core } from '../../base/core.ts'
 import type { Metrics } from '../../base/metrics.ts'
 import type { Random } from '../../base/random.ts'
@@ -15,7 +15,7 @@ import type { MemberEventKind, SerfMember } from './roster.ts'
 import type { RumourKind } from './rumours.ts'
 import type { Clocks } from './snapshot.ts'
 
-/** A member that wants in, as its claim describes it. */
+/** A node that wants to join, as described by its alive message. */
 export interface Candidate {
   name: string
   addr: string
@@ -24,7 +24,7 @@ export interface Candidate {
   left: boolean
 }
 
-/** A member as it was known before a restart; `text` names it in the log. */
+/** A member known before a restart. `text` is its address for log messages. */
 export interface PreviousAddress {
   name: string
   text: string
@@ -33,7 +33,7 @@ export interface PreviousAddress {
 
 export interface SerfOptions {
   name: string
-  /** As others reach it. */
+  /** The advertised address. */
   address: GossipAddress
   tags: Record<string, string>
   memberlist: MemberlistConfig
@@ -41,29 +41,28 @@ export interface SerfOptions {
   codec: GossipCodec
   random: Random
   now: Instant
-  /** Why these may not be in this pool; undefined when they may. */
+  /** Returns a reason to reject these candidates, or undefined to admit them. */
   refusal?(candidates: readonly Candidate[]): string | undefined
-  /** Encryption's keys; also what key queries work on. */
+  /** The encryption keys, which key queries modify. */
   keyring?: GossipKeyring
-  /** Whether a member may have this address; all may without it. */
+  /** Whether a member may have this address. By default all are allowed. */
   allowed?(address: string): boolean
-  /** Bytes that encryption adds to each packet. */
+  /** Encryption overhead per packet in bytes. */
   sealBytes?(): number
-  /** The clocks before a restart: what was handed on then is not handed on again. */
+  /** The Lamport clocks saved before a restart, which prevent duplicate delivery. */
   clocks?: Clocks
-  /** What is counted of the pool. */
   metrics?: Metrics
-  /** Members were told the news, which began then: whoever has a clock may say how long it took. */
-  gossiped?(began: Instant): void
+  /** Called after each gossip round with its start time, so that the driver can measure its duration. */
+  gossiped?(startedAt: Instant): void
 }
 
 export type SerfInput =
   | { kind: 'packet'; from: GossipAddress; messages: readonly PacketMessage[] }
-  /** A peer opened a stream and said this; `answer-stream` follows before anything else is done. */
+  /** A peer opened a stream and sent this message. The next effect is `answer-stream`. */
   | { kind: 'stream-request'; id: number; from: GossipAddress; message: StreamMessage }
   | { kind: 'stream-reply'; id: number; message: StreamMessage }
   | { kind: 'stream-failed'; id: number; error: string }
-  /** All of the addresses are tried. `unresolved`: what is wrong with others that could not be. */
+  /** Tries all addresses. `unresolved` has the errors of those that could not be resolved. */
   | {
       kind: 'join'
       ticket: number
@@ -71,7 +70,7 @@ export type SerfInput =
       unresolved?: readonly string[]
       ignoreOldEvents: boolean
     }
-  /** Whom this node knew before a restart: asked one after the other, until one answers. */
+  /** Tries the nodes known before a restart in order until one responds. */
   | { kind: 'rejoin'; previous: readonly PreviousAddress[] }
   | { kind: 'leave'; ticket: number }
   | { kind: 'force-leave'; ticket: number; name: string; prune: boolean }
@@ -88,28 +87,28 @@ export type SerfEffect =
   | { kind: 'query'; query: Query }
   | { kind: 'query-ack'; ticket: number; from: string }
   | { kind: 'query-response'; ticket: number; from: string; payload: Uint8Array | null }
-  /** What was asked by ticket is over. `joined`: addresses that answered. */
+  /** The operation with this ticket has finished. `joined` is the number of addresses that responded. */
   | { kind: 'done'; ticket: number; joined: number }
   | { kind: 'refused'; ticket: number; message: string }
-  /** What all members said to a `keys` input. */
+  /** The result of a `keys` input. */
   | { kind: 'keys'; ticket: number; outcome: KeyOutcome }
-  /** Of this node. */
+  /** This node's keyring has changed. */
   | { kind: 'keys-changed' }
-  /** Another node holds our name, and the others say it is its. */
+  /** This node lost a name conflict and must shut down. */
   | { kind: 'give-way' }
 
 export interface Serf extends Core<SerfInput, SerfEffect> {
   members(): SerfMember[]
   member(name: string): SerfMember | undefined
-  /** Where this node stands. */
+  /** This node's network coordinate. */
   coordinate(): Coordinate
-  /** Where another node said it stands, when it last answered. */
+  /** The coordinate in another node's last ack. */
   coordinateOf(name: string): Coordinate | undefined
   stats(): Record<string, string>
-  /** The latest Lamport times that were handled, to be remembered across a restart. */
+  /** The last Lamport times handled, to be saved across a restart. */
   clocks(): Clocks
-  /** How much waits to be told to everybody. */
+  /** Length of a broadcast queue. */
   queued(kind: RumourKind | 'broadcast'): number
-  /** 0: at its best; see awareness.ts. */
+  /** 0 is healthy; see awareness.ts. */
   healthScore(): number
 }

@@ -1,5 +1,5 @@
 /**
- * Serf's machine, behind serf.ts: takes what comes in apart, asks the parts that decide, and puts what they say in order.
+ * The implementation behind serf.ts: dispatches inputs to Serf's components and collects their effects in order.
  * Source: docs/internals/serf.md.
  */
 import type { Tick } from '../../base/core.ts'
@@ -29,14 +29,14 @@ import { type RumourKind, Rumours } from './rumours.ts'
 import type { Serf, SerfEffect, SerfInput, SerfOptions } from './serf-messages.ts'
 import type { Clocks } from './snapshot.ts'
 
-/** Longest meta that memberlist carries. */
+/** Maximum size of memberlist's node metadata. */
 const META_BYTES_MAX = 512
 const HARD_EVENT_BYTES_MAX = 9 * 1024
 
 export class Pool implements Serf, Delegate {
   readonly #options: SerfOptions
   readonly #out: SerfEffect[] = []
-  readonly #agenda: Agenda
+  readonly #timers: Agenda
   readonly #clock = new LamportClock()
   readonly #events: EventRing
   readonly #list: Memberlist
@@ -45,9 +45,9 @@ export class Pool implements Serf, Delegate {
   readonly #keys: KeyManager
   readonly #conflicts: Conflicts
   readonly #departures: Departures
-  readonly #meetings: Meetings
-  readonly #rumours: Rumours
-  readonly #places: Places
+  readonly #joiner: Meetings
+  readonly #broadcasts: Rumours
+  readonly #coordinates: Places
   readonly #meters: SerfMeters
   #tags: Record<string, string>
 
@@ -57,10 +57,10 @@ export class Pool implements Serf, Delegate {
     const { codec, random, serf, metrics = NO_METRICS } = options
     const meters = serfMeters(metrics)
     this.#meters = meters
-    this.#agenda = new Agenda(options.now)
+    this.#timers = new Agenda(options.now)
     const { clocks = { member: 0, event: 0, query: 0 } } = options
     this.#events = new EventRing(serf.eventRing, clocks.event)
-    this.#places = new Places(codec, random, meters, (level, message) => this.#log(level, message))
+    this.#coordinates = new Places(codec, random, meters, (level, message) => this.#log(level, message))
     this.#clock.increment()
     this.#clock.witness(clocks.member)
     this.#list = new Memberlist(
@@ -75,26 +75,26 @@ export class Pool implements Serf, Delegate {
         metrics,
         gossiped: options.gossiped,
       },
-      this.#agenda,
+      this.#timers,
       this,
       this.#out as TransportEffect[],
     )
     this.#roster = new Roster({
       self: options.name,
-      agenda: this.#agenda,
+      agenda: this.#timers,
       clock: this.#clock,
       config: serf,
       flaps: meters.flaps,
       decodeTags: (meta) => codec.decodeTags(meta),
       staying: () => this.#departures.staying,
       refute: () => this.#broadcastJoin(),
-      tell: (kind, member, note) => this.#tell(kind, member, note),
+      tell: (kind, member, note) => this.#emitMemberEvent(kind, member, note),
       warn: (message) => this.#log('warn', message),
     })
     this.#queries = new Queries({
       list: this.#list,
       roster: this.#roster,
-      agenda: this.#agenda,
+      agenda: this.#timers,
       codec,
       random,
       config: serf,
@@ -102,12 +102,12 @@ export class Pool implements Serf, Delegate {
       meters,
       latest: clocks.query,
       tags: () => this.#tags,
-      broadcast: (bytes) => this.#rumours.tell('query', bytes),
+      broadcast: (bytes) => this.#broadcasts.tell('query', bytes),
       asked: (query) => this.#out.push({ kind: 'query', query }),
       keysChanged: () => this.#out.push({ kind: 'keys-changed' }),
       log: (level, message) => this.#log(level, message),
     })
-    this.#rumours = new Rumours({
+    this.#broadcasts = new Rumours({
       transmits: () => retransmitLimit(options.memberlist.retransmitMult, this.#list.nodes.size),
       sizeMax: () => Math.max(serf.queueMin, 2 * this.#roster.size),
       stir: () => this.#list.stirGossip(),
@@ -130,17 +130,17 @@ export class Pool implements Serf, Delegate {
     })
     this.#departures = new Departures({
       name: options.name,
-      agenda: this.#agenda,
+      agenda: this.#timers,
       clock: this.#clock,
       config: serf,
       list: this.#list,
       roster: this.#roster,
-      tell: (intent, told) => this.#rumours.tell('intent', codec.encodeSerf(intent), told),
+      tell: (intent, onSent) => this.#broadcasts.tell('intent', codec.encodeSerf(intent), onSent),
       warn: (message) => this.#log('warn', message),
     })
-    this.#meetings = new Meetings({
+    this.#joiner = new Meetings({
       name: options.name,
-      agenda: this.#agenda,
+      agenda: this.#timers,
       random,
       config: serf,
       list: this.#list,
@@ -153,11 +153,11 @@ export class Pool implements Serf, Delegate {
   }
 
   step(now: Instant, input: SerfInput | Tick): void {
-    this.#agenda.now = now
+    this.#timers.now = now
     switch (input.kind) {
       case 'tick':
-        // Only here: after a pause the answers that wait in the socket shall be heard before anybody is blamed.
-        this.#agenda.run(now)
+        // Timers fire only on ticks, so that after a pause queued acks are processed before probes time out.
+        this.#timers.run(now)
         return
       case 'packet':
         this.#list.receive(input.messages, input.from)
@@ -175,7 +175,7 @@ export class Pool implements Serf, Delegate {
         this.#join(input)
         return
       case 'rejoin':
-        this.#meetings.rejoin(input.previous)
+        this.#joiner.rejoin(input.previous)
         return
       case 'leave':
         this.#departures.leave(() => this.#done(input.ticket))
@@ -187,7 +187,7 @@ export class Pool implements Serf, Delegate {
         this.#fire(input)
         return
       case 'query':
-        this.#ask(input.ticket, input)
+        this.#sendQuery(input.ticket, input)
         return
       case 'respond':
         this.#queries.respond(input.query, input.payload)
@@ -206,7 +206,7 @@ export class Pool implements Serf, Delegate {
   }
 
   wakeAt(): Instant | null {
-    return this.#agenda.next()
+    return this.#timers.next()
   }
 
   members(): SerfMember[] {
@@ -218,11 +218,11 @@ export class Pool implements Serf, Delegate {
   }
 
   coordinate(): Coordinate {
-    return this.#places.own
+    return this.#coordinates.own
   }
 
   coordinateOf(name: string): Coordinate | undefined {
-    return this.#places.of(name)
+    return this.#coordinates.of(name)
   }
 
   clocks(): Clocks {
@@ -230,7 +230,7 @@ export class Pool implements Serf, Delegate {
   }
 
   queued(kind: RumourKind | 'broadcast'): number {
-    return kind === 'broadcast' ? this.#list.queued : this.#rumours.size(kind)
+    return kind === 'broadcast' ? this.#list.queued : this.#broadcasts.size(kind)
   }
 
   healthScore(): number {
@@ -239,25 +239,25 @@ export class Pool implements Serf, Delegate {
 
   stats(): Record<string, string> {
     return {
-      coordinate_resets: String(this.#places.resets),
+      coordinate_resets: String(this.#coordinates.resets),
       encrypted: String((this.#options.keyring?.keys.length ?? 0) > 0),
-      event_queue: String(this.#rumours.size('event')),
+      event_queue: String(this.#broadcasts.size('event')),
       event_time: String(this.#events.clock.time),
       failed: String(this.#roster.count('failed')),
       health_score: String(this.healthScore()),
-      intent_queue: String(this.#rumours.size('intent')),
+      intent_queue: String(this.#broadcasts.size('intent')),
       left: String(this.#roster.count('left')),
       member_time: String(this.#clock.time),
       members: String(this.#roster.size),
-      query_queue: String(this.#rumours.size('query')),
+      query_queue: String(this.#broadcasts.size('query')),
       query_time: String(this.#queries.ring.clock.time),
     }
   }
 
-  // ---- what the owner asks
+  // ---- commands
 
-  #join({ ticket, ...wish }: Extract<SerfInput, { kind: 'join' }>): void {
-    this.#meetings.join(wish, (joined, message) => {
+  #join({ ticket, ...request }: Extract<SerfInput, { kind: 'join' }>): void {
+    this.#joiner.join(request, (joined, message) => {
       if (message === '') this.#out.push({ kind: 'done', ticket, joined })
       else this.#out.push({ kind: 'refused', ticket, message })
     })
@@ -281,11 +281,11 @@ export class Pool implements Serf, Delegate {
     }
     this.#events.clock.increment()
     this.#handleEvent(message)
-    this.#rumours.tell('event', bytes)
+    this.#broadcasts.tell('event', bytes)
     this.#done(ticket)
   }
 
-  #ask(ticket: number, params: QueryParams): void {
+  #sendQuery(ticket: number, params: QueryParams): void {
     const error = this.#queries.ask(params, {
       ack: (from) => this.#out.push({ kind: 'query-ack', ticket, from }),
       response: (from, payload) => this.#out.push({ kind: 'query-response', ticket, from, payload }),
@@ -318,30 +318,30 @@ export class Pool implements Serf, Delegate {
     try {
       message = this.#options.codec.decodeSerf(body)
     } catch (error) {
-      const why = messageOf(error)
-      this.#log('error', `serf: Error decoding message: ${why}`, { from: `${from.host}:${from.port}` })
+      const reason = messageOf(error)
+      this.#log('error', `serf: Error decoding message: ${reason}`, { from: `${from.host}:${from.port}` })
       return
     }
     switch (message.type) {
       case 'leave':
-        if (this.#roster.leaveIntent(message)) this.#rumours.tell('intent', body)
+        if (this.#roster.leaveIntent(message)) this.#broadcasts.tell('intent', body)
         return
       case 'join':
-        if (this.#roster.joinIntent(message)) this.#rumours.tell('intent', body)
+        if (this.#roster.joinIntent(message)) this.#broadcasts.tell('intent', body)
         return
       case 'userEvent':
-        if (this.#handleEvent(message)) this.#rumours.tell('event', body)
+        if (this.#handleEvent(message)) this.#broadcasts.tell('event', body)
         return
       case 'query':
-        if (this.#queries.receive(message)) this.#rumours.tell('query', body)
+        if (this.#queries.receive(message)) this.#broadcasts.tell('query', body)
         return
       case 'queryResponse':
         this.#queries.responded(message)
         return
       case 'relay': {
         const { IP: host, Port: port } = message.DestAddr
-        // Only answers are passed on: this node is nobody's open relay.
-        if (host !== '' && port > 0 && port < 65_536 && this.#isAnswer(message.body)) {
+        // Relay only query responses, so that this node is not an open relay.
+        if (host !== '' && port > 0 && port < 65_536 && this.#isQueryResponse(message.body)) {
           this.#list.sendUser({ host, port }, message.body)
         }
         return
@@ -355,8 +355,8 @@ export class Pool implements Serf, Delegate {
     }
   }
 
-  broadcasts(cost: number, room: number): Uint8Array[] {
-    return this.#rumours.take(cost, room)
+  broadcasts(cost: number, budget: number): Uint8Array[] {
+    return this.#broadcasts.take(cost, budget)
   }
 
   localState(_join: boolean): Uint8Array {
@@ -391,10 +391,10 @@ export class Pool implements Serf, Delegate {
     }
     for (const [Node, LTime] of Object.entries(remote.StatusLTimes)) {
       if (left.has(Node) || !this.#roster.joinIntent({ LTime, Node })) continue
-      // Something later was said of us than we have said: perhaps that we leave, which nobody would ever take back.
+      // The pool has a newer intent about this node, possibly a leave, which only a new join intent can override.
       if (Node === this.#options.name && this.#departures.staying) this.#broadcastJoin()
     }
-    if (join && this.#meetings.ignoresOldEvents) this.#events.ignoreBefore(remote.EventLTime)
+    if (join && this.#joiner.ignoresOldEvents) this.#events.ignoreBefore(remote.EventLTime)
     for (const slot of remote.Events) {
       for (const { Name, Payload } of slot?.Events ?? []) this.#handleEvent({ LTime: slot!.LTime, Name, Payload })
     }
@@ -406,7 +406,7 @@ export class Pool implements Serf, Delegate {
 
   left(node: Node): void {
     this.#roster.nodeLeft(node)
-    this.#meetings.seekFailed()
+    this.#joiner.seekFailed()
   }
 
   updated(node: Node): void {
@@ -418,11 +418,11 @@ export class Pool implements Serf, Delegate {
   }
 
   ackPayload(): Uint8Array {
-    return this.#places.payload()
+    return this.#coordinates.payload()
   }
 
   acked(node: Node, rttMs: number, payload: Uint8Array | null): void {
-    this.#places.answered(node.name, rttMs, payload)
+    this.#coordinates.answered(node.name, rttMs, payload)
   }
 
   sameAgent(a: Uint8Array | null, b: Uint8Array | null): boolean {
@@ -445,9 +445,9 @@ export class Pool implements Serf, Delegate {
     )
   }
 
-  // ---- within
+  // ---- helpers
 
-  #isAnswer(body: Uint8Array): boolean {
+  #isQueryResponse(body: Uint8Array): boolean {
     try {
       return this.#options.codec.decodeSerf(body).type === 'queryResponse'
     } catch {
@@ -464,24 +464,24 @@ export class Pool implements Serf, Delegate {
   #broadcastJoin(): void {
     const intent = { type: 'join', LTime: this.#clock.time, Node: this.#options.name } as const
     this.#roster.joinIntent(intent)
-    this.#rumours.tell('intent', this.#options.codec.encodeSerf(intent))
+    this.#broadcasts.tell('intent', this.#options.codec.encodeSerf(intent))
   }
 
   #done(ticket: number): void {
     this.#out.push({ kind: 'done', ticket, joined: 0 })
   }
 
-  #tell(event: MemberEventKind, member: SerfMember, note: string): void {
-    const words = {
+  #emitMemberEvent(event: MemberEventKind, member: SerfMember, note: string): void {
+    const messages = {
       join: `EventMemberJoin: ${member.name} ${member.addr}`,
       leave: `EventMemberLeave${note}: ${member.name} ${member.addr}`,
       failed: `EventMemberFailed: ${member.name} ${member.addr}`,
       update: `EventMemberUpdate: ${member.name}`,
       reap: `EventMemberReap: ${member.name}`,
     }
-    this.#log('info', `serf: ${words[event]}`)
+    this.#log('info', `serf: ${messages[event]}`)
     if (event === 'reap') {
-      this.#places.forget(member.name)
+      this.#coordinates.forget(member.name)
     }
     this.#out.push({ kind: 'member', event, member: { ...member } })
   }

@@ -1,4 +1,4 @@
-/** Pools of Serf on a virtual network: joining, failing, leaving, events, queries, partitions, names that two claim. */
+/** Tests Serf pools on a simulated network: join, failure, leave, events, queries and name conflicts. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { gossipCodec } from '../../wire/gossip/serf.ts'
@@ -24,7 +24,7 @@ function pool(size: number, options: Partial<SimOptions> = {}): { sim: Simulatio
 const sees = (member: SimMember, name: string) => member.serf.member(name)?.status
 
 suite('serf', () => {
-  test('a lone member asks for no timer at all', () => {
+  test('a single member needs no timer', () => {
     const sim = new Simulation({ seed: 1 })
     const lone = sim.add('a')
     assert.equal(lone.serf.wakeAt(), null)
@@ -35,7 +35,7 @@ suite('serf', () => {
     )
   })
 
-  test('members meet; one that dies is failed everywhere, and back when it comes back', () => {
+  test('a member that dies is marked failed everywhere, and alive again when it rejoins', () => {
     const { sim, all } = pool(5)
     sim.kill(all[4]!)
     const rest = all.slice(0, 4)
@@ -49,26 +49,26 @@ suite('serf', () => {
       sim.run(60_000, () => all.every((member) => sees(member, 'n4') === 'alive')),
       -1,
     )
-    const told = rest[0]!.events.filter(({ text }) => text.endsWith('n4')).map(({ text }) => text)
-    assert.deepEqual(told, ['join n4', 'failed n4', 'join n4'])
+    const events = rest[0]!.events.filter(({ text }) => text.endsWith('n4')).map(({ text }) => text)
+    assert.deepEqual(events, ['join n4', 'failed n4', 'join n4'])
   })
 
-  test('whoever left and comes back is alive at once to all that it joins, though gossip should miss them', () => {
+  test('a member that left and rejoins is immediately alive to the nodes that it joins, even without gossip', () => {
     const { sim, all } = pool(4)
-    const [first, second, third, back] = all as [SimMember, SimMember, SimMember, SimMember]
+    const [first, second, third, restarted] = all as [SimMember, SimMember, SimMember, SimMember]
     const ticket = sim.ticket()
-    sim.tell(back, { kind: 'leave', ticket })
-    sim.run(20_000, () => back.effects.some((effect) => effect.kind === 'done' && effect.ticket === ticket))
-    sim.kill(back)
+    sim.tell(restarted, { kind: 'leave', ticket })
+    sim.run(20_000, () => restarted.effects.some((effect) => effect.kind === 'done' && effect.ticket === ticket))
+    sim.kill(restarted)
     assert.deepEqual(
       [first, second, third].map((member) => sees(member, 'n3')),
       ['left', 'left', 'left'],
     )
     sim.loss = 1
-    sim.restart(back)
+    sim.restart(restarted)
     const addresses = [first.address, second.address]
-    sim.tell(back, { kind: 'join', ticket: sim.ticket(), addresses, ignoreOldEvents: true })
-    // By streams alone, and long before anybody would push and pull by itself.
+    sim.tell(restarted, { kind: 'join', ticket: sim.ticket(), addresses, ignoreOldEvents: true })
+    // Only streams work, and it is long before the first periodic push/pull.
     sim.run(100)
     assert.deepEqual(
       [first, second, third].map((member) => sees(member, 'n3')),
@@ -76,24 +76,24 @@ suite('serf', () => {
     )
   })
 
-  test('who has heard that a member is back, but not that it is alive, does not make others believe that it leaves', () => {
+  test("a node that has a member's join intent but not its alive message does not spread the old leave", () => {
     const { sim, all } = pool(3)
-    const [knowing, late, back] = all as [SimMember, SimMember, SimMember]
+    const [knowing, late, restarted] = all as [SimMember, SimMember, SimMember]
     const ticket = sim.ticket()
-    sim.tell(back, { kind: 'leave', ticket })
-    sim.run(20_000, () => back.effects.some((effect) => effect.kind === 'done' && effect.ticket === ticket))
-    sim.kill(back)
+    sim.tell(restarted, { kind: 'leave', ticket })
+    sim.run(20_000, () => restarted.effects.some((effect) => effect.kind === 'done' && effect.ticket === ticket))
+    sim.kill(restarted)
     sim.loss = 1
-    sim.restart(back)
-    sim.join(back, knowing)
+    sim.restart(restarted)
+    sim.join(restarted, knowing)
     sim.run(100)
     assert.deepEqual(
       [knowing, late].map((member) => sees(member, 'n2')),
       ['alive', 'left'],
     )
-    const LTime = back.serf.clocks().member
+    const LTime = restarted.serf.clocks().member
     const body = gossipCodec.encodeSerf({ type: 'join', LTime, Node: 'n2' })
-    sim.tell(late, { kind: 'packet', from: back.address, messages: [{ type: 'user', body }] })
+    sim.tell(late, { kind: 'packet', from: restarted.address, messages: [{ type: 'user', body }] })
     assert.equal(sees(late, 'n2'), 'left')
     sim.join(late, knowing)
     sim.run(100)
@@ -103,7 +103,7 @@ suite('serf', () => {
     )
   })
 
-  test('a graceful leave is a leave for everybody, and never a failure', () => {
+  test('a graceful leave is never seen as a failure', () => {
     const { sim, all } = pool(5)
     const ticket = sim.ticket()
     sim.tell(all[2]!, { kind: 'leave', ticket })
@@ -120,7 +120,7 @@ suite('serf', () => {
     }
   })
 
-  test('a lone member leaves at once', () => {
+  test('a single member leaves immediately', () => {
     const sim = new Simulation({ seed: 1 })
     const lone = sim.add('a')
     sim.tell(lone, { kind: 'leave', ticket: 7 })
@@ -128,7 +128,7 @@ suite('serf', () => {
     assert.deepEqual(view(lone), { left: ['a'] })
   })
 
-  test('a forced leave turns failed into left everywhere; pruning takes the member off the list', () => {
+  test('force-leave turns failed into left everywhere, and prune removes the member', () => {
     const { sim, all } = pool(4)
     for (const [name, prune] of [
       ['n3', false],
@@ -143,14 +143,14 @@ suite('serf', () => {
     assert.ok(all[1]!.events.some(({ text }) => text === 'reap n2'))
   })
 
-  test('a member that is said to have left says otherwise', () => {
+  test('a live member refutes a leave intent about itself', () => {
     const { sim, all } = pool(3)
     sim.tell(all[0]!, { kind: 'force-leave', ticket: sim.ticket(), name: 'n1', prune: false })
     sim.run(10_000)
     for (const member of all) assert.equal(sees(member, 'n1'), 'alive')
   })
 
-  test('tags that change are news to all', () => {
+  test('tag changes reach all members', () => {
     const { sim, all } = pool(3)
     sim.tell(all[0]!, { kind: 'set-tags', ticket: sim.ticket(), tags: { role: 'db' } })
     sim.run(5000)
@@ -160,7 +160,7 @@ suite('serf', () => {
     assert.ok(all[0]!.effects.some((effect) => effect.kind === 'refused' && effect.ticket === 99))
   })
 
-  test('user events reach everybody once, newcomers not at all', () => {
+  test('user events reach each member once, and not those that join later', () => {
     const { sim, all } = pool(10)
     for (const name of ['one', 'two']) {
       const event = { kind: 'user-event', ticket: sim.ticket(), name, payload: text('x'), coalesce: false } as const
@@ -170,17 +170,17 @@ suite('serf', () => {
     const late = sim.add('late')
     sim.join(late, all[0]!)
     sim.run(60_000)
-    const heard = (member: SimMember) =>
+    const delivered = (member: SimMember) =>
       member.effects.flatMap((effect) => (effect.kind === 'user-event' ? [effect.name] : [])).sort()
-    for (const member of all) assert.deepEqual(heard(member), ['one', 'two'])
-    assert.deepEqual(heard(late), [])
+    for (const member of all) assert.deepEqual(delivered(member), ['one', 'two'])
+    assert.deepEqual(delivered(late), [])
     const big = { kind: 'user-event', ticket: 77, name: 'big', payload: new Uint8Array(510), coalesce: false } as const
     sim.tell(all[0]!, big)
     const refused = all[0]!.effects.find((effect) => effect.kind === 'refused')
     assert.match(refused?.kind === 'refused' ? refused.message : '', /exceeds configured limit of 512 bytes/)
   })
 
-  test('a question is answered by those it is meant for, acks included, relays or not', () => {
+  test("the members that match a query's filter ack and respond once, even with relays", () => {
     const { sim, all } = pool(8)
     const ticket = sim.ticket()
     sim.tell(all[0]!, {
@@ -192,13 +192,13 @@ suite('serf', () => {
       wantAcks: true,
       relayFactor: 2,
     })
-    const answered = new Set<SimMember>()
+    const responded = new Set<SimMember>()
     const finished = sim.run(60_000, () => {
       for (const member of all) {
-        const asked = member.effects.find((effect) => effect.kind === 'query')
-        if (asked?.kind !== 'query' || answered.has(member)) continue
-        answered.add(member)
-        sim.tell(member, { kind: 'respond', query: asked.query, payload: text(member.name) })
+        const request = member.effects.find((effect) => effect.kind === 'query')
+        if (request?.kind !== 'query' || responded.has(member)) continue
+        responded.add(member)
+        sim.tell(member, { kind: 'respond', query: request.query, payload: text(member.name) })
       }
       return all[0]!.effects.some((effect) => effect.kind === 'done' && effect.ticket === ticket)
     })
@@ -209,7 +209,7 @@ suite('serf', () => {
     assert.deepEqual(from('query-response'), ['n0', 'n3', 'n5'])
   })
 
-  test('a name that two claim: the newcomer that most others do not know gives way', () => {
+  test('in a name conflict, the node in the minority gives up', () => {
     const { sim, all } = pool(4)
     const twin = sim.add('twin')
     twin.serf = makeSerf({
@@ -229,10 +229,10 @@ suite('serf', () => {
     assert.equal(all[0]!.serf.member('n1')!.addr, all[1]!.address.host)
   })
 
-  test('whom the owner refuses is not let in', () => {
+  test('a member that fails the admission check cannot join', () => {
     const sim = new Simulation({ seed: 1 })
     const other = sim.add('other', { dc: 'two' })
-    const choosy = makeSerf({
+    const strict = makeSerf({
       name: 'a',
       address: { host: '10.9.9.9', port: 1 },
       tags: { dc: 'one' },
@@ -243,21 +243,26 @@ suite('serf', () => {
       now: 0,
       refusal: (candidates) => candidates.find(({ tags }) => tags.dc !== 'one') && 'wrong datacenter',
     })
-    choosy.take()
-    choosy.step(1, { kind: 'join', ticket: 1, addresses: [other.address], ignoreOldEvents: false })
-    const [stream] = choosy.take()
+    strict.take()
+    strict.step(1, { kind: 'join', ticket: 1, addresses: [other.address], ignoreOldEvents: false })
+    const [stream] = strict.take()
     assert.equal(stream?.kind, 'open-stream')
-    const asked = stream?.kind === 'open-stream' ? stream : undefined
-    other.serf.step(1, { kind: 'stream-request', id: 1, from: { host: '10.9.9.9', port: 1 }, message: asked!.message })
-    const answer = other.serf.take().find((effect) => effect.kind === 'answer-stream')
-    const bytes = encodeStream(answer?.kind === 'answer-stream' ? answer.message! : asked!.message, true)
-    choosy.step(2, { kind: 'stream-reply', id: asked!.id, message: new StreamReader().feed(bytes)! })
-    const refused = choosy.take().find((effect) => effect.kind === 'refused')
+    const request = stream?.kind === 'open-stream' ? stream : undefined
+    other.serf.step(1, {
+      kind: 'stream-request',
+      id: 1,
+      from: { host: '10.9.9.9', port: 1 },
+      message: request!.message,
+    })
+    const response = other.serf.take().find((effect) => effect.kind === 'answer-stream')
+    const bytes = encodeStream(response?.kind === 'answer-stream' ? response.message! : request!.message, true)
+    strict.step(2, { kind: 'stream-reply', id: request!.id, message: new StreamReader().feed(bytes)! })
+    const refused = strict.take().find((effect) => effect.kind === 'refused')
     assert.match(refused?.kind === 'refused' ? refused.message : '', /wrong datacenter/)
-    assert.equal(choosy.members().length, 1)
+    assert.equal(strict.members().length, 1)
   })
 
-  test('keys come, go and change places by query', () => {
+  test('key queries install, use, list and remove keys', () => {
     const ring = new GossipKeyring([new Uint8Array(16)])
     const lone = makeSerf({
       name: 'a',
@@ -271,31 +276,31 @@ suite('serf', () => {
       keyring: ring,
     })
     const key = new Uint8Array(32).fill(7)
-    const ask = (name: string, Key: Uint8Array) => {
+    const sendQuery = (name: string, Key: Uint8Array) => {
       lone.take()
       lone.step(1, { kind: 'query', ticket: 1, name, payload: gossipCodec.encodeSerf({ type: 'keyRequest', Key }) })
       const effect = lone.take().find(({ kind }) => kind === 'query-response')
       const payload = effect?.kind === 'query-response' ? effect.payload! : new Uint8Array(0)
-      const answer = gossipCodec.decodeSerf(payload)
-      return answer.type === 'keyResponse' ? answer : undefined
+      const response = gossipCodec.decodeSerf(payload)
+      return response.type === 'keyResponse' ? response : undefined
     }
-    assert.equal(ask('_serf_use-key', key)?.Message, 'Requested key is not in the keyring')
-    assert.equal(ask('_serf_install-key', key)?.Result, true)
-    assert.equal(ask('_serf_install-key', new Uint8Array(5))?.Result, false)
-    assert.equal(ask('_serf_use-key', key)?.Result, true)
-    assert.equal(ask('_serf_remove-key', key)?.Message, 'Removing the primary key is not allowed')
-    assert.deepEqual(ask('_serf_list-keys', new Uint8Array(0))?.Keys?.length, 2)
-    assert.equal(ask('_serf_remove-key', new Uint8Array(16))?.Result, true)
+    assert.equal(sendQuery('_serf_use-key', key)?.Message, 'Requested key is not in the keyring')
+    assert.equal(sendQuery('_serf_install-key', key)?.Result, true)
+    assert.equal(sendQuery('_serf_install-key', new Uint8Array(5))?.Result, false)
+    assert.equal(sendQuery('_serf_use-key', key)?.Result, true)
+    assert.equal(sendQuery('_serf_remove-key', key)?.Message, 'Removing the primary key is not allowed')
+    assert.deepEqual(sendQuery('_serf_list-keys', new Uint8Array(0))?.Keys?.length, 2)
+    assert.equal(sendQuery('_serf_remove-key', new Uint8Array(16))?.Result, true)
     assert.deepEqual(ring.keys, [key])
   })
 
-  test('members forgotten in time: the failed and those that left', () => {
+  test('a failed member is reaped after the reconnect timeout', () => {
     const { sim, all } = pool(3, { serf: { reconnectTimeoutMs: 100_000, tombstoneTimeoutMs: 50_000 } })
     sim.kill(all[2]!)
     sim.run(60_000, () => sees(all[0]!, 'n2') === 'failed')
     const from = sim.now
-    const gone = sim.run(200_000, () => sees(all[0]!, 'n2') === undefined)
-    assert.ok(gone - from > 99_000 && gone - from < 120_000, String(gone - from))
+    const reapedAt = sim.run(200_000, () => sees(all[0]!, 'n2') === undefined)
+    assert.ok(reapedAt - from > 99_000 && reapedAt - from < 120_000, String(reapedAt - from))
     assert.equal(sees(all[0]!, 'n1'), 'alive')
   })
 })

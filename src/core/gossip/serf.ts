@@ -1,7 +1,7 @@
 /**
- * The face of gossip: one pool of Serf over memberlist, as a core. Decides who is a member and in what state, hands on
- * user events and queries once each, keeps the network coordinate, and says what to send. It owns no socket, timer or
- * clock; agent/gossip/gossip.ts drives it, simulations play its network. Source: docs/internals/serf.md.
+ * The public API of gossip: one Serf pool over memberlist, as a pure core. It tracks membership, delivers each user
+ * event and query once, maintains the network coordinate and decides what to send. It has no socket, timer or clock:
+ * agent/gossip/gossip.ts or a simulation drives it. Source: docs/internals/serf.md.
  */
 import type { Serf, SerfOptions } from './serf-messages.ts'
 import { Pool } from './serf-pool.ts'

@@ -1,4 +1,4 @@
-/** Which server is asked first, and when that changes. */
+/** Tests the order of servers and its rebalancing. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
@@ -16,49 +16,49 @@ function member(name: string, dc = 'dc1', status: SerfMember['status'] = 'alive'
 
 function startServers(seed = 1) {
   const servers = makeServers({ random: seededRandom(seed) })
-  const tell = (event: MemberEventKind, whom: SerfMember, now = 0) =>
-    servers.step(now, { kind: 'member', event, member: whom })
+  const notify = (event: MemberEventKind, target: SerfMember, now = 0) =>
+    servers.step(now, { kind: 'member', event, member: target })
   const names = (dc = 'dc1') => servers.of(dc).map(({ name }) => name)
-  return { servers, tell, names }
+  return { servers, tell: notify, names }
 }
 
-suite('the list of servers', () => {
-  test('holds servers alone, in the order in which they came', () => {
-    const { tell, names, servers } = startServers()
-    for (const name of ['a', 'b', 'c']) tell('join', member(name))
-    tell('join', { ...member('client'), tags: { role: 'node', dc: 'dc1' } })
+suite('the server list', () => {
+  test('contains only servers, in join order', () => {
+    const { tell: notify, names, servers } = startServers()
+    for (const name of ['a', 'b', 'c']) notify('join', member(name))
+    notify('join', { ...member('client'), tags: { role: 'node', dc: 'dc1' } })
     assert.deepEqual(names(), ['a', 'b', 'c'])
-    tell('leave', member('a', 'dc1', 'left'))
-    tell('reap', member('b', 'dc1', 'failed'))
+    notify('leave', member('a', 'dc1', 'left'))
+    notify('reap', member('b', 'dc1', 'failed'))
     assert.deepEqual(names(), ['c'])
-    tell('leave', member('c', 'dc1', 'left'))
+    notify('leave', member('c', 'dc1', 'left'))
     assert.deepEqual(servers.datacenters(), [])
   })
 
-  test('puts who failed a call behind all others, and who failed in gossip behind those', () => {
-    const { tell, names, servers } = startServers()
-    for (const name of ['a', 'b', 'c']) tell('join', member(name))
+  test('moves a server back after a failed RPC, and servers failed in gossip behind it', () => {
+    const { tell: notify, names, servers } = startServers()
+    for (const name of ['a', 'b', 'c']) notify('join', member(name))
     servers.failed(servers.of('dc1')[0]!)
     assert.deepEqual(names(), ['b', 'c', 'a'])
-    tell('failed', member('b', 'dc1', 'failed'))
+    notify('failed', member('b', 'dc1', 'failed'))
     assert.deepEqual(names(), ['c', 'a', 'b'])
     servers.failed(servers.of('dc1')[0]!)
     assert.deepEqual(names(), ['a', 'c', 'b'])
-    tell('join', member('b'))
+    notify('join', member('b'))
     assert.deepEqual(names(), ['a', 'c', 'b'])
     assert.ok(servers.of('dc1').every(({ failed }) => !failed))
   })
 
-  test('learns where a server is now', () => {
-    const { tell, servers } = startServers()
-    tell('join', member('a'))
-    tell('update', { ...member('a'), addr: 'fe80::1' })
+  test('tracks address changes', () => {
+    const { tell: notify, servers } = startServers()
+    notify('join', member('a'))
+    notify('update', { ...member('a'), addr: 'fe80::1' })
     assert.equal(servers.of('dc1')[0]?.address, '[fe80::1]:8300')
   })
 
-  test('is shuffled after some minutes, behind one that answers a ping', () => {
-    const { tell, names, servers } = startServers(3)
-    for (const name of ['a', 'b', 'c', 'd']) tell('join', member(name))
+  test('is shuffled after a few minutes, with a server that answers a ping first', () => {
+    const { tell: notify, names, servers } = startServers(3)
+    for (const name of ['a', 'b', 'c', 'd']) notify('join', member(name))
     const at = servers.wakeAt()!
     assert.ok(at >= 2 * MINUTE && at <= 3 * MINUTE)
     servers.step(at - 1, { kind: 'tick' })
@@ -69,7 +69,7 @@ suite('the list of servers', () => {
     servers.step(at, { kind: 'pinged', server: first!.server, alive: false })
     const [second] = servers.take()
     assert.notEqual(second!.server.name, first!.server.name)
-    tell('join', member('late'), at)
+    notify('join', member('late'), at)
     servers.step(at, { kind: 'pinged', server: second!.server, alive: true })
     assert.deepEqual(servers.take(), [])
     assert.equal(names()[0], second!.server.name)
@@ -78,9 +78,9 @@ suite('the list of servers', () => {
     assert.ok(servers.wakeAt()! > at + MINUTE)
   })
 
-  test('stays as it is when nobody answers, and when who answers has gone', () => {
-    const { tell, names, servers } = startServers(4)
-    for (const name of ['a', 'b']) tell('join', member(name))
+  test('keeps its order if no ping succeeds, and drops a pinged server that left', () => {
+    const { tell: notify, names, servers } = startServers(4)
+    for (const name of ['a', 'b']) notify('join', member(name))
     servers.step(servers.wakeAt()!, { kind: 'tick' })
     for (let round = 0; round < 2; round++) {
       const [ping] = servers.take()
@@ -90,23 +90,23 @@ suite('the list of servers', () => {
     assert.deepEqual(names(), ['a', 'b'])
     servers.step(servers.wakeAt()!, { kind: 'tick' })
     const [ping] = servers.take()
-    tell('leave', member(ping!.server.name, 'dc1', 'left'))
+    notify('leave', member(ping!.server.name, 'dc1', 'left'))
     servers.step(9 * MINUTE, { kind: 'pinged', server: ping!.server, alive: true })
     assert.equal(names().length, 1)
   })
 
-  test('changes more seldom where many agents share few servers', () => {
-    const { tell, servers } = startServers()
+  test('rebalances less often when many agents share few servers', () => {
+    const { tell: notify, servers } = startServers()
     servers.step(0, { kind: 'cluster-size', nodes: 100_000 })
-    tell('join', member('a'))
+    notify('join', member('a'))
     assert.ok(servers.wakeAt()! > 25 * MINUTE)
   })
 
   test('spreads agents over servers', () => {
     const firsts = new Map<string, number>()
     for (let seed = 1; seed <= 60; seed++) {
-      const { tell, names, servers } = startServers(seed)
-      for (const name of ['a', 'b', 'c']) tell('join', member(name))
+      const { tell: notify, names, servers } = startServers(seed)
+      for (const name of ['a', 'b', 'c']) notify('join', member(name))
       servers.step(3 * MINUTE, { kind: 'tick' })
       servers.step(3 * MINUTE, { kind: 'pinged', server: servers.take()[0]!.server, alive: true })
       firsts.set(names()[0]!, (firsts.get(names()[0]!) ?? 0) + 1)
@@ -126,7 +126,7 @@ function at(seconds: number): Coordinate {
   return { ...origin, Vec: [seconds, ...origin.Vec!.slice(1)] }
 }
 
-function places(
+function poolOf(
   found: Record<string, [dc: string, seconds: number | undefined, status?: SerfMember['status']]>,
 ): Places {
   return {
@@ -137,7 +137,7 @@ function places(
 }
 
 suite('datacenters', () => {
-  const wan = places({
+  const wan = poolOf({
     'own.dc1': ['dc1', 5],
     'x.far': ['far', 0.3],
     'a.near': ['near', 0.9],
@@ -149,22 +149,22 @@ suite('datacenters', () => {
     'down.failed': ['failed', 0.5, 'failed'],
   })
 
-  test('are told by their median distance, one’s own first, unknown ones last by name', () => {
+  test('are sorted by median distance, the local one first and unknown ones last by name', () => {
     assert.deepEqual(datacentersByDistance('dc1', [wan]), ['dc1', 'near', 'far', 'failed', 'also', 'unknown'])
   })
 
-  test('are as near as the nearest way to them', () => {
-    const lan = places({ own: ['dc1', 0], y: ['unknown', 0.001] })
+  test('use the shortest distance of all pools', () => {
+    const lan = poolOf({ own: ['dc1', 0], y: ['unknown', 0.001] })
     assert.equal(datacentersByDistance('dc1', [lan, wan])[1], 'unknown')
   })
 
-  test('show where each of their servers stands, pool by pool', () => {
-    const maps = datacenterMaps({ lan: places({ own: ['dc1', 0] }), wan, none: undefined })
+  test("list their servers' coordinates per pool", () => {
+    const maps = datacenterMaps({ lan: poolOf({ own: ['dc1', 0] }), wan, none: undefined })
     assert.deepEqual(
       maps.map(({ AreaID, Datacenter, Coordinates }) => `${AreaID} ${Datacenter} ${Coordinates?.length}`),
       ['lan dc1 1', 'wan dc1 1', 'wan far 1', 'wan near 3', 'wan failed 1'],
     )
-    const alone = { ...places({}), members: () => [member('me.dc1')], coordinateOf: () => undefined }
+    const alone = { ...poolOf({}), members: () => [member('me.dc1')], coordinateOf: () => undefined }
     assert.deepEqual(datacenterMaps({ wan: alone }), [])
     const Coordinates = [{ Node: 'me', Segment: '', Coord: alone.coordinate() }]
     assert.deepEqual(datacenterMaps({ wan: alone }, 'me.dc1'), [{ Datacenter: 'dc1', AreaID: 'wan', Coordinates }])

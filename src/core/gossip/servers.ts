@@ -1,8 +1,7 @@
 /**
- * Which server to ask: the servers that gossip tells of, by datacenter, each list in the order in which they are tried.
- * The first serves until it fails or some minutes have passed; then the list is shuffled, so that the load of many agents
- * spreads, and a first one is kept only if it answers a ping. How a server is reached is not decided here. Source:
- * Consul's agent/router (manager.go, router.go).
+ * Selects the server for RPCs. It keeps the servers known from gossip in one ordered list per datacenter. The first is
+ * used until it fails or a few minutes have passed; the list is then shuffled to spread the load, and the new first
+ * server must answer a ping. Source: Consul's agent/router (manager.go, router.go).
  */
 import type { Core, Tick } from '../../base/core.ts'
 import { joinHostPort } from '../../base/host-port.ts'
@@ -15,53 +14,53 @@ import { isServer } from './pools.ts'
 import type { MemberEventKind, SerfMember } from './roster.ts'
 
 export interface ServerInfo {
-  /** As its pool names it: in the WAN with its datacenter behind it. */
+  /** The member name, which in the WAN ends in the datacenter. */
   name: string
-  /** Its node's name alone. */
+  /** The node name, without the datacenter. */
   node: string
   id: string
   datacenter: string
-  /** `host:port` of its RPC. */
+  /** The RPC address as `host:port`. */
   address: string
-  /** Gossip counts it as failed: it may be asked when nobody else is left. */
+  /** Whether gossip considers it failed. Such a server is a last resort. */
   failed: boolean
-  /** It runs Proconsul, not Consul. */
+  /** Whether it runs Proconsul rather than Consul. */
   proconsul?: boolean
 }
 
 export type ServersInput =
   | Tick
   | { kind: 'member'; event: MemberEventKind; member: SerfMember }
-  /** All members of the pool, servers or not: the more of them, the seldomer each changes its server. */
+  /** The pool size, including client agents. Larger pools rebalance less often. */
   | { kind: 'cluster-size'; nodes: number }
   /** A ping's outcome. */
   | { kind: 'pinged'; server: ServerInfo; alive: boolean }
 
-/** Ask it whether it is there, and tell. */
+/** Asks the driver to ping a server and report back with `pinged`. */
 export interface ServersEffect {
   kind: 'ping'
   server: ServerInfo
 }
 
 export interface Servers extends Core<ServersInput, ServersEffect> {
-  /** In the order in which they should be tried, those that have failed last; empty for an unknown datacenter. */
+  /** Returns a datacenter's servers in the order to try them, failed ones last. Empty for an unknown datacenter. */
   of(datacenter: string): readonly ServerInfo[]
-  /** A call could not be made, or was lost: others go first from now on. */
+  /** Moves a server to the back of its list after a failed RPC. */
   failed(server: ServerInfo): void
-  /** By name. */
+  /** Sorted by name. */
   datacenters(): string[]
 }
 
-/** A server is kept for so long at least, and up to half as long again. */
+/** Minimum time between rebalances. Jitter adds up to half of it. */
 const REUSE_MS: Millis = 120_000
 const REUSE_JITTER = 1 / 2
-/** New connections that one server should see in a second, from all agents together. */
+/** Target rate of new connections per server, from all agents together. */
 const NEW_CONNECTIONS_PER_SECOND = 64
 
 interface List {
   servers: ServerInfo[]
   rebalanceAt: Instant
-  /** Those still to be pinged in this round, and the one whose answer is awaited. */
+  /** Servers left to ping in this rebalance. The first one's ping is in flight. */
   pinging: ServerInfo[] | null
 }
 
@@ -70,7 +69,7 @@ export function makeServers({ random }: { random: Random }): Servers {
   let effects: ServersEffect[] = []
   let nodes = 1
 
-  function learn(now: Instant, { event, member }: Extract<ServersInput, { kind: 'member' }>): void {
+  function onMemberEvent(now: Instant, { event, member }: Extract<ServersInput, { kind: 'member' }>): void {
     const server = serverInfo(member)
     if (server === undefined) return
     const list = lists.get(server.datacenter)
@@ -82,7 +81,7 @@ export function makeServers({ random }: { random: Random }): Servers {
     } else if (list === undefined) {
       lists.set(server.datacenter, { servers: [server], rebalanceAt: nextRebalance(now, 1), pinging: null })
     } else {
-      list.servers = inOrder(at < 0 ? [...list.servers, server] : list.servers.with(at, server))
+      list.servers = failedLast(at < 0 ? [...list.servers, server] : list.servers.with(at, server))
     }
   }
 
@@ -115,10 +114,10 @@ export function makeServers({ random }: { random: Random }): Servers {
       if (list.pinging.length === 0) list.pinging = null
       return
     }
-    // The round's order, for those who are still there; whoever came meanwhile goes last.
-    const place = new Map(list.pinging.map(({ name }, at) => [name, at]))
-    const placeOf = ({ name }: ServerInfo) => place.get(name) ?? list.servers.length
-    list.servers = inOrder(list.servers.toSorted((a, b) => placeOf(a) - placeOf(b)))
+    // Adopt the shuffled order. Servers that joined meanwhile go last.
+    const position = new Map(list.pinging.map(({ name }, at) => [name, at]))
+    const positionOf = ({ name }: ServerInfo) => position.get(name) ?? list.servers.length
+    list.servers = failedLast(list.servers.toSorted((a, b) => positionOf(a) - positionOf(b)))
     list.pinging = null
   }
 
@@ -129,7 +128,7 @@ export function makeServers({ random }: { random: Random }): Servers {
           for (const list of lists.values()) if (now >= list.rebalanceAt) rebalance(now, list)
           return
         case 'member':
-          return learn(now, input)
+          return onMemberEvent(now, input)
         case 'cluster-size':
           nodes = input.nodes
           return
@@ -153,13 +152,13 @@ export function makeServers({ random }: { random: Random }): Servers {
       const at = list?.servers.findIndex((each) => each.name === name) ?? -1
       if (list === undefined || at < 0) return
       const [server] = list.servers.slice(at)
-      list.servers = inOrder([...list.servers.toSpliced(at, 1), server!])
+      list.servers = failedLast([...list.servers.toSpliced(at, 1), server!])
     },
     datacenters: () => [...lists.keys()].sort(),
   }
 }
 
-/** Undefined for a member that is no server. */
+/** Returns undefined if the member is not a server. */
 export function serverInfo({ name, addr, tags, status }: SerfMember): ServerInfo | undefined {
   if (!isServer(tags)) return undefined
   const datacenter = tags.dc ?? ''
@@ -175,29 +174,29 @@ export function serverInfo({ name, addr, tags, status }: SerfMember): ServerInfo
   }
 }
 
-/** Stable, those that have failed last. */
-function inOrder(servers: ServerInfo[]): ServerInfo[] {
+/** Stable sort that puts failed servers last. */
+function failedLast(servers: ServerInfo[]): ServerInfo[] {
   return servers.toSorted((a, b) => Number(a.failed) - Number(b.failed))
 }
 
-/** A pool, as far as distances go. */
+/** A pool's members and network coordinates. */
 export interface Places {
   members(): SerfMember[]
-  /** One's own. */
+  /** This node's coordinate. */
   coordinate(): Coordinate
   coordinateOf(name: string): Coordinate | undefined
 }
 
 /**
- * All datacenters that servers are known of, nearest first: by the median round-trip time to their servers, and by name
- * where that is equal or unknown. One's own is at no distance.
+ * Lists the known datacenters by the median round-trip time to their servers, and by name where that is equal or
+ * unknown. The local datacenter has distance 0.
  */
 export function datacentersByDistance(own: string, pools: readonly Places[]): string[] {
   const nearest = new Map<string, number>()
   for (const pool of pools) {
     const distances = new Map<string, number[]>()
     const from = pool.coordinate()
-    for (const { name, datacenter } of present(pool)) {
+    for (const { name, datacenter } of currentServers(pool)) {
       const to = datacenter === own ? from : pool.coordinateOf(name)
       const distance = datacenter === own ? 0 : to === undefined ? Number.POSITIVE_INFINITY : distanceSeconds(from, to)
       distances.set(datacenter, [...(distances.get(datacenter) ?? []), distance])
@@ -212,15 +211,15 @@ export function datacentersByDistance(own: string, pools: readonly Places[]): st
 }
 
 /**
- * Where each server stands, by datacenter, in each pool. Names lose the datacenter that they end in within the WAN.
- * @param own one's own name there: of oneself no other member tells
+ * Returns the servers' coordinates by pool and datacenter, without the datacenter suffix of WAN names.
+ * @param own this node's member name, whose coordinate comes from the pool itself
  */
 export function datacenterMaps(pools: Record<string, Places | undefined>, own = ''): DatacenterMap[] {
   const maps: DatacenterMap[] = []
   for (const [area, pool] of Object.entries(pools)) {
     if (pool === undefined) continue
     const byDatacenter = new Map<string, DatacenterMap>()
-    for (const { name, datacenter } of present(pool)) {
+    for (const { name, datacenter } of currentServers(pool)) {
       const Coord = name === own ? pool.coordinate() : pool.coordinateOf(name)
       if (Coord === undefined) continue
       const map = byDatacenter.get(datacenter) ?? { Datacenter: datacenter, AreaID: area, Coordinates: [] }
@@ -233,6 +232,6 @@ export function datacenterMaps(pools: Record<string, Places | undefined>, own = 
   return maps
 }
 
-function present(pool: Places): ServerInfo[] {
+function currentServers(pool: Places): ServerInfo[] {
   return pool.members().flatMap((member) => (member.status === 'left' ? [] : (serverInfo(member) ?? [])))
 }
