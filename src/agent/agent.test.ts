@@ -1,4 +1,4 @@
-/** An agent's start in unlucky orders: what the world does early or late must not leave it without its duties. */
+/** Agent startup with unusual ordering of events. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { makeLog } from '../base/log.ts'
@@ -9,7 +9,7 @@ import { loadConfig } from './config/build.ts'
 
 const FREE_PORTS = { http: 0, dns: 0, server: 0, serf_lan: 0, serf_wan: 0, grpc: -1 }
 
-test('a server that leads before it has read its files still serves', async () => {
+test('a server that is elected before it has loaded its registrations still serves requests', async () => {
   let elected = () => {}
   const election = new Promise<void>((done) => {
     elected = done

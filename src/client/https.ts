@@ -4,7 +4,7 @@ import { connect, type Socket } from 'node:net'
 import { secured, type TlsWish } from '../host/tls/tls.ts'
 
 export interface TlsOptions {
-  /** PEM. Undefined: the system's. */
+  /** PEM certificates; undefined for the system CAs. */
   ca?: string[]
   cert?: string
   key?: string
@@ -45,12 +45,12 @@ export function openHttps(settings: RequestOptions, options: ClientOptions, sock
 }
 
 function tlsOf({ ca, cert = '', key = '', serverName = '', verify }: TlsOptions = { verify: true }) {
-  // An empty list would stand for the system's certificates, whereas an empty CA directory trusts nobody.
+  // An empty list would select the system CAs, but an empty CA directory must trust nothing.
   const papers = { ca: ca?.length === 0 ? [''] : (ca ?? []), cert, key }
   return { papers, serverName, skipVerify: !verify, protocol: '' }
 }
 
-/** Opens connections as the request says; Node ignores a request's `createConnection` when it has an agent. */
+/** Delegates to the request's `createConnection`, which Node otherwise ignores when an agent is set. */
 function makePool(): Agent {
   const pool = new http.Agent({ keepAlive: true })
   pool.createConnection = (request, done) => request.createConnection?.(request, done!)

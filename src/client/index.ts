@@ -1,6 +1,7 @@
 /**
- * `proconsul/client`: the client of `proconsul/api` for Node.js, set up as Consul's own tools are: by the environment
- * (CONSUL_HTTP_ADDR, CONSUL_CACERT ...), Unix sockets and client certificates included. What is given here beats a variable.
+ * `proconsul/client`: the `proconsul/api` client for Node.js. Like Consul's tools, it is configured by environment
+ * variables (CONSUL_HTTP_ADDR, CONSUL_CACERT ...) and supports Unix sockets and client certificates. Options override
+ * the environment.
  *
  *     const consul = connect({ address: 'https://127.0.0.1:8501', caFile: 'consul-agent-ca.pem' })
  *
@@ -18,36 +19,36 @@ export { TransportError } from './transport.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
-/** What is empty counts as not given. */
+/** Empty strings count as not set. */
 export interface ConnectOptions {
-  /** Host and port, with http://, https:// or nothing before them, or unix:// and a path. CONSUL_HTTP_ADDR. */
+  /** host:port with an optional http:// or https:// prefix, or unix:// and a socket path. Default: CONSUL_HTTP_ADDR. */
   address?: string
-  /** CONSUL_HTTP_TOKEN. */
+  /** ACL token. Default: CONSUL_HTTP_TOKEN. */
   token?: string
-  /** A file with the token, which beats it. CONSUL_HTTP_TOKEN_FILE. */
+  /** File containing the token; takes precedence over `token`. Default: CONSUL_HTTP_TOKEN_FILE. */
   tokenFile?: string
   datacenter?: string
-  /** CONSUL_NAMESPACE. */
+  /** Default: CONSUL_NAMESPACE. */
   namespace?: string
-  /** CONSUL_PARTITION. */
+  /** Default: CONSUL_PARTITION. */
   partition?: string
-  /** Files of certificates that the agent is trusted by. CONSUL_CACERT, CONSUL_CAPATH. */
+  /** CA file and directory for verifying the agent. Defaults: CONSUL_CACERT, CONSUL_CAPATH. */
   caFile?: string
   caPath?: string
-  /** What this client shows to agents that ask for it. CONSUL_CLIENT_CERT, CONSUL_CLIENT_KEY. */
+  /** Client certificate and key for mutual TLS. Defaults: CONSUL_CLIENT_CERT, CONSUL_CLIENT_KEY. */
   certFile?: string
   keyFile?: string
-  /** Whose certificate the agent must have, in place of its host's. CONSUL_TLS_SERVER_NAME. */
+  /** Name to verify the agent's certificate against, instead of its host. Default: CONSUL_TLS_SERVER_NAME. */
   serverName?: string
-  /** For programs that ask often: connections to the agent are used again. */
+  /** Reuses connections, for programs that make many requests. */
   keepAlive?: boolean
-  /** The process's own when not given. */
+  /** Defaults to `process.env`. */
   env?: Environment
-  /** Hears of variables that make no sense. */
+  /** Receives warnings about invalid environment variables. */
   warn?(line: string): void
 }
 
-/** Options or environment ask for something that cannot be. */
+/** The options or the environment are invalid. */
 export class ClientConfigError extends Error {
   override name = 'ClientConfigError'
 }
@@ -101,7 +102,7 @@ function readAuth(env: Environment): { user: string; password: string } | undefi
 
 type TlsFiles = ReturnType<typeof tlsFiles>
 
-/** Wrong ones are told even when plain HTTP is spoken. */
+/** Invalid TLS files are reported even if plain HTTP is used. */
 function tlsFiles(options: ConnectOptions, env: Environment) {
   const files = {
     ca: options.caFile || env.CONSUL_CACERT || '',
@@ -135,11 +136,11 @@ function readFolder(path: string): string[] {
   }
 }
 
-function readText(path: string, failed: string): string {
+function readText(path: string, errorPrefix: string): string {
   try {
     return readFileSync(path, 'utf8')
   } catch (error) {
-    throw new ClientConfigError(`${failed === '' ? '' : `${failed}: `}${openError(error, path)}`)
+    throw new ClientConfigError(`${errorPrefix === '' ? '' : `${errorPrefix}: `}${openError(error, path)}`)
   }
 }
 
@@ -148,8 +149,8 @@ function readBool(env: Environment, name: string, warn: (line: string) => void):
   if (text === undefined || text === '') return undefined
   const value = parseGoBool(text)
   if (value === undefined) {
-    const why = `strconv.ParseBool: parsing ${quoteGo(text)}: invalid syntax`
-    warn(`${new Date().toISOString()} [WARN]  consul-api: could not parse ${name}: error=${quoteGo(why)}`)
+    const reason = `strconv.ParseBool: parsing ${quoteGo(text)}: invalid syntax`
+    warn(`${new Date().toISOString()} [WARN]  consul-api: could not parse ${name}: error=${quoteGo(reason)}`)
     return name === 'CONSUL_HTTP_SSL_VERIFY' ? false : undefined
   }
   return value

@@ -1,6 +1,6 @@
 /**
- * The API's transport over `node:http`, for the command line: Unix sockets, client certificates, and errors in the words
- * that Go's HTTP client has for them, because scripts look for those.
+ * API transport over `node:http`, used by the CLI. Supports Unix sockets and client certificates, and uses the error
+ * messages of Go's HTTP client because scripts match them.
  */
 import type { Agent, ClientRequest, RequestOptions } from 'node:http'
 import type { Socket } from 'node:net'
@@ -13,94 +13,102 @@ import type { TlsOptions } from './https.ts'
 
 export type { TlsOptions }
 
-/** The request got no answer. */
+/** The request received no response. */
 export class TransportError extends Error {
   override name = 'TransportError'
 }
 
 export interface TransportOptions {
   socket?: string
-  /** Given for https addresses. */
+  /** Set for https addresses. */
   tls?: TlsOptions
-  /** For programs that ask often: connections are used again. What is asked may come twice when the agent ends one just then. */
+  /** Reuses connections. A request may be sent twice if the agent closes its connection at that moment. */
   keepAlive?: boolean
-  /** What names the proxies; the process's own environment when not given. */
+  /** Source of the proxy variables; defaults to `process.env`. */
   env?: Record<string, string | undefined>
 }
 
 export function nodeTransport(options: TransportOptions): Transport {
   return async (first) => {
-    let asked = await introduced(first)
+    let request = await withUrlCredentials(first)
     for (let redirects = 0; ; redirects++) {
-      const answer = await askOnce(asked, options)
-      const next = redirected(asked, answer)
-      if (next === undefined) return answer
-      asked = next
-      if (redirects + 1 === REDIRECTS_MAX) throw failure(asked, `stopped after ${REDIRECTS_MAX} redirects`)
+      const response = await sendOnce(request, options)
+      const next = redirected(request, response)
+      if (next === undefined) return response
+      request = next
+      if (redirects + 1 === REDIRECTS_MAX) throw failure(request, `stopped after ${REDIRECTS_MAX} redirects`)
     }
   }
 }
 
-/** What stands before the host in `http://name:password@host`. */
-const USER = /^(https?:\/\/)[^/?#]*@/
+/** Matches the user info in `http://name:password@host`. */
+const USER_INFO = /^(https?:\/\/)[^/?#]*@/
 
-/** Who a URL says is asking is told to the server, unless the request has another. */
-async function introduced(asked: ApiRequest): Promise<ApiRequest> {
-  if (!USER.test(asked.url)) return asked
+/** Moves credentials from the URL to the Authorization header, unless that is already set. */
+async function withUrlCredentials(request: ApiRequest): Promise<ApiRequest> {
+  if (!USER_INFO.test(request.url)) return request
   const { authorizationOf, parseUrl } = await import('../host/http-client/url.ts')
-  const known = Object.keys(asked.headers).some((name) => name.toLowerCase() === 'authorization')
-  const headers = known ? asked.headers : { ...asked.headers, Authorization: authorizationOf(parseUrl(asked.url)) }
-  return { ...asked, headers, url: asked.url.replace(USER, '$1') }
+  const hasAuthorization = Object.keys(request.headers).some((name) => name.toLowerCase() === 'authorization')
+  const headers = hasAuthorization
+    ? request.headers
+    : { ...request.headers, Authorization: authorizationOf(parseUrl(request.url)) }
+  return { ...request, headers, url: request.url.replace(USER_INFO, '$1') }
 }
 
-/** As many as Go's client follows. */
+/** The same limit as Go's client. */
 const REDIRECTS_MAX = 10
 
-async function askOnce(asked: ApiRequest, options: TransportOptions): Promise<ApiResponse> {
-  const target = takeApart(asked.url)
+async function sendOnce(request: ApiRequest, options: TransportOptions): Promise<ApiResponse> {
+  const target = splitUrl(request.url)
   try {
     checkPort(target.port)
-    const way =
-      options.socket === undefined && !isHere(target.host) ? await findWay(asked, target, options.env) : undefined
+    const route =
+      options.socket === undefined && !isLoopbackIp(target.host)
+        ? await dialRoute(request, target, options.env)
+        : undefined
     const settings: RequestOptions = {
-      method: asked.method,
-      path: way?.path ?? target.path,
-      headers: { 'Accept-Encoding': 'identity', ...way?.headers, ...asked.headers },
-      signal: asked.signal,
+      method: request.method,
+      path: route?.path ?? target.path,
+      headers: { 'Accept-Encoding': 'identity', ...route?.headers, ...request.headers },
+      signal: request.signal,
       ...(options.socket === undefined
         ? { host: target.host, port: target.port === '' ? undefined : Number(target.port) }
-        : { socketPath: options.socket, headers: { Host: '127.0.0.1', ...asked.headers } }),
+        : { socketPath: options.socket, headers: { Host: '127.0.0.1', ...request.headers } }),
     }
-    const sent = asked.url.startsWith('https:')
-      ? (await import('./https.ts')).openHttps(settings, options, way?.socket)
-      : openPlain(settings, options, way?.socket)
+    const sent = request.url.startsWith('https:')
+      ? (await import('./https.ts')).openHttps(settings, options, route?.socket)
+      : openPlain(settings, options, route?.socket)
     try {
-      return await exchange(sent, asked)
+      return await exchange(sent, request)
     } catch (error) {
-      const wasEnded = sent.reusedSocket && (error as NodeJS.ErrnoException).code === 'ECONNRESET'
-      if (wasEnded && !asked.signal?.aborted) return await askOnce(asked, options)
+      const wasReset = sent.reusedSocket && (error as NodeJS.ErrnoException).code === 'ECONNRESET'
+      if (wasReset && !request.signal?.aborted) return await sendOnce(request, options)
       throw error
     }
   } catch (error) {
-    throw failure(asked, goReason(error, target.host, options.socket), error)
+    throw failure(request, goReason(error, target.host, options.socket), error)
   }
 }
 
-/** Addresses to which Node's own connections do as well. */
-function isHere(host: string): boolean {
+/** Loopback IP addresses, which need no resolver or proxy, so Node can connect directly. */
+function isLoopbackIp(host: string): boolean {
   return /^(?:127(?:\.\d+){3}|::1)$/.test(host)
 }
 
-/** How long the addresses of a name may take together. */
+/** Total dial timeout across all addresses of a host name. */
 const DIAL_MS = 30_000
 
-/** To names by every address that they have, and to others by the proxy that the environment names for them. */
-async function findWay({ url, signal }: ApiRequest, { host, port }: Target, env = process.env) {
-  const gone = signal ?? new AbortController().signal
+/** Opens a connection, trying each address of a host name, or through the proxy that the environment selects. */
+async function dialRoute({ url, signal }: ApiRequest, { host, port }: Target, env = process.env) {
+  const abortSignal = signal ?? new AbortController().signal
   if (host === 'localhost') {
     const { dialTcp } = await import('../host/net/dial.ts')
     return {
-      socket: await dialTcp({ host, port: Number(port) || (url.startsWith('https:') ? 443 : 80) }, DIAL_MS, gone),
+      socket: await dialTcp(
+        { host, port: Number(port) || (url.startsWith('https:') ? 443 : 80) },
+        DIAL_MS,
+        abortSignal,
+      ),
     }
   }
   const { openFor, openTunnel } = await import('../host/http-client/open.ts')
@@ -112,7 +120,7 @@ async function findWay({ url, signal }: ApiRequest, { host, port }: Target, env 
     tls,
     protocol: '',
     patience: DIAL_MS,
-    signal: gone,
+    signal: abortSignal,
     choose: proxiesOf(env),
   }
   if (scheme === 'https') return { socket: await openTunnel(to, options) }
@@ -122,39 +130,41 @@ async function findWay({ url, signal }: ApiRequest, { host, port }: Target, env 
   return { socket, path: url, headers }
 }
 
-function failure({ method, url }: ApiRequest, why: string, cause?: unknown): TransportError {
-  return new TransportError(`${method[0]}${method.slice(1).toLowerCase()} ${quoteGo(url)}: ${why}`, { cause })
+function failure({ method, url }: ApiRequest, reason: string, cause?: unknown): TransportError {
+  return new TransportError(`${method[0]}${method.slice(1).toLowerCase()} ${quoteGo(url)}: ${reason}`, { cause })
 }
 
-const TO_A_READ = new Set([301, 302, 303])
-const AS_IT_WAS = new Set([307, 308])
+const REDIRECT_AS_GET = new Set([301, 302, 303])
+const REDIRECT_UNCHANGED = new Set([307, 308])
 
 /**
- * The request that an answer sends its asker to: a server in front of agents may serve them elsewhere, and agents send on
- * who writes a path with two slashes. What was a write becomes a read, as Go's client has it, and so never happens in a
- * place that nobody named. Another host is told no secrets.
+ * Builds the request that follows a redirect, as sent by reverse proxies, or by agents for paths with double slashes.
+ * As in Go's client, 301 to 303 turn a write into a GET, so it never reaches an unintended path. Credentials are not
+ * sent to another host.
  */
-function redirected(asked: ApiRequest, { status, header }: ApiResponse): ApiRequest | undefined {
+function redirected(request: ApiRequest, { status, header }: ApiResponse): ApiRequest | undefined {
   const location = header('Location')
   if (location === null || location === '') return undefined
-  const toARead = TO_A_READ.has(status)
-  // Of a body that was streamed nothing is left to send.
-  const again = typeof asked.body === 'string' || asked.body instanceof Uint8Array || asked.body === undefined
-  if (!toARead && !(AS_IT_WAS.has(status) && again)) return undefined
-  const url = elsewhere(asked.url, location)
-  const { headers, method, body, ...others } = asked
-  const sameHost = takeApart(url).host === takeApart(asked.url).host
-  const kept = Object.entries(headers).filter(([name]) => sameHost || !/^(authorization|x-consul-token)$/i.test(name))
+  const asGet = REDIRECT_AS_GET.has(status)
+  // A streamed body cannot be sent again.
+  const canResend = typeof request.body === 'string' || request.body instanceof Uint8Array || request.body === undefined
+  if (!asGet && !(REDIRECT_UNCHANGED.has(status) && canResend)) return undefined
+  const url = resolveLocation(request.url, location)
+  const { headers, method, body, ...others } = request
+  const sameHost = splitUrl(url).host === splitUrl(request.url).host
+  const forwarded = Object.entries(headers).filter(
+    ([name]) => sameHost || !/^(authorization|x-consul-token)$/i.test(name),
+  )
   return {
     ...others,
     url,
-    method: toARead ? 'GET' : method,
-    headers: Object.fromEntries(kept),
-    ...(toARead ? {} : { body }),
+    method: asGet ? 'GET' : method,
+    headers: Object.fromEntries(forwarded),
+    ...(asGet ? {} : { body }),
   }
 }
 
-function elsewhere(url: string, location: string): string {
+function resolveLocation(url: string, location: string): string {
   if (/^https?:\/\//.test(location)) return location.replace(/^(https?:\/\/[^/]*)$/, '$1/')
   const [scheme = ''] = url.split('://')
   if (location.startsWith('//')) return `${scheme}:${location}`
@@ -165,26 +175,26 @@ function elsewhere(url: string, location: string): string {
 }
 
 /**
- * An `import` of node:http makes all that it exports, `fetch`'s whole machinery among it: 60 ms and 16 MB on Node 26. Taken
- * as a builtin module it costs 5 ms.
+ * Importing node:http initializes all its exports, including the `fetch` implementation, which costs 60 ms and 16 MB on
+ * Node 26. Loading it as a builtin module costs 5 ms.
  */
 function openPlain(settings: RequestOptions, { keepAlive }: TransportOptions, socket?: Socket): ClientRequest {
   const http = process.getBuiltinModule('node:http')
   if (socket !== undefined) return http.request({ ...settings, createConnection: () => socket })
-  // One command, one request: most have no use for a connection that is kept.
+  // Most commands make a single request and do not need keep-alive.
   if (!keepAlive) return http.request({ ...settings, agent: false })
   plainPool ??= new http.Agent({ keepAlive })
   return http.request({ ...settings, agent: plainPool })
 }
 
-/** Its idle connections keep no process alive. */
+/** Idle connections in the pool do not keep the process alive. */
 let plainPool: Agent | undefined
 
-function exchange(sent: ClientRequest, asked: ApiRequest): Promise<ApiResponse> {
+function exchange(sent: ClientRequest, request: ApiRequest): Promise<ApiResponse> {
   return new Promise((resolve, reject) => {
     sent.on('error', reject)
     sent.on('response', (response) => {
-      if (asked.streamed && response.statusCode === 200) {
+      if (request.streamed && response.statusCode === 200) {
         const header = (name: string) => {
           const value = response.headers[name.toLowerCase()]
           return value === undefined ? null : String(value)
@@ -206,11 +216,11 @@ function exchange(sent: ClientRequest, asked: ApiRequest): Promise<ApiResponse> 
         }),
       )
     })
-    if (asked.body === undefined) sent.end()
-    else if (typeof asked.body !== 'string' && !(asked.body instanceof Uint8Array)) {
-      sendChunks(sent, asked.body).catch((error: Error) => sent.destroy(error))
+    if (request.body === undefined) sent.end()
+    else if (typeof request.body !== 'string' && !(request.body instanceof Uint8Array)) {
+      sendChunks(sent, request.body).catch((error: Error) => sent.destroy(error))
     } else {
-      const body = typeof asked.body === 'string' ? Buffer.from(asked.body) : asked.body
+      const body = typeof request.body === 'string' ? Buffer.from(request.body) : request.body
       sent.setHeader('Content-Length', body.length)
       sent.end(body)
     }
@@ -218,13 +228,13 @@ function exchange(sent: ClientRequest, asked: ApiRequest): Promise<ApiResponse> 
 }
 
 async function sendChunks(sent: ClientRequest, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-  let goOn = () => {}
-  sent.on('drain', () => goOn()).on('close', () => goOn())
+  let resume = () => {}
+  sent.on('drain', () => resume()).on('close', () => resume())
   for await (const chunk of chunks) {
     if (sent.destroyed) return
     if (sent.write(chunk)) continue
     await new Promise<void>((done) => {
-      goOn = done
+      resume = done
     })
   }
   sent.end()
@@ -236,8 +246,8 @@ interface Target {
   path: string
 }
 
-/** The parts of a URL as they were written: WHATWG's parser would refuse or rewrite what Go takes. */
-function takeApart(url: string): Target {
+/** Splits a URL without normalizing it: the WHATWG parser rejects or rewrites URLs that Go accepts. */
+function splitUrl(url: string): Target {
   const rest = url.slice(url.indexOf('://') + 3).replace(/^[^/]*$/, '$&/')
   const slash = rest.indexOf('/')
   const authority = rest.slice(0, slash)

@@ -1,6 +1,6 @@
 /**
- * Keeps asking the servers what configuration entries say of this node's proxies and gateways: one blocking read for
- * each, again after every answer, and after a pause when it fails. How answers are used is core/local's to decide.
+ * Watches the central configuration (config entries) of this node's proxies and gateways, with one blocking query loop
+ * each and a delay after errors. core/local applies the results.
  */
 import { messageOf } from '../../base/message-of.ts'
 import type { CentralDefaults, CentralQuestion } from '../../core/local/local.ts'
@@ -12,35 +12,38 @@ import { keepReading, type Reading } from '../rpc/keep-reading.ts'
 export interface Central {
   follow(id: string, question: CentralQuestion): void
   unfollow(id: string): void
-  /** Once. @throws ConsulError that names the service, when nobody can say */
+  /**
+   * Fetches the configuration once.
+   * @throws ConsulError naming the service if the RPC fails
+   */
   ask(id: string, question: CentralQuestion): Promise<CentralDefaults>
-  /** Before, nobody is asked. */
+  /** Starts the queries; none run before this. */
   start(): void
-  /** Who could not answer before may answer now. */
+  /** Retries failed queries immediately. */
   again(): void
   stop(): void
 }
 
-interface Followed {
+interface Watch {
   question: CentralQuestion
-  /** Undefined before the start. */
+  /** Undefined until `start`. */
   reading: Reading | undefined
 }
 
-export function followCentral(parts: {
+export function followCentral(deps: {
   host: Pick<Host, 'now' | 'wake' | 'log'>
   caller: Pick<Caller, 'call'>
   tell(id: string, defaults: CentralDefaults): void
 }): Central {
-  const { host, caller, tell } = parts
-  const all = new Map<string, Followed>()
+  const { host, caller, tell } = deps
+  const watches = new Map<string, Watch>()
   let started = false
 
-  function begin(id: string, one: Followed): void {
-    one.reading = keepReading({
+  function startWatch(id: string, watch: Watch): void {
+    watch.reading = keepReading({
       host,
       read: (blocking, signal) =>
-        caller.call('ConfigEntry.ResolveServiceConfig', { ...one.question, ...blocking }, { signal }),
+        caller.call('ConfigEntry.ResolveServiceConfig', { ...watch.question, ...blocking }, { signal }),
       tell: (reply) => tell(id, reply),
       failed(error) {
         if (isGoingDown(error)) return
@@ -53,16 +56,16 @@ export function followCentral(parts: {
 
   return {
     follow(id, question) {
-      const before = all.get(id)
+      const before = watches.get(id)
       if (before !== undefined && JSON.stringify(before.question) === JSON.stringify(question)) return
       before?.reading?.stop()
-      const one: Followed = { question, reading: undefined }
-      all.set(id, one)
-      if (started) begin(id, one)
+      const watch: Watch = { question, reading: undefined }
+      watches.set(id, watch)
+      if (started) startWatch(id, watch)
     },
     unfollow(id) {
-      all.get(id)?.reading?.stop()
-      all.delete(id)
+      watches.get(id)?.reading?.stop()
+      watches.delete(id)
     },
     async ask(id, question) {
       try {
@@ -76,14 +79,14 @@ export function followCentral(parts: {
     start() {
       if (started) return
       started = true
-      for (const [id, one] of all) begin(id, one)
+      for (const [id, watch] of watches) startWatch(id, watch)
     },
     again() {
-      for (const { reading } of all.values()) reading?.hurry()
+      for (const { reading } of watches.values()) reading?.hurry()
     },
     stop() {
-      for (const { reading } of all.values()) reading?.stop()
-      all.clear()
+      for (const { reading } of watches.values()) reading?.stop()
+      watches.clear()
     },
   }
 }

@@ -5,7 +5,7 @@ import { silentLog } from '../../base/log.ts'
 import { memoryDisk } from '../../host/disk/memory.ts'
 import { localFiles } from './files.ts'
 
-test('registrations under the names of older versions of Consul count, and do not return once they are taken back', async () => {
+test('files with names from older Consul versions are loaded, and stay deleted after deregistration', async () => {
   const disk = memoryDisk()
   const write = (digest: string, id: string, port: number) =>
     disk.writeFile(
@@ -30,7 +30,7 @@ test('registrations under the names of older versions of Consul count, and do no
   )
 })
 
-test('a file that cannot be saved fails its own request, whose other changes are skipped', async () => {
+test("a failed save fails only its own request, and skips that request's other changes", async () => {
   const disk = memoryDisk()
   const writeFile: typeof disk.writeFile = (name, bytes) =>
     name.startsWith('services/') ? Promise.reject(new Error('no space')) : disk.writeFile(name, bytes)

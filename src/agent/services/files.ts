@@ -1,6 +1,6 @@
 /**
- * What was registered over HTTP, as files in the data directory: one each. They are written one after another, so that the
- * last word on a file is the one that stays.
+ * Persists registrations made over HTTP in the data directory, one file each. Writes are serialized, so the last change
+ * to a file wins.
  */
 import { createHash } from 'node:crypto'
 import type { Log } from '../../base/log.ts'
@@ -11,7 +11,7 @@ import type { Disk } from '../../host/host.ts'
 
 type Stored = Record<string, unknown>
 
-/** Where a file has the ID by which it is named. */
+/** Extracts the ID that a file is named after. */
 const ID_OF: Record<PersistFolder, (stored: Stored) => unknown> = {
   services: ({ Service }) => (Service as Stored | undefined)?.ID,
   checks: ({ Check }) => (Check as Stored | undefined)?.CheckID,
@@ -21,12 +21,15 @@ const ID_OF: Record<PersistFolder, (stored: Stored) => unknown> = {
 export const FOLDERS = Object.keys(ID_OF) as PersistFolder[]
 
 export interface LocalFiles {
-  /** What is there; files that cannot be read are left out. */
+  /** Reads all persisted registrations, skipping unreadable files. */
   read(): Promise<Record<'services' | 'checks' | 'states' | 'configs', unknown[]>>
-  /** @param ticket of the request that causes it: once one of its files cannot be saved, its other changes are skipped */
+  /** @param ticket identifies the request: after one of its files fails to save, its remaining changes are skipped */
   save(folder: PersistFolder, id: string, value: unknown, ticket?: number): void
   forget(folder: PersistFolder, id: string, ticket?: number): void
-  /** Resolves when all changes so far have ended; rejects when one of that request's failed. Call it once per request. */
+  /**
+   * Resolves when all queued changes have finished, and rejects if one of this request's failed. Call it once per
+   * request.
+   */
   written(ticket?: number): Promise<void>
 }
 
@@ -35,10 +38,10 @@ export function localFiles(
   log: Log,
 ): LocalFiles {
   let last: Promise<void> = Promise.resolve()
-  /** By ticket. */
+  /** Failures by ticket. */
   const failures = new Map<number, { error: unknown; skipsRest: boolean }>()
 
-  function next(run: () => Promise<void>, ticket?: number, skipsRest = false): void {
+  function enqueue(run: () => Promise<void>, ticket?: number, skipsRest = false): void {
     last = last.then(async () => {
       if (ticket !== undefined && failures.get(ticket)?.skipsRest) return
       try {
@@ -66,13 +69,13 @@ export function localFiles(
         const bytes = await disk.readFile(file)
         if (bytes === undefined) continue
         const stored: unknown = JSON.parse(Buffer.from(bytes).toString())
-        const own = ownName(folder, stored) ?? file
-        // Else a registration that is taken back would return at the next start.
-        if (own !== file) rename(file, own, bytes)
-        values.set(own, stored)
+        const canonical = ownName(folder, stored) ?? file
+        // Move it to its canonical name, or a deregistered entry would come back at the next start.
+        if (canonical !== file) rename(file, canonical, bytes)
+        values.set(canonical, stored)
       } catch (error) {
         if (error instanceof DiskError && error.fault !== 'corrupt') throw error
-        log.error('failed to read a registration from the data directory: it is left out', {
+        log.error('failed to read a persisted registration, skipping it', {
           file,
           error: String(error),
         })
@@ -82,7 +85,7 @@ export function localFiles(
   }
 
   function rename(from: string, to: string, bytes: Uint8Array): void {
-    next(async () => {
+    enqueue(async () => {
       if ((await disk.readFile(to)) === undefined) await disk.writeFile(to, bytes)
       await disk.removeFile(from)
     })
@@ -94,27 +97,27 @@ export function localFiles(
       return { services: services!, checks: checks!, states: states!, configs: configs! }
     },
     save: (folder, id, value, ticket) =>
-      next(() => disk.writeFile(fileName(folder, id), Buffer.from(JSON.stringify(value))), ticket, true),
-    forget: (folder, id, ticket) => next(() => disk.removeFile(fileName(folder, id)), ticket),
+      enqueue(() => disk.writeFile(fileName(folder, id), Buffer.from(JSON.stringify(value))), ticket, true),
+    forget: (folder, id, ticket) => enqueue(() => disk.removeFile(fileName(folder, id)), ticket),
     written,
   }
 }
 
 /**
- * Consul before 1.10 named the files by a shorter digest. Where an ID has two, the one with the longer name counts.
- * Source: Consul's agent/agent.go (loadServices, loadChecks).
+ * Consul before 1.10 named the files with a shorter digest. If an ID has two files, the longer name wins. Source:
+ * Consul's agent/agent.go (loadServices, loadChecks).
  */
 export function oldestFirst(names: readonly string[]): string[] {
   return [...names].sort((a, b) => a.length - b.length)
 }
 
-/** @returns undefined for what has no ID */
+/** @returns the canonical file name, or undefined if the value has no ID */
 export function ownName(folder: PersistFolder, stored: unknown): string | undefined {
   const id = typeof stored === 'object' && stored !== null ? ID_OF[folder](stored as Stored) : undefined
   return typeof id === 'string' && id !== '' ? fileName(folder, id) : undefined
 }
 
-/** Ids are any text, so files are named by a digest of them. */
+/** IDs are arbitrary strings, so files are named by their digest. */
 function fileName(folder: PersistFolder, id: string): string {
   return `${folder}/${createHash('sha256').update(id).digest('hex')}`
 }

@@ -1,6 +1,6 @@
 /**
- * Drives this node's own services and checks: brings registrations from the doors to the core, its calls to the
- * servers, and its files to the data directory.
+ * Drives the local state core (this node's services and checks): feeds it registrations from the API, sends its RPCs to
+ * the servers, and persists its files in the data directory.
  */
 import type { Ends } from '../../base/ends.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -41,38 +41,38 @@ export interface RunningLocal {
     | 'nextChange'
   >
   /**
-   * Takes up what the configuration says now of services, checks and this node's meta.
-   * @throws Error for what it refuses; nothing has changed then
+   * Applies the services, checks and node metadata of a reloaded configuration.
+   * @throws Error if they are invalid, in which case nothing changes
    */
   reload(config: RuntimeConfig): Promise<void>
-  /** Begins to bring what is registered here to the catalog. */
+  /** Starts anti-entropy sync with the catalog. */
   start(): void
-  /** Of this node, as it reaches the catalog. */
+  /** The node metadata that is synced to the catalog. */
   meta(): Record<string, string>
   counts(): { services: number; checks: number; ttls: number }
   leaderChanged(): void
-  /** Members of the LAN now: with more of them, each compares itself with the catalog less often. */
+  /** Sets the LAN member count, which scales the full sync interval. */
   clusterChanged(nodes: number): void
-  /** From now on nothing is brought to the catalog: the leader takes this node out of it, and nobody must put it back. */
+  /** Stops anti-entropy, so that the node is not registered again after the leader removes it. */
   leaving(): void
-  /** Resolves when all that was registered is on disk. */
+  /** Resolves when all registrations are persisted. */
   flush(): Promise<void>
 }
 
 export interface LocalParts {
   config: RuntimeConfig
-  /** Of Consul, for the catalog. */
+  /** Consul version reported to the catalog. */
   version: string
   nodeId: string
   host: Host
   disk: Disk
   dispatch: Caller
   members(): number
-  /** The agent's own. */
+  /** The agent's own tokens. */
   tokens: AgentTokens
-  /** What tokens may do. */
+  /** Resolves ACL tokens. */
   rights: FindRights
-  /** Aborted when nobody may wait for a change any more. */
+  /** Aborted at shutdown, which ends all waits for changes. */
   stopping: AbortSignal
   ends: Ends
 }
@@ -83,13 +83,13 @@ type Request = LocalInput extends infer Input
     : never
   : never
 
-export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
-  const { config, nodeId, host, disk, dispatch, tokens, stopping, ends } = parts
+export async function runLocal(deps: LocalParts): Promise<RunningLocal> {
+  const { config, nodeId, host, disk, dispatch, tokens, stopping, ends } = deps
   const core = makeLocal({
     nodeId,
     nodeName: config.nodeName,
     datacenter: config.datacenter,
-    version: parts.version,
+    version: deps.version,
     address: config.advertiseAddr,
     taggedAddresses: config.taggedAddresses,
     meta: config.nodeMeta,
@@ -106,33 +106,33 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
     },
     random: host.random,
   })
-  const waiting = new Map<number, { done(): void; refused(error: Error): void }>()
+  const pending = new Map<number, { done(): void; refused(error: Error): void }>()
   const attempts = new Map<number, AbortController>()
   const central = followCentral({
     host,
     caller: dispatch,
     tell: (id, defaults) => driven.tell({ kind: 'central-defaults', id, defaults }),
   })
-  const questions = new Map<number, AbortController>()
+  const aliasQueries = new Map<number, AbortController>()
   let nextTicket = 1
   const files = localFiles(disk, host.log)
   const driven = drive<LocalInput, LocalEffect>(core, host, perform)
 
-  const watching = new Set<() => void>()
-  let told = true
+  const watchers = new Set<() => void>()
+  let notified = true
 
-  /** Those who watch are told once a turn, however much changes in it. */
-  function tellWatching(): void {
-    if (watching.size === 0 || !told) return
-    told = false
+  /** Notifies watchers at most once per event loop tick. */
+  function notifyWatchers(): void {
+    if (watchers.size === 0 || !notified) return
+    notified = false
     host.soon(() => {
-      told = true
-      for (const run of [...watching]) run()
+      notified = true
+      for (const run of [...watchers]) run()
     })
   }
 
   function perform(effect: LocalEffect): void {
-    if (effect.kind !== 'log') tellWatching()
+    if (effect.kind !== 'log') notifyWatchers()
     switch (effect.kind) {
       case 'call':
         call(effect)
@@ -145,8 +145,8 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
         return
       case 'probe': {
         const { attempt } = effect
-        const gone = begin(attempts, attempt)
-        host.probe(effect.probe, gone).then((result) => {
+        const signal = track(attempts, attempt)
+        host.probe(effect.probe, signal).then((result) => {
           if (attempts.delete(attempt)) driven.tell({ kind: 'probed', attempt, result })
         })
         return
@@ -162,17 +162,17 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
         return
       case 'ask-alias': {
         const { question } = effect
-        nodeHealth(dispatch, effect, begin(questions, question)).then(
-          (health) => questions.delete(question) && driven.tell({ kind: 'alias-answer', question, health }),
+        nodeHealth(dispatch, effect, track(aliasQueries, question)).then(
+          (health) => aliasQueries.delete(question) && driven.tell({ kind: 'alias-answer', question, health }),
           (error: unknown) => {
-            if (!questions.delete(question)) return
+            if (!aliasQueries.delete(question)) return
             driven.tell({ kind: 'alias-failed', question, message: messageOf(error) })
           },
         )
         return
       }
       case 'abandon-alias':
-        abandon(questions, effect.question)
+        abandon(aliasQueries, effect.question)
         return
       case 'done': {
         const { ticket } = effect
@@ -182,7 +182,7 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
             settle(ticket)?.done()
           },
           async (error: unknown) => {
-            // The caller gets the error once the registration is undone, on disk too.
+            // Fail the request only after the registration is rolled back, including on disk.
             driven.tellNow({ kind: 'written', ticket, ok: false })
             await files.written()
             settle(ticket)?.refused(new ConsulError('refused', messageOf(error), { cause: error }))
@@ -204,23 +204,23 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
       (reply) => driven.tell({ kind: 'reply', id, reply }),
       async (error: unknown) => {
         const code = error instanceof ConsulError ? error.code : 'refused'
-        if (isAclError(code)) host.metrics.counter(`acl.blocked.${whatOf(method, args)}`).add(1)
-        const accessor = code === 'permission-denied' ? await accessorOf(parts.rights, args.Token ?? '') : ''
+        if (isAclError(code)) host.metrics.counter(`acl.blocked.${operationName(method, args)}`).add(1)
+        const accessor = code === 'permission-denied' ? await accessorOf(deps.rights, args.Token ?? '') : ''
         driven.tell({ kind: 'failed', id, code, message: messageOf(error), accessor })
       },
     )
   }
 
   function settle(ticket: number) {
-    const waiter = waiting.get(ticket)
-    waiting.delete(ticket)
+    const waiter = pending.get(ticket)
+    pending.delete(ticket)
     return waiter
   }
 
-  function ask(request: Request): Promise<void> {
+  function submit(request: Request): Promise<void> {
     return new Promise((done, refused) => {
       const ticket = nextTicket++
-      waiting.set(ticket, { done, refused })
+      pending.set(ticket, { done, refused })
       driven.tell({ ...request, ticket } as LocalInput)
     })
   }
@@ -232,20 +232,20 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
     return { ...registration, defaults: await central.ask(service.ID || service.Service, question) }
   }
 
-  const load = async (wanted: RuntimeConfig) => {
+  const load = async (newConfig: RuntimeConfig) => {
     const others = core.services().map(({ service }) => service)
-    return ask({ kind: 'load', definitions: localDefinitions(wanted, others) })
+    return submit({ kind: 'load', definitions: localDefinitions(newConfig, others) })
   }
 
   stopping.addEventListener('abort', () => {
-    for (const finish of [...watching]) finish()
+    for (const finish of [...watchers]) finish()
   })
   ends.defer(() => {
     driven.tellNow({ kind: 'stop' })
     driven.stop()
     central.stop()
     for (const id of [...attempts.keys()]) abandon(attempts, id)
-    for (const id of [...questions.keys()]) abandon(questions, id)
+    for (const id of [...aliasQueries.keys()]) abandon(aliasQueries, id)
   })
   tokens.onChange((kind) => {
     if (kind === 'agent' || kind === 'default' || kind === 'config_file_service_registration') {
@@ -255,7 +255,7 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
   const restored = await files.read()
   const loaded = load(config)
   driven.tell({ kind: 'restore', date: host.date(), files: restored })
-  driven.tell({ kind: 'cluster-size', nodes: parts.members() })
+  driven.tell({ kind: 'cluster-size', nodes: deps.members() })
   await loaded
 
   return {
@@ -266,28 +266,28 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
         const registration = await withDefaults(given)
         const sidecar = givenSidecar && (await withDefaults(givenSidecar))
         authorize?.()
-        await ask({ kind: 'register-service', registration, sidecar })
+        await submit({ kind: 'register-service', registration, sidecar })
       },
-      deregisterService: (id) => ask({ kind: 'deregister-service', id }),
-      registerCheck: (registration) => ask({ kind: 'register-check', registration }),
-      deregisterCheck: (id) => ask({ kind: 'deregister-check', id }),
+      deregisterService: (id) => submit({ kind: 'deregister-service', id }),
+      registerCheck: (registration) => submit({ kind: 'register-check', registration }),
+      deregisterCheck: (id) => submit({ kind: 'deregister-check', id }),
       sidecarPorts: config.sidecarPorts,
-      maintain: (wish) => ask({ kind: 'maintain', ...wish }),
-      updateCheck: (id, status, output) => ask({ kind: 'update-check', id, status, output, date: host.date() }),
-      nextChange: (timeoutMs, gone) =>
+      maintain: (options) => submit({ kind: 'maintain', ...options }),
+      updateCheck: (id, status, output) => submit({ kind: 'update-check', id, status, output, date: host.date() }),
+      nextChange: (timeoutMs, signal) =>
         new Promise((resolve) => {
           const finish = (changed: boolean) => {
             cancel()
-            watching.delete(woken)
-            gone.removeEventListener('abort', over)
+            watchers.delete(woken)
+            signal.removeEventListener('abort', over)
             resolve(changed && !stopping.aborted)
           }
           const woken = () => finish(true)
           const over = () => finish(false)
           const cancel = host.wake(host.now() + timeoutMs, over)
-          watching.add(woken)
-          gone.addEventListener('abort', over)
-          if (gone.aborted || stopping.aborted) over()
+          watchers.add(woken)
+          signal.addEventListener('abort', over)
+          if (signal.aborted || stopping.aborted) over()
         }),
     },
     async reload(fresh) {
@@ -315,22 +315,22 @@ export async function runLocal(parts: LocalParts): Promise<RunningLocal> {
   }
 }
 
-/** What a call tells the catalog, as Consul's figures name it. */
-function whatOf(method: LocalCall['method'], args: object): string {
+/** The operation's name in Consul's `acl.blocked.*` metrics. */
+function operationName(method: LocalCall['method'], args: object): string {
   const has = (name: string) => Boolean((args as Record<string, unknown>)[name])
   if (method === 'Catalog.Deregister') return `${has('ServiceID') ? 'service' : 'check'}.deregistration`
   if (has('Service')) return 'service.registration'
   return `${has('Check') || has('Checks') ? 'check' : 'node'}.registration`
 }
 
-function begin(underWay: Map<number, AbortController>, id: number): AbortSignal {
+function track(inFlight: Map<number, AbortController>, id: number): AbortSignal {
   const controller = new AbortController()
-  underWay.set(id, controller)
+  inFlight.set(id, controller)
   return controller.signal
 }
 
-function abandon(underWay: Map<number, AbortController>, id: number): void {
-  const controller = underWay.get(id)
-  underWay.delete(id)
+function abandon(inFlight: Map<number, AbortController>, id: number): void {
+  const controller = inFlight.get(id)
+  inFlight.delete(id)
   controller?.abort()
 }

@@ -1,7 +1,7 @@
 /**
- * Jobs that an operator sends to many nodes (`consul exec`). The event names a session; the job and all that is told of
- * it (that it was taken, what it prints, how it ends) are keys under that session's, locked by it, so that they go with
- * it. Runs only where `disable_remote_exec` is off. Source: Consul's agent/remote_exec.go.
+ * Node side of `consul exec`. The event names a session. The job and its results (acknowledgement, output, exit code)
+ * are KV entries under that session's prefix, locked by it so that they are deleted with it. Runs only if
+ * `disable_remote_exec` is false. Source: Consul's agent/remote_exec.go.
  */
 import { messageOf } from '../../base/message-of.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
@@ -9,37 +9,37 @@ import type { Host, Program } from '../../host/host.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
-/** What is printed is told in pieces of at most so much, and at the latest when nothing followed for so long. */
-const PIECE_BYTES = 4096
-const QUIET_MS = 500
-/** Printed and not told yet: what goes beyond is lost, as the program cannot be held back. */
-const UNTOLD_BYTES_MAX = 16 << 20
+/** Output is uploaded in chunks of at most this size, or after this long without new output. */
+const CHUNK_BYTES = 4096
+const FLUSH_DELAY_MS = 500
+/** Maximum buffered output. Further output is dropped, because there is no backpressure on the program. */
+const BUFFERED_BYTES_MAX = 16 << 20
 const WAIT_MS_MIN = 100
 
 export interface RemoteExecParts {
   config: Pick<RuntimeConfig, 'datacenter' | 'nodeName'>
   host: Pick<Host, 'now' | 'wake' | 'run' | 'log'>
   caller: Pick<Caller, 'call'>
-  /** Of the agent itself. */
+  /** The agent's own token. */
   token(): string
 }
 
 export interface RemoteExec {
-  /** Does what the event asks, if it can. */
+  /** Handles a remote exec event. */
   receive(payload: Uint8Array | null): void
-  /** Ends what runs. */
+  /** Kills the running jobs. */
   stop(): void
 }
 
 interface Job {
   program: Program
-  /** After so long without output it is told that the job still runs. */
+  /** A heartbeat is sent after this long without output. */
   waitMs: number
 }
 
 export function makeRemoteExec({ config, host, caller, token }: RemoteExecParts): RemoteExec {
   const { log } = host
-  const gone = new AbortController()
+  const abort = new AbortController()
 
   async function perform(folder: string, session: string): Promise<void> {
     const job = await fetchJob(`${folder}/job`)
@@ -52,7 +52,7 @@ export function makeRemoteExec({ config, host, caller, token }: RemoteExecParts)
     await write('exit', Buffer.from(String(code)))
   }
 
-  /** A stale answer is as good; when there is none yet, the leader is asked. */
+  /** Tries a stale read first, then the leader if the job has not replicated yet. */
   async function fetchJob(key: string): Promise<Job | undefined> {
     for (const AllowStale of [true, false]) {
       const { Entries } = await caller.call('KVS.Get', {
@@ -75,26 +75,29 @@ export function makeRemoteExec({ config, host, caller, token }: RemoteExecParts)
   }
 
   async function run({ program, waitMs }: Job, write: (name: string, value: Uint8Array | null) => Promise<void>) {
-    let untold: Uint8Array[] = []
+    let buffered: Uint8Array[] = []
     let bytes = 0
     let changed = () => {}
     let ended = false
-    const ending = host
+    const exitCode = host
       .run(
         program,
         (chunk) => {
-          if (bytes + chunk.length > UNTOLD_BYTES_MAX) return
-          untold.push(chunk)
+          if (bytes + chunk.length > BUFFERED_BYTES_MAX) return
+          buffered.push(chunk)
           bytes += chunk.length
           changed()
         },
-        gone.signal,
+        abort.signal,
       )
       .finally(() => {
         ended = true
         changed()
       })
-    /** Until something changes, or for so long. @returns whether something did */
+    /**
+     * Waits for output or exit.
+     * @returns false on timeout
+     */
     const change = (ms: number) =>
       new Promise<boolean>((done) => {
         const cancel = host.wake(host.now() + ms, () => done(false))
@@ -109,39 +112,39 @@ export function makeRemoteExec({ config, host, caller, token }: RemoteExecParts)
         if (!(await change(waitMs)) && !ended) await write(name(), null)
         continue
       }
-      // More may follow at once, and is told together.
-      while (bytes < PIECE_BYTES && !ended && (await change(QUIET_MS)));
-      const all = Buffer.concat(untold)
-      untold = []
+      // Batch output that follows shortly.
+      while (bytes < CHUNK_BYTES && !ended && (await change(FLUSH_DELAY_MS)));
+      const all = Buffer.concat(buffered)
+      buffered = []
       bytes = 0
-      for (let at = 0; at < all.length; at += PIECE_BYTES) await write(name(), all.subarray(at, at + PIECE_BYTES))
+      for (let at = 0; at < all.length; at += CHUNK_BYTES) await write(name(), all.subarray(at, at + CHUNK_BYTES))
     }
-    return ending
+    return exitCode
   }
 
   return {
     receive(payload) {
-      let wish: { Prefix?: unknown; Session?: unknown }
+      let event: { Prefix?: unknown; Session?: unknown }
       try {
-        wish = JSON.parse(Buffer.from(payload ?? []).toString()) as typeof wish
+        event = JSON.parse(Buffer.from(payload ?? []).toString()) as typeof event
       } catch (error) {
         log.error('failed to decode remote exec event', { error: messageOf(error) })
         return
       }
-      const { Prefix, Session } = wish
+      const { Prefix, Session } = event
       if (typeof Prefix !== 'string' || typeof Session !== 'string' || Session === '') {
-        log.error('failed to decode remote exec event', { error: 'no session is named' })
+        log.error('failed to decode remote exec event', { error: 'missing session' })
         return
       }
       perform(`${Prefix}/${Session}`, Session).catch((error: unknown) => {
         log.error('remote exec job failed', { error: messageOf(error) })
       })
     },
-    stop: () => gone.abort(),
+    stop: () => abort.abort(),
   }
 }
 
-/** @throws an error for what is no job */
+/** @throws if the job specification is invalid */
 function readJob(bytes: Uint8Array): Job {
   const spec = JSON.parse(Buffer.from(bytes).toString()) as {
     Command?: string

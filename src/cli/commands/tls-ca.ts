@@ -1,4 +1,4 @@
-/** `consul tls ca create`: a certificate authority for the agents of a cluster. */
+/** `consul tls ca create`: creates a CA for the agents of a cluster. */
 import { createPublicKey } from 'node:crypto'
 import { messageOf } from '../../base/message-of.ts'
 import { makeCertificate, newSerial } from '../../host/x509/certificate.ts'
@@ -9,33 +9,33 @@ import { isThere, saveNew } from '../new-files.ts'
 import { daysAfter } from '../signing.ts'
 
 const DAYS = 1825
-/** For who asks for 0. */
-const DAYS_OF_NONE = 365
+/** Lifetime used for -days=0. */
+const DAYS_IF_ZERO = 365
 
 const create = command({
   usage: 'consul tls ca create [options]',
-  about: 'Makes a certificate authority: a certificate and its key, each in a file of the current directory.',
+  about: 'Creates a certificate authority (CA) and writes its certificate and private key to the current directory.',
   flags: [
     texts(
       'additional-name-constraint',
-      'A further domain that the authority may certify. With -name-constraint. May be repeated.',
+      'Additional domain that the CA may sign certificates for. Used with -name-constraint. May be repeated.',
     ),
-    text('cluster-id', 'Id of the cluster: with it the authority is named by a SPIFFE id of the cluster and -domain.'),
-    text('common-name', 'Common name of the authority.'),
-    whole('days', 'For how many days the certificate is valid.', String(DAYS)),
-    text('domain', 'Domain of the cluster. With -name-constraint.', '"consul"'),
+    text('cluster-id', 'Cluster ID. If set, the CA certificate gets a SPIFFE URI built from it and -domain.'),
+    text('common-name', 'Common name of the CA.'),
+    whole('days', 'Number of days the certificate is valid.', String(DAYS)),
+    text('domain', 'Consul domain of the cluster. Used in the file names and by -name-constraint.', '"consul"'),
     yes(
       'name-constraint',
-      'The authority certifies only localhost, -domain and what -additional-name-constraint adds. It cannot be widened later.',
+      'Restrict the CA to localhost, -domain and any -additional-name-constraint. The constraint cannot be extended later.',
     ),
   ],
   unparsed: 'Failed to parse args',
   async run(io, flags) {
     const domain = flags.domain ?? 'consul'
     const [certificateFile, keyFile] = [`${domain}-agent-ca.pem`, `${domain}-agent-ca-key.pem`]
-    const old = [certificateFile, keyFile].find(isThere)
-    if (old !== undefined) {
-      io.err(`${old} already exists.`)
+    const existing = [certificateFile, keyFile].find(isThere)
+    if (existing !== undefined) {
+      io.err(`${existing} already exists.`)
       return 1
     }
     const clusterId = flags['cluster-id'] ?? ''
@@ -45,7 +45,7 @@ const create = command({
         subject: flags['common-name'] || `Consul Agent CA ${serial}`,
         serial,
         notBefore: now,
-        notAfter: daysAfter(now, (flags.days ?? DAYS) || DAYS_OF_NONE),
+        notAfter: daysAfter(now, (flags.days ?? DAYS) || DAYS_IF_ZERO),
         publicKey: createPublicKey(key),
         signer: { key },
         use: 'authority',

@@ -1,4 +1,4 @@
-/** `consul tls cert create`: certificates for agents and for the command line, signed by the cluster's authority. */
+/** `consul tls cert create`: creates agent and CLI certificates signed by the cluster's CA. */
 import { createPublicKey } from 'node:crypto'
 import { isIP } from 'node:net'
 import { textOfFile } from '../../base/file-text.ts'
@@ -16,12 +16,12 @@ const FILES_MAX = 10_000
 const ROLES = ['server', 'client', 'cli'] as const
 type Role = (typeof ROLES)[number]
 
-const WARNING = `==> WARNING: Whoever holds a server's certificate can join as a server, and read
-    all that the cluster keeps: its root keys, its ACL tokens. Put it on servers
-    alone, and guard it as you guard the authority's key.`
+const WARNING = `==> WARNING: Anyone with a server certificate and key can join as a server and read
+    all cluster data, including root keys and ACL tokens. Install them only on
+    servers, and protect them as carefully as the CA key.`
 
-/** What the flags say of the certificate. */
-interface Wanted {
+/** The certificate's names, as given by the flags. */
+interface CertificateOptions {
   role: Role
   datacenter: string
   domain: string
@@ -30,7 +30,7 @@ interface Wanted {
   addresses: string[]
 }
 
-function namesOf({ role, datacenter, domain, node, dnsNames, addresses }: Wanted) {
+function namesOf({ role, datacenter, domain, node, dnsNames, addresses }: CertificateOptions) {
   const own = `${role}.${datacenter}.${domain}`
   const dns = [...dnsNames, ...(node === '' ? [] : [`${node}.${own}`]), own, 'localhost']
   const ip = role === 'cli' ? addresses : [...addresses, '127.0.0.1']
@@ -43,7 +43,7 @@ function namesOf({ role, datacenter, domain, node, dnsNames, addresses }: Wanted
   }
 }
 
-/** The first pair of names that is free. */
+/** Returns the first numbered pair of file names that does not exist yet. */
 function freeFiles(prefix: string): { certificate: string; key: string } {
   for (let i = 0; i <= FILES_MAX; i++) {
     const files = { certificate: `${prefix}-${i}.pem`, key: `${prefix}-${i}-key.pem` }
@@ -57,24 +57,24 @@ const trimmed = (values: readonly string[] = []) => values.filter((value) => val
 const create = command({
   usage: 'consul tls cert create [options]',
   about:
-    'Makes a certificate that the authority of the current directory has signed, with its key: for a server, a client or the command line.',
+    'Creates a certificate and private key for a server, a client agent or the CLI, signed by the CA in the current directory.',
   flags: [
-    texts('additional-dnsname', 'A further DNS name of the certificate, beside localhost. May be repeated.'),
-    texts('additional-ipaddress', 'A further IP address of the certificate, beside 127.0.0.1. May be repeated.'),
-    text('ca', "File with the authority's certificate.", '"#DOMAIN#-agent-ca.pem"'),
-    yes('cli', 'For the command line.'),
-    yes('client', 'For a client agent.'),
-    whole('days', 'For how many days the certificate is valid.', String(DAYS)),
-    text('dc', 'Datacenter of the server. With -server.', '"dc1"'),
-    text('domain', 'Domain of the cluster. With -server.', '"consul"'),
-    text('key', "File with the authority's key.", '"#DOMAIN#-agent-ca-key.pem"'),
-    text('node', 'Name of the server: <node>.server.<datacenter>.<domain> becomes a DNS name of the certificate.'),
-    yes('server', 'For a server.'),
+    texts('additional-dnsname', 'Additional DNS name for the certificate, besides localhost. May be repeated.'),
+    texts('additional-ipaddress', 'Additional IP address for the certificate, besides 127.0.0.1. May be repeated.'),
+    text('ca', 'CA certificate file.', '"#DOMAIN#-agent-ca.pem"'),
+    yes('cli', 'Create a CLI certificate.'),
+    yes('client', 'Create a client agent certificate.'),
+    whole('days', 'Number of days the certificate is valid.', String(DAYS)),
+    text('dc', "Datacenter to use in the certificate's name.", '"dc1"'),
+    text('domain', "Consul domain to use in the certificate's name.", '"consul"'),
+    text('key', 'CA private key file.', '"#DOMAIN#-agent-ca-key.pem"'),
+    text('node', "Node name of the server. Adds <node>.server.<datacenter>.<domain> to the certificate's DNS names."),
+    yes('server', 'Create a server certificate.'),
   ],
   unparsed: 'Failed to parse args',
   async run(io, flags) {
-    const fail = (why: string) => {
-      io.err(why)
+    const fail = (reason: string) => {
+      io.err(reason)
       return 1
     }
     const { ca = '#DOMAIN#-agent-ca.pem', key = '#DOMAIN#-agent-ca-key.pem', domain = 'consul', dc = 'dc1' } = flags
@@ -86,8 +86,8 @@ const create = command({
     if (role === undefined || roles.length > 1) return fail('Please provide either -server, -client, or -cli')
     if (node !== '' && role !== 'server') return fail('-node requires -server')
     const addresses = trimmed(flags['additional-ipaddress'])
-    const odd = addresses.find((address) => isIP(address) === 0)
-    if (odd !== undefined) return fail(`-additional-ipaddress: "${odd}" is not an IP address`)
+    const invalid = addresses.find((address) => isIP(address) === 0)
+    if (invalid !== undefined) return fail(`-additional-ipaddress: "${invalid}" is not an IP address`)
     const dnsNames = trimmed(flags['additional-dnsname'])
     const names = namesOf({ role, datacenter: dc, domain, node, dnsNames, addresses })
     const [caFile, caKeyFile] = [ca.replace('#DOMAIN#', () => domain), key.replace('#DOMAIN#', () => domain)]
@@ -110,8 +110,8 @@ const create = command({
         purposes: { server: ['server', 'client'] as const, client: ['client', 'server'] as const, cli: [] }[role],
         names: names.all,
       })
-      const why = verificationError(signer, certificate, now)
-      if (why !== undefined) return fail(why)
+      const reason = verificationError(signer, certificate, now)
+      if (reason !== undefined) return fail(reason)
       saveNew([
         { path: files.certificate, text: certificate },
         { path: files.key, text: pemOfKey(own), secret: true },

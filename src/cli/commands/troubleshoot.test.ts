@@ -10,12 +10,12 @@ const listen = async () => {
 }
 const { server, port } = await listen()
 after(() => server.close())
-const { server: gone, port: closed } = await listen()
-await new Promise((done) => gone.close(done))
+const { server: closedServer, port: closed } = await listen()
+await new Promise((done) => closedServer.close(done))
 
 const ports = (argv: string[], env = {}) => run(['troubleshoot', 'ports', ...argv], { env })
 
-test('which ports are open, in the order asked for', async () => {
+test('reports open and closed ports in the requested order', async () => {
   const { code, out, err } = await ports(['-host=127.0.0.1', `-ports=${closed}, ${port}`])
   assert.deepEqual([code, err], [0, ''])
   assert.deepEqual(out.split('\n'), [
@@ -25,20 +25,20 @@ test('which ports are open, in the order asked for', async () => {
   ])
 })
 
-test('the host may come from the environment, with whatever stands around it', async () => {
+test('takes the host from CONSUL_HTTP_ADDR in any form', async () => {
   for (const address of ['127.0.0.1', '127.0.0.1:8500', 'http://127.0.0.1:8500', 'https://127.0.0.1/x']) {
     const { out } = await ports([`-ports=${port}`], { CONSUL_HTTP_ADDR: address })
     assert.equal(out, `TCP: Port ${port} on 127.0.0.1 is open\n`)
   }
 })
 
-test('without a host, or with a port that is none, it says so', async () => {
+test('rejects a missing host or an invalid port', async () => {
   assert.deepEqual(await ports([]), {
     ...{ code: 1, out: '' },
-    err: '-host is required, or CONSUL_HTTP_ADDR in the environment\n',
+    err: '-host is required unless CONSUL_HTTP_ADDR is set\n',
   })
-  for (const wrong of ['0', 'http', '65536', '80,']) {
-    const { code, err } = await ports(['-host=127.0.0.1', `-ports=${wrong}`])
+  for (const invalid of ['0', 'http', '65536', '80,']) {
+    const { code, err } = await ports(['-host=127.0.0.1', `-ports=${invalid}`])
     assert.equal(code, 1)
     assert.match(err, /^Invalid port "/)
   }

@@ -1,6 +1,6 @@
 /**
- * `consul validate`, and its name of old, `configtest`: reads configuration files as an agent would, and starts nothing.
- * What is right and wrong is the agent's own reading of them (agent/config).
+ * `consul validate` and its predecessor `configtest`: validate configuration files with the agent's loader
+ * (agent/config) without starting an agent.
  */
 import { messageOf } from '../../base/message-of.ts'
 import { command, type Io } from '../command.ts'
@@ -11,17 +11,17 @@ const VALID = 'Configuration is valid!'
 export const commands = {
   validate: command({
     usage: 'consul validate [options] FILE_OR_DIRECTORY...',
-    about: `Reads configuration files, and those of directories, as an agent would, and tells what is wrong with them.
+    about: `Validates configuration files and directories as an agent would load them, and reports any errors.
 
-Give all the files that the agent is started with: what one of them leaves open, another may say. The exit code is 0 when an agent would start with them, else 1.`,
+Pass all the files that the agent is started with, since a setting missing from one may be in another. The exit code is 0 if the configuration is valid and 1 otherwise.`,
     flags: [
-      text('config-format', "Read every file in this format, 'json' or 'hcl', whatever it ends in."),
-      yes('quiet', 'Print nothing when all is well.'),
+      text('config-format', "Parse all files in this format, 'json' or 'hcl', regardless of their extension."),
+      yes('quiet', 'Print nothing if the configuration is valid.'),
     ],
     async run(io, flags, paths) {
       const format = flags['config-format'] ?? ''
-      if (paths.length === 0) return refuse(io, 'Must specify at least one config file or directory')
-      if (!['', 'json', 'hcl'].includes(format)) return refuse(io, "-config-format must be either 'hcl' or 'json'")
+      if (paths.length === 0) return fail(io, 'Must specify at least one config file or directory')
+      if (!['', 'json', 'hcl'].includes(format)) return fail(io, "-config-format must be either 'hcl' or 'json'")
       const args = [
         ...paths.map((path) => `-config-file=${path}`),
         ...(format === '' ? [] : [`-config-format=${format}`]),
@@ -31,15 +31,14 @@ Give all the files that the agent is started with: what one of them leaves open,
   }),
   configtest: command({
     usage: 'consul configtest [options]',
-    about:
-      'Reads configuration files as an agent would, and tells what is wrong with them. "consul validate" has taken its place.',
+    about: 'Validates configuration files. Deprecated: use "consul validate".',
     flags: [
       texts('config-dir', 'Directory of configuration files. May be repeated.'),
       texts('config-file', 'Configuration file. May be repeated.'),
     ],
     async run(io, flags) {
       const paths = [...(flags['config-file'] ?? []), ...(flags['config-dir'] ?? [])]
-      if (paths.length === 0) return refuse(io, 'Must specify config using -config-file or -config-dir')
+      if (paths.length === 0) return fail(io, 'Must specify config using -config-file or -config-dir')
       return validate(
         io,
         paths.map((path) => `-config-file=${path}`),
@@ -49,8 +48,8 @@ Give all the files that the agent is started with: what one of them leaves open,
   }),
 }
 
-function refuse(io: Io, why: string): number {
-  io.err(why)
+function fail(io: Io, reason: string): number {
+  io.err(reason)
   return 1
 }
 
@@ -74,6 +73,6 @@ async function validate(io: Io, args: string[], quiet: boolean): Promise<number>
     io.out(VALID)
     return 0
   } catch (error) {
-    return refuse(io, `Config validation failed: ${messageOf(error)}`)
+    return fail(io, `Config validation failed: ${messageOf(error)}`)
   }
 }

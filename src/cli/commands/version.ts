@@ -1,6 +1,6 @@
 /**
- * `consul version`. The first lines are what Consul's tools read: the version is that of the Consul whose interface we
- * offer. Our own version stands below them.
+ * `consul version`. Tools parse the first lines, which give the Consul version that we are compatible with. Proconsul's
+ * own version follows.
  */
 import { BUILD_DATE, CONSUL_API_VERSION, PROCONSUL_VERSION } from '../../agent/version.ts'
 import { command } from '../command.ts'
@@ -9,11 +9,11 @@ const PROTOCOL = { Default: 2, Min: 2, Max: 3 }
 
 const version = command({
   usage: 'consul version [options]',
-  about: `Prints which Consul this one is compatible with, and the version of Proconsul.`,
+  about: `Prints the compatible Consul version and the Proconsul version.`,
   flags: [{ name: 'format', kind: 'string', initial: '"pretty"', help: 'Output format {pretty|json}' }],
   async run(io, { format = 'pretty' }) {
     if (format === 'json') {
-      const known = {
+      const info = {
         Version: CONSUL_API_VERSION,
         Revision: '',
         Prerelease: '',
@@ -21,7 +21,7 @@ const version = command({
         Proconsul: PROCONSUL_VERSION,
         RPC: PROTOCOL,
       }
-      io.out(JSON.stringify(known, null, 3))
+      io.out(JSON.stringify(info, null, 3))
     } else if (format === 'pretty') {
       const { Default, Min, Max } = PROTOCOL
       io.out(

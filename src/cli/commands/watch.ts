@@ -1,4 +1,7 @@
-/** `consul watch`: calls a command at each change, or shows the state once. What can be watched is api/watch.ts's. */
+/**
+ * `consul watch`: runs a command on every change, or prints the current state once. The watch types are defined in
+ * api/watch.ts.
+ */
 import { type Consul, type Plain, parseWatch, type WatchPlan, writePlain } from '../../api/index.ts'
 import { parseGoBool } from '../../base/go-flags.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -14,17 +17,17 @@ const INDENT = '    '
 const watchCommand: Command = command({
   usage: 'consul watch [options] [child...]',
   about:
-    'Waits for changes of one thing, and runs a command at each, with the new state as JSON on its standard input and its index in CONSUL_INDEX. Without a command it prints the state once.',
+    'Watches for changes and runs a command on each one, passing the new state as JSON on standard input and its index in CONSUL_INDEX. Without a command, prints the current state once.',
   flags: [
     ...CLIENT_FLAGS,
     ...SERVER_FLAGS,
-    text('filter', 'Show only what meets this expression. For the types service, services, nodes and checks.'),
+    text('filter', 'Filter expression for the results. For the types service, services, nodes and checks.'),
     text('key', 'The key to watch. For the type key.'),
     text('name', 'Name of the events to watch. For the type event.'),
-    named('passingonly', '[true|false]', 'Show only instances that pass all checks. For the type service.'),
-    text('prefix', 'Beginning of the keys to watch. For the type keyprefix.'),
+    named('passingonly', '[true|false]', 'Include only instances whose checks are all passing. For the type service.'),
+    text('prefix', 'Key prefix to watch. For the type keyprefix.'),
     text('service', 'The service to watch. For the types service and checks.'),
-    yes('shell', 'Run the command by a shell, which SHELL in the environment may name.', 'true'),
+    yes('shell', 'Run the command in a shell, which the SHELL environment variable can override.', 'true'),
     text('state', 'State of the checks to watch. For the type checks.'),
     texts('tag', 'A tag that instances must have. For the type service. May be repeated.'),
     text('type', 'What to watch: key, keyprefix, services, nodes, service, checks or event.'),
@@ -48,21 +51,21 @@ const watchCommand: Command = command({
 
 export const commands = { watch: watchCommand }
 
-const TEXTS = ['type', 'datacenter', 'key', 'prefix', 'service', 'state', 'name', 'filter'] as const
+const STRING_FLAGS = ['type', 'datacenter', 'key', 'prefix', 'service', 'state', 'name', 'filter'] as const
 
-type Wishes = Record<(typeof TEXTS)[number], string | undefined> & {
+type WatchFlags = Record<(typeof STRING_FLAGS)[number], string | undefined> & {
   tag?: string[]
   stale?: boolean
   passingonly?: string
 }
 
-function readPlan(io: Io, flags: Partial<Wishes>): WatchPlan | undefined {
-  const fail = (why: string) => {
-    io.err(why)
+function readPlan(io: Io, flags: Partial<WatchFlags>): WatchPlan | undefined {
+  const fail = (reason: string) => {
+    io.err(reason)
     return undefined
   }
   const params: Record<string, Plain> = {}
-  for (const name of TEXTS) {
+  for (const name of STRING_FLAGS) {
     const value = flags[name]
     if (value) params[name] = value
   }
@@ -71,8 +74,8 @@ function readPlan(io: Io, flags: Partial<Wishes>): WatchPlan | undefined {
   if (flags.passingonly) {
     const passing = parseGoBool(flags.passingonly)
     if (passing === undefined) {
-      const why = `strconv.ParseBool: parsing ${JSON.stringify(flags.passingonly)}: invalid syntax`
-      return fail(`Failed to parse passingonly flag: ${why}`)
+      const reason = `strconv.ParseBool: parsing ${JSON.stringify(flags.passingonly)}: invalid syntax`
+      return fail(`Failed to parse passingonly flag: ${reason}`)
     }
     params.passingonly = passing
   }
@@ -90,13 +93,13 @@ async function watch(io: Io, consul: Consul, plan: WatchPlan, args: string[], sh
   let code = 0
   const end = () => {
     stop.abort()
-    // A handler that still runs is left to itself.
+    // A running handler is not waited for or killed.
     process.exit(0)
   }
   process.on('SIGINT', end)
   process.on('SIGTERM', end)
-  const fail = (why: string) => {
-    io.err(why)
+  const fail = (reason: string) => {
+    io.err(reason)
     code = 1
     stop.abort()
   }
@@ -112,8 +115,8 @@ async function watch(io: Io, consul: Consul, plan: WatchPlan, args: string[], sh
         try {
           const env = { ...io.env, CONSUL_INDEX: index }
           const child = await startChild({ args, shell, env, stdin: `${writePlain(value)}\n` })
-          const fault = childFault(await child.ended)
-          if (fault !== undefined) fail(`Error executing handler: ${fault}`)
+          const failure = childFault(await child.ended)
+          if (failure !== undefined) fail(`Error executing handler: ${failure}`)
         } catch (error) {
           fail(`Error starting handler: ${messageOf(error)}`)
         }

@@ -1,4 +1,4 @@
-/** What a shell is offered on the way through a command line. */
+/** Tests the completion candidates for partial command lines. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { command, group } from '../command.ts'
@@ -28,11 +28,11 @@ const commands: Commands = {
   load: async (name) => COMMANDS[name as keyof typeof COMMANDS],
 }
 
-suite('completion of a command line', () => {
-  const asked: unknown[] = []
+suite('shell completion', () => {
+  const lookups: unknown[] = []
   const find: Find = async (subject, prefix, flags) => {
     if (subject.from === 'words') return startingWith(subject.words, prefix)
-    asked.push([subject.from === 'agent' ? subject.what : 'files', prefix, flags])
+    lookups.push([subject.from === 'agent' ? subject.what : 'files', prefix, flags])
     return [`${prefix}…`]
   }
 
@@ -66,14 +66,14 @@ suite('completion of a command line', () => {
     ['consul kv get -- -odd', ['keys', '-odd', {}]],
     ['consul snapshot save ba', ['files', 'ba', {}]],
   ] as const) {
-    test(`${line}: asks`, async () => {
-      asked.length = 0
+    test(`${line}: looks up values`, async () => {
+      lookups.length = 0
       assert.deepEqual(await complete(line, commands, find), [`${what[1]}…`])
-      assert.deepEqual(asked, [what])
+      assert.deepEqual(lookups, [what])
     })
   }
 
-  test('takes a line apart as a shell does, and writes words that it reads back', () => {
+  test('splits a line like a shell, and escaped words round-trip', () => {
     assert.deepEqual(takeLineApart(`a  'b c'"d" e\\ f '' g`), { words: ['a', 'b cd', 'e f', ''], word: 'g' })
     assert.deepEqual(takeLineApart('a "b '), { words: ['a'], word: 'b ' })
     for (const word of ['plain/key-1', 'my key', `it's`, '$HOME`x`', 'größe', 'a;b&c|d>e*?[x]~#!', '\\', '"'])

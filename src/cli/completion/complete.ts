@@ -1,33 +1,33 @@
 /**
- * What may come next on a command line: commands, their flags, and what these name. Where that is known to the agent alone, it
- * is asked (agent-names.ts).
+ * Computes shell completions: commands, flags, and the values of flags and arguments. Values that must be looked up,
+ * such as keys and files, come from find.ts.
  */
 import type { Command, Flag } from '../command-types.ts'
 import { takeLineApart } from './line.ts'
 import { ofArgument, ofFlag, type Subject } from './subjects.ts'
 
 export interface Commands {
-  /** Full names of all. */
+  /** Full names of all commands. */
   names: readonly string[]
   load(name: string): Promise<Command>
 }
 
-/** Finds what a subject has that begins with a text. */
+/** Looks up the values of a subject that start with `prefix`. */
 export type Find = (subject: Subject, prefix: string, flags: Readonly<Record<string, string>>) => Promise<string[]>
 
 const TOP_FLAGS = ['-autocomplete-install', '-autocomplete-uninstall', '-help', '-version']
 
 /**
- * @param line up to where the cursor stands
- * @returns whole words in place of the one that is being typed
+ * @param line the command line up to the cursor
+ * @returns candidates that replace the current word
  */
 export async function complete(line: string, commands: Commands, find: Find): Promise<string[]> {
   const { words, word } = takeLineApart(line)
   const name = commandOf(words.slice(1), commands.names)
   const given = words.slice(1 + (name === '' ? 0 : name.split(' ').length))
-  const below = given.length === 0 ? subcommands(name, commands.names) : []
-  if (name === '') return given.length > 0 ? [] : startingWith(word.startsWith('-') ? TOP_FLAGS : below, word)
-  if (below.length > 0 && !word.startsWith('-')) return startingWith(below, word)
+  const children = given.length === 0 ? subcommands(name, commands.names) : []
+  if (name === '') return given.length > 0 ? [] : startingWith(word.startsWith('-') ? TOP_FLAGS : children, word)
+  if (children.length > 0 && !word.startsWith('-')) return startingWith(children, word)
 
   const { flags } = await commands.load(name)
   const { values, waiting, places, ended } = readFlags(flags, given)
@@ -64,19 +64,19 @@ function subcommands(name: string, names: readonly string[]): string[] {
     .map((other) => other.slice(prefix.length))
 }
 
-interface Given {
-  /** Of the flags that have one. */
+interface ParsedWords {
+  /** Values of the flags that have one. */
   values: Record<string, string>
-  /** A flag whose value comes next. */
+  /** The flag whose value is the next word. */
   waiting: string | undefined
-  /** How many arguments stand before the next word. */
+  /** Number of positional arguments so far. */
   places: number
-  /** Flags may not follow any more. */
+  /** Whether flag parsing has ended. */
   ended: boolean
 }
 
-/** By Go's rules: the first word that is no flag ends them. */
-function readFlags(flags: readonly Flag[], words: readonly string[]): Given {
+/** As in Go, the first non-flag argument ends the flags. */
+function readFlags(flags: readonly Flag[], words: readonly string[]): ParsedWords {
   const values: Record<string, string> = {}
   for (let at = 0; at < words.length; at++) {
     const word = words[at]!

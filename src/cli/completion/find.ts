@@ -1,4 +1,4 @@
-/** Finds the files, and the names that an agent knows, which a text on the command line may grow to. */
+/** Looks up completion candidates in the file system or from the agent. */
 import { readdirSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import type { Consul } from '../../api/index.ts'
@@ -7,9 +7,9 @@ import type { HttpFlagValues } from '../http-flags.ts'
 import { type Find, startingWith } from './complete.ts'
 import type { Asked } from './subjects.ts'
 
-/** Who presses a key does not wait longer for an agent that is away. */
-const ANSWER_MS = 1000
-/** More than anybody reads; a shell asks before it shows so many. */
+/** Short timeout, because the user is waiting at the prompt. */
+const TIMEOUT_MS = 1000
+/** Maximum number of candidates. */
 const NAMES_MAX = 1000
 
 export function finder(io: Io): Find {
@@ -30,7 +30,7 @@ export function finder(io: Io): Find {
       serverName: http['tls-server-name'],
       env: io.env,
     })
-    const names = await namesOf(consul, subject.what, prefix, AbortSignal.timeout(ANSWER_MS))
+    const names = await namesOf(consul, subject.what, prefix, AbortSignal.timeout(TIMEOUT_MS))
     return startingWith(names, prefix).slice(0, NAMES_MAX)
   }
 }
@@ -55,7 +55,7 @@ async function namesOf(consul: Consul, what: Asked, prefix: string, signal: Abor
   }
 }
 
-/** A folder that is the only one is opened: shells put a space after a word that nothing else could be. */
+/** Descends into a folder if it is the only match, because shells append a space to a unique candidate. */
 async function keysFrom(
   consul: Consul,
   prefix: string,
@@ -66,7 +66,7 @@ async function keysFrom(
   return keys.length === 1 && only !== prefix && only!.endsWith('/') ? keysFrom(consul, only!, options) : keys
 }
 
-/** Hidden ones only when asked for. Values that begin with @ name a file too. */
+/** Lists matching files, also after `@`. Hidden files are included only if the name starts with a dot. */
 function filesFrom(prefix: string): string[] {
   const at = prefix.startsWith('@') ? '@' : ''
   const path = prefix.slice(at.length)

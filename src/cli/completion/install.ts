@@ -1,6 +1,6 @@
 /**
- * Tells the shells of this user to ask `consul` when a line is to be completed, or no longer to. What is written is what
- * Consul's own command writes, so that either can take back what the other has put there.
+ * Installs and uninstalls completion for the user's shells. The entries are the same as Consul's, so either program can
+ * remove those of the other.
  */
 import {
   appendFileSync,
@@ -18,15 +18,15 @@ import { isSea } from 'node:sea'
 import { messageOf } from '../../base/message-of.ts'
 import type { Io } from '../command-types.ts'
 
-/** `complete` is of bash, and builds on what a new user's zsh has not loaded. */
-const ZSH_PREPARES = [
+/** `complete` is a bash builtin; zsh needs its completion system and bashcompinit loaded first. */
+const ZSH_PREREQUISITES = [
   '(( $+functions[compdef] )) || { autoload -Uz compinit && compinit -i }',
   'autoload -U +X bashcompinit && bashcompinit',
 ]
 const BASH_FILES = ['.bashrc', '.bash_profile', '.bash_login', '.profile']
 
 interface Shell {
-  /** The file that has it, or would. */
+  /** The file that holds the completion entry. */
   path: string
   installed(): boolean
   install(): void
@@ -34,21 +34,19 @@ interface Shell {
 }
 
 /** @returns the exit code */
-export function setUpShells(io: Io, wish: 'install' | 'uninstall'): number {
+export function setUpShells(io: Io, action: 'install' | 'uninstall'): number {
   const shells = shellsOf(io.env.HOME || homedir(), commandPath(io.env.PATH ?? ''))
   if (shells.length === 0) {
-    io.err(
-      'There is no bash, zsh or fish here that has been set up: ~/.bashrc, ~/.zshrc and ~/.config/fish are missing',
-    )
+    io.err('No bash, zsh or fish configuration found: ~/.bashrc, ~/.zshrc and ~/.config/fish do not exist')
     return 1
   }
   let failed = 0
   for (const shell of shells) {
     try {
-      if (shell.installed() === (wish === 'install')) {
-        io.err(`${shell.path}: completion is ${wish === 'install' ? 'installed already' : 'not installed'}`)
+      if (shell.installed() === (action === 'install')) {
+        io.err(`${shell.path}: completion is ${action === 'install' ? 'already installed' : 'not installed'}`)
         failed++
-      } else shell[wish]()
+      } else shell[action]()
     } catch (error) {
       io.err(`${shell.path}: ${messageOf(error)}`)
       failed++
@@ -61,20 +59,20 @@ function shellsOf(home: string, command: string): Shell[] {
   const found: Shell[] = []
   const bash = BASH_FILES.map((name) => join(home, name)).find(existsSync)
   const word = quoted(command)
-  // Read once when the line is, and again when something is to be completed.
+  // Quoted twice: the shell evaluates it when it reads the line, and again when it runs the completion.
   const twice = quoted(word)
   if (bash !== undefined) found.push(lines(bash, `complete -C ${twice} consul`))
   const zsh = join(home, '.zshrc')
-  if (existsSync(zsh)) found.push(lines(zsh, `complete -o nospace -C ${twice} consul`, ZSH_PREPARES))
+  if (existsSync(zsh)) found.push(lines(zsh, `complete -o nospace -C ${twice} consul`, ZSH_PREREQUISITES))
   const fish = join(home, '.config', 'fish')
   if (existsSync(fish)) found.push(fishFile(join(fish, 'completions', 'consul.fish'), word))
   return found
 }
 
-/** As one word of a shell. */
+/** Quotes text as one shell word. */
 const quoted = (text: string) => (/[^\w/.-]/.test(text) ? `'${text.replaceAll("'", "'\\''")}'` : text)
 
-/** @param before lines that others may need too: put there if they are missing, and left there */
+/** @param before prerequisite lines, which are added if missing and left in place on uninstall */
 function lines(path: string, line: string, before: readonly string[] = []): Shell {
   const read = () => readFileSync(path, 'utf8').split('\n')
   return {
@@ -82,10 +80,10 @@ function lines(path: string, line: string, before: readonly string[] = []): Shel
     installed: () => read().includes(line),
     install() {
       const text = readFileSync(path, 'utf8')
-      const begin = text === '' || text.endsWith('\n') ? '' : '\n'
-      const there = read()
-      const missing = before.filter((each) => !there.includes(each))
-      appendFileSync(path, `${begin}${[...missing, line].join('\n')}\n`)
+      const separator = text === '' || text.endsWith('\n') ? '' : '\n'
+      const existing = read()
+      const missing = before.filter((each) => !existing.includes(each))
+      appendFileSync(path, `${separator}${[...missing, line].join('\n')}\n`)
     },
     uninstall() {
       const kept = read().filter((each) => each !== line)
@@ -106,7 +104,7 @@ function fishFile(path: string, word: string): Shell {
   }
 }
 
-/** @param command as a shell reads it */
+/** @param command the shell-quoted command path */
 export const fishScript = (command: string) => `function __complete_consul
     set -lx COMP_LINE (commandline -cp | string collect)
     ${command}
@@ -114,7 +112,7 @@ end
 complete -f -c consul -a "(__complete_consul)"
 `
 
-/** As it was called: the link on the PATH outlives the next version, what it leads to may not. */
+/** Prefers the link on the PATH, which stays valid across upgrades, to its target. */
 function commandPath(path: string): string {
   const own = ownProgram()
   for (const folder of path.split(delimiter)) {
@@ -122,13 +120,16 @@ function commandPath(path: string): string {
     try {
       if (folder !== '' && statSync(candidate).isFile() && realpathSync(candidate) === own) return candidate
     } catch {
-      // Not here.
+      // Not in this directory.
     }
   }
   return own
 }
 
-/** bin/consul of this package: two folders above the program's own, in a checkout and when built. Or all is one file. */
+/**
+ * The single executable, or this package's bin/consul, which is two levels above the entry script both in a checkout
+ * and when built.
+ */
 function ownProgram(): string {
   if (isSea()) return realpathSync(process.execPath)
   return realpathSync(resolve(dirname(process.argv[1]!), '..', '..', 'bin', 'consul'))

@@ -1,16 +1,16 @@
-/** A command line as far as it is typed, taken apart as a shell does, without what it would replace in it. */
+/** Splits a partial command line into words like a shell, without expansions. */
 
 export interface Typed {
-  /** The words before the one that is being typed, the program's name among them. */
+  /** The completed words, including the program name. */
   words: string[]
-  /** The one that is being typed; "" after a space. */
+  /** The word being typed; "" after a space. */
   word: string
 }
 
 export function takeLineApart(line: string): Typed {
   const words: string[] = []
   let word = ''
-  let within = false
+  let hasQuotes = false
   let quote = ''
   for (let at = 0; at < line.length; at++) {
     const char = line[at]!
@@ -20,17 +20,17 @@ export function takeLineApart(line: string): Typed {
     else if (quote !== '') word += char
     else if (char === '"' || char === "'") {
       quote = char
-      within = true
+      hasQuotes = true
     } else if (/\s/.test(char)) {
-      if (within || word !== '') words.push(word)
+      if (hasQuotes || word !== '') words.push(word)
       word = ''
-      within = false
+      hasQuotes = false
     } else word += char
   }
   return { words, word }
 }
 
-/** The text as a shell reads it back: what means something to one has a backslash before it. */
+/** Escapes shell metacharacters with backslashes. */
 export function asShellWord(text: string): string {
   return text.replace(/[^\w@%+=:,./\p{L}\p{N}-]/gu, (char) => `\\${char}`)
 }

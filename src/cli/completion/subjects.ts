@@ -1,9 +1,9 @@
 /**
- * What the values of flags and the arguments of commands name, for the shell to complete. Whatever is not here is free text,
- * about which a shell can say nothing.
+ * Defines what flag values and positional arguments complete to. Anything not listed is free text and has no
+ * candidates.
  */
 
-/** Names that an agent knows. */
+/** Kinds of names that are fetched from the agent. */
 export type Asked = 'keys' | 'nodes' | 'services' | 'datacenters' | 'policies' | 'roles' | 'auth-methods'
 
 export type Subject = { from: 'words'; words: readonly string[] } | { from: 'files' } | { from: 'agent'; what: Asked }
@@ -13,7 +13,7 @@ const files: Subject = { from: 'files' }
 const agent = (what: Asked): Subject => ({ from: 'agent', what })
 
 const LOG_LEVELS = words('trace', 'debug', 'info', 'warn', 'error')
-const PRINTED = words('pretty', 'json')
+const OUTPUT_FORMATS = words('pretty', 'json')
 const CONFIG_KINDS = words(
   'api-gateway',
   'control-plane-request-limit',
@@ -34,7 +34,7 @@ const CONFIG_KINDS = words(
   'terminating-gateway',
 )
 
-/** By the flag's name; `COMMAND -NAME` goes before `NAME`. */
+/** By flag name. `COMMAND -NAME` takes precedence over `NAME`. */
 const FLAGS: Readonly<Record<string, Subject>> = {
   datacenter: agent('datacenters'),
   'join-wan': words(),
@@ -62,7 +62,7 @@ const FLAGS: Readonly<Record<string, Subject>> = {
   'policy-name': agent('policies'),
   'role-name': agent('roles'),
   method: agent('auth-methods'),
-  format: PRINTED,
+  format: OUTPUT_FORMATS,
   'config-format': words('hcl', 'json'),
   'bind-type': words('node', 'role', 'service'),
   'config list -kind': CONFIG_KINDS,
@@ -90,7 +90,7 @@ const FLAGS: Readonly<Record<string, Subject>> = {
   'acl auth-method delete -name': agent('auth-methods'),
 }
 
-/** By the command's name, in the order of its arguments; the last one counts for all that follow. */
+/** By command name, in argument order. The last entry applies to all further arguments. */
 const ARGUMENTS: Readonly<Record<string, readonly Subject[]>> = {
   'kv get': [agent('keys')],
   'kv put': [agent('keys'), words()],
@@ -121,7 +121,7 @@ export function ofFlag(command: string, flag: string): Subject | undefined {
   return FLAGS[`${command} -${flag}`] ?? FLAGS[flag]
 }
 
-/** @param place of the argument, from 0 on */
-export function ofArgument(command: string, place: number): Subject | undefined {
-  return ARGUMENTS[command]?.at(Math.min(place, ARGUMENTS[command].length - 1))
+/** @param position zero-based position of the argument */
+export function ofArgument(command: string, position: number): Subject | undefined {
+  return ARGUMENTS[command]?.at(Math.min(position, ARGUMENTS[command].length - 1))
 }

@@ -6,7 +6,7 @@ import { after, suite, test } from 'node:test'
 import { inConfiguration } from './configuration.ts'
 import { isSafe } from './finding.ts'
 
-suite('what a configuration asks for', () => {
+suite('configuration check', () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-migrate-'))
   after(() => rmSync(folder, { recursive: true, force: true }))
   const read = (name: string, text: string, format = '') => {
@@ -15,23 +15,23 @@ suite('what a configuration asks for', () => {
     return { safe: isSafe(findings), text: findings.map(({ standing, says }) => `${standing}: ${says}`).join('\n') }
   }
 
-  test('all that is understood is the same here', () => {
+  test('supported settings are reported as the same', () => {
     const { safe, text } = read('plain.hcl', 'server = true\nbootstrap_expect = 3\nacl { enabled = true }')
-    assert.deepEqual([safe, text], [true, 'same: all of it is understood'])
+    assert.deepEqual([safe, text], [true, 'same: all settings are supported'])
     assert.match(read('consul.conf', 'server = true').text, /-config-format/)
     assert.equal(read('consul.conf', 'server = true', 'hcl').text, text)
   })
 
-  test('what has no effect, and what ends a start, are missing', () => {
+  test('ignored and rejected settings are reported as missing', () => {
     const { safe, text } = read('more.json', '{"license_path": "/x", "retry_join": ["provider=aws tag_key=x"]}')
     assert.equal(safe, false)
-    assert.match(text, /missing: license_path is of Consul Enterprise/)
+    assert.match(text, /missing: license_path requires Consul Enterprise/)
     assert.match(text, /missing: Proconsul does not ask cloud providers/)
     const later = read('later.hcl', 'limits { http_max_request_body_size = 5 }\nspeling = 1')
     assert.match(later.text, /missing: an agent would not start: .*came with Consul 2\.1.*speling/s)
   })
 
-  test('what only lets something in is no loss, nor is the place of the log', () => {
+  test('enable-only settings and the Raft log backend are differences, not losses', () => {
     const { safe, text } = read(
       'open.hcl',
       'bind_addr = "0.0.0.0"\nadvertise_addr = "10.0.0.1"\nports { grpc = 8502 }\npeering { enabled = true }\nraft_logstore { backend = "wal" }',
@@ -39,10 +39,10 @@ suite('what a configuration asks for', () => {
     assert.equal(safe, true, text)
     assert.deepEqual(text.match(/^differs: /gm)?.length, 3, text)
     const service = read('service.hcl', 'service { name = "web" }')
-    assert.deepEqual([service.safe, service.text], [true, 'same: all of it is understood'])
+    assert.deepEqual([service.safe, service.text], [true, 'same: all settings are supported'])
   })
 
-  test('a directory, and one that is not there', () => {
+  test('checks a directory, and reports a missing one', () => {
     assert.equal(isSafe(inConfiguration(join(folder, 'none'))), false)
     assert.match(inConfiguration(folder)[0]!.says, /did not|not start|license_path/)
   })

@@ -1,18 +1,18 @@
-/** What `consul migrate data` says while it works, and at the end. */
+/** Progress and summary output of `consul migrate data`. */
 import type { Progress, Takeover } from '../../agent/takeover/takeover.ts'
 
-/** Small directories are done before that. */
-const EVERY_MS = 2000
+/** Minimum interval between progress lines. Small directories finish before the first one. */
+const PROGRESS_INTERVAL_MS = 2000
 const MEGABYTE = 1 << 20
 
-/** @returns what is told of each step, and says so now and then */
-export function progressLines(say: (line: string) => void, now: () => number): (progress: Progress) => void {
+/** @returns a progress callback that prints at most one line per interval */
+export function progressLines(print: (line: string) => void, now: () => number): (progress: Progress) => void {
   let last = now()
   return ({ part, done, all }) => {
-    if (now() - last < EVERY_MS) return
+    if (now() - last < PROGRESS_INTERVAL_MS) return
     last = now()
     const megabytes = (bytes: number) => Math.round(bytes / MEGABYTE)
-    say(
+    print(
       part === 'state'
         ? `  ${megabytes(done)} of ${megabytes(all)} MB of the snapshot`
         : `  ${done} of ${all} entries of the Raft log`,
@@ -20,30 +20,30 @@ export function progressLines(say: (line: string) => void, now: () => number): (
   }
 }
 
-const some = (count: number, one: string) => `${count} ${one}${count === 1 ? '' : 's'}`
+const plural = (count: number, one: string) => `${count} ${one}${count === 1 ? '' : 's'}`
 
 export function takenOver({ state, registrations, files, left }: Takeover, from: string, to: string): string {
   const { counts, unreadable } = registrations
   const rows = [
-    ['state', state === undefined ? 'none: it was a client agent' : toldState(state)],
-    ['registered', `${some(counts.services, 'service')} and ${some(counts.checks, 'check')} of this node`],
+    ['state', state === undefined ? 'none: it was a client agent' : describeState(state)],
+    ['registered', `${plural(counts.services, 'service')} and ${plural(counts.checks, 'check')} of this node`],
     ['files', files.join(', ')],
-    ...unreadable.map(({ name, why }) => ['left out', `${name}, which cannot be read: ${why}`]),
-    ...left.map((name) => ['left out', `${name}, which Proconsul has no use for`]),
+    ...unreadable.map(({ name, why: reason }) => ['left out', `${name}, which cannot be read: ${reason}`]),
+    ...left.map((name) => ['left out', `${name}, which Proconsul does not use`]),
   ]
-  // What a server has acknowledged since is not in the old directory, nor for whom it voted.
-  const wayBack =
+  // The old directory lacks the writes that the server acknowledges later, and its later votes.
+  const rollbackNote =
     state === undefined
       ? ''
-      : ' Once Proconsul has run, go back to it only with all servers at once, to the state of now; to change one alone, let it leave and start Consul on a new directory, keeping the old ones.'
+      : ' After Proconsul has run, roll back only all servers together, which restores the current state. To roll back a single server, make it leave and start Consul on a new directory, keeping the old ones.'
   const width = Math.max(...rows.map(([what]) => what!.length))
-  return `Took over ${from}:
+  return `Migrated ${from}:
 ${rows.map(([what, says]) => `  ${what!.padEnd(width)}  ${says}`).join('\n')}
 
-Proconsul can start with data_dir = ${JSON.stringify(to)} now. ${from} is as it was.${wayBack}`
+Proconsul can start with data_dir = ${JSON.stringify(to)} now. ${from} is unchanged.${rollbackNote}`
 }
 
-function toldState({ last, snapshot, entries }: NonNullable<Takeover['state']>): string {
-  const log = `${some(entries, 'entry').replace('entrys', 'entries')} of the Raft log`
+function describeState({ last, snapshot, entries }: NonNullable<Takeover['state']>): string {
+  const log = `${plural(entries, 'entry').replace('entrys', 'entries')} of the Raft log`
   return `up to index ${last}: ${snapshot === 0 ? log : `the snapshot of index ${snapshot}, and ${log}`}`
 }

@@ -1,18 +1,18 @@
-/** What is said of datacenters of several versions, by answers as those give them. */
+/** Tests the datacenter check with the responses of several Consul versions. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { connect } from '../../api/index.ts'
 import { inDatacenter } from './datacenter.ts'
 import { isSafe, told } from './finding.ts'
 
-type Answers = Record<string, unknown>
+type Responses = Record<string, unknown>
 
 const member = (build: string, tags = {}) => ({ Name: 'a', Tags: { build, ...tags } })
 const ACL_OFF = { status: 401, text: 'ACL support disabled' }
 
 const SERVERS = { Name: 'consul', Nodes: ['a'] }
-/** A plain datacenter of 1.8: later versions answer more. */
-const PLAIN: Answers = {
+/** A basic 1.8 datacenter; later versions return more. */
+const PLAIN: Responses = {
   '/v1/agent/members': [member('1.8.7:e50d9d1d'), member('1.8.7:e50d9d1d')],
   '/v1/peerings': { status: 404, text: '' },
   '/v1/internal/ui/services': [SERVERS, { Name: 'web', Nodes: ['a'] }],
@@ -21,15 +21,15 @@ const PLAIN: Answers = {
   '/v1/acl/auth-methods': ACL_OFF,
 }
 
-async function look(answers: Answers) {
-  const all = { ...PLAIN, ...answers }
+async function check(responses: Responses) {
+  const all = { ...PLAIN, ...responses }
   const consul = connect({
     transport: async ({ url }) => {
-      const answer = all[new URL(url).pathname] as { status?: number; text?: string }
-      const failed = answer.status !== undefined && answer.text !== undefined
-      const text = failed ? answer.text! : JSON.stringify(answer)
+      const response = all[new URL(url).pathname] as { status?: number; text?: string }
+      const failed = response.status !== undefined && response.text !== undefined
+      const text = failed ? response.text! : JSON.stringify(response)
       return {
-        status: failed ? answer.status! : 200,
+        status: failed ? response.status! : 200,
         header: () => undefined,
         body: new TextEncoder().encode(text),
       } as never
@@ -40,20 +40,20 @@ async function look(answers: Answers) {
   return { findings, safe: isSafe(findings), missing: of('missing'), unseen: of('unseen'), text: told(findings) }
 }
 
-suite('what a datacenter uses', () => {
-  test('a plain one of 1.8 may come over', async () => {
-    const { safe, text } = await look({})
+suite('datacenter check', () => {
+  test('a basic 1.8 datacenter is safe to migrate', async () => {
+    const { safe, text } = await check({})
     assert.equal(safe, true, text)
     assert.match(text, /versions +1\.8\.7 \(2 agents\)/)
   })
 
-  test('Enterprise, peerings, gateways and what came after 1.16 are missing', async () => {
-    const { safe, missing, text } = await look({
+  test('Enterprise, peerings, gateways and features after 1.16 are missing', async () => {
+    const { safe, missing, text } = await check({
       '/v1/agent/members': [member('1.21.5+ent:1a2b3c4d', { segment: 'alpha', ap: 'team' }), member('1.16.4:1a2b')],
       '/v1/peerings': [{ Name: 'east', State: 'ACTIVE' }],
       '/v1/internal/ui/services': [
         SERVERS,
-        { Name: 'door', Kind: 'ingress-gateway', Nodes: ['a'] },
+        { Name: 'edge', Kind: 'ingress-gateway', Nodes: ['a'] },
         { Name: 'web-sidecar-proxy', Kind: 'connect-proxy', Nodes: ['a'] },
       ],
       '/v1/agent/metrics': { Gauges: [{ Name: 'consul.xds.server.streams', Value: 2 }] },
@@ -72,38 +72,38 @@ suite('what a datacenter uses', () => {
       /alpha/,
       /team/,
       /east/,
-      /door/,
+      /edge/,
       /web-sidecar/,
       /cloud \(aws-iam\)/,
     ])
       assert.match(text, word)
   })
 
-  test('a server that cannot tell its metrics does not hide the rest', async () => {
+  test('a failing metrics endpoint does not hide other findings', async () => {
     const metrics = { '/v1/agent/metrics': { status: 500, text: 'json: unsupported value: NaN' } }
-    assert.equal((await look(metrics)).safe, true)
+    assert.equal((await check(metrics)).safe, true)
     const services = {
       '/v1/internal/ui/services': [SERVERS, { Name: 'web-proxy', Kind: 'connect-proxy', Nodes: ['a'] }],
     }
-    const { unseen, text } = await look({ ...metrics, ...services })
+    const { unseen, text } = await check({ ...metrics, ...services })
     assert.deepEqual(unseen, ['service mesh'])
     assert.match(text, /web-proxy/)
   })
 
-  test('what the token may not see is not taken for absent', async () => {
+  test('a permission error is reported as unseen, not as unused', async () => {
     const denied = { status: 403, text: "Permission denied: token lacks permission 'operator:read'" }
-    const { safe, unseen, text } = await look({
+    const { safe, unseen, text } = await check({
       '/v1/connect/ca/configuration': denied,
       '/v1/acl/auth-methods': denied,
     })
     assert.deepEqual([safe, unseen], [false, ['certificate authority', 'access control']])
     assert.match(text, /operator:read/)
-    assert.match(text, /would be lost is not known\.$/)
+    assert.match(text, /could not be determined\.$/)
   })
 
-  test('nor is what agents leave out for a token without rights', async () => {
-    const { unseen, text } = await look({ '/v1/agent/members': [], '/v1/internal/ui/services': [] })
+  test('ACL-filtered empty lists are reported as unseen', async () => {
+    const { unseen, text } = await check({ '/v1/agent/members': [], '/v1/internal/ui/services': [] })
     assert.deepEqual(unseen, ['versions', 'Consul Enterprise', 'service mesh'])
-    assert.match(text, /versions +the token lacks node:read: ask with a management token\n/)
+    assert.match(text, /versions +the token lacks node:read: use a management token\n/)
   })
 })

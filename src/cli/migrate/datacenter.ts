@@ -1,36 +1,37 @@
-/** Asks an agent of a running datacenter, and through it the servers, which parts of Consul are in use. */
+/** Queries a running datacenter through one of its agents to find which Consul features are in use. */
 import { type AgentMember, ApiError, type Consul } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Finding, Standing } from './finding.ts'
 
-/** The last versions that real agents were tried with, in one datacenter with ours. */
-const TRIED = { from: [1, 8], to: [1, 16] } as const
+/** Range of Consul versions tested in a mixed datacenter with Proconsul. */
+const TESTED_VERSIONS = { from: [1, 8], to: [1, 16] } as const
 
-type Look = (consul: Consul) => Promise<Omit<Finding, 'subject'>[]>
+type Check = (consul: Consul) => Promise<Omit<Finding, 'subject'>[]>
 
-const say = (standing: Standing, says: string) => [{ standing, says }]
-const some = (count: number, one: string, many = `${one}s`) => `${count} ${count === 1 ? one : many}`
+const finding = (standing: Standing, says: string) => [{ standing, says }]
+const plural = (count: number, one: string, many = `${one}s`) => `${count} ${count === 1 ? one : many}`
 const listed = (names: readonly string[]) =>
   names.length > LISTED_MAX
     ? `${names.slice(0, LISTED_MAX).join(', ')} and ${names.length - LISTED_MAX} more`
     : names.join(', ')
 const LISTED_MAX = 5
 
-/** In the order in which they are told. */
-const LOOKS: Readonly<Record<string, Look>> = {
+/** The checks, in output order. */
+const CHECKS: Readonly<Record<string, Check>> = {
   async versions(consul) {
     const members = await allMembers(consul)
     const builds = Map.groupBy(members, buildOf)
-    return [...builds].toSorted().flatMap(([build, those]) => {
-      const who = `${build} (${some(those.length, 'agent')})`
+    return [...builds].toSorted().flatMap(([build, agents]) => {
+      const who = `${build} (${plural(agents.length, 'agent')})`
       const version = build.split('.').map(Number)
-      if (before(version, TRIED.from)) return say('missing', `${who}: moving from versions before 1.8 was never tried`)
-      if (before(TRIED.to, version))
-        return say(
+      if (isOlder(version, TESTED_VERSIONS.from))
+        return finding('missing', `${who}: migration from versions before 1.8 is untested`)
+      if (isOlder(TESTED_VERSIONS.to, version))
+        return finding(
           'missing',
-          `${who}: newer than 1.16, the last open version, and never tried: what it brought is not here`,
+          `${who}: newer than 1.16, the last open-source version: migration is untested, and its new features are not supported`,
         )
-      return say('same', who)
+      return finding('same', who)
     })
   },
 
@@ -41,32 +42,35 @@ const LOOKS: Readonly<Record<string, Look>> = {
     const partitions = new Set(members.map(({ Tags }) => Tags?.ap).filter((name) => name && name !== 'default'))
     return [
       ...(enterprise.length === 0
-        ? say('same', 'not in use')
-        : say('missing', `${some(enterprise.length, 'agent')}: namespaces, partitions and all that only it has`)),
-      ...(segments.size === 0 ? [] : say('missing', `network segments: ${listed([...segments] as string[])}`)),
-      ...(partitions.size === 0 ? [] : say('missing', `admin partitions: ${listed([...partitions] as string[])}`)),
+        ? finding('same', 'not in use')
+        : finding(
+            'missing',
+            `${plural(enterprise.length, 'agent')}: namespaces, partitions and other Enterprise features`,
+          )),
+      ...(segments.size === 0 ? [] : finding('missing', `network segments: ${listed([...segments] as string[])}`)),
+      ...(partitions.size === 0 ? [] : finding('missing', `admin partitions: ${listed([...partitions] as string[])}`)),
     ]
   },
 
   async 'cluster peering'(consul) {
-    const peerings = await consul.peering.list().catch(unknownPath<[]>([]))
-    if (peerings.length === 0) return say('same', 'not in use')
-    return say('missing', `${some(peerings.length, 'peering')}: ${listed(peerings.map(({ Name }) => Name))}`)
+    const peerings = await consul.peering.list().catch(ifUnsupported<[]>([]))
+    if (peerings.length === 0) return finding('same', 'not in use')
+    return finding('missing', `${plural(peerings.length, 'peering')}: ${listed(peerings.map(({ Name }) => Name))}`)
   },
 
   async 'service mesh'(consul) {
     const { value: services } = await consul.ui.services({ stale: true })
-    // Servers register themselves as this service: who does not see it does not see others either.
-    if (!services.some(({ Name }) => Name === 'consul')) return say('unseen', lacks('service:read'))
+    // Servers always register this service, so a token that cannot see it may be missing others too.
+    if (!services.some(({ Name }) => Name === 'consul')) return finding('unseen', lacks('service:read'))
     const gateways = services.filter(({ Kind }) => Kind?.endsWith('-gateway'))
     const proxies = services.filter(({ Kind }) => Kind === 'connect-proxy')
-    if (gateways.length === 0 && proxies.length === 0) return say('same', 'no proxies and no gateways')
+    if (gateways.length === 0 && proxies.length === 0) return finding('same', 'no proxies and no gateways')
     const found: Omit<Finding, 'subject'>[] = []
     if (gateways.length > 0)
       found.push(
-        ...say(
+        ...finding(
           'missing',
-          `${some(gateways.length, 'gateway')}, which need Envoy: ${listed(gateways.map(({ Name }) => Name))}`,
+          `${plural(gateways.length, 'gateway')}, which need Envoy: ${listed(gateways.map(({ Name }) => Name))}`,
         ),
       )
     if (proxies.length > 0) {
@@ -74,10 +78,10 @@ const LOOKS: Readonly<Record<string, Look>> = {
       const streams = await xdsStreams(consul)
       found.push(
         ...(streams > 0
-          ? say('missing', `Envoy is a proxy here, and gets no settings from Proconsul yet: ${names}`)
-          : say(
+          ? finding('missing', `Envoy proxies are in use, which Proconsul cannot configure yet: ${names}`)
+          : finding(
               'unseen',
-              `whether these proxies are Envoys, which Proconsul does not configure yet, or built in, as it has them too: ${names}`,
+              `cannot tell whether these are Envoy proxies (not supported yet) or built-in proxies (supported): ${names}`,
             )),
       )
     }
@@ -87,8 +91,8 @@ const LOOKS: Readonly<Record<string, Look>> = {
   async 'certificate authority'(consul) {
     const { Provider } = await consul.connect.configuration({ stale: true })
     return Provider === 'aws-pca'
-      ? say('missing', 'the provider aws-pca')
-      : say('same', Provider === '' ? 'not in use' : `the provider ${Provider}`)
+      ? finding('missing', 'the provider aws-pca')
+      : finding('same', Provider === '' ? 'not in use' : `the provider ${Provider}`)
   },
 
   async 'access control'(consul) {
@@ -96,54 +100,54 @@ const LOOKS: Readonly<Record<string, Look>> = {
       if (error instanceof ApiError && /ACL support disabled/.test(error.body)) return undefined
       throw error
     })
-    if (methods === undefined) return say('same', 'off')
+    if (methods === undefined) return finding('same', 'off')
     const cloud = methods.value.filter(({ Type }) => !['kubernetes', 'jwt', 'oidc'].includes(Type))
     const { value: tokens } = await consul.acl.tokens.list({ stale: true })
     const { value: roles } = await consul.acl.roles.list({ stale: true })
     const templated = [...tokens, ...roles].filter((each) => 'TemplatedPolicies' in each)
     const rules = tokens.filter((each) => 'Legacy' in each && each.Legacy === true)
     return [
-      ...say('same', `${some(tokens.length, 'token')}, ${some(roles.length, 'role')}`),
+      ...finding('same', `${plural(tokens.length, 'token')}, ${plural(roles.length, 'role')}`),
       ...(cloud.length === 0
         ? []
-        : say('missing', `auth methods: ${listed(cloud.map(({ Name, Type }) => `${Name} (${Type})`))}`)),
+        : finding('missing', `auth methods: ${listed(cloud.map(({ Name, Type }) => `${Name} (${Type})`))}`)),
       ...(templated.length === 0
         ? []
-        : say('missing', `templated policies of ${some(templated.length, 'token or role', 'tokens and roles')}`)),
+        : finding('missing', `templated policies of ${plural(templated.length, 'token or role', 'tokens and roles')}`)),
       ...(rules.length === 0
         ? []
-        : say(
+        : finding(
             'differs',
-            `${some(rules.length, 'token')} with rules of its own, as before Consul 1.4: replace them first`,
+            `${plural(rules.length, 'token')} with legacy rules from before Consul 1.4: replace them first`,
           )),
     ]
   },
 }
 
-/** What cannot be looked at is told as such, with the reason. */
+/** A check that fails is reported as `unseen`, with the reason. */
 export async function inDatacenter(consul: Consul): Promise<Finding[]> {
   const findings: Finding[] = []
-  for (const [subject, look] of Object.entries(LOOKS)) {
-    const found = await look(consul).catch((error: unknown) => say('unseen', reasonOf(error)))
+  for (const [subject, check] of Object.entries(CHECKS)) {
+    const found = await check(consul).catch((error: unknown) => finding('unseen', reasonOf(error)))
     findings.push(...found.map((each) => ({ subject, ...each })))
   }
   return findings
 }
 
-/** Agents leave out what a token may not see: who sees none, not even the one that answers, knows nothing of them. */
+/** The list is ACL-filtered, so an empty one, without even the queried agent, means that the token lacks permission. */
 async function allMembers(consul: Consul): Promise<AgentMember[]> {
   const members = await consul.agent.members()
   if (members.length === 0) throw new Error(lacks('node:read'))
   return members
 }
 
-const lacks = (right: string) => `the token lacks ${right}: ask with a management token`
+const lacks = (permission: string) => `the token lacks ${permission}: use a management token`
 
-/** Versions before 1.11 do not name the right. */
+/** Versions before 1.11 do not name the missing permission. */
 function reasonOf(error: unknown): string {
   if (!(error instanceof ApiError && error.status === 403 && /Permission denied/.test(error.body)))
     return messageOf(error)
-  return lacks(/lacks permission '([^']+)'/.exec(error.body)?.[1] ?? 'the right to see it')
+  return lacks(/lacks permission '([^']+)'/.exec(error.body)?.[1] ?? 'the required permission')
 }
 
 /** "1.16.4+ent:1a2b3c" is version 1.16.4. */
@@ -151,15 +155,15 @@ function buildOf({ Tags }: AgentMember): string {
   return /^[\d.]+/.exec(Tags?.build ?? '')?.[0] ?? 'unknown'
 }
 
-function before(
+function isOlder(
   [major = 0, minor = 0]: readonly number[],
   [otherMajor = 0, otherMinor = 0]: readonly number[],
 ): boolean {
   return major < otherMajor || (major === otherMajor && minor < otherMinor)
 }
 
-/** Versions that do not know the path have none of what it lists. */
-function unknownPath<T>(none: T): (error: unknown) => T {
+/** Treats a missing endpoint, as on older versions, as an empty result. */
+function ifUnsupported<T>(none: T): (error: unknown) => T {
   return (error) => {
     if (error instanceof ApiError && (error.status === 404 || /peering.*disabled/i.test(error.body))) return none
     throw error
@@ -167,8 +171,8 @@ function unknownPath<T>(none: T): (error: unknown) => T {
 }
 
 /**
- * How many Envoys this agent tells what to do; the gauge came with Consul 1.11. Servers of 1.16 that do not lead answer with an
- * error, since some of their gauges are no numbers (NaN): then nothing is known.
+ * Number of xDS streams of this agent; the gauge was added in Consul 1.11. On 1.16, follower servers return an error
+ * because some gauges are NaN, which counts as no known streams.
  */
 async function xdsStreams(consul: Consul): Promise<number> {
   try {

@@ -1,26 +1,26 @@
-/** What a look at a datacenter of Consul has found, and how it is told. */
+/** Findings of `consul migrate check`, and their text output. */
 
 /**
- * `same`: works here as it does there. `differs`: works, but somebody should know. `missing`: is in use there, and Proconsul has
- * not got it. `unseen`: could not be looked at.
+ * `same`: works as in Consul. `differs`: works, with a notable difference. `missing`: in use, but not supported by
+ * Proconsul. `unseen`: could not be checked.
  */
 export type Standing = 'same' | 'differs' | 'missing' | 'unseen'
 
 export interface Finding {
   standing: Standing
-  /** What it is about, in a word or two. */
+  /** The feature or file concerned. */
   subject: string
   says: string
 }
 
 const HEADINGS: Record<Standing, string> = {
-  missing: 'In use, and missing here',
-  unseen: 'Not known, since it could not be looked at',
-  differs: 'Different here',
-  same: 'The same here',
+  missing: 'In use, but missing in Proconsul',
+  unseen: 'Could not be checked',
+  differs: 'Different in Proconsul',
+  same: 'The same in Proconsul',
 }
 
-/** Whether nothing that is in use would be lost. */
+/** Whether the migration would lose no feature in use. */
 export function isSafe(findings: readonly Finding[]): boolean {
   return findings.every(({ standing }) => standing === 'same' || standing === 'differs')
 }
@@ -40,6 +40,6 @@ export function told(findings: readonly Finding[]): string {
 function conclusion(findings: readonly Finding[]): string {
   if (isSafe(findings)) return 'Nothing that is in use would be lost.'
   if (findings.some(({ standing }) => standing === 'missing'))
-    return 'Moving this datacenter now would lose what is listed first.'
-  return 'Whether something that is in use would be lost is not known.'
+    return 'Migrating this datacenter now would lose the features listed as missing.'
+  return 'Whether a feature in use would be lost could not be determined.'
 }

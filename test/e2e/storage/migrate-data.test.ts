@@ -37,7 +37,7 @@ test('a configuration is looked at where no agent answers, and that is said', as
   const { http } = await freePorts()
   const { code, stdout } = await runCommand(['migrate', 'check', `-http-addr=127.0.0.1:${http}`, file])
   assert.equal(code, 2)
-  assert.match(stdout, /license_path is of Consul Enterprise/)
+  assert.match(stdout, /license_path requires Consul Enterprise/)
   assert.match(stdout, /datacenter +.*connection refused/)
 })
 

@@ -37,7 +37,7 @@ test('what a later version wrote is told before it is restored, listed, saved ag
       return { stdout, stderr }
     }
     const told =
-      /without effect in this version:\n Type +What +Count\n.* Register +LaterField +\d+\n.* ConfigEntry +kind rate-limit +1\n.* Unknown\(51\) +all of it +2\n/s
+      /ignored by this version:\n Type +What +Count\n.* Register +LaterField +\d+\n.* ConfigEntry +kind rate-limit +1\n.* Unknown\(51\) +all of it +2\n/s
     assert.match((await cli('snapshot', 'inspect', file)).stdout, told)
 
     const { stdout, stderr } = await cli('snapshot', 'restore', file)
