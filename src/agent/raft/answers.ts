@@ -1,7 +1,6 @@
 /**
- * What peers ask of this server's core, on the connections that they open: questions in, answers out, in the order of the
- * questions. A snapshot's bytes follow its question, and go to where install.ts wants them as they come. A peer with too
- * much under way is held back.
+ * Serves inbound Raft connections: passes each request to the core and writes the responses in request order. Snapshot
+ * data is streamed to a sink (install.ts). Applies backpressure to a peer with too many pending requests.
  */
 import { joinHostPort } from '../../base/host-port.ts'
 import type { Log } from '../../base/log.ts'
@@ -15,16 +14,16 @@ import { answerMeters } from '../telemetry/raft-meters.ts'
 import type { Restore, SnapshotSink } from './install.ts'
 import { asksForPreVote, PRE_VOTE_KNOWN } from './pre-vote.ts'
 
-/** Requests of one connection that are not answered yet; past this the peer is held back. Real leaders stop at 128. */
-const UNANSWERED_MAX = 512
+/** A connection is paused at this many pending requests. Consul leaders pipeline at most 128. */
+const PENDING_REQUESTS_MAX = 512
 
-/** The place of one answer among those of its connection. */
-interface Slot {
+/** Reserves a response's position in its connection's response order. */
+interface ResponseSlot {
   bytes?: Uint8Array
-  /** The question is here to its last byte: of a snapshot, that is long after the core has heard of it. */
+  /** The request has been fully received. For a snapshot, that is long after the core has seen the request. */
   whole: boolean
   flush(): void
-  /** When the question came, and whether it is a heartbeat. */
+  /** When the request arrived, for metrics. */
   at?: Instant
   heartbeat?: boolean
   id?: number
@@ -35,38 +34,41 @@ interface Slot {
   failed?: boolean
 }
 
-/** The core, as its peers reach it. */
+/** The transport's interface to the Raft core. */
 export interface RaftEnd {
   tell(input: RaftInput): void
-  /** Its effects follow before this returns. */
+  /** Like `step`, but performs the effects before returning. */
   tellNow(input: RaftInput): void
-  /** The state of `meta` stands ready: `commit` puts it in place. */
+  /** A snapshot has been received and stored. `commit` replaces the state with it. */
   installed(id: number, meta: SnapshotMeta, commit: () => void): void
 }
 
 export interface AnswersParts {
   host: Pick<Host, 'now' | 'metrics'>
-  /** Takes the bytes of a snapshot that the core wants. */
+  /** Creates the sink for a snapshot that the core has accepted. */
   sink(restore: Restore, size: number, drained: () => void): SnapshotSink
   log: Log
 }
 
 export interface Answers {
-  /** Takes over a connection that a peer opened. */
+  /** Takes over an inbound connection. */
   accept(conn: Conn): ConnHandler
   answer(id: number, body: RaftReply): void
-  /** The core wants the snapshot that it was asked to take. @returns false when its bytes cannot be had any more */
+  /**
+   * Starts receiving a snapshot that the core has accepted.
+   * @returns false if its data is no longer available
+   */
   restore(restore: Restore): boolean
   stop(): void
 }
 
-/** @param end the core; it is there before the first connection is */
-export function makeAnswers({ host, sink, log }: AnswersParts, end: () => RaftEnd): Answers {
+/** @param core returns the core, which exists before the first connection */
+export function makeAnswers({ host, sink, log }: AnswersParts, core: () => RaftEnd): Answers {
   let stopped = false
-  let questions = 0
-  const answered = answerMeters(host.metrics)
+  let lastRequestId = 0
+  const recordResponse = answerMeters(host.metrics)
   const conns = new Set<Conn>()
-  const asked = new Map<number, Slot>()
+  const pending = new Map<number, ResponseSlot>()
 
   return {
     accept(conn) {
@@ -75,16 +77,16 @@ export function makeAnswers({ host, sink, log }: AnswersParts, end: () => RaftEn
     },
 
     answer(id, body) {
-      const slot = asked.get(id)
+      const slot = pending.get(id)
       if (slot === undefined) return
-      asked.delete(id)
-      answered(body, slot.heartbeat === true, host.now() - slot.at!)
+      pending.delete(id)
+      recordResponse(body, slot.heartbeat === true, host.now() - slot.at!)
       slot.bytes = encodeReply(body)
       slot.flush()
     },
 
     restore(restore) {
-      const begin = asked.get(restore.id)?.begin
+      const begin = pending.get(restore.id)?.begin
       begin?.(restore)
       return begin !== undefined
     },
@@ -92,34 +94,33 @@ export function makeAnswers({ host, sink, log }: AnswersParts, end: () => RaftEn
     stop() {
       stopped = true
       for (const conn of conns) conn.destroy()
-      asked.clear()
+      pending.clear()
     },
   }
 
-  /** A peer's connection: questions in, answers out, in the same order. */
   function serve(conn: Conn): ConnHandler {
     const reader = new RequestReader()
-    const slots: Slot[] = []
-    let held = false
-    /** The newest term that the peer had reached, as far as this connection shows it. */
-    let reached: Term | null = null
-    let receiving: Slot | undefined
+    const slots: ResponseSlot[] = []
+    let paused = false
+    /** The highest term seen from the peer on this connection. */
+    let peerTerm: Term | null = null
+    let receiving: ResponseSlot | undefined
 
     function flush(): void {
       while (slots[0]?.bytes !== undefined && slots[0].whole) conn.write(slots.shift()!.bytes!)
-      if (held && slots.length < UNANSWERED_MAX && !receiving?.full) {
-        held = false
+      if (paused && slots.length < PENDING_REQUESTS_MAX && !receiving?.full) {
+        paused = false
         conn.resume()
       }
     }
 
-    function hold(): void {
-      if (held) return
-      held = true
+    function pause(): void {
+      if (paused) return
+      paused = true
       conn.pause()
     }
 
-    function take(incoming: RaftIncoming): void {
+    function dispatch(incoming: RaftIncoming): void {
       switch (incoming.kind) {
         case 'refused':
           push({ bytes: encodeRefusal(incoming.error), whole: true, flush })
@@ -133,9 +134,9 @@ export function makeAnswers({ host, sink, log }: AnswersParts, end: () => RaftEn
       }
     }
 
-    function push(slot: Slot): void {
+    function push(slot: ResponseSlot): void {
       slots.push(slot)
-      if (slots.length >= UNANSWERED_MAX) hold()
+      if (slots.length >= PENDING_REQUESTS_MAX) pause()
     }
 
     function request(body: RaftRequest): void {
@@ -143,18 +144,18 @@ export function makeAnswers({ host, sink, log }: AnswersParts, end: () => RaftEn
         push({ bytes: encodeReply(PRE_VOTE_KNOWN), whole: true, flush })
         return
       }
-      const id = ++questions
+      const id = ++lastRequestId
       const heartbeat = body.type === 'append' && body.entries === null
-      const slot: Slot = { whole: body.type !== 'install', flush, at: host.now(), heartbeat }
+      const slot: ResponseSlot = { whole: body.type !== 'install', flush, at: host.now(), heartbeat }
       push(slot)
-      asked.set(id, slot)
+      pending.set(id, slot)
       if (body.type === 'timeout-now') {
-        end().tell({ kind: 'request', id, body: { ...body, term: body.term ?? reached } })
+        core().tell({ kind: 'request', id, body: { ...body, term: body.term ?? peerTerm } })
         return
       }
-      if (body.type !== 'pre-vote' && body.term > (reached ?? 0)) reached = body.term
+      if (body.type !== 'pre-vote' && body.term > (peerTerm ?? 0)) peerTerm = body.term
       if (body.type !== 'install') {
-        end().tell({ kind: 'request', id, body })
+        core().tell({ kind: 'request', id, body })
         return
       }
       receiving = slot
@@ -167,8 +168,8 @@ export function makeAnswers({ host, sink, log }: AnswersParts, end: () => RaftEn
           flush()
         })
       }
-      // Whether it wants the snapshot is known at once, before the first of its bytes.
-      end().tellNow({ kind: 'request', id, body })
+      // Step synchronously, so that the core decides before the first snapshot byte is handled.
+      core().tellNow({ kind: 'request', id, body })
       slot.begin = undefined
     }
 
@@ -178,10 +179,10 @@ export function makeAnswers({ host, sink, log }: AnswersParts, end: () => RaftEn
         try {
           if (!slot.sink.write(bytes)) {
             slot.full = true
-            hold()
+            pause()
           }
         } catch (error) {
-          giveUp(slot, error)
+          abortSnapshot(slot, error)
         }
       }
       if (!last) return
@@ -189,24 +190,24 @@ export function makeAnswers({ host, sink, log }: AnswersParts, end: () => RaftEn
       slot.whole = true
       if (slot.sink === undefined || slot.failed) return
       slot.sink.finish().then(
-        (commit) => end().installed(slot.id!, slot.meta!, commit),
-        (error: unknown) => giveUp(slot, error),
+        (commit) => core().installed(slot.id!, slot.meta!, commit),
+        (error: unknown) => abortSnapshot(slot, error),
       )
     }
 
-    function giveUp(slot: Slot, error: unknown): void {
+    function abortSnapshot(slot: ResponseSlot, error: unknown): void {
       if (slot.failed) return
       slot.failed = true
       log.error('failed to receive a snapshot', { error: messageOf(error) })
       slot.sink?.abort(error)
-      end().tell({ kind: 'restored', id: slot.id!, ok: false })
+      core().tell({ kind: 'restored', id: slot.id!, ok: false })
     }
 
     return {
       data(chunk) {
         if (stopped) return
         try {
-          for (const incoming of reader.push(chunk)) take(incoming)
+          for (const incoming of reader.push(chunk)) dispatch(incoming)
         } catch (error) {
           if (!(error instanceof MsgpackError)) throw error
           log.error('failed to decode incoming command', {
@@ -222,7 +223,7 @@ export function makeAnswers({ host, sink, log }: AnswersParts, end: () => RaftEn
       close() {
         conns.delete(conn)
         slots.length = 0
-        if (receiving?.sink !== undefined) giveUp(receiving, new Error('the connection was lost'))
+        if (receiving?.sink !== undefined) abortSnapshot(receiving, new Error('the connection was lost'))
       },
     }
   }

@@ -1,7 +1,6 @@
 /**
- * From an entry of the log to a change of the state: bytes gathered if they came in pieces, decoded, applied. What is not
- * known ends that, unless it says that it may be passed over: a state that missed a command would be another one than the
- * cluster's, and nobody would notice.
+ * Applies a log entry to the state store: reassembles chunks, decodes the command and applies it. An unknown command
+ * stops the state machine unless it is marked ignorable, because skipping it would make the state diverge silently.
  */
 import type { Index, Instant, Millis } from '../../base/units.ts'
 import type { Entry } from '../../core/raft/messages.ts'
@@ -10,44 +9,44 @@ import { type Command, IGNORABLE, type Result } from '../../model/command.ts'
 import { type ChunkAssembler, decodeNote } from '../../wire/raft/chunking.ts'
 import { decodeCommand, isKnownCommand } from '../../wire/raft/command.ts'
 
-/** Told what each command took. */
+/** Records how long each command took to apply. */
 export interface ApplyMeter {
   now(): Instant
   applied(command: Command, tookMs: Millis): void
 }
 
-/** The state cannot go past this entry. */
+/** An entry that cannot be applied, which stalls the state machine. */
 export class UnreadableEntry extends Error {
   override name = 'UnreadableEntry'
   readonly index: Index
 
-  constructor(index: Index, why: string, cause?: unknown) {
-    super(`entry ${index} of the log holds ${why}`, { cause })
+  constructor(index: Index, description: string, cause?: unknown) {
+    super(`entry ${index} of the log holds ${description}`, { cause })
     this.index = index
   }
 }
 
-/** What this version makes of a command's bytes; a test may know less. */
+/** The commands that this version understands. Tests replace it to simulate an older version. */
 export interface Reading {
   decode: typeof decodeCommand
-  /** @param type the byte in front, without the ignorable bit */
+  /** @param type the type byte without the ignorable bit */
   knows(type: number): boolean
 }
 
 export const READING: Reading = { decode: decodeCommand, knows: isKnownCommand }
 
 /**
- * @returns undefined for entries that are no command, or not yet all of one
- * @throws UnreadableEntry before anything has changed
+ * @returns undefined for an entry that is not a command or does not complete one
+ * @throws UnreadableEntry, without changing the state
  */
 export function applyEntry(
   store: Store,
   chunks: ChunkAssembler,
   entry: Entry,
   meter?: ApplyMeter,
-  reading: Reading = READING,
+  decoder: Reading = READING,
 ): Result | undefined {
-  const result = entry.type === 'command' ? applyCommand(store, chunks, entry, meter, reading) : undefined
+  const result = entry.type === 'command' ? applyCommand(store, chunks, entry, meter, decoder) : undefined
   if (result === undefined && entry.index > store.applied) store.advance(entry.index)
   return result
 }
@@ -57,25 +56,25 @@ function applyCommand(
   chunks: ChunkAssembler,
   entry: Entry,
   meter: ApplyMeter | undefined,
-  reading: Reading,
+  decoder: Reading,
 ): Result | undefined {
   let data: Uint8Array | undefined = entry.data
   if (entry.extensions !== null) {
-    const note = decodeNote(entry.extensions)
-    if (note !== undefined) data = chunks.add(entry.term, note, entry.data)
+    const info = decodeNote(entry.extensions)
+    if (info !== undefined) data = chunks.add(entry.term, info, entry.data)
   }
   if (data === undefined || entry.index <= store.applied) return undefined
-  const command = decoded(data, entry.index, reading)
+  const command = decodeOrSkip(data, entry.index, decoder)
   if (command === undefined) return undefined
   if (meter === undefined) return store.apply(entry.index, command).result
-  const began = meter.now()
+  const startedAt = meter.now()
   const { result } = store.apply(entry.index, command)
-  meter.applied(command, meter.now() - began)
+  meter.applied(command, meter.now() - startedAt)
   return result
 }
 
-/** @returns undefined for what may be passed over, as Consul does */
-function decoded(data: Uint8Array, index: Index, { decode }: Reading): Command | undefined {
+/** @returns undefined for an unknown ignorable command, which Consul skips too */
+function decodeOrSkip(data: Uint8Array, index: Index, { decode }: Reading): Command | undefined {
   let command: ReturnType<typeof decodeCommand>
   try {
     command = decode(data)
@@ -87,11 +86,11 @@ function decoded(data: Uint8Array, index: Index, { decode }: Reading): Command |
   throw new UnreadableEntry(index, `a command of type ${command.number}, which this version does not know`)
 }
 
-/** The first entry that no state of this version could go past, were it committed; undefined without any. */
+/** Returns the index of the first entry that would stall this version if committed. */
 export function unreadableAmong(entries: readonly Entry[], { knows }: Reading = READING): Index | undefined {
   return entries.find(({ type, data, extensions }) => {
     if (type !== 'command' || data.length === 0) return false
-    // Of a command in pieces, the first has the type.
+    // Only the first chunk has the type byte.
     if (extensions !== null && (decodeNote(extensions)?.sequence ?? 0) > 0) return false
     return (data[0]! & IGNORABLE) === 0 && !knows(data[0]!)
   })?.index

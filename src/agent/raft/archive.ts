@@ -1,4 +1,4 @@
-/** Archives for the command line: snapshots, which it looks at before it trusts a file, and what it gathers itself. */
+/** Archive helpers for the CLI: verifies and inspects snapshot archives, and builds tar files. */
 import { type ArchiveMeta, readArchive } from '../../wire/archive/archive.ts'
 import { decodeMeta } from '../../wire/archive/snapshot-meta.ts'
 import { StateCounter, type StateTally } from '../../wire/archive/tally.ts'
@@ -7,9 +7,9 @@ import { UnknownFinder } from '../../wire/archive/unknown-finder.ts'
 import type { UnknownPart } from '../../wire/archive/unknown-parts.ts'
 
 /**
- * Reads an archive to its end and checks its sums; the state in it is not looked into.
- * @returns what it says of itself
- * @throws SnapshotError in Consul's words, or what `archive` throws
+ * Reads a whole archive and verifies its checksums, without decoding the state.
+ * @returns its metadata
+ * @throws SnapshotError with Consul's message, or any error from `archive`
  */
 export function verifyArchive(archive: AsyncIterable<Uint8Array>): Promise<ArchiveMeta> {
   return readArchive(archive)
@@ -25,7 +25,7 @@ export interface Inspected extends ReturnType<UnknownFinder['finish']> {
   tally: StateTally
 }
 
-/** Checks an archive as `verifyArchive` does, counts what is in it, and looks for what is not known here. */
+/** Verifies an archive, counts its records, and finds the parts that this version does not know. */
 export async function inspectArchive(archive: AsyncIterable<Uint8Array>, keysBy?: KeysBy): Promise<Inspected> {
   const counter = new StateCounter(keysBy)
   const finder = new UnknownFinder()
@@ -36,14 +36,14 @@ export async function inspectArchive(archive: AsyncIterable<Uint8Array>, keysBy?
   return { meta, tally: counter.finish(), ...finder.finish() }
 }
 
-/** What an archive has that is kept without an effect here. */
+/** Returns the parts of an archive that this version preserves but does not interpret. */
 export async function unknownInArchive(archive: AsyncIterable<Uint8Array>): Promise<UnknownPart[]> {
   const finder = new UnknownFinder()
   await readArchive(archive, (bytes) => finder.push(bytes))
   return finder.finish().unknown
 }
 
-/** The same of a state outside an archive, with what was kept beside it. */
+/** Like `inspectArchive`, for a raw state file and its metadata. */
 export async function inspectState(
   meta: Uint8Array,
   state: AsyncIterable<Uint8Array>,
@@ -62,14 +62,14 @@ const NAME_BYTES_MAX = 100
 const FILE_MODE = 0o644
 
 /**
- * One tar of small files.
- * @param mtime of each of them, seconds since 1970
- * @throws Error for a name of more than 100 characters
+ * Builds a tar archive of small files in memory.
+ * @param mtime modification time of every file, in Unix seconds
+ * @throws Error if a name is longer than 100 characters
  */
 export function tarOf(files: readonly { name: string; bytes: Uint8Array }[], mtime: number): Uint8Array {
   const parts: Uint8Array[] = []
   for (const { name, bytes } of files) {
-    if (name.length > NAME_BYTES_MAX) throw new Error(`${name}: the name is too long for an archive`)
+    if (name.length > NAME_BYTES_MAX) throw new Error(`${name}: file name too long for a tar archive`)
     parts.push(tarHeader({ name, size: bytes.length, mode: FILE_MODE, mtime }), bytes, tarPadding(bytes.length))
   }
   return Buffer.concat([...parts, TAR_END])

@@ -1,7 +1,7 @@
 /**
- * One connection to one peer, for what we ask of it: questions are written as they come, and answers matched to them in
- * order. Pre-votes only go where the peer said on the same connection that it knows them (pre-vote.ts). Whatever is not
- * answered in time, or on a connection that breaks, is lost; asking again is the core's affair.
+ * An outbound Raft connection to one peer. Requests are pipelined and responses matched in order. A pre-vote is sent
+ * only after the peer has confirmed support on this connection (pre-vote.ts). Requests are reported as lost on a
+ * timeout or connection failure, and the core retries them.
  */
 import type { Instant, Millis } from '../../base/units.ts'
 import type { PreVoteRequest, RaftReply, RaftRequest } from '../../core/raft/messages.ts'
@@ -11,78 +11,77 @@ import { encodeRequest, type RaftAnswer, ReplyReader } from '../../wire/raft/raf
 import { parseHostPort } from '../rpc/pool.ts'
 import { knowsPreVote, PRE_VOTE_QUESTION } from './pre-vote.ts'
 
-/** First byte of a connection of Raft's. */
+/** The first byte of a Raft connection. */
 export const RAFT = new Uint8Array([1])
-/** Consul's: an answer that takes longer is none. */
+/** The same timeout as Consul's. */
 export const ANSWER_MS: Millis = 10_000
-/** A connection that was not needed for so long is closed. */
-const IDLE_MS: Millis = 60_000
+const IDLE_TIMEOUT_MS: Millis = 60_000
 
 export interface Channel {
-  /** @param bytes the request as it goes out, if that is known already */
+  /** @param bytes the encoded request, if the caller already has it */
   send(id: number, body: RaftRequest, bytes?: Uint8Array): void
   close(): void
 }
 
 export interface ChannelOwner {
   answered(id: number, body: RaftReply, tookMs: Millis): void
-  /** @param unknownType the peer lives, and knows no such message */
+  /** @param unknownType the peer is alive but does not support the message */
   lost(id: number, unknownType?: boolean): void
   over(): void
 }
 
-/** Opened at once; what is asked before it stands goes out as soon as it does. */
+/** Dials immediately. Requests are buffered until the connection is established. */
 export function makeChannel(host: Pick<Host, 'now' | 'wake' | 'dial'>, address: string, owner: ChannelOwner): Channel {
-  /** @property after goes out when the peer has said that it knows it */
+  /** Outstanding requests. `after` is a pre-vote to send once the probe confirms support. */
   const waiting: { id: number; type: RaftRequest['type']; sentAt: Instant; after?: PreVoteRequest }[] = []
-  /** Its answers: whoever takes the peer's place has to open, and that is another connection. */
-  let preVoteKnown = false
+  /** Tracked per connection, because a different server at the same address means a new connection. */
+  let supportsPreVote = false
   const reader = new ReplyReader()
   let unsent: Uint8Array[] = [RAFT]
   let conn: Conn | undefined
-  let over = false
+  let closed = false
   let usedAt = host.now()
   let cancel: Cancel | undefined
 
   function close(): void {
-    if (over) return
-    over = true
+    if (closed) return
+    closed = true
     cancel?.()
     conn?.destroy()
     owner.over()
     for (const { id } of waiting.splice(0)) owner.lost(id)
   }
 
-  /** Looks now and then, rather than arming a timer for each of thousands of messages. */
-  function watch(): void {
+  /** Uses one timer for the oldest request instead of one per request. */
+  function checkTimeout(): void {
     const oldest = waiting[0]
-    const until = oldest === undefined ? usedAt + IDLE_MS : oldest.sentAt + ANSWER_MS
+    const until = oldest === undefined ? usedAt + IDLE_TIMEOUT_MS : oldest.sentAt + ANSWER_MS
     if (host.now() >= until) close()
-    else cancel = host.wake(until, watch)
+    else cancel = host.wake(until, checkTimeout)
   }
 
-  function answered(answer: RaftAnswer): void {
+  function onResponse(response: RaftAnswer): void {
     const { id, after, sentAt } = waiting.shift()!
-    if (!answer.ok) owner.lost(id)
-    else if (after === undefined) owner.answered(id, answer.body, host.now() - sentAt)
-    else if (knowsPreVote(answer.body)) {
-      preVoteKnown = true
+    if (!response.ok) owner.lost(id)
+    else if (after === undefined) owner.answered(id, response.body, host.now() - sentAt)
+    else if (knowsPreVote(response.body)) {
+      supportsPreVote = true
       send(id, after)
     } else owner.lost(id, true)
   }
 
-  function send(id: number, body: RaftRequest, known?: Uint8Array): void {
-    if (over) {
+  function send(id: number, body: RaftRequest, encoded?: Uint8Array): void {
+    if (closed) {
       owner.lost(id)
       return
     }
     usedAt = host.now()
-    let written = body
-    if (body.type === 'pre-vote' && !preVoteKnown) {
-      written = PRE_VOTE_QUESTION
-      waiting.push({ id, type: written.type, sentAt: usedAt, after: body })
+    let outgoing = body
+    if (body.type === 'pre-vote' && !supportsPreVote) {
+      outgoing = PRE_VOTE_QUESTION
+      waiting.push({ id, type: outgoing.type, sentAt: usedAt, after: body })
     } else waiting.push({ id, type: body.type, sentAt: usedAt })
-    const bytes = known ?? encodeRequest(written)
+    const bytes = encoded ?? encodeRequest(outgoing)
     if (conn === undefined) unsent.push(bytes)
     else conn.write(bytes)
   }
@@ -90,7 +89,7 @@ export function makeChannel(host: Pick<Host, 'now' | 'wake' | 'dial'>, address: 
   host
     .dial(parseHostPort(address), ANSWER_MS)
     .then((opened) => {
-      if (over) {
+      if (closed) {
         opened.destroy()
         return
       }
@@ -98,7 +97,7 @@ export function makeChannel(host: Pick<Host, 'now' | 'wake' | 'dial'>, address: 
       conn.open({
         data(chunk) {
           try {
-            reader.push(chunk, () => waiting[0]?.type, answered)
+            reader.push(chunk, () => waiting[0]?.type, onResponse)
           } catch (error) {
             if (!(error instanceof MsgpackError)) throw error
             close()
@@ -111,7 +110,7 @@ export function makeChannel(host: Pick<Host, 'now' | 'wake' | 'dial'>, address: 
       for (const bytes of unsent) conn.write(bytes)
       conn.uncork()
       unsent = []
-      watch()
+      checkTimeout()
     })
     .catch(close)
 

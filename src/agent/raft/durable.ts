@@ -1,4 +1,4 @@
-/** From disk to a state that stands: what a server finds when it starts, the newest snapshot and the log behind it. */
+/** Loads a server's state at startup from the newest snapshot and the log after it. */
 import type { Log } from '../../base/log.ts'
 import type { Instrument } from '../../base/metrics.ts'
 import type { Index, Instant } from '../../base/units.ts'
@@ -19,17 +19,17 @@ export interface OpenedState {
   logDisk: LogDisk
   snapshots: SnapshotDisk
   kept: KeptSnapshots
-  /** Holds the pieces of commands that were incomplete when the snapshot was taken. */
+  /** Holds the chunks of commands that were incomplete when the snapshot was taken. */
   chunks: ChunkAssembler
 }
 
-/** The last indexes of the newest snapshot and of the one before it; 0 for none. */
+/** The last indexes of the newest and the previous snapshot; 0 for none. */
 export interface KeptSnapshots {
   newest: Index
   before: Index
 }
 
-/** Told what it takes to read a snapshot back. */
+/** Records how long a snapshot restore takes. */
 export interface RestoreMeter {
   now(): Instant
   restored: Instrument
@@ -37,12 +37,12 @@ export interface RestoreMeter {
 
 export interface OpenOptions {
   meter?: RestoreMeter
-  /** An operator wants the server to go on with what its disk still has. */
+  /** An operator has accepted the loss of log entries, by writing peers.json. */
   accepted?: boolean
   self: LocalServer
 }
 
-/** @param store empty */
+/** @param store must be empty */
 export async function openState(
   store: Store,
   disk: Pick<Disk, 'openLog' | 'openSnapshots'>,
@@ -55,41 +55,41 @@ export async function openState(
   const snapshot = found && metaOf(found)
   const kept = { newest: snapshot?.index ?? 0, before: 0 }
   const openedLog = await disk.openLog()
-  // With the entry that the snapshot ends with, if it is still there: its term tells whether the log goes with the snapshot.
+  // Include the snapshot's last entry, whose term shows whether the log matches the snapshot.
   const loaded = await openedLog.load(Math.max(1, kept.newest))
   const { hardState, entries, last } = await withoutLost({ disk: openedLog, loaded, snapshot, accepted, self, log })
   const saved = { hardState, snapshot, entries }
-  const logDisk = reachingBack(openedLog, last, kept)
-  if (isGap(saved, last)) {
-    if (!isGivenUp(saved, last)) throw new ConsulError('refused', gapText(saved))
+  const logDisk = retainingFallbackEntries(openedLog, last, kept)
+  if (hasGap(saved, last)) {
+    if (!isDiscardedLog(saved, last)) throw new ConsulError('refused', gapMessage(saved))
     saved.entries = []
     await logDisk.write({ truncateFrom: kept.newest + 1, entries: [], hardState: null, compactTo: null })
   }
   if (found !== null) {
-    const began = meter?.now() ?? 0
+    const startedAt = meter?.now() ?? 0
     await restoreState(found, store, chunks, log)
-    meter?.restored.add(meter.now() - began)
+    meter?.restored.add(meter.now() - startedAt)
   }
   return { store, saved, logDisk, snapshots, kept, chunks }
 }
 
 /**
- * What was acknowledged lies in the gap: a server that went on without it would serve a past that never was.
- * @param last where the log ended, also when no entry is left of it
+ * Whether entries are missing between the snapshot and the log. Starting without them would lose acknowledged writes.
+ * @param last the log's last index, even if all entries are compacted
  */
-function isGap({ snapshot, entries }: Saved, last: Index): boolean {
+function hasGap({ snapshot, entries }: Saved, last: Index): boolean {
   const next = (snapshot?.index ?? 0) + 1
   const first = entries[0]?.index
   return first === undefined ? last >= next : first > next
 }
 
-/** A crash came after a leader's snapshot had taken the place of ours, and before the log had followed. */
-function isGivenUp({ hardState: { floor }, snapshot, entries }: Saved, last: Index): boolean {
+/** Whether we crashed after a leader's snapshot replaced our diverged state, but before the old log was dropped. */
+function isDiscardedLog({ hardState: { floor }, snapshot, entries }: Saved, last: Index): boolean {
   if (floor === null || snapshot === null) return false
   return last <= floor.index && (entries.at(-1)?.term ?? 0) <= floor.term
 }
 
-function gapText({ snapshot, entries }: Saved): string {
+function gapMessage({ snapshot, entries }: Saved): string {
   const first = entries[0]?.index
   const state =
     snapshot === null ? 'no snapshot can be used' : `the newest usable snapshot ends with entry ${snapshot.index}`
@@ -97,15 +97,15 @@ function gapText({ snapshot, entries }: Saved): string {
   return `the data directory is incomplete: ${state}, and ${log}. ${REPLACE_DATA_DIR}`
 }
 
-/** The log, kept back to the snapshot before the newest: should the newest turn out broken, nothing is missing. */
-function reachingBack(disk: LogDisk, last: Index, kept: KeptSnapshots): LogDisk {
+/** Limits compaction to the previous snapshot, so that it remains a usable fallback if the newest is corrupt. */
+function retainingFallbackEntries(disk: LogDisk, last: Index, kept: KeptSnapshots): LogDisk {
   return {
     ...disk,
     write(change) {
       const { truncateFrom, entries, compactTo } = change
       if (truncateFrom !== null) last = Math.min(last, truncateFrom - 1)
       last = entries.at(-1)?.index ?? last
-      // A snapshot from beyond the log's end replaces all of it.
+      // A snapshot beyond the end of the log replaces the whole log.
       if (compactTo === null || compactTo > last) return disk.write(change)
       return disk.write({ ...change, compactTo: Math.min(compactTo, kept.before) })
     },
@@ -126,7 +126,7 @@ async function restoreState(
   const { id, index } = decodeMeta(found.meta)
   const replacement = store.replace()
   const { pending } = await readState(found.state, replacement.txn)
-  for (const { term, data, ...note } of pending) chunks.add(term, note, data)
+  for (const { term, data, ...info } of pending) chunks.add(term, info, data)
   replacement.commit(index)
   log.info('restored from snapshot', { id, index })
 }

@@ -1,7 +1,6 @@
 /**
- * Snapshots between servers: where the bytes come from that a leader sends to a follower far behind, and what becomes of
- * them there. On the way in they are stored and read at the same time; the state takes their place only when all of them
- * are good and durable.
+ * Snapshot transfer between servers: the leader's source of snapshot data and the follower's sink. The sink stores and
+ * decodes the data concurrently, and replaces the state only once all of it is valid and durable.
  */
 import type { Instrument } from '../../base/metrics.ts'
 import type { Index } from '../../base/units.ts'
@@ -13,20 +12,23 @@ import { decodeMeta, encodeMeta, snapshotId } from '../../wire/archive/snapshot-
 import type { ChunkAssembler } from '../../wire/raft/chunking.ts'
 import type { KeptSnapshots } from './durable.ts'
 
-/** Bytes received and not yet on disk; past this the sender is held back. */
-const WAITING_BYTES_MAX = 4 << 20
-/** A view of the state that was made to be sent is kept this long for the attempt that sends it. */
-const VIEW_MS = 30_000
+/** Maximum bytes received but not yet written to disk before the sender is paused. */
+const BUFFERED_BYTES_MAX = 4 << 20
+/** How long a state view created for a transfer is retained for the next attempt. */
+const VIEW_TTL_MS = 30_000
 
 export interface OutgoingSnapshot {
-  /** Of all chunks together. */
+  /** Total size in bytes. */
   size: number
   chunks(): AsyncIterable<Uint8Array>
   release(): void
 }
 
 export interface SnapshotSource {
-  /** The snapshot whose last entry is `lastIndex`; null when it cannot be had now: a later attempt may ask for another. */
+  /**
+   * Opens the snapshot that ends at `lastIndex`. Returns null if it is unavailable; the core then retries, possibly
+   * with another index.
+   */
   open(lastIndex: Index): Promise<OutgoingSnapshot | null>
   stop(): void
 }
@@ -37,14 +39,14 @@ export interface InstallParts {
   snapshots: SnapshotDisk
   kept: KeptSnapshots
   chunks: ChunkAssembler
-  /** What it takes to read a leader's snapshot. */
+  /** Records how long it takes to restore a leader's snapshot. */
   restored?: Instrument
-  /** Of the replica, which is made after this. */
+  /** A function because the replica is created later. */
   replica(): { snapshotMeta(): SnapshotMeta; snapshotTaken(meta: SnapshotMeta): void }
 }
 
-export function makeSource(parts: InstallParts): SnapshotSource {
-  const { host, store, snapshots, chunks, replica } = parts
+export function makeSource(deps: InstallParts): SnapshotSource {
+  const { host, store, snapshots, chunks, replica } = deps
   let view: { index: Index; snapshot: OutgoingSnapshot; cancel: Cancel } | undefined
   let taking: Promise<void> | undefined
   let stopped = false
@@ -55,14 +57,14 @@ export function makeSource(parts: InstallParts): SnapshotSource {
     view = undefined
   }
 
-  async function stored(index: Index): Promise<OutgoingSnapshot | null> {
+  async function openStored(index: Index): Promise<OutgoingSnapshot | null> {
     const found = await snapshots.open()
     if (found === null || decodeMeta(found.meta).index !== index) return null
     return { size: found.size, chunks: () => found.state, release: () => {} }
   }
 
-  /** Of the state as it stands, where none on disk can be used. */
-  async function taken(): Promise<void> {
+  /** Snapshots the current state in memory, for when no usable snapshot is on disk. */
+  async function takeView(): Promise<void> {
     const meta = replica().snapshotMeta()
     const pending = chunks.pending()
     const { rows } = store.snapshot()
@@ -73,13 +75,13 @@ export function makeSource(parts: InstallParts): SnapshotSource {
       rows.release()
       return
     }
-    const cancel = host.wake(host.now() + VIEW_MS, drop)
+    const cancel = host.wake(host.now() + VIEW_TTL_MS, drop)
     view = { index: meta.index, cancel, snapshot: { size, chunks: encoded, release: () => rows.release() } }
     replica().snapshotTaken(meta)
   }
 
   async function open(lastIndex: Index): Promise<OutgoingSnapshot | null> {
-    // A snapshot from beyond it came from elsewhere: nobody will ask for this one any more.
+    // A newer snapshot exists, so this view will not be requested again.
     if (view !== undefined && view.index < lastIndex) drop()
     if (view !== undefined) {
       if (view.index !== lastIndex) return null
@@ -88,12 +90,12 @@ export function makeSource(parts: InstallParts): SnapshotSource {
       view = undefined
       return snapshot
     }
-    const found = await stored(lastIndex)
+    const found = await openStored(lastIndex)
     if (found !== null) return found
     const newest = await snapshots.open()
-    // One that is newer the core will hear of. An older one means that the one it knows has decayed.
+    // If the newest is newer, the core will learn of it. If it is older, the one that the core knows is corrupt.
     if (newest === null || decodeMeta(newest.meta).index < lastIndex) {
-      taking ??= taken().finally(() => {
+      taking ??= takeView().finally(() => {
         taking = undefined
       })
       await taking
@@ -113,9 +115,12 @@ export function makeSource(parts: InstallParts): SnapshotSource {
 export type Restore = Extract<RaftEffect, { kind: 'restore' }>
 
 export interface SnapshotSink {
-  /** @returns false when the sender should wait for `drained`. @throws when these cannot be the bytes of a state */
+  /**
+   * @returns false if the sender should wait for `drained`
+   * @throws if the data is not a valid state
+   */
   write(bytes: Uint8Array): boolean
-  /** Resolves once all is stored, with what puts the state in place. */
+  /** Resolves once everything is stored, with a function that replaces the state. */
   finish(): Promise<() => void>
   abort(error: unknown): void
 }
@@ -131,9 +136,9 @@ export function makeSink(
   const reader = new StateReader(replacement.txn)
   const pipe = makePipe(drained)
   const saving = snapshots.save(id, encodeMeta(meta, id, size), pipe.chunks, alone).finally(() => pipe.unwanted())
-  // Whoever finishes or aborts hears of it.
+  // `finish` reports the error.
   saving.catch(() => {})
-  const began = host.now()
+  const startedAt = host.now()
   let abandoned = false
 
   return {
@@ -148,7 +153,7 @@ export function makeSink(
       if (abandoned) throw new Error('abandoned')
       return () => {
         replacement.commit(meta.index)
-        restored?.add(host.now() - began)
+        restored?.add(host.now() - startedAt)
         chunks.restore(pending)
         kept.before = alone ? 0 : kept.newest
         kept.newest = meta.index
@@ -162,13 +167,13 @@ export function makeSink(
   }
 }
 
-/** Chunks from one who pushes to one who pulls. */
+/** Adapts a push-based writer to an async iterable, with backpressure. */
 export function makePipe(drained: () => void) {
   const queue: Uint8Array[] = []
   let bytes = 0
   let full = false
   let ended = false
-  let wanted = true
+  let hasReader = true
   let failure: { error: unknown } | undefined
   let wake = () => {}
 
@@ -178,7 +183,7 @@ export function makePipe(drained: () => void) {
       const next = queue.shift()
       if (next !== undefined) {
         bytes -= next.length
-        if (full && bytes < WAITING_BYTES_MAX / 2) {
+        if (full && bytes < BUFFERED_BYTES_MAX / 2) {
           full = false
           drained()
         }
@@ -194,13 +199,13 @@ export function makePipe(drained: () => void) {
 
   return {
     chunks: chunks(),
-    /** @returns false when too much waits */
+    /** @returns false if the buffer is full */
     write(chunk: Uint8Array): boolean {
-      if (!wanted) return true
+      if (!hasReader) return true
       queue.push(chunk)
       bytes += chunk.length
       wake()
-      full = bytes > WAITING_BYTES_MAX
+      full = bytes > BUFFERED_BYTES_MAX
       return !full
     },
     end(): void {
@@ -211,9 +216,9 @@ export function makePipe(drained: () => void) {
       failure = { error }
       wake()
     },
-    /** Nobody will pull any more: what is pushed is forgotten. */
+    /** The reader has stopped: discards buffered and future chunks. */
     unwanted(): void {
-      wanted = false
+      hasReader = false
       queue.length = 0
       bytes = 0
       if (full) {
@@ -224,7 +229,7 @@ export function makePipe(drained: () => void) {
   }
 }
 
-/** Lets the event loop turn between two chunks, so that encoding a large state holds nobody up. */
+/** Yields to the event loop between chunks, so that encoding a large state does not block it. */
 export async function* slices(chunks: Iterable<Uint8Array>, host: Pick<Host, 'soon'>): AsyncGenerator<Uint8Array> {
   for (const chunk of chunks) {
     yield chunk

@@ -1,4 +1,4 @@
-/** The snapshots that a server takes while it runs, so that the log stays short and the next start is quick. */
+/** Takes periodic snapshots, to keep the log short and restarts fast. */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Store } from '../../core/store/store.ts'
@@ -12,22 +12,22 @@ import type { KeptSnapshots } from './durable.ts'
 import { slices } from './install.ts'
 import type { Replica } from './replica.ts'
 
-/** Of the log since the last snapshot: past it a snapshot is due however few the entries, as they stay in memory. */
+/** A snapshot is due after this much log however few the entries, because the log is held in memory. */
 const LOG_BYTES_MAX = 64 << 20
-/** How often the two bounds are held against the log; `raft_snapshot_interval` is Consul's own, longer, rhythm. */
-const LOOK_MS_MAX = 5_000
-/** The same while the disk is full: writes are refused until a snapshot succeeds. */
-const FULL_LOOK_MS_MAX = 1_000
+/** Upper limit on the interval between threshold checks. Consul's `raft_snapshot_interval` is normally longer. */
+const CHECK_INTERVAL_MS_MAX = 5_000
+/** The limit while the disk is full, when writes are rejected until a snapshot succeeds. */
+const DISK_FULL_CHECK_INTERVAL_MS_MAX = 1_000
 /** A failed snapshot is retried after this long, or sooner once new entries may have made the state smaller. */
 const RETRY_MS = 30_000
-/** After a snapshot comes a rest of so many times its length, so that a large state under writes is not always at it. */
-const REST_FACTOR = 2
+/** Pause for this many times a snapshot's duration, so that a large, busy state is not snapshotted continuously. */
+const PAUSE_FACTOR = 2
 
 export type SnapshotSettings = Pick<RuntimeConfig, 'raftSnapshotInterval' | 'raftSnapshotThreshold'> &
   Partial<Pick<RuntimeConfig, 'raftTrailingLogs'>>
 
 export interface SnapshotParts {
-  /** A reload changes it. */
+  /** Updated in place on reload. */
   config: SnapshotSettings
   host: Host
   store: Store
@@ -40,14 +40,14 @@ export interface SnapshotParts {
   log: Log
 }
 
-/** @returns what ends it; resolves when a snapshot that was under way is done */
-export function keepSnapshots(parts: SnapshotParts): () => Promise<void> {
-  const { config, host, replica, logDisk, log, isMemoryFull = () => false } = parts
+/** @returns a stop function, which resolves when any snapshot in progress has finished */
+export function keepSnapshots(deps: SnapshotParts): () => Promise<void> {
+  const { config, host, replica, logDisk, log, isMemoryFull = () => false } = deps
   const meters = snapshotMeters(host.metrics)
   let running: Promise<void> = Promise.resolve()
   let cancel: Cancel = () => {}
   let stopped = false
-  let restMs = 0
+  let pauseMs = 0
   let failed: { entries: number; retryAt: number } | undefined
   /** A snapshot has dropped the trailing entries since memory became full; another would free nothing. */
   let isTrimmed = false
@@ -66,18 +66,21 @@ export function keepSnapshots(parts: SnapshotParts): () => Promise<void> {
       isTrimmed = isMemoryFull()
       return isFull || isTrimmed ? 0 : config.raftTrailingLogs
     }
-    const take = () => takeSnapshot({ ...parts, meters, trailingLogs }, isFull)
+    const take = () => takeSnapshot({ ...deps, meters, trailingLogs }, isFull)
     return isFull && logDisk.withReserve !== undefined ? logDisk.withReserve(take) : take()
   }
 
   function schedule(): void {
     if (stopped) return
-    const interval = Math.min(config.raftSnapshotInterval, replica.isDiskFull() ? FULL_LOOK_MS_MAX : LOOK_MS_MAX)
-    const wait = Math.max(interval * (1 + host.random.float()), restMs)
+    const interval = Math.min(
+      config.raftSnapshotInterval,
+      replica.isDiskFull() ? DISK_FULL_CHECK_INTERVAL_MS_MAX : CHECK_INTERVAL_MS_MAX,
+    )
+    const wait = Math.max(interval * (1 + host.random.float()), pauseMs)
     cancel = host.wake(host.now() + wait, () => {
-      restMs = 0
+      pauseMs = 0
       if (!due()) return schedule()
-      const began = host.now()
+      const startedAt = host.now()
       const { entries } = replica.sinceSnapshot()
       failed = undefined
       running = snapshot()
@@ -86,7 +89,7 @@ export function keepSnapshots(parts: SnapshotParts): () => Promise<void> {
           log.error('failed to take snapshot', { error: messageOf(error) })
         })
         .then(() => {
-          restMs = (host.now() - began) * REST_FACTOR
+          pauseMs = (host.now() - startedAt) * PAUSE_FACTOR
           schedule()
         })
     })
@@ -107,29 +110,29 @@ interface TakeSnapshotDeps extends SnapshotParts {
 }
 
 /** On a full disk nothing is retained that a restart can do without: no trailing entries, and no fallback snapshot. */
-async function takeSnapshot(parts: TakeSnapshotDeps, isFull: boolean): Promise<void> {
-  const { host, meters, store, replica, snapshots, kept, chunks, log } = parts
-  const began = host.now()
+async function takeSnapshot(deps: TakeSnapshotDeps, isFull: boolean): Promise<void> {
+  const { host, meters, store, replica, snapshots, kept, chunks, log } = deps
+  const startedAt = host.now()
   const meta = replica.snapshotMeta()
   const id = snapshotId(meta, host.date())
   const pending = chunks.pending()
   const { rows } = store.snapshot()
-  const shown = host.now()
-  meters.shown.add(shown - began)
+  const viewTakenAt = host.now()
+  meters.shown.add(viewTakenAt - startedAt)
   log.info('starting snapshot up to', { index: meta.index })
   try {
     await snapshots.save(id, encodeMeta(meta, id), slices(encodeState(rows, meta.index, pending), host))
   } finally {
     rows.release()
   }
-  // Meanwhile one from beyond it may have come from elsewhere.
+  // A newer snapshot may have been installed meanwhile.
   if (meta.index > kept.newest) {
     kept.before = isFull ? meta.index : kept.newest
     kept.newest = meta.index
   }
-  replica.snapshotTaken(meta, parts.trailingLogs())
+  replica.snapshotTaken(meta, deps.trailingLogs())
   if (isFull) await snapshots.removeFallback?.(id)
-  meters.written.add(host.now() - shown)
-  meters.taken.add(host.now() - began)
-  log.info('snapshot complete up to', { index: meta.index, ms: Math.round(host.now() - began) })
+  meters.written.add(host.now() - viewTakenAt)
+  meters.taken.add(host.now() - startedAt)
+  log.info('snapshot complete up to', { index: meta.index, ms: Math.round(host.now() - startedAt) })
 }

@@ -5,11 +5,11 @@ import { keepLastSeen, type LastSeenParts, refuseLongAway } from './last-seen.ts
 
 const DAY_MS = 86_400_000
 
-suite('a server that comes back', () => {
-  function parts(more: Partial<LastSeenParts> = {}) {
+suite('a restarted server', () => {
+  function makeServer(overrides: Partial<LastSeenParts> = {}) {
     const files = new Map<string, Uint8Array>()
     const clock = { date: 1_700_000_000_000 }
-    const made: LastSeenParts = {
+    const deps: LastSeenParts = {
       host: { date: () => clock.date, now: () => 0, wake: () => () => {} },
       disk: {
         readFile: async (name) => files.get(name),
@@ -19,13 +19,13 @@ suite('a server that comes back', () => {
       servers: 3,
       ageMaxMs: 7 * DAY_MS,
       log: silentLog,
-      ...more,
+      ...overrides,
     }
-    return { ...made, clock, files }
+    return { ...deps, clock, files }
   }
 
-  test('joins again within the time that is allowed, and not after it', async () => {
-    const server = parts()
+  test('may rejoin within server_rejoin_age_max, but not later', async () => {
+    const server = makeServer()
     await refuseLongAway(server)
     keepLastSeen(server)()
     server.clock.date += 7 * DAY_MS
@@ -35,8 +35,8 @@ suite('a server that comes back', () => {
     await refuseLongAway({ ...server, servers: 1 })
   })
 
-  test('is not held up by a note that cannot be read', async () => {
-    const server = parts()
+  test('starts if its metadata file is malformed', async () => {
+    const server = makeServer()
     server.files.set('server_metadata.json', Buffer.from('{"last_seen_unix": "x"'))
     await refuseLongAway(server)
   })

@@ -1,7 +1,7 @@
 /**
- * A server notes in its data directory when it last ran (`server_metadata.json`). One that comes back after
- * `server_rejoin_age_max` holds a state that its cluster has long left behind, and may not join it again by itself. Alone in
- * its cluster it has nobody to disturb, and starts. Source: Consul's agent/agent.go (checkServerLastSeen).
+ * Records when a server last ran, in `server_metadata.json`. A server that has been down for longer than
+ * `server_rejoin_age_max` has a stale state and refuses to start, unless it is the only server of its cluster. Source:
+ * Consul's agent/agent.go (checkServerLastSeen).
  */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import type { Log } from '../../base/log.ts'
@@ -11,30 +11,30 @@ import type { Cancel, Disk, Host } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
 
 const FILE = 'server_metadata.json'
-const EVERY_MS = 3_600_000
+const WRITE_INTERVAL_MS = 3_600_000
 
 export interface LastSeenParts {
   host: Pick<Host, 'date' | 'now' | 'wake'>
   disk: Pick<Disk, 'readFile' | 'writeFile'>
   dataDir: string
-  /** Servers of the cluster, as this one knew them when it stopped. */
+  /** Number of servers in the last known Raft configuration. */
   servers: number
   ageMaxMs: Millis
   log: Log
 }
 
-/** @throws ConsulError for a server that was away for too long */
+/** @throws ConsulError if the server has been down for too long */
 export async function refuseLongAway({ host, disk, dataDir, servers, ageMaxMs }: LastSeenParts): Promise<void> {
-  const seen = readSeen(await disk.readFile(FILE))
-  if (servers < 2 || seen === undefined || host.date() - seen <= ageMaxMs) return
+  const lastSeen = parseLastSeen(await disk.readFile(FILE))
+  if (servers < 2 || lastSeen === undefined || host.date() - lastSeen <= ageMaxMs) return
   const age = formatGoDuration(ageMaxMs * NANOS_PER_MS)
   throw new ConsulError(
     'refused',
-    `this server last ran ${new Date(seen).toISOString()}, longer ago than server_rejoin_age_max (${age}), and its cluster went on without it: empty ${dataDir} and let it join anew, or raise server_rejoin_age_max`,
+    `this server last ran ${new Date(lastSeen).toISOString()}, longer ago than server_rejoin_age_max (${age}), so its state is too stale to rejoin the cluster: empty ${dataDir} and join it as a new server, or raise server_rejoin_age_max`,
   )
 }
 
-/** @returns what ends it */
+/** @returns a stop function */
 export function keepLastSeen({ host, disk, log }: LastSeenParts): () => void {
   let cancel: Cancel = () => {}
   const write = () => {
@@ -42,14 +42,14 @@ export function keepLastSeen({ host, disk, log }: LastSeenParts): () => void {
     disk.writeFile(FILE, Buffer.from(text)).catch((error: unknown) => {
       log.error('cannot note when this server last ran', { file: FILE, error: messageOf(error) })
     })
-    cancel = host.wake(host.now() + EVERY_MS, write)
+    cancel = host.wake(host.now() + WRITE_INTERVAL_MS, write)
   }
   write()
   return () => cancel()
 }
 
-/** What cannot be read says nothing. */
-function readSeen(bytes: Uint8Array | undefined): number | undefined {
+/** Returns undefined for a missing or malformed file. */
+function parseLastSeen(bytes: Uint8Array | undefined): number | undefined {
   const seconds = /"last_seen_unix"\s*:\s*(\d{1,12})\b/.exec(Buffer.from(bytes ?? []).toString())?.[1]
   return seconds === undefined ? undefined : Number(seconds) * 1000
 }

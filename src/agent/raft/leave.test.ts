@@ -3,16 +3,16 @@ import { test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
 import { leaveRaft } from './leave.ts'
 
-test('a server that leaves goes on answering for a while, until it is taken out', async () => {
+test('a leaving server drains RPCs, then waits for its removal', async () => {
   let now = 0
-  const done: string[] = []
+  const events: string[] = []
   let servers = ['a', 'b', 'c'].map((id) => ({ id, address: id, suffrage: 'voter' as const }))
   const leave = (drainMs: number) =>
     leaveRaft({
       host: {
         now: () => now,
         wake(at, run) {
-          done.push(`waits ${at - now}`)
+          events.push(`waits ${at - now}`)
           now = at
           if (now >= 1050) servers = servers.slice(1)
           setImmediate(run)
@@ -28,20 +28,20 @@ test('a server that leaves goes on answering for a while, until it is taken out'
           transfer: async () => assert.fail(),
         },
       },
-      leaveGossip: async () => void done.push('left'),
-      holdNobody: () => void done.push('holds nobody'),
+      leaveGossip: async () => void events.push('left'),
+      holdNobody: () => void events.push('stops holding requests'),
       drainMs,
       log: silentLog,
     })
   await leave(1000)
-  assert.deepEqual(done.splice(0), ['left', 'holds nobody', 'waits 1000', 'waits 50'])
+  assert.deepEqual(events.splice(0), ['left', 'stops holding requests', 'waits 1000', 'waits 50'])
   await leave(0)
-  assert.deepEqual(done, ['left', 'holds nobody'])
+  assert.deepEqual(events, ['left', 'stops holding requests'])
 })
 
-test('a leader hands over before it leaves, or takes itself out', async () => {
+test('a leaving leader transfers leadership, or else removes itself', async () => {
   for (const succeeds of [true, false]) {
-    const done: string[] = []
+    const events: string[] = []
     let leading = true
     let servers = ['a', 'b'].map((id) => ({ id, address: id, suffrage: 'voter' as const }))
     await leaveRaft({
@@ -52,23 +52,23 @@ test('a leader hands over before it leaves, or takes itself out', async () => {
           status: () => ({ configuration: { servers } }) as never,
           role: () => ({ leading, leader: null, term: 1 }),
           async change({ kind }) {
-            done.push(kind)
+            events.push(kind)
           },
           async transfer() {
-            done.push('transfer')
-            if (!succeeds) throw new Error('nobody is there')
+            events.push('transfer')
+            if (!succeeds) throw new Error('no peer available')
             leading = false
           },
         },
       },
       async leaveGossip() {
-        done.push('leave')
+        events.push('leave')
         servers = servers.slice(1)
       },
       holdNobody() {},
       drainMs: 0,
       log: silentLog,
     })
-    assert.deepEqual(done, succeeds ? ['transfer', 'leave'] : ['transfer', 'remove', 'leave'])
+    assert.deepEqual(events, succeeds ? ['transfer', 'leave'] : ['transfer', 'remove', 'leave'])
   }
 })

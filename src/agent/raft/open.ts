@@ -1,6 +1,5 @@
 /**
- * A server's share of the replicated state, built from its parts: what its disk holds, the Raft core over it, the peers,
- * and the snapshots that keep the log short.
+ * Assembles a server's Raft subsystem: the state loaded from disk, the Raft core, the transport and the snapshotter.
  */
 import { close, type Ends, stop } from '../../base/ends.ts'
 import { loadRegexpEngine } from '../../base/go-regexp.ts'
@@ -30,7 +29,7 @@ import { isRecovery, recover } from './recovery.ts'
 import { makeReplica, type Replica } from './replica.ts'
 import { makeTransport, type Transport } from './transport.ts'
 
-/** Consul's timeouts before the multiplier, and those of dev mode. */
+/** Consul's base timeouts, before `raft_multiplier`. */
 const TIMING: RaftTiming = {
   heartbeatTimeoutMs: 1000,
   electionTimeoutMs: 1000,
@@ -44,7 +43,7 @@ const DEV_TIMING: RaftTiming = {
   commitTimeoutMs: 50,
 }
 const APPEND_ENTRIES_MAX = 64
-/** The database, its lock, and the mark that it was open. */
+/** Matches the old state database, its lock file and its open marker. */
 const OLD_ROWS = /^state(-\d+)?\.mdb(-lock|\.open)?$/
 
 const CONFIGURATION_CODEC: ConfigurationCodec = {
@@ -53,10 +52,10 @@ const CONFIGURATION_CODEC: ConfigurationCodec = {
 }
 
 export interface RaftParts {
-  /** With the port that peers reach. */
+  /** With the server port resolved to the one that is bound. */
   config: RuntimeConfig
   nodeId: string
-  /** Who begins a new cluster, each of them told the same. This server alone, when absent and it may bootstrap. */
+  /** The initial servers of a new cluster, identical on each. Defaults to this server alone if it may bootstrap. */
   cluster?: Server[] | undefined
   host: Host
   disk: Disk
@@ -66,21 +65,21 @@ export interface RaftParts {
 }
 
 export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 'kept' | 'chunks'> {
-  /** Of this server in Raft. */
+  /** This server's Raft ID. */
   id: string
   replica: Replica
-  /** Learns from gossip where a server is now. */
+  /** Updates a server's address from its gossip member. */
   meet(member: SerfMember): void
-  /** Takes over a connection that a peer opened for Raft. */
+  /** Takes over an inbound Raft connection. */
   accept: Transport['accept']
 }
 
-export async function openRaft(parts: RaftParts): Promise<RaftState> {
-  const { config, nodeId, cluster, host, disk, reloads, log, ends } = parts
+export async function openRaft(deps: RaftParts): Promise<RaftState> {
+  const { config, nodeId, cluster, host, disk, reloads, log, ends } = deps
   const { raftProtocol } = config
   const address = joinHostPort(config.advertiseAddr, config.ports.server)
   const self = { id: raftProtocol < 3 ? address : nodeId, address }
-  // Applying a query template compiles a pattern, and applying a log entry must not fail on a file.
+  // Load eagerly: applying a query template compiles a regexp, and applying must not fail on a file read.
   if (!config.dev) loadRegexpEngine()
   const rows = memoryRows()
   const store = ends.adopt(makeStore(rows), close)
@@ -89,7 +88,7 @@ export async function openRaft(parts: RaftParts): Promise<RaftState> {
   const opened = await openState(store, disk, log, {
     meter: { now: host.now, restored },
     accepted: !config.dev && (await isRecovery(disk)),
-    self: { id: self.id, bootstraps: mayBegin(config) },
+    self: { id: self.id, bootstraps: bootstrapsAlone(config) },
   })
   ends.adopt(opened.logDisk, close)
   await removeOldRows(disk)
@@ -108,7 +107,7 @@ export async function openRaft(parts: RaftParts): Promise<RaftState> {
   const { logDisk, snapshots, kept, chunks } = opened
   const state = { host, store, snapshots, kept, chunks }
   const installs = { ...state, restored, replica: () => replica }
-  /** Of the servers that gossip has met, by their ids in Raft. */
+  /** Server addresses learned from gossip, by Raft ID. */
   const addresses = new Map<ServerId, string>()
   const transport = makeTransport({
     host,
@@ -129,12 +128,12 @@ export async function openRaft(parts: RaftParts): Promise<RaftState> {
     servers: replica.status().configuration.servers.length,
   }
   if (!config.dev) await refuseLongAway(lastSeen)
-  const untouched = saved.snapshot === null && saved.entries.length === 0
-  const first = cluster ?? (mayBegin(config) ? [{ ...self, suffrage: 'voter' as const }] : undefined)
-  replica.begin(untouched && first !== undefined ? { servers: first } : null)
+  const isNew = saved.snapshot === null && saved.entries.length === 0
+  const initialServers = cluster ?? (bootstrapsAlone(config) ? [{ ...self, suffrage: 'voter' as const }] : undefined)
+  replica.begin(isNew && initialServers !== undefined ? { servers: initialServers } : null)
   if (!config.dev) ends.defer(keepLastSeen(lastSeen))
   const snapshotSettings: SnapshotSettings = snapshotSettingsOf(config)
-  reloads.onReload((fresh) => void Object.assign(snapshotSettings, snapshotSettingsOf(fresh)))
+  reloads.onReload((reloaded) => void Object.assign(snapshotSettings, snapshotSettingsOf(reloaded)))
   const isMemoryFull = () => isAtLeast(memory.pressure(), 'full')
   ends.defer(
     keepSnapshots({ ...state, logDisk, isMemoryFull, config: snapshotSettings, replica, log: log.named('snapshot') }),
@@ -150,8 +149,8 @@ export async function openRaft(parts: RaftParts): Promise<RaftState> {
 }
 
 /**
- * Older versions could keep the state's rows in a file beside snapshot and log. Nothing was ever in them alone: every entry
- * was in the log first, and the log reaches back to the newest snapshot.
+ * Removes the state database of older versions. It holds no unique data: every entry went to the log first, and the log
+ * reaches back to the newest snapshot.
  */
 async function removeOldRows(disk: Disk): Promise<void> {
   const files = await disk.listFiles('raft')
@@ -173,7 +172,7 @@ function timingOf({ dev, raftMultiplier }: RuntimeConfig): RaftTiming {
   }
 }
 
-/** Whether this server may make a cluster of itself alone. */
-function mayBegin({ dev, bootstrap, bootstrapExpect }: RuntimeConfig): boolean {
+/** Whether this server may bootstrap a single-server cluster. */
+function bootstrapsAlone({ dev, bootstrap, bootstrapExpect }: RuntimeConfig): boolean {
   return dev || bootstrap || bootstrapExpect === 1
 }

@@ -1,14 +1,12 @@
 /**
- * How a server learns whether a peer knows pre-votes, which Consul 1.8.7 does not: on an unknown message it closes the
- * connection and writes an error into its log, so it must never get one. Before the first pre-vote on a connection goes a
- * question that every version can read: a heartbeat of term 0, of nobody. The real one finds it older than its own term
- * and says so; a real one that has no term yet finds it fine, and learns of no leader by it. Our servers refuse it with a
- * flag that no other server sets in that answer.
+ * Detects whether a peer supports pre-vote. Consul 1.8.7 does not: on an unknown message it closes the connection and
+ * logs an error, so it must never receive one. The first pre-vote on a connection is therefore preceded by a probe that
+ * every version can parse: a heartbeat with term 0 and no leader. Consul rejects it as stale or, if it has no term yet,
+ * accepts it without learning of a leader. Our servers reject it with `noRetryBackoff` set, which no other server does.
  *
- * Told by the connection itself, it cannot be out of date: where a real server takes the place of one of ours, at the
- * same address and in a moment, there is another connection, and the question is asked again. A tag in gossip would be
- * late for that, and would show in everything that lists members. And a real peer has answered before it counts as having
- * nothing against an election: a server that is cut off from it stays in its term.
+ * Probing per connection cannot go stale: if a Consul server replaces one of ours at the same address, the new
+ * connection is probed again. A gossip tag would lag and would appear in every member listing. Also, a Consul peer
+ * counts as granting the pre-vote only after it has responded, so a partitioned server does not increase its term.
  */
 import type { AppendReply, AppendRequest, RaftReply, RaftRequest } from '../../core/raft/messages.ts'
 
@@ -35,7 +33,7 @@ export function asksForPreVote(body: RaftRequest): boolean {
   return body.type === 'append' && body.term === 0
 }
 
-/** @param body the answer to the question */
+/** @param body the response to the probe */
 export function knowsPreVote(body: RaftReply): boolean {
   return body.type === 'append' && !body.success && body.noRetryBackoff
 }

@@ -1,4 +1,4 @@
-/** What peers.json may say, in both of its forms, and what it may not; and what counts after it was used. */
+/** Parsing both forms of peers.json, and the state after a recovery. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
@@ -12,7 +12,7 @@ import { readPeers, recover } from './recovery.ts'
 const read = (value: unknown, protocol = 3) =>
   readPeers(new TextEncoder().encode(typeof value === 'string' ? value : JSON.stringify(value)), protocol)
 
-test('ids, addresses, and who has no vote', () => {
+test('parses IDs, addresses and non-voters', () => {
   const listed = [
     { id: 'a', address: '10.0.0.1:8300' },
     { id: 'b', address: '10.0.0.2:8300', non_voter: true },
@@ -26,13 +26,13 @@ test('ids, addresses, and who has no vote', () => {
   ])
 })
 
-test('what makes no sense is refused with a reason', () => {
-  const refused: [unknown, RegExp, number?][] = [
+test('rejects invalid files with a reason', () => {
+  const invalid: [unknown, RegExp, number?][] = [
     ['{', /JSON/],
     [{}, /a list of servers/],
     [[], /Need at least one voter/],
     [['10.0.0.1:8300'], /an object with "id" and "address"/],
-    [[{ id: 5, address: 'x' }], /which are texts/],
+    [[{ id: 5, address: 'x' }], /must be strings/],
     [[{ id: 'a', address: 'x', non_voter: 'no' }], /true or false/],
     [[{ id: '', address: 'x' }], /has no ID/],
     [[{ id: 'a', address: 'x', non_voter: true }], /Need at least one voter/],
@@ -43,13 +43,13 @@ test('what makes no sense is refused with a reason', () => {
       ],
       /two servers have the ID a/,
     ],
-    [[{ id: 'a', address: 'x' }], /with raft_protocol 2, each server is an address/, 2],
+    [[{ id: 'a', address: 'x' }], /with raft_protocol 2, each server must be an address/, 2],
     [' '.repeat((1 << 20) + 1), /bytes/],
   ]
-  for (const [value, why, protocol] of refused) assert.throws(() => read(value, protocol), why)
+  for (const [value, message, protocol] of invalid) assert.throws(() => read(value, protocol), message)
 })
 
-test('the state that is there counts, and no vote is bound by what was there before', async () => {
+test('recovery keeps the existing state and clears the vote floor', async () => {
   const disk = memoryDisk()
   await disk.writeFile('raft/peers.info', new Uint8Array(0))
   const listed = [{ id: 'a', address: '10.0.0.1:8300' }]

@@ -1,8 +1,7 @@
 /**
- * Recovery by peers.json: after a loss of the quorum an operator stops all servers that are left, writes which servers
- * the cluster shall consist of, and starts them again. What every server has in its log counts then, committed or not;
- * it becomes a snapshot with the new servers. Source: agent/consul/server.go (`setupRaft`), hashicorp/raft's
- * `RecoverCluster` and peersjson.go.
+ * Outage recovery with peers.json. After losing quorum, an operator stops the remaining servers, writes the new
+ * membership and restarts them. Each server applies its whole log, committed or not, and saves a snapshot with the new
+ * configuration. Source: agent/consul/server.go (`setupRaft`), hashicorp/raft's `RecoverCluster` and peersjson.go.
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -19,17 +18,17 @@ import { slices } from './install.ts'
 
 const PEERS = 'raft/peers.json'
 const INFO = 'raft/peers.info'
-/** Thousands of servers would fit. */
+/** Enough for thousands of servers. */
 const PEERS_BYTES_MAX = 1 << 20
 
-const INFO_TEXT = `This folder may hold a file peers.json, which is read once, when the server starts, to recover a
-cluster that has lost its quorum. In normal operation there is none.
+const INFO_TEXT = `A peers.json file in this directory is read once, when the server starts, to recover a
+cluster that has lost its quorum. The file does not exist in normal operation.
 
-To recover: stop all servers that are left, write the same peers.json into the folder "raft" of
-the data directory of each, and start them. The file is removed once it was used.
+To recover, stop all remaining servers, write the same peers.json to the "raft" directory in
+each server's data directory, and start them. The file is removed after it has been used.
 
-It is a JSON array with the id, the address and, if need be, the missing vote of each server that
-the cluster shall consist of:
+The file is a JSON array with the ID, address and voting status of every server in the
+recovered cluster:
 
 [
   {
@@ -44,32 +43,32 @@ the cluster shall consist of:
   }
 ]
 
-"id" is the node id of the server: its log says it at the start, and the file node-id in its data
-directory holds it. "address" is its IP address and server port. "non_voter" may be left out.
+"id" is the server's node ID, which is logged at startup and stored in the node-id file in its data
+directory. "address" is its IP address and server port. "non_voter" is optional.
 
-With raft_protocol 2 the array holds addresses alone: ["10.1.0.1:8300", "10.1.0.2:8300"].
+With raft_protocol 2, the array contains only addresses: ["10.1.0.1:8300", "10.1.0.2:8300"].
 
-A peers.json that is there before this file was ever written is removed unread.
+If peers.json exists before this file was first written, it is removed without being read.
 `
 
 export interface RecoveryParts {
   disk: Pick<Disk, 'readFile' | 'writeFile' | 'removeFile'>
   host: Pick<Host, 'date' | 'soon'>
   opened: OpenedState
-  /** Of the configuration: below 3, servers are known by their addresses. */
+  /** The configured Raft protocol version. Below 3, a server's ID is its address. */
   raftProtocol: number
   log: Log
 }
 
-/** Whether an operator wants this server to begin anew with what it has. */
+/** Whether an operator has requested recovery with peers.json. */
 export async function isRecovery(disk: RecoveryParts['disk']): Promise<boolean> {
   return (await disk.readFile(PEERS)) !== undefined && (await disk.readFile(INFO)) !== undefined
 }
 
 /**
- * Call it before Raft begins. Without a peers.json nothing happens.
- * @returns what the server now finds on its disk
- * @throws ConsulError when peers.json makes no sense; it then stays
+ * Recovers the cluster if peers.json exists. Call it before Raft starts.
+ * @returns the persisted state after any recovery
+ * @throws ConsulError if peers.json is invalid, in which case the file is left in place
  */
 export async function recover({ disk, host, opened, raftProtocol, log }: RecoveryParts): Promise<OpenedState['saved']> {
   const { saved } = opened
@@ -102,18 +101,18 @@ async function rewrite(
   host: RecoveryParts['host'],
 ): Promise<OpenedState['saved']> {
   const { snapshot } = saved
-  // The operator says what counts: no bound of the votes remains from before.
+  // The operator's decision overrides any vote floor.
   const hardState = { ...saved.hardState, floor: null }
   const entries = usableEntries(snapshot, saved.entries)
   if (snapshot === null && entries.length === 0) {
-    const why = 'refused to recover cluster with no initial state, this is probably an operator error'
-    throw new ConsulError('refused', `recovery failed: ${why}`)
+    const reason = 'refused to recover cluster with no initial state, this is probably an operator error'
+    throw new ConsulError('refused', `recovery failed: ${reason}`)
   }
   for (const entry of entries) if (entry.index > (snapshot?.index ?? 0)) applyEntry(store, chunks, entry)
   const last = entries.at(-1)
   const index = Math.max(snapshot?.index ?? 0, last?.index ?? 0)
   const term = last !== undefined && last.index === index ? last.term : snapshot!.term
-  // As the real one has it: whichever configuration comes next is newer.
+  // As in hashicorp/raft, index 1 makes any later configuration newer.
   const meta: SnapshotMeta = { index, term, configuration, configurationIndex: 1 }
   const id = snapshotId(meta, host.date())
   const { rows } = store.snapshot()
@@ -128,29 +127,28 @@ async function rewrite(
   return { hardState, snapshot: meta, entries: [] }
 }
 
-/** @throws Error when the file cannot be what an operator meant */
+/** @throws Error if the file is not a valid server list */
 export function readPeers(bytes: Uint8Array, raftProtocol: number): Configuration {
-  if (bytes.length > PEERS_BYTES_MAX) throw new Error(`the file has ${bytes.length} bytes`)
-  const listed: unknown = JSON.parse(new TextDecoder().decode(bytes))
-  if (!Array.isArray(listed)) throw new Error('a list of servers is expected')
-  const servers = listed.map((each: unknown): Server => (raftProtocol < 3 ? byAddress(each) : byId(each)))
-  const fault = faultOf({ servers })
-  if (fault !== undefined) throw new Error(fault)
+  if (bytes.length > PEERS_BYTES_MAX) throw new Error(`the file is too large (${bytes.length} bytes)`)
+  const parsed: unknown = JSON.parse(new TextDecoder().decode(bytes))
+  if (!Array.isArray(parsed)) throw new Error('expected a list of servers')
+  const servers = parsed.map((each: unknown): Server => (raftProtocol < 3 ? byAddress(each) : byId(each)))
+  const error_ = faultOf({ servers })
+  if (error_ !== undefined) throw new Error(error_)
   return { servers }
 }
 
 function byAddress(address: unknown): Server {
-  if (typeof address !== 'string') throw new Error('with raft_protocol 2, each server is an address')
+  if (typeof address !== 'string') throw new Error('with raft_protocol 2, each server must be an address')
   return { id: address, address, suffrage: 'voter' }
 }
 
 function byId(entry: unknown): Server {
-  if (typeof entry !== 'object' || entry === null) throw new Error('each server is an object with "id" and "address"')
+  if (typeof entry !== 'object' || entry === null)
+    throw new Error('each server must be an object with "id" and "address"')
   const { id, address, non_voter = false } = entry as Record<string, unknown>
   if (typeof id !== 'string' || typeof address !== 'string' || typeof non_voter !== 'boolean') {
-    throw new Error(
-      'each server has an "id" and an "address", which are texts, and may have a "non_voter", true or false',
-    )
+    throw new Error('"id" and "address" must be strings, and the optional "non_voter" must be true or false')
   }
   return { id, address, suffrage: non_voter ? 'nonvoter' : 'voter' }
 }

@@ -1,6 +1,6 @@
 /**
- * One server's share of the replicated state: its Raft core, its durable log and its store. It performs the core's effects
- * and applies what is committed; it judges nothing.
+ * Drives a server's Raft core: performs its effects against the log on disk and the transport, and applies committed
+ * entries to the state store.
  */
 import { unreachable } from '../../base/assert.ts'
 import type { Log } from '../../base/log.ts'
@@ -33,11 +33,11 @@ import type { Transport } from './transport.ts'
 import { diskFull, type Outcome, Waiters } from './waiters.ts'
 import { writeErrorLogger } from './write-errors.ts'
 
-/** Applying never holds the event loop longer than this before others get their turn. */
+/** Time slice for applying entries before yielding to the event loop. */
 const APPLY_SLICE_MS = 4
-/** Of a log that cannot be applied, so much is stored for the others. */
-const IN_VAIN_BYTES_MAX = 512 << 20
-/** Entries between two looks at the clock while applying. */
+/** Maximum bytes of log that a stalled server keeps replicating for the quorum. */
+const STALLED_BYTES_MAX = 512 << 20
+/** Number of entries applied between clock checks. */
 const APPLY_STRIDE = 32
 
 export interface RoleChange {
@@ -53,48 +53,45 @@ export interface Replica {
   barrier(): Promise<void>
   /** Resolves once a quorum has confirmed that this server leads. */
   verify(): Promise<void>
-  /** This server leads, and a quorum confirmed it so lately that nobody else can. */
+  /** Whether this server holds the leader lease. */
   leaseHolds(): boolean
-  /** What is applied here is as new as what was committed when this server first heard of a leader, or newer. */
+  /** Whether this server has applied everything that was committed when it first heard from a leader. */
   isCaughtUp(): boolean
   /** Adds, promotes, demotes or removes a server; resolves once that is committed. */
   change(change: ServerChange): Promise<void>
-  /** Hands leadership over: to that server, or to whoever is most caught up. Rejects when it cannot be had. */
+  /** Transfers leadership to `to`, or to the most up-to-date voter. Rejects if the transfer fails. */
   transfer(to?: ServerId | null): Promise<void>
-  /** Why the log takes no ordinary writes: its disk is nearly full, or the last write failed. */
+  /** Why ordinary writes are being rejected: the disk is nearly full, or the last write failed. */
   diskError(): string | undefined
   /** The log cannot grow until space is freed. */
   isDiskFull(): boolean
   status(): RaftStatus
   role(): RoleChange
-  /**
-   * Sets out with what is on disk. At the first start of a cluster there is nothing, and `first` becomes the first entry
-   * of the log.
-   */
+  /** Starts from the state on disk. For a new cluster, `first` becomes the first log entry. */
   begin(first: Configuration | null): void
-  /** The listener is told the role of this moment at once, and then each change. */
+  /** Calls the listener immediately with the current role, and then on each change. */
   onRole(listener: (change: RoleChange) => void): void
   /** How much of the log the newest snapshot does not cover. */
   sinceSnapshot(): { entries: number; bytes: number }
-  /** What a snapshot of the state as it stands now must say of itself. */
+  /** Returns the metadata for a snapshot of the current state, and resets the byte count of `sinceSnapshot`. */
   snapshotMeta(): SnapshotMeta
-  /** The same, for those who only send it elsewhere. */
+  /** Like `snapshotMeta` without the reset, for a snapshot that is only exported. */
   stateMeta(): SnapshotMeta
   /**
-   * Puts a user's snapshot in place of the state, on all servers. Resolves once a quorum has it. Whatever comes of it, the
-   * snapshot is no longer the caller's.
-   * @param index of its last entry, where it was taken
+   * Replaces the state on all servers with a user-supplied snapshot, and resolves once a quorum has it. Takes ownership
+   * of `snapshot` whatever the outcome.
+   * @param index the snapshot's last index in the cluster where it was taken
    */
   restore(index: Index, snapshot: UserSnapshot): Promise<void>
-  /** Called whenever another state took the place of this one: a leader's snapshot, or a user's. */
+  /** Calls the listener whenever a leader's or a user-supplied snapshot replaces the state. */
   onReplaced(listener: () => void): void
-  /** What the state cannot get past, if there is anything: it then stays as it is, while the log goes on for the others. */
+  /** The entry that has stalled the state machine, if any. A stalled server keeps replicating the log. */
   stalled(): UnreadableEntry | undefined
-  /** Called at each change of that. */
+  /** Calls the listener whenever `stalled` changes. */
   onStalled(listener: (entry: UnreadableEntry | undefined) => void): void
-  /** After a snapshot was stored: lets the core shorten the log. */
+  /** Call after storing a snapshot, so that the core compacts the log. */
   snapshotTaken(meta: SnapshotMeta, trailingLogs?: number): void
-  /** The log stays open: whoever opened it closes it. */
+  /** Does not close the log, which belongs to the caller. */
   stop(): void
 }
 
@@ -104,35 +101,34 @@ export interface ReplicaParts {
   disk: LogDisk
   store: Store
   chunks: ChunkAssembler
-  /** Carries what the core and its peers say to one another. */
   transport: Transport
-  /** Of the snapshot that the state was restored from. */
+  /** Metadata of the snapshot that the state was loaded from. */
   restored: SnapshotMeta | null
-  /** Where the log that was found has what the state may not get past (`unreadableAmong`). */
+  /** Index of the first loaded entry that this version cannot apply (`findUnreadableEntry`). */
   unreadable: Index | undefined
   reading?: Reading
   log: Log
 }
 
-export function makeReplica(parts: ReplicaParts): Replica {
-  const { host, raft, disk, store, chunks, transport, log } = parts
+export function makeReplica(deps: ReplicaParts): Replica {
+  const { host, raft, disk, store, chunks, transport, log } = deps
   const waiters = new Waiters()
   const listeners: ((change: RoleChange) => void)[] = []
   const replacedListeners: (() => void)[] = []
   let current: RoleChange = { leading: false, term: 0, leader: null }
-  /** What the disk said last. */
-  let trouble = ''
-  /** Of the last write to the log, if that failed. */
+  /** Message of the most recent disk error. */
+  let lastDiskError = ''
+  /** The error of the last log write, if it failed. */
   let writeError: unknown
   const logWriteError = writeErrorLogger(log, host.now)
   let stopped = false
   let stall: UnreadableEntry | undefined
-  let bytesInVain = 0
+  let bytesWhileStalled = 0
   const stallListeners: ((entry: UnreadableEntry | undefined) => void)[] = []
-  /** Until then this server may not lead: it would end there. */
-  let { unreadable } = parts
+  /** This server must not become leader while its log has this entry, since it would stall there. */
+  let { unreadable } = deps
 
-  let applied = { index: parts.restored?.index ?? 0, term: parts.restored?.term ?? 0 }
+  let applied = { index: deps.restored?.index ?? 0, term: deps.restored?.term ?? 0 }
   let snapshotIndex = applied.index
   let bytesApplied = 0
   let bytesAtSnapshot = 0
@@ -148,7 +144,7 @@ export function makeReplica(parts: ReplicaParts): Replica {
   function perform(effect: RaftEffect): void {
     switch (effect.kind) {
       case 'persist': {
-        const began = host.now()
+        const startedAt = host.now()
         disk.write(effect).then(
           () => {
             writeError = undefined
@@ -157,23 +153,23 @@ export function makeReplica(parts: ReplicaParts): Replica {
               entries: effect.entries.length,
               shortened: effect.compactTo !== null,
             }
-            meters.stored(write, host.now() - began)
+            meters.stored(write, host.now() - startedAt)
             driven.tellNow({ kind: 'persisted', write: effect.write })
           },
           (error: unknown) => {
-            const why = messageOf(error)
-            trouble = why
+            const message = messageOf(error)
+            lastDiskError = message
             writeError = error
             logWriteError('failed to write the raft log', error)
-            driven.tell({ kind: 'persist-failed', write: effect.write, why })
+            driven.tell({ kind: 'persist-failed', write: effect.write, why: message })
           },
         )
         return
       }
       case 'commit':
         meters.committedAtOnce(effect.entries.length)
-        // What comes behind an entry that cannot be read is of no use.
-        if (stall !== undefined) return storedInVain(effect.entries)
+        // Entries after an unreadable one cannot be applied.
+        if (stall !== undefined) return countStalledBytes(effect.entries)
         queue.push(effect.entries)
         if (!applying) applySlice()
         return
@@ -182,7 +178,7 @@ export function makeReplica(parts: ReplicaParts): Replica {
         return
       case 'refused':
         restores.refused(effect.ticket)
-        waiters.refused(effect.ticket, effect.why, effect.message, trouble)
+        waiters.refused(effect.ticket, effect.why, effect.message, lastDiskError)
         return
       case 'resolved':
         waiters.resolved(effect.ticket)
@@ -194,7 +190,8 @@ export function makeReplica(parts: ReplicaParts): Replica {
         return
       case 'log':
         // The core reports each failed write too.
-        if (writeError !== undefined && effect.fields?.error === trouble) logWriteError(effect.message, writeError)
+        if (writeError !== undefined && effect.fields?.error === lastDiskError)
+          logWriteError(effect.message, writeError)
         else log[effect.level](effect.message, effect.fields)
         return
       case 'send':
@@ -214,25 +211,25 @@ export function makeReplica(parts: ReplicaParts): Replica {
     }
   }
 
-  /** A snapshot of a leader's takes the place of the state, and of all that was still to be applied to it. */
+  /** Replaces the state with a leader's snapshot and discards the entries waiting to be applied. */
   function installed(id: number, meta: SnapshotMeta, commit: () => void): void {
     if (stopped) return
     replaceAll(meta, commit)
     driven.tellNow({ kind: 'restored', id, ok: true })
   }
 
-  /** A user's snapshot does the same, once it is durable, if this server still leads then. */
+  /** Stores a user-supplied snapshot and, if this server is still leader, replaces the state with it. */
   async function replaceState(ticket: number, meta: SnapshotMeta): Promise<void> {
-    const began = host.now()
-    const { ok, trouble: why } = await restores.store(ticket, meta)
-    if (ok) meters.restored(host.now() - began)
-    if (why !== undefined) trouble = why
+    const startedAt = host.now()
+    const { ok, trouble: message } = await restores.store(ticket, meta)
+    if (ok) meters.restored(host.now() - startedAt)
+    if (message !== undefined) lastDiskError = message
     if (!stopped) driven.tellNow({ kind: 'replaced', ticket, ok })
   }
 
   function replaceAll(meta: SnapshotMeta, commit: () => void): void {
     commit()
-    // Whatever comes after it is committed anew.
+    // The core emits later entries again.
     queue.length = 0
     applied = { index: meta.index, term: meta.term }
     snapshotIndex = meta.index
@@ -242,24 +239,27 @@ export function makeReplica(parts: ReplicaParts): Replica {
     setStall(undefined)
   }
 
-  /** The log that no snapshot can shorten stays in memory: a server that stands aside for long ends in it. */
-  function storedInVain(entries: readonly Entry[]): void {
-    for (const { data } of entries) bytesInVain += data.length
-    if (bytesInVain < IN_VAIN_BYTES_MAX) return
-    bytesInVain = Number.NEGATIVE_INFINITY
-    log.error('this server has stood aside for too long: it no longer stores the log, nor votes')
+  /**
+   * A stalled server cannot compact its in-memory log, so it eventually stops replicating to avoid running out of
+   * memory.
+   */
+  function countStalledBytes(entries: readonly Entry[]): void {
+    for (const { data } of entries) bytesWhileStalled += data.length
+    if (bytesWhileStalled < STALLED_BYTES_MAX) return
+    bytesWhileStalled = Number.NEGATIVE_INFINITY
+    log.error('the state machine has been stalled for too long: this server stops replicating and voting')
     transport.stop()
   }
 
   function setStall(entry: UnreadableEntry | undefined): void {
     if (stall === entry) return
     stall = entry
-    // Nobody may ask this state as if it were the cluster's.
+    // A stalled state must not be served as current.
     driven.tell({ kind: 'abstain', on: entry !== undefined })
     for (const listener of stallListeners) listener(entry)
   }
 
-  /** @returns false when the state cannot go past it */
+  /** @returns false if the entry stalls the state machine */
   function applyOrStall(entry: Entry): boolean {
     try {
       apply(entry)
@@ -278,21 +278,21 @@ export function makeReplica(parts: ReplicaParts): Replica {
 
   function applySlice(): void {
     applying = true
-    // One batch for all that is at hand, so that readers are woken once.
-    applying = store.batch(applyUntilLate)
+    // Apply in one store batch, so that watchers are woken only once.
+    applying = store.batch(applyUntilDeadline)
     if (applying) host.soon(applySlice)
   }
 
-  /** @returns true when the time was up before the queue was empty */
-  function applyUntilLate(): boolean {
-    const until = host.now() + APPLY_SLICE_MS
-    let sinceLook = 0
+  /** @returns true if the time slice ended before the queue was empty */
+  function applyUntilDeadline(): boolean {
+    const deadline = host.now() + APPLY_SLICE_MS
+    let sinceClockCheck = 0
     for (let batch = queue[0]; batch !== undefined; batch = queue[0]) {
       let at = 0
       for (; at < batch.length; at++) {
-        if (++sinceLook > APPLY_STRIDE) {
-          if (host.now() > until) break
-          sinceLook = 0
+        if (++sinceClockCheck > APPLY_STRIDE) {
+          if (host.now() > deadline) break
+          sinceClockCheck = 0
         }
         if (!applyOrStall(batch[at]!)) break
       }
@@ -305,7 +305,7 @@ export function makeReplica(parts: ReplicaParts): Replica {
         queue.length = 0
         return false
       }
-      // Something else took its place.
+      // The unreadable entry was overwritten by another leader.
       if (unreadable !== undefined && applied.index >= unreadable) {
         unreadable = undefined
         driven.tell({ kind: 'abstain', on: false })
@@ -321,10 +321,10 @@ export function makeReplica(parts: ReplicaParts): Replica {
 
   function apply(entry: Entry): void {
     bytesApplied += entry.data.length
-    waiters.applied(entry, applyEntry(store, chunks, entry, applyMeter, parts.reading))
+    waiters.applied(entry, applyEntry(store, chunks, entry, applyMeter, deps.reading))
   }
 
-  /** Resolves once the core has seen to it; a proposal, once it is applied. */
+  /** Resolves when the core resolves the ticket or, for a proposal, when it is applied. */
   function submit(make: (ticket: number) => RaftInput): Promise<Outcome> {
     if (stopped) return Promise.reject(new ConsulError('shutting-down'))
     return new Promise((resolve, reject) => driven.tell(make(waiters.add({ resolve, reject }))))
@@ -332,27 +332,27 @@ export function makeReplica(parts: ReplicaParts): Replica {
 
   const done = (outcome: Promise<Outcome>): Promise<void> => outcome.then(() => {})
 
-  function proposeWhole(data: Uint8Array): Promise<Outcome> {
-    const began = host.now()
+  function proposeUnchunked(data: Uint8Array): Promise<Outcome> {
+    const startedAt = host.now()
     return submit((ticket) => ({ kind: 'propose', ticket, data })).then((outcome) => {
-      meters.committed.add(host.now() - began)
+      meters.committed.add(host.now() - startedAt)
       return outcome
     })
   }
 
-  /** As Consul does it for large values. */
-  async function proposeInPieces(data: Uint8Array): Promise<Outcome> {
+  /** Splits a large value into chunks, as Consul does. */
+  async function proposeChunked(data: Uint8Array): Promise<Outcome> {
     const operation = new DataView(host.random.bytes(8).slice().buffer).getBigUint64(0)
-    const pieces = splitCommand(data, operation).map((chunk) =>
+    const proposals = splitCommand(data, operation).map((chunk) =>
       submit((ticket) => ({ kind: 'propose', ticket, data: chunk.data, extensions: chunk.extensions })),
     )
-    return (await Promise.all(pieces)).at(-1)!
+    return (await Promise.all(proposals)).at(-1)!
   }
 
   return {
     propose(command) {
-      const scarce = disk.scarce?.()
-      if (scarce !== undefined && !makesRoom(command)) return Promise.reject(diskFull(scarce))
+      const lowSpace = disk.scarce?.()
+      if (lowSpace !== undefined && !makesRoom(command)) return Promise.reject(diskFull(lowSpace))
       let data: Uint8Array
       try {
         data = encodeCommand(command)
@@ -360,7 +360,7 @@ export function makeReplica(parts: ReplicaParts): Replica {
         return Promise.reject(tooLarge(error))
       }
       meters.proposed.add(1)
-      return command.type !== 'KVS' || data.length <= CHUNK_BYTES ? proposeWhole(data) : proposeInPieces(data)
+      return command.type !== 'KVS' || data.length <= CHUNK_BYTES ? proposeUnchunked(data) : proposeChunked(data)
     },
     barrier: () => done(submit((ticket) => ({ kind: 'barrier', ticket }))),
     verify: () => done(submit((ticket) => ({ kind: 'verify', ticket }))),

@@ -1,6 +1,6 @@
 /**
- * Users' snapshots on their way into the state: each is made durable first, and thrown away for good when it is not wanted
- * after all, so that no restart finds it.
+ * Tracks restores of user-supplied snapshots. Each snapshot is persisted before it replaces the state. If the restore
+ * is aborted, it is removed from disk so that a restart cannot load it.
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -8,51 +8,51 @@ import type { Index } from '../../base/units.ts'
 import type { SnapshotMeta } from '../../core/raft/messages.ts'
 import type { Host } from '../../host/host.ts'
 
-/** A state that came from outside, read and checked. */
+/** A user-supplied snapshot that has been decoded and verified. */
 export interface UserSnapshot {
-  /** Stores it durably as a snapshot of that place in the log. */
+  /** Stores it durably with this metadata. */
   keep(meta: SnapshotMeta): Promise<void>
-  /** Puts it in place of the state, at once. */
+  /** Replaces the state with it, synchronously. */
   commit(index: Index): void
-  /** It is not wanted after all: resolves when nothing can bring it back. May be asked again when it was rejected. */
+  /** Removes it permanently. May be called again after a failure. */
   discard(): Promise<void>
 }
 
 interface Restore {
   snapshot: UserSnapshot
-  /** It is being made durable: whoever does that also throws it away. */
+  /** It is being persisted, so `store` is responsible for discarding it. */
   storing: boolean
-  /** The core has not given it up. */
+  /** False once the core has aborted the restore. */
   wanted: boolean
 }
 
-/** Between two attempts to throw away what must not be found again. */
+/** Delay between attempts to discard a snapshot. */
 const DISCARD_RETRY_MS = 1000
 
 export interface RestoresParts {
   host: Pick<Host, 'now' | 'wake'>
-  /** Does what the core has decided by now. */
+  /** Performs the core's pending effects. */
   flush(): void
-  /** The snapshot takes the place of the state. */
+  /** Replaces the state with the snapshot. */
   replace(meta: SnapshotMeta, commit: () => void): void
   log: Log
 }
 
 export class Restores {
-  #parts: RestoresParts
-  /** Those that the core has not decided on yet, or that are being stored, by ticket. */
+  #deps: RestoresParts
+  /** Restores that await the core's decision or are being stored, by ticket. */
   #restores = new Map<number, Restore>()
   #stopped = false
 
-  constructor(parts: RestoresParts) {
-    this.#parts = parts
+  constructor(deps: RestoresParts) {
+    this.#deps = deps
   }
 
   add(ticket: number, snapshot: UserSnapshot): void {
     this.#restores.set(ticket, { snapshot, storing: false, wanted: true })
   }
 
-  /** The core has given it up. */
+  /** Call when the core aborts the restore. */
   refused(ticket: number): void {
     const restore = this.#restores.get(ticket)
     if (restore === undefined) return
@@ -63,11 +63,11 @@ export class Restores {
   }
 
   /**
-   * Once it is durable it takes the place of the state, if it is still wanted then.
-   * @returns whether it did, or what the disk said against it
+   * Persists the snapshot, then replaces the state unless the restore was aborted meanwhile.
+   * @returns whether the state was replaced, and any disk error
    */
   async store(ticket: number, meta: SnapshotMeta): Promise<{ ok: boolean; trouble?: string }> {
-    const { flush, replace, log } = this.#parts
+    const { flush, replace, log } = this.#deps
     const restore = this.#restores.get(ticket)!
     const { snapshot } = restore
     restore.storing = true
@@ -86,9 +86,12 @@ export class Restores {
     return trouble === undefined ? { ok } : { ok, trouble }
   }
 
-  /** The core takes nothing from a leader before this is done: a restart would find the snapshot in place of it. */
+  /**
+   * Retries until it succeeds. The core accepts no entries meanwhile, because after a restart the snapshot would
+   * supersede them.
+   */
   async discard(snapshot: UserSnapshot): Promise<void> {
-    const { host, log } = this.#parts
+    const { host, log } = this.#deps
     for (;;) {
       try {
         return await snapshot.discard()

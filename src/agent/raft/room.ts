@@ -1,6 +1,6 @@
 /**
- * What a leader still takes when its disk is nearly full: commands that remove something. Whatever else comes would use up
- * the room that they need.
+ * Identifies the commands that delete data. A leader with a nearly full disk accepts only these, to preserve the space
+ * that they need.
  */
 import type { Command } from '../../model/command.ts'
 

@@ -1,6 +1,6 @@
 /**
- * A snapshot on its way to a follower, on a connection for itself: the request, then the state's bytes, then one answer.
- * How fast it goes is decided here; where the bytes come from, and what becomes of them there, in install.ts.
+ * Sends a snapshot to a follower on a dedicated connection: the request, the snapshot data, then one response. This
+ * file does the throttling; install.ts has the source and sink of the data.
  */
 import type { Millis } from '../../base/units.ts'
 import type { InstallRequest, RaftReply } from '../../core/raft/messages.ts'
@@ -8,37 +8,37 @@ import type { Conn, Host } from '../../host/host.ts'
 import { encodeRequest, ReplyReader } from '../../wire/raft/raft.ts'
 import { ANSWER_MS, RAFT } from './channel.ts'
 
-/** Of a snapshot, for each so many bytes: as hashicorp/raft reckons. */
+/** The timeout grows by one response timeout per this many bytes, as in hashicorp/raft. */
 const INSTALL_BYTES_PER_TIMEOUT = 256 * 1024
 /**
- * A snapshot goes in bursts of so many bytes. While the leader has writes to spread, each is followed by a rest of its own
- * length, but no longer than this: the follower's work then takes half of its time, as with entries (core/raft/pace.ts).
+ * Size of a burst. While the leader is replicating writes, each burst is followed by an equally long pause, up to
+ * INSTALL_PAUSE_MS_MAX. The transfer then takes half of the follower's time, like log catch-up (core/raft/pace.ts).
  */
 const INSTALL_BURST_BYTES = 512 * 1024
-const INSTALL_REST_MS_MAX: Millis = 100
+const INSTALL_PAUSE_MS_MAX: Millis = 100
 
-/** @param work grows while there is other work */
+/** @param work a counter that increases while the leader has other work */
 export async function* paced(
   host: Pick<Host, 'now' | 'wake'>,
   chunks: AsyncIterable<Uint8Array>,
   work: () => number,
 ): AsyncGenerator<Uint8Array> {
   let bytes = 0
-  let began = host.now()
+  let startedAt = host.now()
   let before = work()
   for await (const chunk of chunks) {
     yield chunk
     bytes += chunk.length
     if (bytes < INSTALL_BURST_BYTES) continue
-    const restMs = Math.min(host.now() - began, INSTALL_REST_MS_MAX)
-    if (work() !== before && restMs > 0) await new Promise<void>((done) => void host.wake(host.now() + restMs, done))
+    const pauseMs = Math.min(host.now() - startedAt, INSTALL_PAUSE_MS_MAX)
+    if (work() !== before && pauseMs > 0) await new Promise<void>((done) => void host.wake(host.now() + pauseMs, done))
     bytes = 0
-    began = host.now()
+    startedAt = host.now()
     before = work()
   }
 }
 
-/** Streams a snapshot and waits for the answer. Rejects when the connection breaks, or time is up. */
+/** Streams a snapshot and waits for the response. Rejects on a connection failure or timeout. */
 export function sendSnapshot(
   host: Pick<Host, 'now'>,
   conn: Conn,
@@ -47,8 +47,8 @@ export function sendSnapshot(
 ): Promise<RaftReply> {
   return new Promise((resolve, reject) => {
     const reader = new ReplyReader()
-    let room = () => {}
-    let over = false
+    let onDrain = () => {}
+    let closed = false
     conn.deadline(host.now() + ANSWER_MS * Math.max(1, body.size / INSTALL_BYTES_PER_TIMEOUT))
     conn.open({
       data(chunk) {
@@ -56,7 +56,7 @@ export function sendSnapshot(
           reader.push(
             chunk,
             () => 'install',
-            (answer) => (answer.ok ? resolve(answer.body) : reject(new Error(answer.error))),
+            (response) => (response.ok ? resolve(response.body) : reject(new Error(response.error))),
           )
         } catch (error) {
           conn.destroy()
@@ -64,24 +64,24 @@ export function sendSnapshot(
         }
       },
       end: () => conn.destroy(),
-      drain: () => room(),
+      drain: () => onDrain(),
       close(error) {
-        over = true
+        closed = true
         reject(error ?? new Error('the connection was closed'))
-        room()
+        onDrain()
       },
     })
     const pump = async () => {
       conn.write(RAFT)
-      let enough = !conn.write(encodeRequest(body))
+      let isBufferFull = !conn.write(encodeRequest(body))
       for await (const chunk of chunks) {
-        if (enough && conn.unsent > 0) {
+        if (isBufferFull && conn.unsent > 0) {
           await new Promise<void>((done) => {
-            room = done
+            onDrain = done
           })
         }
-        if (over) return
-        enough = !conn.write(chunk)
+        if (closed) return
+        isBufferFull = !conn.write(chunk)
       }
     }
     pump().catch((error: unknown) => {

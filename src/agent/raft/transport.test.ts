@@ -1,4 +1,4 @@
-/** Pre-votes between two transports over real sockets: who is asked, who never is, and what becomes of each question. */
+/** Tests the transport over real sockets: snapshot throttling, TimeoutNow terms and pre-vote detection. */
 import assert from 'node:assert/strict'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { after, suite, test } from 'node:test'
@@ -16,12 +16,12 @@ after(async () => {
   for (const close of closing) await close()
 })
 
-/** A transport whose core only notes what it is told. */
+/** Starts a transport with a fake core that records its inputs. */
 function start() {
-  const heard: RaftInput[] = []
+  const inputs: RaftInput[] = []
   let wake = () => {}
-  const tell = (input: RaftInput) => {
-    heard.push(input)
+  const step = (input: RaftInput) => {
+    inputs.push(input)
     wake()
   }
   const transport: Transport = makeTransport({
@@ -33,31 +33,31 @@ function start() {
     },
     log: silentLog,
   })
-  transport.start({ tell, tellNow: tell, installed: () => {} })
+  transport.start({ tell: step, tellNow: step, installed: () => {} })
   closing.push(() => transport.stop())
   async function next(): Promise<RaftInput> {
-    while (heard.length === 0) {
+    while (inputs.length === 0) {
       await new Promise<void>((done) => {
         wake = done
       })
     }
-    return heard.shift()!
+    return inputs.shift()!
   }
-  const ask = (id: number, address: string) =>
+  const sendPreVote = (id: number, address: string) =>
     transport.send({ kind: 'send', id, peer: 'p', address, body: PRE_VOTE, heartbeat: false })
-  return { transport, next, ask }
+  return { transport, next, ask: sendPreVote }
 }
 
 async function listen() {
-  const end = start()
+  const peer = start()
   const limits = { connsPerClientMax: 100, handshakeMs: 60_000 }
   const port = await bindServerPort({ host, bind: { host: '127.0.0.1', port: 0 }, limits, log: silentLog })
-  port.open({ raft: end.transport.accept } as Parameters<typeof port.open>[0])
+  port.open({ raft: peer.transport.accept } as Parameters<typeof port.open>[0])
   closing.push(() => port.close())
-  return { ...end, address: `127.0.0.1:${port.address.port}` }
+  return { ...peer, address: `127.0.0.1:${port.address.port}` }
 }
 
-/** A peer that knows what Consul 1.8.7 knows, and breaks off on anything else. */
+/** A fake peer that records request types, and closes the connection when `answer` returns undefined. */
 async function listenAsOldPeer(answer: () => RaftReply | undefined, at = 0) {
   const types: number[] = []
   const sockets = new Set<Socket>()
@@ -92,15 +92,15 @@ suite('a snapshot for a follower', { timeout: 120_000 }, () => {
   const CHUNKS = 64
   const CHUNK = new Uint8Array(64 * 1024)
 
-  /** @returns how long the leader rested each time, by a clock that goes on 7 ms with each look at it */
-  async function rests(busy: boolean): Promise<number[]> {
+  /** @returns the leader's pauses, measured by a clock that advances 7 ms on each read */
+  async function pauses(busy: boolean): Promise<number[]> {
     const found: number[] = []
     let now = 0
     const clock = {
       ...host,
       now: () => (now += 7),
       wake: (at: number, run: () => void) => {
-        // Connections look after themselves now and then, many seconds later.
+        // Ignore connection timeouts, which are many seconds away.
         if (at - now > 1000) return () => {}
         found.push(at - now)
         now = at
@@ -118,30 +118,30 @@ suite('a snapshot for a follower', { timeout: 120_000 }, () => {
       finish: async () => () => {},
       abort: () => {},
     }
-    const taking = makeTransport({
+    const receiver = makeTransport({
       addressOf: () => undefined,
       host,
       source: { open: async () => null, stop: () => {} },
       sink: () => sink,
       log: silentLog,
     })
-    const tell = (input: RaftInput) => {
+    const step = (input: RaftInput) => {
       if (input.kind !== 'request') return
       if (input.body.type !== 'install') return
       const { lastIndex: index, lastTerm: term, configuration, configurationIndex } = input.body
       const meta = { index, term, configuration, configurationIndex }
-      taking.restore({ kind: 'restore', id: input.id, meta, alone: false })
-      taking.answer(input.id, { type: 'install', term: 1, success: true })
+      receiver.restore({ kind: 'restore', id: input.id, meta, alone: false })
+      receiver.answer(input.id, { type: 'install', term: 1, success: true })
     }
-    taking.start({ tell, tellNow: tell, installed: () => {} })
-    closing.push(() => taking.stop())
+    receiver.start({ tell: step, tellNow: step, installed: () => {} })
+    closing.push(() => receiver.stop())
     const port = await bindServerPort({
       host,
       bind: { host: '127.0.0.1', port: 0 },
       limits: { connsPerClientMax: 100, handshakeMs: 60_000 },
       log: silentLog,
     })
-    port.open({ raft: taking.accept } as Parameters<typeof port.open>[0])
+    port.open({ raft: receiver.accept } as Parameters<typeof port.open>[0])
     closing.push(() => port.close())
     const leader: Transport = makeTransport({
       addressOf: () => undefined,
@@ -173,10 +173,10 @@ suite('a snapshot for a follower', { timeout: 120_000 }, () => {
       }
     }
     const answered = new Promise<void>((done) => {
-      const hear = (input: RaftInput) => {
+      const onInput = (input: RaftInput) => {
         if (input.kind === 'reply' && input.id === 1) done()
       }
-      leader.start({ tell: hear, tellNow: hear, installed: () => {} })
+      leader.start({ tell: onInput, tellNow: onInput, installed: () => {} })
     })
     leader.send({
       kind: 'send',
@@ -200,20 +200,20 @@ suite('a snapshot for a follower', { timeout: 120_000 }, () => {
     return found
   }
 
-  test('is sent with rests while the leader has writes to spread, and without where it has none', async () => {
-    assert.deepEqual(await rests(false), [])
-    const found = await rests(true)
-    assert.equal(found.length, 8, 'one after each half of a megabyte')
-    for (const ms of found) assert(ms > 0 && ms <= 100, `a rest of ${ms} ms`)
+  test('is sent with pauses only while the leader is replicating writes', async () => {
+    assert.deepEqual(await pauses(false), [])
+    const found = await pauses(true)
+    assert.equal(found.length, 8, 'one pause per 512 KiB')
+    for (const ms of found) assert(ms > 0 && ms <= 100, `a pause of ${ms} ms`)
   })
 })
 
-suite('a word to stand, on the wire', { timeout: 120_000 }, () => {
+suite('the term of TimeoutNow', { timeout: 120_000 }, () => {
   const header = encodeRequest({ type: 'timeout-now', term: null })
   const heartbeat = (term: number) =>
     encodeRequest({ type: 'append', term, leader: 'x:1', prevIndex: 0, prevTerm: 0, entries: null, commit: 0 })
 
-  /** @returns what terms the core hears of, after these bytes on one connection */
+  /** @returns the terms of the TimeoutNow requests that the core receives for these requests on one connection */
   async function heard(...requests: Uint8Array[]): Promise<(number | null)[]> {
     const follower = await listen()
     const [host, port] = follower.address.split(':')
@@ -230,25 +230,25 @@ suite('a word to stand, on the wire', { timeout: 120_000 }, () => {
     return terms
   }
 
-  test('of one that does not say its term: the newest that came before it on its connection', async () => {
+  test('defaults to the highest term seen earlier on the connection', async () => {
     assert.deepEqual(await heard(header), [null])
     assert.deepEqual(await heard(heartbeat(5), header, heartbeat(7), heartbeat(6), header), [5, 7])
   })
 
-  test('of one that does: that', async () => {
+  test('is used as sent when present', async () => {
     assert.deepEqual(await heard(heartbeat(7), encodeRequest({ type: 'timeout-now', term: 6 })), [6])
   })
 })
 
 suite('pre-votes on the wire', { timeout: 120_000 }, () => {
-  test('one of ours is asked, and its answer comes back', async () => {
+  test('a Proconsul peer receives the pre-vote and its response is delivered', async () => {
     const [candidate, voter] = [start(), await listen()]
     for (const id of [1, 2]) {
       candidate.ask(id, voter.address)
-      const asked = await voter.next()
-      assert(asked.kind === 'request')
-      assert.deepEqual(asked.body, PRE_VOTE)
-      voter.transport.answer(asked.id, { type: 'pre-vote', term: 7, granted: id === 2 })
+      const request = await voter.next()
+      assert(request.kind === 'request')
+      assert.deepEqual(request.body, PRE_VOTE)
+      voter.transport.answer(request.id, { type: 'pre-vote', term: 7, granted: id === 2 })
       assert.deepEqual(await candidate.next(), {
         kind: 'reply',
         id,
@@ -257,11 +257,11 @@ suite('pre-votes on the wire', { timeout: 120_000 }, () => {
     }
   })
 
-  test('a real one never sees one: it is asked what it knows, and has nothing against an election', async () => {
+  test('a Consul peer receives only the probe, and the pre-vote is reported as unsupported', async () => {
     const candidate = start()
     for (const reply of [
       { type: 'append', term: 7, lastIndex: 40, success: false, noRetryBackoff: false },
-      // Without a term of its own.
+      // A server that has no term yet.
       { type: 'append', term: 0, lastIndex: 0, success: true, noRetryBackoff: false },
     ] as const) {
       const peer = await listenAsOldPeer(() => reply)
@@ -273,7 +273,7 @@ suite('pre-votes on the wire', { timeout: 120_000 }, () => {
     }
   })
 
-  test('whoever does not answer has not granted anything', async () => {
+  test('a peer that does not respond is not reported as unsupported', async () => {
     const candidate = start()
     const peer = await listenAsOldPeer(() => undefined)
     candidate.ask(1, peer.address)
@@ -283,7 +283,7 @@ suite('pre-votes on the wire', { timeout: 120_000 }, () => {
     assert.deepEqual(await candidate.next(), { kind: 'lost', id: 2, unknownType: false })
   })
 
-  test('a real server in the place of one of ours is asked anew what it knows', async () => {
+  test('a Consul server that replaces a Proconsul server is probed again', async () => {
     const candidate = start()
     const known: RaftReply = { type: 'append', term: 0, lastIndex: 0, success: false, noRetryBackoff: true }
     const granted: RaftReply = { type: 'pre-vote', term: 7, granted: true }
@@ -293,20 +293,20 @@ suite('pre-votes on the wire', { timeout: 120_000 }, () => {
     assert.equal((await candidate.next()).kind, 'reply')
     assert.deepEqual(ours.types, [0, 4])
     await ours.close()
-    const real = await listenAsOldPeer(
+    const consul = await listenAsOldPeer(
       () => ({ type: 'append', term: 7, lastIndex: 40, success: false, noRetryBackoff: false }),
       ours.port,
     )
-    // What went out before the end of the old connection was noticed is lost with it.
+    // Requests sent before the old connection's close is noticed are lost.
     for (let id = 2, heard: RaftInput | undefined; !(heard?.kind === 'lost' && heard.unknownType); id++) {
       assert(id < 10)
-      candidate.ask(id, real.address)
+      candidate.ask(id, consul.address)
       heard = await candidate.next()
     }
-    assert.deepEqual(new Set(real.types), new Set([0]))
+    assert.deepEqual(new Set(consul.types), new Set([0]))
   })
 
-  test('the question is answered by the transport: the core of a peer hears of no leader by it', async () => {
+  test('the transport responds to the probe without passing it to the core', async () => {
     const [candidate, voter] = [start(), await listen()]
     candidate.ask(1, voter.address)
     const first = await voter.next()

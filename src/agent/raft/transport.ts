@@ -1,8 +1,7 @@
 /**
- * Raft's messages between servers, over connections that begin with byte 1 (docs/internals/raft.md): what the core wants sent
- * goes out (raft/channel.ts, send-snapshot.ts), and comes back as `reply` or `lost`; what peers ask goes in, and the
- * core's answers go back (raft/answers.ts). Heartbeats have a connection of their own, so that no append holds them up;
- * appends are pipelined; a snapshot has a connection for itself.
+ * The Raft transport, over connections that start with byte 1 (docs/internals/raft.md). Sends the core's requests
+ * (channel.ts, send-snapshot.ts) and reports `reply` or `lost`, and serves peers' requests (inbound.ts). Appends are
+ * pipelined. Heartbeats use a separate connection so that appends cannot delay them, and so does each snapshot.
  */
 import { messageOf } from '../../base/message-of.ts'
 import type { ServerId } from '../../base/units.ts'
@@ -19,11 +18,11 @@ import { paced, sendSnapshot } from './send-snapshot.ts'
 type Send = Extract<RaftEffect, { kind: 'send' }>
 
 export interface Transport {
-  start(end: RaftEnd): void
+  start(core: RaftEnd): void
   send(effect: Send): void
   answer(id: number, body: RaftReply): void
   restore(restore: Restore): void
-  /** Takes over a connection that a peer opened. */
+  /** Takes over an inbound connection. */
   accept(conn: Conn): ConnHandler
   stop(): void
 }
@@ -31,25 +30,25 @@ export interface Transport {
 export interface TransportParts extends AnswersParts {
   host: Pick<Host, 'now' | 'wake' | 'dial' | 'metrics'>
   source: SnapshotSource
-  /** Where a server is now, as far as gossip knows: the log tells where it was when it joined. */
+  /** A server's current address from gossip. The Raft configuration may have an outdated one. */
   addressOf(id: ServerId): string | undefined
 }
 
 export function makeTransport({ host, source, sink, addressOf, log }: TransportParts): Transport {
-  let end: RaftEnd | undefined
+  let core: RaftEnd | undefined
   let stopped = false
   const channels = new Map<string, Channel>()
-  /** Those that carry a snapshot away. */
+  /** Connections that are sending a snapshot. */
   const sending = new Set<Conn>()
-  /** The append that was written last, and its bytes: the same goes to every follower that keeps pace. */
-  let written: { body: RaftRequest; bytes: Uint8Array } | undefined
-  /** Appends with entries in them: the leader has writes to spread. */
+  /** The last encoded append, reused for all followers at the same position. */
+  let lastEncoded: { body: RaftRequest; bytes: Uint8Array } | undefined
+  /** Counts non-empty appends, to throttle snapshot transfers while the leader is busy. */
   let appends = 0
-  const answers = makeAnswers({ host, sink, log }, () => end!)
+  const inbound = makeAnswers({ host, sink, log }, () => core!)
   const meters = new Map<ServerId, PeerMeters>()
 
   const lost = (id: number, unknownType = false): void => {
-    if (!stopped) end?.tell({ kind: 'lost', id, unknownType })
+    if (!stopped) core?.tell({ kind: 'lost', id, unknownType })
   }
 
   function meterOf(peer: ServerId): PeerMeters {
@@ -69,7 +68,7 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportP
       found = makeChannel(host, address, {
         answered(id, body, tookMs) {
           meter.answered(body, kind === 'heartbeat', tookMs)
-          end?.tell({ kind: 'reply', id, body })
+          core?.tell({ kind: 'reply', id, body })
         },
         lost,
         over: () => channels.delete(key),
@@ -80,11 +79,10 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportP
   }
 
   async function install(id: number, peer: ServerId, address: string, body: InstallRequest): Promise<void> {
-    const began = host.now()
+    const startedAt = host.now()
     const snapshot = await source.open(body.lastIndex)
     if (snapshot === null) return lost(id)
     try {
-      // A server that was stopped meanwhile says nothing more.
       if (stopped) return
       const conn = await host.dial(parseHostPort(address))
       if (stopped) return conn.destroy()
@@ -92,8 +90,8 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportP
       const chunks = paced(host, snapshot.chunks(), () => appends)
       try {
         const reply = await sendSnapshot(host, conn, { ...body, size: snapshot.size }, chunks)
-        meterOf(peer).installed.add(host.now() - began)
-        if (!stopped) end?.tell({ kind: 'reply', id, body: reply })
+        meterOf(peer).installed.add(host.now() - startedAt)
+        if (!stopped) core?.tell({ kind: 'reply', id, body: reply })
       } finally {
         sending.delete(conn)
         conn.destroy()
@@ -104,12 +102,12 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportP
   }
 
   return {
-    start(given) {
-      end = given
+    start(handle) {
+      core = handle
     },
 
-    send({ id, peer, address: logged, body, heartbeat }) {
-      const address = addressOf(peer) ?? logged
+    send({ id, peer, address: configuredAddress, body, heartbeat }) {
+      const address = addressOf(peer) ?? configuredAddress
       switch (body.type) {
         case 'append':
           if (heartbeat) {
@@ -120,8 +118,8 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportP
             appends++
             meterOf(peer).entries.add(body.entries.length)
           }
-          if (written?.body !== body) written = { body, bytes: encodeRequest(body) }
-          channel(peer, address, 'append').send(id, body, written.bytes)
+          if (lastEncoded?.body !== body) lastEncoded = { body, bytes: encodeRequest(body) }
+          channel(peer, address, 'append').send(id, body, lastEncoded.bytes)
           return
         case 'vote':
         case 'pre-vote':
@@ -137,19 +135,19 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportP
       }
     },
 
-    answer: answers.answer,
+    answer: inbound.answer,
 
     restore(restore) {
-      if (!answers.restore(restore)) end?.tell({ kind: 'restored', id: restore.id, ok: false })
+      if (!inbound.restore(restore)) core?.tell({ kind: 'restored', id: restore.id, ok: false })
     },
 
-    accept: answers.accept,
+    accept: inbound.accept,
 
     stop() {
       stopped = true
       for (const each of channels.values()) each.close()
       for (const conn of sending) conn.destroy()
-      answers.stop()
+      inbound.stop()
       source.stop()
     },
   }

@@ -11,51 +11,51 @@ const entry = (index: number, term: number): Entry => ({
   extensions: null,
 })
 
-function asked() {
+function setUp() {
   const waiters = new Waiters()
-  const told: string[] = []
-  const ask = (name: string) =>
+  const outcomes: string[] = []
+  const addWaiter = (name: string) =>
     waiters.add({
-      resolve: ({ index }) => told.push(`${name}: ${index}`),
-      reject: (error) => told.push(`${name}: ${error.message}`),
+      resolve: ({ index }) => outcomes.push(`${name}: ${index}`),
+      reject: (error) => outcomes.push(`${name}: ${error.message}`),
     })
-  return { waiters, told, ask }
+  return { waiters, told: outcomes, ask: addWaiter }
 }
 
-suite('those who wait for Raft', () => {
-  test('hear of their proposal once it is applied', () => {
-    const { waiters, told, ask } = asked()
-    waiters.accepted(ask('a'), 5, 2)
+suite('Raft waiters', () => {
+  test('are resolved once their proposal is applied', () => {
+    const { waiters, told: outcomes, ask: addWaiter } = setUp()
+    waiters.accepted(addWaiter('a'), 5, 2)
     waiters.applied(entry(4, 2), undefined)
-    assert.deepEqual(told, [])
+    assert.deepEqual(outcomes, [])
     waiters.applied(entry(5, 2), undefined)
     waiters.applied(entry(5, 2), undefined)
-    assert.deepEqual(told, ['a: 5'])
+    assert.deepEqual(outcomes, ['a: 5'])
   })
 
-  test('are refused when another entry has their place, or a snapshot covers it', () => {
-    const { waiters, told, ask } = asked()
-    waiters.accepted(ask('a'), 5, 2)
-    waiters.accepted(ask('b'), 6, 2)
-    waiters.accepted(ask('c'), 7, 2)
+  test('are rejected if another entry takes their index or a snapshot covers it', () => {
+    const { waiters, told: outcomes, ask: addWaiter } = setUp()
+    waiters.accepted(addWaiter('a'), 5, 2)
+    waiters.accepted(addWaiter('b'), 6, 2)
+    waiters.accepted(addWaiter('c'), 7, 2)
     waiters.applied(entry(5, 3), undefined)
     waiters.replaced(6)
     waiters.applied(entry(7, 2), undefined)
-    assert.deepEqual(told, [
+    assert.deepEqual(outcomes, [
       'a: leadership lost while committing log',
       'b: leadership lost while committing log',
       'c: 7',
     ])
   })
 
-  test('are told once: what was refused is not served later', () => {
-    const { waiters, told, ask } = asked()
-    const ticket = ask('a')
+  test('are settled only once', () => {
+    const { waiters, told: outcomes, ask: addWaiter } = setUp()
+    const ticket = addWaiter('a')
     waiters.accepted(ticket, 5, 2)
     waiters.refused(ticket, 'disk', undefined, 'no space left')
     waiters.applied(entry(5, 2), undefined)
     waiters.stop()
-    assert.equal(told.length, 1)
-    assert.match(told[0]!, /no space left$/)
+    assert.equal(outcomes.length, 1)
+    assert.match(outcomes[0]!, /no space left$/)
   })
 })

@@ -1,6 +1,6 @@
 /**
- * Those who wait for what they have asked of Raft: by a ticket until they are refused or served; once a proposal has its
- * place in the log also by that, until it is applied.
+ * Tracks the callers waiting for Raft requests: by ticket until the request is resolved or rejected, and for an
+ * accepted proposal also by log index until it is applied.
  */
 
 import type { Index, Term } from '../../base/units.ts'
@@ -20,12 +20,12 @@ export interface Waiter {
 
 const DONE: Result = { kind: 'done' }
 
-/** @param trouble what the disk said last */
-export function diskFull(trouble: string): ConsulError {
-  return new ConsulError('disk-full', `${ERRORS['disk-full'].text}: ${trouble}`)
+/** @param diskError message of the most recent disk error */
+export function diskFull(diskError: string): ConsulError {
+  return new ConsulError('disk-full', `${ERRORS['disk-full'].text}: ${diskError}`)
 }
 
-const REFUSALS: Record<RefusedWhy, (trouble: string) => ConsulError> = {
+const ERROR_BY_REASON: Record<RefusedWhy, (diskError: string) => ConsulError> = {
   'not-leader': () => new ConsulError('no-leader'),
   'lost-leadership': () => new ConsulError('leadership-lost'),
   'transfer-in-progress': () => new ConsulError('no-leader'),
@@ -33,12 +33,12 @@ const REFUSALS: Record<RefusedWhy, (trouble: string) => ConsulError> = {
   restored: () => new ConsulError('refused', 'snapshot restored while committing log'),
   shutdown: () => new ConsulError('shutting-down'),
   disk: diskFull,
-  invalid: () => new ConsulError('refused', 'the change of servers is not possible now'),
+  invalid: () => new ConsulError('refused', 'the Raft configuration cannot be changed now'),
 }
 
 export class Waiters {
   #tickets = new Map<number, Waiter>()
-  #places = new Map<Index, { term: Term; ticket: number }>()
+  #byIndex = new Map<Index, { term: Term; ticket: number }>()
   #nextTicket = 1
 
   /** @returns its ticket */
@@ -48,9 +48,9 @@ export class Waiters {
     return ticket
   }
 
-  /** The proposal has its place in the log; it stays refusable until it is applied. */
+  /** Records the proposal's log index. It can still be rejected until it is applied. */
   accepted(ticket: number, index: Index, term: Term): void {
-    if (this.#tickets.has(ticket)) this.#places.set(index, { term, ticket })
+    if (this.#tickets.has(ticket)) this.#byIndex.set(index, { term, ticket })
   }
 
   resolved(ticket: number, outcome: Outcome = { index: 0, result: DONE }): void {
@@ -58,35 +58,35 @@ export class Waiters {
   }
 
   /**
-   * @param message in place of what is said of such refusals
-   * @param trouble what the disk said last
+   * @param message overrides the default error for `reason`
+   * @param diskError message of the most recent disk error
    */
-  refused(ticket: number, why: RefusedWhy, message: string | undefined, trouble: string): void {
-    const error = message === undefined ? REFUSALS[why](trouble) : new ConsulError('refused', message)
+  refused(ticket: number, reason: RefusedWhy, message: string | undefined, diskError: string): void {
+    const error = message === undefined ? ERROR_BY_REASON[reason](diskError) : new ConsulError('refused', message)
     this.#take(ticket)?.reject(error)
   }
 
   applied({ index, term }: Entry, result: Result | undefined): void {
-    if (this.#places.size === 0) return
-    const place = this.#places.get(index)
-    if (place === undefined) return
-    this.#places.delete(index)
-    if (place.term === term) this.resolved(place.ticket, { index, result: result ?? DONE })
-    else this.refused(place.ticket, 'lost-leadership', undefined, '')
+    if (this.#byIndex.size === 0) return
+    const proposal = this.#byIndex.get(index)
+    if (proposal === undefined) return
+    this.#byIndex.delete(index)
+    if (proposal.term === term) this.resolved(proposal.ticket, { index, result: result ?? DONE })
+    else this.refused(proposal.ticket, 'lost-leadership', undefined, '')
   }
 
-  /** Nothing up to there will be applied any more. */
+  /** Rejects the proposals up to `upTo`, which a snapshot has replaced. */
   replaced(upTo: Index): void {
-    for (const [index, { ticket }] of this.#places) {
+    for (const [index, { ticket }] of this.#byIndex) {
       if (index > upTo) continue
-      this.#places.delete(index)
+      this.#byIndex.delete(index)
       this.refused(ticket, 'lost-leadership', undefined, '')
     }
   }
 
   stop(): void {
     for (const ticket of [...this.#tickets.keys()]) this.refused(ticket, 'shutdown', undefined, '')
-    this.#places.clear()
+    this.#byIndex.clear()
   }
 
   #take(ticket: number): Waiter | undefined {

@@ -175,7 +175,7 @@ export function onInstall(raft: RaftState, id: number, request: InstallRequest):
     raft.answer(id, { type: 'install', term: raft.term, success: true }, 0)
     return
   }
-  raft.restoring = { id, meta: { index, term, configuration, configurationIndex }, astray: diverged }
+  raft.restoring = { id, meta: { index, term, configuration, configurationIndex }, diverged }
   raft.effects.push({ kind: 'restore', id, meta: raft.restoring.meta, alone: diverged })
 }
 
@@ -188,10 +188,10 @@ export function restored(raft: RaftState, id: number, ok: boolean): void {
     raft.effects.push({ kind: 'answer', id, body: { type: 'install', term: raft.term, success: false } })
     return
   }
-  const { meta, astray } = restoring
+  const { meta, diverged } = restoring
   const { log, writes } = raft
-  if (astray) raft.astrayIn = 0
-  if (!astray && log.termAt(meta.index) === meta.term && writes.durableIndex >= meta.index) {
+  if (diverged) raft.astrayIn = 0
+  if (!diverged && log.termAt(meta.index) === meta.term && writes.durableIndex >= meta.index) {
     // Our log matches the snapshot, so retain the entries after it (paper, figure 13, rule 6).
     raft.configurations.reset(meta.configuration, meta.configurationIndex, meta.index)
   } else {

@@ -102,7 +102,7 @@ export class RaftState {
   /** Our state machine has stopped applying the log, so we neither campaign nor count as caught up. */
   abstains = false
   /** The leader's snapshot that the driver is installing. Meanwhile we neither commit nor campaign. */
-  restoring: { id: number; meta: SnapshotMeta; astray: boolean } | null = null
+  restoring: { id: number; meta: SnapshotMeta; diverged: boolean } | null = null
   /** The term in which we reported a diverged state. Any snapshot from that term's leader may replace our state. */
   astrayIn: Term = 0
   /**

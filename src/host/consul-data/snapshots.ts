@@ -67,6 +67,6 @@ async function* checked(file: string, wanted: string): AsyncGenerator<Uint8Array
     yield chunk
   }
   if (sum.sum().toString('base64') !== wanted) {
-    throw new DiskError('corrupt', `snapshot file "${file}": its checksum does not match`)
+    throw new DiskError('corrupt', `snapshot file "${file}": checksum mismatch`)
   }
 }

@@ -269,7 +269,7 @@ suite('a damaged raft log', () => {
         Array.from({ length: index - 1 }, (_, i) => i + 1),
       )
       assert.ok(lost!.why.includes(`${place.path}", at byte `), lost!.why)
-      assert.match(lost!.why, /checksum does not match/)
+      assert.match(lost!.why, /checksum mismatch/)
       assert.deepEqual(lost!.known?.end, { index: 80, term: 1 })
       // It can go on from there, and then all is well again.
       await log.write(change({ truncateFrom: index, entries: entries.length > 0 ? [entry(index, 20, 9)] : [] }))

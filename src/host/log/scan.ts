@@ -89,7 +89,7 @@ export function scanSegment(bytes: Uint8Array, segment: Segment, { until, seal }
     const isTruncated = file.length < segment.bytes && written + RECORD_HEADER_BYTES > file.length
     if (isTruncated) damaged(file.length, 'the file is cut short', undefined)
     else if (cutShort && wasLast) scan.dirtyUntil = written
-    else damaged(at, 'its checksum does not match', last !== undefined && written <= last.to ? last : undefined)
+    else damaged(at, 'checksum mismatch', last !== undefined && written <= last.to ? last : undefined)
   }
 
   function damaged(at: number, what: string, known: Damage['known']): void {

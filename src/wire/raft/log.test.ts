@@ -49,7 +49,7 @@ suite('log entries on disk', () => {
       assert.throws(() => decodeEntry(7, bad), CorruptEntry, `bit ${bit}`)
     }
     for (let end = 0; end < good.length; end++) assert.throws(() => decodeEntry(7, good.subarray(0, end)), CorruptEntry)
-    assert.throws(() => decodeEntry(8, good), /it says it is entry 7/)
+    assert.throws(() => decodeEntry(8, good), /header has index 7/)
   })
 
   test('random bytes are rejected as corrupt', () => {

@@ -1,4 +1,4 @@
-/** Raft's messages as real servers sent them, read and written again byte by byte; and bytes that nobody would send. */
+/** Round-trips Raft messages captured from Consul servers byte for byte, and feeds the readers malformed input. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -33,17 +33,17 @@ function readAll(bytes: Uint8Array, step = bytes.length): RaftIncoming[] {
   return found
 }
 
-function answers(bytes: Uint8Array, type: RaftRequest['type']): RaftAnswer[] {
+function readResponses(bytes: Uint8Array, type: RaftRequest['type']): RaftAnswer[] {
   const found: RaftAnswer[] = []
   new ReplyReader().push(
     bytes,
     () => type,
-    (answer) => found.push(answer),
+    (response_) => found.push(response_),
   )
   return found
 }
 
-test('what real servers sent reads as the reference says, and writes back the same', { skip: noVectors }, () => {
+test('captured messages decode to the recorded values and re-encode to the same bytes', { skip: noVectors }, () => {
   assert.ok(captured.length > 8)
   for (const { name, made, request, response, requestDecoded, responseDecoded } of captured) {
     const bytes = vectorFile('raft', request)
@@ -65,30 +65,30 @@ test('what real servers sent reads as the reference says, and writes back the sa
       assert.equal(body.commit, requestDecoded.LeaderCommitIndex)
       assert.equal(body.entries?.length, (requestDecoded.Entries as unknown[] | null)?.length)
     }
-    const back = vectorFile('raft', response)
-    const [answer] = answers(back, body.type)
-    assert.equal(answer?.ok, true, name)
-    const reply = (answer as { body: RaftReply }).body
-    // Answers written by hand have their fields in another order.
+    const responseBytes = vectorFile('raft', response)
+    const [response_] = readResponses(responseBytes, body.type)
+    assert.equal(response_?.ok, true, name)
+    const reply = (response_ as { body: RaftReply }).body
+    // Hand-written responses have a different field order.
     if (!made.includes('hand-written')) {
-      assert.deepEqual(Buffer.from(encodeReply(reply)), Buffer.from(back), `${name}: reply`)
+      assert.deepEqual(Buffer.from(encodeReply(reply)), Buffer.from(responseBytes), `${name}: reply`)
     }
     if (reply.type !== 'timeout-now') assert.equal(reply.term, responseDecoded.Term)
   }
 })
 
-test('messages that the library itself wrote', { skip: noVectors }, () => {
+test('messages encoded by hashicorp/raft round-trip', { skip: noVectors }, () => {
   for (const file of ['lib-requestvote-transfer-req.bin', 'lib-timeoutnow-req.bin', 'lib-heartbeat-req.bin']) {
     const bytes = vectorFile('raft', file)
-    // Some were written without the type byte that a connection has in front.
+    // Some vectors lack the leading type byte.
     const type = file.includes('vote') ? 1 : file.includes('timeout') ? 3 : 0
-    const whole = bytes[0] === type ? bytes : Buffer.concat([Buffer.from([type]), bytes])
-    const [found] = readAll(whole)
+    const framed = bytes[0] === type ? bytes : Buffer.concat([Buffer.from([type]), bytes])
+    const [found] = readAll(framed)
     assert.equal(found?.kind, 'request', file)
-    assert.deepEqual(Buffer.from(encodeRequest((found as { body: RaftRequest }).body)), Buffer.from(whole), file)
+    assert.deepEqual(Buffer.from(encodeRequest((found as { body: RaftRequest }).body)), Buffer.from(framed), file)
   }
-  assert.equal(answers(vectorFile('raft', 'lib-error-resp-nil.bin'), 'vote')[0]?.ok, false)
-  assert.equal(answers(vectorFile('raft', 'lib-error-resp.bin'), 'append')[0]?.ok, false)
+  assert.equal(readResponses(vectorFile('raft', 'lib-error-resp-nil.bin'), 'vote')[0]?.ok, false)
+  assert.equal(readResponses(vectorFile('raft', 'lib-error-resp.bin'), 'append')[0]?.ok, false)
 })
 
 const append: RaftRequest = {
@@ -116,25 +116,25 @@ const install: RaftRequest = {
 
 const preVote: RaftRequest = { type: 'pre-vote', term: 4, candidate: '127.0.0.1:8300', lastIndex: 7, lastTerm: 3 }
 
-test('a pre-vote has the type byte and the names that later versions of the library gave it', () => {
+test('a pre-vote uses the type byte and field names of later hashicorp/raft versions', () => {
   const bytes = Buffer.from(encodeRequest(preVote))
   assert.equal(bytes[0], 4)
   for (const name of ['LastLogIndex', 'LastLogTerm', 'ProtocolVersion', 'Term']) assert(bytes.includes(name), name)
   assert.deepEqual(readAll(bytes), [{ kind: 'request', body: preVote }])
   const body: RaftReply = { type: 'pre-vote', term: 4, granted: true }
-  assert.deepEqual(answers(encodeReply(body), 'pre-vote'), [{ ok: true, body }])
+  assert.deepEqual(readResponses(encodeReply(body), 'pre-vote'), [{ ok: true, body }])
 })
 
-test('a word to stand carries its term, which a real server neither sends nor looks for', () => {
+test('TimeoutNow carries an optional term, which Consul neither sends nor reads', () => {
   const theirs = Buffer.from(encodeRequest({ type: 'timeout-now', term: null }))
   const ours = Buffer.from(encodeRequest({ type: 'timeout-now', term: 9 }))
   assert.deepEqual(readAll(theirs), [{ kind: 'request', body: { type: 'timeout-now', term: null } }])
   assert.deepEqual(readAll(ours), [{ kind: 'request', body: { type: 'timeout-now', term: 9 } }])
-  // The same field and one more behind it.
+  // Ours is Consul's encoding with one more field at the end.
   assert.deepEqual(ours.subarray(2, theirs.length), theirs.subarray(2))
 })
 
-test('a stream of requests and a snapshot between them, in pieces of any size', () => {
+test('parses requests with a snapshot between them, in chunks of any size', () => {
   const state = Uint8Array.from({ length: 10 }, (_, i) => i)
   const stream = Buffer.concat([encodeRequest(append), encodeRequest(install), state, encodeRequest(append)])
   for (const step of [1, 7, 100, stream.length]) {
@@ -152,16 +152,16 @@ test('a stream of requests and a snapshot between them, in pieces of any size', 
   }
 })
 
-test('a version that we do not speak is refused, a type that we do not know ends the connection', () => {
+test('an unsupported version gets an error response, and an unknown type throws', () => {
   const old = encodeRequest({ type: 'timeout-now', term: null })
   old[old.length - 1] = 1
   assert.deepEqual(readAll(old), [{ kind: 'refused', error: 'operation not supported with current protocol version' }])
   assert.throws(() => readAll(new Uint8Array([5, 0x80])), MsgpackError)
-  const refused = answers(encodeRefusal('no'), 'append')
+  const refused = readResponses(encodeRefusal('no'), 'append')
   assert.deepEqual(refused, [{ ok: false, error: 'no' }])
 })
 
-test('arbitrary and damaged bytes are refused or read, and never anything else', () => {
+test('random and corrupted bytes either parse or throw MsgpackError', () => {
   const samples = [
     encodeRequest(append),
     encodeRequest(install),
@@ -185,7 +185,7 @@ test('arbitrary and damaged bytes are refused or read, and never anything else',
         for (const [at, value] of damage) bytes[at % bytes.length] = value
         attempt(() => readAll(bytes, 50))
         attempt(() => readAll(noise))
-        attempt(() => answers(noise, 'append'))
+        attempt(() => readResponses(noise, 'append'))
       },
     ),
     { numRuns: 1000 },
@@ -201,7 +201,7 @@ const ENTRY_FIELDS: Record<string, (w: Writer) => void> = {
   Later: (w) => w.text('?'),
 }
 
-/** An append with one entry whose fields come in this order. */
+/** Parses an append with one entry whose fields are in this order. */
 function appendWith(names: string[]): RaftIncoming[] {
   const bytes = encodeWith((w) => {
     w.byte(0)
@@ -219,10 +219,10 @@ function appendWith(names: string[]): RaftIncoming[] {
   return readAll(bytes)
 }
 
-test('an entry reads the same in whatever order its fields come, and with unknown ones', () => {
+test('an entry decodes with fields in any order, and with unknown fields', () => {
   const usual = ['Data', 'Extensions', 'Index', 'Term', 'Type']
   const entry = { index: 5, term: 2, type: 'command', data: Uint8Array.of(7, 8), extensions: Uint8Array.of(9) }
-  const orders = usual.map((_, turn) => [...usual.slice(turn), ...usual.slice(0, turn)])
+  const orders = usual.map((_, shift) => [...usual.slice(shift), ...usual.slice(0, shift)])
   for (const names of [...orders, [...usual, 'Later'], ['Later', ...usual]]) {
     const [only] = appendWith(names)
     assert.ok(only?.kind === 'request' && only.body.type === 'append')
@@ -233,7 +233,7 @@ test('an entry reads the same in whatever order its fields come, and with unknow
   assert.deepEqual(fewer.body.entries, [{ ...entry, data: new Uint8Array(), extensions: null }])
 })
 
-test('entries of a message that came in pieces keep no other bytes alive', () => {
+test('entries of a fragmented message do not retain a larger buffer', () => {
   const data = new Uint8Array(200).fill(3)
   const bytes = encodeRequest({
     type: 'append',
@@ -246,7 +246,7 @@ test('entries of a message that came in pieces keep no other bytes alive', () =>
   })
   const [only] = readAll(bytes, 100)
   assert.ok(only?.kind === 'request' && only.body.type === 'append')
-  const kept = only.body.entries![0]!.data
-  assert.deepEqual(kept, data)
-  assert.ok(kept.buffer.byteLength <= bytes.length)
+  const retained = only.body.entries![0]!.data
+  assert.deepEqual(retained, data)
+  assert.ok(retained.buffer.byteLength <= bytes.length)
 })

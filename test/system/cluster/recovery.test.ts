@@ -114,7 +114,7 @@ test('a follower whose log is damaged has it again from the leader', { timeout: 
     assert.ok(await put('e'))
     await start(2)
     await agents[2]!.printed(
-      /the raft log lost entries, which the leader has to send again: .*at byte \d+.* from=\d+ to=\d+/,
+      /raft log entries were lost and must be replicated from the leader again: .*at byte \d+.* from=\d+ to=\d+/,
     )
     // Its disk has all of it again: it could not lead the other one otherwise.
     await until('it has all', async () => (await ownCopy('e')) === 'value of e')
