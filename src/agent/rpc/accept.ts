@@ -1,6 +1,6 @@
 /**
- * The servers' port (8300): the first byte of a connection says what it is for (docs/internals/rpc.md). Here it is
- * read, and the connection handed to whoever serves that; the rest are turned away with a line in the log.
+ * The server port (8300). The first byte of a connection selects its protocol (docs/internals/rpc.md). This module
+ * reads it and hands the connection to that protocol's handler; other connections are logged and closed.
  */
 
 import { joinHostPort } from '../../base/host-port.ts'
@@ -23,16 +23,16 @@ const RAFT = 1
 const TLS = 3
 const MULTIPLEXED = 4
 const SNAPSHOT = 5
-/** TLS whose client has no certificate yet, and wants one. */
-const FIRST_TLS = 7
+/** TLS without a client certificate, for auto-encrypt and auto-config. */
+const BOOTSTRAP_TLS = 7
 const GRPC = 8
-/** Consul's bytes end here; whoever speaks TLS at once begins with one above. */
+/** Highest protocol byte of Consul. A native TLS handshake starts with a higher one. */
 const BYTE_MAX = 9
 
-/** Who has no certificate asks for one, through an election perhaps, and goes. */
-const FIRST_MS_MAX: Millis = 120_000
+/** Timeout of a bootstrap connection; long enough to outlast an election. */
+const BOOTSTRAP_TIMEOUT_MS: Millis = 120_000
 
-/** Bytes that Consul knows and this version does not serve. */
+/** Protocol bytes that Consul defines and this port may not serve. */
 const NAMES: Record<number, string> = {
   2: 'the old multiplexer',
   3: 'TLS',
@@ -55,26 +55,25 @@ const HANDSHAKE_TIMEOUT: Limit = {
 }
 
 export interface PortLimits {
-  /** Connections from one address; 0: no limit. */
-  /** May change at any time. */
+  /** Maximum connections per client address; 0 for no limit. May change at runtime. */
   connsPerClientMax: number
-  /** The first byte must have come by then; 0: it may take its time. */
+  /** Timeout for the first byte; 0 for none. */
   handshakeMs: Millis
 }
 
-/** How this port secures what comes, and what it turns away. May change at any time. */
+/** TLS settings and handshakes of the port. They may change at runtime. */
 export interface PortTls {
-  /** Whoever does not speak TLS is turned away. */
+  /** Plaintext connections are rejected. */
   readonly refusesPlain: boolean
-  /** Connections may begin with TLS at once, and say within it what they are for. */
+  /** Connections may start with a TLS handshake directly and select their protocol by ALPN. */
   readonly speaksAtOnce: boolean
-  /** @param first what has come behind the byte that asks for TLS. Rejects when nothing comes of it. */
+  /** Performs the handshake, and rejects if it fails. @param first bytes already received after the protocol byte */
   accept(conn: Conn, first: Uint8Array): Promise<SecureConn>
-  /** The same, from whoever shows no certificate. */
+  /** Like `accept`, for bootstrap connections without a client certificate. */
   acceptFirst(conn: Conn, first: Uint8Array): Promise<SecureConn>
-  /** @returns with it the byte that would say the same; undefined for a purpose that is not served */
+  /** @returns the connection and the protocol byte that matches its ALPN protocol; undefined for an unsupported one */
   acceptAtOnce(conn: Conn, first: Uint8Array): Promise<{ conn: SecureConn; purpose: number | undefined }>
-  /** Whether its certificate lets it speak as a server of this datacenter. */
+  /** Whether the peer has a server certificate of this datacenter. */
   mayBeServer(conn: SecureConn): boolean
 }
 
@@ -82,44 +81,44 @@ export interface AcceptParts {
   host: Pick<Host, 'now' | 'wake' | 'soon' | 'listen' | 'metrics'>
   bind: Address
   caller: Caller
-  /** Answers agents that have no certificate yet; without it, they are turned away. */
+  /** Serves agents that have no certificate yet. If absent, they are rejected. */
   first?: Caller
   limits: PortLimits
-  /** Without it, all connections are plain. */
+  /** If absent, all connections are plaintext. */
   tls?: PortTls
-  /** Takes over a connection of a peer's Raft. @returns what its events are given to */
+  /** Takes over a Raft connection. @returns the handler for its events */
   raft(conn: Conn): ConnHandler
   snapshot: SnapshotCaller
-  /** Takes over a connection of HTTP/2, as `raft` does. */
+  /** Takes over an HTTP/2 connection. */
   grpc(conn: Conn): ConnHandler | undefined
   log: Log
 }
 
-/** Of a connection that goes on in TLS, or has ended: what is left to hear of it is of no interest. */
-const LEFT: ConnHandler = { data() {}, end() {}, close() {} }
+/** Ignores the remaining events of a connection that was upgraded to TLS or closed. */
+const IGNORE: ConnHandler = { data() {}, end() {}, close() {} }
 
-/** Who serves what comes. */
-type Serving = Pick<AcceptParts, 'caller' | 'first' | 'raft' | 'snapshot' | 'grpc'>
+/** The protocol handlers. */
+type ProtocolHandlers = Pick<AcceptParts, 'caller' | 'first' | 'raft' | 'snapshot' | 'grpc'>
 
 export interface ServerPort extends Listener {
-  /** From here on connections are served; until then they wait. */
-  open(parts: Serving): void
+  /** Starts serving. Connections accepted earlier wait until then. */
+  open(deps: ProtocolHandlers): void
 }
 
-/** Binds at once, so that the port is known (0 takes any), and serves once it is told by whom. */
-export async function bindServerPort(parts: Omit<AcceptParts, keyof Serving>): Promise<ServerPort> {
-  const { host, bind, log, tls } = parts
-  const { handshakeMs } = parts.limits
+/** Binds the port immediately, so that its number is known (0 picks a free one). Serving starts with `open`. */
+export async function bindServerPort(deps: Omit<AcceptParts, keyof ProtocolHandlers>): Promise<ServerPort> {
+  const { host, bind, log, tls } = deps
+  const { handshakeMs } = deps.limits
   const meters = portMeters(host.metrics)
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
   const perClient = new Map<string, number>()
-  let serving: Serving | undefined
+  let handlers: ProtocolHandlers | undefined
   const early: Conn[] = []
 
-  function counted(conn: Conn): boolean {
+  function admit(conn: Conn): boolean {
     const { host: client } = conn.remote
     const open = perClient.get(client) ?? 0
-    const { connsPerClientMax } = parts.limits
+    const { connsPerClientMax } = deps.limits
     if (connsPerClientMax > 0 && open >= connsPerClientMax) {
       reportLimit(CLIENT_CONNECTIONS, { client, max: connsPerClientMax })
       return false
@@ -128,14 +127,14 @@ export async function bindServerPort(parts: Omit<AcceptParts, keyof Serving>): P
     return true
   }
 
-  function uncount({ remote }: Conn): void {
+  function release({ remote }: Conn): void {
     const left = (perClient.get(remote.host) ?? 1) - 1
     if (left > 0) perClient.set(remote.host, left)
     else perClient.delete(remote.host)
   }
 
-  /** @param secured it is within TLS */
-  function take(conn: Conn, secured?: SecureConn): void {
+  /** @param secured set if the connection is inside TLS */
+  function serveConn(conn: Conn, secured?: SecureConn): void {
     const from = joinHostPort(conn.remote.host, conn.remote.port)
     let inner: ConnHandler | undefined
     if (handshakeMs > 0) conn.deadline(host.now() + handshakeMs)
@@ -143,8 +142,8 @@ export async function bindServerPort(parts: Omit<AcceptParts, keyof Serving>): P
       data(chunk) {
         if (inner === undefined) {
           conn.deadline(null)
-          if (secured === undefined && secures(conn, chunk, from)) {
-            inner = LEFT
+          if (secured === undefined && upgradeToTls(conn, chunk, from)) {
+            inner = IGNORE
             return
           }
           inner = handlerFor(chunk[0]!, conn, from, secured)
@@ -158,7 +157,7 @@ export async function bindServerPort(parts: Omit<AcceptParts, keyof Serving>): P
       },
       drain: () => inner?.drain?.(),
       close(error) {
-        if (secured === undefined) uncount(conn)
+        if (secured === undefined) release(conn)
         if (inner === undefined && error !== undefined) {
           if (codeOf(error) === 'ETIMEDOUT') reportLimit(HANDSHAKE_TIMEOUT, { client: conn.remote.host })
           else log.debug('failed to read byte', { conn: `from=${from}`, error: error.message })
@@ -168,28 +167,28 @@ export async function bindServerPort(parts: Omit<AcceptParts, keyof Serving>): P
     })
   }
 
-  /** @returns whether the connection goes on in TLS */
-  function secures(conn: Conn, chunk: Uint8Array, from: string): boolean {
+  /** @returns whether the connection is being upgraded to TLS */
+  function upgradeToTls(conn: Conn, chunk: Uint8Array, from: string): boolean {
     const byte = chunk[0]!
-    const atOnce = byte > BYTE_MAX && tls?.speaksAtOnce === true
-    const { first } = serving!
-    const isFirst = byte === FIRST_TLS && first !== undefined
-    if (tls === undefined || (byte !== TLS && !isFirst && !atOnce)) return false
+    const isNativeTls = byte > BYTE_MAX && tls?.speaksAtOnce === true
+    const { first } = handlers!
+    const isBootstrap = byte === BOOTSTRAP_TLS && first !== undefined
+    if (tls === undefined || (byte !== TLS && !isBootstrap && !isNativeTls)) return false
     if (handshakeMs > 0) conn.deadline(host.now() + handshakeMs)
-    const handshake = atOnce
+    const handshake = isNativeTls
       ? tls.acceptAtOnce(conn, chunk).then(({ conn: secured, purpose }) => {
           if (purpose === undefined)
-            secured.destroy(new Error(`nothing here is for ${secured.protocol || 'no purpose'}`))
-          else secured.open(handlerFor(purpose, secured, from, secured) ?? LEFT)
+            secured.destroy(new Error(`unsupported ALPN protocol: ${secured.protocol || 'none'}`))
+          else secured.open(handlerFor(purpose, secured, from, secured) ?? IGNORE)
         })
-      : isFirst
+      : isBootstrap
         ? tls.acceptFirst(conn, chunk.subarray(1)).then((secured) => {
-            const serve = (duplex: Duplex) => serveCalls(first, log, duplex, meters, 'first')
+            const serve = (duplex: Duplex) => serveCalls(first, log, duplex, meters, 'bootstrap')
             secured.open(plainDuplex(secured, from, serve))
           })
-        : tls.accept(conn, chunk.subarray(1)).then((secured) => take(secured, secured))
+        : tls.accept(conn, chunk.subarray(1)).then((secured) => serveConn(secured, secured))
     handshake.then(
-      () => conn.deadline(isFirst ? host.now() + FIRST_MS_MAX : null),
+      () => conn.deadline(isBootstrap ? host.now() + BOOTSTRAP_TIMEOUT_MS : null),
       // `tls` has logged the reason.
       () => conn.destroy(),
     )
@@ -197,7 +196,7 @@ export async function bindServerPort(parts: Omit<AcceptParts, keyof Serving>): P
   }
 
   function handlerFor(byte: number, conn: Conn, from: string, secured?: SecureConn): ConnHandler | undefined {
-    const { caller, raft, snapshot, grpc } = serving!
+    const { caller, raft, snapshot, grpc } = handlers!
     if (secured === undefined && tls?.refusesPlain) {
       log.warn('Non-TLS connection attempted with VerifyIncoming set', { conn: `from=${from}` })
       conn.destroy()
@@ -210,7 +209,7 @@ export async function bindServerPort(parts: Omit<AcceptParts, keyof Serving>): P
         return plainDuplex(conn, from, serve)
       case RAFT:
         if (secured !== undefined && !tls!.mayBeServer(secured)) {
-          log.warn('the certificate is none of a server of this datacenter: no Raft with it', { conn: `from=${from}` })
+          log.warn('rejected Raft connection: not a server certificate of this datacenter', { conn: `from=${from}` })
           conn.destroy()
           return undefined
         }
@@ -246,17 +245,17 @@ export async function bindServerPort(parts: Omit<AcceptParts, keyof Serving>): P
   }
 
   const accept = (conn: Conn) => {
-    if (!counted(conn)) conn.destroy()
-    else if (serving === undefined) early.push(conn)
-    else take(conn)
+    if (!admit(conn)) conn.destroy()
+    else if (handlers === undefined) early.push(conn)
+    else serveConn(conn)
   }
   const listener = await host.listen(bind, accept, { connectionsLimit: CONNECTIONS, reportLimit })
   return {
     address: listener.address,
     close: () => listener.close(),
-    open(by) {
-      serving = by
-      for (const conn of early.splice(0)) take(conn)
+    open(protocolHandlers) {
+      handlers = protocolHandlers
+      for (const conn of early.splice(0)) serveConn(conn)
     },
   }
 }

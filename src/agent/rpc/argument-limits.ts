@@ -16,7 +16,9 @@ export const ARGUMENT_SIZE: Limit = {
 /** These parse a CSR before they can tell which permission the caller needs. */
 const SIGNING: readonly Method[] = ['ConnectCA.Sign', 'ConnectCA.SignIntermediate', 'AutoEncrypt.Sign']
 
-const UNAUTHENTICATED = Object.entries(METHOD_NEEDS).flatMap(([method, needs]) => (needs === ANYBODY ? [method] : []))
+const UNAUTHENTICATED = Object.entries(METHOD_NEEDS).flatMap(([method, required]) =>
+  required === ANYBODY ? [method] : [],
+)
 const SMALL: ReadonlySet<string> = new Set([...UNAUTHENTICATED, ...SIGNING])
 
 /** Other methods have only the limit of the protocol (wire/rpc/rpc.ts). */

@@ -1,4 +1,7 @@
-/** What agents without a certificate may call: two methods, which nobody else may, and with little to say. */
+/**
+ * Tests the restrictions on unauthenticated RPCs: which methods a bootstrap connection may call, and argument size
+ * limits.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
@@ -9,13 +12,13 @@ import { AnswerReader, encodeCall } from '../../wire/rpc/rpc.ts'
 import { portMeters } from '../telemetry/meters.ts'
 import { serveCalls } from './calls.ts'
 
-/** @returns the error that each call is answered with, "" for none; undefined when the stream ends without an answer */
-async function answered(methods: 'first' | 'all', method: string, bytes = 10): Promise<string | undefined> {
-  const asked: string[] = []
+/** @returns the call's error, "" on success; undefined if the stream ends without a response */
+async function errorOf(methods: 'bootstrap' | 'all', method: string, bytes = 10): Promise<string | undefined> {
+  const called: string[] = []
   const caller = {
     peek: () => undefined,
     async call(name: string) {
-      asked.push(name)
+      called.push(name)
       return METHOD_CODECS['AutoEncrypt.Sign'].reply.zero()
     },
   } as unknown as Caller
@@ -26,7 +29,7 @@ async function answered(methods: 'first' | 'all', method: string, bytes = 10): P
       silentLog,
       {
         ...{ from: 'x', unsent: 0, whenSent() {}, consumed() {}, destroy() {} },
-        write: (answer) => done(reader.push(answer)[0]!.header.Error),
+        write: (response) => done(reader.push(response)[0]!.header.Error),
         end: () => done(undefined),
       },
       portMeters(NO_METRICS),
@@ -37,15 +40,15 @@ async function answered(methods: 'first' | 'all', method: string, bytes = 10): P
   })
 }
 
-test('those who show no certificate may ask for one, and for nothing else', async () => {
-  assert.equal(await answered('first', 'AutoEncrypt.Sign'), '')
-  assert.equal(await answered('first', 'AutoEncrypt.Foo'), "rpc: can't find method AutoEncrypt.Foo")
-  assert.equal(await answered('first', 'KVS.Apply'), "rpc: can't find service KVS.Apply")
-  assert.equal(await answered('all', 'AutoEncrypt.Sign'), "rpc: can't find service AutoEncrypt.Sign")
-  assert.equal(await answered('first', 'AutoEncrypt.Sign', 300_000), undefined)
+test('a bootstrap connection may call only the bootstrap methods', async () => {
+  assert.equal(await errorOf('bootstrap', 'AutoEncrypt.Sign'), '')
+  assert.equal(await errorOf('bootstrap', 'AutoEncrypt.Foo'), "rpc: can't find method AutoEncrypt.Foo")
+  assert.equal(await errorOf('bootstrap', 'KVS.Apply'), "rpc: can't find service KVS.Apply")
+  assert.equal(await errorOf('all', 'AutoEncrypt.Sign'), "rpc: can't find service AutoEncrypt.Sign")
+  assert.equal(await errorOf('bootstrap', 'AutoEncrypt.Sign', 300_000), undefined)
 })
 
-test('oversized arguments of an unauthenticated method are refused undecoded, and the stream goes on', async () => {
+test('oversized arguments of an unauthenticated method are rejected without decoding, and the stream continues', async () => {
   const called: string[] = []
   const caller = {
     peek(method: 'ACL.Login' | 'KVS.Get') {
@@ -57,7 +60,7 @@ test('oversized arguments of an unauthenticated method are refused undecoded, an
   const reader = new AnswerReader()
   const duplex = {
     ...{ from: 'x', unsent: 0, whenSent() {}, consumed() {}, destroy() {} },
-    write: (answer: Uint8Array) => void errors.push(reader.push(answer)[0]!.header.Error),
+    write: (response: Uint8Array) => void errors.push(reader.push(response)[0]!.header.Error),
     end: () => assert.fail('the stream was ended'),
   }
   const reported: string[] = []

@@ -1,6 +1,6 @@
 /**
- * Serves the calls of one stream, one after the other, in order (docs/internals/rpc.md): bytes to arguments, to the
- * dispatcher, and its answer to bytes. A peer that closes the stream frees what its call holds.
+ * Serves the RPCs of one stream sequentially (docs/internals/rpc.md): decodes each request, dispatches it and encodes
+ * the response. Closing the stream aborts the call in progress.
  */
 
 import { IGNORE_LIMITS } from '../../base/limits.ts'
@@ -22,59 +22,59 @@ import type { PortMeters } from '../telemetry/meters.ts'
 import { ARGUMENT_SIZE, argumentBytesMax } from './argument-limits.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
 
-/** Calls that wait for the one before; past this the peer is held back. Real peers wait for each answer. */
+/** Maximum number of queued requests before backpressure. Consul waits for each response and never queues any. */
 const WAITING_CALLS_MAX = 64
 
-/** Of a call by somebody who has not shown yet who he is: a request for a certificate, and a token. */
-const FIRST_BYTES_MAX = 1 << 18
+/** Maximum request size on a bootstrap connection, whose requests hold only a CSR and a token. */
+const BOOTSTRAP_BYTES_MAX = 1 << 18
 
-/** Answers that the peer does not take: past this it gets no more until it does. */
+/** Maximum unsent response bytes. Beyond this, no further request is served until the peer reads. */
 const UNSENT_BYTES_MAX = 1 << 20
 
-/** @param methods `first`: those alone that agents without a certificate may call, and which nobody else needs */
+/** @param methods `bootstrap` serves only the methods for agents without a certificate, and `all` only the others */
 export function serveCalls(
   caller: Caller,
   log: Log,
   duplex: Duplex,
   meters: PortMeters,
-  methods: 'first' | 'all' = 'all',
+  methods: 'bootstrap' | 'all' = 'all',
   reportLimit = IGNORE_LIMITS,
 ): DuplexHandler {
-  const reader = new CallReader(methods === 'first' ? FIRST_BYTES_MAX : undefined, argumentBytesMax)
+  const reader = new CallReader(methods === 'bootstrap' ? BOOTSTRAP_BYTES_MAX : undefined, argumentBytesMax)
   const waiting: Received<CallHeader>[] = []
   let busy = false
-  let held = false
-  let over = false
-  /** Received, and not yet given back to the peer. */
-  let owed = 0
-  let gone: AbortController | undefined
+  let blocked = false
+  let closed = false
+  /** Bytes received and not yet credited to the peer's flow control window. */
+  let uncredited = 0
+  let controller: AbortController | undefined
 
-  function give(): void {
-    if (owed === 0 || waiting.length > WAITING_CALLS_MAX) return
-    duplex.consumed(owed)
-    owed = 0
+  function credit(): void {
+    if (uncredited === 0 || waiting.length > WAITING_CALLS_MAX) return
+    duplex.consumed(uncredited)
+    uncredited = 0
   }
 
   function finish(): void {
-    if (over) return
-    over = true
+    if (closed) return
+    closed = true
     waiting.length = 0
     duplex.end()
   }
 
   function run(): void {
-    while (!busy && !over && !held) {
+    while (!busy && !closed && !blocked) {
       if (duplex.unsent > UNSENT_BYTES_MAX) {
-        held = true
+        blocked = true
         duplex.whenSent(() => {
-          held = false
+          blocked = false
           run()
         })
         return
       }
       const next = waiting.shift()
       if (next === undefined) return
-      give()
+      credit()
       serve(next)
     }
   }
@@ -82,10 +82,10 @@ export function serveCalls(
   function serve({ header, body, exceededBytesMax }: Received<CallHeader>): void {
     const { Seq: seq, ServiceMethod: name } = header
     meters.requests.add(1)
-    const isServed = (method: string) => isFirstMethod(method) === (methods === 'first')
+    const isServed = (method: string) => isFirstMethod(method) === (methods === 'bootstrap')
     const codec = isServed(name) ? methodCodec(name) : undefined
     if (codec === undefined) {
-      refuse(
+      failStream(
         seq,
         name,
         unknownMethod(name, (service) => isServed(`${service}.`) && isService(service)),
@@ -101,44 +101,44 @@ export function serveCalls(
       const args = codec.args.read(body)
       perform(seq, name as Method, codec, args)
     } catch (error) {
-      if (error instanceof MsgpackError) refuse(seq, name, error.message)
+      if (error instanceof MsgpackError) failStream(seq, name, error.message)
       else fail(seq, name, textOf(error))
     }
   }
 
-  /** Answers at once when it can, so that a quick read costs no promise. */
+  /** Responds synchronously if possible, so that a fast read allocates no promise. */
   function perform(seq: number, method: Method, codec: MethodCodec<Method>, args: Args<Method>): void {
-    const found = caller.peek(method, args)
-    if (found !== undefined) {
-      answer(seq, method, codec, found)
+    const peeked = caller.peek(method, args)
+    if (peeked !== undefined) {
+      respond(seq, method, codec, peeked)
       return
     }
     busy = true
-    gone = new AbortController()
+    controller = new AbortController()
     caller
-      .call(method, args, { signal: gone.signal })
-      .then((reply) => answer(seq, method, codec, reply))
+      .call(method, args, { signal: controller.signal })
+      .then((reply) => respond(seq, method, codec, reply))
       .catch((error: unknown) => fail(seq, method, textOf(error)))
       .finally(() => {
         busy = false
-        gone = undefined
+        controller = undefined
         run()
       })
   }
 
-  /** What net/rpc itself refuses ends the stream. */
-  function refuse(seq: number, method: string, text: string): void {
+  /** As in net/rpc, a protocol-level error ends the stream. */
+  function failStream(seq: number, method: string, text: string): void {
     fail(seq, method, text)
     finish()
   }
 
-  function answer(seq: number, method: Method, codec: MethodCodec<Method>, reply: unknown): void {
-    if (!over) duplex.write(encodeAnswer(seq, method, (w) => codec.reply.write(w, reply as never)))
+  function respond(seq: number, method: Method, codec: MethodCodec<Method>, reply: unknown): void {
+    if (!closed) duplex.write(encodeAnswer(seq, method, (w) => codec.reply.write(w, reply as never)))
   }
 
   function fail(seq: number, method: string, text: string): void {
     meters.failures.add(1)
-    if (!over) duplex.write(encodeErrorAnswer(seq, method, text))
+    if (!closed) duplex.write(encodeErrorAnswer(seq, method, text))
   }
 
   function textOf(error: unknown): string {
@@ -149,8 +149,8 @@ export function serveCalls(
 
   return {
     data(bytes) {
-      if (over) return
-      owed += bytes.length
+      if (closed) return
+      uncredited += bytes.length
       try {
         for (const call of reader.push(bytes)) waiting.push(call)
       } catch (error) {
@@ -159,17 +159,17 @@ export function serveCalls(
         finish()
         return
       }
-      give()
+      credit()
       run()
     },
     end() {
-      gone?.abort()
+      controller?.abort()
       finish()
     },
     close() {
-      over = true
+      closed = true
       waiting.length = 0
-      gone?.abort()
+      controller?.abort()
     },
   }
 }

@@ -1,41 +1,41 @@
 /**
- * One byte stream between two agents, whatever carries it: a connection of its own, or one of many streams on a
- * multiplexed connection (mux.ts). Calls are made and served over these.
+ * A byte stream between two agents that carries RPCs: either a whole connection or one stream of a multiplexed
+ * connection (mux.ts).
  */
 import type { Conn, ConnHandler } from '../../host/host.ts'
 
 export interface Duplex {
-  /** Who is at the other end, for the log: `10.0.0.1:41234`. */
+  /** The remote address, for logging: `10.0.0.1:41234`. */
   readonly from: string
   write(bytes: Uint8Array): void
-  /** Written, and still here: the peer takes no more for now. */
+  /** Bytes written but still buffered because of backpressure. */
   readonly unsent: number
-  /** Runs once, when most of that is on its way. */
+  /** Calls back once when the buffer has drained. */
   whenSent(run: () => void): void
-  /** No more from us. */
+  /** Closes the sending side. */
   end(): void
-  /** Both ways, at once. */
+  /** Closes both directions immediately. */
   destroy(): void
-  /** So many of the received bytes are dealt with: the peer may send more. */
+  /** Flow control: reports that received bytes have been processed, so that the peer may send more. */
   consumed(bytes: number): void
 }
 
 export interface DuplexHandler {
-  /** The bytes are the owner's from now on. */
+  /** The handler takes ownership of the bytes. */
   data(bytes: Uint8Array): void
-  /** The peer will send no more. */
+  /** The peer has closed its sending side. */
   end(): void
-  /** Last, and once, however it came. */
+  /** Called exactly once, as the last event. */
   close(error: Error | undefined): void
 }
 
-/** Received bytes that nobody dealt with yet; past this the peer is held back. As much as a multiplexed stream allows. */
+/** Maximum unprocessed bytes before reading is paused. Equals the window of a multiplexed stream. */
 const WAITING_BYTES_MAX = 256 * 1024
 
-/** A connection as a single stream. @returns what its events must be given to */
+/** Wraps a connection as a single stream. @returns the handler for its events */
 export function plainDuplex(conn: Conn, from: string, serve: (duplex: Duplex) => DuplexHandler): ConnHandler {
   let waiting = 0
-  let held = false
+  let paused = false
   let onSent: (() => void) | undefined
   const handler = serve({
     from,
@@ -50,16 +50,16 @@ export function plainDuplex(conn: Conn, from: string, serve: (duplex: Duplex) =>
     destroy: () => conn.destroy(),
     consumed(bytes) {
       waiting -= bytes
-      if (!held || waiting > WAITING_BYTES_MAX / 2) return
-      held = false
+      if (!paused || waiting > WAITING_BYTES_MAX / 2) return
+      paused = false
       conn.resume()
     },
   })
   return {
     data(chunk) {
       waiting += chunk.length
-      if (!held && waiting > WAITING_BYTES_MAX) {
-        held = true
+      if (!paused && waiting > WAITING_BYTES_MAX) {
+        paused = true
         conn.pause()
       }
       handler.data(chunk)

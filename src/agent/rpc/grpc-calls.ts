@@ -1,4 +1,7 @@
-/** Calls to other servers of methods that are called by gRPC alone. They are rare, so each has a connection of its own. */
+/**
+ * Client for the methods that Consul servers offer only over gRPC. They are rare, so each call opens its own
+ * connection.
+ */
 import type { Host } from '../../host/host.ts'
 import { openHttp2 } from '../../host/http2/client.ts'
 import { errorFromText } from '../../model/errors.ts'
@@ -17,24 +20,24 @@ import {
 import { methodCodec } from '../../wire/rpc/methods.ts'
 import { type CallOptions, ConnectionLost, type Pool, parseHostPort, UnknownMethod } from './pool.ts'
 
-/** First byte of such a connection. */
+/** The protocol byte that selects gRPC on the server port. */
 const GRPC_BYTE = new Uint8Array([8])
-/** As of any message of Go's gRPC. */
+/** grpc-go's default maximum message size. */
 const REPLY_BYTES_MAX = 4 << 20
 
-/** @param pool calls all others */
+/** @param pool handles all other methods */
 export function alsoByGrpc(pool: Pool, host: Pick<Host, 'dial' | 'now' | 'wake'>): Pool {
   return {
     ...pool,
     call(address, method, args, options) {
       if (!isByGrpc(method)) return pool.call(address, method, args, options)
       if (methodCodec(method) === undefined) return call(host, address, method, args, options) as never
-      // Proconsul's servers have the method as an RPC, which every release understands; Consul's have it by gRPC only.
-      return pool.call(address, method, args, options).catch(async (refusal: unknown) => {
-        if (!(refusal instanceof UnknownMethod)) throw refusal
+      // Try net/rpc first, which every Proconsul release supports. Consul has the method only over gRPC.
+      return pool.call(address, method, args, options).catch(async (rpcError: unknown) => {
+        if (!(rpcError instanceof UnknownMethod)) throw rpcError
         return call(host, address, method, args, options).catch((error: unknown) => {
-          // Versions without the gRPC port close the connection.
-          throw error instanceof ConnectionLost ? refusal : error
+          // Versions without gRPC close the connection.
+          throw error instanceof ConnectionLost ? rpcError : error
         })
       }) as never
     },
@@ -48,33 +51,33 @@ async function call<M extends GrpcMethod>(
   args: Args<M>,
   { signal, timeoutMs }: CallOptions = {},
 ): Promise<Reply<M>> {
-  const { path, args: asked, reply } = GRPC_METHODS[method]
+  const { path, args: argsType, reply } = GRPC_METHODS[method]
   const conn = await host.dial(parseHostPort(address)).catch((cause: Error) => {
     throw new ConnectionLost(`rpc error getting client: ${cause.message}`, false, { cause })
   })
   const peer = openHttp2(conn, GRPC_BYTE)
   const unframe = makeUnframe(REPLY_BYTES_MAX)
-  const said: Uint8Array[] = []
+  const messages: Uint8Array[] = []
   let head: Headers = {}
-  let why = new ConnectionLost('the server broke off', true)
+  let failure = new ConnectionLost('the server closed the stream', true)
   const giveUp = (reason: string) => {
-    why = new ConnectionLost(reason, true)
+    failure = new ConnectionLost(reason, true)
     peer.destroy()
   }
-  const abort = () => giveUp('the caller is gone')
+  const abort = () => giveUp('request canceled')
   const cancel = timeoutMs === undefined ? undefined : host.wake(host.now() + timeoutMs, () => giveUp('i/o timeout'))
   signal?.addEventListener('abort', abort)
   try {
-    const body = frame(encode(asked as Message<unknown>, args))
+    const body = frame(encode(argsType as Message<unknown>, args))
     const headers = { ...GRPC_HEADERS, te: 'trailers', ...optionHeaders(args as QueryOptions) }
     const trailers = await new Promise<Record<string, string> | undefined>((close, fail) =>
       peer.call(path, headers, body, {
-        head(given) {
-          head = given
+        head(received) {
+          head = received
         },
         data(chunk) {
           try {
-            said.push(...unframe(chunk))
+            messages.push(...unframe(chunk))
           } catch (error) {
             fail(error)
           }
@@ -82,9 +85,9 @@ async function call<M extends GrpcMethod>(
         close,
       }),
     )
-    if (trailers === undefined) throw why
+    if (trailers === undefined) throw failure
     if (Number(trailers['grpc-status']) !== 0) throw errorFromText(textOfHeader(trailers['grpc-message'] ?? ''))
-    return { ...decode(reply as Message<object>, said[0] ?? new Uint8Array()), ...metaOf(head) } as Reply<M>
+    return { ...decode(reply as Message<object>, messages[0] ?? new Uint8Array()), ...metaOf(head) } as Reply<M>
   } catch (error) {
     if (error instanceof ProtobufError) throw new ConnectionLost(error.message, true, { cause: error })
     throw error

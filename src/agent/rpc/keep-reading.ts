@@ -1,16 +1,13 @@
-/**
- * One blocking read after another, for as long as somebody wants to know: after an answer at once for the next, after a
- * failure when a pause is over that doubles with each in a row.
- */
+/** Runs a blocking query in a loop until stopped, with exponential backoff after failures. */
 import { type Millis, NANOS_PER_MS, type Nanos } from '../../base/units.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 
-const PAUSE_MS = 1_000
-const PAUSE_MS_MAX = 60_000
+const BACKOFF_MS = 1_000
+const BACKOFF_MS_MAX = 60_000
 const WAIT_MS = 600_000
 
 export interface Reading {
-  /** A pause is over: who could not answer before may answer now. */
+  /** Cuts the current backoff short. */
   hurry(): void
   stop(): void
 }
@@ -18,25 +15,25 @@ export interface Reading {
 export interface ReadingParts<R> {
   host: Pick<Host, 'now' | 'wake'>
   read(blocking: { MinQueryIndex: number; MaxQueryTime: Nanos; AllowStale: true }, signal: AbortSignal): Promise<R>
-  /** The next is read when it is done; if it rejects, that counts as a failure. */
+  /** The next query starts when this resolves. A rejection counts as a failure. */
   tell(reply: R): void | Promise<void>
   failed(error: unknown): void
 }
 
 export function keepReading<R extends { Index: number }>({ host, read, tell, failed }: ReadingParts<R>): Reading {
-  const gone = new AbortController()
-  const { signal } = gone
-  let hurry: (() => void) | undefined
+  const controller = new AbortController()
+  const { signal } = controller
+  let endBackoff: (() => void) | undefined
 
-  function pause(ms: Millis): Promise<void> {
+  function backOff(ms: Millis): Promise<void> {
     return new Promise((done) => {
       let cancel: Cancel = () => {}
-      hurry = () => {
+      endBackoff = () => {
         cancel()
-        hurry = undefined
+        endBackoff = undefined
         done()
       }
-      cancel = host.wake(host.now() + ms, hurry)
+      cancel = host.wake(host.now() + ms, endBackoff)
     })
   }
 
@@ -49,24 +46,24 @@ export function keepReading<R extends { Index: number }>({ host, read, tell, fai
         if (signal.aborted) return
         await tell(reply)
         failures = 0
-        // An index that went back means another history: what it says now counts.
+        // A lower index means that the state was restored: start over from 0.
         index = reply.Index < index ? 0 : Math.max(1, reply.Index)
       } catch (error) {
         if (signal.aborted) return
         failures += 1
         index = 0
         failed(error)
-        await pause(Math.min(PAUSE_MS * 2 ** (failures - 1), PAUSE_MS_MAX))
+        await backOff(Math.min(BACKOFF_MS * 2 ** (failures - 1), BACKOFF_MS_MAX))
       }
     }
   }
 
   void run()
   return {
-    hurry: () => hurry?.(),
+    hurry: () => endBackoff?.(),
     stop() {
-      gone.abort()
-      hurry?.()
+      controller.abort()
+      endBackoff?.()
     },
   }
 }

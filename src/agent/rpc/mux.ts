@@ -1,15 +1,15 @@
 /**
- * A yamux session over a connection: gives the pure session (wire/rpc/yamux.ts) its bytes, its clock and its farewell, and
- * its streams to their owners. One turn's frames leave together.
+ * Runs a yamux session over a connection: feeds bytes, timers and close events to the pure session (wire/rpc/yamux.ts)
+ * and dispatches its streams to their handlers. The frames of one event loop tick are written together.
  */
 import type { Limit, ReportLimit } from '../../base/limits.ts'
 import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
 import { Yamux, YamuxError, type YamuxEvent } from '../../wire/rpc/yamux.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
 
-/** A peer that takes nothing for so long is gone. */
+/** The connection is closed if the peer reads nothing for this long. */
 const WRITE_TIMEOUT_MS = 30_000
-/** Answers that the peer does not take; past this we take no more questions until it does. */
+/** Maximum unsent response bytes. Beyond this, a server stops reading requests until the peer catches up. */
 const UNSENT_BYTES_MAX = 4 << 20
 const STREAMS: Limit = {
   name: 'rpc_max_streams',
@@ -17,13 +17,13 @@ const STREAMS: Limit = {
 }
 
 export interface Mux {
-  /** What the connection's events must be given to. */
+  /** The handler for the connection's events. */
   readonly handler: ConnHandler
-  /** Streams that are not over. */
+  /** Number of open streams. */
   readonly streams: number
-  /** Undefined when the session takes no new ones. */
+  /** Opens a stream; undefined if the session accepts no new ones. */
   open(owner: (duplex: Duplex) => DuplexHandler): Duplex | undefined
-  /** Ends the session; streams are told `error`. */
+  /** Closes the session and all its streams with `error`. */
   destroy(error?: Error): void
 }
 
@@ -32,7 +32,7 @@ export interface MuxParts {
   conn: Conn
   role: 'client' | 'server'
   from: string
-  /** Serves a stream that the peer opened. None are accepted when absent. */
+  /** Serves a stream that the peer opened. If absent, such streams are refused. */
   serve?: (duplex: Duplex) => DuplexHandler
   closed(error: Error | undefined): void
   reportLimit?: ReportLimit
@@ -41,9 +41,9 @@ export interface MuxParts {
 export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: MuxParts): Mux {
   const session = new Yamux({ role, now: host.now(), ...(serve === undefined && { streamsMax: 0 }) })
   const owners = new Map<number, DuplexHandler>()
-  /** Streams whose owners wait for the peer to take what was written. */
+  /** Drain callbacks, by stream ID. */
   const unsent = new Map<number, () => void>()
-  let over = false
+  let ended = false
   let receiving = false
   let scheduled = false
   let blocked = false
@@ -52,14 +52,14 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
 
   function flush(): void {
     scheduled = false
-    if (over) return
-    const parts = session.take()
-    if (parts.length === 0) return
-    let taken = true
-    if (parts.length > 1) conn.cork()
-    for (const part of parts) taken = conn.write(part)
-    if (parts.length > 1) conn.uncork()
-    if (taken || conn.unsent === 0) return
+    if (ended) return
+    const chunks = session.take()
+    if (chunks.length === 0) return
+    let writable = true
+    if (chunks.length > 1) conn.cork()
+    for (const chunk of chunks) writable = conn.write(chunk)
+    if (chunks.length > 1) conn.uncork()
+    if (writable || conn.unsent === 0) return
     if (!blocked) {
       blocked = true
       conn.deadline(host.now() + WRITE_TIMEOUT_MS)
@@ -71,7 +71,7 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
   }
 
   function schedule(): void {
-    if (receiving || scheduled || over) return
+    if (receiving || scheduled || ended) return
     scheduled = true
     host.soon(flush)
   }
@@ -84,11 +84,11 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
     })
   }
 
-  /** @returns false when the session broke */
+  /** @returns false if the session has failed or closed */
   function guarded(run: () => void): boolean {
     try {
       run()
-      return !over
+      return !ended
     } catch (error) {
       if (!(error instanceof YamuxError)) throw error
       flush()
@@ -111,12 +111,12 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
       end() {
         session.end(id)
         schedule()
-        if (!session.has(id)) forget(id, undefined)
+        if (!session.has(id)) closeStream(id, undefined)
       },
       destroy() {
         session.reset(id)
         schedule()
-        forget(id, undefined)
+        closeStream(id, undefined)
       },
       consumed(bytes) {
         session.consumed(id, bytes)
@@ -125,7 +125,7 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
     }
   }
 
-  function forget(id: number, error: Error | undefined): void {
+  function closeStream(id: number, error: Error | undefined): void {
     const owner = owners.get(id)
     if (owner === undefined) return
     owners.delete(id)
@@ -143,10 +143,10 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
         return
       case 'ended':
         owners.get(event.stream)?.end()
-        if (!session.has(event.stream)) forget(event.stream, undefined)
+        if (!session.has(event.stream)) closeStream(event.stream, undefined)
         return
       case 'reset':
-        forget(event.stream, new Error('stream reset'))
+        closeStream(event.stream, new Error('stream reset'))
         return
       case 'refused':
         reportLimit?.(STREAMS, { client: from, max: event.max })
@@ -160,7 +160,7 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
   return {
     handler: {
       data(chunk) {
-        if (over) return
+        if (ended) return
         receiving = true
         guarded(() => {
           for (const event of session.receive(chunk)) handle(event)
@@ -185,12 +185,12 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
         }
       },
       close(error) {
-        over = true
+        ended = true
         cancelTick()
-        const left = [...owners.values()]
+        const remaining = [...owners.values()]
         owners.clear()
         unsent.clear()
-        for (const owner of left) owner.close(error ?? new Error('session shutdown'))
+        for (const owner of remaining) owner.close(error ?? new Error('session shutdown'))
         closed(error)
       },
     },
@@ -198,7 +198,7 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
       return session.streams
     },
     open(owner) {
-      const id = over ? undefined : session.open()
+      const id = ended ? undefined : session.open()
       if (id === undefined) return undefined
       const duplex = duplexOf(id)
       owners.set(id, owner(duplex))

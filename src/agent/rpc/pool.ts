@@ -1,7 +1,7 @@
 /**
- * Calls to other servers (docs/internals/rpc.md): one multiplexed connection for each, opened when first needed and
- * closed when idle for long; a stream for each call under way, kept and used again. It retries nothing: what may be
- * retried is known where the call is made.
+ * RPC connection pool (docs/internals/rpc.md): one multiplexed connection per server, opened on first use and closed
+ * when idle. Each call in flight has its own stream, and idle streams are reused. The pool never retries, because only
+ * the caller knows whether that is safe.
  */
 import type { Millis } from '../../base/units.ts'
 import type { Address, Cancel, Host } from '../../host/host.ts'
@@ -15,19 +15,19 @@ import type { Duplex, DuplexHandler } from './duplex.ts'
 import { type Mux, makeMux } from './mux.ts'
 import { tooLarge } from './too-large.ts'
 
-/** First byte of a connection that carries many streams of calls. */
+/** The protocol byte that selects a multiplexed connection. */
 const MULTIPLEXED = new Uint8Array([4])
-/** How long a connection that nobody uses is kept, and how many streams without a call. */
+/** Idle timeout of a connection, and maximum number of idle streams on it. */
 export interface PoolLimits {
   idleMs: Millis
   idleStreamsMax: number
 }
 
-/** Those of Consul's servers and of its client agents. */
+/** Consul's values for servers and for client agents. */
 const SERVER_POOL: PoolLimits = { idleMs: 120_000, idleStreamsMax: 64 }
 export const CLIENT_POOL: PoolLimits = { idleMs: 127_000, idleStreamsMax: 32 }
 
-/** The call did not end in an answer: the connection could not be had, or was lost. */
+/** A call failed without a response: the connection could not be established or was lost. */
 export class ConnectionLost extends Error {
   override name = 'ConnectionLost'
   /** Whether the call may have reached the server. */
@@ -42,18 +42,18 @@ export class ConnectionLost extends Error {
 export class UnknownMethod extends ConsulError {}
 
 export interface CallOptions {
-  /** Gives the call up; it then rejects. */
+  /** Aborts the call, which then rejects. */
   signal?: Gone
   timeoutMs?: Millis
 }
 
 export interface Pool {
   /**
-   * Rejects with `ConsulError` for what the server answered, `ConnectionLost` for what it did not.
+   * Rejects with `ConsulError` for an error response, and with `ConnectionLost` if there was no response.
    * @param address `host:port`
    */
   call<M extends Method>(address: string, method: M, args: Args<M>, options?: CallOptions): Promise<Reply<M>>
-  /** That server is gone: calls under way there end as lost. */
+  /** Closes the connection to a failed server. Its calls in flight reject with `ConnectionLost`. */
   drop(address: string): void
   stop(): void
 }
@@ -61,7 +61,7 @@ export interface Pool {
 interface Stream {
   /** One call at a time. */
   call(method: Method, args: unknown, settle: Settle): void
-  giveUp(why: Error): void
+  giveUp(reason: Error): void
 }
 
 interface Settle {
@@ -75,7 +75,7 @@ interface Server {
   usedAt: number
 }
 
-/** `host:port`, the host of an IPv6 address in brackets. @throws ConnectionLost */
+/** Parses `host:port`, with an IPv6 host in brackets. @throws ConnectionLost */
 export function parseHostPort(address: string): Address {
   const colon = address.lastIndexOf(':')
   const port = Number(address.slice(colon + 1))
@@ -83,11 +83,11 @@ export function parseHostPort(address: string): Address {
   return { host: address.slice(0, colon).replace(/^\[(.*)\]$/, '$1'), port }
 }
 
-/** Go's words for a method that a server does not have are of no use to whoever asked for what an older one lacks. */
-function failureAt(address: string, method: Method, text: string): ConsulError {
+/** Parses an error response, replacing net/rpc's "can't find method" with a message that names the outdated server. */
+function responseError(address: string, method: Method, text: string): ConsulError {
   if (!text.startsWith("rpc: can't find ")) return errorFromText(text)
-  const why = `the server at ${address} runs a version without ${method}: this needs newer servers`
-  return new UnknownMethod('refused', why, { cause: errorFromText(text) })
+  const reason = `the server at ${address} runs a version without ${method}: upgrade the servers`
+  return new UnknownMethod('refused', reason, { cause: errorFromText(text) })
 }
 
 export function makePool(
@@ -101,8 +101,8 @@ export function makePool(
   let cancelReap: Cancel | undefined
 
   function server(address: string): Promise<Server> | Server {
-    const known = servers.get(address)
-    if (known !== undefined) return known
+    const existing = servers.get(address)
+    if (existing !== undefined) return existing
     let dialing = opening.get(address)
     if (dialing === undefined) {
       dialing = dial(address).finally(() => opening.delete(address))
@@ -118,24 +118,24 @@ export function makePool(
       to = parseHostPort(address)
       conn = await host.dial(to)
     } catch (error) {
-      const why = dialWords(error, to, '<nil>->')
-      throw new ConnectionLost(`rpc error getting client: failed to get conn: ${why}`, false, { cause: error })
+      const reason = dialWords(error, to, '<nil>->')
+      throw new ConnectionLost(`rpc error getting client: failed to get conn: ${reason}`, false, { cause: error })
     }
     if (stopped) {
       conn.destroy()
       throw new ConnectionLost('rpc error getting client: shutdown', false)
     }
     conn.write(MULTIPLEXED)
-    const mux = makeMux({ host, conn, role: 'client', from: address, closed: () => drop(address, made) })
-    const made: Server = { mux, idle: [], usedAt: host.now() }
-    servers.set(address, made)
+    const mux = makeMux({ host, conn, role: 'client', from: address, closed: () => drop(address, created) })
+    const created: Server = { mux, idle: [], usedAt: host.now() }
+    servers.set(address, created)
     conn.open(mux.handler)
     cancelReap ??= host.wake(host.now() + idleMs, reap)
-    return made
+    return created
   }
 
-  function drop(address: string, gone: Server): void {
-    if (servers.get(address) === gone) servers.delete(address)
+  function drop(address: string, dropped: Server): void {
+    if (servers.get(address) === dropped) servers.delete(address)
   }
 
   function reap(): void {
@@ -149,12 +149,12 @@ export function makePool(
     if (servers.size > 0) cancelReap = host.wake(host.now() + idleMs / 2, reap)
   }
 
-  function openStream(at: Server, address: string): Stream {
+  function openStream(session: Server, address: string): Stream {
     const reader = new AnswerReader()
     let current: { method: Method; settle: Settle } | undefined
     let duplex: Duplex | undefined
     const lost = (error: Error | undefined): void => {
-      at.idle = at.idle.filter((each) => each !== stream)
+      session.idle = session.idle.filter((each) => each !== stream)
       const { settle } = current ?? {}
       current = undefined
       settle?.reject(new ConnectionLost(error?.message || 'EOF', true, { cause: error }))
@@ -167,16 +167,16 @@ export function makePool(
             if (current === undefined) throw new MsgpackError('malformed', 'a response without a request', 0)
             const { method, settle } = current
             current = undefined
-            at.usedAt = host.now()
+            session.usedAt = host.now()
             if (header.Error === '') {
               const codec = methodCodec(method)!
               const reply = codec.reply.read(body)
               release()
               settle.resolve(reply)
             } else {
-              // Some errors end the stream at the server: a fresh one costs little.
+              // Some errors make the server close the stream, so do not reuse it.
               duplex?.end()
-              settle.reject(failureAt(address, method, header.Error))
+              settle.reject(responseError(address, method, header.Error))
             }
           }
         } catch (error) {
@@ -192,7 +192,7 @@ export function makePool(
       close: lost,
     }
     function release(): void {
-      if (at.idle.length < idleStreamsMax) at.idle.push(stream)
+      if (session.idle.length < idleStreamsMax) session.idle.push(stream)
       else duplex?.end()
     }
     const stream: Stream = {
@@ -209,18 +209,18 @@ export function makePool(
         current = { method, settle }
         duplex?.write(bytes)
       },
-      giveUp(why) {
+      giveUp(reason) {
         const { settle } = current ?? {}
         if (settle === undefined) return
         current = undefined
-        // What the server still says is passed over; ending our side tells it that nobody listens.
+        // A late response is discarded. Closing our side makes the server abort the call.
         duplex?.end()
-        settle.reject(why)
+        settle.reject(reason)
       },
     }
-    duplex = at.mux.open(() => handler)
+    duplex = session.mux.open(() => handler)
     if (duplex === undefined) {
-      drop(address, at)
+      drop(address, session)
       throw new ConnectionLost('session shutdown', false)
     }
     return stream
@@ -229,13 +229,13 @@ export function makePool(
   return {
     async call<M extends Method>(address: string, method: M, args: Args<M>, options: CallOptions = {}) {
       if (stopped) throw new ConnectionLost('rpc error getting client: shutdown', false)
-      const known = server(address)
-      const at = known instanceof Promise ? await known : known
+      const existing = server(address)
+      const session = existing instanceof Promise ? await existing : existing
       const { signal, timeoutMs } = options
-      if (signal?.aborted) throw new ConnectionLost('the caller is gone', false)
-      const stream = at.idle.pop() ?? openStream(at, address)
+      if (signal?.aborted) throw new ConnectionLost('request canceled', false)
+      const stream = session.idle.pop() ?? openStream(session, address)
       return new Promise<Reply<M>>((resolve, reject) => {
-        const abort = () => stream.giveUp(new ConnectionLost('the caller is gone', true))
+        const abort = () => stream.giveUp(new ConnectionLost('request canceled', true))
         const cancel =
           timeoutMs === undefined
             ? undefined
@@ -258,10 +258,10 @@ export function makePool(
       })
     },
     drop(address) {
-      const gone = servers.get(address)
-      if (gone === undefined) return
-      drop(address, gone)
-      gone.mux.destroy(new Error('the server has failed'))
+      const dropped = servers.get(address)
+      if (dropped === undefined) return
+      drop(address, dropped)
+      dropped.mux.destroy(new Error('the server has failed'))
     },
     stop() {
       stopped = true

@@ -1,4 +1,7 @@
-/** The servers' port from both ends, over real sockets: calls by the pool, plain calls, and what is turned away. */
+/**
+ * Tests the server port and the connection pool over real sockets: multiplexed calls, plain calls and rejected
+ * connections.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
@@ -14,13 +17,13 @@ import { AnswerReader, encodeCall } from '../../wire/rpc/rpc.ts'
 import { bindServerPort, type ServerPort } from './accept.ts'
 import { ConnectionLost, makePool, type Pool } from './pool.ts'
 
-interface Stage {
+interface Fixture {
   host: Host
   port: ServerPort
   pool: Pool
   address: string
   log: LogRecord[]
-  /** Calls that came in, each with what answers it. */
+  /** The received calls, each with functions to respond. */
   calls: {
     method: Method
     args: unknown
@@ -32,10 +35,10 @@ interface Stage {
   close(): Promise<void>
 }
 
-async function openStage({
+async function openFixture({
   peek = (): unknown => undefined,
   limits = { connsPerClientMax: 100, handshakeMs: 60_000 },
-} = {}): Promise<Stage> {
+} = {}): Promise<Fixture> {
   const log: LogRecord[] = []
   const host = nodeHost(
     makeLog(
@@ -46,7 +49,7 @@ async function openStage({
   )
   const port = await bindServerPort({ host, bind: { host: '127.0.0.1', port: 0 }, limits, log: host.log })
   const pool = makePool(host)
-  const stage: Stage = {
+  const fixture: Fixture = {
     host,
     port,
     pool,
@@ -63,53 +66,53 @@ async function openStage({
     peek: peek as Caller['peek'],
     call: (method, args, context) =>
       new Promise((resolve, reject) => {
-        stage.calls.push({ method, args, resolve: resolve as (reply: unknown) => void, reject, ...context })
+        fixture.calls.push({ method, args, resolve: resolve as (reply: unknown) => void, reject, ...context })
       }),
   }
   port.open({
     caller,
     snapshot: () => Promise.reject(new Error('no state here')),
     raft(conn) {
-      stage.raft++
+      fixture.raft++
       return { data: () => {}, end: () => conn.end(), close: () => {} }
     },
     grpc: (conn) => ({ data: () => conn.destroy(), end: () => conn.end(), close: () => {} }),
   })
-  return stage
+  return fixture
 }
 
-async function until(holds: () => boolean): Promise<void> {
-  while (!holds()) await new Promise((done) => setImmediate(done))
+async function until(condition: () => boolean): Promise<void> {
+  while (!condition()) await new Promise((done) => setImmediate(done))
 }
 
-async function dial(stage: Stage, bytes: number[] | Uint8Array): Promise<Socket> {
-  const socket = connect(stage.port.address.port, '127.0.0.1')
+async function dial(fixture: Fixture, bytes: number[] | Uint8Array): Promise<Socket> {
+  const socket = connect(fixture.port.address.port, '127.0.0.1')
   await once(socket, 'connect')
   socket.write(Uint8Array.from(bytes))
   return socket
 }
 
 suite('calls over the pool', { timeout: 120_000 }, () => {
-  const stages: Stage[] = []
-  const open = async (options?: Parameters<typeof openStage>[0]) => {
-    const stage = await openStage(options)
-    stages.push(stage)
-    return stage
+  const fixtures: Fixture[] = []
+  const open = async (options?: Parameters<typeof openFixture>[0]) => {
+    const fixture = await openFixture(options)
+    fixtures.push(fixture)
+    return fixture
   }
-  after(() => Promise.all(stages.map((stage) => stage.close())))
+  after(() => Promise.all(fixtures.map((fixture) => fixture.close())))
 
-  test('each is answered, in whatever order', async () => {
-    const stage = await open()
-    const asked = [1, 2, 3].map((n) =>
-      stage.pool.call(stage.address, 'KVS.ListKeys', { Prefix: `${n}`, Seperator: '' }),
+  test('concurrent calls complete in any order', async () => {
+    const fixture = await open()
+    const pending = [1, 2, 3].map((n) =>
+      fixture.pool.call(fixture.address, 'KVS.ListKeys', { Prefix: `${n}`, Seperator: '' }),
     )
-    await until(() => stage.calls.length === 3)
-    for (const { args, resolve } of stage.calls.reverse()) {
+    await until(() => fixture.calls.length === 3)
+    for (const { args, resolve } of fixture.calls.reverse()) {
       const { Prefix } = args as { Prefix: string }
       resolve({ Index: Number(Prefix), LastContact: 0, KnownLeader: true, Keys: [Prefix] })
     }
     assert.deepEqual(
-      (await Promise.all(asked)).map(({ Index, Keys }) => [Index, Keys]),
+      (await Promise.all(pending)).map(({ Index, Keys }) => [Index, Keys]),
       [
         [1, ['1']],
         [2, ['2']],
@@ -118,19 +121,19 @@ suite('calls over the pool', { timeout: 120_000 }, () => {
     )
   })
 
-  test('answers that can be had at once need no call; large ones pass the windows', async () => {
+  test('peeked responses skip `call`, and may exceed the flow control window', async () => {
     const value = new Uint8Array(3 << 20).fill(7)
     const entry = { Key: 'k', Value: value, Flags: 1n, LockIndex: 0, Session: '', CreateIndex: 1, ModifyIndex: 1 }
-    const stage = await open({ peek: () => ({ Index: 1, LastContact: 0, KnownLeader: true, Entries: [entry] }) })
+    const fixture = await open({ peek: () => ({ Index: 1, LastContact: 0, KnownLeader: true, Entries: [entry] }) })
     const replies = await Promise.all(
-      Array.from({ length: 8 }, () => stage.pool.call(stage.address, 'KVS.Get', { Key: 'k' })),
+      Array.from({ length: 8 }, () => fixture.pool.call(fixture.address, 'KVS.Get', { Key: 'k' })),
     )
     for (const { Entries } of replies) assert.deepEqual(Entries?.[0]?.Value?.length, value.length)
-    assert.equal(stage.calls.length, 0)
+    assert.equal(fixture.calls.length, 0)
   })
 
-  test('large calls too', async () => {
-    const stage = await open()
+  test('requests may exceed the flow control window', async () => {
+    const fixture = await open()
     const DirEnt = {
       Key: 'k',
       Value: new Uint8Array(2 << 20).fill(9),
@@ -140,90 +143,95 @@ suite('calls over the pool', { timeout: 120_000 }, () => {
       CreateIndex: 0,
       ModifyIndex: 0,
     }
-    const asked = stage.pool.call(stage.address, 'KVS.Apply', { Op: 'set', DirEnt })
-    await until(() => stage.calls.length === 1)
-    assert.deepEqual((stage.calls[0]!.args as { DirEnt: unknown }).DirEnt, DirEnt)
-    stage.calls[0]!.resolve(true)
-    assert.equal(await asked, true)
+    const pending = fixture.pool.call(fixture.address, 'KVS.Apply', { Op: 'set', DirEnt })
+    await until(() => fixture.calls.length === 1)
+    assert.deepEqual((fixture.calls[0]!.args as { DirEnt: unknown }).DirEnt, DirEnt)
+    fixture.calls[0]!.resolve(true)
+    assert.equal(await pending, true)
   })
 
-  test('a method that an older server lacks is named, with the server', async () => {
-    const stage = await open()
-    const asked = stage.pool.call(stage.address, 'Operator.Usage', {})
-    await until(() => stage.calls.length === 1)
-    stage.calls[0]!.reject(new ConsulError('refused', "rpc: can't find method Operator.Usage"))
-    await assert.rejects(asked, {
-      message: `the server at ${stage.address} runs a version without Operator.Usage: this needs newer servers`,
+  test('the error for a method that an older server lacks names the method and the server', async () => {
+    const fixture = await open()
+    const pending = fixture.pool.call(fixture.address, 'Operator.Usage', {})
+    await until(() => fixture.calls.length === 1)
+    fixture.calls[0]!.reject(new ConsulError('refused', "rpc: can't find method Operator.Usage"))
+    await assert.rejects(pending, {
+      message: `the server at ${fixture.address} runs a version without Operator.Usage: upgrade the servers`,
     })
   })
 
-  test('errors come as the text says, and the next call is none the worse', async () => {
-    const stage = await open()
-    const refused = stage.pool.call(stage.address, 'Catalog.ListNodes', {})
-    await until(() => stage.calls.length === 1)
-    stage.calls[0]!.reject(new ConsulError('no-leader'))
+  test('errors are parsed from their text and do not affect the next call', async () => {
+    const fixture = await open()
+    const refused = fixture.pool.call(fixture.address, 'Catalog.ListNodes', {})
+    await until(() => fixture.calls.length === 1)
+    fixture.calls[0]!.reject(new ConsulError('no-leader'))
     await assert.rejects(refused, { name: 'ConsulError', code: 'no-leader', message: 'No cluster leader' })
-    const next = stage.pool.call(stage.address, 'Status.Leader', {})
-    await until(() => stage.calls.length === 2)
-    stage.calls[1]!.resolve('10.0.0.1:8300')
+    const next = fixture.pool.call(fixture.address, 'Status.Leader', {})
+    await until(() => fixture.calls.length === 2)
+    fixture.calls[1]!.resolve('10.0.0.1:8300')
     assert.equal(await next, '10.0.0.1:8300')
   })
 
-  test('a caller that goes away frees what its call holds at the server', async () => {
-    const stage = await open()
-    const gone = new AbortController()
-    const asked = stage.pool.call(stage.address, 'KVS.Get', { Key: 'k', MinQueryIndex: 5 }, { signal: gone.signal })
-    await until(() => stage.calls.length === 1)
-    gone.abort()
-    await assert.rejects(asked, ConnectionLost)
-    await until(() => stage.calls[0]!.signal?.aborted === true)
+  test('aborting a call aborts it on the server', async () => {
+    const fixture = await open()
+    const controller = new AbortController()
+    const pending = fixture.pool.call(
+      fixture.address,
+      'KVS.Get',
+      { Key: 'k', MinQueryIndex: 5 },
+      { signal: controller.signal },
+    )
+    await until(() => fixture.calls.length === 1)
+    controller.abort()
+    await assert.rejects(pending, ConnectionLost)
+    await until(() => fixture.calls[0]!.signal?.aborted === true)
   })
 
-  test('a call without an answer in time is given up', async () => {
-    const stage = await open()
-    // The connection is there already: what is given up has been sent.
-    const first = stage.pool.call(stage.address, 'Status.Ping', {})
-    await until(() => stage.calls.length === 1)
-    stage.calls[0]!.resolve({})
+  test('a call times out', async () => {
+    const fixture = await open()
+    // Establish the connection first, so that the call that times out has been sent.
+    const first = fixture.pool.call(fixture.address, 'Status.Ping', {})
+    await until(() => fixture.calls.length === 1)
+    fixture.calls[0]!.resolve({})
     await first
-    const asked = stage.pool.call(stage.address, 'Status.Ping', {}, { timeoutMs: 20 })
-    await assert.rejects(asked, { name: 'ConnectionLost', sent: true })
+    const pending = fixture.pool.call(fixture.address, 'Status.Ping', {}, { timeoutMs: 20 })
+    await assert.rejects(pending, { name: 'ConnectionLost', sent: true })
   })
 
-  test('when the server goes away, its calls are told; when it is not there, that nothing was sent', async () => {
-    const stage = await open()
-    const asked = stage.pool.call(stage.address, 'Status.Ping', {})
-    await until(() => stage.calls.length === 1)
-    const rejected = assert.rejects(asked, { name: 'ConnectionLost', sent: true })
-    await stage.port.close()
+  test('a lost connection reports the call as sent, and a failed dial as not sent', async () => {
+    const fixture = await open()
+    const pending = fixture.pool.call(fixture.address, 'Status.Ping', {})
+    await until(() => fixture.calls.length === 1)
+    const rejected = assert.rejects(pending, { name: 'ConnectionLost', sent: true })
+    await fixture.port.close()
     await rejected
-    await assert.rejects(stage.pool.call(stage.address, 'Status.Ping', {}), { name: 'ConnectionLost', sent: false })
+    await assert.rejects(fixture.pool.call(fixture.address, 'Status.Ping', {}), { name: 'ConnectionLost', sent: false })
   })
 })
 
-suite('the first byte', { timeout: 120_000 }, () => {
-  let stage: Stage
+suite('the protocol byte', { timeout: 120_000 }, () => {
+  let fixture: Fixture
   test('opens', async () => {
-    stage = await openStage()
+    fixture = await openFixture()
   })
-  after(() => stage.close())
+  after(() => fixture.close())
 
-  test('0 is calls on the connection itself, one after the other', async () => {
+  test('0 serves sequential RPCs on the connection itself', async () => {
     const ping = METHOD_CODECS['Status.Ping'].args
     const call = (seq: number, method: string) => encodeCall(seq, method, (w) => ping.write(w, {}))
     const socket = await dial(
-      stage,
+      fixture,
       Buffer.concat([Buffer.from([0]), call(1, 'Status.Leader'), call(2, 'Status.Ping')]),
     )
-    const answers = new AnswerReader()
+    const responses = new AnswerReader()
     const seen: string[] = []
     socket.on('data', (chunk: Buffer) => {
-      for (const { header } of answers.push(chunk)) seen.push(`${header.Seq} ${header.ServiceMethod} ${header.Error}`)
+      for (const { header } of responses.push(chunk)) seen.push(`${header.Seq} ${header.ServiceMethod} ${header.Error}`)
     })
-    await until(() => stage.calls.length === 1)
-    stage.calls[0]!.resolve('here')
-    await until(() => stage.calls.length === 2)
-    stage.calls[1]!.resolve({})
+    await until(() => fixture.calls.length === 1)
+    fixture.calls[0]!.resolve('here')
+    await until(() => fixture.calls.length === 2)
+    fixture.calls[1]!.resolve({})
     await until(() => seen.length === 2)
     socket.write(call(3, 'Nope.Nothing'))
     await once(socket, 'end')
@@ -236,41 +244,41 @@ suite('the first byte', { timeout: 120_000 }, () => {
   })
 
   test('1 is Raft', async () => {
-    const socket = await dial(stage, [1])
-    await until(() => stage.raft === 1)
+    const socket = await dial(fixture, [1])
+    await until(() => fixture.raft === 1)
     socket.destroy()
   })
 
-  test('others are turned away, with a line in the log', async () => {
+  test('other bytes are rejected and logged', async () => {
     for (const byte of [2, 3, 6, 7, 99]) {
-      const socket = await dial(stage, [byte])
+      const socket = await dial(fixture, [byte])
       socket.on('error', () => {})
       await once(socket, 'close')
-      assert.ok(stage.log.some(({ level, fields }) => level === 'error' && fields.byte === byte))
+      assert.ok(fixture.log.some(({ level, fields }) => level === 'error' && fields.byte === byte))
     }
   })
 
-  test('rubbish on a multiplexed connection ends it', async () => {
-    const socket = await dial(stage, Buffer.concat([Buffer.from([4]), Buffer.alloc(12, 0xff)]))
+  test('garbage on a multiplexed connection closes it', async () => {
+    const socket = await dial(fixture, Buffer.concat([Buffer.from([4]), Buffer.alloc(12, 0xff)]))
     socket.on('error', () => {})
     socket.resume()
     await once(socket, 'close')
   })
 
-  test('one client has so many connections and no more', async () => {
-    const sockets = await Promise.all(Array.from({ length: 100 }, () => dial(stage, [1])))
-    const opened = stage.raft
-    await until(() => stage.raft >= 101)
-    const tooMany = await dial(stage, [1])
+  test('connections per client are limited', async () => {
+    const sockets = await Promise.all(Array.from({ length: 100 }, () => dial(fixture, [1])))
+    const opened = fixture.raft
+    await until(() => fixture.raft >= 101)
+    const tooMany = await dial(fixture, [1])
     tooMany.on('error', () => {})
     await once(tooMany, 'close')
-    assert.ok(stage.log.some(({ fields }) => fields.limit === 'rpc_max_conns_per_client'))
-    assert.ok(opened <= stage.raft)
+    assert.ok(fixture.log.some(({ fields }) => fields.limit === 'rpc_max_conns_per_client'))
+    assert.ok(opened <= fixture.raft)
     for (const socket of sockets) socket.destroy()
   })
 })
 
-/** A frame's header. */
+/** A yamux frame header. */
 function head(type: number, flags: number, stream: number, length: number): Buffer {
   const bytes = Buffer.alloc(12)
   bytes[1] = type
@@ -280,95 +288,95 @@ function head(type: number, flags: number, stream: number, length: number): Buff
   return bytes
 }
 
-suite('peers that mean no good, or are not well', { timeout: 120_000 }, () => {
-  const stages: Stage[] = []
-  const open = async (options: Parameters<typeof openStage>[0]) => {
-    const stage = await openStage(options)
-    stages.push(stage)
-    return stage
+suite('misbehaving peers', { timeout: 120_000 }, () => {
+  const fixtures: Fixture[] = []
+  const open = async (options: Parameters<typeof openFixture>[0]) => {
+    const fixture = await openFixture(options)
+    fixtures.push(fixture)
+    return fixture
   }
-  after(() => Promise.all(stages.map((stage) => stage.close())))
+  after(() => Promise.all(fixtures.map((fixture) => fixture.close())))
 
-  test('a connection that does not say what it is for is closed', async () => {
-    const stage = await open({ limits: { connsPerClientMax: 100, handshakeMs: 20 } })
-    const socket = connect(stage.port.address.port, '127.0.0.1')
+  test('a connection that sends no protocol byte is closed', async () => {
+    const fixture = await open({ limits: { connsPerClientMax: 100, handshakeMs: 20 } })
+    const socket = connect(fixture.port.address.port, '127.0.0.1')
     socket.on('error', () => {})
     await once(socket, 'close')
-    // On a busy machine the first one to say it at once may still be too late.
-    while (stage.raft === 0) {
-      const inTime = await dial(stage, [1])
+    // On a busy machine, even a prompt client may miss the timeout, so retry.
+    while (fixture.raft === 0) {
+      const inTime = await dial(fixture, [1])
       inTime.on('error', () => {})
-      await Promise.race([once(inTime, 'close'), until(() => stage.raft > 0 || inTime.destroyed)])
+      await Promise.race([once(inTime, 'close'), until(() => fixture.raft > 0 || inTime.destroyed)])
       inTime.destroy()
     }
   })
 
-  test('a limit of 0 is none, and what is closed makes room', async () => {
-    const stage = await open({ limits: { connsPerClientMax: 2, handshakeMs: 0 } })
-    const sockets = [await dial(stage, [1]), await dial(stage, [1])]
-    await until(() => stage.raft === 2)
+  test('a handshake timeout of 0 is disabled, and closing a connection frees its slot', async () => {
+    const fixture = await open({ limits: { connsPerClientMax: 2, handshakeMs: 0 } })
+    const sockets = [await dial(fixture, [1]), await dial(fixture, [1])]
+    await until(() => fixture.raft === 2)
     sockets[0]!.destroy()
     let raft = 2
     while (raft === 2) {
-      const again = await dial(stage, [1])
+      const again = await dial(fixture, [1])
       again.on('error', () => {})
-      await Promise.race([once(again, 'close'), until(() => stage.raft === 3 || again.destroyed)])
-      raft = stage.raft
+      await Promise.race([once(again, 'close'), until(() => fixture.raft === 3 || again.destroyed)])
+      raft = fixture.raft
       sockets.push(again)
     }
     for (const socket of sockets) socket.destroy()
   })
 
-  test('bytes that nobody would send, cut and damaged calls: the port answers the next as ever', async () => {
-    const stage = await open({ peek: () => ({}) })
+  test('random, truncated and corrupt requests do not affect later calls', async () => {
+    const fixture = await open({ peek: () => ({}) })
     const random = seededRandom(7)
     const ping = METHOD_CODECS['Status.Ping'].args
     const call = Buffer.from(encodeCall(1, 'Status.Ping', (w) => ping.write(w, {})))
-    // Opens stream 1, and brings a call on it.
-    const whole = Buffer.concat([Buffer.from([4]), head(1, 1, 1, 0), head(0, 0, 1, call.length), call])
+    // Opens stream 1 and sends a call on it.
+    const multiplexed = Buffer.concat([Buffer.from([4]), head(1, 1, 1, 0), head(0, 0, 1, call.length), call])
     const plain = Buffer.concat([Buffer.from([0]), call])
     for (let n = 0; n < 300; n++) {
-      const bytes = Buffer.from(random.int(2) === 0 ? whole : plain)
+      const bytes = Buffer.from(random.int(2) === 0 ? multiplexed : plain)
       for (let hits = random.int(4); hits > 0; hits--) bytes[1 + random.int(bytes.length - 1)] = random.int(256)
       const cut = random.int(3) === 0 ? bytes.subarray(0, 1 + random.int(bytes.length)) : bytes
-      const socket = await dial(stage, cut)
+      const socket = await dial(fixture, cut)
       socket.on('error', () => {})
       socket.resume()
       if (random.int(2) === 0) socket.end()
       else socket.destroy()
     }
-    assert.deepEqual(await stage.pool.call(stage.address, 'Status.Ping', {}), {})
-    const faults = stage.log.filter(({ message }) => message === 'RPC failed')
-    assert.deepEqual(faults, [])
+    assert.deepEqual(await fixture.pool.call(fixture.address, 'Status.Ping', {}), {})
+    const errors = fixture.log.filter(({ message }) => message === 'RPC failed')
+    assert.deepEqual(errors, [])
   })
 
   for (const carried of ['on a connection of its own', 'on a stream'] as const) {
-    test(`a peer that takes no answers is held back until it does, and costs the others nothing: ${carried}`, async () => {
+    test(`a peer that reads no responses gets backpressure and does not affect others: ${carried}`, async () => {
       const large = { Index: 1, LastContact: 0, KnownLeader: true, Keys: ['k'.repeat(1 << 20)] }
-      let answered = 0
-      const stage = await open({
+      let responded = 0
+      const fixture = await open({
         peek() {
-          answered += 1
+          responded += 1
           return large
         },
       })
       const list = METHOD_CODECS['KVS.ListKeys'].args
       const call = encodeCall(1, 'KVS.ListKeys', (w) => list.write(w, { Prefix: '', Seperator: '' }))
-      const asked = Buffer.concat(Array.from({ length: 50 }, () => call))
+      const pending = Buffer.concat(Array.from({ length: 50 }, () => call))
       const opened =
         carried === 'on a stream'
-          ? [Buffer.from([4]), head(1, 1, 1, 0), head(0, 0, 1, asked.length)]
+          ? [Buffer.from([4]), head(1, 1, 1, 0), head(0, 0, 1, pending.length)]
           : [Buffer.from([0])]
-      const slow = await dial(stage, Buffer.concat([...opened, asked]))
+      const slow = await dial(fixture, Buffer.concat([...opened, pending]))
       slow.on('error', () => {})
       slow.pause()
-      await until(() => answered > 0)
-      const { Keys } = await stage.pool.call(stage.address, 'KVS.ListKeys', { Prefix: '', Seperator: '' })
+      await until(() => responded > 0)
+      const { Keys } = await fixture.pool.call(fixture.address, 'KVS.ListKeys', { Prefix: '', Seperator: '' })
       assert.equal(Keys![0]!.length, 1 << 20)
-      assert.ok(answered < 25, `${answered} answers were made`)
+      assert.ok(responded < 25, `${responded} responses were produced`)
       if (carried === 'on a connection of its own') {
         slow.resume()
-        await until(() => answered === 51)
+        await until(() => responded === 51)
       }
       slow.destroy()
     })

@@ -1,7 +1,7 @@
 /**
- * Snapshots between agents, on connections that begin with byte 5 (docs/internals/rpc.md): a request, the archive for
- * a restore, an end from the asker; then a response, the archive of a save, an end from the server. Nothing is gathered:
- * each end takes bytes as fast as it can use them, and the other is held back by TCP.
+ * The snapshot protocol of the server port (protocol byte 5, docs/internals/rpc.md). The client sends a request and,
+ * for a restore, the archive, then half-closes. The server sends a response and, for a save, the archive, then closes.
+ * Archives are streamed with TCP backpressure and never buffered whole.
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -16,45 +16,47 @@ import { SNAPSHOT_OPS, snapshotRequest, snapshotResponse } from '../../wire/stru
 import { parseHostPort } from './pool.ts'
 
 const SNAPSHOT = new Uint8Array([5])
-/** Of a request or a response: tokens and error texts are short. */
+/** Maximum size of a request or response, which hold only a token or an error text. */
 const VALUE_BYTES_MAX = 64 << 10
-/** Received and not taken; past this the peer is held back. */
+/** Maximum unprocessed bytes before reading is paused. */
 const WAITING_BYTES_MAX = 256 << 10
-/** The peer reads the response only after it has sent its archive, so the rest of a refused one is discarded, for this long. */
+/**
+ * How long the rest of a rejected archive is drained. The peer reads the response only after sending the whole archive.
+ */
 const DRAIN_MS: Millis = 60_000
-/** The peer must take bytes, or send them, within this. */
+/** Timeout for a peer that neither sends nor reads. */
 const IDLE_MS: Millis = 60_000
-/** A server is silent while it takes or restores a snapshot, which can last minutes. */
+/** Timeout for the response. Taking or restoring a snapshot can take minutes. */
 const RESPONSE_MS: Millis = 30 * 60_000
 
-/** A connection, as its one user reads and writes it. */
+/** A connection with async read and write operations. */
 interface Stream {
   handler: ConnHandler
-  /** Ends with the peer's end; throws when the connection breaks before. */
+  /** Ends when the peer half-closes; throws if the connection fails first. */
   chunks: AsyncGenerator<Uint8Array>
-  /** Resolves when there is room for more. Rejects when nobody takes it. */
+  /** Resolves when more may be written. Rejects if the connection is closed. */
   write(bytes: Uint8Array): Promise<void>
 }
 
-/** @param patienceMs how long the peer may neither send nor take anything */
-function makeStream(host: Pick<Host, 'now'>, conn: Conn, patienceMs: Millis): Stream {
+/** @param idleTimeoutMs how long the peer may neither send nor read */
+function makeStream(host: Pick<Host, 'now'>, conn: Conn, idleTimeoutMs: Millis): Stream {
   const waiting: Uint8Array[] = []
   let waitingBytes = 0
-  let held = false
+  let paused = false
   let ended = false
   let closed: Error | null | undefined
   let wakeReader = () => {}
   let wakeWriter = () => {}
-  const alive = () => conn.deadline(host.now() + patienceMs)
+  const resetDeadline = () => conn.deadline(host.now() + idleTimeoutMs)
 
   async function* chunks(): AsyncGenerator<Uint8Array> {
     for (;;) {
       const next = waiting.shift()
       if (next !== undefined) {
         waitingBytes -= next.length
-        if (held && waitingBytes < WAITING_BYTES_MAX / 2) {
-          held = false
-          alive()
+        if (paused && waitingBytes < WAITING_BYTES_MAX / 2) {
+          paused = false
+          resetDeadline()
           conn.resume()
         }
         yield next
@@ -68,12 +70,12 @@ function makeStream(host: Pick<Host, 'now'>, conn: Conn, patienceMs: Millis): St
     }
   }
 
-  alive()
+  resetDeadline()
   return {
     chunks: chunks(),
     async write(bytes) {
       if (closed !== undefined) throw closed ?? new Error('write: broken pipe')
-      alive()
+      resetDeadline()
       if (conn.write(bytes) || conn.unsent === 0) return
       await new Promise<void>((done) => {
         wakeWriter = done
@@ -82,12 +84,12 @@ function makeStream(host: Pick<Host, 'now'>, conn: Conn, patienceMs: Millis): St
     },
     handler: {
       data(chunk) {
-        alive()
+        resetDeadline()
         waiting.push(chunk)
         waitingBytes += chunk.length
-        if (!held && waitingBytes > WAITING_BYTES_MAX) {
-          held = true
-          // Who is held back cannot be blamed for silence.
+        if (!paused && waitingBytes > WAITING_BYTES_MAX) {
+          paused = true
+          // The idle timeout does not apply while reading is paused.
           conn.deadline(null)
           conn.pause()
         }
@@ -99,7 +101,7 @@ function makeStream(host: Pick<Host, 'now'>, conn: Conn, patienceMs: Millis): St
         wakeReader()
       },
       drain() {
-        alive()
+        resetDeadline()
         wakeWriter()
       },
       close(error) {
@@ -111,24 +113,24 @@ function makeStream(host: Pick<Host, 'now'>, conn: Conn, patienceMs: Millis): St
   }
 }
 
-/** @returns the value that the bytes begin with, and what follows it */
+/** @returns the first MessagePack value of the stream, and the bytes after it */
 async function readValue<T>(codec: Codec<T>, chunks: AsyncGenerator<Uint8Array>): Promise<[T, Uint8Array]> {
   const scanner = new ValueScanner(VALUE_BYTES_MAX)
-  const parts: Uint8Array[] = []
+  const pieces: Uint8Array[] = []
   for (;;) {
     const { value: chunk, done } = await chunks.next()
     if (done === true) throw new Error('EOF')
     const end = scanner.push(chunk)
-    parts.push(end < 0 ? chunk : chunk.subarray(0, end))
+    pieces.push(end < 0 ? chunk : chunk.subarray(0, end))
     if (end < 0) continue
-    const length = parts.reduce((sum, part) => sum + part.length, 0)
-    const whole = new Uint8Array(length)
+    const length = pieces.reduce((sum, piece) => sum + piece.length, 0)
+    const joined = new Uint8Array(length)
     let at = 0
-    for (const part of parts) {
-      whole.set(part, at)
-      at += part.length
+    for (const piece of pieces) {
+      joined.set(piece, at)
+      at += piece.length
     }
-    return [codec.read(new Reader(whole, 0, length)), chunk.subarray(end)]
+    return [codec.read(new Reader(joined, 0, length)), chunk.subarray(end)]
   }
 }
 
@@ -140,7 +142,7 @@ async function* after(first: Uint8Array, rest: AsyncGenerator<Uint8Array>): Asyn
 
 /**
  * Serves one request.
- * @returns what the connection's events are given to
+ * @returns the handler for the connection's events
  */
 export function serveSnapshot(
   host: Pick<Host, 'now'>,
@@ -153,13 +155,13 @@ export function serveSnapshot(
   const serve = async () => {
     const [{ Op, ...rest }, first] = await readValue(snapshotRequest, chunks)
     const archive = after(first, chunks)
-    const { meta, archive: saved, failure } = await answer({ ...rest }, Op, archive)
+    const { meta, archive: saved, failure } = await execute({ ...rest }, Op, archive)
     await write(encodeWith((w) => snapshotResponse.write(w, { ...meta, ConsistencyLevel: '', Error: failure })))
     if (saved !== undefined) for await (const chunk of saved) await write(chunk)
     conn.end()
   }
 
-  async function answer(request: Omit<SnapshotRequest, 'Op'>, op: number, archive: AsyncGenerator<Uint8Array>) {
+  async function execute(request: Omit<SnapshotRequest, 'Op'>, op: number, archive: AsyncGenerator<Uint8Array>) {
     const none = { Index: 0, LastContact: 0, KnownLeader: false }
     try {
       const Op = op === SNAPSHOT_OPS.save ? 'save' : op === SNAPSHOT_OPS.restore ? 'restore' : undefined
@@ -181,7 +183,8 @@ export function serveSnapshot(
 }
 
 /**
- * Asks a server. Rejects with `ConsulError` for what it answered, with the connection's own error otherwise.
+ * Sends a snapshot request to a server. Rejects with the dial error if it is unreachable, and with `ConsulError`
+ * otherwise.
  * @param address `host:port`
  */
 export async function askSnapshot(
@@ -206,12 +209,13 @@ export async function askSnapshot(
     conn.write(SNAPSHOT)
     await write(encodeWith((w) => snapshotRequest.write(w, { ...request, Op: SNAPSHOT_OPS[Op] })))
     if (Op === 'restore') for await (const chunk of archive) await write(chunk)
-    // It has no length: its end is how the server knows it.
+    // The archive has no length prefix: the half-close marks its end.
     conn.end()
     const [response, first] = await readValue(snapshotResponse, chunks)
     const { Error: failure, ConsistencyLevel: _, ...meta } = response
     if (failure !== '') throw errorFromText(failure)
-    // A caller whose own client has gone never starts to read, and a paused connection does not see the server's FIN.
+    // A caller whose own client has disconnected never starts reading, and a paused connection does not see the
+    // server's FIN.
     if (!closed) cancelUnread = host.wake(host.now() + IDLE_MS, () => conn.destroy())
     return { meta, archive: closing(conn, after(first, chunks), () => cancelUnread?.()) }
   } catch (error) {

@@ -1,6 +1,6 @@
 /**
- * Subscriptions to another datacenter: passed on to one of its servers as they came, and the answer back, byte by byte.
- * One connection to each server carries them all.
+ * Forwards subscriptions for another datacenter to one of its servers and relays the response bytes unchanged. All
+ * subscriptions to a server share one connection.
  */
 import type { Host } from '../../host/host.ts'
 import type { Http2Answer, Http2Peer } from '../../host/http2/client.ts'
@@ -14,7 +14,10 @@ import { makePeers } from './peers.ts'
 const LOST = new GrpcError(GRPC.unavailable, 'the connection to the other datacenter was lost')
 
 export interface Forwarding {
-  /** @param message the request, as it came. @returns undefined when the call is over */
+  /**
+   * @param message the encoded request
+   * @returns undefined if the call has already ended
+   */
   forward(call: Http2Call, datacenter: string, message: Uint8Array): Promise<Answering | undefined>
   stop(): void
 }
@@ -22,24 +25,24 @@ export interface Forwarding {
 export function makeForwarding(host: Pick<Host, 'dial'>, router: Pick<Router, 'of' | 'failed'>): Forwarding {
   const peers = makePeers(host)
 
-  function pass(call: Http2Call, peer: Http2Peer, message: Uint8Array): Answering {
-    let gone = false
+  function relay(call: Http2Call, peer: Http2Peer, message: Uint8Array): Answering {
+    let closed = false
     const headers = { ...GRPC_HEADERS, te: 'trailers' }
-    const answer: Http2Answer = peer.call(call.path, headers, frame(message), {
+    const upstream: Http2Answer = peer.call(call.path, headers, frame(message), {
       data(chunk) {
-        if (!call.write(chunk)) answer.pause()
+        if (!call.write(chunk)) upstream.pause()
       },
       close(trailers) {
-        if (gone) return
+        if (closed) return
         if (trailers === undefined) endCall(call, LOST)
         else call.end({ 'grpc-status': trailers['grpc-status']!, 'grpc-message': trailers['grpc-message'] ?? '' })
       },
     })
     return {
-      drained: () => answer.resume(),
+      drained: () => upstream.resume(),
       gone() {
-        gone = true
-        answer.cancel()
+        closed = true
+        upstream.cancel()
       },
     }
   }
@@ -50,7 +53,7 @@ export function makeForwarding(host: Pick<Host, 'dial'>, router: Pick<Router, 'o
       for (const server of servers) {
         if (server.failed) break
         try {
-          return pass(call, await peers.at(server.address), message)
+          return relay(call, await peers.at(server.address), message)
         } catch {
           router.failed(server)
         }

@@ -1,15 +1,15 @@
-/** Connections to servers that carry gRPC: one to each, for all calls there, opened with the first. */
+/** Pool of gRPC connections to servers: one per server, opened on first use and shared by all calls. */
 import type { Host } from '../../host/host.ts'
 import { type Http2Peer, openHttp2 } from '../../host/http2/client.ts'
 import { parseHostPort } from '../rpc/pool.ts'
 
-/** First byte of such a connection. */
+/** The protocol byte that selects gRPC on the server port. */
 const GRPC_BYTE = new Uint8Array([8])
 
 export interface Peers {
-  /** @param address `host:port`. Rejects when the server cannot be reached */
+  /** @param address `host:port`. Rejects if the server is unreachable */
   at(address: string): Promise<Http2Peer>
-  /** That server is gone: calls under way there break off. */
+  /** Closes the connection to a failed server, which fails its calls in flight. */
   drop(address: string): void
   stop(): void
 }
@@ -25,18 +25,18 @@ export function makePeers(host: Pick<Host, 'dial'>): Peers {
   }
 
   function drop(address: string): void {
-    const gone = peers.get(address)
+    const dropped = peers.get(address)
     peers.delete(address)
-    gone?.then((peer) => peer.destroy()).catch(() => {})
+    dropped?.then((peer) => peer.destroy()).catch(() => {})
   }
 
   async function at(address: string): Promise<Http2Peer> {
-    const known = peers.get(address)
-    if (known !== undefined) {
-      const peer = await known
+    const existing = peers.get(address)
+    if (existing !== undefined) {
+      const peer = await existing
       if (!peer.closed) return peer
-      // Another may have opened a new one meanwhile.
-      if (peers.get(address) !== known) return at(address)
+      // Another caller may have reconnected meanwhile.
+      if (peers.get(address) !== existing) return at(address)
     }
     const opening = open(address)
     peers.set(address, opening)

@@ -1,6 +1,6 @@
 /**
- * Whatever is written, whoever comes, goes or takes nothing for a while: in the end each follower has what the catalog has,
- * and so has whoever asks the follower by blocking queries, one index after another.
+ * Property test: under random writes, subscriptions, disconnects and backpressure, every subscriber converges to the
+ * catalog, and so does a client that watches its view with blocking queries.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
@@ -20,13 +20,13 @@ import { makeSlices } from './slices.ts'
 import { View } from './view.ts'
 
 const SERVICES = ['web', 'db']
-/** More than are looked through, and told, at once. */
+/** More instances than are scanned or published in one step. */
 const CROWD = 70
 
 const names = (instances: Iterable<CheckServiceNode>) =>
   [...instances].map(({ Node, Service }) => `${Node.Node}/${Service.ID} ${Node.Address} ${Service.Port}`)
 
-function stage(random: Random) {
+function setup(random: Random) {
   const later: (() => void)[] = []
   let now = 0
   const host = { now: () => now++, wake: () => () => {}, soon: (run: () => void) => void later.push(run) }
@@ -34,7 +34,7 @@ function stage(random: Random) {
   const cluster = makeCluster()
   const publisher = makePublisher(host, cluster.store, begin)
 
-  function subscriber(service: string) {
+  function makeClient(service: string) {
     const unframe = makeUnframe(1 << 20)
     const peer = { room: true, watched: { index: 0, names: [] as string[] }, view: new View(), leave: () => {}, self }
     function write(bytes: Uint8Array): boolean {
@@ -50,35 +50,25 @@ function stage(random: Random) {
     function self() {
       return new Follower({ write, end: () => {} }, begin)
     }
-    let follower = self()
-    peer.leave = publisher.follow(
-      { topic: SERVICE_HEALTH, service: service },
-      { can: allowAll, since: 0 },
-      follower,
-      false,
-    )
+    let subscriber = self()
+    peer.leave = publisher.follow({ topic: SERVICE_HEALTH, service }, { can: allowAll, since: 0 }, subscriber, false)
     return {
       service,
       peer,
-      /** The connection was lost, and is there again. */
+      /** Simulates a reconnect. */
       comeBack() {
         peer.leave()
-        follower.gone()
-        follower = self()
-        peer.leave = publisher.follow(
-          { topic: SERVICE_HEALTH, service: service },
-          { can: allowAll, since: 0 },
-          follower,
-          true,
-        )
+        subscriber.gone()
+        subscriber = self()
+        peer.leave = publisher.follow({ topic: SERVICE_HEALTH, service }, { can: allowAll, since: 0 }, subscriber, true)
       },
-      setRoom(room: boolean) {
-        peer.room = room
-        if (room) follower.drained()
+      setRoom(writable: boolean) {
+        peer.room = writable
+        if (writable) subscriber.drained()
       },
       stop() {
         peer.leave()
-        follower.gone()
+        subscriber.gone()
       },
     }
   }
@@ -93,26 +83,26 @@ function stage(random: Random) {
     cluster,
     pick,
     register,
-    subscriber,
-    /** Some of what is to be done, or all. */
-    work(turns: number) {
-      for (let turn = 0; turn < turns && later.length > 0; turn++) later.shift()!()
+    subscriber: makeClient,
+    /** Runs up to this many event loop ticks. */
+    work(ticks: number) {
+      for (let tick = 0; tick < ticks && later.length > 0; tick++) later.shift()!()
     },
   }
 }
 
-suite('followers of services that change at random', () => {
-  test('end with what the catalog has, and so do those who wait for their indexes', () => {
+suite('subscribers under random changes', () => {
+  test('converge to the catalog, as do blocking queries on their views', () => {
     fc.assert(
       fc.property(fc.nat(), (seed) => {
         const random = seededRandom(seed)
-        const { cluster, pick, register, subscriber, work } = stage(random)
+        const { cluster, pick, register, subscriber: makeClient, work } = setup(random)
         for (let i = 0; i < CROWD; i++) register('crowded', 'web', `w${i}`)
-        const subscribers = [subscriber('web')]
+        const subscribers = [makeClient('web')]
         for (let i = 0; i < 40; i++) {
           switch (random.int(10)) {
             case 0:
-              subscribers.push(subscriber(pick(SERVICES)))
+              subscribers.push(makeClient(pick(SERVICES)))
               break
             case 1:
               if (subscribers.length > 1) subscribers.splice(random.int(subscribers.length), 1)[0]!.stop()
@@ -124,7 +114,7 @@ suite('followers of services that change at random', () => {
               pick(subscribers).setRoom(random.int(2) === 0)
               break
             case 4:
-              // All instances of the node stand otherwise.
+              // Changes all instances of the node.
               cluster.call('Catalog.Register', aRegistration({ Node: 'crowded', Address: `10.1.0.${random.int(9)}` }))
               break
             case 5:
@@ -141,9 +131,11 @@ suite('followers of services that change at random', () => {
         for (const each of subscribers) each.setRoom(true)
         work(Number.POSITIVE_INFINITY)
         for (const { service, peer } of subscribers) {
-          const there = cluster.store.read((txn) => names(healthNow(txn, { topic: SERVICE_HEALTH, service }).instances))
-          assert.deepEqual(names(peer.view.instances), there)
-          assert.deepEqual(peer.watched.names, there)
+          const expected = cluster.store.read((txn) =>
+            names(healthNow(txn, { topic: SERVICE_HEALTH, service }).instances),
+          )
+          assert.deepEqual(names(peer.view.instances), expected)
+          assert.deepEqual(peer.watched.names, expected)
         }
       }),
       { numRuns: 60 },

@@ -1,4 +1,4 @@
-/** Who follows a service has, at every moment, what the catalog had a moment ago; and never something older again. */
+/** Tests that a subscriber's view always matches a recent state of the catalog and never goes back in time. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { aRegistration, aService, makeCluster } from '../../../test/support/cluster.ts'
@@ -12,12 +12,12 @@ import { makePublisher } from './publisher.ts'
 import { makeSlices } from './slices.ts'
 
 const later: (() => void)[] = []
-/** Each look at the clock takes a while: so slices are short. */
+/** Every read advances the clock, which keeps time slices short. */
 let now = 0
 const host = { now: () => now++, wake: () => () => {}, soon: (run: () => void) => void later.push(run) }
 const begin = makeSlices(host)
 
-function stage() {
+function setup() {
   const cluster = makeCluster()
   const publisher = makePublisher(host, cluster.store, begin)
   const register = (Node: string, Service = 'web', Port = 1) =>
@@ -32,13 +32,13 @@ function stage() {
   }
 }
 
-/** @param room whether the peer takes what it is sent */
-function follower(room = true) {
+/** @param writable whether the peer accepts data without backpressure */
+function makePeer(writable = true) {
   const frames: Uint8Array[] = []
   const unframe = makeUnframe(1 << 20)
   const peer = {
     frames,
-    room,
+    room: writable,
     ended: undefined as string | undefined,
     events: () => frames.splice(0).flatMap((frame) => unframe(frame).map((bytes) => decode(subscribeEvent, bytes))),
     self: undefined as unknown as Follower,
@@ -54,24 +54,24 @@ function follower(room = true) {
   return peer
 }
 
-const told = (events: SubscribeEvent[]) =>
+const summarize = (events: SubscribeEvent[]) =>
   events.map(({ Index, ServiceHealth, EventBatch, EndOfSnapshot, NewSnapshotToFollow }) => {
     const nodes = (EventBatch?.Events ?? [{ ServiceHealth }]).map((event) => {
       const { Op, CheckServiceNode } = event.ServiceHealth ?? {}
       return CheckServiceNode && `${Op === 1 ? '-' : '+'}${CheckServiceNode.Node.Node}`
     })
-    return `${Index} ${EndOfSnapshot ? 'end' : NewSnapshotToFollow ? 'anew' : nodes.join(' ')}`
+    return `${Index} ${EndOfSnapshot ? 'end' : NewSnapshotToFollow ? 'reset' : nodes.join(' ')}`
   })
 
-suite('followers of a service', () => {
-  test('are told what there is, then what changes, one event for a commit', () => {
-    const { cluster, publisher, register, settle } = stage()
+suite('service health subscribers', () => {
+  test('receive a snapshot, then one event per commit', () => {
+    const { cluster, publisher, register, settle } = setup()
     register('a')
     register('b')
-    const peer = follower()
+    const peer = makePeer()
     publisher.follow({ topic: SERVICE_HEALTH, service: 'WEB' }, { can: allowAll, since: 0 }, peer.self, false)
     settle()
-    assert.deepEqual(told(peer.events()), ['2 +a', '2 +b', '2 end'])
+    assert.deepEqual(summarize(peer.events()), ['2 +a', '2 +b', '2 end'])
     cluster.call('Catalog.Register', aRegistration({ Node: 'a', Service: aService({ ID: 'second', Service: 'web' }) }))
     settle()
     cluster.call('Catalog.Register', aRegistration({ Node: 'a', Address: '10.0.0.7' }))
@@ -79,12 +79,12 @@ suite('followers of a service', () => {
     cluster.call('Catalog.Deregister', { Node: 'b' })
     register('c', 'other')
     settle()
-    assert.deepEqual(told(peer.events()), ['3 +a', '4 +a +a', '5 -b'])
+    assert.deepEqual(summarize(peer.events()), ['3 +a', '4 +a +a', '5 -b'])
   })
 
-  test('share each event, however many they are', () => {
-    const { publisher, register, settle } = stage()
-    const peers = Array.from({ length: 100 }, () => follower())
+  test('share the encoded frames', () => {
+    const { publisher, register, settle } = setup()
+    const peers = Array.from({ length: 100 }, () => makePeer())
     for (const { self } of peers)
       publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, self, false)
     register('a')
@@ -94,35 +94,35 @@ suite('followers of a service', () => {
     for (const { frames } of peers) assert.ok(frames.every((bytes, i) => bytes === first!.frames[i]))
   })
 
-  test('see no step backwards when they come between a change and the telling of it', () => {
-    const { publisher, register, settle } = stage()
-    const early = follower()
+  test('do not go back in time when they join between a commit and its publication', () => {
+    const { publisher, register, settle } = setup()
+    const early = makePeer()
     publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, early.self, false)
     register('a', 'web', 1)
     register('a', 'web', 2)
-    const late = follower()
+    const late = makePeer()
     publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, late.self, true)
     settle()
-    assert.deepEqual(told(early.events()), ['1 end', '2 +a'])
-    assert.deepEqual(told(late.events()), ['0 anew', '2 +a', '2 end'])
+    assert.deepEqual(summarize(early.events()), ['1 end', '2 +a'])
+    assert.deepEqual(summarize(late.events()), ['0 reset', '2 +a', '2 end'])
   })
 
-  test('get what changes while they are being told as a part of what there is', () => {
-    const { publisher, register, settle } = stage()
+  test('receive changes made during their snapshot as part of it', () => {
+    const { publisher, register, settle } = setup()
     for (let i = 0; i < 200; i++) register(`n${i}`)
-    const peer = follower()
+    const peer = makePeer()
     publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, peer.self, false)
     register('n0', 'web', 7)
     settle()
-    const events = told(peer.events())
+    const events = summarize(peer.events())
     assert.equal(events.length, 202)
     assert.deepEqual(events.slice(-2), ['201 +n0', '201 end'])
   })
 
-  test('share what there is also when it has changed since: that is put behind it', () => {
-    const { publisher, register, settle } = stage()
+  test('share a cached snapshot, with later changes appended', () => {
+    const { publisher, register, settle } = setup()
     for (let i = 0; i < 100; i++) register(`n${i}`)
-    const [first, second] = [follower(), follower()]
+    const [first, second] = [makePeer(), makePeer()]
     publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, first.self, false)
     settle()
     register('n0', 'web', 2)
@@ -130,18 +130,18 @@ suite('followers of a service', () => {
     publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, second.self, false)
     settle()
     assert.equal(second.frames[0], first.frames[0])
-    const events = told(second.events())
+    const events = summarize(second.events())
     assert.deepEqual([events.length, ...events.slice(-2)], [102, '101 +n0', '101 end'])
   })
 
-  test('of a state that was replaced hear nothing more of it', () => {
-    const { publisher, register, settle } = stage()
-    const [before, after] = [follower(), follower()]
+  test('receive nothing more from a replaced state', () => {
+    const { publisher, register, settle } = setup()
+    const [before, after] = [makePeer(), makePeer()]
     publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, before.self, false)
     settle()
     register('old')
     publisher.endAll(new GrpcError(10, 'replaced'))
-    const leave = publisher.follow(
+    const unsubscribe = publisher.follow(
       { topic: SERVICE_HEALTH, service: 'db' },
       { can: allowAll, since: 0 },
       after.self,
@@ -149,14 +149,14 @@ suite('followers of a service', () => {
     )
     settle()
     assert.equal(before.ended, '10')
-    assert.deepEqual(told(before.events()), ['1 end'])
-    assert.deepEqual(told(after.events()), ['0 anew', '1 end'])
-    leave()
+    assert.deepEqual(summarize(before.events()), ['1 end'])
+    assert.deepEqual(summarize(after.events()), ['0 reset', '1 end'])
+    unsubscribe()
   })
 
-  test('are cut when they take nothing while much changes, and told to begin anew', () => {
-    const { publisher, register, settle } = stage()
-    const [slow, quick] = [follower(false), follower()]
+  test('are reset when too many changes queue up under backpressure', () => {
+    const { publisher, register, settle } = setup()
+    const [slow, quick] = [makePeer(false), makePeer()]
     for (const { self } of [slow, quick])
       publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, self, false)
     let rounds = 0
@@ -169,40 +169,40 @@ suite('followers of a service', () => {
     assert.equal(quick.ended, undefined)
   })
 
-  test('take up where they stopped once there is room', () => {
-    const { publisher, register, settle } = stage()
-    const peer = follower(false)
+  test('resume when the stream drains', () => {
+    const { publisher, register, settle } = setup()
+    const peer = makePeer(false)
     publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, peer.self, false)
     settle()
     for (const node of ['a', 'b']) {
       register(node)
       settle()
     }
-    assert.deepEqual(told(peer.events()), ['1 end'])
+    assert.deepEqual(summarize(peer.events()), ['1 end'])
     peer.room = true
     peer.self.drained()
     settle()
     register('c')
     settle()
-    assert.deepEqual(told(peer.events()), ['1 +a', '2 +b', '3 +c'])
+    assert.deepEqual(summarize(peer.events()), ['1 +a', '2 +b', '3 +c'])
   })
 
-  test('see what their token may read, and no more', () => {
-    const { publisher, register, settle } = stage()
-    const can: Authorizer = { all: false, allowed: (_resource, _access, name) => name !== 'secret' }
+  test('receive only what their token may read', () => {
+    const { publisher, register, settle } = setup()
+    const authorizer: Authorizer = { all: false, allowed: (_resource, _access, name) => name !== 'secret' }
     register('secret')
-    const peer = follower()
-    publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can, since: 0 }, peer.self, false)
+    const peer = makePeer()
+    publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: authorizer, since: 0 }, peer.self, false)
     settle()
     register('a')
     settle()
     register('secret', 'web', 2)
     settle()
-    assert.deepEqual(told(peer.events()), ['1 end', '2 +a'])
+    assert.deepEqual(summarize(peer.events()), ['1 end', '2 +a'])
   })
 
-  test('of what another cluster shares are told of that alone', () => {
-    const { cluster, publisher, register, settle } = stage()
+  test('of a peered service receive only the imported instances', () => {
+    const { cluster, publisher, register, settle } = setup()
     const PeerName = 'West'
     const share = (Node: string) => {
       const Service = aService({ ID: 'web', Service: 'web' })
@@ -211,7 +211,7 @@ suite('followers of a service', () => {
     }
     register('own')
     share('lent')
-    const peer = follower()
+    const peer = makePeer()
     const subject = { topic: SERVICE_HEALTH, service: 'web', peer: 'west' } as const
     publisher.follow(subject, { can: allowAll, since: 0 }, peer.self, false)
     settle()
@@ -220,20 +220,20 @@ suite('followers of a service', () => {
     settle()
     cluster.store.apply(cluster.store.applied + 1, { type: 'Deregister', body: { Node: 'lent', PeerName } })
     settle()
-    assert.deepEqual(told(peer.events()), ['2 +lent', '2 end', '3 +late', '5 -lent'])
+    assert.deepEqual(summarize(peer.events()), ['2 +lent', '2 end', '3 +late', '5 -lent'])
   })
 
-  test('hear of a later index when what they may see has changed since', () => {
-    const { publisher, register, settle } = stage()
+  test('receive a later index after an ACL change', () => {
+    const { publisher, register, settle } = setup()
     register('a')
     for (const [since, end] of [
       [0, '1 end'],
       [7, '7 end'],
     ] as const) {
-      const peer = follower()
+      const peer = makePeer()
       publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since }, peer.self, false)
       settle()
-      assert.deepEqual(told(peer.events()), ['1 +a', end])
+      assert.deepEqual(summarize(peer.events()), ['1 +a', end])
     }
   })
 })

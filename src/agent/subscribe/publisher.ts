@@ -1,6 +1,6 @@
 /**
- * Tells those who follow services what changes in them, out of the stream of commits. Nothing is done for services that
- * nobody follows, and a change costs what changed, not what there is.
+ * Publishes service health changes to subscribers, derived from the stream of commits. Services without subscribers
+ * cost nothing, and the cost of a commit is proportional to what it changed.
  */
 import type { Index, Millis } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
@@ -22,65 +22,66 @@ import type { Follower } from './follower.ts'
 import type { Begin } from './slices.ts'
 import { eventFrame } from './snapshot.ts'
 
-/** How long what there is stays encoded for those who come after. */
-const KEPT_MS: Millis = 10_000
+/** How long an encoded snapshot is cached for later subscribers. */
+const SNAPSHOT_CACHE_MS: Millis = 10_000
 
 export interface Publisher {
   /**
-   * @param can what the follower may see: those who may see the same share one
-   * @param since when that changed last, at the latest: agents that wait for a later index must hear of it
-   * @param again it has followed before, and is told to forget what it knows
-   * @returns ends it
+   * @param authorizer subscribers with the same permissions share a group
+   * @param since the index of the token's last ACL change; the snapshot has at least this index, so that blocking
+   *   queries return
+   * @param resubscribed the subscriber has an earlier view and is told to discard it
+   * @returns a function that unsubscribes
    */
   follow(
     subject: HealthSubject,
-    { can, since }: { can: Authorizer; since: Index },
-    follower: Follower,
-    again: boolean,
+    { can: authorizer, since }: { can: Authorizer; since: Index },
+    subscriber: Follower,
+    resubscribed: boolean,
   ): Cancel
-  /** Ends all, each with this. */
-  endAll(why: GrpcError): void
+  /** Ends all subscriptions with this error. */
+  endAll(reason: GrpcError): void
 }
 
 export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, begin: Begin): Publisher {
   const subjects = new Map<string, Map<object, Audience>>()
-  /** What has to be done before later commits are told: the first is under way. */
-  const turns: (() => Iterable<void>)[] = []
-  /** How many states have been followed to their end. */
-  let life = 0
+  /** Tasks that must finish before later commits are published. The first one is running. */
+  const tasks: (() => Iterable<void>)[] = []
+  /** Incremented by `endAll`, which invalidates running tasks. */
+  let epoch = 0
   let offCommit: Cancel | undefined
-  let cancelForget: Cancel | undefined
+  let cancelEviction: Cancel | undefined
 
   function onCommit({ index, changes }: Commit): void {
     const crowded: CrowdedNode[] = []
     const updates = store.read((txn) => healthUpdates(txn, changes, subjects, crowded))
-    if (crowded.length === 0 && turns.length === 0) note(index, updates)
-    else inTurn(() => lookThrough(index, updates, crowded))
+    if (crowded.length === 0 && tasks.length === 0) enqueue(index, updates)
+    else serialize(() => scanNodes(index, updates, crowded))
   }
 
-  function note(index: Index, updates: HealthUpdates): void {
+  function enqueue(index: Index, updates: HealthUpdates): void {
     for (const [key, changed] of updates) {
-      // Those who followed it may have left since.
-      for (const audience of subjects.get(key)?.values() ?? []) {
-        if (audience.note(index, changed)) begin(audience.tell())
+      // The subscribers may have left meanwhile.
+      for (const group of subjects.get(key)?.values() ?? []) {
+        if (group.note(index, changed)) begin(group.tell())
       }
     }
   }
 
-  /** Then whoever is told an index has been told all that came before it. */
-  function inTurn(work: () => Iterable<void>): void {
-    if (turns.push(work) === 1) begin(takeTurns())
+  /** Runs tasks in order, so that an index is published only after all earlier changes. */
+  function serialize(work: () => Iterable<void>): void {
+    if (tasks.push(work) === 1) begin(runTasks())
   }
 
-  function* takeTurns(): Generator<void> {
-    for (let work = turns[0]; work !== undefined; work = turns[0]) {
+  function* runTasks(): Generator<void> {
+    for (let work = tasks[0]; work !== undefined; work = tasks[0]) {
       yield* work()
-      turns.shift()
+      tasks.shift()
     }
   }
 
-  function* lookThrough(index: Index, updates: HealthUpdates, nodes: readonly CrowdedNode[]): Generator<void> {
-    const began = life
+  function* scanNodes(index: Index, updates: HealthUpdates, nodes: readonly CrowdedNode[]): Generator<void> {
+    const startEpoch = epoch
     const { rows } = store.snapshot()
     try {
       for (const node of nodes) {
@@ -91,81 +92,81 @@ export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, be
     } finally {
       rows.release()
     }
-    if (life === began) note(index, updates)
+    if (epoch === startEpoch) enqueue(index, updates)
   }
 
   function view(subject: HealthSubject): View {
     const { rows } = store.snapshot()
     const { index, instances } = healthNow(rows, subject)
-    // 0 is what those say who have nothing yet.
+    // Index 0 is reserved for subscribers without a view.
     return { index: Math.max(1, index), instances, release: () => rows.release() }
   }
 
-  function forgetLater(): void {
-    cancelForget ??= host.wake(host.now() + KEPT_MS, () => {
-      cancelForget = undefined
-      for (const audiences of subjects.values()) for (const audience of audiences.values()) audience.forget()
+  function scheduleEviction(): void {
+    cancelEviction ??= host.wake(host.now() + SNAPSHOT_CACHE_MS, () => {
+      cancelEviction = undefined
+      for (const groups of subjects.values()) for (const group of groups.values()) group.forget()
     })
   }
 
-  function audienceOf(key: string, can: Authorizer, sight: object): Audience {
-    let audiences = subjects.get(key)
-    if (audiences === undefined) {
-      audiences = new Map()
-      subjects.set(key, audiences)
+  function groupOf(key: string, authorizer: Authorizer, permissionsKey: object): Audience {
+    let groups = subjects.get(key)
+    if (groups === undefined) {
+      groups = new Map()
+      subjects.set(key, groups)
       offCommit ??= store.onCommit(onCommit)
     }
-    let audience = audiences.get(sight)
-    if (audience === undefined) {
-      audience = new Audience(can, store.applied)
-      audiences.set(sight, audience)
+    let group = groups.get(permissionsKey)
+    if (group === undefined) {
+      group = new Audience(authorizer, store.applied)
+      groups.set(permissionsKey, group)
     }
-    return audience
+    return group
   }
 
-  function drop(key: string, sight: object): void {
-    const audiences = subjects.get(key)!
-    audiences.delete(sight)
-    if (audiences.size === 0) subjects.delete(key)
+  function drop(key: string, permissionsKey: object): void {
+    const groups = subjects.get(key)!
+    groups.delete(permissionsKey)
+    if (groups.size === 0) subjects.delete(key)
     if (subjects.size > 0) return
     offCommit?.()
     offCommit = undefined
-    cancelForget?.()
-    cancelForget = undefined
+    cancelEviction?.()
+    cancelEviction = undefined
   }
 
   return {
-    follow(subject, { can, since }, follower, again) {
+    follow(subject, { can: authorizer, since }, subscriber, resubscribed) {
       const key = healthSubject(subject)
-      let audience: Audience | undefined
-      let left = false
-      if (again) follower.show(eventFrame({ Index: 0, NewSnapshotToFollow: true }))
+      let group: Audience | undefined
+      let unsubscribed = false
+      if (resubscribed) subscriber.show(eventFrame({ Index: 0, NewSnapshotToFollow: true }))
       const join = () => {
-        audience = audienceOf(key, subject.peer ? rightsToImported(can) : can, sightOf(can))
-        forgetLater()
-        return audience.join(follower, () => view(subject), since)
+        group = groupOf(key, subject.peer ? rightsToImported(authorizer) : authorizer, permissionsKeyOf(authorizer))
+        scheduleEviction()
+        return group.join(subscriber, () => view(subject), since)
       }
-      if (turns.length === 0) begin(join())
+      if (tasks.length === 0) begin(join())
       else
-        inTurn(() => {
-          if (!left) begin(join())
+        serialize(() => {
+          if (!unsubscribed) begin(join())
           return []
         })
       return () => {
-        left = true
-        audience?.leave(follower)
-        if (audience?.empty) drop(key, sightOf(can))
+        unsubscribed = true
+        group?.leave(subscriber)
+        if (group?.empty) drop(key, permissionsKeyOf(authorizer))
       }
     },
 
-    endAll(why) {
-      life += 1
-      for (const audiences of subjects.values()) for (const audience of audiences.values()) audience.end(why)
+    endAll(reason) {
+      epoch += 1
+      for (const groups of subjects.values()) for (const group of groups.values()) group.end(reason)
     },
   }
 }
 
-/** The same for all who may see the same: many tokens share a policy. */
-function sightOf(can: Authorizer): object {
-  return can.rules ?? can
+/** Identifies a set of permissions. Tokens with the same policies share it. */
+function permissionsKeyOf(authorizer: Authorizer): object {
+  return authorizer.rules ?? authorizer
 }

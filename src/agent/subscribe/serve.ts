@@ -1,7 +1,7 @@
 /**
- * Connections that begin with byte 8: gRPC, by which client agents since Consul 1.10 follow the health of services
- * (docs/internals/consul-versions.md), and ask for peerings (unary.ts). Each server answers from its own state, once that
- * is no older than what the asker has seen.
+ * Serves gRPC on the server port (protocol byte 8). Client agents since Consul 1.10 use it to subscribe to service
+ * health (docs/internals/consul-versions.md) and to read peerings (unary.ts). Each server responds from its own state,
+ * after catching up with the subscriber's index.
  */
 import { limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
@@ -28,20 +28,23 @@ import { makePublisher } from './publisher.ts'
 import { type Begin, makeSlices } from './slices.ts'
 import { answerUnary } from './unary.ts'
 
-/** A request holds a name and a token. */
+/** Maximum request size. A request holds only a name and a token. */
 const REQUEST_BYTES_MAX = 64 << 10
-/** Connections that are taken over in one turn: what they say at once is heard in the same. */
+/** Maximum number of connections accepted per event loop tick. Their first requests are handled in the same tick. */
 const ACCEPTED_MAX = 2
-/** Between two looks at whether this server has caught up. */
-const LOOK_MS: Millis = 20
+/** Polling interval while waiting for this server to catch up. */
+const POLL_MS: Millis = 20
 
-/** Of so many tokens whose rights have changed it is remembered when. */
-const CHANGED_MAX = 1_024
+/** Maximum number of tokens whose last ACL change is tracked. */
+const ACL_CHANGES_MAX = 1_024
 
-const RESET = new GrpcError(GRPC.aborted, 'another state took the place of this one: forget it and subscribe again')
-const OTHER_RIGHTS = new GrpcError(GRPC.aborted, 'what the token may see has changed: forget it and subscribe again')
+const RESET = new GrpcError(GRPC.aborted, 'subscription reset: a snapshot restore replaced the state, subscribe again')
+const ACL_CHANGED = new GrpcError(
+  GRPC.aborted,
+  'subscription reset: the permissions of the token changed, subscribe again',
+)
 const STOPPING = new GrpcError(GRPC.unknown, 'subscription closed: this server is shutting down')
-const BEHIND = new GrpcError(GRPC.unavailable, 'this server has not caught up with what was seen elsewhere')
+const BEHIND = new GrpcError(GRPC.unavailable, 'this server has not caught up with the requested index')
 const STREAMING_OFF = new GrpcError(GRPC.unimplemented, 'streaming is disabled on this server: rpc.enable_streaming')
 const NO_LEADER = new GrpcError(GRPC.unknown, ERRORS['no-leader'].text)
 
@@ -51,149 +54,151 @@ export interface SubscribeParts {
   store: Store
   replica: Pick<Replica, 'role' | 'status' | 'onReplaced' | 'stalled' | 'onStalled'>
   pool: Pick<Pool, 'call'>
-  /** Who answers in other datacenters. */
+  /** Selects servers in other datacenters. */
   router: Pick<Router, 'of' | 'failed'>
-  /** What tokens may do. */
   rights: FindRights
-  /** Answers whatever is no stream. */
+  /** Handles unary calls, subject to the request limits. */
   limited: Caller
   log: Log
 }
 
 export interface Subscriptions {
-  /** Takes over a connection. @returns what its events must be given to */
+  /** Takes over a connection. @returns the handler for its events */
   accept(conn: Conn): ConnHandler
-  /** Tells all who follow that this server stops; resolves when they have heard it. May be asked again. */
+  /** Ends all subscriptions with a shutdown error and resolves once that is sent. Idempotent. */
   stop(): Promise<void>
 }
 
-export function serveSubscriptions(parts: SubscribeParts): Subscriptions {
-  const { host, config, store, replica, pool, log } = parts
+export function serveSubscriptions(deps: SubscribeParts): Subscriptions {
+  const { host, config, store, replica, pool, log } = deps
   const begin = makeSlices(host)
   const beginAccept = makeSlices(host, ACCEPTED_MAX)
   const publisher = makePublisher(host, store, begin)
-  const forwarding = makeForwarding(host, parts.router)
+  const forwarding = makeForwarding(host, deps.router)
   const meters = grpcMeters(host.metrics)
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
-  const changed = new Map<string, Index>()
+  const aclChanges = new Map<string, Index>()
   let stopped = false
   replica.onReplaced(() => publisher.endAll(RESET))
-  // Other servers know more.
+  // Send subscribers to other servers, which are further ahead.
   replica.onStalled((entry) => {
     if (entry !== undefined) publisher.endAll(BEHIND)
   })
 
-  async function until(holds: () => boolean): Promise<boolean> {
+  async function until(condition: () => boolean): Promise<boolean> {
     const end = host.now() + config.rpcHoldTimeout
-    while (!holds()) {
+    while (!condition()) {
       if (stopped || host.now() >= end) return false
-      await new Promise<void>((done) => void host.wake(host.now() + LOOK_MS, done))
+      await new Promise<void>((done) => void host.wake(host.now() + POLL_MS, done))
     }
     return !stopped
   }
 
-  /** As with any read that may be stale: until a leader was heard of, nobody can say how old this state is. */
-  const heard = () => replica.role().leader !== null || replica.status().lastContact !== null
+  /** As for any stale read: the age of the state is unknown until there has been contact with a leader. */
+  const hadLeaderContact = () => replica.role().leader !== null || replica.status().lastContact !== null
 
-  /** Where the log ends by the leader's word. An index beyond that was seen in another life of the cluster. */
+  /** The leader's last log index. A subscriber's index beyond it is from before a restore or from another cluster. */
   async function endOfLog(): Promise<Index> {
     const { leading, leader } = replica.role()
     if (leading || leader === null) return replica.status().lastIndex
     return (await pool.call(leader.address, 'Status.RaftStats', {})).LastIndex
   }
 
-  /** @throws GrpcError when this server should not be asked now */
-  async function catchUp(seen: Index): Promise<void> {
+  /** @throws GrpcError if this server cannot serve the subscription now */
+  async function catchUp(clientIndex: Index): Promise<void> {
     if (replica.stalled() !== undefined) throw BEHIND
-    if (!(await until(heard))) throw stopped ? STOPPING : NO_LEADER
+    if (!(await until(hadLeaderContact))) throw stopped ? STOPPING : NO_LEADER
     let needed = replica.status().commitIndex
-    if (seen > needed) needed = Math.min(seen, await endOfLog().catch(() => seen))
+    if (clientIndex > needed) needed = Math.min(clientIndex, await endOfLog().catch(() => clientIndex))
     if (!(await until(() => store.applied >= needed))) throw stopped ? STOPPING : BEHIND
   }
 
-  /** Whoever follows by the token comes again soon, and waits for something later than what it knows. */
-  function noteChange(token: string): void {
-    changed.delete(token)
-    changed.set(token, store.applied)
-    if (changed.size > CHANGED_MAX) changed.delete(changed.keys().next().value!)
+  /**
+   * Records the index of an ACL change. The token's subscribers will resubscribe and need a later index than the one
+   * they have.
+   */
+  function recordAclChange(token: string): void {
+    aclChanges.delete(token)
+    aclChanges.set(token, store.applied)
+    if (aclChanges.size > ACL_CHANGES_MAX) aclChanges.delete(aclChanges.keys().next().value!)
   }
 
   async function subscribe(call: Http2Call, message: Uint8Array): Promise<Answering | undefined> {
     if (!config.streaming) throw STREAMING_OFF
     const request = decode(subscribeRequest, message)
-    const { Datacenter: datacenter, Index: seen, Token: token } = request
+    const { Datacenter: datacenter, Index: clientIndex, Token: token } = request
     if (datacenter !== '' && datacenter !== config.datacenter) return forwarding.forward(call, datacenter, message)
     const subject = subjectOf(request)
-    await catchUp(seen)
-    log.trace('new subscription', { ...subject, index: seen })
-    const rights = await parts.rights(token)
-    const follower = new Follower(call, begin, reportLimit)
-    const sight = { can: rights.can, since: changed.get(token) ?? 0 }
-    const leave = publisher.follow(subject, sight, follower, seen > 0)
-    const stay = rights.onEnd(() => {
-      noteChange(token)
-      follower.end(OTHER_RIGHTS)
+    await catchUp(clientIndex)
+    log.trace('new subscription', { ...subject, index: clientIndex })
+    const resolved = await deps.rights(token)
+    const subscriber = new Follower(call, begin, reportLimit)
+    const access = { can: resolved.can, since: aclChanges.get(token) ?? 0 }
+    const unsubscribe = publisher.follow(subject, access, subscriber, clientIndex > 0)
+    const stopWatchingToken = resolved.onEnd(() => {
+      recordAclChange(token)
+      subscriber.end(ACL_CHANGED)
     })
     return {
-      drained: () => follower.drained(),
+      drained: () => subscriber.drained(),
       gone() {
-        stay()
-        leave()
-        follower.gone()
+        stopWatchingToken()
+        unsubscribe()
+        subscriber.gone()
       },
     }
   }
 
-  function answer(
+  function handle(
     call: Http2Call,
     message: Uint8Array,
-    refuse: (error: unknown) => undefined,
+    fail: (error: unknown) => undefined,
   ): Promise<Answering | undefined> {
-    if (call.path === SUBSCRIBE_PATH) return subscribe(call, message).catch(refuse)
-    const answering = answerUnary(parts.limited, call, message)
-    answering.done.catch(refuse)
-    return Promise.resolve(answering)
+    if (call.path === SUBSCRIBE_PATH) return subscribe(call, message).catch(fail)
+    const listener = answerUnary(deps.limited, call, message)
+    listener.done.catch(fail)
+    return Promise.resolve(listener)
   }
 
   function onCall(call: Http2Call): void {
     const unframe = makeUnframe(REQUEST_BYTES_MAX)
     const ended = meters.stream()
-    let answering: Promise<Answering | undefined> | undefined
-    const refuse = (error: unknown): undefined => {
+    let listener: Promise<Answering | undefined> | undefined
+    const fail = (error: unknown): undefined => {
       endCall(call, asGrpcError(error))
     }
     call.open({
       data(chunk) {
         try {
           const [message] = unframe(chunk)
-          if (message !== undefined) answering ??= answer(call, message, refuse)
+          if (message !== undefined) listener ??= handle(call, message, fail)
         } catch (error) {
-          refuse(error)
+          fail(error)
         }
       },
       end() {
-        if (answering === undefined) refuse(new GrpcError(GRPC.invalidArgument, 'the request has no message'))
+        if (listener === undefined) fail(new GrpcError(GRPC.invalidArgument, 'the request has no message'))
       },
-      drain: () => void answering?.then((peer) => peer?.drained()),
+      drain: () => void listener?.then((peer) => peer?.drained()),
       close() {
         ended()
-        void answering?.then((peer) => peer?.gone())
+        void listener?.then((peer) => peer?.gone())
       },
     })
-    if (stopped) refuse(STOPPING)
+    if (stopped) fail(STOPPING)
   }
 
-  const door = serveHttp2(GRPC_HEADERS, onCall, reportLimit)
+  const server = serveHttp2(GRPC_HEADERS, onCall, reportLimit)
   return {
     accept(conn) {
       const ended = meters.connection()
-      return later(beginAccept, () => door.accept(conn), ended)
+      return deferAccept(beginAccept, () => server.accept(conn), ended)
     },
     stop() {
       stopped = true
       publisher.endAll(STOPPING)
       forwarding.stop()
-      return door.close()
+      return server.close()
     },
   }
 }
@@ -205,8 +210,8 @@ function subjectOf(request: SubscribeRequest): HealthSubject {
   if (topic !== SERVICE_HEALTH && topic !== SERVICE_HEALTH_CONNECT) {
     throw new GrpcError(GRPC.unimplemented, `topic ${topic} is not supported`)
   }
-  if (all) throw new GrpcError(GRPC.invalidArgument, 'health is told of one service at a time')
-  if (service === '') throw new GrpcError(GRPC.invalidArgument, 'the name of a service is missing')
+  if (all) throw new GrpcError(GRPC.invalidArgument, 'wildcard subscriptions are not supported for service health')
+  if (service === '') throw new GrpcError(GRPC.invalidArgument, 'missing service name')
   return { topic, service, peer: named?.PeerName || request.PeerName }
 }
 
@@ -216,29 +221,32 @@ function asGrpcError(error: unknown): GrpcError {
   return new GrpcError(GRPC.unknown, error instanceof Error ? error.message : String(error))
 }
 
-/** Taking over a connection takes a while, and hundreds may come at once. What it says before its turn is kept. */
-function later(begin: Begin, accept: () => ConnHandler, ended: () => void): ConnHandler {
+/**
+ * Defers the setup of a connection to a time-sliced task, since it is expensive and hundreds may arrive at once. Events
+ * are buffered until then.
+ */
+function deferAccept(begin: Begin, accept: () => ConnHandler, ended: () => void): ConnHandler {
   let handler: ConnHandler | undefined
-  let early: ((to: ConnHandler) => void)[] = []
-  const tell = (run: (to: ConnHandler) => void) => {
-    if (handler === undefined) early.push(run)
+  let buffered: ((to: ConnHandler) => void)[] = []
+  const deliver = (run: (to: ConnHandler) => void) => {
+    if (handler === undefined) buffered.push(run)
     else run(handler)
   }
   begin({
     next() {
       handler = accept()
-      for (const run of early) run(handler)
-      early = []
+      for (const run of buffered) run(handler)
+      buffered = []
       return { done: true, value: undefined }
     },
   })
   return {
-    data: (chunk) => tell((to) => to.data(chunk)),
-    end: () => tell((to) => to.end()),
-    drain: () => tell((to) => to.drain?.()),
+    data: (chunk) => deliver((to) => to.data(chunk)),
+    end: () => deliver((to) => to.end()),
+    drain: () => deliver((to) => to.drain?.()),
     close(error) {
       ended()
-      tell((to) => to.close(error))
+      deliver((to) => to.close(error))
     },
   }
 }

@@ -1,44 +1,47 @@
-/** Long work in steps, several at a time, that never holds the event loop for long. */
+/** A cooperative scheduler that interleaves long tasks in short time slices, so that none blocks the event loop. */
 import type { Host } from '../../host/host.ts'
 
-/** Then others get their turn. */
+/** Length of a time slice. */
 const SLICE_MS = 3
-/** What a step sends leaves the process at the end of the turn, which no clock sees before: some 40 us each. */
+/**
+ * Maximum steps per slice. A step's writes are flushed after the slice, so the clock misses their cost of about 40 µs
+ * each.
+ */
 const STEPS_MAX = 32
-/** The same of much that is sent: some 200 us for a piece of 16 KiB. */
+/** Maximum bytes sent per slice, for the same reason: a 16 KiB chunk costs about 200 µs. */
 const SENT_BYTES_MAX = 64 << 10
-/** Before the next work goes on. */
-const STEPS = 16
+/** Steps that a task runs before the next task gets its turn. */
+const STEPS_PER_TASK = 16
 
-/** Work that goes on by steps, each of which may say how many bytes it sent. */
+/** A task that runs in steps. A step may yield the number of bytes that it sent. */
 export type Steps = Iterator<unknown>
 
-/** Begins work, which goes on until it is done. */
-export type Begin = (work: Steps) => void
+/** Schedules a task, which then runs to completion. */
+export type Begin = (task: Steps) => void
 
-/** @param stepsMax of one turn */
+/** @param stepsMax maximum steps per event loop tick */
 export function makeSlices(host: Pick<Host, 'now' | 'soon'>, stepsMax = STEPS_MAX): Begin {
-  const works: Steps[] = []
+  const tasks: Steps[] = []
 
   function run(): void {
     const until = host.now() + SLICE_MS
     let steps = 0
     let sent = 0
-    const goesOn = () => steps < stepsMax && sent < SENT_BYTES_MAX && host.now() < until
-    while (works.length > 0 && goesOn()) {
-      const work = works.shift()!
+    const hasBudget = () => steps < stepsMax && sent < SENT_BYTES_MAX && host.now() < until
+    while (tasks.length > 0 && hasBudget()) {
+      const task = tasks.shift()!
       let done = false
-      for (const last = steps + STEPS; steps < last && !done && goesOn(); steps++) {
-        const step = work.next()
+      for (const last = steps + STEPS_PER_TASK; steps < last && !done && hasBudget(); steps++) {
+        const step = task.next()
         done = step.done === true
         if (typeof step.value === 'number') sent += step.value
       }
-      if (!done) works.push(work)
+      if (!done) tasks.push(task)
     }
-    if (works.length > 0) host.soon(run)
+    if (tasks.length > 0) host.soon(run)
   }
 
-  return (work) => {
-    if (works.push(work) === 1) host.soon(run)
+  return (task) => {
+    if (tasks.push(task) === 1) host.soon(run)
   }
 }

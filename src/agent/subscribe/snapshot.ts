@@ -1,6 +1,7 @@
 /**
- * All instances of a service, encoded bit by bit and for all who ask for them, and kept as good as new: what changes is put
- * behind them. After a server or a network comes back hundreds of agents ask for the same, while it goes on changing.
+ * The initial snapshot of a service's instances, encoded incrementally and shared by all subscribers. Later changes are
+ * appended, which keeps it usable: after an outage, hundreds of agents subscribe to the same service while it keeps
+ * changing.
  */
 import type { Index } from '../../base/units.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
@@ -10,30 +11,30 @@ import { subscribeEvent } from '../../wire/grpc/subscribe.ts'
 import { encode } from '../../wire/protobuf/protobuf.ts'
 import type { Follower } from './follower.ts'
 
-/** Events leave in pieces of about this size: a piece costs more than what stands in it. */
-const PIECE_BYTES = 16 << 10
-/** So much may be changed by what is put behind: then a new one is shorter. */
+/** Events are sent in chunks of about this size, because the cost per write exceeds the cost per byte. */
+const CHUNK_BYTES = 16 << 10
+/** Appended changes up to this size never make a snapshot stale. */
 const CHANGED_BYTES_MIN = 64 << 10
 
 export const eventFrame = (event: SubscribeEvent) => frame(encode(subscribeEvent, event))
 
-/** Somebody who has not heard yet that it is all. */
+/** A subscriber that has not received `EndOfSnapshot` yet. */
 interface Reader {
-  /** The next piece for it. */
+  /** Index of the next chunk to send. */
   at: number
-  /** So many changes must have been told: it came when some had not been. */
+  /** Number of change batches that must be published first: those that were pending when it joined. */
   after: number
 }
 
 export class Snapshot {
-  /** Nobody wants it any more. */
+  /** The snapshot is no longer needed. */
   over = false
-  /** Of what it shows. */
+  /** The index that the snapshot reflects. */
   #index: Index
   #end: Uint8Array | undefined
-  readonly #pieces: Uint8Array[] = []
+  readonly #chunks: Uint8Array[] = []
   #bytes = 0
-  /** What changed while it was being made: it belongs behind all pieces. Undefined once they are there. */
+  /** Changes that arrived during encoding, to be appended after the last chunk. Undefined once encoding is complete. */
   #changes: Uint8Array[] | undefined = []
   #changedBytes = 0
   readonly #readers = new Map<Follower, Reader>()
@@ -42,27 +43,27 @@ export class Snapshot {
     this.#index = index
   }
 
-  /** Longer than a new one would be. */
+  /** The appended changes have outgrown the snapshot, so a new one would be smaller. */
   get stale(): boolean {
     return this.#changes === undefined && this.#changedBytes > Math.max(CHANGED_BYTES_MIN, this.#bytes)
   }
 
-  /** @param after how many changes must have been told before it may hear that it is all */
-  showTo(follower: Follower, after: number): void {
-    this.#readers.set(follower, { at: 0, after })
-    this.#feed(follower)
+  /** @param after number of change batches that must be published before the subscriber gets `EndOfSnapshot` */
+  showTo(subscriber: Follower, after: number): void {
+    this.#readers.set(subscriber, { at: 0, after })
+    this.#feed(subscriber)
   }
 
-  leave(follower: Follower): void {
-    this.#readers.delete(follower)
+  leave(subscriber: Follower): void {
+    this.#readers.delete(subscriber)
   }
 
-  end(why: GrpcError): void {
+  end(reason: GrpcError): void {
     this.over = true
-    for (const reader of this.#readers.keys()) reader.end(why)
+    for (const reader of this.#readers.keys()) reader.end(reason)
   }
 
-  /** Whoever hears that it is all hears at least this index. */
+  /** Raises the index of `EndOfSnapshot` to at least this. */
   raise(index: Index): void {
     if (index <= this.#index) return
     this.#index = index
@@ -73,26 +74,26 @@ export class Snapshot {
     this.#index = Math.max(this.#index, index)
     this.#end = undefined
     this.#changedBytes += frame.length
-    const behind = this.#changes ?? this.#pieces
-    behind.push(frame)
+    const target = this.#changes ?? this.#chunks
+    target.push(frame)
   }
 
   /**
-   * Tells the next reader that it is all. From then on it is to be told of changes.
-   * @param told how many changes have been
+   * Sends `EndOfSnapshot` to the next reader and returns it. The caller must send it changes from then on.
+   * @param published number of change batches published so far
    */
-  finishOne(told: number): Follower | undefined {
+  finishOne(published: number): Follower | undefined {
     const [next] = this.#readers
-    if (next === undefined || this.#changes !== undefined || next[1].after > told) return undefined
-    const [follower] = next
-    this.#feed(follower)
-    this.#readers.delete(follower)
+    if (next === undefined || this.#changes !== undefined || next[1].after > published) return undefined
+    const [subscriber] = next
+    this.#feed(subscriber)
+    this.#readers.delete(subscriber)
     this.#end ??= eventFrame({ Index: this.#index, EndOfSnapshot: true })
-    follower.show(this.#end)
-    return follower
+    subscriber.show(this.#end)
+    return subscriber
   }
 
-  /** Encodes an instance a step. @param instances undefined in the place of one that is not shown */
+  /** Encodes one instance per step. @param instances undefined for each instance that is filtered out */
   *make(instances: Iterable<CheckServiceNode | undefined>): Generator<void> {
     const Index = this.#index
     let frames: Uint8Array[] = []
@@ -104,28 +105,28 @@ export class Snapshot {
       const event = eventFrame({ Index, ServiceHealth: { Op: REGISTER, CheckServiceNode } })
       frames.push(event)
       bytes += event.length
-      if (bytes < PIECE_BYTES) continue
+      if (bytes < CHUNK_BYTES) continue
       yield* this.#add(frames, bytes)
       frames = []
       bytes = 0
     }
     if (bytes > 0) yield* this.#add(frames, bytes)
-    for (const change of this.#changes ?? []) this.#pieces.push(change)
+    for (const change of this.#changes ?? []) this.#chunks.push(change)
     this.#changes = undefined
   }
 
-  /** Feeds a reader a step. */
+  /** Adds a chunk and sends it to one reader per step. */
   *#add(frames: Uint8Array[], bytes: number): Generator<void> {
     this.#bytes += bytes
-    this.#pieces.push(Buffer.concat(frames, bytes))
-    for (const follower of [...this.#readers.keys()]) {
-      this.#feed(follower)
+    this.#chunks.push(Buffer.concat(frames, bytes))
+    for (const subscriber of [...this.#readers.keys()]) {
+      this.#feed(subscriber)
       yield
     }
   }
 
-  #feed(follower: Follower): void {
-    const reader = this.#readers.get(follower)
-    if (reader !== undefined) while (reader.at < this.#pieces.length) follower.show(this.#pieces[reader.at++]!)
+  #feed(subscriber: Follower): void {
+    const reader = this.#readers.get(subscriber)
+    if (reader !== undefined) while (reader.at < this.#chunks.length) subscriber.show(this.#chunks[reader.at++]!)
   }
 }

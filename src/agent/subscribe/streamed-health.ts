@@ -1,7 +1,6 @@
 /**
- * The health of services for a client agent's callers: whoever waits for a change, or whose answer is kept, has it from a
- * stream of changes, one for each service and token, however many ask. All else is asked of the servers as ever, and so is
- * this where they serve no streams.
+ * Serves a client agent's blocking and cached `Health.ServiceNodes` queries from event streams, with one subscription
+ * per service and token. All other calls go to the servers as RPCs, and so do these if streaming is unavailable.
  * Source: Consul's agent/rpcclient/health (health.go), agent/submatview (store.go).
  */
 import { type Limit, limitReporter } from '../../base/limits.ts'
@@ -21,24 +20,27 @@ import { Following, type FollowingParts, type Upstream } from './following.ts'
 import { makePeers } from './peers.ts'
 import { makeSlices } from './slices.ts'
 
-/** A service that nobody asks for any more is followed for so long. */
+/** An unused subscription is closed after this long. */
 const IDLE_MS: Millis = 20 * 60_000
-const LOOK_MS: Millis = 60_000
-/** A server takes so many streams of one connection; who asks for more services waits for them by calls. */
-const FOLLOWED_MAX = 8_000
-const FOLLOWED: Limit = {
+const SWEEP_MS: Millis = 60_000
+/**
+ * Maximum number of subscriptions, within a server's stream limit per connection. Further services use blocking
+ * queries.
+ */
+const SUBSCRIPTIONS_MAX = 8_000
+const SUBSCRIPTIONS: Limit = {
   name: 'max_subscriptions',
   message: 'too many subscriptions: falling back to blocking queries; spread watches over more agents',
 }
-/** After streams have failed, calls are made in their place for so long at least. */
-const REST_MS: Millis = 5_000
-/** A server that serves none is asked for one again after so long, or when gossip has news of it. */
-const REFUSED_MS: Millis = 60_000
+/** Minimum time for which blocking queries are used after streaming has failed. */
+const FALLBACK_MS: Millis = 5_000
+/** A server without streaming is tried again after this long, or when gossip reports a change of it. */
+const UNSUPPORTED_MS: Millis = 60_000
 
 export interface StreamedHealthParts {
   host: Pick<Host, 'now' | 'wake' | 'soon' | 'dial' | 'random' | 'metrics'>
   config: Pick<RuntimeConfig, 'datacenter' | 'defaultQueryTime' | 'maxQueryTime'>
-  /** Asks servers. */
+  /** Makes RPCs to servers. */
   caller: Caller
   router: Pick<Router, 'of' | 'failed'>
   log: Log
@@ -46,55 +48,58 @@ export interface StreamedHealthParts {
 
 export interface StreamedHealth {
   caller: Caller
-  /** Gossip has news of a server. @param gone it has failed or left */
+  /** Reports a gossip event about a server. @param gone it has failed or left */
   heard(server: ServerInfo, gone: boolean): void
   stop(): void
 }
 
 export function streamedHealth({ host, config, caller, router, log }: StreamedHealthParts): StreamedHealth {
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
-  const followed = new Map<string, Following>()
-  /** Servers by name, and until when they are not asked. */
-  const refusing = new Map<string, number>()
+  const materializers = new Map<string, Following>()
+  /** Servers without streaming, by name, with the time until which they are skipped. */
+  const unsupportedUntil = new Map<string, number>()
   const peers = makePeers(host)
   const begin = makeSlices(host)
-  let cancelLook: Cancel | undefined
+  let cancelSweep: Cancel | undefined
   let stopped = false
 
   const upstream: Upstream = {
     peers,
     servers: () =>
-      router.of(config.datacenter).filter(({ name, failed }) => !failed && (refusing.get(name) ?? 0) <= host.now()),
+      router
+        .of(config.datacenter)
+        .filter(({ name, failed }) => !failed && (unsupportedUntil.get(name) ?? 0) <= host.now()),
     failed: router.failed,
     refuses({ name }) {
-      if (!refusing.has(name)) log.info('this server serves no streams: it is asked by calls', { server: name })
-      refusing.set(name, host.now() + REFUSED_MS)
+      if (!unsupportedUntil.has(name))
+        log.info('server does not support streaming, falling back to blocking queries', { server: name })
+      unsupportedUntil.set(name, host.now() + UNSUPPORTED_MS)
     },
   }
 
-  function lookLater(): void {
-    cancelLook ??= host.wake(host.now() + LOOK_MS, () => {
-      cancelLook = undefined
-      for (const [key, each] of followed) {
+  function scheduleSweep(): void {
+    cancelSweep ??= host.wake(host.now() + SWEEP_MS, () => {
+      cancelSweep = undefined
+      for (const [key, each] of materializers) {
         if (each.watched || host.now() - each.askedAt < IDLE_MS) continue
         each.stop()
-        followed.delete(key)
+        materializers.delete(key)
       }
-      if (followed.size > 0) lookLater()
+      if (materializers.size > 0) scheduleSweep()
     })
   }
 
-  /** @returns undefined where it is to be asked for by calls */
-  function following(args: ServiceSpecificRequest): Following | undefined {
+  /** @returns undefined if the query must fall back to RPC */
+  function materializerFor(args: ServiceSpecificRequest): Following | undefined {
     const { ServiceName: service, Token = '', Datacenter = '', Connect, PeerName = '' } = args
     const topic = Connect ? SERVICE_HEALTH_CONNECT : SERVICE_HEALTH
     const datacenter = Datacenter || config.datacenter
     const key = [topic, datacenter, Token, fold(PeerName), fold(service)].join('\0')
-    const known = followed.get(key)
-    const { overSince = null } = known ?? {}
-    if (known !== undefined && (overSince === null || host.now() - overSince < REST_MS)) return known
-    if (known === undefined && followed.size >= FOLLOWED_MAX) {
-      reportLimit(FOLLOWED, { max: FOLLOWED_MAX })
+    const existing = materializers.get(key)
+    const { overSince = null } = existing ?? {}
+    if (existing !== undefined && (overSince === null || host.now() - overSince < FALLBACK_MS)) return existing
+    if (existing === undefined && materializers.size >= SUBSCRIPTIONS_MAX) {
+      reportLimit(SUBSCRIPTIONS, { max: SUBSCRIPTIONS_MAX })
       return undefined
     }
     const NamedSubject = { Key: service, Namespace: '', Partition: '', PeerName }
@@ -102,29 +107,29 @@ export function streamedHealth({ host, config, caller, router, log }: StreamedHe
       ...{ Topic: topic, Token, Datacenter: datacenter, NamedSubject },
       ...{ WildcardSubject: false, Key: '', PeerName: '' },
     }
-    const made = new Following({ host, begin, upstream, subject, log })
-    followed.set(key, made)
-    lookLater()
-    return made
+    const created = new Following({ host, begin, upstream, subject, log })
+    materializers.set(key, created)
+    scheduleSweep()
+    return created
   }
 
-  /** @returns undefined where it is to be asked for by calls */
+  /** @returns undefined if the query must fall back to RPC */
   async function health(
     args: ServiceSpecificRequest,
     context: CallContext,
   ): Promise<IndexedCheckServiceNodes | undefined> {
-    const wanted = selected(args)
-    const found = wanted && following(args)
+    const filter = filterOf(args)
+    const found = filter && materializerFor(args)
     if (found === undefined) return undefined
     const waitMs = Math.min(args.MaxQueryTime || config.defaultQueryTime, config.maxQueryTime) / NANOS_PER_MS
-    const shown = await found.next(args.MinQueryIndex ?? 0, host.now() + waitMs, context.signal)
-    if (shown === undefined) return undefined
-    const Nodes = shown.instances.filter(wanted!)
-    return { Index: shown.index, KnownLeader: true, LastContact: 0, Nodes, streamed: true }
+    const view = await found.next(args.MinQueryIndex ?? 0, host.now() + waitMs, context.signal)
+    if (view === undefined) return undefined
+    const Nodes = view.instances.filter(filter!)
+    return { Index: view.index, KnownLeader: true, LastContact: 0, Nodes, streamed: true }
   }
 
   async function call<M extends Method>(method: M, args: Args<M>, context: CallContext = {}): Promise<Reply<M>> {
-    if (!stopped && method === 'Health.ServiceNodes' && streams(args as ServiceSpecificRequest)) {
+    if (!stopped && method === 'Health.ServiceNodes' && isStreamable(args as ServiceSpecificRequest)) {
       const found = await health(args as ServiceSpecificRequest, context)
       if (found !== undefined) return found as Reply<M>
     }
@@ -134,27 +139,29 @@ export function streamedHealth({ host, config, caller, router, log }: StreamedHe
   return {
     caller: { call, peek: (method, args) => caller.peek(method, args) },
     heard({ name, address }, gone) {
-      refusing.delete(name)
+      unsupportedUntil.delete(name)
       if (gone) peers.drop(address)
-      else for (const [key, { overSince }] of followed) if (overSince !== null) followed.delete(key)
+      else for (const [key, { overSince }] of materializers) if (overSince !== null) materializers.delete(key)
     },
     stop() {
       stopped = true
-      cancelLook?.()
-      for (const each of followed.values()) each.stop()
+      cancelSweep?.()
+      for (const each of materializers.values()) each.stop()
       peers.stop()
     },
   }
 }
 
-/** Those that wait for a change, or are kept; what servers order or add to is theirs to answer. */
-function streams(args: ServiceSpecificRequest): boolean {
+/**
+ * Only blocking and cached queries are streamed, and none that need the server to sort, merge or confirm the result.
+ */
+function isStreamable(args: ServiceSpecificRequest): boolean {
   if (!args.UseCache && !args.MinQueryIndex) return false
   return !args.Ingress && !args.Source?.Node && !args.MergeCentralConfig && !args.RequireConsistent
 }
 
-/** @returns undefined where the servers have to say what is wrong with it */
-function selected(args: ServiceSpecificRequest): ReturnType<typeof selectionOf> {
+/** @returns undefined for an invalid request, so that a server produces the error */
+function filterOf(args: ServiceSpecificRequest): ReturnType<typeof selectionOf> {
   if (args.ServiceName === '') return undefined
   try {
     return selectionOf(args) ?? (() => true)

@@ -1,4 +1,4 @@
-/** Methods that Consul's agents call by gRPC, answered as any other call. */
+/** Serves the unary gRPC methods that Consul agents call, through the ordinary RPC dispatch. */
 import type { Http2Call } from '../../host/http2/http2.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import type { Caller, Gone } from '../../model/rpc.ts'
@@ -7,22 +7,22 @@ import { decode, encode, type Message } from '../../wire/protobuf/protobuf.ts'
 import { GRPC_METHODS, grpcMethodAt, metaHeaders, optionsOf } from '../../wire/rpc/grpc-methods.ts'
 import type { Answering } from './follower.ts'
 
-/** `done` rejects with GrpcError for what nobody here answers, and ConsulError for what is refused. */
+/** `done` rejects with GrpcError for an unknown method, and with ConsulError if the call fails. */
 export function answerUnary(caller: Caller, call: Http2Call, message: Uint8Array): { done: Promise<void> } & Answering {
-  const leaving = new AbortController()
-  return { done: answer(caller, call, message, leaving.signal), drained() {}, gone: () => leaving.abort() }
+  const controller = new AbortController()
+  return { done: respond(caller, call, message, controller.signal), drained() {}, gone: () => controller.abort() }
 }
 
-async function answer(caller: Caller, call: Http2Call, message: Uint8Array, signal: Gone): Promise<void> {
+async function respond(caller: Caller, call: Http2Call, message: Uint8Array, signal: Gone): Promise<void> {
   const method = grpcMethodAt(call.path)
   if (method === undefined) {
     const isPeering = call.path.startsWith('/hashicorp.consul.internal.peering.')
-    const why = isPeering ? 'cluster peering is not built yet in Proconsul' : `unknown method ${call.path}`
-    throw new GrpcError(GRPC.unimplemented, why)
+    const reason = isPeering ? 'cluster peering is not implemented in Proconsul' : `unknown method ${call.path}`
+    throw new GrpcError(GRPC.unimplemented, reason)
   }
   const { args, reply } = GRPC_METHODS[method]
-  const asked = { ...decode(args as Message<object>, message), ...optionsOf(call.headers) }
-  const found = await caller.call(method, asked as never, { signal })
-  call.write(frame(encode(reply as Message<unknown>, found)), metaHeaders(found as Partial<QueryMeta>))
+  const request = { ...decode(args as Message<object>, message), ...optionsOf(call.headers) }
+  const result = await caller.call(method, request as never, { signal })
+  call.write(frame(encode(reply as Message<unknown>, result)), metaHeaders(result as Partial<QueryMeta>))
   call.end({ 'grpc-status': String(GRPC.ok) })
 }

@@ -1,7 +1,7 @@
 /**
- * What a stream of changes adds up to: the instances of a service, in the order in which servers list them. Each change
- * costs what changed and a copy of the list, whose items are shared by all who look at it.
- * Source: Consul's agent/submatview (handler.go), agent/rpcclient/health (view.go).
+ * The materialized view of an event stream: the instances of a service, in the order in which servers list them. The
+ * list is copy-on-write, and its items are shared by all readers. Source: Consul's agent/submatview (handler.go),
+ * agent/rpcclient/health (view.go).
  */
 import type { Index } from '../../base/units.ts'
 import { serviceKey } from '../../core/store/engine/tables.ts'
@@ -9,21 +9,21 @@ import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { DEREGISTER, type ServiceHealthUpdate, type SubscribeEvent } from '../../model/subscribe.ts'
 
 export class View {
-  /** Of what it shows; 0 until it shows all that there is. */
+  /** Index of the view; 0 until the snapshot is complete. */
   index: Index = 0
-  /** Sorted, with their instances in the same places. */
+  /** Sorted, and parallel to `#instances`. */
   #keys: string[] = []
   #instances: CheckServiceNode[] = []
-  /** Somebody has the list: the next change makes a new one. */
-  #shown = false
+  /** The list has been handed out, so the next change must copy it. */
+  #shared = false
 
-  /** Never changed afterwards. */
+  /** The returned list is never modified. */
   get instances(): readonly CheckServiceNode[] {
-    this.#shown = true
+    this.#shared = true
     return this.#instances
   }
 
-  /** @returns whether it shows something new now, and all of it */
+  /** Applies an event. @returns whether the view has changed and is complete */
   take(event: SubscribeEvent): boolean {
     if (event.EndOfSnapshot) {
       this.index = event.Index
@@ -38,19 +38,19 @@ export class View {
 
   #put({ Op, CheckServiceNode: instance }: ServiceHealthUpdate): void {
     const { Node, Service } = instance
-    // The catalog's order, and behind it the names to the letter: by these instances are told apart.
+    // The catalog's sort key, followed by the case-sensitive names that identify the instance.
     const key = `${serviceKey(Node.Node, Service.ID)}\0${Node.Node}\0${Service.ID}`
-    const at = this.#placeOf(key)
-    const known = this.#keys[at] === key
-    if (Op === DEREGISTER && !known) return
-    if (this.#shown) {
+    const at = this.#indexOf(key)
+    const exists = this.#keys[at] === key
+    if (Op === DEREGISTER && !exists) return
+    if (this.#shared) {
       this.#instances = this.#instances.slice()
-      this.#shown = false
+      this.#shared = false
     }
     if (Op === DEREGISTER) {
       this.#keys.splice(at, 1)
       this.#instances.splice(at, 1)
-    } else if (known) this.#instances[at] = instance
+    } else if (exists) this.#instances[at] = instance
     else if (at === this.#keys.length) {
       this.#keys.push(key)
       this.#instances.push(instance)
@@ -60,8 +60,8 @@ export class View {
     }
   }
 
-  /** Where the key stands, or belongs. Servers tell all that there is in order: then it is the end. */
-  #placeOf(key: string): number {
+  /** Binary search for the key's position. Snapshots arrive sorted, so the end is checked first. */
+  #indexOf(key: string): number {
     const keys = this.#keys
     let [low, high] = [0, keys.length]
     if (high === 0 || keys[high - 1]! < key) return high

@@ -68,7 +68,7 @@ const readString: Reader<string> = (value, name, errors) => {
 }
 
 const READERS: { [K in Kind]: Reader<Values[K]> } = {
-  text: readString,
+  string: readString,
 
   strings(value, name, errors) {
     const items = Array.isArray(value) ? value : isMap(value) && Object.keys(value).length === 0 ? [] : [value]

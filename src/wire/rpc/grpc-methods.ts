@@ -1,6 +1,7 @@
 /**
- * The methods that Consul's agents call by gRPC alone: cluster peering and leadership transfer. Query options and metadata travel
- * in headers. Source: Consul's proto/private/pbpeering, pboperator and agent/grpc-external (options.go, querymeta.go).
+ * The methods that Consul agents call only over gRPC: cluster peering and leadership transfer. Query options and
+ * metadata travel in headers. Source: Consul's proto/private/pbpeering, pboperator and agent/grpc-external (options.go,
+ * querymeta.go).
  */
 import { formatGoDuration, parseGoDuration } from '../../base/go-duration.ts'
 import type { Empty } from '../../model/catalog.ts'
@@ -50,7 +51,7 @@ export function isByGrpc(method: Method): method is GrpcMethod {
   return Object.hasOwn(GRPC_METHODS, method)
 }
 
-/** @returns undefined for the path of no method */
+/** @returns undefined for an unknown path */
 export function grpcMethodAt(path: string): GrpcMethod | undefined {
   return (Object.keys(GRPC_METHODS) as GrpcMethod[]).find((method) => GRPC_METHODS[method].path === path)
 }
