@@ -1,6 +1,6 @@
 /**
- * One agent: its identity, its data directory, its part in the cluster (server.ts or client.ts) and its doors. Embedders hold what
- * this file returns; everything with a meaning of Consul's own is decided further down.
+ * Assembles one agent: its identity, data directory, cluster role (server.ts or client.ts) and listeners. Embedders use
+ * the `Agent` returned here. Consul's own semantics are implemented in lower layers.
  */
 import { close, Ends, stop as stopPart } from '../base/ends.ts'
 import { joinHostPort, socketPath } from '../base/host-port.ts'
@@ -29,62 +29,64 @@ export interface Agent extends Caller {
   readonly nodeName: string
   readonly nodeId: string
   readonly datacenter: string
-  /** URL of the first HTTP door, or else of the first of HTTPS, without a final slash; "" when there is none. */
+  /** URL of the first HTTP listener, or else the first HTTPS one, without a trailing slash; "" if there is none. */
   readonly http: string
-  /** Where DNS is answered, over UDP and TCP; undefined when it is not. */
+  /** Address of the DNS listener (UDP and TCP); undefined if DNS is disabled. */
   readonly dns: Address | undefined
-  /** Resolves once a leader answers and this node is in the catalog. Rejects when the agent is stopped before. */
+  /** Resolves once there is a leader and this node is in the catalog. Rejects if the agent stops first. */
   readonly ready: Promise<void>
-  /** Resolves once all is closed; rejects when the agent has ended itself because it could not go on. */
+  /** Resolves after shutdown. Rejects if the agent stopped because of a fatal error. */
   readonly ended: Promise<void>
-  /** Leaves the cluster in good order; the doors stay open until `stop`. */
+  /** Leaves the cluster gracefully. Listeners stay open until `stop`. */
   leave(): Promise<void>
-  /** Reads the configuration again and takes up what can change. Rejects with what is wrong; nothing changes then. */
+  /** Reloads the configuration and applies the reloadable settings. If it is invalid, rejects and changes nothing. */
   reload(): Promise<void>
-  /** Closes the doors and lets go of the disk; what was acknowledged stays. May be called again. */
+  /** Closes the listeners and releases the data directory. Acknowledged writes are preserved. Idempotent. */
   stop(): Promise<void>
 }
 
-/** The cluster is asked by embedders before they call it ready; it answers within an election. */
+/** Timeout of `ready`; long enough for an election. */
 const READY_WAIT_MS = 60_000
-/** A client agent knows at once that it knows no server. */
-const READY_PAUSE_MS = 50
+/** Retry delay of `ready`: a client agent without known servers fails immediately. */
+const READY_RETRY_MS = 50
 
 export interface StartOptions {
-  /** Called once it is known who this agent is, before it does anything that others can see. */
+  /** Called once the node ID is known, before the agent does anything visible to others. */
   identified?(nodeId: string): void
-  /** Called once the agent measures itself, with what gives the numbers of the last interval that has ended. */
+  /** Called once telemetry has started, with a function that returns the last completed metrics interval. */
   measuring?(latest: () => Interval): void
   /**
-   * Reads the configuration again from where it came. Throws what is wrong with it.
-   * @param given settings that count where nothing else is said: from the servers (auto_config)
+   * Loads the configuration again from its source, and throws if it is invalid.
+   * @param given settings from the servers (auto_config), which have the lowest precedence
    */
   reread?(given?: Record<string, unknown>): RuntimeConfig | Promise<RuntimeConfig>
-  /** Called with what a reload has brought, once all of it holds. */
+  /** Called with the new configuration after a successful reload. */
   reloaded?(config: RuntimeConfig): void
-  /** Gives up a start that waits for servers, as that of a client agent without a certificate does. */
+  /** Cancels a startup that is waiting for servers, such as that of a client agent without a certificate. */
   signal?: AbortSignal
 }
 
-/**
- * @throws an error that names the address, file or setting that is in the way; nothing is left open then
- */
-export async function startAgentOn(given: RuntimeConfig, bare: Host, options: StartOptions = {}): Promise<Agent> {
+/** @throws an error naming the address, file or setting that prevents startup; all resources are released first */
+export async function startAgentOn(
+  initialConfig: RuntimeConfig,
+  baseHost: Host,
+  options: StartOptions = {},
+): Promise<Agent> {
   const hideSecrets = ({ said }: RuntimeConfig) => {
-    for (const secret of secretsIn(said)) bare.log.secrets.hide(secret)
+    for (const secret of secretsIn(said)) baseHost.log.secrets.hide(secret)
   }
-  let config = given
+  let config = initialConfig
   hideSecrets(config)
-  const life = makeLife(config, bare.log)
-  const { ends, ended, stop } = life
+  const lifecycle = makeLifecycle(config, baseHost.log)
+  const { ends, ended, stop } = lifecycle
   try {
-    const disk = ends.adopt(await bare.disk(config.dataDir, config.encryption), close)
-    const nodeId = await findNodeId(config, bare, disk)
+    const disk = ends.adopt(await baseHost.disk(config.dataDir, config.encryption), close)
+    const nodeId = await findNodeId(config, baseHost, disk)
     const { dataDir, server } = config
-    const telemetry = await startTelemetry(config.telemetry, bare, { nodeId, dataDir, server }, ends)
-    const measured = telemetry.registry
-    options.measuring?.(() => measured.latest())
-    const host = { ...bare, metrics: measured }
+    const telemetry = await startTelemetry(config.telemetry, baseHost, { nodeId, dataDir, server }, ends)
+    const registry = telemetry.registry
+    options.measuring?.(() => registry.latest())
+    const host = { ...baseHost, metrics: registry }
     options.identified?.(nodeId)
     const stopAgent = (failure?: Error) => void stop(failure).catch(() => {})
     const tls = await openTls(config, makeHandshakeLog(host))
@@ -93,7 +95,7 @@ export async function startAgentOn(given: RuntimeConfig, bare: Host, options: St
     const expiry = watchExpiry(host, host.log)
     ends.defer(expiry.stop)
     expiry.watch(config.tls.internalRpc.terms.cert)
-    const introduction = await introduced({ config, host, disk, tls, tokens, certifier, expiry }, options)
+    const introduction = await bootstrapFromServers({ config, host, disk, tls, tokens, certifier, expiry }, options)
     if (introduction !== undefined) {
       config = introduction.config
       hideSecrets(config)
@@ -102,15 +104,15 @@ export async function startAgentOn(given: RuntimeConfig, bare: Host, options: St
     const reloads = makeReloads(host.log, introduction?.reread ?? options.reread)
     const { onReload } = reloads
     onReload(hideSecrets)
-    // First of all, since they may still refuse.
+    // These run first, because they can still reject the reload.
     onReload((fresh) => disk.changeKeys?.(fresh.encryption))
     onReload((fresh) => tls.take({ ...fresh, ports: config.ports }))
     if (introduction?.certified === undefined) {
       onReload((fresh) => expiry.watch(fresh.tls.internalRpc.terms.cert))
     }
     onReload((fresh) => tokens.configure(fresh.acl))
-    const node = await life.startNode({
-      ...{ config, nodeId, host, disk, tokens, tls, certifier, stopAgent, reloads, measured, ends },
+    const node = await lifecycle.startNode({
+      ...{ config, nodeId, host, disk, tokens, tls, certifier, stopAgent, reloads, measured: registry, ends },
       ...(introduction && { introduction }),
     })
     const { backend } = node
@@ -139,39 +141,41 @@ export async function startAgentOn(given: RuntimeConfig, bare: Host, options: St
       stop: () => stop(),
     }
   } catch (error) {
-    await life.end().catch((why: unknown) => bare.log.error('failed to shut down', { error: messageOf(why) }))
+    await lifecycle
+      .end()
+      .catch((shutdownError: unknown) => baseHost.log.error('failed to shut down', { error: messageOf(shutdownError) }))
     throw error
   }
 }
 
-/** Of a client agent that has its certificate from the servers; undefined for all others. */
-async function introduced(
-  parts: Omit<IntroduceParts, 'reread'>,
+/** Runs auto-config or auto-encrypt on a client agent that uses them; otherwise returns undefined. */
+async function bootstrapFromServers(
+  deps: Omit<IntroduceParts, 'reread'>,
   { reread, signal = new AbortController().signal }: StartOptions,
 ): Promise<Introduction | undefined> {
-  const { config } = parts
+  const { config } = deps
   if (config.automatic.client === undefined) return undefined
   const { introduce } = await import('./automatic/introduce.ts')
-  return introduce({ ...parts, reread: (given) => reread?.(given) ?? config }, signal)
+  return introduce({ ...deps, reread: (given) => reread?.(given) ?? config }, signal)
 }
 
-/** Of one agent: its one way down, from however far its start has come. */
-function makeLife(config: RuntimeConfig, log: Log) {
+/** Creates an agent's single shutdown path, which works at any stage of startup. */
+function makeLifecycle(config: RuntimeConfig, log: Log) {
   const kind = config.server ? 'server' : 'client'
   const ends = new Ends()
-  let begun = false
+  let nodeStarted = false
   let node: RunningNode | undefined
   let stopping: Promise<void> | undefined
   let finish: (failure?: unknown) => void = () => {}
   const ended = new Promise<void>((done, fail) => {
     finish = (failure) => (failure === undefined ? done() : fail(failure))
   })
-  // Nobody has to wait for it.
+  // Avoids an unhandled rejection if nobody awaits it.
   ended.catch(() => {})
 
   function end(): Promise<void> {
-    if (begun) log.named(kind).info(`shutting down ${kind}`)
-    // The doors wait for what is under way, and nobody may then still wait for a change.
+    if (nodeStarted) log.named(kind).info(`shutting down ${kind}`)
+    // Listeners wait for in-flight requests when they close, so end blocking queries first.
     node?.turnAway()
     return ends.disposeAsync()
   }
@@ -193,13 +197,13 @@ function makeLife(config: RuntimeConfig, log: Log) {
     ends,
     ended,
     end,
-    /** A client agent never loads what only a server needs. */
-    async startNode(parts: NodeParts): Promise<RunningNode> {
-      begun = true
+    /** Imports on demand, so that a client agent never loads server code. */
+    async startNode(deps: NodeParts): Promise<RunningNode> {
+      nodeStarted = true
       const start = config.server
         ? (await import('./server.ts')).startServer
         : (await import('./client.ts')).startClient
-      node = await start(parts)
+      node = await start(deps)
       return node
     },
     stop(failure?: Error): Promise<void> {
@@ -209,8 +213,8 @@ function makeLife(config: RuntimeConfig, log: Log) {
   }
 }
 
-/** Before a leader there are no tokens either. */
-const EARLY = new Set(['no-leader', 'no-servers', 'acl-not-found'])
+/** Errors that are expected before the first election, when tokens do not exist yet either. */
+const STARTUP_ERRORS = new Set(['no-leader', 'no-servers', 'acl-not-found'])
 
 async function whenReady(
   caller: Caller,
@@ -223,23 +227,23 @@ async function whenReady(
     const leftMs = until - host.now()
     try {
       const wait = { MinQueryIndex: index, MaxQueryTime: Math.max(1, leftMs) * NANOS_PER_MS }
-      const asked = { ...wait, Node: nodeName, Token: tokens.forAgent() }
-      const { NodeServices, Index, ResultsFilteredByACLs } = await caller.call('Catalog.NodeServiceList', asked)
-      // An agent that may not see itself is there all the same.
+      const args = { ...wait, Node: nodeName, Token: tokens.forAgent() }
+      const { NodeServices, Index, ResultsFilteredByACLs } = await caller.call('Catalog.NodeServiceList', args)
+      // A result filtered by ACLs also shows that the node exists.
       if (NodeServices.Node !== null || ResultsFilteredByACLs === true) return
       if (leftMs < 0) throw new ConsulError('refused', `${nodeName} has not appeared in the catalog`)
       index = Index
     } catch (error) {
-      const early = error instanceof ConsulError && EARLY.has(error.code)
-      if (!early || leftMs < 0) throw error
-      await new Promise<void>((done) => void host.wake(host.now() + READY_PAUSE_MS, done))
+      const isRetryable = error instanceof ConsulError && STARTUP_ERRORS.has(error.code)
+      if (!isRetryable || leftMs < 0) throw error
+      await new Promise<void>((done) => void host.wake(host.now() + READY_RETRY_MS, done))
     }
   }
 }
 
-/** A unix socket is its own. */
-function urlOf(scheme: 'http' | 'https', door: Listener | undefined): string {
-  if (door === undefined) return ''
-  const { host, port } = door.address
+/** A Unix socket address is already a URL. */
+function urlOf(scheme: 'http' | 'https', listener: Listener | undefined): string {
+  if (listener === undefined) return ''
+  const { host, port } = listener.address
   return socketPath(host) === undefined ? `${scheme}://${joinHostPort(host, port)}` : host
 }

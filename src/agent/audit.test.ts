@@ -1,4 +1,4 @@
-/** The audit log of an agent with access control: who asked for what, and that no secret is in it. */
+/** The audit log of an agent with ACLs: it records who made each request, and contains no secrets. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -46,10 +46,10 @@ suite('audit log', () => {
     rmSync(folder, { recursive: true, force: true })
   })
 
-  const ask = (method: string, path: string, headers: Record<string, string> = {}) =>
+  const send = (method: string, path: string, headers: Record<string, string> = {}) =>
     fetch(agent.http + path, { method, headers, ...(method === 'PUT' && { body: 'the value' }) })
 
-  /** Of the requests for this path, once the last of them is answered. */
+  /** Returns the events for an endpoint, once its last request has completed. */
   async function events(endpoint: string, queryPart = ''): Promise<Event['payload'][]> {
     for (;;) {
       const text = readFileSync(join(folder, 'audit.json'), 'utf8')
@@ -68,9 +68,9 @@ suite('audit log', () => {
     }
   }
 
-  test('a request is told when it comes and when it is answered, with its token’s accessor', async () => {
+  test('logs the start and completion of a request, with its token’s accessor', async () => {
     assert.equal(
-      (await ask('PUT', '/v1/kv/a?cas=0&dc=dc1', { 'X-Consul-Token': ROOT, 'User-Agent': 'me' })).status,
+      (await send('PUT', '/v1/kv/a?cas=0&dc=dc1', { 'X-Consul-Token': ROOT, 'User-Agent': 'me' })).status,
       200,
     )
     const [begin, end] = await events('/v1/kv/a')
@@ -86,11 +86,11 @@ suite('audit log', () => {
     assert.deepEqual(request, { operation: 'PUT', endpoint: '/v1/kv/a', query: 'cas=0&dc=dc1', user_agent: 'me' })
   })
 
-  test('refusals are told too, with who was refused', async () => {
-    await ask('PUT', '/v1/kv/b')
+  test('logs denied requests with their caller', async () => {
+    await send('PUT', '/v1/kv/b')
     const [, anonymous] = await events('/v1/kv/b')
     assert.deepEqual([anonymous!.auth.accessor_id, anonymous!.response], [ANONYMOUS, { status: '403' }])
-    await ask('GET', `/v1/kv/c?token=${UNKNOWN}`)
+    await send('GET', `/v1/kv/c?token=${UNKNOWN}`)
     const [, unknown] = await events('/v1/kv/c')
     assert.deepEqual([unknown!.auth, unknown!.response], [{ accessor_id: '' }, { status: '403' }])
     assert.equal(unknown!.request.query, 'token=<hidden>')
@@ -98,7 +98,7 @@ suite('audit log', () => {
 
   /** @returns the first event of the stream */
   async function follow(url: string, query = '', headers: Record<string, string> = {}) {
-    const response = await ask('GET', `/v1/follow?url=${encodeURIComponent(url)}${query}`, headers)
+    const response = await send('GET', `/v1/follow?url=${encodeURIComponent(url)}${query}`, headers)
     let text = ''
     for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) {
       text += chunk
@@ -108,7 +108,7 @@ suite('audit log', () => {
   }
 
   test('each read of /v1/follow is logged with its own token and status', async () => {
-    await ask('PUT', '/v1/kv/followed/inner', { 'X-Consul-Token': ROOT })
+    await send('PUT', '/v1/kv/followed/inner', { 'X-Consul-Token': ROOT })
     assert.equal((await follow(`/v1/kv/followed/?recurse&token=${ROOT}`)).Kind, 'value')
     const inner = (await events('/v1/kv/followed/')).at(-1)!
     assert.deepEqual([inner.auth.description, inner.response], ['Initial Management Token', { status: '200' }])
@@ -129,9 +129,9 @@ suite('audit log', () => {
     assert.equal(decodeURIComponent(query!), 'url=/v1/kv/nested?dc=dc1&%74oken=<hidden>')
   })
 
-  test('no secret is told, wherever it was put', async () => {
-    await ask('GET', `/v1/acl/info/${ROOT}?token=${ROOT}`, { 'User-Agent': `curl ${ROOT}` })
-    await ask('GET', `/v1/kv/with/${UNKNOWN}`, { 'X-Consul-Token': UNKNOWN })
+  test('hides secrets wherever they appear', async () => {
+    await send('GET', `/v1/acl/info/${ROOT}?token=${ROOT}`, { 'User-Agent': `curl ${ROOT}` })
+    await send('GET', `/v1/kv/with/${UNKNOWN}`, { 'X-Consul-Token': UNKNOWN })
     assert.equal((await events('/v1/acl/info/<hidden>'))[0]!.request.user_agent, 'curl hidden')
     assert.equal((await events('/v1/kv/with/hidden')).length, 2)
   })

@@ -1,4 +1,4 @@
-/** Opens the audit log where the configuration wants one, and puts it around the HTTP API. */
+/** Opens the configured audit log sinks and wraps the HTTP handler with audit logging. */
 import { close, type Ends } from '../base/ends.ts'
 import { uuid } from '../base/random.ts'
 import type { EventFile, Host, HttpHandler } from '../host/host.ts'
@@ -16,16 +16,16 @@ export interface AuditParts {
   onReload: OnReload
 }
 
-/** @returns the handler as it was where no events are kept. Rejects when a file cannot be opened. */
-export async function withAudit(handle: HttpHandler, parts: AuditParts): Promise<HttpHandler> {
-  const { sinks, host, backend, ends, onReload } = parts
+/** @returns the handler unchanged if there are no sinks. Rejects if a file cannot be opened. */
+export async function withAudit(handle: HttpHandler, deps: AuditParts): Promise<HttpHandler> {
+  const { sinks, host, backend, ends, onReload } = deps
   const files: EventFile[] = []
   for (const sink of sinks) {
     const file = await openSink(sink, host)
     if (file !== undefined) files.push(ends.adopt(file, close))
   }
   if (files.length === 0) return handle
-  // Whoever moves files away tells the agent so by a reload.
+  // Reopen the files on reload, for external log rotation.
   onReload(async () => void (await Promise.all(files.map((file) => file.reopen()))))
   return audited(handle, {
     backend,
@@ -53,7 +53,7 @@ async function openSink({ name, ...options }: AuditSink, host: Host): Promise<Ev
 
 const COUNTED_DIGITS = 12
 
-/** Ids as good as random ones, which cost a count each. */
+/** Generates unique IDs cheaply: a random UUID prefix and a counter. */
 function makeIds({ random }: Pick<Host, 'random'>): () => string {
   const start = uuid(random).slice(0, -COUNTED_DIGITS)
   let count = 0

@@ -9,10 +9,10 @@ import { ConsulError } from '../model/errors.ts'
 import { type FindRights, lasting, UNRESTRICTED } from './acl/rights.ts'
 import { makeCache } from './cache.ts'
 
-/** A cache over calls that the test answers, on a clock that the test turns. */
-function setUp(rights: FindRights = () => UNRESTRICTED) {
+/** Creates a cache with a fake clock and RPCs that the test completes. */
+function setUp(resolveToken: FindRights = () => UNRESTRICTED) {
   let now = 1000
-  const alarms: { at: number; run: () => void }[] = []
+  const timers: { at: number; run: () => void }[] = []
   const calls: { args: Record<string, unknown>; answer(reply: unknown): void; fail(error: Error): void }[] = []
   const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
   const cache = makeCache(
@@ -21,9 +21,9 @@ function setUp(rights: FindRights = () => UNRESTRICTED) {
       log: silentLog,
       now: () => now,
       wake(at, run) {
-        const alarm = { at, run }
-        alarms.push(alarm)
-        return () => void alarms.splice(alarms.indexOf(alarm), 1)
+        const timer = { at, run }
+        timers.push(timer)
+        return () => void timers.splice(timers.indexOf(timer), 1)
       },
     },
     {
@@ -32,13 +32,13 @@ function setUp(rights: FindRights = () => UNRESTRICTED) {
           calls.push({ args: args as never, answer: resolve as never, fail: reject })
         }),
     },
-    rights,
+    resolveToken,
   )
   const settle = () => new Promise<void>((done) => setImmediate(done))
   return {
     cache,
     calls,
-    /** What was counted, without what all of it begins with. */
+    /** Non-zero cache counters, without their common prefix. */
     counted: () =>
       Object.fromEntries(
         metrics
@@ -56,10 +56,10 @@ function setUp(rights: FindRights = () => UNRESTRICTED) {
     },
     async turn(ms: number) {
       now += ms
-      for (const alarm of alarms.filter(({ at }) => at <= now)) {
-        if (alarms.includes(alarm)) {
-          alarms.splice(alarms.indexOf(alarm), 1)
-          alarm.run()
+      for (const timer of timers.filter(({ at }) => at <= now)) {
+        if (timers.includes(timer)) {
+          timers.splice(timers.indexOf(timer), 1)
+          timer.run()
         }
       }
       await settle()
@@ -70,8 +70,8 @@ function setUp(rights: FindRights = () => UNRESTRICTED) {
 
 const WEB = { ServiceName: 'web', Datacenter: 'dc1' }
 
-suite('the agent’s cache', () => {
-  test('asks once for many, keeps asking for changes, and answers at once from then on', async () => {
+suite('agent cache', () => {
+  test('coalesces concurrent requests, refreshes in the background, and serves hits', async () => {
     const { cache, calls, answer } = setUp()
     const both = [cache.get('Health.ServiceNodes', WEB), cache.get('Health.ServiceNodes', { ...WEB, UseCache: true })]
     assert.equal(calls.length, 1)
@@ -86,7 +86,7 @@ suite('the agent’s cache', () => {
     assert.equal((await cache.get('Health.ServiceNodes', WEB)).reply.Index, 9)
   })
 
-  test('counts what it had, what it had not, and how asking went', async () => {
+  test('counts hits, misses and fetch results', async () => {
     const { cache, answer, fail, counted } = setUp()
     const first = cache.get('Health.ServiceNodes', WEB)
     await answer({ Index: 7 })
@@ -107,20 +107,20 @@ suite('the agent’s cache', () => {
     })
   })
 
-  test('lets those wait who know the index, until an answer or their time', async () => {
+  test('a blocking query waits for a higher index or its timeout', async () => {
     const { cache, answer, turn } = setUp()
     const first = cache.get('Health.ServiceNodes', WEB)
     await answer({ Index: 7 })
     await first
     const woken = cache.get('Health.ServiceNodes', { ...WEB, MinQueryIndex: 7 })
-    const patient = cache.get('Health.ServiceNodes', { ...WEB, MinQueryIndex: 8, MaxQueryTime: 50 * NANOS_PER_MS })
+    const laterIndex = cache.get('Health.ServiceNodes', { ...WEB, MinQueryIndex: 8, MaxQueryTime: 50 * NANOS_PER_MS })
     await answer({ Index: 8 })
     assert.deepEqual([(await woken).hit, (await woken).reply.Index], [false, 8])
     await turn(60)
-    assert.equal((await patient).reply.Index, 8)
+    assert.equal((await laterIndex).reply.Index, 8)
   })
 
-  test('lets go sooner of what comes by a stream than of what is asked for again and again', async () => {
+  test('evicts idle streamed entries sooner than polled ones', async () => {
     for (const [more, left] of [
       [{}, 1],
       [{ streamed: true }, 0],
@@ -135,7 +135,7 @@ suite('the agent’s cache', () => {
     }
   })
 
-  test('says how long it has been without contact, and goes on answering', async () => {
+  test('serves stale results with their age while refreshing fails', async () => {
     const { cache, calls, answer, fail, turn } = setUp()
     const first = cache.get('Health.ServiceNodes', WEB)
     await answer({ Index: 7 })
@@ -144,54 +144,54 @@ suite('the agent’s cache', () => {
     await turn(3000)
     const { hit, ageMs } = await cache.get('Health.ServiceNodes', WEB)
     assert.deepEqual([hit, ageMs], [true, 3000])
-    assert.equal(calls.length, 1, 'it asks again after a pause')
+    assert.equal(calls.length, 1, 'retries after a delay')
     await answer({ Index: 8 })
     assert.equal((await cache.get('Health.ServiceNodes', WEB)).ageMs, 0)
   })
 
-  test('keeps what is not refreshed for as long as the asker allows', async () => {
+  test('entries without background refresh honor max-age and must-revalidate', async () => {
     const { cache, calls, answer, fail, turn } = setUp()
-    const ask = (options = {}) => cache.get('Catalog.ListDatacenters', { ...options })
-    const first = ask()
+    const get = (options = {}) => cache.get('Catalog.ListDatacenters', { ...options })
+    const first = get()
     await answer(['dc1'])
     assert.equal((await first).hit, false)
     await turn(5000)
-    assert.deepEqual([(await ask()).hit, (await ask()).ageMs], [true, 5000])
+    assert.deepEqual([(await get()).hit, (await get()).ageMs], [true, 5000])
     assert.equal(calls.length, 0)
-    const young = ask({ MaxAge: 1000 * NANOS_PER_MS })
+    const young = get({ MaxAge: 1000 * NANOS_PER_MS })
     await answer(['dc1', 'dc2'])
     assert.equal((await young).hit, false)
-    const checked = ask({ MustRevalidate: true })
+    const checked = get({ MustRevalidate: true })
     await answer(['dc1'])
     assert.equal((await checked).hit, false)
     await turn(5000)
-    const tooOld = assert.rejects(ask({ MaxAge: 1, StaleIfError: 9000 * NANOS_PER_MS }), { code: 'no-leader' })
+    const tooOld = assert.rejects(get({ MaxAge: 1, StaleIfError: 9000 * NANOS_PER_MS }), { code: 'no-leader' })
     await fail()
     await tooOld
-    // Looked at again in vain, it serves.
-    const looked = ask({ MustRevalidate: true })
+    // If revalidation fails, the cached result is served.
+    const revalidated = get({ MustRevalidate: true })
     await fail()
-    assert.deepEqual([(await looked).hit, (await looked).ageMs], [false, 0])
-    const lookedWhileYoung = ask({ MustRevalidate: true, MaxAge: 9000 * NANOS_PER_MS })
+    assert.deepEqual([(await revalidated).hit, (await revalidated).ageMs], [false, 0])
+    const revalidatedWhileFresh = get({ MustRevalidate: true, MaxAge: 9000 * NANOS_PER_MS })
     await fail()
-    assert.equal((await lookedWhileYoung).hit, false)
+    assert.equal((await revalidatedWhileFresh).hit, false)
   })
 
-  test('says so when the time is up and nothing is known, and keeps on asking', async () => {
+  test('times out with an error if nothing is cached, and keeps fetching', async () => {
     const { cache, calls, answer, turn } = setUp()
     const options = { ...WEB, MaxQueryTime: 50 * NANOS_PER_MS }
-    const inVain = assert.rejects(
+    const timedOut = assert.rejects(
       cache.get('Health.ServiceNodes', options),
       /^ConsulError: internal error: response type/,
     )
     await turn(60)
-    await inVain
+    await timedOut
     assert.equal(calls.length, 1)
     await answer({ Index: 7 })
     assert.equal((await cache.get('Health.ServiceNodes', options)).hit, true)
   })
 
-  test('gives an error to those who know the index, and what it has to others', async () => {
+  test('a fetch error fails blocking queries, while other requests get the cached result', async () => {
     const { cache, answer, fail } = setUp()
     const first = cache.get('Health.ServiceNodes', WEB)
     await answer({ Index: 7 })
@@ -204,15 +204,15 @@ suite('the agent’s cache', () => {
     assert.equal((await cache.get('Health.ServiceNodes', { ...WEB, MustRevalidate: true })).hit, true)
   })
 
-  test('keeps no failure, and frees who waits when it stops or they leave', async () => {
+  test('does not cache errors, and releases waiters on abort or stop', async () => {
     const { cache, calls, fail } = setUp()
     const failing = assert.rejects(cache.get('Health.ServiceNodes', WEB), { code: 'no-leader' })
     await fail()
     await failing
-    const gone = new AbortController()
-    const leaving = cache.get('Health.ServiceNodes', WEB, { signal: gone.signal })
+    const controller = new AbortController()
+    const leaving = cache.get('Health.ServiceNodes', WEB, { signal: controller.signal })
     assert.equal(calls.length, 1)
-    gone.abort()
+    controller.abort()
     await assert.rejects(leaving)
     const waiting = cache.get('Health.ServiceNodes', WEB)
     cache.stop()
@@ -220,7 +220,7 @@ suite('the agent’s cache', () => {
     await assert.rejects(cache.get('Health.ServiceNodes', WEB), { code: 'shutting-down' })
   })
 
-  test('tells apart what differs in token, datacenter, filter and tags, not in how it is asked', async () => {
+  test('keys entries by token, datacenter, filter and tags, but not by query options', async () => {
     const { cache, calls } = setUp()
     for (const args of [{}, { Token: 'a' }, { Datacenter: 'dc2' }, { Filter: 'x' }, { ServiceTags: ['a'] }]) {
       void cache.get('Health.ServiceNodes', { ...WEB, ...args }).catch(() => {})
@@ -233,16 +233,16 @@ suite('the agent’s cache', () => {
     cache.stop()
   })
 
-  test('lets go of what a token was shown when it may see something else, and of all when it is gone', async () => {
+  test("drops a token's entries when its permissions change or it is deleted", async () => {
     const see = (rules: object) => lasting({ ...allowAll, rules }, {} as AclToken)
-    let mine = see({})
-    const { cache, calls, answer, settle } = setUp(() => mine)
-    const asked = { QueryIDOrName: 'q', Token: 'a' }
-    void cache.get('PreparedQuery.Execute', asked)
+    let resolved = see({})
+    const { cache, calls, answer, settle } = setUp(() => resolved)
+    const args = { QueryIDOrName: 'q', Token: 'a' }
+    void cache.get('PreparedQuery.Execute', args)
     await answer({ Nodes: [] })
-    assert.equal((await cache.get('PreparedQuery.Execute', asked)).hit, true)
-    mine = see({})
-    void cache.get('PreparedQuery.Execute', asked)
+    assert.equal((await cache.get('PreparedQuery.Execute', args)).hit, true)
+    resolved = see({})
+    void cache.get('PreparedQuery.Execute', args)
     assert.equal(calls.length, 1)
     await answer({ Nodes: [] })
     void cache.get('Health.ServiceNodes', WEB)
@@ -259,7 +259,7 @@ suite('after a restore', () => {
   const roots = (Index: number, ActiveRootID: string) => ({ Index, ActiveRootID })
   const after = (MinQueryIndex: number) => ({ Datacenter: 'dc1', MinQueryIndex })
 
-  test('other content under the same index ends the wait; the same content does not', async () => {
+  test('a changed result at the same index ends a blocking query; an unchanged one does not', async () => {
     const { cache, answer } = setUp()
     void cache.get('ConnectCA.Roots', after(0))
     await answer(roots(9, 'a'))

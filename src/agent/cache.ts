@@ -1,9 +1,8 @@
 /**
- * The agent's cache of answers (`?cached`): what was asked once is answered from here from then on. Most kinds are kept
- * fresh by a blocking query that runs for as long as somebody still asks; others count as fresh for as long as the asker
- * allows (`Cache-Control: max-age`). Who asks for more than an index waits for the next answer, all on one query.
- * Each token has answers of its own, and they go when it may see something else, or nothing any more.
- * Rules: Consul's agent/cache/cache.go and agent/cache-types.
+ * The agent cache (`?cached`). Most entry types are refreshed in the background by a blocking query for as long as they
+ * are in use; the others are fresh for as long as the caller allows (`Cache-Control: max-age`). Blocking queries on the
+ * same entry share one RPC. Entries are per token, and are dropped when the token's permissions change or it is
+ * deleted. Rules: Consul's agent/cache/cache.go and agent/cache-types.
  */
 import { type Limit, limitReporter } from '../base/limits.ts'
 import { type Instant, NANOS_PER_MS } from '../base/units.ts'
@@ -18,7 +17,7 @@ import type { CachedMethod, CachedReply } from '../serve/backend.ts'
 import type { FindRights } from './acl/rights.ts'
 import { cacheMeters } from './telemetry/meters.ts'
 
-/** Kept fresh in the background, or asked for anew when too old. */
+/** Whether a method's entries are refreshed in the background, as opposed to refetched when too old. */
 const REFRESHED: Record<CachedMethod, boolean> = {
   'Catalog.ListDatacenters': false,
   'Catalog.ListServices': true,
@@ -31,60 +30,65 @@ const REFRESHED: Record<CachedMethod, boolean> = {
   'PreparedQuery.Execute': false,
 }
 
-/** What nobody asks for any more is let go of after so long. */
+/** Unused entries are evicted after this long. */
 const IDLE_MS_MAX = 72 * 3_600_000
-/** The same of what a stream of changes keeps fresh: a server is at work on it at each change. */
+/** Shorter idle limit for streamed entries, which cost a server work on every change. */
 const STREAMED_IDLE_MS_MAX = 20 * 60_000
-/** Each may hold a blocking query at a server; past this the one that was asked for longest ago goes. */
+/**
+ * Maximum number of entries, each of which may hold a blocking query on a server. The least recently used is evicted.
+ */
 const ENTRIES_MAX = 10_000
 const ENTRIES: Limit = {
   name: 'cache_max_entries',
   message: 'agent cache is full: evicting the least recently used entry; spread cached queries over more agents',
 }
 const REFRESH_WAIT_NANOS = 600_000 * NANOS_PER_MS
-/** So many failures in a row are tried again at once, later ones after a doubling pause. */
+/** Number of consecutive failures that are retried quickly, before exponential backoff starts. */
 const QUICK_TRIES = 3
-const PAUSE_MS = 1_000
-const PAUSE_MS_MAX = 60_000
+const BACKOFF_MS = 1_000
+const BACKOFF_MS_MAX = 60_000
 
 interface Entry {
   key: string
-  /** Of the token that it was asked for with, as far as they are known. */
+  /** Identity of the ACL rules of the entry's token, if known. */
   rules: object | undefined
-  /** undefined before the first answer. */
+  /** Undefined before the first response. */
   reply: unknown
   index: number
   /** Counts the responses that changed the result without a higher index, as after a restore. */
   rewinds: number
   /** The highest index before such a response. */
   rewoundFrom: number
-  /** How often the cache had been expired when the reply was requested. */
+  /** The cache's expiry count when the reply was requested. */
   expiries: number
   fetchedAt: Instant
-  /** Since when refreshing fails; null while it does not. */
+  /** When refreshing started to fail; null while it succeeds. */
   lostAt: Instant | null
   askedAt: Instant
   fetching: boolean
   failures: number
-  /** Called at each answer, and at each failure with its error. */
+  /** Called on each response, or with the error on each failure. */
   waiting: Set<(error?: unknown) => void>
   gone: AbortController
 }
 
 export interface AgentCache {
   get<M extends CachedMethod>(method: M, args: Args<M>, context?: CallContext): Promise<CachedReply<M>>
-  /** The servers' state may have been replaced: entries that no blocking query keeps fresh are fetched again on their next use. */
+  /**
+   * Marks entries without background refresh for refetch on next use, because the servers' state may have been
+   * replaced.
+   */
   expire(): void
-  /** Ends all refreshing, and tells those who wait. */
+  /** Stops all refreshes and fails the waiting requests. */
   stop(): void
 }
 
 export function makeCache(
   host: Pick<Host, 'now' | 'wake' | 'metrics' | 'log'>,
   caller: Pick<Caller, 'call'>,
-  rights: FindRights,
+  resolveToken: FindRights,
 ): AgentCache {
-  /** Asked for longest ago first. */
+  /** Entries are kept in LRU order, oldest first. */
   const reportLimit = limitReporter(host)
   const entries = new Map<string, Entry>()
   const meters = cacheMeters(host.metrics, () => entries.size)
@@ -131,14 +135,14 @@ export function makeCache(
     if (entry.fetching || stopped) return
     entry.fetching = true
     const refreshed = REFRESHED[method]
-    // Going to the leader would make little sense for an answer that may be old when it is used.
-    const asked = { ...args, UseCache: true, AllowStale: true, RequireConsistent: false }
-    Object.assign(asked, { MaxStaleDuration: 0, MinQueryIndex: 0 })
-    // After a failure it does not block: the servers may have come back with an older state.
+    // Always a stale read: a cached result may be out of date when it is used anyway.
+    const request = { ...args, UseCache: true, AllowStale: true, RequireConsistent: false }
+    Object.assign(request, { MaxStaleDuration: 0, MinQueryIndex: 0 })
+    // Do not block after a failure: the servers may have come back with an older state.
     const MinQueryIndex = entry.failures > 0 ? 0 : entry.index
-    if (refreshed) Object.assign(asked, { MinQueryIndex, MaxQueryTime: REFRESH_WAIT_NANOS })
+    if (refreshed) Object.assign(request, { MinQueryIndex, MaxQueryTime: REFRESH_WAIT_NANOS })
     const expiriesBefore = expiries
-    caller.call(method, asked, { signal: entry.gone.signal }).then(
+    caller.call(method, request, { signal: entry.gone.signal }).then(
       (reply) => {
         meters.fetched(method, true)
         entry.fetching = false
@@ -154,22 +158,22 @@ export function makeCache(
         entry.fetchedAt = host.now()
         entry.index = index
         entry.expiries = expiriesBefore
-        tell(entry)
-        if (refreshed) again(method, args, entry, 0)
+        notifyWaiters(entry)
+        if (refreshed) scheduleRefresh(method, args, entry, 0)
       },
       (error: unknown) => {
         meters.fetched(method, false)
         entry.fetching = false
         entry.failures += 1
         entry.lostAt ??= host.now()
-        tell(entry, error)
-        if (entry.reply === undefined || isRefusal(error)) drop(entry.key, entry)
-        else if (refreshed) again(method, args, entry, pauseMs(entry.failures))
+        notifyWaiters(entry, error)
+        if (entry.reply === undefined || isAclRejection(error)) drop(entry.key, entry)
+        else if (refreshed) scheduleRefresh(method, args, entry, backoffMs(entry.failures))
       },
     )
   }
 
-  function again<M extends CachedMethod>(method: M, args: Args<M>, entry: Entry, inMs: number): void {
+  function scheduleRefresh<M extends CachedMethod>(method: M, args: Args<M>, entry: Entry, inMs: number): void {
     const run = () => {
       if (stopped || entries.get(entry.key) !== entry) return
       if (entry.waiting.size === 0 && host.now() - entry.askedAt > idleMsMax(entry.reply)) {
@@ -181,36 +185,36 @@ export function makeCache(
     else host.wake(host.now() + inMs, run)
   }
 
-  function tell(entry: Entry, error?: unknown): void {
+  function notifyWaiters(entry: Entry, error?: unknown): void {
     const waiting = [...entry.waiting]
     entry.waiting.clear()
     for (const wake of waiting) wake(error)
   }
 
-  /** What other rules let be seen is asked for anew. */
-  function keepTo(key: string, rules: object | undefined): void {
+  /** Drops the entry if it was fetched under different ACL rules. */
+  function checkRules(key: string, rules: object | undefined): void {
     const entry = entries.get(key)
     if (entry !== undefined && entry.rules !== undefined && entry.rules !== rules) {
       drop(key, entry)
-      tell(entry)
+      notifyWaiters(entry)
     }
     touch(key).rules = rules
   }
 
-  /** Resolves at the next answer (true) or when the time is up (false); rejects with the next failure. */
-  function next(entry: Entry, until: Instant | null, signal: Gone | undefined): Promise<boolean> {
+  /** Resolves to true on the next response or false on timeout. Rejects on the next failure. */
+  function waitForUpdate(entry: Entry, until: Instant | null, signal: Gone | undefined): Promise<boolean> {
     return new Promise((resolve, reject) => {
       const end = () => {
         cancel?.()
         entry.waiting.delete(wake)
-        signal?.removeEventListener('abort', leave)
+        signal?.removeEventListener('abort', onAbort)
       }
       const wake = (error?: unknown) => {
         end()
         if (error === undefined) resolve(true)
         else reject(error)
       }
-      const leave = () => wake(new ConsulError('shutting-down'))
+      const onAbort = () => wake(new ConsulError('shutting-down'))
       const cancel =
         until === null
           ? undefined
@@ -219,8 +223,8 @@ export function makeCache(
               resolve(false)
             })
       entry.waiting.add(wake)
-      signal?.addEventListener('abort', leave)
-      if (signal?.aborted) leave()
+      signal?.addEventListener('abort', onAbort)
+      if (signal?.aborted) onAbort()
     })
   }
 
@@ -235,10 +239,10 @@ export function makeCache(
     const timeoutMs = (options.MaxQueryTime ?? 0) / NANOS_PER_MS
     let until = timeoutMs > 0 ? host.now() + timeoutMs : null
     if (METHOD_NEEDS[method] !== ANYBODY) {
-      const found = rights(options.Token ?? '')
-      const mine = found instanceof Promise ? await found : found
-      // Where it could not be learnt what the token may see, the last that was known goes on.
-      if (mine.token !== undefined) keepTo(key, mine.can.rules)
+      const found = resolveToken(options.Token ?? '')
+      const resolved = found instanceof Promise ? await found : found
+      // If the token could not be resolved, keep using its last known rules.
+      if (resolved.token !== undefined) checkRules(key, resolved.can.rules)
     }
     for (let first = true; ; first = false) {
       if (stopped) throw new ConsulError('shutting-down')
@@ -257,20 +261,21 @@ export function makeCache(
       }
       const { rewinds } = entry
       fetch(method, args, entry)
-      let answered: boolean
+      let responded: boolean
       try {
-        answered = await next(entry, until, context.signal)
+        responded = await waitForUpdate(entry, until, context.signal)
       } catch (error) {
-        // Having tried is enough: the old answer serves whoever wanted it looked at again, unless it is too old, or the
-        // index is known. That somebody takes a stale one if there is an error changes nothing, as it does not in 1.8.7.
-        const serves = !stopped && entry.reply !== undefined && isFresh(entry, options, refreshed, false, host.now())
-        if (!serves || context.signal?.aborted) throw error
+        // After a failed revalidation, serve the cached result unless it is too old or the caller is blocking on its
+        // index. `StaleIfError` has no effect, as in Consul 1.8.7.
+        const canServeCached =
+          !stopped && entry.reply !== undefined && isFresh(entry, options, refreshed, false, host.now())
+        if (!canServeCached || context.signal?.aborted) throw error
         return { reply: entry.reply as Reply<M>, hit: false, ageMs: 0 }
       }
       // The result changed although its index did not rise: the state was replaced, or the token's permissions were.
       if (entry.rewinds !== rewinds || entry.gone.signal.aborted) options = { ...options, MinQueryIndex: 0 }
-      if (answered) continue
-      // The time that the asker gave is up.
+      if (responded) continue
+      // The caller's wait time has expired.
       if (entry.reply === undefined) throw new ConsulError('nothing-cached')
       return { reply: entry.reply as Reply<M>, hit: false, ageMs: 0 }
     }
@@ -285,7 +290,7 @@ export function makeCache(
       stopped = true
       for (const entry of entries.values()) {
         entry.gone.abort()
-        tell(entry, new ConsulError('shutting-down'))
+        notifyWaiters(entry, new ConsulError('shutting-down'))
       }
       entries.clear()
     },
@@ -296,14 +301,14 @@ function idleMsMax(reply: unknown): number {
   return (reply as Partial<IndexedCheckServiceNodes> | undefined)?.streamed ? STREAMED_IDLE_MS_MAX : IDLE_MS_MAX
 }
 
-/** Apart from what describes the server that responded. */
+/** Compares results, ignoring metadata about the responding server. */
 function sameResult(one: unknown, other: unknown): boolean {
   const result = (reply: unknown) => ({ ...(reply as object), LastContact: 0, KnownLeader: true, streamed: true })
   return deepEqual(result(one), result(other))
 }
 
-/** The token is gone, or may not ask at all. */
-function isRefusal(error: unknown): boolean {
+/** Whether the token was deleted or lacks permission. */
+function isAclRejection(error: unknown): boolean {
   return error instanceof ConsulError && (error.code === 'acl-not-found' || error.code === 'permission-denied')
 }
 
@@ -314,19 +319,21 @@ function isFresh(entry: Entry, options: QueryOptions, refreshed: boolean, first:
   return !(MaxAge > 0 && now - entry.fetchedAt > MaxAge / NANOS_PER_MS)
 }
 
-function pauseMs(failures: number): number {
-  return failures <= QUICK_TRIES ? PAUSE_MS / 10 : Math.min(PAUSE_MS * 2 ** (failures - QUICK_TRIES - 1), PAUSE_MS_MAX)
+function backoffMs(failures: number): number {
+  return failures <= QUICK_TRIES
+    ? BACKOFF_MS / 10
+    : Math.min(BACKOFF_MS * 2 ** (failures - QUICK_TRIES - 1), BACKOFF_MS_MAX)
 }
 
-/** How an answer is asked for makes no difference to what it is. */
+/** Query options that do not affect the result, and so are not part of the cache key. */
 const NOT_KEYS = new Set([
   ...['MinQueryIndex', 'MaxQueryTime', 'AllowStale', 'RequireConsistent', 'UseCache', 'MaxStaleDuration'],
   ...['MaxAge', 'MustRevalidate', 'StaleIfError'],
 ])
 
 function keyOf(method: string, args: object): string {
-  const parts = Object.entries(args)
+  const deps = Object.entries(args)
     .filter(([name, value]) => !NOT_KEYS.has(name) && value !== undefined)
     .sort(([a], [b]) => (a < b ? -1 : 1))
-  return `${method} ${JSON.stringify(parts)}`
+  return `${method} ${JSON.stringify(deps)}`
 }

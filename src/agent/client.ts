@@ -1,6 +1,6 @@
 /**
- * What a client agent is made of: gossip, a way to the servers of its datacenter, and this node's own services and
- * checks. It has no state of its own. What begins last ends first.
+ * Assembles a client agent: gossip, RPC to the servers of its datacenter, and the node's own services and checks. It
+ * has no replicated state. Components stop in reverse start order.
  */
 import { stop } from '../base/ends.ts'
 import { hasForeignServer } from '../core/gossip/older-server.ts'
@@ -20,13 +20,13 @@ import { streamedHealth } from './subscribe/streamed-health.ts'
 import { watchMemory } from './telemetry/memory.ts'
 import { peersHost } from './tls/dial.ts'
 
-export async function startClient(parts: NodeParts): Promise<RunningNode> {
-  const { tokens, tls, reloads, introduction, ends } = parts
-  const { datacenter } = parts.config
-  const host = peersHost({ host: parts.host, tls, datacenter, members: () => [] })
+export async function startClient(deps: NodeParts): Promise<RunningNode> {
+  const { tokens, tls, reloads, introduction, ends } = deps
+  const { datacenter } = deps.config
+  const host = peersHost({ host: deps.host, tls, datacenter, members: () => [] })
   const log = host.log.named('client')
-  const pools = await openPools(parts)
-  const config = { ...parts.config, ports: { ...parts.config.ports, ...pools.ports } }
+  const pools = await openPools(deps)
+  const config = { ...deps.config, ports: { ...deps.config.ports, ...pools.ports } }
   const pool = ends.adopt(alsoByGrpc(makePool(host, CLIENT_POOL), host), stop)
   const router = ends.adopt(runRouter({ host, pools, area: 'lan', pool, log: log.named('manager') }), stop)
   const { onReload } = reloads
@@ -44,20 +44,20 @@ export async function startClient(parts: NodeParts): Promise<RunningNode> {
         if (changes.Reset) onReset()
       }),
     )
-  const rights = clientRights({ ...acl, config, tokens, caller: dispatch.caller, watchChanges })
-  /** Undefined when a server has come or gone since it was looked at. */
+  const resolveToken = clientRights({ ...acl, config, tokens, caller: dispatch.caller, watchChanges })
+  /** Whether any server is not Proconsul. Cached; reset to undefined when a server's membership changes. */
   let foreign: boolean | undefined
   const needed = () => {
     foreign ??= config.acl.enabled && hasForeignServer(pools.lanMembers())
     return foreign
   }
-  const asking = endingReads({ caller: dispatch.caller, rights, needed })
+  const revocableCaller = endingReads({ caller: dispatch.caller, rights: resolveToken, needed })
   const streams = config.streamingBackend
-    ? ends.adopt(streamedHealth({ host, config, caller: asking, router, log: log.named('streams') }), stop)
+    ? ends.adopt(streamedHealth({ host, config, caller: revocableCaller, router, log: log.named('streams') }), stop)
     : undefined
-  const caller = streams?.caller ?? asking
+  const caller = streams?.caller ?? revocableCaller
   const { backend, cache, leaves, local, turnAway } = await runCommon({
-    ...{ ...parts, config, pools, caller, snapshot, rights },
+    ...{ ...deps, config, pools, caller, snapshot, rights: resolveToken },
     facts: () => ({ kind: 'client', servers: router.of(config.datacenter).length }),
     leave,
   })
@@ -68,7 +68,7 @@ export async function startClient(parts: NodeParts): Promise<RunningNode> {
     const first = introduction.certified
     ends.adopt(followCertificate({ config, host, leaves, cache, tokens, introduction, first, servers }), stop)
   }
-  // Whatever did not come through before may come through now.
+  // A server that joins may unblock a failed anti-entropy sync.
   pools.onMember('lan', (event, member) => {
     const { tags } = member
     if (tags.role === 'consul') foreign = undefined

@@ -6,14 +6,14 @@ import { file, load } from './config/build.testing.ts'
 import { WHOLE_FILES, withCertificates } from './config/whole-files.testing.ts'
 import { debugConfig } from './debug-config.ts'
 
-suite('what an agent tells of its configuration', () => {
-  const told = (settings: Record<string, unknown>) =>
+suite('DebugConfig', () => {
+  const debugConfigOf = (settings: Record<string, unknown>) =>
     debugConfig(load(file({ data_dir: '/d', ...settings })).config, 'id')
 
-  test('no secret is in it, wherever it was said', () => {
+  test('contains no secrets from any setting', () => {
     const secret = 's3same'
     const check = { name: 'c', http: 'http://x', interval: '1s', token: secret, header: { Authorization: [secret] } }
-    const shown = told({
+    const shown = debugConfigOf({
       server: true,
       encrypt: 'pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=',
       retry_join: [`provider=aws access_key_id=${secret}`],
@@ -39,7 +39,7 @@ suite('what an agent tells of its configuration', () => {
     assert.deepEqual(shown.RetryJoinLAN, ['provider=aws access_key_id=hidden'])
   })
 
-  test('all names of Consul 1.16.4 are in it, and its values where nothing else was said', () => {
+  test('has all fields and defaults of Consul 1.16.4', () => {
     const { config } = load({
       args: ['-dev', '-bind=127.9.4.1', '-client=127.9.4.1', '-node=n', '-hcl=disable_update_check=true'],
     })
@@ -49,7 +49,7 @@ suite('what an agent tells of its configuration', () => {
     >
     assert.equal(NodeID, 'id')
     assert.match(String(BuildDate), /^20\d\d-\d\d-\d\d \d\d:\d\d:\d\d \+0000 UTC$/)
-    // Those of Consul 1.8, which tools of that time read.
+    // Fields of Consul 1.8, which older tools read.
     for (const name of ['StartJoinAddrsLAN', 'StartJoinAddrsWAN', 'EncryptVerifyIncoming', 'EncryptVerifyOutgoing']) {
       assert.ok(name in ours)
       delete ours[name]
@@ -58,8 +58,8 @@ suite('what an agent tells of its configuration', () => {
     assert.deepEqual(ours, JSON.parse(readFileSync(recorded, 'utf8')))
   })
 
-  test('access control is told as Consul 1.16.4 tells it', () => {
-    const shown = told({
+  test('reports ACL settings like Consul 1.16.4', () => {
+    const shown = debugConfigOf({
       node_name: 'x',
       acl: {
         ...{ enabled: true, default_policy: 'deny', down_policy: 'async-cache', enable_key_list_policy: true },
@@ -98,15 +98,15 @@ suite('what an agent tells of its configuration', () => {
     })
   })
 
-  test('all files that people have can be told', () => {
+  test('works for all sample configuration files', () => {
     for (const { name } of WHOLE_FILES) {
       const { config } = load({ args: [`-config-file=${name}`], files: withCertificates(name) })
       assert.equal(debugConfig(config, 'id').Datacenter, config.datacenter, name)
     }
   })
 
-  test('addresses of single doors are told, and sockets as such', () => {
-    const shown = told({
+  test('reports per-listener addresses and Unix sockets', () => {
+    const shown = debugConfigOf({
       client_addr: '127.0.0.1',
       addresses: { http: '127.0.0.2 unix:///tmp/h.sock', https: '127.0.0.3', grpc: '127.0.0.4', grpc_tls: '127.0.0.5' },
       ports: { https: 8501, grpc: 8502, grpc_tls: 8503 },
@@ -117,8 +117,8 @@ suite('what an agent tells of its configuration', () => {
     assert.deepEqual(shown.GRPCTLSAddrs, ['tcp://127.0.0.5:8503'])
   })
 
-  test('what was said is told, also of parts that are not built', () => {
-    const shown = told({
+  test('reports configured values, including those of unimplemented features', () => {
+    const shown = debugConfigOf({
       connect: { enabled: false },
       start_join: ['10.0.0.1'],
       limits: { request_limits: { mode: 'permissive', read_rate: 5 } },

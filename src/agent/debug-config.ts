@@ -1,7 +1,7 @@
 /**
- * `DebugConfig` of `/v1/agent/self`: the configuration that an agent runs with, under the names of Consul's own structure
- * (agent/config/runtime.go). Secrets are told as such. What has an effect here is told from its final form, all else as it
- * was said (debug-settings.ts). A test holds the names and the defaults against the real one's.
+ * Builds `DebugConfig` of `/v1/agent/self`: the agent's configuration under the field names of Consul's runtime config
+ * (agent/config/runtime.go), with secrets redacted. Settings that take effect come from the runtime configuration, and
+ * the rest from the raw settings (debug-settings.ts). A test compares names and defaults with Consul's.
  */
 import { formatGoDuration } from '../base/go-duration.ts'
 import { joinHostPort, socketPath } from '../base/host-port.ts'
@@ -19,7 +19,7 @@ export function debugConfig(config: RuntimeConfig, nodeId: string): Record<strin
     ...dnsSettings(config),
     ...gossipSettings(config),
     ...limits(config),
-    ...ways(config),
+    ...generalSettings(config),
     NodeID: nodeId,
     Version: CONSUL_API_VERSION,
     VersionPrerelease: '',
@@ -165,8 +165,8 @@ function limits(config: RuntimeConfig): Record<string, unknown> {
   }
 }
 
-/** How the agent behaves, and as what. */
-function ways(config: RuntimeConfig): Record<string, unknown> {
+/** The agent's identity, mode and general behaviour. */
+function generalSettings(config: RuntimeConfig): Record<string, unknown> {
   const { http, logFile } = config
   return {
     AutoReloadConfig: config.autoReload,

@@ -1,6 +1,6 @@
 /**
- * Services and checks of the configuration as `DebugConfig` tells them: with the names of Consul's own structures
- * (agent/structs/service_definition.go, check_type.go) and without their secrets.
+ * Configured services and checks in `DebugConfig`, with Consul's field names (agent/structs/service_definition.go,
+ * check_type.go) and secrets redacted.
  */
 import { formatGoDuration } from '../base/go-duration.ts'
 import type { CheckRun } from '../model/check-run.ts'
@@ -8,12 +8,12 @@ import type { CheckDefinition, ServiceDefinition } from '../serve/http/decode/de
 import type { ConfiguredCheck } from './config/definitions.ts'
 import { HIDDEN, shownValue } from './config/secrets.ts'
 
-type Shown = Record<string, unknown>
+type DebugFields = Record<string, unknown>
 
-export function shownCheck(check: ConfiguredCheck): Shown {
+export function shownCheck(check: ConfiguredCheck): DebugFields {
   const { id, name, notes, status, serviceId, run } = check
   return {
-    ...shownRun(run),
+    ...runFields(run),
     EnterpriseMeta: {},
     ID: id,
     Name: name,
@@ -24,7 +24,7 @@ export function shownCheck(check: ConfiguredCheck): Shown {
   }
 }
 
-function shownRun(run: CheckRun): Shown {
+function runFields(run: CheckRun): DebugFields {
   return {
     AliasNode: run.AliasNode,
     AliasService: run.AliasService,
@@ -57,15 +57,15 @@ function shownRun(run: CheckRun): Shown {
   }
 }
 
-function shownOwnCheck({ id, name, notes, status, run }: CheckDefinition): Shown {
-  return { ...shownRun(run), CheckID: id, Name: name, Notes: notes, ProxyGRPC: '', ProxyHTTP: '', Status: status }
+function debugServiceCheck({ id, name, notes, status, run }: CheckDefinition): DebugFields {
+  return { ...runFields(run), CheckID: id, Name: name, Notes: notes, ProxyGRPC: '', ProxyHTTP: '', Status: status }
 }
 
-export function shownService({ service, checks, sidecar }: ServiceDefinition): Shown {
+export function shownService({ service, checks, sidecar }: ServiceDefinition): DebugFields {
   const { Proxy: proxy, Connect, Kind } = service
   return {
     Address: service.Address,
-    Checks: checks.map(shownOwnCheck),
+    Checks: checks.map(debugServiceCheck),
     Connect:
       Connect.Native || sidecar !== undefined
         ? {

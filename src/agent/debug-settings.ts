@@ -1,7 +1,7 @@
 /**
- * The part of `DebugConfig` that tells of keys as they were said: of parts that are not built or that have no setting of
- * their own here, with Consul's defaults. Tools look for them: Nomad for `ConnectEnabled`, for one. Secrets are hidden.
- * Source: Consul's agent/config/builder.go, runtime.go.
+ * The part of `DebugConfig` that comes from raw settings, with Consul's defaults: features that are not implemented or
+ * have no runtime setting here. Tools read these fields; Nomad reads `ConnectEnabled`, for example. Secrets are
+ * redacted. Source: Consul's agent/config/builder.go, runtime.go.
  */
 import { formatGoDuration } from '../base/go-duration.ts'
 import { NANOS_PER_MS } from '../base/units.ts'
@@ -11,10 +11,10 @@ import type { RuntimeConfig } from './config/runtime.ts'
 import { HIDDEN, shownValue } from './config/secrets.ts'
 import { BUILD_DATE } from './version.ts'
 
-type Shown = Record<string, unknown>
+type DebugFields = Record<string, unknown>
 
-export function saidSettings(config: RuntimeConfig): Shown {
-  // What cannot be read was refused before.
+export function saidSettings(config: RuntimeConfig): DebugFields {
+  // Invalid values were already rejected when the configuration was loaded.
   const read = makeReader(config.said, [])
   return {
     ...aclSettings(config, read),
@@ -30,10 +30,10 @@ const text = (read: Reader, key: string) => read.text(key) ?? ''
 const flag = (read: Reader, key: string, otherwise = false) => read.flag(key) ?? otherwise
 const time = (read: Reader, key: string) => formatGoDuration(read.duration(key))
 const ms = (milliseconds: number) => formatGoDuration(milliseconds * NANOS_PER_MS)
-/** JSON has no infinity; Go says the largest number there is. */
+/** JSON has no infinity; Go reports the largest float instead. */
 export const shownRate = (perSecond: number) => (Number.isFinite(perSecond) ? perSecond : Number.MAX_VALUE)
 
-function aclSettings(config: RuntimeConfig, read: Reader): Shown {
+function aclSettings(config: RuntimeConfig, read: Reader): DebugFields {
   const enabled = flag(read, 'acl.enabled')
   return {
     ACLEnableKeyListPolicy: flag(read, 'acl.enable_key_list_policy'),
@@ -64,7 +64,7 @@ function aclSettings(config: RuntimeConfig, read: Reader): Shown {
   }
 }
 
-function clusterSettings(config: RuntimeConfig, read: Reader): Shown {
+function clusterSettings(config: RuntimeConfig, read: Reader): DebugFields {
   const { requestLimits, connect } = config
   return {
     AutoConfig: autoConfig(config, read),
@@ -133,8 +133,8 @@ function clusterSettings(config: RuntimeConfig, read: Reader): Shown {
   }
 }
 
-/** What Consul lets nobody choose. Here, too, some of them are fixed; the others are told as there. */
-function constants({ dev, raftMultiplier }: RuntimeConfig): Shown {
+/** Values that are not configurable in Consul. Some apply here too; the rest are reported with Consul's values. */
+function constants({ dev, raftMultiplier }: RuntimeConfig): DebugFields {
   return {
     AutoReloadConfigCoalesceInterval: '1s',
     BuildDate: BUILD_DATE.replace('T', ' ').replace('Z', ' +0000 UTC'),
@@ -160,7 +160,7 @@ function constants({ dev, raftMultiplier }: RuntimeConfig): Shown {
   }
 }
 
-function autoConfig({ said }: RuntimeConfig, read: Reader): Shown {
+function autoConfig({ said }: RuntimeConfig, read: Reader): DebugFields {
   const at = (key: string) => `auto_config.${key}`
   const given = (key: string) => settingAt(said, at(`authorization.static.${key}`)) ?? null
   return {
@@ -204,7 +204,7 @@ function autoConfig({ said }: RuntimeConfig, read: Reader): Shown {
   }
 }
 
-function tlsSettings(config: RuntimeConfig, read: Reader): Shown {
+function tlsSettings(config: RuntimeConfig, read: Reader): DebugFields {
   const block = (name: 'grpc' | 'https' | 'internal_rpc') => {
     const key = (field: string) => {
       const own = `tls.${name}.${field}`
@@ -220,7 +220,7 @@ function tlsSettings(config: RuntimeConfig, read: Reader): Shown {
       TLSMinVersion: text(read, key('tls_min_version')),
       UseAutoCert: flag(read, `tls.${name}.use_auto_cert`),
       VerifyIncoming: flag(read, key('verify_incoming')),
-      // Nothing goes out over gRPC; and whoever checks names has to check certificates.
+      // There is no outgoing gRPC, and verifying the host name implies verifying the certificate.
       VerifyOutgoing: name !== 'grpc' && (hostname || flag(read, key('verify_outgoing'))),
       VerifyServerHostname: hostname,
     }
@@ -263,7 +263,7 @@ const CIRCONUS = {
   CirconusSubmissionURL: 'submission_url',
 }
 
-function telemetry({ telemetry: sent }: RuntimeConfig, read: Reader): Shown {
+function telemetry({ telemetry: sent }: RuntimeConfig, read: Reader): DebugFields {
   return {
     AllowedPrefixes: sent.allow,
     BlockedPrefixes: sent.block,
@@ -292,7 +292,7 @@ function telemetry({ telemetry: sent }: RuntimeConfig, read: Reader): Shown {
   }
 }
 
-function ui({ said, ui }: RuntimeConfig, read: Reader): Shown {
+function ui({ said, ui }: RuntimeConfig, read: Reader): DebugFields {
   const headers = (settingAt(said, 'ui_config.metrics_proxy.add_headers') ?? []) as { name?: string }[]
   const path = text(read, 'ui_config.content_path').replace(/^\/+|\/+$/g, '')
   return {

@@ -1,6 +1,6 @@
 /**
- * What an agent tells about itself: `/v1/agent/self` and the sections of `consul info`. Names and text forms are
- * Consul's, since dashboards read them.
+ * The agent's self-description: `/v1/agent/self` and the sections of `consul info`. Names and formats match Consul's,
+ * because dashboards read them.
  */
 import type { Configuration } from '../core/raft/messages.ts'
 import type { RaftStatus } from '../core/raft/raft.ts'
@@ -14,22 +14,22 @@ export type Sections = Record<string, Record<string, string>>
 
 export interface Facts {
   config: RuntimeConfig
-  /** The same after the last reload. */
+  /** The configuration as of the last reload. */
   told: RuntimeConfig
   nodeId: string
   role: RoleFacts
   members: { lan: Member[]; wan: Member[] }
-  /** What each pool tells of itself. */
+  /** Statistics of each gossip pool. */
   serf: { lan: Record<string, string>; wan: Record<string, string> }
   coordinate: Coordinate
-  /** This node's, as the configuration says now. */
+  /** Current node metadata. */
   meta: Record<string, string>
   local: { services: number; checks: number; ttls: number }
-  /** The machine's side of `consul info`. */
+  /** The `runtime` section of `consul info`. */
   runtime: { arch: string; os: string; cpus: number; version: string }
 }
 
-/** What only a server, or only a client agent, has to tell. */
+/** Information specific to servers or to client agents. */
 export type RoleFacts = { kind: 'server'; raft: RaftStatus; datacenters: number } | { kind: 'client'; servers: number }
 
 const accessControl = ({ acl }: RuntimeConfig) => (acl.enabled ? 'enabled' : 'disabled')
@@ -44,8 +44,8 @@ function describeServers(configuration: Configuration): string {
   return `[${servers.join(' ')}]`
 }
 
-export function infoSections(facts: Facts): Sections {
-  const { config, role, local, runtime, serf } = facts
+export function infoSections(info: Facts): Sections {
+  const { config, role, local, runtime, serf } = info
   return {
     agent: {
       check_monitors: '0',
@@ -105,8 +105,8 @@ function raftSection(raft: RaftStatus): Record<string, string> {
 }
 
 /** The body of `/v1/agent/self`. */
-export function describeSelf(facts: Facts): Record<string, unknown> {
-  const { config, told, nodeId, coordinate } = facts
+export function describeSelf(info: Facts): Record<string, unknown> {
+  const { config, told, nodeId, coordinate } = info
   return {
     Config: {
       Datacenter: config.datacenter,
@@ -120,8 +120,8 @@ export function describeSelf(facts: Facts): Record<string, unknown> {
     },
     DebugConfig: debugConfig(told, nodeId),
     Coord: config.gossip.coordinates ? coordinate : null,
-    Member: facts.members.lan.find(({ Name }) => Name === config.nodeName),
-    Stats: infoSections(facts),
-    Meta: facts.meta,
+    Member: info.members.lan.find(({ Name }) => Name === config.nodeName),
+    Stats: infoSections(info),
+    Meta: info.meta,
   }
 }

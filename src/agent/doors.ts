@@ -1,6 +1,6 @@
 /**
- * The doors of an agent: where it answers HTTP and DNS, on every client address. What is answered there is in serve/; to
- * whom it is put, a server or a client agent, the doors cannot tell.
+ * Opens the agent's HTTP, HTTPS and DNS listeners on every client address. The handlers are in serve/, and work the
+ * same on servers and client agents.
  */
 import type { Ends } from '../base/ends.ts'
 import { joinHostPort, socketPath } from '../base/host-port.ts'
@@ -82,22 +82,22 @@ export async function openHttp(
     const path = socketPath(address)
     const network = path === undefined ? 'tcp' : 'unix'
     const at = { host: address, port: path === undefined ? port : 0 }
-    const door = await bound(network, at, host.http(at, bodyBytesMax(options), handle, own))
-    const shown = { address: path ?? joinHostPort(door.address.host, door.address.port), network }
+    const listener = await bound(network, at, host.http(at, bodyBytesMax(options), handle, own))
+    const logFields = { address: path ?? joinHostPort(listener.address.host, listener.address.port), network }
     ends.defer(() => {
-      host.log.info('Stopping server', { protocol, ...shown })
-      return door.close()
+      host.log.info('Stopping server', { protocol, ...logFields })
+      return listener.close()
     })
-    host.log.info(`Started ${protocol} server`, shown)
-    return door
+    host.log.info(`Started ${protocol} server`, logFields)
+    return listener
   }
 
   const { ports, addresses } = config
-  const doors: HttpDoors = { http: [], https: [] }
-  if (ports.http >= 0) for (const at of addresses.http) doors.http.push(await open('HTTP', at, ports.http, limits))
-  if (ports.https < 0) return doors
-  for (const at of addresses.https) doors.https.push(await open('HTTPS', at, ports.https, secured))
-  return doors
+  const listeners: HttpDoors = { http: [], https: [] }
+  if (ports.http >= 0) for (const at of addresses.http) listeners.http.push(await open('HTTP', at, ports.http, limits))
+  if (ports.https < 0) return listeners
+  for (const at of addresses.https) listeners.https.push(await open('HTTPS', at, ports.https, secured))
+  return listeners
 }
 
 function uiOf(config: RuntimeConfig, host: Host, onReload: OnReload): WebUi | undefined {
@@ -111,7 +111,7 @@ function uiOf(config: RuntimeConfig, host: Host, onReload: OnReload): WebUi | un
     try {
       return await readUiFiles(folder)
     } catch (error) {
-      host.log.error('the web UI cannot be read', { error: messageOf(error) })
+      host.log.error('failed to read the web UI files', { error: messageOf(error) })
       return undefined
     }
   }
@@ -119,7 +119,7 @@ function uiOf(config: RuntimeConfig, host: Host, onReload: OnReload): WebUi | un
     try {
       return await readMetricsScript(ui.metrics.files)
     } catch (error) {
-      host.log.error('a file of ui_config.metrics_provider_files cannot be read', { error: messageOf(error) })
+      host.log.error('failed to read ui_config.metrics_provider_files', { error: messageOf(error) })
       return undefined
     }
   }
@@ -130,7 +130,7 @@ function uiOf(config: RuntimeConfig, host: Host, onReload: OnReload): WebUi | un
     dashboards: ui.dashboards,
     metrics: {
       provider: ui.metrics.provider,
-      // Its headers are nobody's affair but the agent's.
+      // The proxy's headers may hold secrets, so they are not sent to the UI.
       proxy: ui.metrics.proxy.baseUrl !== '',
       options: ui.metrics.options === '' ? {} : (JSON.parse(ui.metrics.options) as unknown),
     },
@@ -153,34 +153,34 @@ export async function openDns(
   onReload(async (fresh) => {
     Object.assign(options, dnsOptionsOf({ ...fresh, datacenter: config.datacenter }, backend))
     await recursors.take(fresh.dns).catch((error: unknown) => {
-      host.log.error('the recursors stay as they were', { error: messageOf(error) })
+      host.log.error('failed to reload DNS recursors, keeping the previous ones', { error: messageOf(error) })
     })
   })
   const dns = makeDns(backend, options)
   const limits = { connectionsLimit: DNS_CONNECTIONS, reportLimit }
-  const doors: Listener[] = []
+  const listeners: Listener[] = []
   for (const address of config.addresses.dns) {
-    const { udp, tcp } = await openBoth(host, { host: address, port: config.ports.dns }, dns, limits)
-    const shown = joinHostPort(udp.address.host, udp.address.port)
-    const opened = (network: 'udp' | 'tcp', door: Listener) => {
+    const { udp, tcp } = await openUdpAndTcp(host, { host: address, port: config.ports.dns }, dns, limits)
+    const boundAddress = joinHostPort(udp.address.host, udp.address.port)
+    const opened = (network: 'udp' | 'tcp', listener: Listener) => {
       ends.defer(() => {
-        host.log.info('Stopping server', { protocol: 'DNS', address: shown, network })
-        return door.close()
+        host.log.info('Stopping server', { protocol: 'DNS', address: boundAddress, network })
+        return listener.close()
       })
-      host.log.info('Started DNS server', { address: shown, network })
+      host.log.info('Started DNS server', { address: boundAddress, network })
     }
     opened('udp', udp)
     opened('tcp', tcp)
-    doors.push(udp)
+    listeners.push(udp)
   }
-  return doors
+  return listeners
 }
 
-/** A port that is free for UDP may be taken for TCP: any free one is then looked for again, so many times at most. */
+/** Maximum attempts to find an ephemeral port that is free for both UDP and TCP. */
 const FREE_PORT_TRIES = 20
 
-/** DNS is answered on one port number over both. */
-async function openBoth(
+/** Opens UDP and TCP listeners on the same port. */
+async function openUdpAndTcp(
   host: Host,
   at: Address,
   dns: Dns,
@@ -208,7 +208,7 @@ function dnsOptionsOf(config: RuntimeConfig, backend: Backend): Pick<DnsOptions,
   return { zone: zoneOf(config, backend), cache: useCache ? { MaxAge: cacheMaxAge } : undefined }
 }
 
-/** Whoever asks by DNS shows no token: the agent's own counts, whichever that is by then. */
+/** DNS queries carry no token, so the agent's current DNS or default token is used. */
 function zoneOf({ dns, datacenter, translateWanAddrs, nodeName }: RuntimeConfig, { tokens }: Backend): Zone {
   const { soa } = dns
   return {

@@ -1,4 +1,6 @@
-/** What operators hear of servers of later versions, before and after one of them writes what this server does not know. */
+/**
+ * Log messages about servers of newer versions, before and after one writes a command that this server does not know.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Log } from '../base/log.ts'
@@ -10,12 +12,12 @@ function member(name: string, build: string): SerfMember {
   return { name, status: 'alive', tags: { role: 'consul', port: '8300', vsn: '2', build } } as unknown as SerfMember
 }
 
-test('operators are warned when a later version comes, and told what to do when it has written too much', () => {
+test('warns when a newer server joins, and logs advice while stalled on an unknown command', () => {
   const lines: string[] = []
-  const say = (message: string, fields?: object) => void lines.push(`${message} ${JSON.stringify(fields ?? {})}`)
+  const record = (message: string, fields?: object) => void lines.push(`${message} ${JSON.stringify(fields ?? {})}`)
   const builds: (string | null)[] = []
   const timers: { at: number; run: () => void; over?: true }[] = []
-  let meet = (_event: string, _member: SerfMember) => {}
+  let onMember = (_event: string, _member: SerfMember) => {}
   let stalled = (_entry: UnreadableEntry | undefined) => {}
   const stop = watchLaterVersions({
     host: {
@@ -30,8 +32,8 @@ test('operators are warned when a later version comes, and told what to do when 
     },
     pools: {
       lanMembers: () => [member('same', '1.16.4:2b5841d3')],
-      onMember: (_pool: string, run: typeof meet) => {
-        meet = run
+      onMember: (_pool: string, run: typeof onMember) => {
+        onMember = run
       },
       showBuild: (behind: string | null) => void builds.push(behind),
     },
@@ -41,12 +43,12 @@ test('operators are warned when a later version comes, and told what to do when 
         stalled = run
       },
     },
-    log: { warn: say, error: say, info: say } as unknown as Log,
+    log: { warn: record, error: record, info: record } as unknown as Log,
   } as unknown as LaterVersionsParts)
   assert.deepEqual(lines, [])
 
-  meet('join', member('later', '1.18.2:abcdef01'))
-  meet('update', member('later', '1.18.2:abcdef01'))
+  onMember('join', member('later', '1.18.2:abcdef01'))
+  onMember('update', member('later', '1.18.2:abcdef01'))
   assert.equal(lines.length, 1)
   assert.match(lines[0]!, /may write commands that this server does not know.*"later".*"Consul 1.18.2"/)
 

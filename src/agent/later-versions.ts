@@ -1,7 +1,7 @@
 /**
- * Servers of later versions in one quorum with this one. Their leader may write what is not known here: operators hear of
- * that when such a server comes, long before it happens; and when it has happened, for as long as it lasts, by the log, by
- * `consul members`, and by the leader's autopilot (dispatch/acts.ts).
+ * Warns about newer servers in the same Raft cluster, whose leader may write commands that this version does not know.
+ * A warning is logged when such a server joins. If this server then stalls on an unknown command, that is shown in the
+ * log, in `consul members` and by the leader's autopilot (dispatch/acts.ts) for as long as it lasts.
  */
 import type { Log } from '../base/log.ts'
 import type { Millis } from '../base/units.ts'
@@ -13,9 +13,9 @@ import type { UnreadableEntry } from './raft/apply.ts'
 import type { Replica } from './raft/replica.ts'
 import { PROCONSUL_VERSION } from './version.ts'
 
-/** So often it is said again: whoever looks at the last lines of the log shall see it. */
+/** Interval at which the error is repeated, so that it stays near the end of the log. */
 const REMIND_MS: Millis = 60_000
-/** What `consul members` shows behind the version. */
+/** Suffix of the version in `consul members`. */
 export const STALLED = 'stalled'
 
 export interface LaterVersionsParts {
@@ -25,26 +25,26 @@ export interface LaterVersionsParts {
   log: Log
 }
 
-/** @returns what ends it */
+/** @returns a function that stops watching */
 export function watchLaterVersions({ host, pools, replica, log }: LaterVersionsParts): () => void {
-  /** What each server was last warned of. */
-  const known = new Map<string, string>()
+  /** The version last warned about, by server name. */
+  const warned = new Map<string, string>()
   let cancel: Cancel = () => {}
 
-  function meet(member: SerfMember): void {
+  function checkMember(member: SerfMember): void {
     const { name, status } = member
     const version = status === 'left' ? undefined : laterVersion(member)
-    if (version === undefined) known.delete(name)
-    if (version === undefined || known.get(name) === version) return
-    known.set(name, version)
+    if (version === undefined) warned.delete(name)
+    if (version === undefined || warned.get(name) === version) return
+    warned.set(name, version)
     log.warn(
-      `a server of a later version is in this datacenter. If it leads, it may write commands that this server does not know: this server would then stand aside. All commands of Consul up to ${KNOWN_CONSUL} are known`,
+      `a server in this datacenter runs a newer version. If it becomes leader, it may write commands that this server does not know, and this server would stall. All commands of Consul up to ${KNOWN_CONSUL} are supported`,
       { server: name, version },
     )
   }
 
   function remind(entry: UnreadableEntry): void {
-    log.error(adviceOf(entry, [...new Set(known.values())]))
+    log.error(stallAdvice(entry, [...new Set(warned.values())]))
     cancel = host.wake(host.now() + REMIND_MS, () => remind(entry))
   }
 
@@ -52,24 +52,24 @@ export function watchLaterVersions({ host, pools, replica, log }: LaterVersionsP
     cancel()
     cancel = () => {}
     pools.showBuild(entry === undefined ? null : STALLED)
-    if (entry === undefined) log.info('the state follows the log again')
+    if (entry === undefined) log.info('resumed applying the Raft log')
     else remind(entry)
   }
 
-  pools.lanMembers().forEach(meet)
-  pools.onMember('lan', (_, member) => meet(member))
+  pools.lanMembers().forEach(checkMember)
+  pools.onMember('lan', (_, member) => checkMember(member))
   replica.onStalled(stalled)
   const already = replica.stalled()
   if (already !== undefined) stalled(already)
   return () => cancel()
 }
 
-/** @param later what runs on the servers that may have written it */
-function adviceOf({ message }: UnreadableEntry, later: readonly string[]): string {
+/** @param later the versions of the servers that may have written the entry */
+function stallAdvice({ message }: UnreadableEntry, later: readonly string[]): string {
   const instead = later.length === 0 ? 'the version of Consul whose leader wrote it' : later.join(' or ')
   return [
-    `this server (Proconsul ${PROCONSUL_VERSION}) stands aside: ${message}.`,
-    'Nothing is lost. It goes on storing the log and voting for the others, leaves all questions to the leader, and never leads.',
+    `this server (Proconsul ${PROCONSUL_VERSION}) has stalled: ${message}.`,
+    'No data is lost. It still stores the log and votes, but forwards all requests to the leader and never becomes leader.',
     `Start a later version of Proconsul on this data directory, or ${instead} in its place on a new one, keeping this one`,
   ].join(' ')
 }

@@ -1,10 +1,10 @@
-/** Services' certificates are signed once, and replaced in time: before they end, and when the mesh has another root. */
+/** Leaf certificates are signed once, and renewed before they expire or when the CA root changes. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { LIFE_MS, stage } from './leaves.testing.ts'
 
-suite('certificates of services', () => {
-  test('are signed once for each service and token', async () => {
+suite('leaf certificates', () => {
+  test('are signed once per service and token', async () => {
     const { get, signed } = stage()
     const [one, same] = await Promise.all([get(), get()])
     assert.equal(one.issued, same.issued)
@@ -15,7 +15,7 @@ suite('certificates of services', () => {
     assert.deepEqual(signed, [id('web'), id('web'), id('db')])
   })
 
-  test('are replaced between 60 and 90 percent of their life, for whoever waits and whoever asks', async () => {
+  test('are renewed between 60 and 90 percent of their lifetime, for blocking and plain requests', async () => {
     const { get, turn, signed } = stage()
     const { issued } = await get()
     const next = get({ index: issued.ModifyIndex, waitMs: LIFE_MS })
@@ -29,7 +29,7 @@ suite('certificates of services', () => {
     assert.equal(signed.length, 3)
   })
 
-  test('are replaced at once for who asks, and within half a minute for who waits, after a change of roots', async () => {
+  test('after a root rotation are renewed at once for plain requests, and within 30 seconds for blocking ones', async () => {
     const { get, turn, rotate, signed } = stage()
     const { issued } = await get()
     const next = get({ index: issued.ModifyIndex })
@@ -43,7 +43,7 @@ suite('certificates of services', () => {
     assert.equal(signed.length, 2)
   })
 
-  test('stay while servers sign no more for now; the first one is refused', async () => {
+  test('are kept while signing is rate-limited, but the first request fails', async () => {
     const { get, turn, limit } = stage()
     limit(true)
     await assert.rejects(get(), { message: /^Rate limit reached/ })
@@ -57,7 +57,7 @@ suite('certificates of services', () => {
     assert.notEqual((await get()).issued, issued)
   })
 
-  test('are waited for as long as the asker wants', async () => {
+  test('blocking requests end at their timeout or on stop', async () => {
     const { get, turn, leaves } = stage()
     const { issued } = await get()
     const late = get({ index: issued.ModifyIndex, waitMs: 1000 })

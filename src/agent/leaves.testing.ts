@@ -1,4 +1,4 @@
-/** Certificates of an agent without servers: an authority that signs at once, and a clock that the test turns. */
+/** Test setup for leaf certificates: a fake CA that signs immediately, and a manual clock. */
 import { Agenda } from '../base/agenda.ts'
 import { seededRandom } from '../base/random.ts'
 import type { Certifier } from '../host/x509/certifier.ts'
@@ -13,13 +13,13 @@ export const LIFE_MS = 72 * HOUR_MS
 
 export function stage() {
   let now = 0
-  const alarms = new Agenda<() => unknown>()
+  const timers = new Agenda<() => unknown>()
   const signed: string[] = []
   let root = { id: 'first', index: 5 }
   let limited = false
-  let lost = false
+  let unreachable = false
   const tokens: string[] = []
-  const watching = new Set<() => void>()
+  const watchers = new Set<() => void>()
   const roots = () => ({
     ...{ Index: root.index, KnownLeader: true, LastContact: 0, ActiveRootID: root.id, TrustDomain: 'x.consul' },
     Roots: [{ ID: root.id, Active: true, SigningKeyID: root.id }],
@@ -27,7 +27,7 @@ export function stage() {
   const cached = async (_: string, args: { MinQueryIndex: number }, { signal }: { signal?: Gone }) => {
     if (args.MinQueryIndex >= root.index) {
       await new Promise<void>((done) => {
-        watching.add(done)
+        watchers.add(done)
         signal?.addEventListener('abort', done)
       })
     }
@@ -42,7 +42,7 @@ export function stage() {
     date: () => now,
     wake(at: number, run: () => void) {
       let wanted = true
-      alarms.add(at, () => wanted && run())
+      timers.add(at, () => wanted && run())
       return () => {
         wanted = false
       }
@@ -52,10 +52,12 @@ export function stage() {
   const cache = { get: cached as never }
   const leaves = makeLeaves({
     ...{ datacenter: 'dc1', host, cache },
-    certifier: { make: async (task: keyof typeof tasks, wish: never) => tasks[task](wish) } as unknown as Certifier,
+    certifier: {
+      make: async (task: keyof typeof tasks, options: never) => tasks[task](options),
+    } as unknown as Certifier,
     caller: {
       async call(_: string, { CSR, Token }: { CSR: string; Token: string }) {
-        if (lost) throw new ConsulError('no-servers')
+        if (unreachable) throw new ConsulError('no-servers')
         if (limited) throw new ConsulError('refused', 'Rate limit reached, try again later')
         signed.push(CSR)
         tokens.push(Token)
@@ -70,23 +72,23 @@ export function stage() {
     ...{ leaves, host, cache, signed, tokens },
     get: (more: Partial<LeafWish> = {}) =>
       leaves.get({ service: 'web', names: [], token: '', index: 0, waitMs: 0, ...more }),
-    /** No server answers any more. */
+    /** Makes the servers unreachable, or reachable again. */
     lose(wanted: boolean) {
-      lost = wanted
+      unreachable = wanted
     },
     limit(wanted: boolean) {
       limited = wanted
     },
     async rotate() {
       root = { id: 'second', index: root.index + 1 }
-      for (const tell of watching) tell()
+      for (const notify of watchers) notify()
       await settle()
     },
     async turn(ms: number) {
       const until = now + ms
-      for (let at = alarms.next(); at !== undefined && at <= until; at = alarms.next()) {
+      for (let at = timers.next(); at !== undefined && at <= until; at = timers.next()) {
         now = Math.max(now, at)
-        alarms.takeDue(now)?.()
+        timers.takeDue(now)?.()
         await settle()
       }
       now = until

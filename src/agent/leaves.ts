@@ -1,6 +1,7 @@
 /**
- * Certificates of services, as proxies ask this agent for them, and its own where it has that from the servers: each is signed
- * once, kept, and replaced in time before it ends, or soon after the mesh has another root. Source: Consul's agent/leafcert.
+ * Manages leaf certificates: those of services, which proxies request from this agent, and the agent's own if the
+ * servers issue it. Each is signed once, cached, and renewed before it expires or soon after a root rotation. Source:
+ * Consul's agent/leafcert.
  */
 import type { Instant, Millis, WallMs } from '../base/units.ts'
 import { NANOS_PER_MS } from '../base/units.ts'
@@ -14,34 +15,34 @@ import type { Caller, Gone } from '../model/rpc.ts'
 import type { LeafWish } from '../serve/backend.ts'
 import type { AgentCache } from './cache.ts'
 
-/** A new root has all certificates of a cluster replaced: within this time, so that servers are not overrun. */
+/** Renewals after a root rotation are spread over this window, so that the servers are not overloaded. */
 const SPREAD_MS: Millis = 30_000
-/** Replaced at some moment between these parts of its life. */
+/** A certificate is renewed at a random point between these fractions of its lifetime. */
 const RENEWED_FROM = 0.6
 const RENEWED_BY = 0.9
-/** What nobody has asked for so long is forgotten. */
+/** Unused entries are evicted after this long. */
 const IDLE_MS_MAX: Millis = 72 * 3_600_000
 const WAIT_MS: Millis = 600_000
-/** Past this the one that was asked for longest ago goes. */
+/** Maximum number of entries; the least recently used is evicted. */
 const ENTRIES_MAX = 10_000
-const LIMITED = 'Rate limit reached, try again later'
+const RATE_LIMITED = 'Rate limit reached, try again later'
 
 interface Entry {
   issued: IssuedCert | undefined
-  /** Of the authority that has signed it. */
+  /** Key ID of the signing CA. */
   signerId: string
   renewAt: WallMs
-  /** Since the mesh has had another root. */
+  /** When to renew because of a root rotation. */
   rotateAt: WallMs | undefined
   askedAt: Instant
   renewing: Promise<void> | undefined
 }
 
 export interface Leaves {
-  /** Waits for a later one than `MinQueryIndex` says, for as long as the wish allows. */
-  get(wish: LeafWish, gone?: Gone): Promise<{ issued: IssuedCert; hit: boolean }>
-  /** One that has come by another way, with its key: it is what this wish is answered with, until it is replaced. */
-  put(wish: LeafWish, issued: IssuedCert): Promise<void>
+  /** Returns the certificate. Blocks for up to `request.waitMs` until its index exceeds `request.index`. */
+  get(request: LeafWish, callerSignal?: Gone): Promise<{ issued: IssuedCert; hit: boolean }>
+  /** Seeds the cache with a certificate and key that were obtained elsewhere. */
+  put(request: LeafWish, issued: IssuedCert): Promise<void>
   stop(): void
 }
 
@@ -57,8 +58,8 @@ export function makeLeaves({ datacenter, host, caller, cache, certifier }: Leave
   const entries = new Map<string, Entry>()
   const ended = new AbortController()
 
-  function touch(wish: LeafWish): Entry {
-    const key = JSON.stringify([wish.service, wish.agent, wish.names, wish.token])
+  function touch(request: LeafWish): Entry {
+    const key = JSON.stringify([request.service, request.agent, request.names, request.token])
     const entry = entries.get(key) ?? {
       issued: undefined,
       signerId: '',
@@ -84,14 +85,14 @@ export function makeLeaves({ datacenter, host, caller, cache, certifier }: Leave
     return reply
   }
 
-  function renew(entry: Entry, wish: LeafWish): Promise<void> {
-    entry.renewing ??= issue(entry, wish).finally(() => {
+  function renew(entry: Entry, request: LeafWish): Promise<void> {
+    entry.renewing ??= issue(entry, request).finally(() => {
       entry.renewing = undefined
     })
     return entry.renewing
   }
 
-  async function hold(entry: Entry, issued: IssuedCert): Promise<void> {
+  async function store(entry: Entry, issued: IssuedCert): Promise<void> {
     const { signerId, notBefore, notAfter } = await certifier.make('factsOf', issued.CertPEM)
     entry.issued = issued
     entry.signerId = signerId
@@ -100,31 +101,36 @@ export function makeLeaves({ datacenter, host, caller, cache, certifier }: Leave
       notBefore + (notAfter - notBefore) * (RENEWED_FROM + (RENEWED_BY - RENEWED_FROM) * host.random.float())
   }
 
-  async function issue(entry: Entry, wish: LeafWish): Promise<void> {
+  async function issue(entry: Entry, request: LeafWish): Promise<void> {
     const { TrustDomain: domain } = await roots()
     const at = { host: domain, partition: 'default', datacenter }
     const id: MeshId =
-      wish.agent === undefined
-        ? { kind: 'service', ...at, namespace: 'default', service: wish.service }
-        : { kind: 'agent', ...at, agent: wish.agent }
-    const names: AlternativeName[] = [...wish.names, { type: 'url', value: meshIdText(id) }]
-    const asked = await certifier.make('request', { names, authority: false, keyType: 'ec', keyBits: 256 })
+      request.agent === undefined
+        ? { kind: 'service', ...at, namespace: 'default', service: request.service }
+        : { kind: 'agent', ...at, agent: request.agent }
+    const names: AlternativeName[] = [...request.names, { type: 'url', value: meshIdText(id) }]
+    const csr = await certifier.make('request', { names, authority: false, keyType: 'ec', keyBits: 256 })
     try {
       const signed = await caller.call('ConnectCA.Sign', {
         Datacenter: datacenter,
-        CSR: asked.request,
-        Token: wish.token,
+        CSR: csr.request,
+        Token: request.token,
       })
-      await hold(entry, { ...signed, PrivateKeyPEM: asked.privateKey })
+      await store(entry, { ...signed, PrivateKeyPEM: csr.privateKey })
     } catch (error) {
-      const keeps = entry.issued !== undefined && error instanceof ConsulError && error.message.includes(LIMITED)
-      if (!keeps) throw error
+      const keepCurrent =
+        entry.issued !== undefined && error instanceof ConsulError && error.message.includes(RATE_LIMITED)
+      if (!keepCurrent) throw error
       entry.renewAt = host.date() + SPREAD_MS * host.random.float()
       entry.rotateAt = entry.renewAt
     }
   }
 
-  /** @param isAwaited somebody has one, and wants to hear of the next: after a change of roots not all need it at once */
+  /**
+   * Returns when the entry is due for renewal.
+   * @param isAwaited the caller is blocking and already has a certificate, so renewal after a root rotation can be
+   *   spread out
+   */
   function dueAt(entry: Entry, { Roots }: IndexedCaRoots, isAwaited: boolean): WallMs {
     const isCurrent = Roots?.some(({ Active, SigningKeyID }) => Active && SigningKeyID === entry.signerId)
     if (isCurrent) return entry.renewAt
@@ -133,7 +139,7 @@ export function makeLeaves({ datacenter, host, caller, cache, certifier }: Leave
     return Math.min(entry.renewAt, entry.rotateAt)
   }
 
-  /** @returns when the time is up, or the signal says that nobody waits */
+  /** Resolves after the delay or when the signal aborts. */
   function sleep(ms: Millis, signal: Gone): Promise<void> {
     return new Promise((done) => {
       const end = () => {
@@ -147,37 +153,38 @@ export function makeLeaves({ datacenter, host, caller, cache, certifier }: Leave
     })
   }
 
-  /** Until the time is up, the caller has gone, or the mesh has other roots than these. */
-  async function newsOf(known: IndexedCaRoots, ms: Millis, gone: Gone | undefined): Promise<void> {
-    if (gone?.aborted) return
-    const over = new AbortController()
-    const end = () => over.abort()
-    for (const signal of [ended.signal, gone]) signal?.addEventListener('abort', end)
-    const change = roots(known.Index, ms, over.signal).catch(() => sleep(ms, over.signal))
-    await Promise.race([change, sleep(ms, over.signal)])
-    for (const signal of [ended.signal, gone]) signal?.removeEventListener('abort', end)
-    over.abort()
+  /** Waits until the CA roots change, the timeout expires or the caller cancels. */
+  async function waitForRootChange(known: IndexedCaRoots, ms: Millis, callerSignal: Gone | undefined): Promise<void> {
+    if (callerSignal?.aborted) return
+    const done = new AbortController()
+    const end = () => done.abort()
+    for (const signal of [ended.signal, callerSignal]) signal?.addEventListener('abort', end)
+    const change = roots(known.Index, ms, done.signal).catch(() => sleep(ms, done.signal))
+    await Promise.race([change, sleep(ms, done.signal)])
+    for (const signal of [ended.signal, callerSignal]) signal?.removeEventListener('abort', end)
+    done.abort()
   }
 
   return {
-    async get(wish, gone) {
-      const entry = touch(wish)
-      const until = host.now() + (wish.waitMs || WAIT_MS)
+    async get(request, callerSignal) {
+      const entry = touch(request)
+      const until = host.now() + (request.waitMs || WAIT_MS)
       const before = entry.issued
-      if (before === undefined) await renew(entry, wish)
+      if (before === undefined) await renew(entry, request)
       for (;;) {
-        if (ended.signal.aborted || gone?.aborted) throw new ConsulError('shutting-down')
+        if (ended.signal.aborted || callerSignal?.aborted) throw new ConsulError('shutting-down')
         const known = await roots()
-        const due = dueAt(entry, known, wish.index > 0)
-        if (due <= host.date()) await renew(entry, wish)
+        const due = dueAt(entry, known, request.index > 0)
+        if (due <= host.date()) await renew(entry, request)
         const issued = entry.issued!
         const left = until - host.now()
-        if (issued.ModifyIndex > wish.index || left <= 0) return { issued, hit: issued === before && wish.index > 0 }
-        await newsOf(known, Math.min(left, Math.max(0, due - host.date())), gone)
+        if (issued.ModifyIndex > request.index || left <= 0)
+          return { issued, hit: issued === before && request.index > 0 }
+        await waitForRootChange(known, Math.min(left, Math.max(0, due - host.date())), callerSignal)
       }
     },
 
-    put: (wish, issued) => hold(touch(wish), issued),
+    put: (request, issued) => store(touch(request), issued),
 
     stop() {
       ended.abort()

@@ -1,4 +1,4 @@
-/** What Prometheus is told of a whole agent, held against what it is told of the real one. */
+/** Compares a whole agent's Prometheus metrics with Consul's. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -10,11 +10,11 @@ import { loadConfig } from './config/build.ts'
 
 const FREE_PORTS = { http: 0, dns: 0, server: 0, serf_lan: 0, serf_wan: 0, grpc: -1 }
 
-/** Names that are made of what users choose: routes, events, kinds. */
-const MADE_UP =
+/** Names that contain user-chosen parts: routes, events, kinds. */
+const DYNAMIC_NAMES =
   /^consul_(http_[A-Z]|serf_(events|queries)_|(consul_)?cache_[a-z]+_|fsm_(config_entry|federation_state)_)/
 
-/** Of Consul's, what is not there or works differently; docs/telemetry.md says so. */
+/** Consul metrics that are missing or different here, as listed in docs/telemetry.md. */
 const LEFT_OUT = [
   /^consul_(leaf_certs|xds|grpc_client)/,
   /^consul_(consul_)?(peering_|state_peerings|fsm_peering)/,
@@ -27,7 +27,7 @@ const LEFT_OUT = [
   /^go_/,
 ]
 
-suite('an agent’s figures', () => {
+suite('agent metrics', () => {
   let agent: Agent
   let text = ''
   let lines = new Set<string>()
@@ -37,12 +37,12 @@ suite('an agent’s figures', () => {
       () => {},
       () => 'error',
     )
-    const host = { ...nodeHost(log), hostname: () => 'told.example' }
+    const host = { ...nodeHost(log), hostname: () => 'host.example' }
     const telemetry = { prometheus_retention_time: '1h', enable_host_metrics: true }
     const { config } = loadConfig({
       args: ['-dev'],
       settings: { ports: FREE_PORTS, telemetry },
-      hostname: 'told.example',
+      hostname: 'host.example',
       interfaces: host.interfaces(),
     })
     agent = await startAgentOn(config, host)
@@ -54,37 +54,37 @@ suite('an agent’s figures', () => {
   })
   after(() => agent?.stop())
 
-  test('are explained, each family in one piece', () => {
-    const unexplained = [...text.matchAll(/^# HELP (\S+) \1$/gm)].map(([, name]) => name!)
+  test('have descriptions, and each family is contiguous', () => {
+    const undescribed = [...text.matchAll(/^# HELP (\S+) \1$/gm)].map(([, name]) => name!)
     assert.deepEqual(
-      unexplained.filter((name) => !MADE_UP.test(name)),
+      undescribed.filter((name) => !DYNAMIC_NAMES.test(name)),
       [],
     )
     const families = [...text.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name)
     assert.equal(families.length, new Set(families).size)
   })
 
-  test('are there from the start, as 0 until something happens', () => {
+  test('exist from the start, with the value 0', () => {
     assert.ok(lines.has('consul_kvs_apply_count 1'))
     assert.ok(lines.has('consul_session_renew_count 0'))
     assert.ok(lines.has('consul_rpc_request_error 0'))
-    // Beside those with labels a 0 without any would count as one more.
+    // An unlabelled 0 next to labelled series would count as an extra series.
     assert.ok(lines.has('consul_health_service_query{service="consul"} 1'))
     assert.ok(!lines.has('consul_health_service_query 0'))
   })
 
-  test('carry the host’s name where they are gauges, and are there without it, too', () => {
-    assert.ok(lines.has('consul_told_example_server_isLeader 1'))
+  test('include gauges both with and without the host name', () => {
+    assert.ok(lines.has('consul_host_example_server_isLeader 1'))
     assert.ok(lines.has('consul_server_isLeader 1'))
   })
 
-  test('are those of Consul 1.16.4, but for what it has and we have not', () => {
+  test('match those of Consul 1.16.4, apart from the documented differences', () => {
     const recorded = readFileSync(resolve(import.meta.dirname, 'testdata/consul-1.16.4-metrics.txt'), 'utf8')
     const theirs = recorded.split('\n').filter((line) => line !== '' && !line.startsWith('#'))
     const kinds = new Map([...text.matchAll(/^# TYPE (\S+) (\w+)/gm)].map(([, name, kind]) => [name!, kind!]))
     const differing = theirs.filter((line) => {
       const [kind, name = ''] = line.split(' ')
-      return kinds.get(name) !== kind && ![MADE_UP, ...LEFT_OUT].some((pattern) => pattern.test(name))
+      return kinds.get(name) !== kind && ![DYNAMIC_NAMES, ...LEFT_OUT].some((pattern) => pattern.test(name))
     })
     assert.deepEqual(differing, [])
   })

@@ -1,11 +1,11 @@
-/** Who an agent is, at its first start and later ones. */
+/** The node ID at the first and later starts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { makeLog } from '../base/log.ts'
 import { seededRandom } from '../base/random.ts'
 import { findNodeId } from './node-id.ts'
 
-function setting(machine: string | undefined) {
+function setUp(machine: string | undefined) {
   const files = new Map<string, Uint8Array>()
   const disk = {
     readFile: async (name: string) => files.get(name),
@@ -24,33 +24,33 @@ function setting(machine: string | undefined) {
 
 const MACHINE = '3d1219c7-c4c5-404a-aa1f-6d2a48adfda4'
 
-test('a random id is kept', async () => {
-  const { find } = setting(MACHINE)
+test('a random ID is persisted', async () => {
+  const { find } = setUp(MACHINE)
   const id = await find()
   assert.match(id, /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/)
   assert.equal(await find(), id)
   assert.equal(await find('', false), id)
 })
 
-test('the machine gives the id that Consul 1.8.7 derives from it', async () => {
-  assert.equal(await setting(MACHINE).find('', false), '333a158e-0d38-e425-ad6a-b7db4732c648')
+test('the host-based ID matches that of Consul 1.8.7', async () => {
+  assert.equal(await setUp(MACHINE).find('', false), '333a158e-0d38-e425-ad6a-b7db4732c648')
 })
 
-test('a machine that has no id gets a random one, and keeps it', async () => {
-  const { find } = setting(undefined)
+test('a host without a machine ID gets a persistent random one', async () => {
+  const { find } = setUp(undefined)
   assert.equal(await find('', false), await find('', false))
 })
 
-test('the configured id goes before the one that was kept, and takes its place', async () => {
-  const { find } = setting(MACHINE)
+test('a configured ID overrides and replaces the persisted one', async () => {
+  const { find } = setUp(MACHINE)
   await find()
   const wanted = '11111111-2222-3333-4444-555555555555'
   assert.equal(await find(wanted), wanted)
   assert.equal(await find(), wanted)
 })
 
-test('a file that holds no id is not passed over', async () => {
-  const { files, find } = setting(MACHINE)
+test('an invalid node-id file is an error', async () => {
+  const { files, find } = setUp(MACHINE)
   files.set('node-id', Buffer.from('who knows'))
   await assert.rejects(find(), /node-id in d does not hold a node id: who knows/)
 })

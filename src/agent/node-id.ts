@@ -1,6 +1,6 @@
 /**
- * Who this agent is: the id that the configuration gives, else the one it had before, else a new one, which is kept. A new
- * one is random, or the same for all who ask on this machine when the configuration says so. Source: agent/nodeid.go.
+ * Determines the node ID: the configured one, else the persisted one, else a new one, which is then persisted. A new ID
+ * is random, or derived from the machine ID if `disable_host_node_id` is false. Source: agent/nodeid.go.
  */
 import { createHash } from 'node:crypto'
 import { formatUuid, uuid } from '../base/random.ts'
@@ -11,7 +11,7 @@ import type { RuntimeConfig } from './config/runtime.ts'
 const NODE_ID_FILE = 'node-id'
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/
 
-/** @throws ConsulError when what was kept is no id */
+/** @throws ConsulError if the persisted ID is invalid */
 export async function findNodeId(
   config: Pick<RuntimeConfig, 'nodeId' | 'dataDir' | 'disableHostNodeId'>,
   host: Pick<Host, 'random' | 'machineId' | 'log'>,
@@ -36,7 +36,7 @@ function newNodeId(random: boolean, host: Pick<Host, 'random' | 'machineId' | 'l
     host.log.debug("Couldn't get a unique ID from the host")
     return uuid(host.random)
   }
-  // Machines of one make have ids that differ little; a digest of them differs much.
+  // Hash it, because similar machines have similar IDs.
   const id = formatUuid(createHash('sha512').update(machine).digest().subarray(0, 16))
   host.log.debug('Using unique ID from host as node ID', { id })
   return id

@@ -1,7 +1,6 @@
 /**
- * What a server and a client agent have in common: their own services and checks, user events, and all that the doors
- * ask of the agent itself. In what they differ, where calls are answered and what leaving means, they say when they
- * call this (server.ts, client.ts).
+ * The parts shared by servers and client agents: local services and checks, user events, caches, and the backend that
+ * the listeners use. server.ts and client.ts supply what differs, such as RPC dispatch and leaving.
  */
 import { arch, cpus, platform } from 'node:os'
 import { type Ends, stop } from '../base/ends.ts'
@@ -29,48 +28,48 @@ import { checksHost } from './tls/checks.ts'
 import type { AgentTls } from './tls/tls.ts'
 import { CONSUL_API_VERSION } from './version.ts'
 
-/** What an agent is started from. */
+/** Dependencies for starting a server or client agent. */
 export interface NodeParts {
   config: RuntimeConfig
   nodeId: string
   host: Host
   disk: Disk
-  /** The agent's own. */
+  /** The agent's own tokens. */
   tokens: AgentTokens
   tls: AgentTls
-  /** Makes keys and certificates. */
+  /** Generates keys and certificates. */
   certifier: Certifier
-  /** Called after a `leave` that came over HTTP. */
+  /** Shuts the agent down, for example after a `leave` over HTTP. */
   stopAgent(failure?: Error): void
   reloads: Reloads
-  /** Of a client agent that has its certificate from the servers. */
+  /** Set on a client agent that gets its certificate from the servers. */
   introduction?: Introduction
-  /** The same that `host.metrics` adds to. */
+  /** The registry behind `host.metrics`. */
   measured: Registry
-  /** Of the agent: each part says here how it ends, as soon as it has begun. */
+  /** Each component registers its cleanup here as soon as it has started. */
   ends: Ends
 }
 
-/** A server or a client agent that runs. */
+/** A running server or client agent. */
 export interface RunningNode {
   backend: Backend
-  /** Call it once the doors are open. */
+  /** Call once the listeners are open. */
   opened(): void
-  /** Then meets the agents that the configuration names. */
+  /** Joins the addresses in the configuration. Call after `opened`. */
   joinAtStart(): Promise<void>
   leave(): Promise<void>
-  /** From now on nobody is answered any more, and whoever waits is told so; writes under way go on. */
+  /** Rejects new requests and ends blocking queries. In-flight writes continue. */
   turnAway(): void
 }
 
 export interface CommonParts extends NodeParts {
   pools: Pools
-  /** How the cluster's methods are reached. */
+  /** Sends RPCs to the cluster. */
   caller: Caller
   snapshot: SnapshotCaller
-  /** What the tokens of askers may do. */
+  /** Resolves callers' ACL tokens. */
   rights: FindRights
-  /** What only this kind of agent tells of itself. */
+  /** Information specific to the agent's role. */
   facts(): RoleFacts
   leave(): Promise<void>
 }
@@ -80,24 +79,24 @@ export interface Common {
   cache: AgentCache
   leaves: Leaves
   local: RunningLocal
-  /** Frees those who wait for the cache, or for a change of this agent's own. */
+  /** Ends blocking queries on the cache and on local state. */
   turnAway(): void
 }
 
-export async function runCommon(parts: CommonParts): Promise<Common> {
-  const { config, nodeId, host, disk, tokens, pools, caller, rights, certifier, ends } = parts
+export async function runCommon(deps: CommonParts): Promise<Common> {
+  const { config, nodeId, host, disk, tokens, pools, caller, rights, certifier, ends } = deps
   const members = () => pools.lanMembers().length
   const stopping = new AbortController()
   const local = await runLocal({
     stopping: stopping.signal,
     ...{ config, nodeId, disk, dispatch: caller, members, tokens, rights, ends },
-    host: checksHost(host, config.tls, parts.tls, parts.reloads.onReload),
+    host: checksHost(host, config.tls, deps.tls, deps.reloads.onReload),
     version: CONSUL_API_VERSION,
   })
   pools.onMember('lan', () => local.clusterChanged(members()))
-  // What a check found while nobody led could not be told to anyone.
+  // Sync check results that could not be written while there was no leader.
   pools.onNewLeader(local.leaderChanged)
-  parts.reloads.onReload((fresh) => local.reload(fresh))
+  deps.reloads.onReload((fresh) => local.reload(fresh))
   const exec = ends.adopt(makeRemoteExec({ config, host, caller, token: tokens.forAgent }), stop)
   const events = ends.adopt(keepUserEvents({ config, host, caller, services: local.self.services, exec }), stop)
   pools.onUserEvent(events.receive)
@@ -119,15 +118,15 @@ export async function runCommon(parts: CommonParts): Promise<Common> {
     )
   }
 
-  let told = config
-  parts.reloads.onReload((fresh) => {
-    told = { ...fresh, ports: config.ports }
+  let reloadedConfig = config
+  deps.reloads.onReload((fresh) => {
+    reloadedConfig = { ...fresh, ports: config.ports }
   })
   const facts = (): Facts => ({
     config,
-    told,
+    told: reloadedConfig,
     nodeId,
-    role: parts.facts(),
+    role: deps.facts(),
     members: { lan: pools.members('lan'), wan: pools.members('wan') },
     serf: { lan: pools.stats('lan'), wan: pools.stats('wan') },
     coordinate: pools.coordinate(),
@@ -141,18 +140,18 @@ export async function runCommon(parts: CommonParts): Promise<Common> {
   const calls = host.metrics.counter('client.rpc')
   const backend: Backend = {
     cached: (method, args, context) => cache.get(method, args, context),
-    leaf: (wish, context) => leaves.get(wish, context?.signal),
+    leaf: (request, context) => leaves.get(request, context?.signal),
     call(method, args, context) {
       calls.add(1)
       return caller.call(method, args, context)
     },
     peek(method, args) {
       const found = caller.peek(method, args)
-      // Else it is asked for by `call`, and counted there.
+      // A miss falls back to `call`, which counts it.
       if (found !== undefined) calls.add(1)
       return found
     },
-    snapshot: parts.snapshot,
+    snapshot: deps.snapshot,
     self: {
       nodeName: config.nodeName,
       nodeId,
@@ -169,11 +168,11 @@ export async function runCommon(parts: CommonParts): Promise<Common> {
       ...pools.self,
       ...local.self,
       ...events.self,
-      reload: () => parts.reloads.reload(),
+      reload: () => deps.reloads.reload(),
       async leave() {
-        await parts.leave()
-        // The answer is on its way before the door it came through is closed.
-        host.soon(() => parts.stopAgent())
+        await deps.leave()
+        // Let the response go out before its listener closes.
+        host.soon(() => deps.stopAgent())
       },
     },
     now: () => host.now(),
@@ -182,7 +181,7 @@ export async function runCommon(parts: CommonParts): Promise<Common> {
     soon: (run) => host.soon(run),
     random: host.random,
     log: host.log,
-    measured: parts.measured,
+    measured: deps.measured,
     ...(host.profiler === undefined ? {} : { profiler: host.profiler }),
     authorize: authorizeBy(rights),
     resolveToken: rights,
@@ -195,7 +194,7 @@ export async function runCommon(parts: CommonParts): Promise<Common> {
   return { backend, cache, leaves, local, turnAway }
 }
 
-/** Go's names for processors, as tools expect them in `consul info`. */
+/** Go's architecture names, which tools expect in `consul info`. */
 function goArch(name: string): string {
   return { x64: 'amd64', ia32: '386' }[name] ?? name
 }

@@ -32,7 +32,7 @@ const members = command({
       name: 'segment',
       kind: 'string',
       initial: `"${ALL_SEGMENTS}"`,
-      help: 'Show only the members of this network segment, a feature of Consul Enterprise.',
+      help: 'Show only members of this network segment. Consul Enterprise only.',
     },
     {
       name: 'status',

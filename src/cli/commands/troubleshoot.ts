@@ -84,7 +84,7 @@ Each subcommand has its own help.`,
   'troubleshoot ports': ports,
   'troubleshoot proxy': notBuilt(
     'consul troubleshoot proxy [options]',
-    "Looks for failures between an Envoy proxy and a service that it reaches: certificates, routes, the other's health.",
+    'Diagnoses the connection from an Envoy proxy to an upstream: certificates, routes and upstream health.',
     [
       ...CLIENT_FLAGS,
       ...SERVER_FLAGS,

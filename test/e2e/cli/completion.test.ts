@@ -15,7 +15,7 @@ suite('completion by the shell', () => {
   test('is set up once for each shell that is there, and taken back', async () => {
     const set = (wish: string) => runCommand([`-autocomplete-${wish}`], { env: { HOME: home } })
     const nowhere = await set('install')
-    assert.deepEqual([nowhere.code, /no bash, zsh or fish/.test(nowhere.stderr)], [1, true])
+    assert.deepEqual([nowhere.code, /No bash, zsh or fish/.test(nowhere.stderr)], [1, true])
 
     writeFileSync(join(home, '.bashrc'), 'alias ll="ls -l"')
     writeFileSync(join(home, '.zshrc'), '')
@@ -26,7 +26,7 @@ suite('completion by the shell', () => {
     assert.match(read('.config/fish/completions/consul.fish'), /complete -f -c consul/)
 
     const again = await set('install')
-    assert.deepEqual([again.code, again.stderr.match(/installed already/g)?.length], [1, 3])
+    assert.deepEqual([again.code, again.stderr.match(/already installed/g)?.length], [1, 3])
     assert.equal((await set('uninstall')).code, 0)
     assert.equal(read('.bashrc'), 'alias ll="ls -l"\n')
     assert.equal((await set('uninstall')).code, 1)
