@@ -3,18 +3,18 @@ import { suite, test } from 'node:test'
 import type { Core, Tick } from '../base/core.ts'
 import { drive } from './drive.ts'
 
-type Input = { kind: 'heard'; what: string } | Tick
+type Input = { kind: 'received'; what: string } | Tick
 
-/** A core that wants one tick, at 100, and writes down what it is told, and when. */
-function bench() {
+/** A core that requests one tick at 100, and records its inputs with their times. */
+function setup() {
   let now = 0
   let waking: { at: number; run: () => void } | undefined
   let soon: (() => void)[] = []
-  const told: string[] = []
+  const inputs: string[] = []
   let ticked = false
   const core: Core<Input, string> = {
     step(at, input) {
-      told.push(input.kind === 'tick' ? `tick at ${at}` : `${input.what} at ${at}`)
+      inputs.push(input.kind === 'tick' ? `tick at ${at}` : `${input.what} at ${at}`)
       ticked ||= input.kind === 'tick'
     },
     take: () => [],
@@ -38,10 +38,10 @@ function bench() {
   }
   turn()
   return {
-    told,
+    inputs,
     driven,
     turn,
-    /** The event loop comes to its timers. */
+    /** Runs the timer phase of the event loop. */
     timers(at: number) {
       now = at
       const due = waking
@@ -52,31 +52,31 @@ function bench() {
   }
 }
 
-suite('a core that is driven', () => {
-  test('is woken at the time that it asked for', () => {
-    const { told, timers, armed } = bench()
+suite('a driven core', () => {
+  test('is woken at the requested time', () => {
+    const { inputs, timers, armed } = setup()
     assert.equal(armed(), 100)
     timers(101)
-    assert.deepEqual(told, ['tick at 101'])
+    assert.deepEqual(inputs, ['tick at 101'])
     assert.equal(armed(), undefined)
   })
 
-  test('hears what came while the process stood still before it is told how late it is', () => {
-    const { told, driven, timers, turn } = bench()
+  test('receives input that arrived during a stall before its late tick', () => {
+    const { inputs, driven, timers, turn } = setup()
     timers(900)
-    assert.deepEqual(told, [])
-    // Sockets are read between the timers and the end of the turn.
-    driven.tell({ kind: 'heard', what: 'a reply' })
+    assert.deepEqual(inputs, [])
+    // Sockets are read between the timer phase and the end of the tick.
+    driven.tell({ kind: 'received', what: 'a reply' })
     turn()
-    assert.deepEqual(told, ['a reply at 900', 'tick at 900'])
+    assert.deepEqual(inputs, ['a reply at 900', 'tick at 900'])
   })
 
-  test('hears nothing more once it is stopped, a late tick neither', () => {
-    const { told, driven, timers, turn } = bench()
+  test('receives nothing after it is stopped, not even a late tick', () => {
+    const { inputs, driven, timers, turn } = setup()
     timers(900)
     driven.stop()
     turn()
-    driven.tell({ kind: 'heard', what: 'too late' })
-    assert.deepEqual(told, [])
+    driven.tell({ kind: 'received', what: 'too late' })
+    assert.deepEqual(inputs, [])
   })
 })

@@ -1,29 +1,29 @@
 /**
- * Runs one pure core on a host: hands it inputs with the time, performs its effects at the end of the turn, and wakes
- * it when it asks. Everything said to a core within one turn of the event loop leads to one round of effects: that is
- * where group commit comes from.
+ * Runs a pure core on a host: passes it inputs with the current time, performs its effects at the end of the event loop
+ * tick, and sets its timer. All inputs of one tick produce one round of effects, which is what gives Raft its group
+ * commit.
  */
 import type { Core, Tick } from '../base/core.ts'
 import type { Instant } from '../base/units.ts'
 import type { Cancel, Host } from './host.ts'
 
 export interface Driven<In> {
-  /** Effects follow at the end of this turn. */
+  /** Passes an input; its effects are performed at the end of this tick. */
   tell(input: In): void
-  /** Effects follow before this returns: for news that nothing else of this turn could join. */
+  /** Passes an input and performs the effects immediately, for inputs that gain nothing from batching. */
   tellNow(input: In): void
-  /** Performs what the core wants by now, without waiting for the end of the turn. */
+  /** Performs the pending effects without waiting for the end of the tick. */
   flush(): void
-  /** No more effects, no more timers. */
+  /** Stops performing effects and cancels the timer. */
   stop(): void
 }
 
 const TICK: Tick = { kind: 'tick' }
 
 /**
- * A timer that is later than this was kept up by a process that stood still. What came meanwhile lies unread, and a core
- * that counts silence must be told of it first: a leader would leave its office over its own delay. Few timers of a
- * healthy process are so late, and of those that are, one more turn of the event loop makes no difference.
+ * A timer that is later than this indicates that the process stalled. Input received meanwhile is still unread, and
+ * must reach the core before the tick does, or a leader would step down because of its own delay. In a healthy process
+ * few timers are this late, and one more event loop tick does not hurt them.
  */
 const LATE_MS = 20
 
@@ -54,7 +54,7 @@ export function drive<In, Out>(
 
   function arm(at: Instant | null): void {
     if (at === armedFor || stopped) return
-    // A timer that fires too early only costs a tick; one that is late costs an election. So re-arm only for earlier.
+    // An early timer only costs a tick, while a late one can cost an election. So re-arm only for an earlier time.
     if (at !== null && armedFor !== null && at > armedFor) return
     cancel?.()
     armedFor = at
@@ -79,7 +79,7 @@ export function drive<In, Out>(
     host.soon(flush)
   }
 
-  // What the core already wants when it is handed over (its first timer, its first words).
+  // Picks up the core's initial timer and effects.
   schedule()
 
   return {

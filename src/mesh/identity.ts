@@ -1,66 +1,67 @@
 /**
- * Who a program is within the mesh: a service's certificate and the roots that others are believed by, both from the agent,
- * both followed for as long as the program runs.
+ * A program's mesh identity: its service's leaf certificate and the CA roots. Both come from the agent and are watched
+ * for as long as the program runs.
  */
 import type { SecureContext } from 'node:tls'
 import { ApiError, type Consul, follow, type ReadOptions, type Reply } from '../api/index.ts'
 import type { Millis } from '../base/units.ts'
 import { type Credentials, meshContext } from '../host/tls/contexts.ts'
 
-const PAUSE_MS: Millis = 250
-const PAUSE_MS_MAX: Millis = 30_000
-/** For the first certificate. */
-const FIRST_MS_MAX: Millis = 30_000
+const BACKOFF_MS: Millis = 250
+const BACKOFF_MS_MAX: Millis = 30_000
+/** Timeout for getting the first certificate. */
+const STARTUP_TIMEOUT_MS: Millis = 30_000
 
 export interface Identity {
-  /** What counts now. */
+  /** The current credentials. */
   credentials(): Credentials
-  /** The same, ready for connections: to make it costs more than a connection. */
+  /** A TLS context for the current credentials. Cached, since creating one costs more than a connection. */
   context(): SecureContext
-  /** Called at each change. @returns a function that unsubscribes */
+  /** Calls `run` on each change. @returns a function that unsubscribes */
   onChange(run: (credentials: Credentials) => void): () => void
 }
 
 /**
- * Resolves once there is a certificate, for which a cluster that starts needs a moment. Rejects when the agent refuses one, or
- * cannot give one in time; later failures go to `failed`, and what was there holds until it is renewed.
+ * Resolves once there is a certificate, which takes a moment in a new cluster. Rejects if the agent denies the request
+ * or it times out. Later failures go to `onError`, and the current credentials stay in use.
  */
 export async function takeIdentity(
   consul: Consul,
   service: string,
   signal: AbortSignal,
-  failed: (error: unknown) => void,
+  onError: (error: unknown) => void,
 ): Promise<Identity> {
   const listeners = new Set<(credentials: Credentials) => void>()
-  const first = () => Promise.all([consul.connect.leaf(service, { signal }), consul.connect.agentRoots({ signal })])
-  const [leaf, roots] = await patiently(first, signal)
-  const known = {
+  const fetchInitial = () =>
+    Promise.all([consul.connect.leaf(service, { signal }), consul.connect.agentRoots({ signal })])
+  const [leaf, roots] = await withRetry(fetchInitial, signal)
+  const current = {
     ca: roots.value.Roots.map(({ RootCert }) => RootCert),
     cert: leaf.value.CertPEM,
     key: leaf.value.PrivateKeyPEM,
   }
   let context: SecureContext | undefined
-  const tell = () => {
+  const notify = () => {
     context = undefined
-    for (const listener of listeners) listener({ ...known })
+    for (const listener of listeners) listener({ ...current })
   }
   keepFollowing(
     (options) => consul.connect.leaf(service, options),
     signal,
-    failed,
+    onError,
     ({ CertPEM, PrivateKeyPEM }) => {
-      if (CertPEM === known.cert) return
-      Object.assign(known, { cert: CertPEM, key: PrivateKeyPEM })
-      tell()
+      if (CertPEM === current.cert) return
+      Object.assign(current, { cert: CertPEM, key: PrivateKeyPEM })
+      notify()
     },
   )
-  keepFollowing(consul.connect.agentRoots, signal, failed, ({ Roots }) => {
-    known.ca = Roots.map(({ RootCert }) => RootCert)
-    tell()
+  keepFollowing(consul.connect.agentRoots, signal, onError, ({ Roots }) => {
+    current.ca = Roots.map(({ RootCert }) => RootCert)
+    notify()
   })
   return {
-    credentials: () => ({ ...known }),
-    context: () => (context ??= meshContext(known)),
+    credentials: () => ({ ...current }),
+    context: () => (context ??= meshContext(current)),
     onChange(run) {
       listeners.add(run)
       return () => void listeners.delete(run)
@@ -68,43 +69,43 @@ export async function takeIdentity(
   }
 }
 
-async function patiently<T>(run: () => Promise<T>, signal: AbortSignal): Promise<T> {
-  const until = Date.now() + FIRST_MS_MAX
+async function withRetry<T>(run: () => Promise<T>, signal: AbortSignal): Promise<T> {
+  const deadline = Date.now() + STARTUP_TIMEOUT_MS
   for (;;) {
     try {
       return await run()
     } catch (error) {
-      const isRefusal = error instanceof ApiError && error.status < 500
-      if (isRefusal || signal.aborted || Date.now() > until) throw error
-      await pause(PAUSE_MS, signal)
+      const isClientError = error instanceof ApiError && error.status < 500
+      if (isClientError || signal.aborted || Date.now() > deadline) throw error
+      await sleep(BACKOFF_MS, signal)
     }
   }
 }
 
-/** Reads on after failures, with a pause that grows. */
+/** Watches with blocking queries, and retries failures with exponential backoff. */
 export function keepFollowing<T>(
   read: (options: ReadOptions) => Promise<Reply<T>>,
   signal: AbortSignal,
-  failed: (error: unknown) => void,
-  tell: (value: T) => void,
+  onError: (error: unknown) => void,
+  onValue: (value: T) => void,
 ): void {
   void (async () => {
-    for (let pauseMs = PAUSE_MS; !signal.aborted; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+    for (let backoffMs = BACKOFF_MS; !signal.aborted; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
       try {
         for await (const { value } of follow(read, { signal })) {
-          pauseMs = PAUSE_MS
-          tell(value)
+          backoffMs = BACKOFF_MS
+          onValue(value)
         }
       } catch (error) {
         if (signal.aborted) return
-        failed(error)
-        await pause(pauseMs, signal)
+        onError(error)
+        await sleep(backoffMs, signal)
       }
     }
   })()
 }
 
-function pause(ms: Millis, signal: AbortSignal): Promise<void> {
+function sleep(ms: Millis, signal: AbortSignal): Promise<void> {
   return new Promise((done) => {
     const end = () => {
       clearTimeout(timer)

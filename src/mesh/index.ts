@@ -1,5 +1,5 @@
 /**
- * `proconsul/connect`: the service mesh for Node.js programs, without a proxy beside them.
+ * `proconsul/connect`: native service mesh integration for Node.js programs, without a sidecar proxy.
  *
  *     const web = await joinMesh('web')
  *     web.createServer((socket) => socket.end(`hello, ${socket.peerService}`)).listen(8443)

@@ -1,10 +1,13 @@
-/** Where a service of the mesh can be reached, and who must answer there. Source: Consul's connect/resolver.go. */
+/**
+ * Resolves a mesh destination to its instances and the identity that each must present. Source: Consul's
+ * connect/resolver.go.
+ */
 import type { CheckServiceNode, Consul } from '../api/index.ts'
 
 export interface Destination {
   /** The name of a service, or of a prepared query. */
   name: string
-  /** `name` is that of a prepared query. */
+  /** Set if `name` is a prepared query. */
   query?: boolean
   datacenter?: string
 }
@@ -12,11 +15,11 @@ export interface Destination {
 export interface Instance {
   host: string
   port: number
-  /** Of the certificate that is shown there; the trust domain is proven by who signed it. */
+  /** The identity expected in its certificate. The trust domain is implied by the signing CA. */
   id: { datacenter: string; service: string }
 }
 
-/** @returns healthy ones, in any order. Rejects when there is none, or nobody can tell */
+/** @returns the healthy instances in random order. Rejects if there are none or the lookup fails. */
 export async function findInstances(
   consul: Consul,
   { name, query, datacenter }: Destination,

@@ -1,4 +1,7 @@
-/** The proxy and `proconsul/connect` meet FIN, RST and silence before, during and after the handshake and the onward dial. */
+/**
+ * The proxy and `proconsul/connect` must not leak sockets on FIN, RST or silence before, during and after the handshake
+ * and the onward dial.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
@@ -79,7 +82,7 @@ suite('mesh connections free their descriptors', { skip: NO_PROC, concurrency: t
     return { dial, target: target.accepted, errors }
   }
 
-  /** Like an ordinary server, it closes when its client has. */
+  /** Closes when its client does, like an ordinary server. */
   const closeOnFin = (target: Peer) => target.tcp.on('end', () => target.tcp.end()).resume()
 
   for (const ending of ENDINGS) {

@@ -1,6 +1,6 @@
 /**
- * A program that takes part in the service mesh as a service: it lets in whom intentions allow, and reaches others by their
- * names. Connections are TLS with both ends' certificates. Source of the rules: Consul's connect/service.go and tls.go.
+ * A program that joins the service mesh as a service. It accepts the connections that intentions allow, and connects to
+ * other services by name, all over mutual TLS. Source: Consul's connect/service.go and tls.go.
  */
 import { connect as connectTcp } from 'node:net'
 import { createServer, type Server, type TLSSocket, type TlsOptions } from 'node:tls'
@@ -22,54 +22,58 @@ const HANDSHAKE_MS: Millis = 10_000
 const AUTHORIZE_MS: Millis = 10_000
 
 export interface MeshOptions {
-  /** The agent, by a client of it or by where it is; else as the environment says. */
+  /** An API client, or the options to create one. Defaults to the agent named by the environment. */
   agent?: Consul | ConnectOptions
-  /** Told of connections that were refused and of renewals that failed; nothing is printed by itself. */
+  /** Receives rejected connections and failed renewals. Nothing is logged otherwise. */
   onError?(error: Error): void
 }
 
 export interface MeshMember extends AsyncDisposable {
   readonly service: string
   /**
-   * A server that hands over connections from services which may connect to this one. Call `listen` on it. Options as of
-   * `tls.createServer`; certificates are taken care of.
+   * Creates a server that accepts connections from services authorized to reach this one; call `listen` on it. The
+   * options are those of `tls.createServer`, except that certificates are managed automatically.
    */
   createServer(onConnection: (socket: MeshSocket) => void, options?: TlsOptions): Server
-  /** A connection to a healthy instance of the service, which has proven to be one. Others are tried if one fails. */
+  /** Connects to a healthy instance of the service and verifies its identity. Tries other instances if one fails. */
   connect(to: string | Destination, options?: { timeoutMs?: Millis; signal?: AbortSignal }): Promise<MeshSocket>
-  /** Ends what is followed at the agent; connections and servers are the program's own. */
+  /** Stops watching the agent. The program must close its own connections and servers. */
   leave(): Promise<void>
 }
 
-/** With the name of the service at the other end. */
+/** A TLS socket with the name of the peer service. */
 export type MeshSocket = TLSSocket & { readonly peerService: string }
 
-/** Becomes the service: resolves once the agent has given a certificate. The token must allow `service:write` for it. */
+/**
+ * Joins the mesh as `service`. Resolves once the agent has issued a certificate. The token needs `service:write` on the
+ * service.
+ */
 export async function joinMesh(service: string, options: MeshOptions = {}): Promise<MeshMember> {
-  const given = options.agent ?? {}
-  const consul = 'kv' in given ? given : connectAgent({ keepAlive: true, ...given })
-  const told = (error: unknown) => options.onError?.(error instanceof Error ? error : new Error(String(error)))
-  const gone = new AbortController()
-  const identity = await takeIdentity(consul, service, gone.signal, told)
-  const leave = async () => gone.abort()
+  const agent = options.agent ?? {}
+  const consul = 'kv' in agent ? agent : connectAgent({ keepAlive: true, ...agent })
+  const report = (error: unknown) => options.onError?.(error instanceof Error ? error : new Error(String(error)))
+  const stopped = new AbortController()
+  const identity = await takeIdentity(consul, service, stopped.signal, report)
+  const leave = async () => stopped.abort()
   return {
     service,
-    createServer: (onConnection, tls) => serve({ consul, service, identity, told }, onConnection, tls),
-    connect: (to, wish) => reach(consul, identity, typeof to === 'string' ? { name: to } : to, wish),
+    createServer: (onConnection, tls) => serve({ consul, service, identity, report }, onConnection, tls),
+    connect: (to, connectOptions) =>
+      connectTo(consul, identity, typeof to === 'string' ? { name: to } : to, connectOptions),
     leave,
     [Symbol.asyncDispose]: leave,
   }
 }
 
-interface Standing {
+interface ServerDeps {
   consul: Consul
   service: string
   identity: Identity
-  told(error: unknown): void
+  report(error: unknown): void
 }
 
 function serve(
-  { consul, service, identity, told }: Standing,
+  { consul, service, identity, report }: ServerDeps,
   onConnection: (socket: MeshSocket) => void,
   options: TlsOptions = {},
 ): Server {
@@ -93,25 +97,25 @@ function serve(
   server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
     // Node leaves the socket open after a handshake timeout.
     socket.destroy()
-    // A client that hangs up was not refused: every TCP health check does so.
-    if (error.code !== 'ECONNRESET') told(new Error(`a connection was refused: ${error.message}`, { cause: error }))
+    // A client that disconnects was not rejected; every TCP health check does that.
+    if (error.code !== 'ECONNRESET') report(new Error(`a connection was refused: ${error.message}`, { cause: error }))
   })
   server.on('secureConnection', (socket) => {
     socket.allowHalfOpen = options.allowHalfOpen ?? false
-    // Whatever comes before it is known who may send it waits in the socket.
-    const lost = (error: Error) => told(error)
-    socket.on('error', lost)
+    // Data that arrives before authorization stays buffered in the socket.
+    const onSocketError = (error: Error) => report(error)
+    socket.on('error', onSocketError)
     admit(consul, service, identity, socket).then(
       (peer) => {
         if (socket.destroyed) return
-        socket.off('error', lost)
+        socket.off('error', onSocketError)
         const ended = socket.readableEnded
         onConnection(Object.assign(socket, { peerService: peer }))
         // The FIN arrived during authorization, before the handler could listen for it.
         if (ended) socket.emit('end')
       },
       (error: unknown) => {
-        told(new Error(`a connection was refused: ${messageOf(error)}`, { cause: error }))
+        report(new Error(`a connection was refused: ${messageOf(error)}`, { cause: error }))
         socket.destroy()
       },
     )
@@ -119,18 +123,18 @@ function serve(
   return server
 }
 
-/** @returns who connects. Rejects when it may not, and when that cannot be learnt */
+/** @returns the client's service name. Rejects if it is not authorized or the check fails. */
 async function admit(consul: Consul, service: string, identity: Identity, socket: TLSSocket): Promise<string> {
   const { uri, serial } = idOf(verifyClient(identity, socket))
   const id = parseMeshId(uri)
-  if (id.kind !== 'service') throw new Error(`${uri} is no service`)
-  const asked = { Target: service, ClientCertURI: uri, ClientCertSerial: serial }
-  const { Authorized, Reason } = await consul.connect.authorize(asked, { signal: AbortSignal.timeout(AUTHORIZE_MS) })
+  if (id.kind !== 'service') throw new Error(`${uri} is not a service identity`)
+  const request = { Target: service, ClientCertURI: uri, ClientCertSerial: serial }
+  const { Authorized, Reason } = await consul.connect.authorize(request, { signal: AbortSignal.timeout(AUTHORIZE_MS) })
   if (!Authorized) throw new Error(`${id.service} may not connect to ${service}: ${Reason}`)
   return id.service
 }
 
-/** Closes the socket at once on failure, before the program's own listeners for 'secureConnection' see it. */
+/** Closes the socket immediately on failure, before the program's own 'secureConnection' listeners see it. */
 function verifyClient(identity: Identity, socket: TLSSocket): Certificate {
   try {
     const [leaf] = verifyPeer(trustStoreOf(identity.credentials().ca), peerChain(socket), { usage: 'client' })
@@ -142,50 +146,50 @@ function verifyClient(identity: Identity, socket: TLSSocket): Certificate {
   }
 }
 
-/** Replaces OpenSSL's verdict, which programs may look at. */
+/** Overrides OpenSSL's verification result, which programs may inspect. */
 function markVerified(socket: TLSSocket): TLSSocket {
   return Object.assign(socket, { authorized: true, authorizationError: null })
 }
 
-async function reach(
+async function connectTo(
   consul: Consul,
   identity: Identity,
   destination: Destination,
   { timeoutMs = CONNECT_MS, signal }: { timeoutMs?: Millis; signal?: AbortSignal } = {},
 ): Promise<MeshSocket> {
-  const late = AbortSignal.timeout(timeoutMs)
-  const over = signal === undefined ? late : AbortSignal.any([late, signal])
+  const timeout = AbortSignal.timeout(timeoutMs)
+  const deadline = signal === undefined ? timeout : AbortSignal.any([timeout, signal])
   let last: unknown
-  for (const instance of await findInstances(consul, destination, over)) {
+  for (const instance of await findInstances(consul, destination, deadline)) {
     try {
-      return await dial(instance, identity, over)
+      return await dial(instance, identity, deadline)
     } catch (error) {
       last = error
-      if (over.aborted) break
+      if (deadline.aborted) break
     }
   }
   throw new Error(`cannot connect to "${destination.name}": ${messageOf(last)}`, { cause: last })
 }
 
-async function dial({ host, port, id }: Instance, identity: Identity, over: AbortSignal): Promise<MeshSocket> {
+async function dial({ host, port, id }: Instance, identity: Identity, deadline: AbortSignal): Promise<MeshSocket> {
   const context = identity.context()
   const { socket, path } = await connectTls(connectTcp({ host, port, allowHalfOpen: true, ...TCP_OPTIONS }), {
     context,
     trust: trustStoreOf(identity.credentials().ca),
     // A service is identified by the SPIFFE ID in its certificate, not by a host name.
     name: undefined,
-    signal: over,
+    signal: deadline,
     socketOptions: ROOMY,
   }).catch((error: unknown) => {
-    throw over.aborted ? new Error(`${host}:${port} did not answer in time`) : error
+    throw deadline.aborted ? new Error(`timed out connecting to ${host}:${port}`) : error
   })
   const { uri } = idOf(path![0])
-  if (isOf(uri, id)) return Object.assign(markVerified(socket), { peerService: id.service })
+  if (matchesIdentity(uri, id)) return Object.assign(markVerified(socket), { peerService: id.service })
   socket.destroy()
   throw new Error(`${host}:${port} is ${uri}, not ${id.service} of ${id.datacenter}`)
 }
 
-function isOf(uri: string, { service, datacenter }: Instance['id']): boolean {
+function matchesIdentity(uri: string, { service, datacenter }: Instance['id']): boolean {
   try {
     const id = parseMeshId(uri)
     const isSame = (one: string, other: string) => one.toLowerCase() === other.toLowerCase()
@@ -195,7 +199,7 @@ function isOf(uri: string, { service, datacenter }: Instance['id']): boolean {
   }
 }
 
-/** The SPIFFE ID, and the serial number as Consul writes it. */
+/** The SPIFFE ID, and the serial number in Consul's format. */
 function idOf({ names, serial }: Certificate): { uri: string; serial: string } {
   const bytes = serial
     .toString('hex')

@@ -1,14 +1,14 @@
-/** What a proxy does, as its registration at the agent says. Source: Consul's connect/proxy/config.go. */
+/** The proxy's settings, derived from its service registration. Source: Consul's connect/proxy/config.go. */
 import type { AgentService } from '../api/index.ts'
 import { joinHostPort } from '../base/host-port.ts'
 import type { Millis } from '../base/units.ts'
 
 export interface Upstream {
   name: string
-  /** `name` is that of a prepared query. */
+  /** Set if `name` is a prepared query. */
   query: boolean
   datacenter?: string
-  /** Where it is offered on this machine. */
+  /** The local bind address. */
   host: string
   port: number
   connectMs: Millis
@@ -25,7 +25,7 @@ export interface PublicListener {
 
 export interface ProxySettings {
   service: string
-  /** Absent: nobody is let in. */
+  /** If absent, the proxy accepts no inbound connections. */
   listener?: PublicListener
   upstreams: Upstream[]
 }
@@ -35,36 +35,36 @@ const CONNECT_MS: Millis = 10_000
 const LOCAL_CONNECT_MS: Millis = 1_000
 const HANDSHAKE_MS: Millis = 10_000
 
-/** With Consul's defaults. */
-export function upstreamTo(given: Partial<Upstream> & Pick<Upstream, 'name' | 'port'>): Upstream {
-  return { query: false, connectMs: CONNECT_MS, ...given, host: given.host || LOCAL }
+/** Fills in Consul's defaults. */
+export function upstreamTo(settings: Partial<Upstream> & Pick<Upstream, 'name' | 'port'>): Upstream {
+  return { query: false, connectMs: CONNECT_MS, ...settings, host: settings.host || LOCAL }
 }
 
 export function publicListener(
-  given: Partial<PublicListener> & Pick<PublicListener, 'port' | 'target'>,
+  settings: Partial<PublicListener> & Pick<PublicListener, 'port' | 'target'>,
 ): PublicListener {
-  const times = { connectMs: LOCAL_CONNECT_MS, handshakeMs: HANDSHAKE_MS }
-  return { ...times, ...given, host: given.host || '0.0.0.0' }
+  const timeouts = { connectMs: LOCAL_CONNECT_MS, handshakeMs: HANDSHAKE_MS }
+  return { ...timeouts, ...settings, host: settings.host || '0.0.0.0' }
 }
 
-/** @param warn hears of what this proxy cannot do. @throws Error for the registration of anything but a proxy */
+/** @param warn called for each unsupported setting. @throws Error if the service is not a Connect proxy */
 export function settingsOf(registered: AgentService, warn: (text: string) => void): ProxySettings {
-  const { Kind, ID, Address, Port, Proxy: its } = registered
+  const { Kind, ID, Address, Port, Proxy: proxy } = registered
   if (Kind !== 'connect-proxy') throw new Error(`service "${ID}" is not a valid connect proxy`)
-  const config = its.Config ?? {}
-  const upstreams = (its.Upstreams ?? []).flatMap((each) => {
+  const config = proxy.Config ?? {}
+  const upstreams = (proxy.Upstreams ?? []).flatMap((each) => {
     const { DestinationName: name, DestinationType, Datacenter, LocalBindAddress, LocalBindPort: port } = each
     if (port < 1) {
-      warn(`upstream "${name}" has no local_bind_port: this proxy offers upstreams at ports alone`)
+      warn(`upstream "${name}" has no local_bind_port: this proxy supports only TCP ports for upstreams`)
       return []
     }
     const connectMs = millis(each.Config?.connect_timeout_ms) ?? CONNECT_MS
     const query = DestinationType === 'prepared_query'
     return [upstreamTo({ name, query, datacenter: Datacenter || undefined, host: LocalBindAddress, port, connectMs })]
   })
-  const target = targetOf(config.local_service_address, its)
+  const target = targetOf(config.local_service_address, proxy)
   return {
-    service: its.DestinationServiceName,
+    service: proxy.DestinationServiceName,
     upstreams,
     ...(Port > 0 && {
       listener: publicListener({
@@ -81,7 +81,7 @@ function targetOf(configured: unknown, { LocalServiceAddress, LocalServicePort }
   return typeof configured === 'string' ? hostAndPort(configured) : { host: LOCAL, port: 0 }
 }
 
-/** `host:port`, `[::1]:port`, `:port`. @throws Error in Go's words */
+/** Parses `host:port`, `[::1]:port` or `:port`. @throws Error with Go's message */
 export function hostAndPort(text: string): { host: string; port: number } {
   const [, bracketed, plain, digits] = /^(?:\[([^\]]*)\]|([^:]*)):(\d+)$/.exec(text) ?? []
   if (digits === undefined)
@@ -94,7 +94,7 @@ function millis(value: unknown): Millis | undefined {
   return found > 0 ? found : undefined
 }
 
-/** Tells upstreams from each other, in the log too. */
+/** The upstream's identifier, also used in logs. */
 export function upstreamText({ name, query, host, port }: Upstream): string {
   return `${joinHostPort(host, port)}->${query ? 'prepared_query' : 'service'}:default/default/${name}`
 }

@@ -1,4 +1,4 @@
-/** A proxy whose agent, target or clients do not do what they should. */
+/** The mesh proxy under load, at shutdown, and when its agent or target fails. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
@@ -15,13 +15,13 @@ import { publicListener, upstreamTo } from './proxy-settings.ts'
 const LOCAL = '127.0.0.1'
 const MANY = 300
 
-suite('a proxy of the mesh', { timeout: 120_000 }, () => {
+suite('the mesh proxy', { timeout: 120_000 }, () => {
   let agent: Agent
   let consul: Consul
-  const said: string[] = []
+  const logged: string[] = []
   const log = makeLog(
     'proxy',
-    ({ message, fields }) => void said.push(`${message} ${fields?.error ?? ''}`),
+    ({ message, fields }) => void logged.push(`${message} ${fields?.error ?? ''}`),
     () => 'info',
   )
   const proxies: MeshProxy[] = []
@@ -34,27 +34,34 @@ suite('a proxy of the mesh', { timeout: 120_000 }, () => {
     await agent.stop()
   })
 
-  /** A service behind a proxy, and another proxy that offers it at `port`. */
+  /** A service behind a proxy, and a second proxy that exposes it as an upstream. */
   async function pair(service: string, onConnection: (socket: Socket) => void) {
     const target = await listening(createServer({ allowHalfOpen: true }, onConnection))
     const [outer, port] = [await freePort(), await freePort()]
-    const [own, web] = [makeProxy(consul, log), makeProxy(consul, log)]
-    proxies.push(own, web)
+    const [sidecar, web] = [makeProxy(consul, log), makeProxy(consul, log)]
+    proxies.push(sidecar, web)
     const listener = publicListener({ host: LOCAL, port: outer, target: { host: LOCAL, port: portOf(target) } })
-    await own.set({ service, listener, upstreams: [] })
+    await sidecar.set({ service, listener, upstreams: [] })
     await web.set({ service: 'web', upstreams: [upstreamTo({ name: service, port })] })
     await consul.agent.registerService({
       ...{ Kind: 'connect-proxy', Name: `${service}-proxy`, Address: LOCAL, Port: outer },
       Proxy: { DestinationServiceName: service },
     })
-    return { target, own, web, dial: () => connect({ host: LOCAL, port, allowHalfOpen: true }) }
+    return { target, own: sidecar, web, dial: () => connect({ host: LOCAL, port, allowHalfOpen: true }) }
   }
   const echo = (socket: Socket) => void socket.on('error', () => {}).pipe(socket)
 
-  test('lets what flows arrive when it is told to stop, and ends what is silent', async () => {
-    const whole = Buffer.alloc(30_000_000, 'all of it ')
-    const { target, own, web, dial } = await pair('source', (socket) => {
-      socket.on('error', () => {}).once('data', (asked) => (String(asked) === 'all' ? socket.end(whole) : undefined))
+  test('drains active connections and closes idle ones when it stops', async () => {
+    const payload = Buffer.alloc(30_000_000, 'all of it ')
+    const {
+      target,
+      own: sidecar,
+      web,
+      dial,
+    } = await pair('source', (socket) => {
+      socket
+        .on('error', () => {})
+        .once('data', (request) => (String(request) === 'all' ? socket.end(payload) : undefined))
     })
     const [silent, busy] = [dial(), dial()]
     silent.write('nothing')
@@ -62,55 +69,55 @@ suite('a proxy of the mesh', { timeout: 120_000 }, () => {
     await Promise.all([once(silent, 'connect'), once(busy, 'readable')])
     const got = buffer(busy)
     busy.end()
-    await Promise.all([own.stop(), web.stop()])
-    assert.ok(whole.equals(await got))
+    await Promise.all([sidecar.stop(), web.stop()])
+    assert.ok(payload.equals(await got))
     assert.equal(await text(silent), '')
     target.close()
   })
 
-  test(`carries ${MANY} connections at once`, async () => {
+  test(`handles ${MANY} concurrent connections`, async () => {
     const { target, dial } = await pair('many', echo)
     const sockets = Array.from({ length: MANY }, dial)
-    const answers = sockets.map((socket, at) => {
+    const responses = sockets.map((socket, at) => {
       socket.end(`number ${at}`)
       return text(socket)
     })
     assert.deepEqual(
-      await Promise.all(answers),
+      await Promise.all(responses),
       sockets.map((_, at) => `number ${at}`),
     )
     target.close()
   })
 
-  test('refuses connections that its target does not take, and says why', async () => {
+  test('closes the connection and logs the reason if the target refuses it', async () => {
     const { target, dial } = await pair('shut', echo)
     target.close()
     await once(target, 'close')
-    said.length = 0
+    logged.length = 0
     assert.equal(await text(dial()).catch(() => ''), '')
     assert.ok(
-      said.some((line) => /^failed to dial connect ECONNREFUSED 127\.0\.0\.1/.test(line)),
-      said.join('\n'),
+      logged.some((line) => /^failed to dial connect ECONNREFUSED 127\.0\.0\.1/.test(line)),
+      logged.join('\n'),
     )
   })
 
-  test('goes on with connections that stand when the agent is gone, and lets in no others', async () => {
+  test('keeps open connections but accepts no new ones when the agent is down', async () => {
     const { target, dial } = await pair('db', echo)
-    const standing = dial()
-    standing.write('before')
-    assert.equal(String((await once(standing, 'data'))[0]), 'before')
+    const established = dial()
+    established.write('before')
+    assert.equal(String((await once(established, 'data'))[0]), 'before')
     await agent.stop()
-    said.length = 0
+    logged.length = 0
     const late = dial()
     late.write('let me in')
     assert.equal(await text(late).catch(() => ''), '')
     assert.ok(
-      said.some((line) => /^failed to dial .*(ECONNREFUSED|connection refused)/.test(line)),
-      said.join('\n'),
+      logged.some((line) => /^failed to dial .*(ECONNREFUSED|connection refused)/.test(line)),
+      logged.join('\n'),
     )
-    standing.write('after')
-    assert.equal(String((await once(standing, 'data'))[0]), 'after')
-    standing.destroy()
+    established.write('after')
+    assert.equal(String((await once(established, 'data'))[0]), 'after')
+    established.destroy()
     target.close()
   })
 })

@@ -1,6 +1,6 @@
 /**
- * A proxy of the mesh: it takes connections for a service that knows nothing of the mesh, and offers others to it at ports of
- * this machine. Its settings may change while it runs; connections that stand go on. Source: Consul's connect/proxy.
+ * The built-in mesh proxy. It accepts mesh connections for a service that is not mesh-aware, and exposes its upstreams
+ * on local ports. Settings can change at runtime without affecting open connections. Source: Consul's connect/proxy.
  */
 import { once } from 'node:events'
 import { connect as connectTcp, createServer, type Server, type Socket } from 'node:net'
@@ -14,60 +14,60 @@ import { type ProxySettings, type PublicListener, type Upstream, upstreamText } 
 import { ROOMY, relay, TCP_OPTIONS } from './relay.ts'
 
 export interface MeshProxy {
-  /** Resolves once it listens as the settings say; what cannot be is in the log. */
+  /** Resolves when the listeners match the settings. Listeners that fail to start are logged. */
   set(settings: ProxySettings): Promise<void>
-  /** Takes no connections any more, and ends those that there are: at once where nothing flows, else soon. */
+  /** Stops accepting and closes connections: idle ones right away, active ones after draining. */
   stop(): Promise<void>
 }
 
-/** Where nothing has moved for so long, nothing flows. */
+/** While draining, a connection without traffic for this long counts as idle. */
 const QUIET_MS: Millis = 300
 const DRAIN_MS_MAX: Millis = 5_000
 
 export function makeProxy(consul: Consul, log: Log): MeshProxy {
-  /** By all that their settings say: another setting is another listener. */
+  /** Keyed by their complete settings, so any change replaces the listener. */
   const listeners = new Map<string, Server>()
-  /** And what each leads to, once that is there. */
+  /** Maps each accepted connection to its onward connection, once that is established. */
   const connections = new Map<Socket, Socket | undefined>()
   let member: { service: string; joined: Promise<MeshMember> } | undefined
   let stopped = false
-  let turn: Promise<void> = Promise.resolve()
+  let queue: Promise<void> = Promise.resolve()
 
   function memberOf(service: string): Promise<MeshMember> {
     if (member?.service !== service) {
-      void member?.joined.then((former) => former.leave()).catch(() => {})
+      void member?.joined.then((previous) => previous.leave()).catch(() => {})
       const onError = (error: Error) => log.error(error.message)
       member = { service, joined: joinMesh(service, { agent: consul, onError }) }
     }
     return member.joined
   }
 
-  async function join(from: Socket, dial: (signal: AbortSignal) => Promise<Socket>): Promise<void> {
+  async function forward(from: Socket, dial: (signal: AbortSignal) => Promise<Socket>): Promise<void> {
     connections.set(from, undefined)
     from.on('error', () => {})
-    const gone = new AbortController()
-    const abort = () => gone.abort()
+    const controller = new AbortController()
+    const abort = () => controller.abort()
     from.once('close', abort)
     try {
-      const other = await dial(gone.signal)
+      const other = await dial(controller.signal)
       from.off('close', abort)
       if (connections.has(from)) connections.set(from, other)
       else other.destroy()
       await relay(from, other)
     } catch (error) {
-      if (!gone.signal.aborted) log.error('failed to dial', { error: messageOf(error) })
+      if (!controller.signal.aborted) log.error('failed to dial', { error: messageOf(error) })
       from.destroy()
     }
     connections.delete(from)
   }
 
   async function drain(): Promise<void> {
-    const until = Date.now() + DRAIN_MS_MAX
+    const deadline = Date.now() + DRAIN_MS_MAX
     const before = new Map<Socket, number>()
     while (connections.size > 0) {
       for (const [from, to] of connections) {
         const moved = to === undefined ? 0 : progress(from) + progress(to)
-        if (to !== undefined && moved !== before.get(from) && Date.now() < until) {
+        if (to !== undefined && moved !== before.get(from) && Date.now() < deadline) {
           before.set(from, moved)
           continue
         }
@@ -82,13 +82,16 @@ export function makeProxy(consul: Consul, log: Log): MeshProxy {
   function openUpstream(self: MeshMember, upstream: Upstream): Server {
     const { name, query, datacenter, connectMs } = upstream
     return createServer({ allowHalfOpen: true, ...TCP_OPTIONS, ...ROOMY }, (socket) => {
-      void join(socket, (signal) => self.connect({ name, query, datacenter }, { timeoutMs: connectMs, signal }))
+      void forward(socket, (signal) => self.connect({ name, query, datacenter }, { timeoutMs: connectMs, signal }))
     })
   }
 
   function openPublic(self: MeshMember, { target, connectMs, handshakeMs }: PublicListener): Server {
     const options = { handshakeTimeout: handshakeMs, allowHalfOpen: true, ...TCP_OPTIONS, ...ROOMY }
-    return self.createServer((socket) => void join(socket, (signal) => dialLocal(target, connectMs, signal)), options)
+    return self.createServer(
+      (socket) => void forward(socket, (signal) => dialLocal(target, connectMs, signal)),
+      options,
+    )
   }
 
   async function listen(key: string, name: string, { host, port }: { host: string; port: number }, server: Server) {
@@ -106,15 +109,15 @@ export function makeProxy(consul: Consul, log: Log): MeshProxy {
 
   async function apply({ service, listener, upstreams }: ProxySettings): Promise<void> {
     const self = await memberOf(service)
-    const keyOf = (given: object) => JSON.stringify([service, given])
+    const keyOf = (settings: object) => JSON.stringify([service, settings])
     const wanted = new Set([...upstreams, ...(listener === undefined ? [] : [listener])].map(keyOf))
     for (const [key, server] of listeners) {
       if (wanted.has(key)) continue
       listeners.delete(key)
-      await closed(server)
+      await closeListener(server)
     }
     if (stopped) return
-    const missing = (given: object) => !listeners.has(keyOf(given))
+    const missing = (settings: object) => !listeners.has(keyOf(settings))
     await Promise.all([
       ...upstreams
         .filter(missing)
@@ -127,9 +130,9 @@ export function makeProxy(consul: Consul, log: Log): MeshProxy {
 
   return {
     set(settings) {
-      const mine = turn.then(() => (stopped ? undefined : apply(settings)))
-      turn = mine.catch(() => {})
-      return mine
+      const result = queue.then(() => (stopped ? undefined : apply(settings)))
+      queue = result.catch(() => {})
+      return result
     },
     async stop() {
       stopped = true
@@ -140,15 +143,15 @@ export function makeProxy(consul: Consul, log: Log): MeshProxy {
   }
 }
 
-/** Grows with all that comes in and that goes out again. */
+/** Changes whenever the socket receives or flushes data. */
 function progress({ bytesRead, writableLength }: Socket): number {
   return bytesRead - writableLength
 }
 
-/** Its port is free then; connections go on. */
-function closed(server: Server): Promise<void> {
+/** Resolves when the port is free. Open connections continue. */
+function closeListener(server: Server): Promise<void> {
   return new Promise((done) => {
-    // `close` calls back when the last connection has ended, which may be never.
+    // The callback of `close` waits for the last connection, which may never end.
     server.close()
     setImmediate(done)
   })
@@ -157,16 +160,16 @@ function closed(server: Server): Promise<void> {
 function dialLocal({ host, port }: PublicListener['target'], timeoutMs: Millis, signal: AbortSignal): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const socket = connectTcp({ host, port, allowHalfOpen: true, signal, ...TCP_OPTIONS, ...ROOMY })
-    const late = setTimeout(
-      () => socket.destroy(new Error(`${joinHostPort(host, port)} did not answer in time`)),
+    const timer = setTimeout(
+      () => socket.destroy(new Error(`timed out connecting to ${joinHostPort(host, port)}`)),
       timeoutMs,
     )
     socket.once('error', reject)
     socket.once('connect', () => {
-      clearTimeout(late)
+      clearTimeout(timer)
       socket.off('error', reject)
       resolve(socket)
     })
-    socket.once('close', () => clearTimeout(late))
+    socket.once('close', () => clearTimeout(timer))
   })
 }

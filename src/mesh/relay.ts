@@ -1,23 +1,20 @@
-/**
- * Two connections as one: what comes in at either end goes out at the other, no faster than that takes it. An end that has
- * said all it has to say may still listen.
- */
+/** Pipes two connections into each other, with backpressure and support for half-close. */
 import type { Socket } from 'node:net'
 import type { Millis } from '../base/units.ts'
 
-/** TLS hands over what it has read in pieces of this size; a smaller one is the last for now. */
+/** TLS delivers data in records of this size; a smaller chunk ends a burst. */
 const RECORD_BYTES = 16 * 1024
 
-/** For sockets: how much each holds before whoever sends must wait. Less makes streams stop and start all the time. */
+/** Socket buffer size before backpressure applies. A smaller one makes bulk transfers pause and resume constantly. */
 export const ROOMY = { highWaterMark: 256 * 1024 }
 
-/** Small writes leave at once, and TCP keepalive detects a peer that vanished. Go's defaults. */
+/** Go's defaults: small writes are sent immediately, and TCP keepalive detects a dead peer. */
 export const TCP_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 15_000 }
 
 const HALF_CLOSED_POLL_MS: Millis = 1_000
 const EMPTY = new Uint8Array(0)
 
-/** Resolves when both are closed. A failure of one closes the other. Either may have ended or closed already. */
+/** Resolves when both are closed. An error on one closes the other. Either may have ended or closed already. */
 export function relay(one: Socket, other: Socket): Promise<void> {
   return new Promise((done) => {
     let open = 2
@@ -35,22 +32,22 @@ export function relay(one: Socket, other: Socket): Promise<void> {
       if (from.destroyed) closed()
       else {
         from.on('close', closed)
-        pass(from, to)
+        pipe(from, to)
       }
     }
   })
 }
 
-function pass(from: Socket, to: Socket): void {
-  let isGathering = false
+function pipe(from: Socket, to: Socket): void {
+  let isCorked = false
   const send = () => {
-    isGathering = false
+    isCorked = false
     to.uncork()
   }
   from.on('data', (chunk: Buffer) => {
-    // Of a stream, the pieces that came together leave together: each write costs a call of the system.
-    if (chunk.length === RECORD_BYTES && !isGathering) {
-      isGathering = true
+    // Coalesce the chunks of a burst, since each write costs a system call.
+    if (chunk.length === RECORD_BYTES && !isCorked) {
+      isCorked = true
       to.cork()
       setImmediate(send)
     }

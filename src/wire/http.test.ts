@@ -1,4 +1,4 @@
-/** The bytes of HTTP/1.1: what is taken, what is refused in which words, and streams that are cut anywhere. */
+/** The HTTP/1.1 wire format: accepted input, error responses, and arbitrary fragmentation. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -14,8 +14,8 @@ function get(target: string, ...lines: string[]): string {
   return `${['GET ', target, ' HTTP/1.1\r\nHost: x\r\n', ...lines.map((line) => `${line}\r\n`)].join('')}\r\n`
 }
 
-suite('the end of a head', () => {
-  test('is an empty line, of CR LF or LF, wherever the bytes were cut', () => {
+suite('headEnd', () => {
+  test('finds the blank line, with CRLF or LF', () => {
     for (const [text, end] of [
       ['GET / HTTP/1.1\r\nHost: x\r\n\r\nbody', 27],
       ['GET / HTTP/1.1\nHost: x\n\nbody', 24],
@@ -28,7 +28,7 @@ suite('the end of a head', () => {
     }
   })
 
-  test('is found from two bytes before where the search stopped', () => {
+  test('can resume two bytes before the end of the previous search', () => {
     const bytes = Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n')
     for (let cut = 0; cut < bytes.length; cut++) {
       assert.equal(headEnd(bytes.subarray(0, cut), 0), -1)
@@ -37,8 +37,8 @@ suite('the end of a head', () => {
   })
 })
 
-suite('a head', () => {
-  test('has method, URL, headers in order with blanks taken off', () => {
+suite('parseHead', () => {
+  test('returns method, URL and trimmed headers in order', () => {
     const head = parsed(get('/v1/kv/a?b=c', 'X-A:  1 \t', 'x-b:', ': nameless', 'X-C: a', '\tfolded '))
     assert.deepEqual(head, {
       method: 'GET',
@@ -51,13 +51,13 @@ suite('a head', () => {
     })
   })
 
-  test('may have any method that is a token, and any byte above ASCII, which travels percent-encoded', () => {
+  test('accepts any token as method, and percent-encodes non-ASCII bytes in the URL', () => {
     assert.equal(parsed(get('/').replace('GET', 'X-y!')).method, 'X-y!')
     assert.equal(parsed(get('/v1/kv/\xd0\xba?raw')).url, '/v1/kv/%D0%BA?raw')
     assert.equal(parsed(get('/', 'X: \xd0')).headers.at(-1), '\xd0')
   })
 
-  test('says whether the connection persists', () => {
+  test('determines keep-alive', () => {
     const persists = (version: string, connection: string) =>
       parsed(`GET / HTTP/${version}\r\nHost: x\r\nConnection: ${connection}\r\n\r\n`).persistent
     assert.deepEqual(
@@ -68,7 +68,7 @@ suite('a head', () => {
     assert.deepEqual([persists('1.0', ''), persists('1.0', 'Keep-Alive')], [false, true])
   })
 
-  test('says how long the body is', () => {
+  test('determines the body length', () => {
     assert.equal(parsed(get('/', 'Content-Length: 12', 'content-length: 12')).length, 12)
     assert.equal(parsed(get('/', 'Content-Length:')).length, 0)
     assert.equal(parsed(get('/', 'Transfer-Encoding: Chunked')).length, -1)
@@ -78,7 +78,7 @@ suite('a head', () => {
     assert.equal(parsed(get('/', 'Expect: more')).expect, 'other')
   })
 
-  // As Consul 1.8.7 says it; test/interop/http/malformed-requests.test.ts asks the real one.
+  // The responses of Consul 1.8.7; test/interop/http/malformed-requests.test.ts checks them against it.
   const refusals: [string, string][] = [
     ['GARBAGE\r\n\r\n', '400 Bad Request'],
     ['GET /\r\n\r\n', '400 Bad Request'],
@@ -118,7 +118,7 @@ suite('a head', () => {
     })
   }
 
-  test('of any bytes whatever is parsed or refused', () => {
+  test('parses or rejects arbitrary bytes', () => {
     const piece = fc.oneof(
       fc.constantFrom(
         'GET',
@@ -155,7 +155,7 @@ suite('a head', () => {
   })
 })
 
-/** Reads as a connection does: pieces one after another, as far as they go. */
+/** Feeds the fragments one by one, as a connection does. */
 function unchunk(pieces: Buffer[]): { body: string; rest: string; done: boolean } | 'broken' {
   const reader = new ChunkedReader()
   let body = ''
@@ -170,8 +170,8 @@ function unchunk(pieces: Buffer[]): { body: string; rest: string; done: boolean 
   return { body, rest, done: reader.done }
 }
 
-suite('a body in chunks', () => {
-  test('is what its chunks hold, however it is cut, and ends where it ends', () => {
+suite('ChunkedReader', () => {
+  test('decodes the body however it is fragmented, and stops at its end', () => {
     fc.assert(
       fc.property(
         fc.array(fc.string({ unit: 'binary-ascii', minLength: 1, maxLength: 40 }), { maxLength: 8 }),
@@ -189,7 +189,7 @@ suite('a body in chunks', () => {
     )
   })
 
-  test('is refused when lengths, line ends or bounds are wrong', () => {
+  test('rejects bad sizes, bad line endings and oversized lines', () => {
     for (const text of [
       'zz\r\nq\r\n0\r\n\r\n',
       '\r\n',
@@ -206,19 +206,19 @@ suite('a body in chunks', () => {
   })
 })
 
-suite('the head of an answer', () => {
-  test('holds the status in words, and the headers in order', () => {
+suite('responseHead', () => {
+  test('writes the status line and the headers in order', () => {
     assert.equal(answerHead(200, 1, ['A', '1', 'B', '2']), 'HTTP/1.1 200 OK\r\nA: 1\r\nB: 2\r\n')
     assert.equal(answerHead(404, 0, []), 'HTTP/1.0 404 Not Found\r\n')
     assert.equal(answerHead(299, 1, []), 'HTTP/1.1 299 status code 299\r\n')
   })
 
-  test('lets no value make a header of its own, and writes what is not ASCII as UTF-8', () => {
+  test('prevents header injection and writes non-ASCII text as UTF-8', () => {
     assert.equal(answerHead(200, 1, ['A', 'b\r\nC: d\x00']), 'HTTP/1.1 200 OK\r\nA: b  C: d \r\n')
     assert.equal(answerHead(200, 1, ['A', 'é']), 'HTTP/1.1 200 OK\r\nA: \xc3\xa9\r\n')
   })
 
-  test('has the date of its second', () => {
+  test('the Date header changes every second', () => {
     const at = Date.UTC(2026, 10, 22, 20, 50, 58, 999)
     assert.equal(dateHeader(at), 'Date: Sun, 22 Nov 2026 20:50:58 GMT\r\n')
     assert.equal(dateHeader(at + 1), 'Date: Sun, 22 Nov 2026 20:50:59 GMT\r\n')

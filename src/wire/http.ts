@@ -1,18 +1,18 @@
 /**
- * HTTP/1.1 as bytes: where the head of a request ends, what it says, how its body is told apart from what follows, and how
- * the head of an answer is written. What a server does about it is host/http-server/connection.ts's affair.
+ * HTTP/1.1 wire format: parses request heads and chunked bodies, and serializes response heads. Server behaviour is in
+ * host/http-server/connection.ts.
  *
- * What is taken and what is refused, and in which words, follows Go's net/http as Consul 1.8.7 is built with it, for its
- * clients know that: any method that is a token, any byte above ASCII in paths and values, lines that end in a bare LF.
- * Stricter where leniency lets two readers of one stream disagree: chunks end in CR LF alone (RFC 9112 section 7.1), and a
- * request with both a length and chunks is the last of its connection (section 6.1).
- * Read RFC 9112; golden answers of the real server are in http.test.ts.
+ * What is accepted or rejected, and the error texts, follow Go's net/http as built into Consul 1.8.7, since clients
+ * rely on it: any token as method, non-ASCII bytes in paths and values, and lines that end in a bare LF. It is stricter
+ * where leniency would allow request smuggling: chunk lines must end in CRLF (RFC 9112 section 7.1), and a request with
+ * both Content-Length and chunked encoding closes its connection (section 6.1). Consul's responses are recorded in
+ * http.test.ts.
  */
 
-/** Of a chunk's length with its extensions, and of all trailers together. */
+/** Maximum size of a chunk size line with its extensions, and of all trailers together. */
 const CHUNK_LINE_BYTES_MAX = 4096
 const TRAILER_BYTES_MAX = 64 << 10
-/** 2^52 and more cannot be added up exactly. */
+/** Keeps lengths below 2^52, so that their sums stay exact. */
 const CHUNK_DIGITS_MAX = 12
 const LENGTH_DIGITS_MAX = 15
 
@@ -20,17 +20,17 @@ const LF = 10
 const CR = 13
 
 export interface RequestHead extends RequestLine {
-  /** Names as they came, and values, in turn. */
+  /** Alternating names, as received, and values. */
   headers: string[]
-  /** Bytes of the body; -1: it comes in chunks. */
+  /** Body length in bytes; -1 for chunked encoding. */
   length: number
-  /** Whether another request may follow. */
+  /** Whether the connection is kept alive. */
   persistent: boolean
-  /** Of the `Expect` header: `continue` waits for leave before the body is sent. */
+  /** The `Expect` header. With `continue`, the client waits for a 100 before sending the body. */
   expect: 'nothing' | 'continue' | 'other'
 }
 
-/** A head that is refused: the status line from the code on, and the body in plain text. */
+/** A rejected request head: the status code with its reason phrase, and the plain-text response body. */
 export class HeadFault {
   readonly status: string
   readonly text: string
@@ -48,8 +48,8 @@ export const TOO_LATE = new HeadFault('408 Request Timeout')
 const UNKNOWN_CODING = new HeadFault('501 Not Implemented', 'Unsupported transfer encoding')
 
 /**
- * Where the head ends: behind its empty line; -1 when that has not come.
- * @param from no head ends before it; may be two bytes before the end of what was looked at
+ * Returns the offset after the blank line that ends the head, or -1 if it has not arrived.
+ * @param from where to start searching; to resume, pass two bytes before the end of the previous search
  */
 export function headEnd(bytes: Uint8Array, from: number): number {
   for (let at = bytes.indexOf(LF, from); at >= 0; at = bytes.indexOf(LF, at + 1)) {
@@ -60,20 +60,20 @@ export function headEnd(bytes: Uint8Array, from: number): number {
   return -1
 }
 
-/** A method's, and a header's name (RFC 9110 section 5.6.2). */
+/** The syntax of methods and header names (RFC 9110 section 5.6.2). */
 const TOKEN = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/
 const VERSION = /^HTTP\/(\d{1,4})\.(\d{1,4})$/
 const ABOVE_ASCII = /[\x80-\xff]/
 const ABOVE_ASCII_ALL = /[\x80-\xff]/g
 const CONTROLS = /[\0-\x08\x0a-\x1f\x7f]/
-/** Of RFC 3986, as Go checks it: what a host and port may be written with. */
+/** The characters allowed in a host and port by RFC 3986, as Go checks them. */
 const HOST = /^[A-Za-z0-9\-._~!$&'()*+,;=:[\]%]*$/
 
 export interface RequestLine {
   method: string
-  /** ASCII: what is not travels percent-encoded from here on. */
+  /** Always ASCII: other bytes are percent-encoded. */
   url: string
-  /** 0 or 1: of HTTP/1.x. */
+  /** Minor version of HTTP/1.x. */
   minor: 0 | 1
 }
 
@@ -92,7 +92,7 @@ export function parseRequestLine(text: string): RequestLine | HeadFault {
   return { method, url: ABOVE_ASCII.test(url) ? url.replace(ABOVE_ASCII_ALL, percentEncoded) : url, minor }
 }
 
-/** @param text the head as Latin-1, with its empty line */
+/** @param text the head as Latin-1, including its blank line */
 export function parseHead(text: string): RequestHead | HeadFault {
   const line = parseRequestLine(text)
   if (line instanceof HeadFault) return line
@@ -110,15 +110,15 @@ function minorOf(line: string, at: number): 0 | 1 | HeadFault {
   return Number(version[2]) === 0 ? 0 : 1
 }
 
-function refused(why: string): HeadFault {
-  return new HeadFault(`400 Bad Request: ${why}`)
+function badRequest(reason: string): HeadFault {
+  return new HeadFault(`400 Bad Request: ${reason}`)
 }
 
 function percentEncoded(char: string): string {
   return `%${char.charCodeAt(0).toString(16).toUpperCase()}`
 }
 
-/** Puts names and values into `into`. A line that begins with a blank goes on with the value before. */
+/** Appends names and values to `into`. A line that starts with whitespace continues the previous value. */
 function readHeaders(text: string, start: number, into: string[]): HeadFault | undefined {
   for (let at = start; ; ) {
     const lf = text.indexOf('\n', at)
@@ -127,8 +127,8 @@ function readHeaders(text: string, start: number, into: string[]): HeadFault | u
     const initial = text.charCodeAt(at)
     if (initial === 0x20 || initial === 0x09) {
       if (into.length === 0) return MALFORMED
-      const more = trimmed(text, at, end)
-      into[into.length - 1] += ` ${more}`
+      const continuation = trimmed(text, at, end)
+      into[into.length - 1] += ` ${continuation}`
     } else {
       const colon = text.indexOf(':', at)
       if (colon < 0 || colon > end) return MALFORMED
@@ -139,7 +139,7 @@ function readHeaders(text: string, start: number, into: string[]): HeadFault | u
   }
 }
 
-/** Without blanks around it. */
+/** The slice without surrounding whitespace. */
 function trimmed(text: string, start: number, end: number): string {
   let [from, to] = [start, end]
   while (from < to && isBlank(text.charCodeAt(from))) from += 1
@@ -151,7 +151,10 @@ function isBlank(code: number): boolean {
   return code === 0x20 || code === 0x09
 }
 
-/** Those that say how the connection goes on. Which they are shows by their length, before a letter is looked at. */
+/**
+ * Validates the headers and applies those that control framing and keep-alive. Switches on the name's length first, to
+ * avoid most string comparisons.
+ */
 function applyHeaders(head: RequestHead): HeadFault | undefined {
   const { headers, minor } = head
   let hosts = 0
@@ -161,14 +164,14 @@ function applyHeaders(head: RequestHead): HeadFault | undefined {
   for (let i = 0; i < headers.length; i += 2) {
     const name = headers[i]!
     const value = headers[i + 1]!
-    if (!TOKEN.test(name)) return refused('invalid header name')
-    if (CONTROLS.test(value)) return refused('invalid header value')
+    if (!TOKEN.test(name)) return badRequest('invalid header name')
+    if (CONTROLS.test(value)) return badRequest('invalid header value')
     switch (name.length) {
       case 4:
         if (!isNamed(name, 'host')) break
         hosts += 1
-        if (hosts > 1) return refused('too many Host headers')
-        if (!HOST.test(value)) return refused('malformed Host header')
+        if (hosts > 1) return badRequest('too many Host headers')
+        if (!HOST.test(value)) return badRequest('malformed Host header')
         break
       case 6:
         if (isNamed(name, 'expect') && minor === 1) {
@@ -190,8 +193,8 @@ function applyHeaders(head: RequestHead): HeadFault | undefined {
     }
   }
   if (connection !== undefined) applyConnection(head, connection)
-  if (hosts === 0 && minor === 1) return refused('missing required Host header')
-  // HTTP/1.0 knows no codings. Whoever speaks it and sends one nevertheless is read as it seems to mean it, and no further.
+  if (hosts === 0 && minor === 1) return badRequest('missing required Host header')
+  // HTTP/1.0 has no transfer codings. A chunked body is read anyway, and the connection is then closed.
   if (coding !== undefined) {
     if (coding.toLowerCase() !== 'chunked') return UNKNOWN_CODING
     if (length !== undefined || minor === 0) head.persistent = false
@@ -212,36 +215,36 @@ function isNamed(name: string, lowerCase: string): boolean {
 const CLOSE = /(?:^|,)[ \t]*close[ \t]*(?:,|$)/i
 const KEEP_ALIVE = /(?:^|,)[ \t]*keep-alive[ \t]*(?:,|$)/i
 
-/** Whoever says both wants it closed (RFC 9112 section 9.3). */
+/** `close` takes precedence over `keep-alive` (RFC 9112 section 9.3). */
 function applyConnection(head: RequestHead, options: string): void {
   if (CLOSE.test(options)) head.persistent = false
   else if (KEEP_ALIVE.test(options)) head.persistent = true
 }
 
-/** Reads a body that comes in chunks (RFC 9112 section 7.1), however it is cut. Extensions and trailers are passed over. */
+/** Incremental decoder of a chunked body (RFC 9112 section 7.1). Extensions and trailers are skipped. */
 export class ChunkedReader {
-  /** All of it has been read, trailers too. */
+  /** True once the body and its trailers are complete. */
   done = false
   #part: 'size' | 'data' | 'data end' | 'trailers' = 'size'
-  /** Of the data of a chunk, what is still to come. */
-  #left = 0
-  /** What has come of a line, as Latin-1. */
+  /** Bytes remaining in the current chunk. */
+  #remaining = 0
+  /** The current incomplete line, as Latin-1. */
   #line = ''
   #trailerBytes = 0
 
   /**
-   * @param take is given data, in order, as views of `bytes`
-   * @returns where it stopped: the length of `bytes`, unless done; undefined when the bytes are no chunks
+   * @param onData receives the data in order, as views of `bytes`
+   * @returns the number of bytes consumed, which is all of them unless `done`; undefined if the encoding is malformed
    */
-  read(bytes: Buffer, take: (data: Buffer) => void): number | undefined {
+  read(bytes: Buffer, onData: (data: Buffer) => void): number | undefined {
     let at = 0
     while (at < bytes.length && !this.done) {
       if (this.#part === 'data') {
-        const end = Math.min(bytes.length, at + this.#left)
-        take(bytes.subarray(at, end))
-        this.#left -= end - at
+        const end = Math.min(bytes.length, at + this.#remaining)
+        onData(bytes.subarray(at, end))
+        this.#remaining -= end - at
         at = end
-        if (this.#left === 0) this.#part = 'data end'
+        if (this.#remaining === 0) this.#part = 'data end'
         continue
       }
       const lf = bytes.indexOf(LF, at)
@@ -269,13 +272,13 @@ export class ChunkedReader {
     }
     const size = /^([0-9a-fA-F]+)[ \t]*(;[^\r]*)?\r\n$/.exec(line)?.[1]
     if (size === undefined || size.length > CHUNK_DIGITS_MAX) return false
-    this.#left = Number.parseInt(size, 16)
-    this.#part = this.#left === 0 ? 'trailers' : 'data'
+    this.#remaining = Number.parseInt(size, 16)
+    this.#part = this.#remaining === 0 ? 'trailers' : 'data'
     return true
   }
 }
 
-/** RFC 9110 section 15, with the words that Go's server says. */
+/** Reason phrases (RFC 9110 section 15), as Go's server sends them. */
 const REASONS: Record<number, string> = {
   200: 'OK',
   204: 'No Content',
@@ -305,8 +308,8 @@ const STATUS_LINES = new Map<number, string>()
 
 function statusLine(status: number, minor: 0 | 1): string {
   const key = status * 2 + minor
-  const known = STATUS_LINES.get(key)
-  if (known !== undefined) return known
+  const cached = STATUS_LINES.get(key)
+  if (cached !== undefined) return cached
   const line = `HTTP/1.${minor} ${status} ${REASONS[status] ?? `status code ${status}`}\r\n`
   STATUS_LINES.set(key, line)
   return line
@@ -315,20 +318,20 @@ function statusLine(status: number, minor: 0 | 1): string {
 const PLAIN = /^[\t\x20-\x7e]*$/
 
 /**
- * The head of an answer up to its empty line, which the caller adds. Line breaks within a value would be headers of their
- * own: control characters become blanks, and what is not ASCII is written as UTF-8, byte for byte.
- * @param headers names and values in turn
+ * Serializes a response head without the final blank line, which the caller adds. To prevent header injection, control
+ * characters in values become spaces. Non-ASCII text is written as UTF-8.
+ * @param headers alternating names and values
  */
 export function answerHead(status: number, minor: 0 | 1, headers: readonly string[]): string {
   let head = statusLine(status, minor)
   for (let i = 0; i < headers.length; i += 2) {
     const value = headers[i + 1]!
-    head += `${headers[i]}: ${PLAIN.test(value) ? value : harmless(value)}\r\n`
+    head += `${headers[i]}: ${PLAIN.test(value) ? value : sanitize(value)}\r\n`
   }
   return head
 }
 
-function harmless(value: string): string {
+function sanitize(value: string): string {
   return Buffer.from(value).toString('latin1').replace(CONTROLS_ALL, ' ')
 }
 
@@ -337,7 +340,7 @@ const CONTROLS_ALL = new RegExp(CONTROLS, 'g')
 let dateAt = -1
 let dateLine = ''
 
-/** The `Date` header with its line's end, made once a second. */
+/** The `Date` header line, cached per second. */
 export function dateHeader(nowMs: number): string {
   const second = Math.floor(nowMs / 1000)
   if (second !== dateAt) {

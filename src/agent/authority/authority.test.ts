@@ -28,7 +28,7 @@ function setup(
   const cluster = makeCluster()
   const written: Command[] = []
   const logged: string[] = []
-  let primaryRoots = () => {}
+  let onLog = () => {}
   const host = {
     now: () => 0,
     metrics: NO_METRICS,
@@ -59,7 +59,7 @@ function setup(
         'connect',
         ({ message, fields }) => {
           logged.push(`${message} ${fields?.error ?? ''}`.trim())
-          primaryRoots()
+          onLog()
         },
         () => 'info',
       ),
@@ -69,7 +69,7 @@ function setup(
     roots: () => cluster.call('ConnectCA.Roots', { Datacenter: 'dc1' }),
     /** Resolves with the next log line. */
     async next(): Promise<string> {
-      if (logged.length === 0) await new Promise<void>((done) => (primaryRoots = done))
+      if (logged.length === 0) await new Promise<void>((done) => (onLog = done))
       return logged.shift()!
     },
   }

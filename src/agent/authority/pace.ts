@@ -44,15 +44,15 @@ export function makePace(host: Pick<Host, 'now' | 'wake'>, reportLimit = IGNORE_
       return
     }
     await new Promise<void>((resolve, reject) => {
-      const startAt = () => {
+      const onSlot = () => {
         cancel()
         resolve()
       }
       const cancel = host.wake(host.now() + WAIT_MS_MAX, () => {
-        waiting.splice(waiting.indexOf(startAt), 1)
+        waiting.splice(waiting.indexOf(onSlot), 1)
         reject(tooMany())
       })
-      waiting.push(startAt)
+      waiting.push(onSlot)
     })
   }
 

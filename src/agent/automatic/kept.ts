@@ -1,6 +1,6 @@
 /**
- * What the servers have configured this agent with (`auto_config`): as settings, and as the file `auto-config.json` of the
- * data directory, by which it starts again without them. The file is Protobuf's JSON, as Consul writes it.
+ * Persists the `auto_config` response as `auto-config.json` in the data directory, so that the agent can restart
+ * without the servers, and translates it to configuration settings. The file is Protobuf JSON, as Consul writes it.
  * Source: Consul's agent/auto-config/persist.go, config_translate.go.
  */
 import { messageOf } from '../../base/message-of.ts'
@@ -13,7 +13,7 @@ import { timeJson } from '../../wire/json/fields.ts'
 
 const FILE = 'auto-config.json'
 
-/** Whole numbers of 64 bits stand there as text. */
+/** Protobuf JSON encodes 64-bit integers as strings. */
 const indexes = ({ CreateIndex, ModifyIndex }: { CreateIndex: number; ModifyIndex: number }) => ({
   RaftIndex: { CreateIndex: String(CreateIndex), ModifyIndex: String(ModifyIndex) },
 })
@@ -41,7 +41,7 @@ function certificateJson({ CreateIndex, ModifyIndex, ...issued }: IssuedCert): o
 
 export async function keep(disk: Pick<Disk, 'writeFile'>, response: AutoConfigResponse): Promise<void> {
   const { CARoots, Certificate } = response
-  const shown = {
+  const json = {
     ...response,
     CARoots: CARoots && {
       ActiveRootID: CARoots.ActiveRootID,
@@ -51,44 +51,44 @@ export async function keep(disk: Pick<Disk, 'writeFile'>, response: AutoConfigRe
     },
     Certificate: Certificate && certificateJson(Certificate),
   }
-  await disk.writeFile(FILE, Buffer.from(JSON.stringify(shown, withoutBlanks, 3)))
+  await disk.writeFile(FILE, Buffer.from(JSON.stringify(json, omitEmptyReplacer, 3)))
 }
 
-/** Older versions refuse names that they do not know, whatever stands there. */
-function withoutBlanks(_name: string, value: unknown): unknown {
-  const isBlank = value === '' || value === null || (Array.isArray(value) && value.length === 0)
-  return isBlank ? undefined : value
+/** Omits empty fields, because older versions reject unknown field names whatever their value. */
+function omitEmptyReplacer(_name: string, value: unknown): unknown {
+  const isEmpty = value === '' || value === null || (Array.isArray(value) && value.length === 0)
+  return isEmpty ? undefined : value
 }
 
 interface Raft {
   RaftIndex?: { CreateIndex?: string; ModifyIndex?: string }
 }
-/** Whatever is missing says nothing. */
-type Shown<T> = Partial<Record<keyof T, unknown>> & Raft
+/** The persisted form, in which a missing field has its zero value. */
+type Persisted<T> = Partial<Record<keyof T, unknown>> & Raft
 
-const BLANK_CERTIFICATE: Omit<IssuedCert, 'ValidAfter' | 'ValidBefore' | 'CreateIndex' | 'ModifyIndex'> = {
+const EMPTY_CERTIFICATE: Omit<IssuedCert, 'ValidAfter' | 'ValidBefore' | 'CreateIndex' | 'ModifyIndex'> = {
   ...{ SerialNumber: '', CertPEM: '', PrivateKeyPEM: '', Service: '', ServiceURI: '', Agent: '', AgentURI: '' },
   ...{ ServerURI: '', Kind: '', KindURI: '' },
 }
-const BLANK_ROOT = {
+const EMPTY_ROOT = {
   ...{ ID: '', Name: '', SigningKeyID: '', ExternalTrustDomain: '', RootCert: '', IntermediateCerts: null },
   ...{ SigningCert: '', SigningKey: '', Active: false, PrivateKeyType: '', PrivateKeyBits: 0 },
 } as const
 
-/** @returns undefined where there is none. @throws Error for one that cannot be read */
+/** @returns undefined if the file does not exist. @throws Error if it cannot be decoded */
 export async function kept(disk: Pick<Disk, 'readFile'>): Promise<AutoConfigResponse | undefined> {
   const bytes = await disk.readFile(FILE)
   if (bytes === undefined) return undefined
   try {
-    const shown = JSON.parse(Buffer.from(bytes).toString()) as Partial<AutoConfigResponse>
-    const { Config = null, CARoots, Certificate, ExtraCACertificates = null } = shown
+    const json = JSON.parse(Buffer.from(bytes).toString()) as Partial<AutoConfigResponse>
+    const { Config = null, CARoots, Certificate, ExtraCACertificates = null } = json
     const index = (CARoots as { QueryMeta?: { Index?: string } } | undefined)?.QueryMeta?.Index
     return {
       Config,
       CARoots: CARoots
         ? { ...CARoots, Index: Number(index ?? 0), LastContact: 0, KnownLeader: true, Roots: rootsOf(CARoots.Roots) }
         : null,
-      Certificate: Certificate ? certificateOf(Certificate as unknown as Shown<IssuedCert>) : null,
+      Certificate: Certificate ? certificateOf(Certificate as unknown as Persisted<IssuedCert>) : null,
       ExtraCACertificates,
     }
   } catch (error) {
@@ -96,43 +96,43 @@ export async function kept(disk: Pick<Disk, 'readFile'>): Promise<AutoConfigResp
   }
 }
 
-const read = ({ RaftIndex }: Raft) => ({
+const parseIndexes = ({ RaftIndex }: Raft) => ({
   CreateIndex: Number(RaftIndex?.CreateIndex ?? 0),
   ModifyIndex: Number(RaftIndex?.ModifyIndex ?? 0),
 })
 const timeFrom = (text: unknown) => timeOf(Date.parse(String(text)) || 0)
 
-function rootsOf(shown: unknown): CaRoot[] {
-  return ((shown ?? []) as Shown<CaRoot>[]).map(({ RaftIndex, ...root }) => ({
-    ...BLANK_ROOT,
+function rootsOf(json: unknown): CaRoot[] {
+  return ((json ?? []) as Persisted<CaRoot>[]).map(({ RaftIndex, ...root }) => ({
+    ...EMPTY_ROOT,
     ...(root as Partial<CaRoot>),
     SerialNumber: BigInt(String(root.SerialNumber ?? 0)),
     NotBefore: timeFrom(root.NotBefore),
     NotAfter: timeFrom(root.NotAfter),
     RotatedOutAt: timeFrom(root.RotatedOutAt),
-    ...read({ ...(RaftIndex && { RaftIndex }) }),
+    ...parseIndexes({ ...(RaftIndex && { RaftIndex }) }),
   }))
 }
 
-function certificateOf({ RaftIndex, ...issued }: Shown<IssuedCert>): IssuedCert {
+function certificateOf({ RaftIndex, ...issued }: Persisted<IssuedCert>): IssuedCert {
   return {
-    ...BLANK_CERTIFICATE,
+    ...EMPTY_CERTIFICATE,
     ...(issued as Partial<IssuedCert>),
     ValidAfter: timeFrom(issued.ValidAfter),
     ValidBefore: timeFrom(issued.ValidBefore),
-    ...read({ ...(RaftIndex && { RaftIndex }) }),
+    ...parseIndexes({ ...(RaftIndex && { RaftIndex }) }),
   }
 }
 
-/** A file leaves out what is blank. */
-type Given<T = GivenConfig> = { [K in keyof T]?: T[K] extends object | null ? Given<NonNullable<T[K]>> | null : T[K] }
+/** The persisted form omits empty fields. */
+type Sparse<T = GivenConfig> = { [K in keyof T]?: T[K] extends object | null ? Sparse<NonNullable<T[K]>> | null : T[K] }
 
-/** By the names of the configuration's files; what is blank is left out. */
-export function settingsOf(config: Given): Record<string, unknown> {
+/** Translates the response to configuration file keys, omitting empty values. */
+export function settingsOf(config: Sparse): Record<string, unknown> {
   const { ACL, Gossip, TLS } = config
   const tokens = ACL?.Tokens
   const encryption = Gossip?.Encryption
-  return said({
+  return withoutEmpty({
     datacenter: config.Datacenter,
     primary_datacenter: config.PrimaryDatacenter,
     node_name: config.NodeName,
@@ -168,12 +168,12 @@ export function settingsOf(config: Given): Record<string, unknown> {
   })
 }
 
-function said(settings: Record<string, unknown>): Record<string, unknown> {
+function withoutEmpty(settings: Record<string, unknown>): Record<string, unknown> {
   return Object.fromEntries(
     Object.entries(settings).flatMap(([key, value]) => {
       if (value === undefined || value === null || value === '') return []
       const isBlock = typeof value === 'object' && !Array.isArray(value)
-      return [[key, isBlock ? said(value as Record<string, unknown>) : value]]
+      return [[key, isBlock ? withoutEmpty(value as Record<string, unknown>) : value]]
     }),
   )
 }

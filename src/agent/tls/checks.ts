@@ -1,5 +1,5 @@
 /**
- * `enable_agent_tls_for_checks`: checks that go by TLS show the agent's certificate, and trust whom the agent trusts.
+ * Implements `enable_agent_tls_for_checks`: TLS checks present the agent's certificate and trust the agent's CAs.
  * Source: Consul's tlsutil/config.go (OutgoingTLSConfigForCheck).
  */
 import type { Host } from '../../host/host.ts'
@@ -8,25 +8,25 @@ import type { OnReload } from '../config/reload.ts'
 import type { TlsConfig } from '../config/tls.ts'
 import type { AgentTls } from './tls.ts'
 
-/** @returns the host, on which checks are tried so while the configuration wants it */
+/** @returns a host whose probes use the agent's TLS settings while the option is enabled */
 export function checksHost(
   host: Host,
   initial: Pick<TlsConfig, 'forChecks'>,
   agent: Pick<AgentTls, 'papers'>,
   onReload: OnReload,
 ): Host {
-  let now = initial
+  let current = initial
   onReload(({ tls }) => {
-    now = tls
+    current = tls
   })
 
-  function asAgent(probe: Probe): Probe {
-    const { forChecks } = now
+  function withAgentTls(probe: Probe): Probe {
+    const { forChecks } = current
     if (forChecks === undefined || !('tls' in probe) || probe.tls === null) return probe
     const serverName = probe.tls.serverName || forChecks.serverName
     const tls: ProbeTls = { ...probe.tls, serverName, papers: agent.papers() }
     return { ...probe, tls }
   }
 
-  return { ...host, probe: (probe, gone) => host.probe(asAgent(probe), gone) }
+  return { ...host, probe: (probe, signal) => host.probe(withAgentTls(probe), signal) }
 }

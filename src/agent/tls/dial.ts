@@ -1,6 +1,6 @@
 /**
- * Connections to other agents' servers, in TLS where the configuration wants that: for whoever dials by the host, and need
- * not know. Whose certificate to expect goes by the datacenter of the address, as gossip tells of it.
+ * Wraps a host so that its connections to servers use TLS when the configuration requires it, transparently for the
+ * caller. The expected certificate name depends on the server's datacenter, which is looked up in gossip.
  */
 import { joinHostPort } from '../../base/host-port.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
@@ -8,23 +8,23 @@ import { type ServerInfo, serverInfo } from '../../core/gossip/servers.ts'
 import type { Host } from '../../host/host.ts'
 import type { AgentTls } from './tls.ts'
 
-/** A handshake that takes longer comes to nothing; as long as connecting may take. */
+/** Default timeout of the handshake, and of the dial before it. */
 const HANDSHAKE_MS = 10_000
 
 export interface PeersHostParts {
   host: Host
   tls: Pick<AgentTls, 'secure'>
   datacenter: string
-  /** Those of all datacenters, as far as this agent knows them. */
+  /** The known members of all datacenters. */
   members(): readonly SerfMember[]
 }
 
-/** @returns a host like the other, that reaches servers alone */
+/** @returns a host whose `dial` is only for connections to servers */
 export function peersHost({ host, tls, datacenter, members }: PeersHostParts): Host {
   function datacenterAt(address: string): string {
-    const isThere = (server: ServerInfo | undefined) => server?.address === address
-    const there = members().find((member) => isThere(serverInfo(member)))
-    return there?.tags.dc ?? datacenter
+    const hasAddress = (server: ServerInfo | undefined) => server?.address === address
+    const target = members().find((member) => hasAddress(serverInfo(member)))
+    return target?.tags.dc ?? datacenter
   }
 
   return {

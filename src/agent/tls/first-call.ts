@@ -1,6 +1,6 @@
 /**
- * Calls by an agent that has no certificate yet, each on a connection of its own: to its first server, and from there to the
- * leader. Source: Consul's agent/pool/pool.go (rpcInsecure).
+ * Bootstrap RPCs of an agent that has no certificate yet. Each uses its own connection, both to the first server and
+ * from there to the leader. Source: Consul's agent/pool/pool.go (rpcInsecure).
  */
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
@@ -21,17 +21,17 @@ export interface FirstCallParts {
   datacenter: string
 }
 
-/** Connecting, the handshake, an election and a signature. */
+/** Timeout of a bootstrap connection; covers the handshake, an election and the signing. */
 const TIMEOUT_MS: Millis = 60_000
 const DIAL_MS: Millis = 10_000
 
-/** Rejects with `ConsulError` for what the server answers, `ConnectionLost` for what it does not. */
+/** Rejects with `ConsulError` for an error response, and with `ConnectionLost` if there is no response. */
 export async function firstCall<M extends FirstMethod>(
   { host, tls, datacenter }: FirstCallParts,
   address: Address,
   method: M,
   args: Args<M>,
-  gone?: Gone,
+  signal?: Gone,
 ): Promise<Reply<M>> {
   const lost = (what: string, error: unknown, sent: boolean) =>
     new ConnectionLost(`rpcinsecure: error ${what}: ${messageOf(error)}`, sent, { cause: error })
@@ -39,8 +39,8 @@ export async function firstCall<M extends FirstMethod>(
     throw lost('establishing connection', dialWords(error, address, '<nil>->'), false)
   })
   const hangUp = () => plain.destroy()
-  gone?.addEventListener('abort', hangUp)
-  if (gone?.aborted) hangUp()
+  signal?.addEventListener('abort', hangUp)
+  if (signal?.aborted) hangUp()
   plain.deadline(host.now() + TIMEOUT_MS)
   try {
     const conn = await tls.secureFirst(plain, datacenter).catch((error: unknown) => {
@@ -66,20 +66,26 @@ export async function firstCall<M extends FirstMethod>(
       conn.write(encodeCall(1, method, (w) => codec.args.write(w, args as never)))
     })
   } finally {
-    gone?.removeEventListener('abort', hangUp)
+    signal?.removeEventListener('abort', hangUp)
     plain.destroy()
   }
 }
 
-const isFirst = (method: string): method is FirstMethod => isFirstMethod(method)
+const isBootstrap = (method: string): method is FirstMethod => isFirstMethod(method)
 
-/** Leaders, too, answer these calls nowhere else. */
-export function withFirstCalls(pool: Pick<Pool, 'call'>, parts: FirstCallParts): Pick<Pool, 'call'> {
+/** Routes bootstrap RPCs over bootstrap connections, since the leader too serves them only there. */
+export function withFirstCalls(pool: Pick<Pool, 'call'>, deps: FirstCallParts): Pick<Pool, 'call'> {
   return {
     async call<M extends Method>(address: string, method: M, args: Args<M>, options?: CallOptions) {
-      if (!isFirst(method)) return pool.call(address, method, args, options)
-      const gone = options?.signal
-      const reply = await firstCall<FirstMethod>(parts, parseHostPort(address), method, args as Args<FirstMethod>, gone)
+      if (!isBootstrap(method)) return pool.call(address, method, args, options)
+      const signal = options?.signal
+      const reply = await firstCall<FirstMethod>(
+        deps,
+        parseHostPort(address),
+        method,
+        args as Args<FirstMethod>,
+        signal,
+      )
       return reply as Reply<M>
     },
   }

@@ -25,7 +25,7 @@ test('the same reason for the same host is logged once a minute, with the number
   ])
 })
 
-test('a flood of different failures on HTTPS is bounded, and hides no failure of RPC', () => {
+test('a flood of different HTTPS failures is rate-limited and does not hide RPC failures', () => {
   const { state, failed } = recorder()
   const peer = { host: '10.0.0.1', port: 1 }
   for (let count = 0; count < 1000; count++) failed('HTTPS', 'from', peer, new Error(String(count).repeat(1000)))

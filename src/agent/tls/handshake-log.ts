@@ -7,17 +7,17 @@ import type { CertificateError } from '../../host/x509/trust-store.ts'
 
 export type HandshakeLog = (protocol: 'RPC' | 'HTTPS', direction: 'from' | 'to', peer: Address, error: Error) => void
 
-/** The same reason for the same host is repeated after this time. */
+/** Minimum interval between log lines with the same reason and host. */
 const REPEAT_MS: Millis = 60_000
-/** For each protocol and direction, so that a scan of the HTTPS port cannot hide why Raft fails. */
+/** Rate limit per protocol and direction, so that a scan of the HTTPS port cannot hide why Raft fails. */
 const LINES_PER_SECOND = 1
 const BURST = 20
-/** Reasons and names contain text from the peer's certificate. */
+/** Reasons and names are truncated because they contain text from the peer's certificate. */
 const TEXT_LENGTH_MAX = 512
 
 export function makeHandshakeLog(host: Pick<Host, 'now' | 'log'>): HandshakeLog {
   const channels = new Map<string, { bucket: TokenBucket; suppressed: number }>()
-  /** Oldest first; bounded by the buckets and `REPEAT_MS`. */
+  /** Time of the last line per key, oldest first. Bounded by the buckets and `REPEAT_MS`. */
   const logged = new Map<string, Instant>()
 
   return (protocol, direction, peer, error) => {

@@ -1,6 +1,6 @@
 /**
- * The mesh's root certificates, for a server that gives client agents their certificates: they are signed below these, and
- * the server lets in whoever shows one. Source: Consul's agent/consul/server.go (connectCARootsMonitor).
+ * Makes a server trust the mesh CA's roots, which sign the certificates that it issues to client agents. Source:
+ * Consul's agent/consul/server.go (connectCARootsMonitor).
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -10,30 +10,33 @@ import type { AgentTls } from './tls.ts'
 
 export interface MeshRootsParts {
   store: Pick<Store, 'read' | 'onCommit'>
-  /** Calls whenever the whole state is another one. */
+  /** Notifies when the state is replaced by a snapshot. */
   replica: { onReplaced(run: () => void): void }
   tls: Pick<AgentTls, 'adopt'>
   log: Log
 }
 
-/** From now on, and whatever they become. */
+/** Applies the current roots and every later change. */
 export function trustMesh({ store, replica, tls, log }: MeshRootsParts): { stop(): void } {
-  let known = ''
+  let applied = ''
 
-  function take(): void {
+  function update(): void {
     const roots = store.read((txn) => rootsAndConfig(txn).roots.map(({ RootCert }) => RootCert))
-    const now = roots.join('')
-    if (now === known) return
-    known = now
+    const current = roots.join('')
+    if (current === applied) return
+    applied = current
     tls.adopt({ roots }).catch((error: unknown) => {
-      log.error('client agents are not let in by their new certificates', { error: messageOf(error) })
+      log.error(
+        'failed to add the mesh CA roots to the TLS configuration: client agents with new certificates will be rejected',
+        { error: messageOf(error) },
+      )
     })
   }
 
-  take()
-  replica.onReplaced(take)
-  const unlisten = store.onCommit(({ changes }) => {
-    if (changes.some(({ table }) => table === 'ca-roots')) take()
+  update()
+  replica.onReplaced(update)
+  const unsubscribe = store.onCommit(({ changes }) => {
+    if (changes.some(({ table }) => table === 'ca-roots')) update()
   })
-  return { stop: unlisten }
+  return { stop: unsubscribe }
 }

@@ -1,4 +1,4 @@
-/** Who may speak as a server, where the mesh's authority signs whatever names client agents ask for. */
+/** Which certificates identify a server, given that the mesh CA signs whatever names client agents request. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { type Authority, makeAuthority, type Pair, serverNames } from '../../../test/support/certificates.ts'
@@ -12,34 +12,34 @@ const LOOPBACK = { host: '127.87.60.1', port: 0 }
 
 suite('a server that trusts the mesh', () => {
   const host = nodeHost(silentLog)
-  let own: Authority
+  let agentCa: Authority
   let mesh: Authority
   let tls: AgentTls
   let listener: Listener
-  let came: (conn: Conn) => void = () => {}
+  let onConnection: (conn: Conn) => void = () => {}
 
   const terms = (ca: string[], { cert, key }: Pair) => ({ ca, cert, key, minVersion: 'TLSv1.2', ciphers: [] }) as const
 
   before(async () => {
-    own = await makeAuthority('Own')
+    agentCa = await makeAuthority('Own')
     mesh = await makeAuthority('Mesh')
-    const use = { terms: terms([own.cert], await own.issue(serverNames())), verifyIncoming: true }
+    const use = { terms: terms([agentCa.cert], await agentCa.issue(serverNames())), verifyIncoming: true }
     tls = await openTls({
       tls: { internalRpc: { ...use, verifyOutgoing: true, verifyServerHostname: true, advertised: true }, https: use },
       ...{ ports: { https: -1 }, datacenter: 'dc1', dns: { domain: 'consul.' }, automatic: { client: undefined } },
     } as unknown as Parameters<typeof openTls>[0])
-    listener = await host.listen(LOOPBACK, (conn) => came(conn))
+    listener = await host.listen(LOOPBACK, (conn) => onConnection(conn))
   })
   after(() => listener.close())
 
-  /** @returns whether it may speak as a server; rejects for who is not let in */
+  /** @returns whether the client is accepted as a server; rejects if the handshake fails */
   async function mayBeServer(pair: Pair): Promise<boolean> {
     const accepted = new Promise<Conn>((done) => {
-      came = done
+      onConnection = done
     }).then((conn) => tls.port.accept(conn, new Uint8Array(0)))
     accepted.catch(() => {})
     const conn = await host.dial(listener.address)
-    const dialed = secureDialer(terms([own.cert], pair)).connect(conn, undefined)
+    const dialed = secureDialer(terms([agentCa.cert], pair)).connect(conn, undefined)
     dialed.catch(() => {})
     try {
       return tls.port.mayBeServer(await accepted)
@@ -48,21 +48,21 @@ suite('a server that trusts the mesh', () => {
     }
   }
 
-  test('lets its client agents in, and only its own authority name servers', async () => {
+  test('accepts mesh certificates, but only the configured CA can identify a server', async () => {
     const agent = await mesh.issue(serverNames())
     await assert.rejects(mayBeServer(agent))
     await tls.adopt({ roots: [mesh.cert] })
     assert.equal(await mayBeServer(agent), false)
-    assert.equal(await mayBeServer(await own.issue(serverNames())), true)
-    assert.equal(await mayBeServer(await own.issue({ names: ['client.dc1.consul'] })), false)
+    assert.equal(await mayBeServer(await agentCa.issue(serverNames())), true)
+    assert.equal(await mayBeServer(await agentCa.issue({ names: ['client.dc1.consul'] })), false)
   })
 
-  test('follows certificates between, and does not believe forged ones', async () => {
-    const between = await own.intermediate('Between')
-    const { cert, key } = await between.issue(serverNames())
-    assert.equal(await mayBeServer({ cert: cert + between.cert, key }), true)
-    // By the mesh's name, but with a key of the agent's own, and signed by the right authority for something else.
-    const forged = await own.intermediate('Mesh')
+  test('follows intermediates and rejects forged ones', async () => {
+    const intermediate = await agentCa.intermediate('Intermediate')
+    const { cert, key } = await intermediate.issue(serverNames())
+    assert.equal(await mayBeServer({ cert: cert + intermediate.cert, key }), true)
+    // Has the mesh CA's name and is signed by the configured CA, but did not sign this leaf.
+    const forged = await agentCa.intermediate('Mesh')
     const agent = await mesh.issue(serverNames())
     assert.equal(await mayBeServer({ cert: agent.cert + forged.cert, key: agent.key }), false)
   })

@@ -1,7 +1,7 @@
 /**
- * What an agent has to show, and whom it trusts, in one place: it says how connections that come to a port are secured and
- * which of them are turned away, and secures those that go out. A reload gives it new papers, by which all new connections
- * go; those that are open stay as they are. Source: Consul's tlsutil/config.go.
+ * The agent's TLS configurator: its certificates and trusted CAs, how inbound connections are secured or rejected, and
+ * how outbound ones are secured. After a reload, new connections use the new certificates; open ones are unaffected.
+ * Source: Consul's tlsutil/config.go.
  */
 import { messageOf } from '../../base/message-of.ts'
 import type { Conn } from '../../host/host.ts'
@@ -14,13 +14,13 @@ import type { TlsConfig } from '../config/tls.ts'
 import type { PortTls } from '../rpc/accept.ts'
 import type { HandshakeLog } from './handshake-log.ts'
 
-/** First byte of a connection that goes on in TLS. */
+/** The first byte of a connection that upgrades to TLS. */
 const TLS = new Uint8Array([3])
-/** And of one whose client has no certificate yet. */
-const FIRST_TLS = new Uint8Array([7])
+/** The first byte of a bootstrap connection, whose client has no certificate yet. */
+const BOOTSTRAP_TLS = new Uint8Array([7])
 
-/** What ALPN may say a connection is for, where it begins with TLS at once, and the byte that says the same. */
-const PURPOSES: Record<string, number> = {
+/** The ALPN protocols of native TLS connections, with the equivalent RPC type byte. */
+const ALPN_RPC_TYPES: Record<string, number> = {
   'consul/rpc-single': 0,
   'consul/raft': 1,
   'consul/rpc-multi': 4,
@@ -28,52 +28,52 @@ const PURPOSES: Record<string, number> = {
   'consul/rpc-grpc': 8,
 }
 
-type Configured = Pick<RuntimeConfig, 'tls' | 'ports' | 'datacenter' | 'dns' | 'automatic'>
+type TlsAgentConfig = Pick<RuntimeConfig, 'tls' | 'ports' | 'datacenter' | 'dns' | 'automatic'>
 
-/** What an agent has that stands in no file of its own. All in PEM. */
+/** TLS material that comes from the cluster instead of from files. All PEM. */
 export interface GivenPapers {
-  /** The mesh's: they sign for client agents that have their certificates from the servers. */
+  /** The mesh CA's roots, which sign the server-issued certificates of client agents. */
   roots: readonly string[]
-  /** Of the servers' own certificates, as these have told a client agent. */
+  /** The CAs of the servers' certificates, as the servers reported them to this client agent. */
   authorities: readonly string[]
-  /** What the servers have signed for a client agent, and its key; "" for none. */
+  /** The certificate that the servers issued to this client agent, and its key; "" for none. */
   cert: string
   key: string
   verifyServerHostname: boolean
 }
 
-const NOTHING: GivenPapers = { roots: [], authorities: [], cert: '', key: '', verifyServerHostname: false }
+const NO_AUTO_TLS: GivenPapers = { roots: [], authorities: [], cert: '', key: '', verifyServerHostname: false }
 
 export interface AgentTls {
-  /** For the port of the servers. */
+  /** For the server RPC port. */
   readonly port: PortTls
-  /** For HTTPS; asked anew for each connection. */
+  /** For HTTPS; call it for each connection. */
   https(): TlsServer
   /**
-   * Goes on in TLS if the configuration wants what goes out to be secret.
-   * @param datacenter of the server at the other end
-   * @returns what the connection has become; rejects when the server is not one to trust, and closes it
+   * Upgrades the connection to TLS if `verify_outgoing` is set.
+   * @param datacenter the datacenter of the server
+   * @returns the connection to use. If verification fails, it closes the connection and rejects.
    */
   secure(conn: Conn, datacenter: string): Promise<Conn>
-  /** The same for an agent that shows no certificate: only what it needs to get one is answered there. */
+  /** Like `secure`, for an agent without a certificate. The server accepts only bootstrap RPCs on such a connection. */
   secureFirst(conn: Conn, datacenter: string): Promise<Conn>
-  /** What the agent shows, and whom it trusts, where it is a client of others than servers. */
+  /** The agent's certificate and trusted CAs, for connections to anything but Consul servers. */
   papers(): ProbePapers
-  /** What client agents are told that have their certificates from here. */
+  /** The settings sent to client agents that get their certificates from this server. */
   told(): Pick<GivenPapers, 'authorities' | 'verifyServerHostname'>
-  /** For new connections from now on. Rejects when nothing can be done with it, and goes on as before. */
-  take(config: Configured): Promise<void>
-  /** The same for what comes from the cluster. */
-  adopt(given: Partial<GivenPapers>): Promise<void>
+  /** Applies a new configuration to future connections. If it is unusable, rejects and keeps the old one. */
+  take(config: TlsAgentConfig): Promise<void>
+  /** Like `reload`, for TLS material from the cluster. */
+  adopt(autoTls: Partial<GivenPapers>): Promise<void>
 }
 
 /** @param failed called for every failed handshake, inbound or outbound */
-export async function openTls(initial: Configured, failed: HandshakeLog = () => {}): Promise<AgentTls> {
+export async function openTls(initial: TlsAgentConfig, failed: HandshakeLog = () => {}): Promise<AgentTls> {
   let config = initial
-  let given = NOTHING
-  let now = await build(initial, given, failed)
-  /** One after the other, so that none is built without what the one before it has brought. */
-  let turn: Promise<unknown> = Promise.resolve()
+  let autoTls = NO_AUTO_TLS
+  let current = await build(initial, autoTls, failed)
+  /** Serializes updates, so that each builds on the previous one. */
+  let queue: Promise<unknown> = Promise.resolve()
   const { domain } = initial.dns
   const serverName = (datacenter: string) => `server.${datacenter}.${domain.replace(/\.$/, '')}`
 
@@ -85,71 +85,71 @@ export async function openTls(initial: Configured, failed: HandshakeLog = () => 
 
   const port: PortTls = {
     get refusesPlain() {
-      return now.rpc.verifyIncoming
+      return current.rpc.verifyIncoming
     },
     get speaksAtOnce() {
-      return now.made?.native !== undefined
+      return current.contexts?.native !== undefined
     },
-    accept: (conn, first) => now.made?.rpc.accept(conn, first) ?? unconfigured('from', conn),
-    acceptFirst: (conn, first) => now.made?.first.accept(conn, first) ?? unconfigured('from', conn),
+    accept: (conn, first) => current.contexts?.rpc.accept(conn, first) ?? unconfigured('from', conn),
+    acceptFirst: (conn, first) => current.contexts?.bootstrap.accept(conn, first) ?? unconfigured('from', conn),
     async acceptAtOnce(conn, first) {
-      const secured = await (now.made?.native?.accept(conn, first) ?? unconfigured('from', conn))
-      return { conn: secured, purpose: PURPOSES[secured.protocol] }
+      const secured = await (current.contexts?.native?.accept(conn, first) ?? unconfigured('from', conn))
+      return { conn: secured, purpose: ALPN_RPC_TYPES[secured.protocol] }
     },
     mayBeServer(conn: SecureConn) {
-      const { verifyIncoming, verifyServerHostname } = now.rpc
+      const { verifyIncoming, verifyServerHostname } = current.rpc
       if (!(verifyIncoming && verifyServerHostname)) return true
-      // Only the configured CAs count: the mesh CA signs whatever names a client agent asks for.
+      // Only the configured CAs count: the mesh CA signs whatever names a client agent requests.
       return conn.isCertified(config.tls.internalRpc.terms.ca, serverName(initial.datacenter))
     },
   }
 
-  function change(to: () => { config: Configured; given: GivenPapers }): Promise<void> {
-    const changed = turn.then(async () => {
+  function change(to: () => { config: TlsAgentConfig; given: GivenPapers }): Promise<void> {
+    const changed = queue.then(async () => {
       const next = to()
-      now = await build(next.config, next.given, failed)
+      current = await build(next.config, next.given, failed)
       config = next.config
-      given = next.given
+      autoTls = next.given
     })
-    turn = changed.catch(() => {})
+    queue = changed.catch(() => {})
     return changed
   }
 
   return {
     port,
-    https: () => now.made!.https,
+    https: () => current.contexts!.https,
     async secure(conn, datacenter) {
-      const { verifyOutgoing, verifyServerHostname } = now.rpc
+      const { verifyOutgoing, verifyServerHostname } = current.rpc
       if (!verifyOutgoing) return conn
       conn.write(TLS)
-      return now.made!.dialer.connect(conn, verifyServerHostname ? serverName(datacenter) : undefined)
+      return current.contexts!.dialer.connect(conn, verifyServerHostname ? serverName(datacenter) : undefined)
     },
     secureFirst(conn, datacenter) {
-      conn.write(FIRST_TLS)
-      const { verifyServerHostname } = now.rpc
-      const dialer = now.made?.dialer
+      conn.write(BOOTSTRAP_TLS)
+      const { verifyServerHostname } = current.rpc
+      const dialer = current.contexts?.dialer
       return (
         dialer?.connect(conn, verifyServerHostname ? serverName(datacenter) : undefined) ?? unconfigured('to', conn)
       )
     },
-    papers: () => now.papers,
+    papers: () => current.papers,
     told() {
       const { terms, verifyServerHostname } = config.tls.internalRpc
       return { authorities: terms.ca, verifyServerHostname }
     },
-    take: (fresh) => change(() => ({ config: fresh, given })),
-    adopt: (more) => change(() => ({ config, given: { ...given, ...more } })),
+    take: (next) => change(() => ({ config: next, given: autoTls })),
+    adopt: (update) => change(() => ({ config, given: { ...autoTls, ...update } })),
   }
 }
 
-/** Without papers there is nothing to be made, and nothing to be loaded for it. */
-async function build({ tls, ports, automatic }: Configured, given: GivenPapers, failed: HandshakeLog) {
+/** Builds the TLS contexts. Without certificates it creates none and does not load the TLS modules. */
+async function build({ tls, ports, automatic }: TlsAgentConfig, autoTls: GivenPapers, failed: HandshakeLog) {
   const { https } = tls
   const isClient = automatic.client !== undefined
-  const rpc = withGiven(tls.internalRpc, given, isClient)
-  const papers: ProbePapers = { ca: [...rpc.terms.ca, ...given.roots], cert: rpc.terms.cert, key: rpc.terms.key }
+  const rpc = withAutoTls(tls.internalRpc, autoTls, isClient)
+  const papers: ProbePapers = { ca: [...rpc.terms.ca, ...autoTls.roots], cert: rpc.terms.cert, key: rpc.terms.key }
   if (rpc.terms.cert === '' && rpc.terms.ca.length === 0 && ports.https < 0 && !isClient) {
-    return { rpc, papers, made: undefined }
+    return { rpc, papers, contexts: undefined }
   }
   const [{ secureDoor, secureDialer }, { makeTlsServer }] = await Promise.all([
     import('../../host/tls/secure-conn.ts'),
@@ -157,7 +157,7 @@ async function build({ tls, ports, automatic }: Configured, given: GivenPapers, 
   ])
   try {
     const { terms, verifyIncoming } = rpc
-    const { roots, authorities, cert, key } = given
+    const { roots, authorities, cert, key } = autoTls
     const mutual = terms.cert !== '' && terms.ca.length > 0
     const fromAgents = { ...terms, ca: [...terms.ca, ...roots] }
     const forHttps = {
@@ -166,12 +166,12 @@ async function build({ tls, ports, automatic }: Configured, given: GivenPapers, 
       ...(https.terms.cert === '' && { cert, key }),
     }
     const inbound: FailureHandler = (error, peer) => failed('RPC', 'from', peer, error)
-    const made = {
+    const contexts = {
       rpc: secureDoor(fromAgents, { verify: verifyIncoming, protocols: [], failed: inbound }),
-      first: secureDoor(terms, { verify: false, protocols: [], failed: inbound }),
-      // It may be reached from anywhere, through gateways: so everybody has to show a certificate.
+      bootstrap: secureDoor(terms, { verify: false, protocols: [], failed: inbound }),
+      // Native TLS can be reached from anywhere through gateways, so it always requires a client certificate.
       native: mutual
-        ? secureDoor(fromAgents, { verify: true, protocols: Object.keys(PURPOSES), failed: inbound })
+        ? secureDoor(fromAgents, { verify: true, protocols: Object.keys(ALPN_RPC_TYPES), failed: inbound })
         : undefined,
       dialer: secureDialer(terms, terms.ca.length > 0, (error, peer) => failed('RPC', 'to', peer, error)),
       https: makeTlsServer(forHttps, {
@@ -180,29 +180,29 @@ async function build({ tls, ports, automatic }: Configured, given: GivenPapers, 
         failed: (error, peer) => failed('HTTPS', 'from', peer, error),
       }),
     }
-    return { rpc, papers, made }
+    return { rpc, papers, contexts }
   } catch (error) {
-    const why = `the certificates that tls names cannot be used: ${messageOf(error)}`
-    throw new ConsulError('refused', why, { cause: error })
+    const message = `failed to load the TLS certificates: ${messageOf(error)}`
+    throw new ConsulError('refused', message, { cause: error })
   }
 }
 
 /**
- * A client agent believes those servers that its files or the servers' own word vouch for. The mesh's roots count only where
- * there is neither: they sign for any agent and service.
+ * A client agent verifies servers against its configured CAs and those reported by the servers. The mesh roots are used
+ * only if there are neither, because they sign for any agent and service.
  */
-function withGiven(rpc: TlsConfig['internalRpc'], given: GivenPapers, isClient: boolean): TlsConfig['internalRpc'] {
+function withAutoTls(rpc: TlsConfig['internalRpc'], autoTls: GivenPapers, isClient: boolean): TlsConfig['internalRpc'] {
   if (!isClient) return rpc
   const { terms } = rpc
-  const servers = [...terms.ca, ...given.authorities]
+  const servers = [...terms.ca, ...autoTls.authorities]
   return {
     ...rpc,
     verifyOutgoing: true,
-    verifyServerHostname: rpc.verifyServerHostname || given.verifyServerHostname,
+    verifyServerHostname: rpc.verifyServerHostname || autoTls.verifyServerHostname,
     terms: {
       ...terms,
-      ca: servers.length === 0 ? given.roots : servers,
-      ...(given.cert !== '' && { cert: given.cert, key: given.key }),
+      ca: servers.length === 0 ? autoTls.roots : servers,
+      ...(autoTls.cert !== '' && { cert: autoTls.cert, key: autoTls.key }),
     },
   }
 }

@@ -1,4 +1,4 @@
-/** SPIFFE ids as Consul writes and reads them. */
+/** SPIFFE IDs in Consul's format. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -21,15 +21,15 @@ const KNOWN: [string, MeshId][] = [
   ['spiffe://1234.consul', { kind: 'authority', host }],
 ]
 
-suite('SPIFFE ids', () => {
-  test('are read and written', () => {
+suite('SPIFFE IDs', () => {
+  test('are parsed and formatted', () => {
     for (const [text, id] of KNOWN) {
       assert.deepEqual(parseMeshId(text), id)
       assert.equal(meshIdText(id), text)
     }
   })
 
-  test('of any name come back', () => {
+  test('round-trip any service name', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'grapheme', minLength: 1 }), (service) => {
         const id: MeshId = { kind: 'service', ...dc, partition: 'default', namespace: 'default', service }
@@ -38,7 +38,7 @@ suite('SPIFFE ids', () => {
     )
   })
 
-  test('that are none are refused', () => {
+  test('are rejected if malformed', () => {
     const refused = (text: string, message: RegExp) => assert.throws(() => parseMeshId(text), { message })
     refused('https://1234.consul/x', /must have 'spiffe' scheme/)
     refused('', /must have 'spiffe' scheme/)

@@ -1,15 +1,13 @@
-/**
- * Who somebody is in the service mesh: SPIFFE ids, as they stand in certificates. Source: Consul's agent/connect/uri*.go.
- */
+/** SPIFFE IDs, the mesh identities in certificates. Source: Consul's agent/connect/uri*.go. */
 import { ConsulError } from '../../model/errors.ts'
 
-/** `host` is the trust domain, which begins with the cluster's id. */
+/** `host` is the trust domain, which starts with the cluster ID. */
 export type MeshId =
   | { kind: 'service'; host: string; partition: string; namespace: string; datacenter: string; service: string }
   | { kind: 'agent'; host: string; partition: string; datacenter: string; agent: string }
   | { kind: 'mesh-gateway'; host: string; partition: string; datacenter: string }
   | { kind: 'server'; host: string; datacenter: string }
-  /** What signs for the whole cluster. */
+  /** The cluster's CA. */
   | { kind: 'authority'; host: string }
 
 const DEFAULT = 'default'
@@ -29,11 +27,11 @@ export function trustDomainOf(clusterId: string): string {
 export function parseMeshId(text: string): MeshId {
   const [, scheme, host = '', path = ''] = /^([a-z][a-z0-9+.-]*):\/\/([^/?#]*)([^?#]*)$/i.exec(text) ?? []
   if (scheme?.toLowerCase() !== 'spiffe') throw new ConsulError('refused', "SPIFFE ID must have 'spiffe' scheme")
-  for (const [kind, form] of PATHS) {
-    const parts = form.exec(path)?.groups
+  for (const [kind, pattern] of PATHS) {
+    const parts = pattern.exec(path)?.groups
     if (parts === undefined) continue
-    const told = Object.entries(parts).map(([name, part]) => [name, part === undefined ? DEFAULT : unescaped(part)])
-    return { kind, host, ...Object.fromEntries(told) } as MeshId
+    const fields = Object.entries(parts).map(([name, part]) => [name, part === undefined ? DEFAULT : unescaped(part)])
+    return { kind, host, ...Object.fromEntries(fields) } as MeshId
   }
   if (path === '' && host.indexOf('.') > 0) return { kind: 'authority', host }
   throw new ConsulError('refused', `SPIFFE ID is not in the expected format: ${text}`)
@@ -69,7 +67,7 @@ function pathOf(id: MeshId): string {
   }
 }
 
-/** As Go writes paths: what may stand there stands as it is. */
+/** Escapes a path segment as Go does, which leaves more characters unescaped. */
 function escaped(part: string): string {
   return encodeURIComponent(part).replace(/%(24|26|2B|2C|3A|3B|3D|40)/g, (code) => decodeURIComponent(code))
 }

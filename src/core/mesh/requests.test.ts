@@ -13,8 +13,8 @@ const NEEDED = {
 for (const [path, needed] of Object.entries(NEEDED)) {
   test(`a CSR for ${path} needs ${needed} and nothing else`, () => {
     const names = [{ type: 'url' as const, value: `spiffe://cluster.consul${path}` }]
-    const onlyThat: Authorizer = { all: false, allowed: (...asked) => asked.join(':') === needed }
-    const allButThat: Authorizer = { all: false, allowed: (...asked) => asked.join(':') !== needed }
+    const onlyThat: Authorizer = { all: false, allowed: (...args) => args.join(':') === needed }
+    const allButThat: Authorizer = { all: false, allowed: (...args) => args.join(':') !== needed }
     assert.equal(askedId(names, onlyThat, 'dc1').host, 'cluster.consul')
     assert.throws(() => askedId(names, allButThat, 'dc1'), { code: 'permission-denied' })
   })

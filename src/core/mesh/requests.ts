@@ -1,13 +1,10 @@
-/**
- * Who may have a certificate with which names. Source: Consul's agent/consul/leader_connect_ca.go
- * (AuthorizeAndSignCertificate).
- */
+/** Authorizes the names in a CSR. Source: Consul's agent/consul/leader_connect_ca.go (AuthorizeAndSignCertificate). */
 import { ConsulError } from '../../model/errors.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { demand } from '../acl/denied.ts'
 import { type MeshId, meshIdText, parseMeshId } from './ids.ts'
 
-/** As a certificate has it. */
+/** A subject alternative name. */
 export interface Name {
   type: 'dns' | 'ip' | 'url' | 'email'
   value: string
@@ -15,24 +12,26 @@ export interface Name {
 
 export type AskingId = Exclude<MeshId, { kind: 'authority' }>
 
-/** @throws ConsulError for names that nobody gets, or that this token does not */
-export function askedId(names: readonly Name[], can: Authorizer, datacenter: string): AskingId {
+/**
+ * Returns the SPIFFE ID of a CSR. @throws ConsulError if the names are invalid or the token is not authorized for them
+ */
+export function askedId(names: readonly Name[], authorizer: Authorizer, datacenter: string): AskingId {
   const ids = names.filter(({ type }) => type === 'url')
   if (ids.length !== 1) throw refused(`CSR SAN contains an invalid number of URIs: ${ids.length}`)
   if (names.some(({ type }) => type === 'email')) throw refused('CSR SAN does not allow specifying email addresses')
   const id = parseMeshId(ids[0]!.value)
   switch (id.kind) {
     case 'service':
-      demand(can, 'service', 'write', id.service)
+      demand(authorizer, 'service', 'write', id.service)
       break
     case 'agent':
-      demand(can, 'node', 'write', id.agent)
+      demand(authorizer, 'node', 'write', id.agent)
       return id
     case 'mesh-gateway':
-      demand(can, 'mesh', 'write', '')
+      demand(authorizer, 'mesh', 'write', '')
       break
     case 'server':
-      demand(can, 'acl', 'write', '')
+      demand(authorizer, 'acl', 'write', '')
       break
     case 'authority':
       throw refused('SPIFFE ID in CSR must be a service, mesh-gateway, or agent ID')
@@ -42,8 +41,8 @@ export function askedId(names: readonly Name[], can: Authorizer, datacenter: str
 }
 
 /**
- * The names that the certificate gets. Agents ask for their first one before they know the trust domain, and are given the
- * right one. @throws ConsulError for another trust domain
+ * Returns the SANs for the certificate. Agents request their first certificate before they know the trust domain, so it
+ * is filled in for them. @throws ConsulError for a foreign trust domain
  */
 export function grantedNames(names: readonly Name[], id: AskingId, trustDomain: string): Name[] {
   if (id.kind !== 'agent') {

@@ -12,7 +12,7 @@ import { MANAGEMENT, type SecuredAgent, secured } from '../../support/secured.ts
 
 const all = secured()
 let server: SecuredAgent
-/** It has the settings that differ from the defaults. */
+/** Uses non-default settings. */
 let lenient: SecuredAgent
 let names = 0
 
@@ -102,7 +102,7 @@ suite('writes over RPC', () => {
   const pool = makePool(nodeHost(silentLog))
   after(() => pool.stop())
 
-  /** The operations go through the decoder first, which fills in what they lack as the server would. */
+  /** The operations go through the decoder first, which fills in missing fields as the server would. */
   function apply(Ops: unknown[], Token: string) {
     const bytes = encodeWith((writer) => untyped.write(writer, { Datacenter: 'dc1', Token, Ops }))
     const args = METHOD_CODECS['Txn.Apply'].args.read(new Reader(bytes))
@@ -133,7 +133,7 @@ suite('writes over RPC', () => {
     )
   })
 
-  test('malformed operations are refused, and the server goes on', async () => {
+  test('malformed operations are rejected, and the server keeps running', async () => {
     const kinds = ['KV', 'Node', 'Service', 'Check', 'Session', 'Intention']
     const bodies = [{}, ...['nonsense', 'set', 'delete', 'create'].map((Verb) => ({ Verb, Op: Verb }))]
     const ops = [null, {}, ...kinds.flatMap((kind) => bodies.map((body) => ({ [kind]: body })))]
@@ -182,7 +182,7 @@ suite('Envoy overrides', () => {
     ...DEFAULTS.map((each) => ['/v1/config', { Kind: 'service-defaults', Name: `d${++names}`, ...each }] as const),
   ]
 
-  test('need mesh:write in entries and in every kind of registration; stored ones may stay', async () => {
+  test('need mesh:write in config entries and in every kind of registration, unless they are unchanged', async () => {
     const [owner, operator] = [await tokenFor(server, OWNER), await tokenFor(server, `${OWNER} mesh = "write"`)]
     await server.must('PUT', '/v1/catalog/register', { Node: 'n', Address: '10.0.0.1' })
     for (const [path, body] of writes()) {
@@ -194,7 +194,7 @@ suite('Envoy overrides', () => {
     }
   })
 
-  test('a stored one cannot be changed without it', async () => {
+  test('a stored override cannot be changed without mesh:write', async () => {
     const entry = (Script: string) => ({
       ...{ Kind: 'service-defaults', Name: 'scripted' },
       EnvoyExtensions: [{ ...LUA, Arguments: { ...LUA.Arguments, Script } }],
@@ -203,7 +203,7 @@ suite('Envoy overrides', () => {
     assert.equal((await server.ask('PUT', '/v1/config', entry('b'), await tokenFor(server, OWNER))).status, 403)
   })
 
-  test('central defaults that an agent merges into a sidecar do not need it', async () => {
+  test('central defaults that an agent merges into a sidecar do not need mesh:write', async () => {
     await server.must('PUT', '/v1/config', {
       Kind: 'proxy-defaults',
       Name: 'global',
@@ -221,7 +221,7 @@ suite('Envoy overrides', () => {
     })
   })
 
-  test('the settings that Nomad and Kubernetes register do not need it', async () => {
+  test('the settings that Nomad and Kubernetes register do not need mesh:write', async () => {
     const Config = {
       ...{ bind_address: '0.0.0.0', envoy_stats_tags: ['nomad.job=web'], envoy_prometheus_bind_addr: '0.0.0.0:9102' },
       ...{ envoy_telemetry_collector_bind_socket_dir: '/consul/connect-inject', envoy_local_cluster_json: '' },

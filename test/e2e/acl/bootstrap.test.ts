@@ -1,4 +1,4 @@
-/** The first token of a cluster, and how an operator who has lost all tokens gets another. */
+/** ACL bootstrap, and the bootstrap reset for an operator who has lost all tokens. */
 import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,7 +9,7 @@ import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 
 const SECRET = '11111111-2222-4333-8444-555555555555'
 
-suite('the first token of a cluster', () => {
+suite('ACL bootstrap', () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-bootstrap-'))
   const reset = join(folder, 'acl-bootstrap-reset')
   let agent: AgentProcess
@@ -26,7 +26,7 @@ suite('the first token of a cluster', () => {
   const bootstrap = async (...args: string[]) =>
     run(['acl', 'bootstrap', ...args], { env: { CONSUL_HTTP_ADDR: `127.0.0.1:${agent.ports.http}` } })
 
-  test('may have a secret of one’s own, from a file as any editor saves it', async () => {
+  test('accepts a secret from a file with a BOM and CRLF', async () => {
     const file = join(folder, 'secret')
     writeFileSync(file, `\ufeff${SECRET}\r\n`)
     const { code, out } = await bootstrap(file)
@@ -34,7 +34,7 @@ suite('the first token of a cluster', () => {
     assert.match(out, new RegExp(`^SecretID: +${SECRET}$`, 'm'))
   })
 
-  test('is made once, and again when the index that the refusal names is put into the data directory', async () => {
+  test('works once, and again after the reset index is written to the data directory', async () => {
     const refused = await bootstrap()
     assert.equal(refused.code, 1)
     const index = Number(/reset index: (\d+)/.exec(refused.err)![1])
@@ -42,7 +42,7 @@ suite('the first token of a cluster', () => {
     assert.match((await bootstrap()).err, new RegExp(`specified ${index + 1}, reset index: ${index}`))
     writeFileSync(reset, `${index}\n`)
     assert.equal((await bootstrap()).code, 0)
-    assert.equal(existsSync(reset), false, 'it is good for one token')
+    assert.equal(existsSync(reset), false, 'the reset file is single-use')
     assert.equal((await bootstrap()).code, 1)
   })
 })

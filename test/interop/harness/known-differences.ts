@@ -33,7 +33,7 @@ export const EXPLAINED: readonly Explained[] = [
   {
     request: /./,
     reason: 'the endpoint comes with a later issue, and says so',
-    holds: (ours) => ours.status === 501 && ours.body.includes('is not implemented yet in Proconsul'),
+    holds: (ours) => ours.status === 501 && ours.body.includes('is not built yet in Proconsul'),
   },
   {
     request: /./,

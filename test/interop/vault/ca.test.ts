@@ -69,11 +69,11 @@ suite('the authority in Vault', { timeout: 120_000, skip: NO_VAULT }, () => {
   test('says what is wrong', async () => {
     await assert.rejects(
       open({ Token: 'x' }),
-      /Vault refuses GET auth\/token\/lookup-self: 403 Forbidden: .*permission denied/s,
+      /Vault rejected GET auth\/token\/lookup-self: 403 Forbidden: .*permission denied/s,
     )
     await assert.rejects(open({ Token: '' }), /must provide a Vault token or configure a Vault auth method/)
     await assert.rejects(open({ RootPKIPath: '' }), /must provide a valid path to a root PKI backend/)
-    await assert.rejects(open({ Token: '', AuthMethod: { Type: 'aws' } }), /auth method "aws" is not built yet/)
+    await assert.rejects(open({ Token: '', AuthMethod: { Type: 'aws' } }), /auth method "aws" is not implemented yet/)
     await assert.rejects(open({ Address: 'http://127.0.0.1:1' }), /connection refused/)
   })
 })

@@ -133,7 +133,7 @@ suite('operators', () => {
     assert.equal((await answer('GET', '/v1/peering/'))[0], 400)
     for (const path of ['token', 'establish']) {
       const built = await answer('POST', `/v1/peering/${path}`)
-      assert.deepEqual(built, [501, 'Cluster peering is not implemented yet in Proconsul'])
+      assert.deepEqual(built, [501, 'Cluster peering is not built yet in Proconsul'])
     }
   })
 
