@@ -1,4 +1,4 @@
-/** Whom an agent is told to join, as addresses: `10.0.0.1`, `[::1]:8301`, `name:8301`, and what is wrong with others. */
+/** Parses and resolves join addresses such as `10.0.0.1`, `[::1]:8301` and `name:8301`. */
 import { isIP } from 'node:net'
 import { quoteGo } from '../../base/go-quote.ts'
 import { systemWords } from '../../base/system-words.ts'
@@ -8,19 +8,19 @@ import { shownAddress } from '../config/secrets.ts'
 
 const PORT_MAX = 65_535n
 
-/** A name stands for all of its addresses. */
+/** Resolves a host name to all of its addresses. */
 export async function resolveJoin(
   host: Pick<Host, 'lookup'>,
   text: string,
-  portHere: number,
+  defaultPort: number,
 ): Promise<{ at: GossipAddress[]; problem?: string }> {
-  const problem = (why: string) => ({
+  const problem = (reason: string) => ({
     at: [],
-    problem: `Failed to resolve ${shownAddress(text)}: ${shownAddress(why)}`,
+    problem: `Failed to resolve ${shownAddress(text)}: ${shownAddress(reason)}`,
   })
-  const { host: name, port } = parseJoin(text, portHere)
-  const portGiven = portFault(text)
-  if (portGiven !== undefined) return problem(portGiven)
+  const { host: name, port } = parseJoin(text, defaultPort)
+  const invalidPort = portError(text)
+  if (invalidPort !== undefined) return problem(invalidPort)
   if (isIP(name) !== 0 || host.lookup === undefined) return { at: [{ host: name, port }] }
   if (name === '') return problem('lookup : no such host')
   try {
@@ -31,22 +31,22 @@ export async function resolveJoin(
 }
 
 /**
- * `10.0.0.1`, `10.0.0.1:8301`, `[::1]:8301`, `::1`, `name:8301`, each perhaps with `node/` in front.
- * @param portHere the pool's own, which counts where none is named
+ * Parses `10.0.0.1`, `10.0.0.1:8301`, `[::1]:8301`, `::1` or `name:8301`, each with an optional `node/` prefix.
+ * @param defaultPort the pool's own port, used if none is given
  */
-export function parseJoin(text: string, portHere: number): GossipAddress {
+export function parseJoin(text: string, defaultPort: number): GossipAddress {
   const address = text.slice(text.indexOf('/') + 1)
   const bracketed = /^\[(.*)\](?::(\d+))?$/.exec(address)
-  if (bracketed !== null) return { host: bracketed[1]!, port: Number(bracketed[2] ?? portHere) }
+  if (bracketed !== null) return { host: bracketed[1]!, port: Number(bracketed[2] ?? defaultPort) }
   const parts = address.split(':')
-  if (parts.length !== 2) return { host: address, port: portHere }
-  return { host: parts[0]!, port: Number(parts[1]) || portHere }
+  if (parts.length !== 2) return { host: address, port: defaultPort }
+  return { host: parts[0]!, port: Number(parts[1]) || defaultPort }
 }
 
-/** @returns why what stands for the port is none, in the words of Go's strconv */
-function portFault(text: string): string | undefined {
+/** @returns the error of Go's strconv if the port is invalid */
+function portError(text: string): string | undefined {
   const [, port] = /^(?:[^/]*\/)?(?:\[[^\]]*\]|[^:[\]]*):([^:]*)$/.exec(text) ?? []
   if (port === undefined) return undefined
-  const fault = /^\d+$/.test(port) ? (BigInt(port) > PORT_MAX ? 'value out of range' : '') : 'invalid syntax'
-  return fault === '' ? undefined : `strconv.ParseUint: parsing ${quoteGo(port)}: ${fault}`
+  const reason = /^\d+$/.test(port) ? (BigInt(port) > PORT_MAX ? 'value out of range' : '') : 'invalid syntax'
+  return reason === '' ? undefined : `strconv.ParseUint: parsing ${quoteGo(port)}: ${reason}`
 }

@@ -1,4 +1,4 @@
-/** The port of a gossip pool, one number for UDP and TCP; and in Consul's words why it cannot be had. */
+/** Binds a gossip pool's port for both UDP and TCP, failing with Consul's error messages. */
 import { type Limit, limitReporter } from '../../base/limits.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { GossipAddress } from '../../core/gossip/serf.ts'
@@ -6,34 +6,37 @@ import type { Conn, Host, Listener, UdpPort } from '../../host/host.ts'
 import { bound } from '../../host/net/bound.ts'
 import type { PoolName } from './pool.ts'
 
-/** Streams that peers have opened; more are closed at once. As many push/pulls as memberlist takes at a time. */
+/**
+ * Maximum number of inbound streams, equal to memberlist's limit on concurrent push/pulls. Further ones are closed at
+ * once.
+ */
 const STREAMS_MAX = 128
 const STREAMS: Limit = {
   name: 'gossip_max_streams',
   message: 'rejected gossip connection: too many are open; check what connects to the Serf port',
 }
-/** Attempts to find a number that is free for both. */
+/** Attempts to find an ephemeral port that is free for both protocols. */
 const PORT_TRIES = 20
 
 export interface BindParts {
   host: Pick<Host, 'listen' | 'udp' | 'now' | 'log' | 'metrics'>
   role: 'server' | 'client'
   pool: PoolName
-  /** With port 0 any that is free. */
+  /** Port 0 selects a free port. */
   bind: GossipAddress
 }
 
-/** @throws an error in Consul's words; nothing is left open then */
+/** @throws an error with Consul's message, after closing anything that it opened */
 export async function bindBoth(
-  parts: BindParts,
+  deps: BindParts,
   receive: (bytes: Uint8Array, from: GossipAddress) => void,
   accept: (conn: Conn) => void,
 ): Promise<{ udp: UdpPort; tcp: Listener }> {
-  const { host, bind } = parts
+  const { host, bind } = deps
   const limits = { connectionsMax: STREAMS_MAX, connectionsLimit: STREAMS, reportLimit: limitReporter(host) }
   for (let tries = 1; ; tries++) {
     const tcp = await bound('tcp', bind, host.listen(bind, accept, limits)).catch((error: unknown) => {
-      throw startError(parts, 'TCP', error)
+      throw startError(deps, 'TCP', error)
     })
     try {
       const at = { host: bind.host, port: tcp.address.port }
@@ -41,7 +44,7 @@ export async function bindBoth(
       return { udp, tcp }
     } catch (error) {
       await tcp.close()
-      if (bind.port !== 0 || tries >= PORT_TRIES) throw startError(parts, 'UDP', error)
+      if (bind.port !== 0 || tries >= PORT_TRIES) throw startError(deps, 'UDP', error)
     }
   }
 }

@@ -1,4 +1,4 @@
-/** Whether an address lies in one of some networks, written as CIDRs. */
+/** Tests whether an address is in a list of CIDR ranges. */
 import { BlockList, isIP } from 'node:net'
 
 /** @param cidrs at least one, each well-formed */

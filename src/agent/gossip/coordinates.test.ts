@@ -1,4 +1,4 @@
-/** How often coordinates are sent, to whom not, and what a refusal does. */
+/** Tests the interval of coordinate updates, the server version check, and error handling. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type LogRecord, makeLog } from '../../base/log.ts'
@@ -16,7 +16,7 @@ function member(tags: Record<string, string>): SerfMember {
 const SERVER = member({ role: 'consul', vsn_min: '2', vsn_max: '3' })
 const OLD_SERVER = member({ role: 'consul', vsn_min: '1', vsn_max: '2' })
 
-function start(members: readonly SerfMember[], answer: () => Promise<unknown> = async () => ({})) {
+function start(members: readonly SerfMember[], respond: () => Promise<unknown> = async () => ({})) {
   const sent: { at: number; method: string; args: unknown }[] = []
   const records: LogRecord[] = []
   let now = 0
@@ -40,7 +40,7 @@ function start(members: readonly SerfMember[], answer: () => Promise<unknown> = 
     accessor: async (token) => `of-${token}`,
     call: (async (method: string, args: unknown) => {
       sent.push({ at: now, method, args })
-      return answer()
+      return respond()
     }) as unknown as Caller['call'],
     log: makeLog(
       'agent',
@@ -64,11 +64,11 @@ function start(members: readonly SerfMember[], answer: () => Promise<unknown> = 
 }
 
 suite('sending coordinates', () => {
-  test('four a minute at most, fewer in large clusters', () => {
+  test('the interval is at least 15 s and grows with the cluster', () => {
     assert.deepEqual([1, 960, 1920, 6400].map(updateIntervalMs), [15_000, 15_000, 30_000, 100_000])
   })
 
-  test('goes on and on, with pauses of one to two intervals', async () => {
+  test('repeats with a delay of one to two intervals', async () => {
     const { sent, next } = start([SERVER])
     for (let i = 0; i < 20; i++) await next()
     assert.equal(sent.length, 20)
@@ -85,7 +85,7 @@ suite('sending coordinates', () => {
     assert.ok(new Set(pauses).size > 10)
   })
 
-  test('waits for servers that know what it is', async () => {
+  test('waits until all servers support coordinates', async () => {
     for (const members of [[], [SERVER, OLD_SERVER]]) {
       const { sent, next, waiting } = start(members)
       await next()
@@ -94,7 +94,7 @@ suite('sending coordinates', () => {
     }
   })
 
-  test('a refusal is told of, and does not end it', async () => {
+  test('logs a failed update and continues', async () => {
     for (const [error, level, message] of [
       [new ConsulError('permission-denied'), 'warn', 'Coordinate update blocked by ACLs'],
       [new ConsulError('no-leader'), 'error', 'Coordinate update error'],

@@ -1,7 +1,6 @@
 /**
- * Sends this agent's network coordinate to the servers, every quarter of a minute or less often: the larger the cluster,
- * the rarer, so that all agents together send a bounded number a second. Source: Consul's agent/agent.go
- * (sendCoordinate), lib/cluster.go.
+ * Periodically sends this agent's network coordinate to the servers. The interval is at least 15 s and grows with the
+ * cluster, to bound the total update rate. Source: Consul's agent/agent.go (sendCoordinate), lib/cluster.go.
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -12,42 +11,42 @@ import type { Coordinate } from '../../model/coordinate.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 
-/** Consul's `sync_coordinate_interval_min` and `sync_coordinate_rate_target`, which nobody may set. */
+/** Consul's `sync_coordinate_interval_min` and `sync_coordinate_rate_target`, which are not configurable. */
 const INTERVAL_MS: Millis = 15_000
 const UPDATES_PER_SECOND = 64
-/** Servers before this version of the protocol know no coordinates. */
+/** First protocol version that supports coordinates. */
 const PROTOCOL = 3
 
 export interface CoordinatesParts {
   host: Pick<Host, 'now' | 'wake' | 'random'>
   datacenter: string
   nodeName: string
-  /** Of the LAN. */
+  /** Members of the LAN pool. */
   members(): readonly SerfMember[]
-  /** Where this node stands in the LAN. */
+  /** This node's LAN coordinate. */
   coordinate(): Coordinate
-  /** By which the agent speaks for its node. */
+  /** The agent token. */
   token(): string
-  /** How a token is named in the log. */
+  /** Returns a token's accessor ID, for the log. */
   accessor(token: string): Promise<string>
   call: Caller['call']
   log: Log
 }
 
-/** @returns stops it */
-export function sendCoordinates(parts: CoordinatesParts): () => void {
-  const { host, datacenter, nodeName, members, coordinate, token, accessor, call, log } = parts
+/** @returns a function that stops the updates */
+export function sendCoordinates(deps: CoordinatesParts): () => void {
+  const { host, datacenter, nodeName, members, coordinate, token, accessor, call, log } = deps
   let stopped = false
   let timer: Cancel | undefined
 
-  function plan(): void {
+  function schedule(): void {
     if (stopped) return
     const waitMs = updateIntervalMs(members().length)
-    timer = host.wake(host.now() + waitMs * (1 + host.random.float()), () => void send().finally(plan))
+    timer = host.wake(host.now() + waitMs * (1 + host.random.float()), () => void send().finally(schedule))
   }
 
   async function send(): Promise<void> {
-    if (!serversUnderstand(members())) {
+    if (!serversSupportCoordinates(members())) {
       log.debug('Skipping coordinate updates until servers are upgraded')
       return
     }
@@ -63,19 +62,19 @@ export function sendCoordinates(parts: CoordinatesParts): () => void {
     }
   }
 
-  plan()
+  schedule()
   return () => {
     stopped = true
     timer?.()
   }
 }
 
-/** So rarely that all of them together stay within the rate. */
+/** The interval that keeps the cluster's total update rate within the target. */
 export function updateIntervalMs(nodes: number): Millis {
   return Math.max(INTERVAL_MS, (nodes * 1000) / UPDATES_PER_SECOND)
 }
 
-function serversUnderstand(members: readonly SerfMember[]): boolean {
+function serversSupportCoordinates(members: readonly SerfMember[]): boolean {
   const servers = members.filter(({ tags }) => tags.role === 'consul')
   return (
     servers.length > 0 &&

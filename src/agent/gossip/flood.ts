@@ -1,5 +1,5 @@
 /**
- * Brings the servers of the LAN into the WAN pool: at once when one joins, and all of them now and then. Source: Consul's
+ * Flood join: joins the LAN's servers to the WAN pool, when one appears and periodically. Source: Consul's
  * agent/consul/flood.go.
  */
 import { joinHostPort } from '../../base/host-port.ts'
@@ -8,12 +8,12 @@ import { isServer } from '../../core/gossip/pools.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { GossipPool } from './pool.ts'
 
-/** How often servers that the WAN misses are brought into it, besides at once when they join. */
+/** Interval of the periodic flood join. */
 const FLOOD_MS = 60_000
 
 export interface FloodParts {
   host: Pick<Host, 'now' | 'wake'>
-  /** This server's own, in the LAN. */
+  /** This server's name in the LAN pool. */
   nodeName: string
   lan: Pick<GossipPool, 'serf'>
   wan: Pick<GossipPool, 'serf' | 'join'>
@@ -21,7 +21,7 @@ export interface FloodParts {
 }
 
 export interface Flood {
-  /** A server may have come. */
+  /** Joins the servers that are missing from the WAN. Call when a server may have joined the LAN. */
   look(): void
   stop(): void
 }

@@ -1,4 +1,4 @@
-/** Pools over real sockets on loopback, on any free ports: meeting, sealed or not, talking, leaving, and rude strangers. */
+/** Tests pools over loopback sockets: joining with and without encryption, events, leaving, and malformed input. */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
@@ -15,11 +15,11 @@ import { openPool, type PoolParts } from './gossip.ts'
 import type { PoolKeys } from './keyring.ts'
 import type { GossipPool } from './pool.ts'
 
-/** More than any machine needs. */
+/** Generous even for a slow machine. */
 const KEY_TRIES = 20
 const KEY = new TextEncoder().encode('0123456789abcdef')
-const sealedBy = (...keys: Uint8Array[]): PoolKeys => ({ keys, save: async () => {} })
-const plain = sealedBy()
+const keyringOf = (...keys: Uint8Array[]): PoolKeys => ({ keys, save: async () => {} })
+const plain = keyringOf()
 const open = new Set<GossipPool>()
 after(() => Promise.all([...open].map((pool) => pool.stop())))
 
@@ -27,15 +27,19 @@ interface TestPool {
   pool: GossipPool
   address: string
   records: LogRecord[]
-  /** Resolves when this has been said of it, now or later. */
+  /** Resolves once this event or log message has occurred. */
   told(event: string): Promise<void>
 }
 
-async function start(name: string, over: Partial<PoolParts> = {}, metrics: Metrics = NO_METRICS): Promise<TestPool> {
+async function start(
+  name: string,
+  overrides: Partial<PoolParts> = {},
+  metrics: Metrics = NO_METRICS,
+): Promise<TestPool> {
   const records: LogRecord[] = []
   const events: string[] = []
   const waiting: { event: string; done(): void }[] = []
-  const tell = (event: string) => {
+  const emit = (event: string) => {
     events.push(event)
     for (const { event: wanted, done } of waiting) if (wanted === event) done()
   }
@@ -46,7 +50,7 @@ async function start(name: string, over: Partial<PoolParts> = {}, metrics: Metri
           'agent',
           (record) => {
             records.push(record)
-            tell(record.message)
+            emit(record.message)
           },
           () => 'debug',
         ),
@@ -64,9 +68,9 @@ async function start(name: string, over: Partial<PoolParts> = {}, metrics: Metri
     verifyIncoming: true,
     verifyOutgoing: true,
     refusal: () => undefined,
-    onMember: (event: string, member: SerfMember) => tell(`${event} ${member.name}`),
-    onUserEvent: (event, payload) => tell(`event ${event} ${Buffer.from(payload ?? []).toString()}`),
-    ...over,
+    onMember: (event: string, member: SerfMember) => emit(`${event} ${member.name}`),
+    onUserEvent: (event, payload) => emit(`event ${event} ${Buffer.from(payload ?? []).toString()}`),
+    ...overrides,
   })
   open.add(pool)
   return {
@@ -82,8 +86,8 @@ async function start(name: string, over: Partial<PoolParts> = {}, metrics: Metri
 }
 
 suite('gossip pools', () => {
-  for (const keyring of [plain, sealedBy(KEY)]) {
-    test(`members meet, talk, fail and leave${keyring.keys.length > 0 ? ', sealed' : ''}`, async () => {
+  for (const keyring of [plain, keyringOf(KEY)]) {
+    test(`members join, exchange events, fail and leave${keyring.keys.length > 0 ? ', encrypted' : ''}`, async () => {
       const [a, b, c] = [await start('a', { keyring }), await start('b', { keyring }), await start('c', { keyring })]
       assert.equal(await b.pool.join([a.address]), 1)
       assert.equal(await c.pool.join([a.address, '127.0.0.1:1']), 1)
@@ -115,15 +119,15 @@ suite('gossip pools', () => {
       await a.told('leave b')
       assert.equal(a.pool.serf.member('b')?.status, 'left')
       await b.pool.stop()
-      // Stopped before its farewell had spread, it says so to whoever waits.
+      // Stopping before the leave has propagated rejects the pending call.
       await assert.rejects(leaving, /shutting down/)
       await a.pool.stop()
     })
   }
 
-  test('nobody there, the wrong key, and no key at all are told apart', async () => {
-    const sealed = await start('sealed', { keyring: sealedBy(KEY) })
-    const other = await start('other', { keyring: sealedBy(KEY.map((byte) => byte + 1)) })
+  test('a join fails with a closed port, a wrong key or a missing key', async () => {
+    const sealed = await start('sealed', { keyring: keyringOf(KEY) })
+    const other = await start('other', { keyring: keyringOf(KEY.map((byte) => byte + 1)) })
     const plain = await start('plain')
     await assert.rejects(plain.pool.join(['127.0.0.1:1']), /dial tcp 127\.0\.0\.1:1: connect: connection refused/)
     await assert.rejects(plain.pool.join([sealed.address]), /remote state|encrypted|EOF/i)
@@ -134,15 +138,18 @@ suite('gossip pools', () => {
     )
   })
 
-  test('keys are changed on all members, kept by each, and who missed it is outside', async () => {
+  test('a key rotation is persisted by all members and locks out the old key', async () => {
     const NEW = KEY.map((byte) => byte ^ 1)
     const text = (key: Uint8Array) => Buffer.from(key).toString('base64')
     const saved = new Map<string, string[]>()
-    const kept = (name: string): PoolKeys => ({
+    const persisted = (name: string): PoolKeys => ({
       keys: [KEY],
       save: async (keys) => void saved.set(name, keys.map(text)),
     })
-    const [a, b] = [await start('k-a', { keyring: kept('k-a') }), await start('k-b', { keyring: kept('k-b') })]
+    const [a, b] = [
+      await start('k-a', { keyring: persisted('k-a') }),
+      await start('k-b', { keyring: persisted('k-b') }),
+    ]
     await b.pool.join([a.address])
     await a.told('join k-b')
     const change = (operation: 'install' | 'use' | 'remove', key: Uint8Array) =>
@@ -152,7 +159,7 @@ suite('gossip pools', () => {
       ['use', NEW],
       ['remove', KEY],
     ] as const) {
-      // Asked by gossip, one of them may not hear it in time: then it is asked again.
+      // A member may miss the gossiped query, so retry.
       let error = (await change(operation, key)).error
       for (let tries = 1; error !== '' && tries < KEY_TRIES; tries++) ({ error } = await change(operation, key))
       assert.equal(error, '')
@@ -161,30 +168,30 @@ suite('gossip pools', () => {
       [text(NEW)]: 2,
     })
     assert.deepEqual([saved.get('k-a'), saved.get('k-b')], [[text(NEW)], [text(NEW)]])
-    const late = await start('k-late', { keyring: sealedBy(KEY) })
+    const late = await start('k-late', { keyring: keyringOf(KEY) })
     await assert.rejects(late.pool.join([a.address]))
-    const knowing = await start('k-knowing', { keyring: sealedBy(KEY, NEW) })
+    const knowing = await start('k-knowing', { keyring: keyringOf(KEY, NEW) })
     await assert.rejects(knowing.pool.join([a.address]))
-    const fresh = await start('k-fresh', { keyring: sealedBy(NEW) })
+    const fresh = await start('k-fresh', { keyring: keyringOf(NEW) })
     assert.equal(await fresh.pool.join([a.address]), 1)
   })
 
-  test('while encryption is brought in, plain members and sealing ones understand each other', async () => {
-    const lenient = { keyring: sealedBy(KEY), verifyIncoming: false }
+  test('encryption can be enabled in stages in a running pool', async () => {
+    const lenient = { keyring: keyringOf(KEY), verifyIncoming: false }
     const plain = await start('p-plain')
-    // First they only understand, then they seal, at last they insist: as one turns encryption on in a running pool.
+    // The stages are: decrypt only, also encrypt, and require encryption.
     const understands = await start('p-understands', { ...lenient, verifyOutgoing: false })
     assert.equal(await understands.pool.join([plain.address]), 1)
     await plain.told('join p-understands')
     const seals = await start('p-seals', lenient)
     assert.equal(await seals.pool.join([understands.address]), 1)
     await understands.told('join p-seals')
-    const insists = await start('p-insists', { keyring: sealedBy(KEY) })
+    const insists = await start('p-insists', { keyring: keyringOf(KEY) })
     assert.equal(await insists.pool.join([seals.address]), 1)
     await assert.rejects(insists.pool.join([plain.address]))
   })
 
-  test('members outside of the allowed networks are not let in', async () => {
+  test('rejects members outside the allowed networks', async () => {
     const strict = await start('strict', { allowed: (address) => address !== '127.0.0.66' })
     const stranger = await start('stranger', { bind: { host: '127.0.0.66', port: 0 }, advertise: '127.0.0.66' })
     const friend = await start('friend')
@@ -201,7 +208,7 @@ suite('gossip pools', () => {
     assert.ok(strict.records.some(({ message }) => message.includes('Rejected node stranger (127.0.0.66)')))
   })
 
-  test('strangers who talk nonsense are told of in the log, counted, and change nothing', async () => {
+  test('malformed input is logged and counted, and has no other effect', async () => {
     const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
     const { pool, records, told } = await start('steady', {}, metrics)
     const socket = createSocket('udp4')
@@ -218,22 +225,22 @@ suite('gossip pools', () => {
     stream.resume()
     stream.write(Buffer.from([99, 1, 2, 3]))
     await once(stream, 'close')
-    // A packet that means something, after all the others: they have been looked at by then.
-    const faults = () => records.filter(({ level }) => level === 'error').length
-    while (faults() < broken.length) {
+    // UDP may drop packets, so keep sending until enough errors are logged.
+    const errorCount = () => records.filter(({ level }) => level === 'error').length
+    while (errorCount() < broken.length) {
       socket.send(Buffer.from([99]), pool.port, '127.0.0.1')
       await new Promise((done) => setImmediate(done))
     }
     assert.equal(pool.members().length, 1)
     assert.ok(records.some(({ message }) => /failed to receive: received invalid msgType \(99\)/.test(message)))
     const counted = metrics.series().find(({ name }) => name === 'memberlist.msg.fault')
-    assert.equal(counted?.total.sum, faults())
+    assert.equal(counted?.total.sum, errorCount())
     assert.deepEqual(counted?.labels, { network: 'lan' })
     socket.close()
     await told('join steady')
   })
 
-  test('a port in use is refused in Consul’s words, and what was opened is closed again', async () => {
+  test('a port in use fails with Consul’s message and leaves nothing open', async () => {
     const { pool } = await start('first')
     const bind = { host: '127.0.0.1', port: pool.port }
     await assert.rejects(start('second', { bind }), {
@@ -251,7 +258,7 @@ suite('gossip pools', () => {
   })
 })
 
-test('addresses to join, as people write them', () => {
+test('parses join addresses', () => {
   for (const [text, host, port] of [
     ['10.0.0.1', '10.0.0.1', 8301],
     ['10.0.0.1:99', '10.0.0.1', 99],

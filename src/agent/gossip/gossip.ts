@@ -1,6 +1,6 @@
 /**
- * Drives one gossip pool: packets as bytes (streams.ts: the longer talks), the core's effects on the host, and those who
- * wait for something. What any message means is decided in core/gossip; who may be in the pool by what it is opened with.
+ * Drives one gossip pool: encodes and decodes packets (streams are in streams.ts), performs the core's effects on the
+ * host, and settles pending requests. The protocol is in core/gossip, and the caller supplies the admission rules.
  */
 import { messageOf } from '../../base/message-of.ts'
 import { labelled } from '../../base/metrics.ts'
@@ -31,14 +31,14 @@ import type { GossipPool, MemberEvent, PoolName, QueryAnswers } from './pool.ts'
 import type { SerfSnapshot } from './serf-snapshot.ts'
 import { makeStreams } from './streams.ts'
 
-/** How often the queues are measured, as memberlist does. */
+/** Interval of the queue depth metrics, as in memberlist. */
 const QUEUES_MS: Millis = 30_000
 
 const NO_OUTCOME: KeyOutcome = { messages: {}, keys: {}, primaryKeys: {}, nodes: 0, error: '' }
 
 export interface PoolParts {
   host: Host
-  /** Whose pool it is, for the log. */
+  /** The agent's role, which names the logger. */
   role: 'server' | 'client'
   pool: PoolName
   name: string
@@ -47,17 +47,17 @@ export interface PoolParts {
   tags: Record<string, string>
   memberlist: MemberlistConfig
   keyring: PoolKeys
-  /** Remembers the pool across restarts. */
+  /** Persists the pool's members across restarts. */
   snapshot?: SerfSnapshot | undefined
   reconnectTimeoutMs?: Millis
-  /** Whether a member may have this address; all may without it. */
+  /** Whether a member may have this address. By default all are allowed. */
   allowed?: ((address: string) => boolean) | undefined
   verifyIncoming: boolean
   verifyOutgoing: boolean
   refusal(candidates: readonly Candidate[]): string | undefined
   onMember(event: MemberEvent, member: SerfMember): void
   onUserEvent(name: string, payload: Uint8Array | null, time: number): void
-  /** Somebody asks all members. @param respond sends the answer, once, within the query's time */
+  /** Handles an incoming query. @param respond sends the response; call it once, before the query times out */
   onQuery?(name: string, payload: Uint8Array | null, respond: (payload: Uint8Array) => void): void
 }
 
@@ -67,16 +67,16 @@ type Request = SerfInput extends infer Input
     : never
   : never
 
-/** @throws an error in Consul's words when the port cannot be had; nothing is left open then */
-export async function openPool(parts: PoolParts): Promise<GossipPool> {
-  const { host, pool } = parts
-  const log = host.log.named(parts.role)
+/** @throws an error with Consul's message if the port cannot be bound; nothing is left open */
+export async function openPool(deps: PoolParts): Promise<GossipPool> {
+  const { host, pool } = deps
+  const log = host.log.named(deps.role)
   const logs = { serf: log.named('serf').named(pool), memberlist: log.named('memberlist').named(pool) }
-  const keyring = new GossipKeyring(parts.keyring.keys)
-  const options = { keyring, verifyIncoming: parts.verifyIncoming }
-  const sealingKey = () => (parts.verifyOutgoing ? keyring.keys[0] : undefined)
+  const keyring = new GossipKeyring(deps.keyring.keys)
+  const options = { keyring, verifyIncoming: deps.verifyIncoming }
+  const sealingKey = () => (deps.verifyOutgoing ? keyring.keys[0] : undefined)
   const waiting = new Map<number, { done(joined: number): void; refused(error: Error): void }>()
-  const asking = new Map<number, (outcome: KeyOutcome) => void>()
+  const keyRequests = new Map<number, (outcome: KeyOutcome) => void>()
   const queries = new Map<number, QueryAnswers>()
   const metrics = labelled(host.metrics, { network: pool })
   const meters = poolMeters(metrics)
@@ -85,36 +85,36 @@ export async function openPool(parts: PoolParts): Promise<GossipPool> {
 
   const streams = makeStreams({
     ...{ host, options, sealingKey, meters, log: logs.memberlist },
-    timeoutMs: parts.memberlist.tcpTimeoutMs,
+    timeoutMs: deps.memberlist.tcpTimeoutMs,
     tell: (input) => driven.tell(input),
     tellNow: (input) => driven.tellNow(input),
     nextId: () => nextId++,
   })
-  const { udp, tcp } = await bindBoth(parts, receivePacket, streams.accept)
+  const { udp, tcp } = await bindBoth(deps, receivePacket, streams.accept)
   const port = udp.address.port
   const serf = makeSerf({
-    name: parts.name,
-    address: { host: parts.advertise, port },
-    tags: parts.tags,
-    memberlist: parts.memberlist,
-    // To give way would switch a server's gossip off: servers only complain.
+    name: deps.name,
+    address: { host: deps.advertise, port },
+    tags: deps.tags,
+    memberlist: deps.memberlist,
+    // Losing a conflict would stop the server's gossip, so servers only log conflicts.
     serf: {
       ...SERF,
-      resolveConflicts: parts.role === 'client',
-      reconnectTimeoutMs: parts.reconnectTimeoutMs ?? SERF.reconnectTimeoutMs,
+      resolveConflicts: deps.role === 'client',
+      reconnectTimeoutMs: deps.reconnectTimeoutMs ?? SERF.reconnectTimeoutMs,
     },
     codec: gossipCodec,
     random: host.random,
     now: host.now(),
-    refusal: parts.refusal,
+    refusal: deps.refusal,
     keyring,
     sealBytes: () => (sealingKey() === undefined ? 0 : SEAL_BYTES),
-    allowed: parts.allowed,
-    clocks: parts.snapshot?.clocks,
+    allowed: deps.allowed,
+    clocks: deps.snapshot?.clocks,
     metrics,
-    gossiped: (began) => meters.gossip.add(host.now() - began),
+    gossiped: (startedAt) => meters.gossip.add(host.now() - startedAt),
   })
-  // Timers wait for the packets that have come meanwhile: a busy process shall not blame others for its own delay.
+  // Run timers after pending packets, so that a busy process does not suspect others because of its own delay.
   const driven = drive(serf, { ...host, wake: (at, run) => host.wake(at, () => host.soon(run)) }, perform)
   driven.flush()
   let cancelQueues: Cancel = () => {}
@@ -129,13 +129,13 @@ export async function openPool(parts: PoolParts): Promise<GossipPool> {
     const { messages, faults } = decodePacket(bytes, options)
     meters.packetIn.add(bytes.length)
     if (faults.length > 0) meters.fault.add(faults.length)
-    for (const fault of faults) logs.memberlist.error(`memberlist: ${fault} from=${from.host}:${from.port}`)
+    for (const error of faults) logs.memberlist.error(`memberlist: ${error} from=${from.host}:${from.port}`)
     if (messages.length > 0) driven.tell({ kind: 'packet', from, messages })
   }
 
   function perform(effect: SerfEffect): void {
-    // Packets are too many, and whatever moves a clock is soon told of otherwise.
-    if (effect.kind !== 'send') parts.snapshot?.onClocks(serf.clocks())
+    // Skip sends, which are frequent. Any clock change is soon followed by another effect.
+    if (effect.kind !== 'send') deps.snapshot?.onClocks(serf.clocks())
     switch (effect.kind) {
       case 'send': {
         const packet = encodePacket(effect.parts, { crc: effect.crc, compress: true })
@@ -156,12 +156,12 @@ export async function openPool(parts: PoolParts): Promise<GossipPool> {
         return
       case 'member':
         meters.member(effect.event)
-        parts.snapshot?.onMember(effect.event, effect.member)
-        parts.onMember(effect.event, effect.member)
+        deps.snapshot?.onMember(effect.event, effect.member)
+        deps.onMember(effect.event, effect.member)
         return
       case 'user-event':
         meters.event(effect.name)
-        parts.onUserEvent(effect.name, effect.payload, effect.time)
+        deps.onUserEvent(effect.name, effect.payload, effect.time)
         return
       case 'done':
         settle(effect.ticket)?.done(effect.joined)
@@ -170,11 +170,11 @@ export async function openPool(parts: PoolParts): Promise<GossipPool> {
         settle(effect.ticket)?.refused(new Error(effect.message))
         return
       case 'keys':
-        asking.get(effect.ticket)?.(effect.outcome)
-        asking.delete(effect.ticket)
+        keyRequests.get(effect.ticket)?.(effect.outcome)
+        keyRequests.delete(effect.ticket)
         return
       case 'keys-changed':
-        parts.keyring.save(keyring.keys).catch((error: unknown) => {
+        deps.keyring.save(keyring.keys).catch((error: unknown) => {
           logs.serf.error('serf: Failed to write keyring file', { error: messageOf(error) })
         })
         return
@@ -182,7 +182,7 @@ export async function openPool(parts: PoolParts): Promise<GossipPool> {
         void stop()
         return
       case 'query':
-        parts.onQuery?.(effect.query.Name, effect.query.Payload, (payload) => {
+        deps.onQuery?.(effect.query.Name, effect.query.Payload, (payload) => {
           driven.tell({ kind: 'respond', query: effect.query, payload })
         })
         return
@@ -202,12 +202,12 @@ export async function openPool(parts: PoolParts): Promise<GossipPool> {
     return waiter
   }
 
-  function ask(request: Request, ticketed?: (ticket: number) => void): Promise<number> {
+  function submit(request: Request, onTicket?: (ticket: number) => void): Promise<number> {
     if (stopped) return Promise.reject(new Error('the agent is shutting down'))
     return new Promise((done, refused) => {
       const ticket = nextId++
       waiting.set(ticket, { done, refused })
-      ticketed?.(ticket)
+      onTicket?.(ticket)
       driven.tell({ ...request, ticket } as SerfInput)
     })
   }
@@ -215,16 +215,16 @@ export async function openPool(parts: PoolParts): Promise<GossipPool> {
   async function stop(): Promise<void> {
     if (stopped) return
     stopped = true
-    parts.snapshot?.onClocks(serf.clocks())
-    if (serf.member(parts.name)?.status === 'alive') logs.serf.warn('serf: Shutdown without a Leave')
+    deps.snapshot?.onClocks(serf.clocks())
+    if (serf.member(deps.name)?.status === 'alive') logs.serf.warn('serf: Shutdown without a Leave')
     driven.stop()
     cancelQueues()
     streams.stop()
     for (const { refused } of waiting.values()) refused(new Error('the agent is shutting down'))
     waiting.clear()
-    for (const done of asking.values()) done({ ...NO_OUTCOME, error: 'the agent is shutting down' })
-    asking.clear()
-    await Promise.all([udp.close(), tcp.close(), parts.snapshot?.stop()])
+    for (const done of keyRequests.values()) done({ ...NO_OUTCOME, error: 'the agent is shutting down' })
+    keyRequests.clear()
+    await Promise.all([udp.close(), tcp.close(), deps.snapshot?.stop()])
   }
 
   return {
@@ -236,29 +236,29 @@ export async function openPool(parts: PoolParts): Promise<GossipPool> {
       const found = await Promise.all(texts.map((text) => resolveJoin(host, text, port)))
       const unresolved = found.flatMap(({ problem }) => problem ?? [])
       for (const problem of unresolved) logs.memberlist.warn(`memberlist: ${problem}`)
-      return ask({ kind: 'join', addresses: found.flatMap(({ at }) => at), unresolved, ignoreOldEvents: true })
+      return submit({ kind: 'join', addresses: found.flatMap(({ at }) => at), unresolved, ignoreOldEvents: true })
     },
     async leave() {
-      await parts.snapshot?.leave()
-      await ask({ kind: 'leave' })
+      await deps.snapshot?.leave()
+      await submit({ kind: 'leave' })
     },
-    forceLeave: (name, prune) => ask({ kind: 'force-leave', name, prune }).then(() => {}),
-    fire: (name, payload, coalesce) => ask({ kind: 'user-event', name, payload, coalesce }).then(() => {}),
-    setTags: (tags) => ask({ kind: 'set-tags', tags }).then(() => {}),
+    forceLeave: (name, prune) => submit({ kind: 'force-leave', name, prune }).then(() => {}),
+    fire: (name, payload, coalesce) => submit({ kind: 'user-event', name, payload, coalesce }).then(() => {}),
+    setTags: (tags) => submit({ kind: 'set-tags', tags }).then(() => {}),
     async query(params) {
-      const answers: QueryAnswers = { acks: [], responses: new Map() }
-      await ask({ kind: 'query', ...params }, (ticket) => queries.set(ticket, answers))
-      return answers
+      const results: QueryAnswers = { acks: [], responses: new Map() }
+      await submit({ kind: 'query', ...params }, (ticket) => queries.set(ticket, results))
+      return results
     },
     keys(params) {
       return new Promise((done) => {
         const ticket = nextId++
-        asking.set(ticket, done)
+        keyRequests.set(ticket, done)
         driven.tell({ kind: 'keys', ticket, ...params })
       })
     },
     rejoin() {
-      const previous = parts.snapshot?.previous ?? []
+      const previous = deps.snapshot?.previous ?? []
       if (previous.length === 0) return
       const known = previous.map(({ name, address }) => ({ name, text: address, address: parseJoin(address, port) }))
       driven.tell({ kind: 'rejoin', previous: shuffled(known, host.random) })
@@ -271,9 +271,9 @@ function shuffled<T>(items: readonly T[], random: Random): T[] {
   const out = [...items]
   for (let i = out.length - 1; i > 0; i--) {
     const j = random.int(i + 1)
-    const held = out[i]!
+    const swapped = out[i]!
     out[i] = out[j]!
-    out[j] = held
+    out[j] = swapped
   }
   return out
 }

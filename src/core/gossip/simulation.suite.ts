@@ -1,6 +1,6 @@
 /**
- * Many pools of Serf on one virtual clock and one virtual network that loses, delays, parts and pauses. Messages travel as
- * objects; bytes are made only where sizes count. Deterministic: all chance comes from one seed.
+ * Simulates many Serf members on a virtual clock and a network with loss, latency, partitions and pauses. Stream
+ * messages are passed as objects; bytes are only produced where sizes matter. All randomness comes from one seed.
  */
 import { Deadlines } from '../../base/deadlines.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
@@ -15,31 +15,31 @@ export interface SimMember {
   readonly name: string
   readonly address: GossipAddress
   serf: Serf
-  /** What it told its owner, in order: `join b`, `failed c`. */
+  /** Member events in order, e.g. `join b`, `failed c`. */
   readonly events: { at: number; text: string }[]
   readonly effects: SerfEffect[]
   readonly log: string[]
-  /** What it seals with, and opens with; without keys all is plain. */
+  /** Its encryption keys; without any, traffic is plaintext. */
   keyring: GossipKeyring
   up: boolean
-  /** Nothing reaches it or leaves it, and its clock stands, until then. */
+  /** Until this time it neither sends, receives nor runs timers. */
   pausedUntil: number
-  /** Its clock runs on, but what it says and what is said to it waits until then. */
+  /** Until this time its timers run, but its traffic in both directions is held back. */
   blockedUntil: number
-  /** Links are open within a group. */
+  /** Network partition: only members of the same group reach each other. */
   group: number
 }
 
 export interface SimOptions {
   seed: number
-  /** Of packets. */
+  /** Packet loss rate. */
   loss?: number
   latencyMs?: readonly [min: number, max: number]
   memberlist?: Partial<MemberlistConfig>
   serf?: Partial<SerfConfig>
-  /** Streams work although packets are lost, as TCP does. */
+  /** Whether streams work. Like TCP, they are unaffected by packet loss. */
   streams?: boolean
-  /** Everybody's at first, the primary one in front. */
+  /** Initial keys of all members, primary first. */
   keys?: readonly Uint8Array[]
 }
 
@@ -92,7 +92,7 @@ export class Simulation {
     return member
   }
 
-  /** Anew, under its old name and address. @param clocks what it remembers */
+  /** Restarts a member with the same name and address. @param clocks its saved Lamport clocks */
   restart(member: SimMember, clocks?: Clocks): void {
     member.serf = this.#make(member.name, member.address, {}, member.keyring, clocks)
     member.up = true
@@ -130,8 +130,8 @@ export class Simulation {
   }
 
   /**
-   * Lets all members know each other at once, as if they had met long ago: pools of a thousand would take minutes of our
-   * time to meet. What that would have them tell each other is swallowed.
+   * Makes all members know each other at once and suppresses the resulting gossip. Letting a thousand members converge
+   * would take minutes of real time.
    */
   acquaint(): void {
     const { retransmitMult, udpBytesMax } = this.#config
@@ -173,15 +173,15 @@ export class Simulation {
 
   pause(member: SimMember, ms: number): void {
     member.pausedUntil = this.now + ms
-    this.#act(ms, () => this.#tick(member))
+    this.#schedule(ms, () => this.#tick(member))
   }
 
-  /** As in Lifeguard's paper: a process whose timers run while its messages are stuck. */
+  /** Holds back a member's messages while its timers run, as in the Lifeguard paper. */
   block(member: SimMember, ms: number): void {
     member.blockedUntil = this.now + ms
   }
 
-  /** @returns when `until` came true, or -1 after `ms` */
+  /** @returns the time at which `until` became true, or -1 after `ms` */
   run(ms: number, until: () => boolean = () => false, checkEveryMs = 50): number {
     const end = this.now + ms
     let nextCheck = this.now
@@ -230,9 +230,9 @@ export class Simulation {
         this.#unblocked(member, () => this.#stream(member, effect))
         return
       case 'answer-stream': {
-        const answer = this.#inbound.get(member)!.get(effect.id)
+        const reply = this.#inbound.get(member)!.get(effect.id)
         this.#inbound.get(member)!.delete(effect.id)
-        answer?.(effect.message)
+        reply?.(effect.message)
         return
       }
       case 'member':
@@ -248,17 +248,17 @@ export class Simulation {
 
   #deliver(from: SimMember, to: GossipAddress, parts: Uint8Array[]): void {
     const key = from.keyring.keys[0]
-    this.#act(this.#latency(), () => {
+    this.#schedule(this.#latency(), () => {
       const target = this.#byAddress.get(keyOf(to))
-      if (target === undefined || !this.#reaches(from, target) || !opens(target, key)) return
+      if (target === undefined || !this.#reaches(from, target) || !canDecrypt(target, key)) return
       const input: SerfInput = {
         kind: 'packet',
         from: from.address,
         messages: parts.flatMap((part) => decodePacket(part).messages),
       }
-      // A process that stands still finds its packets when it goes on.
+      // A paused process receives its packets when it resumes.
       const heldUntil = Math.max(target.pausedUntil, target.blockedUntil)
-      if (this.now < heldUntil) this.#act(heldUntil - this.now, () => this.#receive(target, input))
+      if (this.now < heldUntil) this.#schedule(heldUntil - this.now, () => this.#receive(target, input))
       else this.#receive(target, input)
     })
   }
@@ -276,32 +276,32 @@ export class Simulation {
       if (from.up && from.serf === sender) this.tell(from, { kind: 'stream-failed', id, error })
     }
     if (this.#options.streams === false || target === undefined || !this.#reaches(from, target)) {
-      this.#act(Math.min(timeoutMs, this.#latency() * 2), () => fail('dial tcp: i/o timeout'))
+      this.#schedule(Math.min(timeoutMs, this.#latency() * 2), () => fail('dial tcp: i/o timeout'))
       return
     }
-    this.#act(this.#latency() * 2, () => {
+    this.#schedule(this.#latency() * 2, () => {
       const start = () => {
         if (!target.up) {
           fail('connection refused')
           return
         }
-        if (!opens(target, key)) {
+        if (!canDecrypt(target, key)) {
           fail('No installed keys could decrypt the message')
           return
         }
         const streamId = this.#nextStream++
-        this.#inbound.get(target)!.set(streamId, (answer) => {
-          this.#act(this.#latency(), () => {
+        this.#inbound.get(target)!.set(streamId, (reply) => {
+          this.#schedule(this.#latency(), () => {
             if (!from.up || from.serf !== sender) return
-            if (answer === null) fail('EOF')
-            else if (!opens(from, target.keyring.keys[0])) fail('No installed keys could decrypt the message')
-            else this.tell(from, { kind: 'stream-reply', id, message: answer as typeof message })
+            if (reply === null) fail('EOF')
+            else if (!canDecrypt(from, target.keyring.keys[0])) fail('No installed keys could decrypt the message')
+            else this.tell(from, { kind: 'stream-reply', id, message: reply as typeof message })
           })
         })
         this.tell(target, { kind: 'stream-request', id: streamId, from: from.address, message })
       }
       const heldUntil = Math.max(target.pausedUntil, target.blockedUntil)
-      if (this.now < heldUntil) this.#act(heldUntil - this.now, start)
+      if (this.now < heldUntil) this.#schedule(heldUntil - this.now, start)
       else start()
     })
   }
@@ -311,7 +311,7 @@ export class Simulation {
   }
 
   #unblocked(member: SimMember, run: Action): void {
-    if (this.now < member.blockedUntil) this.#act(member.blockedUntil - this.now, run)
+    if (this.now < member.blockedUntil) this.#schedule(member.blockedUntil - this.now, run)
     else run()
   }
 
@@ -320,14 +320,14 @@ export class Simulation {
     return min + this.random.float() * (max - min)
   }
 
-  #act(ms: number, run: Action): void {
-    // Each needs a key of its own.
+  #schedule(ms: number, run: Action): void {
+    // Wrap it, because each deadline needs a unique key.
     this.#actions.set(() => run(), this.now + ms)
   }
 }
 
-/** @param key that the sender has sealed with; undefined: it has none */
-function opens({ keyring: { keys } }: SimMember, key: Uint8Array | undefined): boolean {
+/** @param key the sender's encryption key, or undefined for plaintext */
+function canDecrypt({ keyring: { keys } }: SimMember, key: Uint8Array | undefined): boolean {
   if (key === undefined) return keys.length === 0
   return keys.some((own) => sameBytes(own, key))
 }
@@ -336,7 +336,7 @@ function keyOf({ host, port }: GossipAddress): string {
   return `${host}:${port}`
 }
 
-/** How `member` sees the others: names by status. */
+/** Returns the member names that `member` knows, by status. */
 export function view(member: SimMember): Record<string, string[]> {
   const out: Record<string, string[]> = {}
   for (const { name, status } of member.serf.members()) {

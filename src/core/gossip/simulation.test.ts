@@ -1,7 +1,6 @@
 /**
- * Pools of a hundred and of a thousand on virtual time, held against the formulas of SWIM and Lifeguard: how soon all know
- * a newcomer, how soon a death is seen and by all, how rarely the living are called dead, how partitions heal. Times are
- * the pool's own; GOSSIP_SEED explores others.
+ * Compares simulated pools of 100 and 1000 members with the predictions of SWIM and Lifeguard: dissemination time,
+ * failure detection time, false positives and partition healing. Times are virtual; GOSSIP_SEED selects another seed.
  */
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
@@ -26,7 +25,10 @@ const failures = (members: readonly SimMember[]) =>
 
 const sees = (member: SimMember, name: string) => member.serf.member(name)?.status
 
-/** Rounds of gossip until all have heard: each hearer tells `fanout` others a round. Twice the mean, for the last ones. */
+/**
+ * Bound on dissemination time. Each informed node gossips to `gossipNodes` others per round; the mean is doubled for
+ * stragglers.
+ */
 function spreadMs(nodes: number): number {
   const rounds = Math.log(nodes) / Math.log(1 + LAN.gossipNodes)
   return LAN.gossipIntervalMs * (2 * rounds + 4)
@@ -34,8 +36,8 @@ function spreadMs(nodes: number): number {
 
 for (const size of [100, 1000]) {
   suite(`a pool of ${size}`, () => {
-    test('a newcomer is known to all, and a death seen by all, in logarithmic time', (context) => {
-      // By gossip alone: push/pull would only help.
+    test('a join and a failure reach all members in logarithmic time', (context) => {
+      // Disable push/pull to measure gossip alone.
       const { sim, all } = pool(context, size, { memberlist: { pushPullIntervalMs: 0 } })
       const newcomer = sim.add('newcomer')
       const joined = sim.now
@@ -53,34 +55,35 @@ for (const size of [100, 1000]) {
       const last = sim.run(60_000, () => living.every((member) => sees(member, 'n7') === 'failed'))
       assert.notEqual(first, -1)
       assert.notEqual(last, -1)
-      // SWIM: somebody probes it within e / (e - 1) intervals on average, and all but surely within ten. With so many
-      // accusers the suspicion soon runs at its least time; spreading the accusations and the verdict comes on top.
-      const leastMs = suspicionMinMs(LAN.suspicionMult, size, LAN.probeIntervalMs)
-      const mostMs = 10 * LAN.probeIntervalMs + leastMs + 2 * spreadMs(size) + 2 * LAN.probeIntervalMs
+      // By SWIM, the first probe comes within e / (e - 1) intervals on average, and almost surely within ten. With this
+      // many confirmations the suspicion soon has its minimum timeout. Disseminating the suspect and dead messages adds
+      // to that.
+      const minMs = suspicionMinMs(LAN.suspicionMult, size, LAN.probeIntervalMs)
+      const maxMs = 10 * LAN.probeIntervalMs + minMs + 2 * spreadMs(size) + 2 * LAN.probeIntervalMs
       context.diagnostic(
-        `first verdict after ${first - killed} ms (least ${leastMs}, most ${mostMs}), all ${last - first} ms later`,
+        `first verdict after ${first - killed} ms (least ${minMs}, most ${maxMs}), all ${last - first} ms later`,
       )
-      assert.ok(first - killed >= leastMs)
-      assert.ok(first - killed <= mostMs)
+      assert.ok(first - killed >= minMs)
+      assert.ok(first - killed <= maxMs)
       assert.ok(last - first <= spreadMs(size))
       assert.deepEqual(new Set(failures(living).map((text) => text.split(': ')[1])), new Set(['failed n7']))
     })
   })
 }
 
-suite('a pool in trouble', () => {
-  test('a fifth of the packets lost: nobody is called dead', (context) => {
+suite('a pool under faults', () => {
+  test('20% packet loss causes no false failures', (context) => {
     const { sim, all } = pool(context, 100, { loss: 0.2 })
     sim.run(30_000)
     assert.deepEqual(failures(all), [])
   })
 
-  test('the same without streams to fall back on: next to nobody, and not by many', (context) => {
+  test('20% packet loss without TCP fallback causes only few, isolated false failures', (context) => {
     const { sim, all } = pool(context, 100, { loss: 0.2, streams: false })
     sim.run(60_000)
-    // A probe fails with 1 - 0.8^2 directly and (1 - 0.8^4)^3 by three helpers, together once in fourteen: that makes some
-    // 440 wrong suspicions a minute. Each is refuted to all in about 12 copies, of which one observer hears none with
-    // e^-9.6: for a hundred observers that is three wrong verdicts a minute, each in one place.
+    // A direct probe fails with probability 1 - 0.8^2 and all three indirect ones with (1 - 0.8^4)^3, together once in
+    // 14: about 440 false suspicions a minute. Each refutation reaches an observer in about 12 copies, all missed with
+    // probability e^-9.6. For 100 observers that is three false failures a minute, each at one observer.
     const wrong = failures(all)
     context.diagnostic(`${wrong.length} wrong verdicts among 9900 pairs in a minute`)
     assert.ok(wrong.length <= 10, wrong.join(', '))
@@ -91,10 +94,10 @@ suite('a pool in trouble', () => {
     )
   })
 
-  test('members that stand still now and then are not called dead, and do not call others so', (context) => {
+  test('members that pause repeatedly cause no false failures of healthy ones, and recover', (context) => {
     const { sim, all } = pool(context, 100, { loss: 0.05 })
     const slow = all.slice(0, 8)
-    // Lifeguard's case: processes that get no time for seconds, again and again.
+    // Lifeguard's scenario: processes repeatedly starved of CPU for seconds.
     for (let round = 0; round < 6; round++) {
       for (const member of slow) sim.pause(member, 2000 + sim.random.float() * 4000)
       sim.run(10_000)
@@ -109,7 +112,7 @@ suite('a pool in trouble', () => {
     for (const member of all) assert.equal(member.serf.members().filter(({ status }) => status === 'alive').length, 100)
   })
 
-  test('two halves that lost sight of each other for long find together again', (context) => {
+  test('a long partition heals', (context) => {
     const { sim, all } = pool(context, 60)
     const half = all.slice(0, 30)
     for (const member of half) member.group = 1
@@ -117,7 +120,7 @@ suite('a pool in trouble', () => {
       all.every((member) => member.serf.members().filter(({ status }) => status === 'failed').length === 30),
     )
     assert.notEqual(split, -1)
-    // Longer than gossip to the dead lasts, so that only attempts to reconnect can mend it.
+    // Wait until gossip to dead nodes has stopped, so that only reconnect attempts can heal it.
     sim.run(60_000)
     for (const member of half) member.group = 0
     const healing = sim.now
@@ -131,7 +134,7 @@ suite('a pool in trouble', () => {
     assert.ok(healed - healing <= 60_000)
   })
 
-  test('coordinates come to tell how far members are from each other', (context) => {
+  test('coordinates converge on the round-trip time', (context) => {
     const { sim, all } = pool(context, 20, { latencyMs: [10, 10] })
     sim.run(300_000)
     const { random } = sim

@@ -1,7 +1,6 @@
 /**
- * What a pool remembers across a restart, as the lines of Serf's snapshot file: who was alive and where, the Lamport
- * clocks, and whether this node has left. Makes lines and reads them; keeping the file, and when it is rewritten, are
- * agent/gossip/serf-snapshot.ts's affair. Source: docs/internals/serf.md.
+ * Formats and parses Serf's snapshot file, which records the live members and their addresses, the Lamport clocks, and
+ * whether this node left. File I/O and compaction are in agent/gossip/serf-snapshot.ts. Source: docs/internals/serf.md.
  */
 
 /** A member that was alive when the file was last written; `address` as in `10.0.0.1:8301`, `[::1]:8301`. */
@@ -10,7 +9,7 @@ export interface PreviousNode {
   address: string
 }
 
-/** The latest Lamport times that were handled. */
+/** The last Lamport times handled. */
 export interface Clocks {
   member: number
   event: number
@@ -28,10 +27,10 @@ const CLOCK_LINES = [
   ['query-clock: ', 'query'],
 ] as const
 
-/** The file is rewritten above this, or above so much for each living member, whichever is more. */
+/** The file is compacted above this size or above `BYTES_PER_NODE` per live member, whichever is larger. */
 const SIZE_MIN = 128 * 1024
 const BYTES_PER_NODE = 256
-const WHOLE_NUMBER = /^\d{1,20}$/
+const INTEGER = /^\d{1,20}$/
 
 export class SnapshotLog {
   readonly #alive = new Map<string, string>()
@@ -39,7 +38,7 @@ export class SnapshotLog {
   #clocks: Clocks = { member: 0, event: 0, query: 0 }
   #left = false
 
-  /** @param rejoinAfterLeave whoever has left may come back by itself */
+  /** @param rejoinAfterLeave whether a node that left rejoins on restart */
   constructor(rejoinAfterLeave: boolean) {
     this.#rejoinAfterLeave = rejoinAfterLeave
   }
@@ -52,26 +51,26 @@ export class SnapshotLog {
     return Array.from(this.#alive, ([name, address]) => ({ name, address }))
   }
 
-  /** The file's length above which it is to be rewritten from `whole`. */
+  /** File size above which it should be rewritten with `serialize`. */
   get bytesMax(): number {
     return Math.max(SIZE_MIN, this.#alive.size * BYTES_PER_NODE)
   }
 
-  /** Takes in a file's content; a last line that is not whole is passed over. @returns remarks for the log */
+  /** Replays a file's content, ignoring an incomplete last line. @returns messages to log */
   replay(text: string): Replayed[] {
-    const remarks: Replayed[] = []
+    const messages: Replayed[] = []
     const lines = text.split('\n')
     lines.pop()
     for (const line of lines) {
-      const remark = this.#replayLine(line)
-      if (remark !== undefined) remarks.push(remark)
+      const message = this.#replayLine(line)
+      if (message !== undefined) messages.push(message)
     }
-    return remarks
+    return messages
   }
 
-  /** @returns what to append to the file */
+  /** @returns the text to append to the file */
   joined(name: string, address: string): string {
-    // A name is what a peer says it is; it shall not write lines of its own.
+    // Names come from peers and must not inject lines.
     if (this.#left || name.includes('\n')) return ''
     this.#alive.set(name, address)
     return `alive: ${name} ${address}\n`
@@ -94,7 +93,8 @@ export class SnapshotLog {
   }
 
   /**
-   * Nothing is added after this. Who was there stays in the file: the next start decides whether it comes back by itself.
+   * Records the leave; nothing is appended afterwards. The members stay in the file, and the next start decides whether
+   * to rejoin them.
    */
   leave(): string {
     if (this.#left) return ''
@@ -102,7 +102,7 @@ export class SnapshotLog {
     return 'leave\n'
   }
 
-  /** The whole file anew. */
+  /** Returns the compacted content of the file. */
   whole(): string {
     let lines = ''
     for (const [name, address] of this.#alive) lines += `alive: ${name} ${address}\n`
@@ -129,7 +129,7 @@ export class SnapshotLog {
     if (found === undefined) return { level: 'warn', message: `serf: Unrecognized snapshot line: ${line}` }
     const [prefix, clock] = found
     const time = line.slice(prefix.length)
-    if (!WHOLE_NUMBER.test(time) || !Number.isSafeInteger(Number(time))) {
+    if (!INTEGER.test(time) || !Number.isSafeInteger(Number(time))) {
       return {
         level: 'warn',
         message: `serf: Failed to convert ${prefix.slice(0, -2).replace('-', ' ')} time: ${time}`,

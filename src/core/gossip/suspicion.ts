@@ -1,19 +1,19 @@
 /**
- * How long a suspect has to speak up (Lifeguard's LHA-Suspicion): long at first, shorter with each independent accuser,
- * logarithmically. Source: the Lifeguard paper; docs/internals/memberlist.md.
+ * The time that a suspect has to refute (Lifeguard's LHA-Suspicion). It starts long and shrinks logarithmically with
+ * each independent confirmation. Source: the Lifeguard paper; docs/internals/memberlist.md.
  */
 import type { Instant, Millis } from '../../base/units.ts'
 
-/** The least time, for a pool of `nodes`. */
+/** The minimum suspicion timeout for a pool of `nodes`. */
 export function suspicionMinMs(suspicionMult: number, nodes: number, probeIntervalMs: Millis): Millis {
   const scale = Math.max(1, Math.log10(Math.max(1, nodes)))
   return (suspicionMult * probeIntervalMs * Math.floor(scale * 1000)) / 1000
 }
 
 /**
- * @param confirmations seen so far, 0..expected
- * @param expected confirmations that drive the timeout to `minMs`; below 1 means `minMs` at once
- * @returns milliseconds since the suspicion began, whole, never below `minMs`
+ * @param confirmations received so far, 0..expected
+ * @param expected confirmations needed to reach `minMs`; below 1 the timeout is always `minMs`
+ * @returns the timeout in whole milliseconds from the start of the suspicion, at least `minMs`
  */
 export function suspicionTimeoutMs(confirmations: number, expected: number, minMs: Millis, maxMs: Millis): Millis {
   if (expected < 1) return minMs
@@ -21,38 +21,38 @@ export function suspicionTimeoutMs(confirmations: number, expected: number, minM
   return Math.max(minMs, Math.floor(maxMs - share * (maxMs - minMs)))
 }
 
-/** One suspicion that runs. */
+/** An active suspicion. */
 export class Suspicion {
   readonly #begin: Instant
   readonly #expected: number
   readonly #minMs: Millis
   readonly #maxMs: Millis
-  readonly #accusers: Set<string>
+  readonly #confirmers: Set<string>
   #confirmations = 0
 
-  /** @param from the first accuser, who does not count as a confirmation */
+  /** @param from the node that raised the suspicion, which does not count as a confirmation */
   constructor(begin: Instant, from: string, expected: number, minMs: Millis, maxMs: Millis) {
     this.#begin = begin
     this.#expected = expected
     this.#minMs = minMs
     this.#maxMs = maxMs
-    this.#accusers = new Set([from])
+    this.#confirmers = new Set([from])
   }
 
-  /** @returns true when this accuser is new and still counts */
+  /** @returns whether the confirmation is new and still needed */
   confirm(from: string): boolean {
-    if (this.#confirmations >= this.#expected || this.#accusers.has(from)) return false
-    this.#accusers.add(from)
+    if (this.#confirmations >= this.#expected || this.#confirmers.has(from)) return false
+    this.#confirmers.add(from)
     this.#confirmations += 1
     return true
   }
 
-  /** Fewer have confirmed it than were expected to. */
+  /** Whether it has fewer confirmations than expected. */
   get isLonely(): boolean {
     return this.#confirmations < this.#expected
   }
 
-  /** When it runs out, as things stand. */
+  /** The deadline, given the confirmations so far. */
   get end(): Instant {
     return this.#begin + suspicionTimeoutMs(this.#confirmations, this.#expected, this.#minMs, this.#maxMs)
   }

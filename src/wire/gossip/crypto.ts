@@ -1,5 +1,5 @@
 /**
- * Gossip's encryption: AES-GCM with a ring of keys, the first of which seals and any of which opens; both framing
+ * Gossip encryption: AES-GCM with a keyring whose first key encrypts and any key decrypts. Supports both encryption
  * versions (0 pads to 16 bytes, 1 does not). Source: docs/internals/memberlist.md.
  */
 import { createCipheriv, createDecipheriv } from 'node:crypto'
@@ -8,7 +8,7 @@ import { GossipError } from './structs.ts'
 export const NONCE_BYTES = 12
 const TAG_BYTES = 16
 const BLOCK_BYTES = 16
-/** Version 1, which every agent of Consul 1.8 speaks: version byte, nonce and tag. */
+/** Overhead of version 1, which every Consul 1.8 agent supports: version byte, nonce and tag. */
 export const SEAL_BYTES = 1 + NONCE_BYTES + TAG_BYTES
 
 const CIPHERS: Record<number, 'aes-128-gcm' | 'aes-192-gcm' | 'aes-256-gcm'> = {
@@ -29,8 +29,8 @@ export function isKeySize(bytes: number): boolean {
 const NO_DATA = new Uint8Array(0)
 
 /**
- * @param nonce 12 bytes that are never used twice with a key
- * @param data authenticated, not sent: a stream's header
+ * @param nonce 12 bytes, never reused with the same key
+ * @param data additional authenticated data, such as a stream's header
  * @param version 0 or 1
  */
 export function seal(
@@ -59,18 +59,18 @@ export function seal(
   return out
 }
 
-/** How long `seal` makes it. */
+/** Returns the length of `seal`'s output. */
 export function sealedLength(plainLength: number): number {
   return plainLength + SEAL_BYTES
 }
 
-/** @throws GossipError when no key opens it */
+/** @throws GossipError if no key decrypts it */
 export function unseal(ring: Keyring, sealed: Uint8Array, data: Uint8Array = NO_DATA): Uint8Array {
   const version = sealed[0]
   if (version === undefined) throw new GossipError('Cannot decrypt empty payload')
   if (version > 1) throw new GossipError(`Unsupported encryption version ${version}`)
-  const least = SEAL_BYTES + (version === 0 ? BLOCK_BYTES : 0)
-  if (sealed.length < least) throw new GossipError(`Payload is too small to decrypt: ${sealed.length}`)
+  const minLength = SEAL_BYTES + (version === 0 ? BLOCK_BYTES : 0)
+  if (sealed.length < minLength) throw new GossipError(`Payload is too small to decrypt: ${sealed.length}`)
   const nonce = sealed.subarray(1, 1 + NONCE_BYTES)
   const body = sealed.subarray(1 + NONCE_BYTES, sealed.length - TAG_BYTES)
   const tag = sealed.subarray(sealed.length - TAG_BYTES)
@@ -108,6 +108,6 @@ function withoutPadding(plain: Uint8Array): Uint8Array {
 
 function cipherOf(key: Uint8Array) {
   const cipher = CIPHERS[key.length]
-  if (cipher === undefined) throw new GossipError(`A gossip key of ${key.length} bytes: it must have 16, 24 or 32`)
+  if (cipher === undefined) throw new GossipError(`gossip key must be 16, 24 or 32 bytes, got ${key.length}`)
   return cipher
 }

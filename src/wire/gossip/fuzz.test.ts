@@ -1,6 +1,6 @@
 /**
- * Gossip's bytes from people who mean ill or mean nothing: random and mutated packets and streams, sealed or not. Nothing
- * throws but what is meant to, what comes out is bounded, and a pool that hears it all stays as it is.
+ * Fuzzes the gossip decoders with random and mutated packets and streams, plain and encrypted. They may only throw
+ * their own error types, and their output must be bounded.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
@@ -61,7 +61,7 @@ function randomBytes(length: number): Uint8Array {
   return Uint8Array.from({ length }, () => random.int(256))
 }
 
-/** Bits turned, bytes put in, taken out and repeated, the end cut off. */
+/** Flips bits, and inserts, removes, repeats or truncates bytes. */
 function mutate(original: Uint8Array): Uint8Array {
   let out = Array.from(original)
   for (let changes = 1 + random.int(4); changes > 0; changes--) {
@@ -94,31 +94,31 @@ function anyPacket(): Uint8Array {
   return encodePacket(parts, { crc: random.int(2) === 0, compress: random.int(2) === 0 })
 }
 
-suite('bytes from strangers', () => {
-  test(`packets: never a throw, and nothing without bound (seed ${SEED})`, () => {
-    let understood = 0
+suite('untrusted input', () => {
+  test(`packets never throw and decode to bounded output (seed ${SEED})`, () => {
+    let decoded = 0
     let faults = 0
     for (let round = 0; round < ROUNDS; round++) {
       const options = OPTIONS[random.int(OPTIONS.length)]!
       const plain = anyPacket()
       const sealed = options.keyring !== undefined && random.int(2) === 0
-      // Sealed after it was broken, it is opened and read; broken after it was sealed, it is not opened.
+      // A packet mutated before encryption reaches the parser; one mutated afterwards fails to decrypt.
       let packet = random.int(8) === 0 ? randomBytes(random.int(1500)) : mutate(plain)
       if (sealed) packet = seal(KEY, randomBytes(12), packet)
       if (sealed && random.int(2) === 0) packet = mutate(packet)
-      const { messages, faults: said } = decodePacket(packet, options)
-      understood += messages.length
-      faults += said.length
-      assert.ok(messages.length <= 65_536 && said.length <= 65_536)
-      // What was understood can be said again.
+      const { messages, faults: packetErrors } = decodePacket(packet, options)
+      decoded += messages.length
+      faults += packetErrors.length
+      assert.ok(messages.length <= 65_536 && packetErrors.length <= 65_536)
+      // Every decoded message can be encoded again.
       for (const message of messages) encodeMessage(message)
     }
-    assert.ok(understood > ROUNDS / 20, `${understood} messages understood`)
+    assert.ok(decoded > ROUNDS / 20, `${decoded} messages understood`)
     assert.ok(faults > ROUNDS / 10, `${faults} faults`)
   })
 
-  test('packets: what says that it is large costs no more than it is', () => {
-    // Compression bombs within compression bombs, and compounds of compounds.
+  test('packets cannot expand without bound', () => {
+    // Nested compression bombs and nested compounds.
     let bomb: Uint8Array = new Uint8Array(200_000)
     for (let depth = 0; depth < 6; depth++) bomb = encodePacket([bomb], { crc: false, compress: true })
     assert.deepEqual(decodePacket(bomb).messages, [])
@@ -132,9 +132,9 @@ suite('bytes from strangers', () => {
     assert.ok(process.memoryUsage().heapUsed - before < 100e6)
   })
 
-  test(`streams: a clear error or a message, whatever the chunks (seed ${SEED})`, () => {
-    let understood = 0
-    let refused = 0
+  test(`streams yield a message or a known error for any chunking (seed ${SEED})`, () => {
+    let decoded = 0
+    let rejected = 0
     for (let round = 0; round < ROUNDS; round++) {
       const options = OPTIONS[random.int(OPTIONS.length)]!
       const sealWith =
@@ -146,7 +146,7 @@ suite('bytes from strangers', () => {
         for (let at = 0; at < stream.length; ) {
           const end = Math.min(stream.length, at + 1 + random.int(200))
           if (reader.feed(stream.slice(at, end)) !== undefined) {
-            understood += 1
+            decoded += 1
             break
           }
           at = end
@@ -154,10 +154,10 @@ suite('bytes from strangers', () => {
       } catch (error) {
         const known = error instanceof GossipError || error instanceof MsgpackError || error instanceof LzwError
         assert.ok(known, String(error instanceof Error ? error.stack : error))
-        refused += 1
+        rejected += 1
       }
     }
-    assert.ok(understood > ROUNDS / 50, `${understood} understood`)
-    assert.ok(refused > ROUNDS / 5, `${refused} refused`)
+    assert.ok(decoded > ROUNDS / 50, `${decoded} understood`)
+    assert.ok(rejected > ROUNDS / 5, `${rejected} refused`)
   })
 })

@@ -1,4 +1,7 @@
-/** Gossip's bytes: captured from real agents (read, and written again to the same bytes), layer by layer, and mangled. */
+/**
+ * Tests the gossip codec with captures from Consul agents, which must re-encode to the same bytes, and with corrupted
+ * input.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { suite, test } from 'node:test'
@@ -12,7 +15,7 @@ import { encodeStream, StreamReader } from './stream.ts'
 
 type Json = Record<string, unknown>
 
-/** The vectors' own conventions for addresses, bytes, long and sparse values, into what `says` compares. */
+/** Compares a value with a vector's JSON, including its notation for addresses, bytes, and long and sparse values. */
 function agrees(value: unknown, json: unknown): boolean {
   if (json !== null && typeof json === 'object' && !Array.isArray(json)) {
     const special = json as Json
@@ -30,7 +33,7 @@ function agrees(value: unknown, json: unknown): boolean {
     if (special.$hex !== undefined) return says(value, json)
     const own = { ...(value as Json) }
     delete own.type
-    // Left out where they are empty, by whoever built the vector by hand.
+    // Manually built vectors omit these fields when empty.
     for (const key of ['SourceAddr', 'SourceNode', 'SourcePort']) if (!(key in special) && !own[key]) delete own[key]
     const names = Object.keys(special).filter((name) => !name.startsWith('_'))
     return (
@@ -67,7 +70,7 @@ function agreesWith(message: PacketMessage | StreamMessage, decoded: Json): void
 function serfAgrees(body: Uint8Array, decoded: Json): void {
   const message = decodeSerf(body)
   const rewritten = encodeSerf(message)
-  // One was built by hand, its fields in another order.
+  // One vector was built manually, with its fields in another order.
   if (decoded.body === undefined || (decoded.body as Json).Name !== 'consul:event:tcpuser')
     assert.deepEqual(rewritten, body)
   assert.equal(message.type, decoded.serf)
@@ -80,7 +83,7 @@ function serfAgrees(body: Uint8Array, decoded: Json): void {
   if (decoded.inner !== undefined && 'Payload' in message) serfAgrees(message.Payload!, decoded.inner as Json)
 }
 
-/** The messages in a decoded packet, outer layers taken off. */
+/** Returns the messages of a decoded packet without the outer layers. */
 function leaves(decoded: Json): Json[] {
   if (decoded.ml === 'compound') return (decoded.parts as Json[]).flatMap(leaves)
   if (decoded.ml === 'hasCrc' || decoded.ml === 'compress') return leaves(decoded.inner as Json)
@@ -97,7 +100,7 @@ function packetAgrees(bytes: Uint8Array, vector: Vector): void {
   })
   const layers = String(vector.layers)
   const options = { crc: layers.includes('hasCrc'), compress: layers.includes('compress') }
-  // Built by hand, or by a newer Go, whose compression starts differently.
+  // Skip vectors built manually or by a newer Go, whose LZW output starts differently.
   if (!String(vector.made).includes('1.8.7') || (vector.pool === 'serf' && options.compress)) return
   assert.deepEqual(hex(encodePacket(messages.map(encodeMessage), options)), hex(bytes))
 }
@@ -105,7 +108,7 @@ function packetAgrees(bytes: Uint8Array, vector: Vector): void {
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
 const keyOf = (vector: Vector) => new Uint8Array(Buffer.from(String(vector.key), 'base64'))
 
-suite('gossip packets of real agents', { skip: noVectors }, () => {
+suite('gossip packets captured from Consul', { skip: noVectors }, () => {
   for (const group of ['memberlist', 'serf']) {
     for (const vector of vectors(group)) {
       if (vector.transport !== 'udp' || vector.decoded === undefined) continue
@@ -128,7 +131,7 @@ suite('gossip packets of real agents', { skip: noVectors }, () => {
   }
 })
 
-suite('gossip streams of real agents', { skip: noVectors }, () => {
+suite('gossip streams captured from Consul', { skip: noVectors }, () => {
   for (const vector of vectors('memberlist')) {
     if (vector.transport !== 'tcp') continue
     for (const side of ['client', 'server'] as const) {
@@ -160,7 +163,7 @@ const sample = (name: string) => new Uint8Array(readFileSync(new URL(`testdata/$
 const SAMPLE_KEY = new TextEncoder().encode('0123456789abcdef')
 
 suite('gossip packets', () => {
-  test('samples from real agents read, layer by layer', () => {
+  test('decodes samples from Consul through all layers', () => {
     const kinds = (name: string, keyring?: { keys: Uint8Array[] }) =>
       decodePacket(sample(name), { keyring }).messages.map(({ type }) => type)
     assert.deepEqual(kinds('udp-compound-ack-alive.bin'), ['ackResp', 'alive'])
@@ -180,7 +183,7 @@ suite('gossip packets', () => {
     SourceNode: 'a',
   }
 
-  test('a mapped IPv4 address is the IPv4 address', () => {
+  test('an IPv4-mapped address decodes as IPv4', () => {
     const alive: PacketMessage = {
       type: 'alive',
       Incarnation: 2 ** 32 - 1,
@@ -194,7 +197,7 @@ suite('gossip packets', () => {
     assert.deepEqual(read, { ...alive, Addr: '10.0.0.1' })
   })
 
-  test('a label is stepped over, and is part of what a sealed packet vouches for', () => {
+  test('a label is skipped, and authenticated if the packet is encrypted', () => {
     const label = new TextEncoder().encode('team')
     const labelled = (inner: Uint8Array) => Buffer.concat([Uint8Array.of(244, label.length), label, inner])
     assert.deepEqual(decodePacket(labelled(encodeMessage(PING))).messages, [PING])
@@ -206,7 +209,7 @@ suite('gossip packets', () => {
     assert.equal(decodePacket(bare, { keyring }).messages.length, 0)
   })
 
-  test('plain packets pass only where encryption is not insisted on', () => {
+  test('plaintext packets are accepted only without verifyIncoming', () => {
     const keyring = { keys: [SAMPLE_KEY] }
     const plain = encodeMessage(PING)
     assert.deepEqual(decodePacket(plain, { keyring }).faults.length, 1)
@@ -221,7 +224,7 @@ suite('gossip packets', () => {
     assert.match(faults[0]!, /checksum/)
   })
 
-  test('what is whole of a compound that is cut off is read, and what is broken in it passed over', () => {
+  test('a truncated compound yields its intact messages and reports the rest', () => {
     const parts = [encodeMessage(PING), Uint8Array.of(0, 0xc1), encodeMessage(PING), encodeMessage(PING)]
     const packet = encodePacket(parts, { crc: false, compress: false })
     const { messages, faults } = decodePacket(packet.subarray(0, -1))
@@ -229,7 +232,7 @@ suite('gossip packets', () => {
     assert.equal(faults.length, 2)
   })
 
-  test('a packet that unpacks without end is refused', () => {
+  test('rejects compression bombs and deep nesting', () => {
     const bomb = encodePacket([new Uint8Array(4 << 20).fill(8)], { crc: false, compress: true })
     assert.ok(bomb.length < 65_536)
     const { messages, faults } = decodePacket(bomb)
@@ -240,7 +243,7 @@ suite('gossip packets', () => {
     assert.equal(decodePacket(deep).messages.length, 0)
   })
 
-  test('mangled packets never throw and never grow', () => {
+  test('corrupted packets never throw', () => {
     const keyring = { keys: [SAMPLE_KEY] }
     fc.assert(
       fc.property(
@@ -264,7 +267,7 @@ suite('gossip packets', () => {
     )
   })
 
-  test('random bytes as packets, streams and Serf messages are refused or read, never worse', () => {
+  test('random bytes either decode or throw a decoding error', () => {
     fc.assert(
       fc.property(fc.nat(15), fc.uint8Array({ maxLength: 200 }), (type, body) => {
         const bytes = Uint8Array.of(type, ...body)
@@ -280,7 +283,7 @@ suite('gossip packets', () => {
   })
 })
 
-/** Runs a decoder that may refuse, in its own words only. */
+/** Runs a decoder, allowing only its own error types. */
 function tolerate(run: () => unknown): void {
   try {
     run()
@@ -289,8 +292,8 @@ function tolerate(run: () => unknown): void {
   }
 }
 
-suite('serf bytes', () => {
-  test('tags and filters survive the wire; meta without the magic byte is a role', () => {
+suite('Serf encoding', () => {
+  test('tags and filters round-trip, and meta without the magic byte is a role', () => {
     const tags = { role: 'consul', dc: 'dc1', empty: '' }
     assert.deepEqual(decodeTags(encodeTags(tags)), tags)
     assert.deepEqual(decodeTags(new TextEncoder().encode('lb')), { role: 'lb' })
@@ -311,7 +314,7 @@ suite('gossip streams', () => {
     userState: new Uint8Array(100_000).map((_, i) => (i * i) >>> 3),
   }
 
-  test('any cut of any form reads the same', () => {
+  test('decodes the same from chunks, whether plain, compressed or encrypted', () => {
     const keyring = { keys: [SAMPLE_KEY] }
     const sealWith = { key: SAMPLE_KEY, nonce: new Uint8Array(NONCE_BYTES) }
     for (const [bytes, options] of [
@@ -327,7 +330,7 @@ suite('gossip streams', () => {
     }
   })
 
-  test('a stream that announces too much is refused before it is kept', () => {
+  test('rejects an oversized length before buffering', () => {
     const huge = Uint8Array.of(10, 0x7f, 0xff, 0xff, 0xff)
     assert.throws(() => new StreamReader({ keyring: { keys: [SAMPLE_KEY] } }).feed(huge), /larger than limit/)
     const many = Buffer.concat([
@@ -339,7 +342,7 @@ suite('gossip streams', () => {
     assert.throws(() => new StreamReader().feed(Uint8Array.of(99)), /invalid msgType/)
   })
 
-  test('plain and sealed streams are refused where the other is expected', () => {
+  test('rejects a stream whose encryption does not match the configuration', () => {
     const sealWith = { key: SAMPLE_KEY, nonce: new Uint8Array(NONCE_BYTES) }
     assert.throws(() => new StreamReader().feed(encodeStream(message, true, sealWith)), /encryption is not configured/)
     const keyring = { keys: [SAMPLE_KEY] }

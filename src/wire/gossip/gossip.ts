@@ -1,9 +1,9 @@
 /**
- * Gossip packets: bytes to memberlist's messages and back, layer by layer (label, encryption, checksum, compression,
- * compound). Sans-IO and without state. Streams are gossip/stream.ts's, Serf's messages serf.ts's.
+ * Encodes and decodes memberlist packets through all layers: label, encryption, checksum, compression and compound.
+ * Stateless and sans-IO. Streams are in stream.ts, Serf's messages in serf.ts.
  *
- * A packet comes from anybody. What it may unpack to, how deep its layers go and how many messages it holds is bounded
- * here; a message that makes no sense is told of and passed over, as real agents do. Source: docs/internals/memberlist.md.
+ * Packets are untrusted, so their decompressed size, nesting depth and message count are bounded. As in Consul, a
+ * malformed message is reported and skipped. Source: docs/internals/memberlist.md.
  */
 import { Buffer } from 'node:buffer'
 import { messageOf } from '../../base/message-of.ts'
@@ -31,12 +31,12 @@ export const HAS_CRC = 12
 export const ERR = 13
 export const HAS_LABEL = 244
 
-/** All that one packet unpacks to. Real ones stay within a few kilobytes; the largest datagram is 64 KiB. */
+/** Maximum decompressed size of a packet. Real ones are a few kilobytes, and a datagram is at most 64 KiB. */
 const UNPACKED_BYTES_MAX = 1 << 20
-/** Compression within compound within compression is more than any peer makes. */
+/** Maximum nesting depth. No peer nests as deep as compression in a compound in compression. */
 const DEPTH_MAX = 4
 const COMPOUND_MAX = 255
-/** Shorter packets hardly ever shrink. */
+/** Shorter packets rarely compress. */
 const COMPRESS_BYTES_MIN = 48
 const CRC_BYTES = 5
 
@@ -54,7 +54,7 @@ const KINDS: { [K in Kind]: { code: number; codec: Codec<Body<Extract<Plain, { t
   alive: { code: ALIVE, codec: alive },
 }
 
-/** One message with its type byte. */
+/** Encodes a message with its type byte. */
 export function encodeMessage(message: PacketMessage): Uint8Array {
   if (message.type === 'user') {
     const out = new Uint8Array(1 + message.body.length)
@@ -70,12 +70,12 @@ export function encodeMessage(message: PacketMessage): Uint8Array {
 }
 
 export interface PacketOptions {
-  /** The receiver is known to understand checksums. */
+  /** Whether the receiver supports checksums. */
   crc: boolean
   compress: boolean
 }
 
-/** One packet out of messages that `encodeMessage` made, before encryption. */
+/** Builds an unencrypted packet from messages encoded by `encodeMessage`. */
 export function encodePacket(parts: readonly Uint8Array[], options: PacketOptions): Uint8Array {
   let out = parts.length === 1 ? parts[0]! : compound(parts)
   if (options.compress && out.length >= COMPRESS_BYTES_MIN) {
@@ -119,13 +119,13 @@ function withCrc(message: Uint8Array): Uint8Array {
 
 export interface Unpacked {
   messages: PacketMessage[]
-  /** What was passed over, in words for the log. */
+  /** Errors of the skipped parts, for the log. */
   faults: string[]
 }
 
 export interface UnpackOptions {
   keyring?: Keyring
-  /** A packet that no key opens is dropped; without this it is read as it is. */
+  /** Drops packets that no key decrypts. If false, they are read as plaintext. */
   verifyIncoming?: boolean
 }
 
@@ -133,7 +133,7 @@ export interface UnpackOptions {
 export function decodePacket(packet: Uint8Array, options: UnpackOptions = {}): Unpacked {
   const out: Unpacked = { messages: [], faults: [] }
   try {
-    const bytes = asBuffer(outermost(packet, options))
+    const bytes = asBuffer(stripOuterLayers(packet, options))
     unpack(bytes, 0, bytes.length, out, { bytesLeft: UNPACKED_BYTES_MAX }, 0)
   } catch (error) {
     out.faults.push(messageOf(error))
@@ -141,13 +141,13 @@ export function decodePacket(packet: Uint8Array, options: UnpackOptions = {}): U
   return out
 }
 
-/** Label, encryption and checksum stand outside of all else. */
-function outermost(packet: Uint8Array, options: UnpackOptions): Uint8Array {
+/** Strips the outer layers: label, encryption and checksum. */
+function stripOuterLayers(packet: Uint8Array, options: UnpackOptions): Uint8Array {
   let bytes = packet
   let label: Uint8Array | undefined
   if (bytes[0] === HAS_LABEL) {
     const end = 2 + (bytes[1] ?? 0)
-    if (end === 2 || bytes.length <= end) throw new GossipError('a label that is cut off')
+    if (end === 2 || bytes.length <= end) throw new GossipError('truncated packet label')
     label = bytes.subarray(2, end)
     bytes = bytes.subarray(end)
   }
@@ -159,34 +159,37 @@ function outermost(packet: Uint8Array, options: UnpackOptions): Uint8Array {
     }
   }
   if (bytes[0] === HAS_CRC && bytes.length >= CRC_BYTES) {
-    const said = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).readUInt32BE(1)
+    const expected = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).readUInt32BE(1)
     bytes = bytes.subarray(CRC_BYTES)
     const found = crc32(bytes)
-    if (found !== said)
-      throw new GossipError(`invalid checksum for UDP packet: ${found.toString(16)}, not ${said.toString(16)}`)
+    if (found !== expected)
+      throw new GossipError(`invalid checksum for UDP packet: ${found.toString(16)}, not ${expected.toString(16)}`)
   }
   return bytes
 }
 
-/** Messages are read where they stand, between two offsets: a packet holds dozens, and a view of each would cost as much as it. */
+/**
+ * Decodes in place between two offsets. A packet holds dozens of messages, and a subarray for each would double the
+ * cost.
+ */
 function unpack(
   bytes: Buffer,
   at: number,
   end: number,
   out: Unpacked,
-  bound: { bytesLeft: number },
+  budget: { bytesLeft: number },
   depth: number,
 ): void {
   if (at >= end) throw new GossipError('missing message type byte')
-  if (depth > DEPTH_MAX) throw new GossipError('layers that are too deep')
+  if (depth > DEPTH_MAX) throw new GossipError('packet is nested too deeply')
   switch (bytes[at]) {
     case COMPOUND:
-      unpackCompound(bytes, at, end, out, bound, depth)
+      unpackCompound(bytes, at, end, out, budget, depth)
       return
     case COMPRESS: {
-      const plain = asBuffer(decompressMessage(bytes.subarray(at + 1, end), bound.bytesLeft))
-      bound.bytesLeft -= plain.length
-      unpack(plain, 0, plain.length, out, bound, depth + 1)
+      const plain = asBuffer(decompressMessage(bytes.subarray(at + 1, end), budget.bytesLeft))
+      budget.bytesLeft -= plain.length
+      unpack(plain, 0, plain.length, out, budget, depth + 1)
       return
     }
     default:
@@ -199,14 +202,14 @@ function unpackCompound(
   start: number,
   end: number,
   out: Unpacked,
-  bound: { bytesLeft: number },
+  budget: { bytesLeft: number },
   depth: number,
 ): void {
-  if (start + 1 >= end) throw new GossipError('a compound without its count')
+  if (start + 1 >= end) throw new GossipError('compound message is missing its count')
   const count = bytes[start + 1]!
   let lengthAt = start + 2
   let at = lengthAt + 2 * count
-  if (end < at) throw new GossipError('a compound without its lengths')
+  if (end < at) throw new GossipError('compound message has a truncated length list')
   for (let i = 0; i < count; i++) {
     const length = (bytes[lengthAt]! << 8) | bytes[lengthAt + 1]!
     lengthAt += 2
@@ -217,7 +220,7 @@ function unpackCompound(
     const part = at
     at += length
     try {
-      unpack(bytes, part, at, out, bound, depth + 1)
+      unpack(bytes, part, at, out, budget, depth + 1)
     } catch (error) {
       out.faults.push(messageOf(error))
     }
@@ -228,7 +231,7 @@ function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
-/** @param body what follows the type byte */
+/** @param body the bytes after the type byte */
 export function decompressMessage(body: Uint8Array, bytesMax: number): Uint8Array {
   const { Algo, Buf } = compressed.read(new Reader(body, 0, body.length, true))
   if (Algo !== 0) throw new GossipError(`Cannot decompress unknown algorithm ${Algo}`)
@@ -259,7 +262,7 @@ function decodeMessage(bytes: Buffer, at: number, end: number): PacketMessage {
   }
 }
 
-/** Of its own, for it may wait in a queue long after its packet. */
+/** Copies the bytes, because the message may stay queued long after its packet. */
 function copyOf(bytes: Buffer, at: number, end: number): Uint8Array {
   const copy = new Uint8Array(end - at)
   bytes.copy(copy, 0, at, end)

@@ -1,4 +1,4 @@
-/** LZW against Go's own output, against itself, and against input that was never LZW. */
+/** Tests LZW against Go's output, by round trip, and with invalid input. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { suite, test } from 'node:test'
@@ -17,7 +17,7 @@ function pseudoRandom(length: number): Uint8Array {
 }
 
 suite('lzw', () => {
-  test('a large message is byte for byte what Go makes of it', { skip: noVectors }, () => {
+  test("a large message matches Go's output byte for byte", { skip: noVectors }, () => {
     const r = new Reader(vectorFile('memberlist', 'lzw-large.bin'), 1)
     assert.equal(r.mapHeader(), 2)
     assert.equal(r.text(), 'Algo')
@@ -33,7 +33,7 @@ suite('lzw', () => {
     assert.ok(Buffer.from(compressLzw(plain, true)).equals(golden))
   })
 
-  test('whatever goes in comes out', () => {
+  test('any input round-trips', () => {
     const inputs = fc.oneof(
       fc.uint8Array({ maxLength: 300 }),
       fc.array(fc.nat(3), { maxLength: 3000 }).map((values) => Uint8Array.from(values)),
@@ -49,16 +49,16 @@ suite('lzw', () => {
     assert.ok(Buffer.from(decompressLzw(compressLzw(long), long.length)).equals(long))
   })
 
-  test('streams of older encoders, without a clear code in front, read too', () => {
+  test('decodes streams without a leading clear code', () => {
     // 'a' (9 bits), end (9 bits), low bits first.
     const bits = 97 | (257 << 9)
     assert.deepEqual(decompressLzw(Uint8Array.of(bits & 255, (bits >>> 8) & 255, bits >>> 16), 9), Uint8Array.of(97))
   })
 
-  test('too much, too little and nonsense are refused', () => {
+  test('rejects oversized output, truncated input and invalid codes', () => {
     const packed = compressLzw(new Uint8Array(10_000))
     assert.throws(() => decompressLzw(packed, 9999), LzwError)
-    assert.throws(() => decompressLzw(packed.subarray(0, -2), 10_000), /ends early/)
+    assert.throws(() => decompressLzw(packed.subarray(0, -2), 10_000), /unexpected end of input/)
     assert.throws(() => decompressLzw(Uint8Array.of(0xff, 0xff), 10), /invalid code/)
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), (input) => {

@@ -1,8 +1,8 @@
 /**
- * LZW as memberlist uses it: least significant bit first, literals of 8 bits, codes of 9 to 12 bits that widen when the
- * next free code reaches a power of two, a clear code when the table is full (docs/internals/memberlist.md; the
- * variant of GIF, Welch 1984). The encoder's output equals that of the Go library in real agents, so captured packets can be compared byte by byte.
- * Newer Go puts a clear code in front, which changes nothing for readers.
+ * LZW as memberlist uses it: LSB first, 8-bit literals, codes of 9 to 12 bits that widen when the next free code
+ * reaches a power of two, and a clear code when the table is full (docs/internals/memberlist.md; the GIF variant, Welch
+ * 1984). The encoder's output equals that of the Go library in Consul, so captured packets can be compared byte by
+ * byte. Newer Go starts with a clear code, which makes no difference to decoders.
  */
 import { Buffer } from 'node:buffer'
 
@@ -10,7 +10,7 @@ const CLEAR = 256
 const END = 257
 const CODE_BITS_MIN = 9
 const CODES_MAX = 4096
-/** Codes of a full table, less those that are no strings. */
+/** Bounds on the size of the encoder's hash table. */
 const HASH_SLOTS_MAX = 16_384
 const HASH_SLOTS_MIN = 256
 
@@ -18,12 +18,12 @@ export class LzwError extends Error {
   override name = 'LzwError'
 }
 
-/** Open addressing: a string (its prefix's code and its last byte) and the code it got, in one word each. */
+/** The encoder's open-addressing hash table, from a string (prefix code and last byte) to its code. */
 let hashKeys: Int32Array | undefined
 let hashCodes: Uint16Array | undefined
-/** What is being written, by either direction; copied out in its true length. A packet's worth never makes it grow. */
+/** Output buffer shared by encoder and decoder; results are copied out. It is large enough for any packet. */
 let scratch = new Uint8Array(16_384)
-/** A scratch that grew past this is let go. */
+/** Larger buffers are not retained. */
 const SCRATCH_KEEP_MAX = 1 << 18
 
 /** @param clearFirst starts with a clear code, as newer Go does */
@@ -41,15 +41,15 @@ export function compressLzw(input: Uint8Array, clearFirst = false): Uint8Array {
   const out = scratchOf(bound)
   let at = 0
   let bits = 0
-  let held = 0
+  let bitBuffer = 0
   let width = CODE_BITS_MIN
   let newest = END
   const emit = (code: number) => {
-    held |= code << bits
+    bitBuffer |= code << bits
     bits += width
     while (bits >= 8) {
-      out[at++] = held & 0xff
-      held >>>= 8
+      out[at++] = bitBuffer & 0xff
+      bitBuffer >>>= 8
       bits -= 8
     }
   }
@@ -93,7 +93,7 @@ export function compressLzw(input: Uint8Array, clearFirst = false): Uint8Array {
     }
   }
   emit(END)
-  if (bits > 0) out[at++] = held & 0xff
+  if (bits > 0) out[at++] = bitBuffer & 0xff
   return copyOf(out, at)
 }
 
@@ -105,7 +105,7 @@ function scratchOf(bytesMin: number): Uint8Array<ArrayBuffer> {
 }
 
 function copyOf(bytes: Uint8Array, length: number): Uint8Array {
-  // Out of Node's pool where it is short, ten times quicker than memory of its own: it is read or sent, and let go.
+  // Short buffers come from Node's pool, which is ten times faster than a new allocation. The result is short-lived.
   const { buffer, byteOffset } = Buffer.allocUnsafe(length)
   const copy = new Uint8Array(buffer, byteOffset, length)
   copy.set(bytes.subarray(0, length))
@@ -118,14 +118,14 @@ function slotsFor(length: number): number {
   return slots
 }
 
-/** The table of the decoder, shared: a string is its prefix's code, its last byte, and its length. */
+/** The decoder's shared table: each string's prefix code, last byte and length. */
 let prefixes: Uint16Array | undefined
 let suffixes: Uint8Array | undefined
 let lengths: Uint16Array | undefined
 
 /**
- * @param bytesMax more output than this is refused
- * @throws LzwError on codes that cannot be, a missing end, or too much output
+ * @param bytesMax maximum output size
+ * @throws LzwError on an invalid code, truncated input or too much output
  */
 export function decompressLzw(input: Uint8Array, bytesMax: number): Uint8Array {
   prefixes ??= new Uint16Array(CODES_MAX)
@@ -137,20 +137,20 @@ export function decompressLzw(input: Uint8Array, bytesMax: number): Uint8Array {
   let out = scratchOf(Math.min(bytesMax, Math.max(256, input.length * 4)))
   let at = 0
   let bits = 0
-  let held = 0
+  let bitBuffer = 0
   let width = CODE_BITS_MIN
-  /** The code before, or -1 right after a clear, and where its string starts in `out`. */
+  /** The previous code, or -1 right after a clear code. */
   let last = -1
   let newest = END
 
   for (let i = 0; i < input.length || bits >= width; ) {
     while (bits < width && i < input.length) {
-      held |= input[i++]! << bits
+      bitBuffer |= input[i++]! << bits
       bits += 8
     }
     if (bits < width) break
-    const code = held & ((1 << width) - 1)
-    held >>>= width
+    const code = bitBuffer & ((1 << width) - 1)
+    bitBuffer >>>= width
     bits -= width
     if (code === CLEAR) {
       width = CODE_BITS_MIN
@@ -159,13 +159,13 @@ export function decompressLzw(input: Uint8Array, bytesMax: number): Uint8Array {
       continue
     }
     if (code === END) return copyOf(out, at)
-    // The string that this very code completes: the one before and its own first byte.
+    // The KwKwK case: the code being defined is the previous string plus its own first byte.
     const isNew = code === newest + 1 && last !== -1
     if (code > newest && !isNew) throw new LzwError('lzw: invalid code')
 
     const source = isNew ? last : code
     const length = (source < CLEAR ? 1 : lengthOf[source]!) + (isNew ? 1 : 0)
-    if (at + length > bytesMax) throw new LzwError(`lzw: more than ${bytesMax} bytes`)
+    if (at + length > bytesMax) throw new LzwError(`lzw: output is more than ${bytesMax} bytes`)
     if (at + length > out.length) {
       const grown = new Uint8Array(Math.min(bytesMax, Math.max(out.length * 2, at + length)))
       grown.set(out.subarray(0, at))
@@ -192,5 +192,5 @@ export function decompressLzw(input: Uint8Array, bytesMax: number): Uint8Array {
     last = code
     if (newest + 1 === 1 << width && width < 12) width += 1
   }
-  throw new LzwError('lzw: the input ends early')
+  throw new LzwError('lzw: unexpected end of input')
 }

@@ -1,6 +1,6 @@
 /**
- * Serf's messages, tags, query filters and ack payloads as bytes (docs/internals/serf.md), and with memberlist's messages the
- * whole codec that the gossip cores are given.
+ * Encodes and decodes Serf's messages, tags, query filters and ack payloads (docs/internals/serf.md), and assembles the
+ * codec that the gossip cores use.
  */
 import { Buffer } from 'node:buffer'
 import type {
@@ -30,7 +30,7 @@ const PING_VERSION = 1
 const FILTER_NODES = 0
 const FILTER_TAG = 1
 const RELAY = 9
-/** Slots of a peer's event ring; Serf's own has 512. */
+/** Maximum size of a peer's event ring. Serf's has 512 slots. */
 const EVENT_SLOTS_MAX = 4096
 
 type Body<T> = Omit<T, 'type'>
@@ -132,7 +132,7 @@ export function encodeSerf(message: SerfMessage): Uint8Array {
 /** @throws GossipError or MsgpackError */
 export function decodeSerf(input: Uint8Array): SerfMessage {
   const code = input[0]
-  if (code === undefined) throw new GossipError('an empty serf message')
+  if (code === undefined) throw new GossipError('empty serf message')
   const r = new Reader(input, 1)
   if (code === RELAY) {
     const { DestAddr, DestName } = relayHeader.read(r)
@@ -143,7 +143,7 @@ export function decodeSerf(input: Uint8Array): SerfMessage {
   if (kind === undefined) throw new GossipError(`Received message of unknown type ${code}`)
   const message = { type: kind.type, ...kind.codec.read(r) } as SerfMessage
   if (message.type === 'pushPull' && message.Events.length > EVENT_SLOTS_MAX) {
-    throw new GossipError('an event ring that is too long')
+    throw new GossipError('push/pull event buffer is too long')
   }
   return message
 }
@@ -157,7 +157,7 @@ export function encodeTags(tags: Readonly<Record<string, string>>): Uint8Array {
   })
 }
 
-/** Without the magic byte all of it is the role, as nodes before Serf 0.3 had it. What makes no sense is no tags. */
+/** Without the magic byte the whole value is the role, as before Serf 0.3. Malformed tags decode as empty. */
 export function decodeTags(meta: Uint8Array | null): Record<string, string> {
   if (meta === null || meta.length === 0 || meta[0] !== TAGS_MAGIC) {
     return { role: meta === null ? '' : Buffer.from(meta).toString() }

@@ -1,7 +1,7 @@
 /**
- * Gossip's streams: one exchange a connection, each direction one message (push/pull, fallback ping and its ack, user
- * message, error), nearly always compressed, encrypted when keys are set. A reader is fed chunks and says when the
- * message is whole; every length is held against a bound before anything is kept. Source: docs/internals/memberlist.md.
+ * Gossip streams. Each connection carries one message in each direction (push/pull, fallback ping or ack, user message,
+ * error), usually compressed, and encrypted if keys are set. The reader takes chunks until the message is complete, and
+ * checks every length against a limit before buffering. Source: docs/internals/memberlist.md.
  */
 import type { NodeState, StreamMessage } from '../../core/gossip/messages.ts'
 import { encodeWith, Reader } from '../msgpack/msgpack.ts'
@@ -21,9 +21,9 @@ import {
 } from './gossip.ts'
 import { ack, GossipError, nodeState, ping, pushPullHeader, streamError, userHeader } from './structs.ts'
 
-/** As received; the bound that memberlist itself sets on encrypted streams. */
+/** Maximum size on the wire; memberlist's own limit for encrypted streams. */
 const RECEIVED_BYTES_MAX = 20 * 1024 * 1024
-/** After decompression. */
+/** Maximum size after decompression. */
 const PLAIN_BYTES_MAX = 40 * 1024 * 1024
 const HEADER_BYTES = 5
 
@@ -32,7 +32,7 @@ export interface SealWith {
   nonce: Uint8Array
 }
 
-/** @param sealWith encrypts it */
+/** @param sealWith key and nonce to encrypt with */
 export function encodeStream(message: StreamMessage, compress: boolean, sealWith?: SealWith): Uint8Array {
   let out = encodePlain(message)
   if (compress) out = compressMessage(out)
@@ -80,7 +80,7 @@ function encodePlain(message: StreamMessage): Uint8Array {
 
 export interface StreamOptions {
   keyring?: Keyring
-  /** With keys, what is not encrypted is refused. */
+  /** Rejects unencrypted streams when keys are set. */
   verifyIncoming?: boolean
 }
 
@@ -89,9 +89,9 @@ export class StreamReader {
   readonly #options: StreamOptions
   #bytes: Uint8Array<ArrayBufferLike> = new Uint8Array(0)
   #filled = 0
-  /** Length of the label in front, header and all. */
+  /** Length of the leading label, including its header. */
   #label = 0
-  /** The whole message's length once it is known, or 0. */
+  /** Total length of the message, or 0 while unknown. */
   #end = 0
   #scan: PlainScan | undefined
 
@@ -100,15 +100,15 @@ export class StreamReader {
   }
 
   /**
-   * @returns the message once it is whole; what follows it is ignored
-   * @throws GossipError, MsgpackError or LzwError on what cannot be read; the reader is of no further use then
+   * @returns the message once it is complete; any further bytes are ignored
+   * @throws GossipError, MsgpackError or LzwError on malformed input, after which the reader is unusable
    */
   feed(chunk: Uint8Array): StreamMessage | undefined {
     this.#append(chunk)
     const bytes = this.#bytes.subarray(0, this.#filled)
     if (this.#label === 0 && bytes[0] === HAS_LABEL) {
       if (bytes.length < 2) return undefined
-      if (bytes[1] === 0) throw new GossipError('an empty label')
+      if (bytes[1] === 0) throw new GossipError('empty stream label')
       this.#label = 2 + bytes[1]!
     }
     if (bytes.length <= this.#label) return undefined
@@ -132,7 +132,7 @@ export class StreamReader {
       at === 0
         ? bytes.subarray(0, HEADER_BYTES)
         : Buffer.concat([bytes.subarray(at, at + HEADER_BYTES), bytes.subarray(2, at)])
-    return decodeWhole(unseal(keyring, bytes.subarray(at + HEADER_BYTES, this.#end), data))
+    return decodeComplete(unseal(keyring, bytes.subarray(at + HEADER_BYTES, this.#end), data))
   }
 
   #plain(bytes: Uint8Array, at: number): StreamMessage | undefined {
@@ -142,12 +142,12 @@ export class StreamReader {
     }
     this.#scan ??= new PlainScan(bytes[at]!, at + 1)
     const end = this.#scan.look(bytes)
-    return end === -1 ? undefined : decodeWhole(bytes.subarray(at, end))
+    return end === -1 ? undefined : decodeComplete(bytes.subarray(at, end))
   }
 
   #append(chunk: Uint8Array): void {
     const size = this.#filled + chunk.length
-    if (size > RECEIVED_BYTES_MAX + HEADER_BYTES + 257) throw new GossipError('a stream that is too long')
+    if (size > RECEIVED_BYTES_MAX + HEADER_BYTES + 257) throw new GossipError('stream message is too large')
     if (this.#filled === 0) {
       this.#bytes = chunk
     } else {
@@ -162,15 +162,17 @@ export class StreamReader {
   }
 }
 
-/** Finds the end of a message that carries no length: a msgpack value, and for some messages what it announces. */
+/**
+ * Finds the end of an unencrypted message, which has no length prefix: a msgpack header and whatever data it announces.
+ */
 class PlainScan {
   readonly #type: number
   readonly #scanner = new ValueScanner(RECEIVED_BYTES_MAX)
   readonly #start: number
   #at: number
-  /** Values still to come after the header; -1 before it was read. */
+  /** Number of msgpack values left after the header; -1 until the header is read. */
   #values = -1
-  /** Raw bytes at the end. */
+  /** Number of trailing raw bytes. */
   #rest = 0
 
   constructor(type: number, at: number) {
@@ -208,12 +210,12 @@ class PlainScan {
 }
 
 function bounded(count: number): number {
-  if (count > RECEIVED_BYTES_MAX) throw new GossipError(`a length of ${count} is over the limit`)
+  if (count > RECEIVED_BYTES_MAX) throw new GossipError(`length ${count} is over the limit`)
   return count
 }
 
-/** @param bytes one whole message, nothing missing */
-function decodeWhole(bytes: Uint8Array): StreamMessage {
+/** @param bytes one complete message */
+function decodeComplete(bytes: Uint8Array): StreamMessage {
   const plain = bytes[0] === COMPRESS ? decompressMessage(bytes.subarray(1), PLAIN_BYTES_MAX) : bytes
   const r = new Reader(plain, 1)
   switch (plain[0]) {
@@ -239,6 +241,6 @@ function decodeWhole(bytes: Uint8Array): StreamMessage {
 }
 
 function raw(bytes: Uint8Array, at: number, length: number): Uint8Array {
-  if (at + length > bytes.length) throw new GossipError('the stream ends early')
+  if (at + length > bytes.length) throw new GossipError('stream message is truncated')
   return bytes.slice(at, at + length)
 }

@@ -1,6 +1,6 @@
 /**
- * Memberlist's structs in msgpack (docs/internals/memberlist.md), and IP addresses as gossip writes them: four or
- * sixteen bytes, IPv4 also in its mapped form, which is the same address.
+ * Msgpack codecs of memberlist's structs (docs/internals/memberlist.md) and of IP addresses, which are 4 or 16 bytes.
+ * An IPv4-mapped address decodes as IPv4.
  */
 import { formatIp, mappedIpv4, parseIp } from '../../core/dns/ip.ts'
 import type {
@@ -17,23 +17,23 @@ import type {
 } from '../../core/gossip/messages.ts'
 import { bool, bytes, type Codec, int, struct, text } from '../schema.ts'
 
-/** Longer ones are refused by no peer, but none is real: Consul's names are DNS labels, or two with a dot. */
+/** Maximum length of a node name. Memberlist has no limit, but Consul's names are one or two DNS labels. */
 const NAME_BYTES_MAX = 512
 
 export class GossipError extends Error {
   override name = 'GossipError'
 }
 
-/** Text of an address; "" for none. */
+/** Formats an address; "" if empty. */
 function addressFromBytes(raw: Uint8Array | null): string {
   if (raw === null || raw.length === 0) return ''
   if (raw.length === 4) return dotted(raw)
-  if (raw.length !== 16) throw new GossipError(`an IP address of ${raw.length} bytes`)
+  if (raw.length !== 16) throw new GossipError(`invalid IP address length: ${raw.length} bytes`)
   const v4 = mappedIpv4(raw)
   return formatIp(v4 === -1 ? raw : v4)
 }
 
-/** Members' addresses come again and again: the same bytes mostly give the very same string. */
+/** Size of a direct-mapped cache of formatted IPv4 addresses, which recur constantly. */
 const DOTTED_SLOTS = 1024
 const dottedOf = new Uint32Array(DOTTED_SLOTS)
 const dottedTexts = new Array<string>(DOTTED_SLOTS).fill('0.0.0.0')
@@ -78,19 +78,19 @@ function within(codec: Codec<number>, max: number): Codec<number> {
 export const u8 = within(int, 0xff)
 export const u16 = within(int, 0xffff)
 export const u32 = within(int, 0xffff_ffff)
-/** Lamport times and lengths: none that is real comes near. */
+/** Lamport times and lengths. Real values are far below the limit. */
 export const count = within(int, Number.MAX_SAFE_INTEGER)
 
 export const name: Codec<string> = {
   ...text,
   read(r) {
     const value = r.recurring()
-    if (value.length > NAME_BYTES_MAX) throw new GossipError('a name that is too long')
+    if (value.length > NAME_BYTES_MAX) throw new GossipError('node name is too long')
     return value
   },
 }
 
-/** Tags and versions, which hardly ever change. Nobody writes to what is read. */
+/** Interned bytes for tags and versions, which rarely change. Callers must not modify them. */
 const recurringBytes: Codec<Uint8Array | null> = { ...bytes, read: (r) => r.recurringBytes() }
 
 type Body<T> = Omit<T, 'type'>
