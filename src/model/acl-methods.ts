@@ -1,4 +1,5 @@
 /** Access control as it is asked for: tokens, policies, roles, binding rules, auth methods, logins. Rows are in acl.ts. */
+
 import type { Index } from '../base/units.ts'
 import type {
   AclAuthMethod,
@@ -8,8 +9,12 @@ import type {
   AclRole,
   AclServiceIdentity,
   AclToken,
+  aclAuthMethodListed,
+  aclPolicyListed,
+  aclTokenListed,
 } from './acl.ts'
 import type { DCSpecificRequest } from './catalog.ts'
+import type { Infer } from './fields.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter, WriteRequest } from './query.ts'
 import type { GoTime } from './time.ts'
 
@@ -160,11 +165,9 @@ export interface AclAuthorizeRequest extends Reading {
   Requests: AclAuthorization[] | null
 }
 
-/** As lists have them, which never show what a rule says. */
-export type AclTokenListed = Omit<AclToken, 'Type' | 'Rules' | 'ExpirationTTL'>
-export type AclPolicyListed = Omit<AclPolicy, 'Rules' | 'Syntax'>
-export type AclAuthMethodListed = Omit<AclAuthMethod, 'Config' | 'MaxTokenTTL' | 'TokenLocality'> &
-  Partial<Pick<AclAuthMethod, 'MaxTokenTTL' | 'TokenLocality'>>
+export type AclTokenListed = Infer<typeof aclTokenListed>
+export type AclPolicyListed = Infer<typeof aclPolicyListed>
+export type AclAuthMethodListed = Infer<typeof aclAuthMethodListed>
 
 /** All that decides what a token may do, and who says so. */
 export interface ExpandedToken {

@@ -2,10 +2,29 @@
  * Access control as the state holds it: tokens, policies, roles, binding rules, auth methods, and the commands that
  * change them. Who may do what with them is decided in core/acl.
  */
-import type { Index, Nanos } from '../base/units.ts'
-import type { Untyped } from './catalog.ts'
+import type { Index } from '../base/units.ts'
+import { omit } from './field-tables.ts'
+import {
+  always,
+  boolean,
+  bytes,
+  duration,
+  type Infer,
+  integer,
+  list,
+  map,
+  nanos,
+  plainStruct,
+  pointer,
+  skipJson,
+  sparse,
+  string,
+  time,
+  untyped,
+  withJsonOrder,
+} from './fields.ts'
+import { RAFT_INDEX_FIELDS } from './node.ts'
 import type { RaftIndex, ToDatacenter, WriteRequest } from './query.ts'
-import type { GoTime } from './time.ts'
 
 /** The token of whoever shows none; it cannot be deleted. */
 export const ANONYMOUS_TOKEN_ID = '00000000-0000-0000-0000-000000000002'
@@ -20,83 +39,110 @@ export function isAuthenticated(secret = ''): boolean {
 /** The policy that allows all; it can be renamed, but neither changed nor deleted. */
 export const MANAGEMENT_POLICY_ID = '00000000-0000-0000-0000-000000000001'
 
-/** To a policy or role. In the state only the id counts; the name is what it was when the link was made. */
-export interface AclLink {
-  ID: string
-  Name: string
-}
+export const aclLink = plainStruct('ACLLink', { ID: always(string), Name: always(string) })
+/** A reference to a policy or role. Only the ID counts; the name is the one it had when the link was made. */
+export interface AclLink extends Infer<typeof aclLink> {}
 
-export interface AclServiceIdentity {
-  ServiceName: string
-  Datacenters: string[] | null
-}
+export const aclServiceIdentity = plainStruct('ACLServiceIdentity', {
+  ServiceName: always(string),
+  Datacenters: list(string),
+})
+export interface AclServiceIdentity extends Infer<typeof aclServiceIdentity> {}
 
-export interface AclNodeIdentity {
-  NodeName: string
-  Datacenter: string
-}
+export const aclNodeIdentity = plainStruct('ACLNodeIdentity', { NodeName: always(string), Datacenter: always(string) })
+export interface AclNodeIdentity extends Infer<typeof aclNodeIdentity> {}
 
-export interface AclToken extends RaftIndex {
-  /** A UUID by which the token is named; "" for one of the old system. */
-  AccessorID: string
-  /** What its bearer shows; the row's key. */
-  SecretID: string
-  Description: string
-  Policies: AclLink[] | null
-  Roles: AclLink[] | null
-  ServiceIdentities: AclServiceIdentity[] | null
-  NodeIdentities: AclNodeIdentity[] | null
-  /** Of the old system: "client" or "management". */
-  Type: string
-  /** Of the old system. */
-  Rules: string
-  Local: boolean
-  AuthMethod: string
-  ExpirationTime: GoTime | null
-  ExpirationTTL: Nanos
-  CreateTime: GoTime
-  Hash: Uint8Array | null
-}
+const IDENTITIES = { ServiceIdentities: list(aclServiceIdentity), NodeIdentities: list(aclNodeIdentity) }
 
-export interface AclPolicy extends RaftIndex {
-  ID: string
-  Name: string
-  Description: string
-  Rules: string
-  /** Version of the rules' syntax, 0 for the current one. */
-  Syntax: number
-  Datacenters: string[] | null
-  Hash: Uint8Array | null
-}
+export const aclToken = plainStruct('ACLToken', {
+  /** The UUID that identifies the token; "" for a legacy token. */
+  AccessorID: always(string),
+  /** The bearer secret, and the key of the row. */
+  SecretID: always(string),
+  Description: always(string),
+  Policies: list(aclLink),
+  Roles: list(aclLink),
+  ...IDENTITIES,
+  /** Legacy tokens only: "client" or "management". */
+  Type: skipJson(string),
+  /** Legacy tokens only. */
+  Rules: skipJson(string),
+  Local: always(boolean),
+  AuthMethod: string,
+  ExpirationTime: pointer(time),
+  ExpirationTTL: nanos,
+  CreateTime: always(time),
+  Hash: always(bytes),
+  ...RAFT_INDEX_FIELDS,
+})
+export interface AclToken extends Infer<typeof aclToken> {}
 
-export interface AclRole extends RaftIndex {
-  ID: string
-  Name: string
-  Description: string
-  Policies: AclLink[] | null
-  ServiceIdentities: AclServiceIdentity[] | null
-  NodeIdentities: AclNodeIdentity[] | null
-  Hash: Uint8Array | null
-}
+export const aclTokenListed = plainStruct('ACLTokenListStub', omit(aclToken.fields, 'Type', 'Rules', 'ExpirationTTL'))
 
-export interface AclBindingRule extends RaftIndex {
-  ID: string
-  Description: string
-  AuthMethod: string
-  Selector: string
-  BindType: string
-  BindName: string
-}
+export const aclPolicy = plainStruct('ACLPolicy', {
+  ID: always(string),
+  Name: always(string),
+  Description: always(string),
+  Rules: always(string),
+  /** The version of the rule syntax; 0 for the current one. */
+  Syntax: skipJson(integer),
+  Datacenters: list(string),
+  Hash: always(bytes),
+  ...RAFT_INDEX_FIELDS,
+})
+export interface AclPolicy extends Infer<typeof aclPolicy> {}
 
-export interface AclAuthMethod extends RaftIndex {
-  Name: string
-  Type: string
-  DisplayName: string
-  Description: string
-  MaxTokenTTL: Nanos
-  TokenLocality: string
-  Config: Record<string, Untyped> | null
-}
+export const aclPolicyListed = plainStruct('ACLPolicyListStub', {
+  ...omit(aclPolicy.fields, 'Rules', 'Syntax'),
+  Datacenters: always(list(string)),
+})
+
+export const aclRole = plainStruct('ACLRole', {
+  ID: always(string),
+  Name: always(string),
+  Description: always(string),
+  Policies: list(aclLink),
+  ...IDENTITIES,
+  Hash: always(bytes),
+  ...RAFT_INDEX_FIELDS,
+})
+export interface AclRole extends Infer<typeof aclRole> {}
+
+export const aclBindingRule = plainStruct('ACLBindingRule', {
+  ID: always(string),
+  Description: always(string),
+  AuthMethod: always(string),
+  Selector: always(string),
+  BindType: always(string),
+  BindName: always(string),
+  ...RAFT_INDEX_FIELDS,
+})
+export interface AclBindingRule extends Infer<typeof aclBindingRule> {}
+
+export const aclAuthMethod = withJsonOrder(
+  plainStruct('ACLAuthMethod', {
+    Name: always(string),
+    Type: always(string),
+    DisplayName: string,
+    Description: string,
+    MaxTokenTTL: duration,
+    TokenLocality: string,
+    Config: always(map(untyped)),
+    ...RAFT_INDEX_FIELDS,
+  }),
+  ['MaxTokenTTL'],
+)
+export interface AclAuthMethod extends Infer<typeof aclAuthMethod> {}
+
+export const aclAuthMethodListed = withJsonOrder(
+  plainStruct('ACLAuthMethodListStub', {
+    ...omit(aclAuthMethod.fields, 'Config'),
+    // Consul 1.8 does not list these.
+    MaxTokenTTL: sparse(duration),
+    TokenLocality: sparse(string),
+  }),
+  ['MaxTokenTTL'],
+)
 
 /** A token of the old system, as its commands and old snapshots say it. */
 export interface LegacyAcl extends RaftIndex {

@@ -1,213 +1,41 @@
-/** Nodes and the services on them: rows, commands, methods. */
+/** The requests and responses of the catalog. Its rows are defined in node.ts, service.ts and proxy.ts. */
+
 import type { WithOthers } from './fields.ts'
 import type { HealthCheck } from './health.ts'
+import type { Locality, Node } from './node.ts'
 import type { Imported, QueryMeta, QueryOptions, QuerySource, RaftIndex, ToDatacenter, WriteRequest } from './query.ts'
+import type { NodeService, ServiceNode } from './service.ts'
 
-/** Where in a cloud something runs. */
-export interface Locality {
-  Region: string
-  Zone: string
-}
+export type { Locality, Node } from './node.ts'
+export {
+  type AccessLogsConfig,
+  type ConnectProxyConfig,
+  type EnvoyExtension,
+  type ExposeConfig,
+  type ExposePath,
+  type MeshGatewayConfig,
+  NO_PROXY,
+  type TransparentProxyConfig,
+  type Upstream,
+} from './proxy.ts'
+export {
+  NO_CONNECT,
+  NO_SERVICE,
+  type NodeService,
+  type ServiceAddress,
+  type ServiceConnect,
+  type ServiceKind,
+  type ServiceNode,
+  type Weights,
+} from './service.ts'
 
-export interface Node extends RaftIndex, Imported, WithOthers {
-  /** A UUID, or "" for nodes registered by hand. */
-  ID: string
-  Node: string
-  Address: string
-  Datacenter: string
-  TaggedAddresses: Record<string, string> | null
-  Meta: Record<string, string> | null
-  Locality?: Locality
-}
-
-export interface ServiceAddress {
-  Address: string
-  Port: number
-}
-
-export interface Weights {
-  Passing: number
-  Warning: number
-}
-
-export type ServiceKind =
-  | ''
-  | 'connect-proxy'
-  | 'mesh-gateway'
-  | 'terminating-gateway'
-  | 'ingress-gateway'
-  | 'api-gateway'
-
-/** Any JSON-like value; numbers that came in as JSON stay floating point on the wire (docs/internals/msgpack.md). */
+/** Any JSON-like value. Numbers decoded from JSON stay floats in msgpack (docs/internals/msgpack.md). */
 export type Untyped = unknown
-
-export interface MeshGatewayConfig {
-  Mode: string
-}
-
-export interface ExposePath {
-  ListenerPort: number
-  Path: string
-  LocalPathPort: number
-  Protocol: string
-  ParsedFromCheck: boolean
-}
-
-export interface ExposeConfig {
-  Checks: boolean
-  Paths: ExposePath[] | null
-}
-
-export interface Upstream {
-  DestinationType: string
-  DestinationNamespace: string
-  DestinationName: string
-  Datacenter: string
-  LocalBindAddress: string
-  LocalBindPort: number
-  Config: Record<string, Untyped> | null
-  MeshGateway: MeshGatewayConfig
-  IngressHosts: string[] | null
-  /** Of Consul's other edition: kept, and it changes nothing. */
-  DestinationPartition?: string
-  DestinationPeer?: string
-  /** A socket to listen at, in place of address and port; its mode is octal. */
-  LocalBindSocketPath?: string
-  LocalBindSocketMode?: string
-  /** It comes from a configuration entry, not from the registration. */
-  CentrallyConfigured?: boolean
-}
-
-/** How a proxy is reached whose traffic is redirected to it. */
-export interface TransparentProxyConfig {
-  OutboundListenerPort: number
-  DialedDirectly: boolean
-}
-
-export interface AccessLogsConfig {
-  Enabled: boolean
-  DisableListenerLogs: boolean
-  Type: string
-  Path: string
-  JSONFormat: string
-  TextFormat: string
-}
-
-export interface EnvoyExtension {
-  Name: string
-  Required: boolean
-  Arguments: Record<string, Untyped> | null
-  ConsulVersion: string
-  EnvoyVersion: string
-}
-
-export interface ConnectProxyConfig {
-  DestinationServiceName: string
-  DestinationServiceID: string
-  LocalServiceAddress: string
-  LocalServicePort: number
-  Config: Record<string, Untyped> | null
-  Upstreams: Upstream[] | null
-  MeshGateway: MeshGatewayConfig
-  Expose: ExposeConfig
-  /** `direct` or `transparent`. */
-  Mode?: string
-  /** `strict` or `permissive`. Only configuration entries say it, and only proxies are told. */
-  MutualTLSMode?: string
-  TransparentProxy?: TransparentProxyConfig
-  LocalServiceSocketPath?: string
-  EnvoyExtensions?: EnvoyExtension[]
-  AccessLogs?: AccessLogsConfig
-}
-
-/** Of a service that is no proxy. Shared, so never changed. */
-export const NO_PROXY: ConnectProxyConfig = Object.freeze({
-  DestinationServiceName: '',
-  DestinationServiceID: '',
-  LocalServiceAddress: '',
-  LocalServicePort: 0,
-  Config: null,
-  Upstreams: null,
-  MeshGateway: Object.freeze({ Mode: '' }),
-  Expose: Object.freeze({ Checks: false, Paths: null }),
-})
-
-export interface ServiceConnect {
-  Native: boolean
-  /** A nested service definition, kept untouched: only the agent that registers it looks inside. */
-  SidecarService: Untyped | null
-}
-
-/** Of a service outside of the mesh. Shared, so never changed. */
-export const NO_CONNECT: ServiceConnect = Object.freeze({ Native: false, SidecarService: null })
-
-/** A service instance as registered, without its node. */
-export interface NodeService extends RaftIndex, Imported, WithOthers {
-  Kind: ServiceKind
-  ID: string
-  Service: string
-  Tags: string[] | null
-  Address: string
-  TaggedAddresses: Record<string, ServiceAddress> | null
-  Meta: Record<string, string> | null
-  Port: number
-  Weights: Weights | null
-  EnableTagOverride: boolean
-  Proxy: ConnectProxyConfig
-  Connect: ServiceConnect
-  LocallyRegisteredAsSidecar: boolean
-  /** In place of address and port. */
-  SocketPath?: string
-  Locality?: Locality
-}
-
-/** A service of which nothing was said. Shared, so never changed. */
-export const NO_SERVICE: NodeService = Object.freeze({
-  Kind: '',
-  ID: '',
-  Service: '',
-  Tags: null,
-  Address: '',
-  TaggedAddresses: null,
-  Meta: null,
-  Port: 0,
-  Weights: null,
-  EnableTagOverride: false,
-  Proxy: NO_PROXY,
-  Connect: NO_CONNECT,
-  LocallyRegisteredAsSidecar: false,
-  CreateIndex: 0,
-  ModifyIndex: 0,
-})
 
 /** The store's row for a service instance. */
 export interface ServiceRow {
   Node: string
   Service: NodeService
-}
-
-/** An instance with its node, as `Catalog.ServiceNodes` answers. */
-export interface ServiceNode extends RaftIndex, Imported {
-  ID: string
-  Node: string
-  Address: string
-  Datacenter: string
-  TaggedAddresses: Record<string, string> | null
-  NodeMeta: Record<string, string> | null
-  ServiceKind: ServiceKind
-  ServiceID: string
-  ServiceName: string
-  ServiceTags: string[] | null
-  ServiceAddress: string
-  ServiceTaggedAddresses: Record<string, ServiceAddress> | null
-  ServiceWeights: Weights
-  ServiceMeta: Record<string, string> | null
-  ServicePort: number
-  ServiceEnableTagOverride: boolean
-  ServiceProxy: ConnectProxyConfig
-  ServiceConnect: ServiceConnect
-  ServiceSocketPath?: string
-  ServiceLocality?: Locality
 }
 
 /** All or nothing: the node, then the service, then `Check`, then `Checks`. */

@@ -3,39 +3,24 @@
  * Source: agent/structs/check_type.go.
  */
 import type { Millis } from '../base/units.ts'
-import { type CheckStatus, type HealthCheckDefinition, NO_DEFINITION } from './health.ts'
+import { boolean, defaultsTo, type Infer, integer, plainStruct, zeroOf } from './fields.ts'
+import { ADDED_CHECK_SETTINGS, BASE_CHECK_SETTINGS, type CheckStatus, type HealthCheckDefinition } from './health.ts'
 
-export interface CheckRun extends HealthCheckDefinition {
-  /** So many good results in a row, and a failing check passes; 0 and 1 alike mean the first one. */
-  SuccessBeforePassing: number
-  /** So many bad results in a row, and the check warns; 0: as many as make it critical. */
-  FailuresBeforeWarning: number
-  /** So many bad results in a row, and the check is critical; 0 and 1 alike mean the first one. */
-  FailuresBeforeCritical: number
-  UDP: string
-  H2PING: string
-  /** On, unless told otherwise. */
-  H2PingUseTLS: boolean
-  OSService: string
-  TCPUseTLS: boolean
-  TLSServerName: string
-  DisableRedirects: boolean
-}
-
-/** Of a check that nobody runs. Shared, so never changed. */
-export const NO_RUN: CheckRun = Object.freeze({
-  ...NO_DEFINITION,
-  SuccessBeforePassing: 0,
-  FailuresBeforeWarning: 0,
-  FailuresBeforeCritical: 0,
-  UDP: '',
-  H2PING: '',
-  H2PingUseTLS: true,
-  OSService: '',
-  TCPUseTLS: false,
-  TLSServerName: '',
-  DisableRedirects: false,
+export const checkRun = plainStruct('CheckType', {
+  ...BASE_CHECK_SETTINGS,
+  /** Consecutive successes before a failing check passes; 0 means 1. */
+  SuccessBeforePassing: integer,
+  /** Consecutive failures before the check warns; 0 means `FailuresBeforeCritical`. */
+  FailuresBeforeWarning: integer,
+  /** Consecutive failures before the check is critical; 0 means 1. */
+  FailuresBeforeCritical: integer,
+  ...ADDED_CHECK_SETTINGS,
+  H2PingUseTLS: defaultsTo(true, boolean),
 })
+export interface CheckRun extends Infer<typeof checkRun> {}
+
+/** The settings of a check that no agent runs. Frozen and shared. */
+export const NO_RUN: CheckRun = zeroOf(checkRun)
 
 /**
  * What kind of check it is. Order and conditions: Consul's agent/structs/check_type.go, `Type`.

@@ -1,8 +1,13 @@
 /**
- * Consul's structs told as data: one table a struct, its fields in the order in which their JSON has them. TypeScript's
- * types are inferred from the tables, and what goes between them and the world is made of them: bytes
- * (wire/structs/fields.ts), JSON (wire/json/fields.ts), what users write by hand (serve/http/decode/weak-fields.ts), the
- * description of the API (serve/http/openapi/schemas) and the hash that tells contents apart (core/store/content-hash.ts).
+ * Field tables: one table per Consul struct. The TypeScript type is inferred from the table, and these are derived from it
+ * once, when their modules load:
+ *
+ * - msgpack (wire/structs/fields.ts), JSON (wire/json/fields.ts), OpenAPI schemas (serve/http/openapi/schemas)
+ * - decoders of HTTP bodies (wire/json/decode-fields.ts, serve/http/decode/weak-fields.ts), of configuration files
+ *   (agent/config/definition-fields.ts) and of persisted registrations (core/local/persisted-fields.ts)
+ * - filter selectors (core/filter/fields.ts), equality (model/field-tables.ts), hashes (model/config-entries/content-hash.ts)
+ *
+ * Fields are listed in JSON order. JSON omits an empty field unless it is marked `always` or is a struct.
  */
 import type { Nanos } from '../base/units.ts'
 import { type GoTime, ZERO_TIME } from './time.ts'
@@ -12,42 +17,66 @@ export type ScalarKind =
   | 'boolean'
   | 'integer'
   | 'uint32'
-  /** All 64 bits of it. */
+  /** A bigint, to keep all 64 bits. */
   | 'uint64'
   | 'float32'
-  /** A duration, whose JSON is the number of its nanoseconds. */
+  /** A duration whose JSON is a number of nanoseconds. */
   | 'nanos'
-  /** A duration, whose JSON is Go's text: "1m30s". */
+  /** A duration whose JSON is a Go duration string: "1m30s". */
   | 'duration'
   | 'bytes'
   | 'time'
   | 'untyped'
 
+export type FieldTable = Readonly<Record<string, Field>>
+
+export interface StructShape<F extends FieldTable = FieldTable> {
+  readonly kind: 'struct'
+  /** The name of the Go type, without its package. */
+  readonly name: string
+  readonly fields: F
+  /** The fields that come first in JSON, where its order differs from the table's. */
+  readonly jsonOrder?: readonly string[]
+}
+
 export type FieldShape =
   | { readonly kind: ScalarKind }
-  /** `services`: its keys are names of services, which the wire has as structs. */
+  /** `services`: a map keyed by service name, whose msgpack keys are structs. */
   | { readonly kind: 'list' | 'map' | 'services' | 'pointer'; readonly of: Field }
-  /** @param name Go's name of the type */
-  | { readonly kind: 'struct'; readonly name: string; readonly fields: Readonly<Record<string, Field>> }
+  | StructShape
 
-/** Exists for the compiler alone. */
+/** Carries the value type; there is no such property at run time. */
 declare const valueType: unique symbol
 
-export type Field<T = unknown> = FieldShape & {
+export type Field<T = unknown> = FieldShape & FieldOptions<T>
+
+export interface FieldOptions<T> {
   readonly [valueType]?: T
-  /** Its JSON is there even where it says nothing. */
+  /** Written to JSON even when empty. */
   readonly always?: boolean
-  /** No part of the struct on the wire; the reader knows it from what stands around. */
-  readonly skipWire?: boolean
-  /** Came after Consul 1.8: on the wire only where it says something, as servers of that version write the struct. */
+  /** An optional property: when empty, it is absent from the object and from msgpack. For fields added after Consul 1.8. */
+  readonly sparse?: boolean
+  /** Like `sparse` in msgpack, but the property is always present. */
   readonly wireOmitEmpty?: boolean
-  /** No part of the JSON. */
+  /** Not in msgpack; the decoder infers it from the enclosing message. */
+  readonly skipWire?: boolean
+  /** Not in JSON, and not selectable in filters. */
   readonly skipJson?: boolean
-  /** Another name that users may write, where it is not the usual one (`max_connections`). */
+  /** Not selectable in filters (`bexpr:"-"`). */
+  readonly skipFilter?: boolean
+  /** A list whose nil decodes as empty. */
+  readonly nonNull?: boolean
+  /** A string with few distinct values, which the msgpack decoder interns. */
+  readonly enumerated?: boolean
+  /** The Go type of a scalar, where the kind does not imply it. Decoding errors name it. */
+  readonly goType?: string
+  /** The value of a scalar that a definition leaves out, instead of zero. */
+  readonly default?: unknown
+  /** The name in HCL, where it is not the snake case of the field name. */
   readonly alias?: string
 }
 
-export type Infer<F> = F extends Field<infer T> ? T : never
+export type Infer<F> = F extends FieldOptions<infer T> ? T : never
 
 const scalar = <T>(kind: ScalarKind): Field<T> => ({ kind })
 
@@ -62,40 +91,80 @@ export const duration = scalar<Nanos>('duration')
 export const bytes = scalar<Uint8Array | null>('bytes')
 export const time = scalar<GoTime>('time')
 export const untyped = scalar<unknown>('untyped')
+/** Values outside of `T` are preserved, not rejected. */
+export const enumeration = <T extends string>(): Field<T> => ({ kind: 'string', enumerated: true })
 
 export const list = <T>(of: Field<T>): Field<T[] | null> => ({ kind: 'list', of })
+export const nonNullList = <T>(of: Field<T>): Field<T[]> => ({ kind: 'list', of, nonNull: true })
 export const map = <T>(of: Field<T>): Field<Record<string, T> | null> => ({ kind: 'map', of })
 export const byServiceName = <T>(of: Field<T>): Field<Record<string, T> | null> => ({ kind: 'services', of })
 export const pointer = <T>(of: Field<T>): Field<T | null> => ({ kind: 'pointer', of })
 
-export const always = <T>(field: Field<T>): Field<T> => ({ ...field, always: true })
-export const skipJson = <T>(field: Field<T>): Field<T> => ({ ...field, skipJson: true })
-export const skipWire = <T>(field: Field<T>): Field<T> => ({ ...field, skipWire: true })
-export function wireOmitEmpty<F extends Readonly<Record<string, Field>>>(fields: F): F {
+export const always = <F extends Field>(field: F): F => ({ ...field, always: true })
+export const sparse = <F extends Field>(field: F): F & Sparse => ({ ...field, sparse: true })
+export const skipWire = <F extends Field>(field: F): F => ({ ...field, skipWire: true })
+export const skipJson = <F extends Field>(field: F): F => ({ ...field, skipJson: true })
+export const skipFilter = <F extends Field>(field: F): F => ({ ...field, skipFilter: true })
+export const goType = <F extends Field>(name: string, field: F): F => ({ ...field, goType: name })
+export const alias = <F extends Field>(name: string, field: F): F => ({ ...field, alias: name })
+export const defaultsTo = <F extends Field>(value: Infer<F>, field: F): F => ({ ...field, default: value })
+
+export function wireOmitEmpty<F extends FieldTable>(fields: F): F {
   return Object.fromEntries(
     Object.entries(fields).map(([name, field]) => [name, { ...field, wireOmitEmpty: true }]),
   ) as F
 }
 
-export const alias = <T>(name: string, field: Field<T>): Field<T> => ({ ...field, alias: name })
-
-/** Fields that a later version of Consul wrote and this one does not know, by name: kept, and handed on with the others. */
+/** Unknown msgpack fields, written by a later version of Consul: preserved and encoded again. */
 export interface WithOthers {
   others?: Readonly<Record<string, unknown>>
 }
 
-/** The same of a message in protobuf: the bytes of those fields, tags and all. */
+/** The same for protobuf: the raw bytes of the unknown fields, including their tags. */
 export interface WithUnknown {
   unknown?: Uint8Array
 }
 
-type Struct<F> = { [K in keyof F]: Infer<F[K]> } & WithOthers
+export interface Sparse {
+  readonly sparse: true
+}
 
-export function struct<F extends Readonly<Record<string, Field>>>(
-  name: string,
-  fields: F,
-): Field<Struct<F>> & { fields: F } {
+type Flatten<T> = { [K in keyof T]: T[K] }
+
+/** The object type that a table describes. */
+export type Values<F> = Flatten<
+  { -readonly [K in keyof F as F[K] extends Sparse ? never : K]: Infer<F[K]> } & {
+    -readonly [K in keyof F as F[K] extends Sparse ? K : never]?: Infer<F[K]>
+  }
+>
+
+export type Struct<F extends FieldTable, T = Values<F>> = StructShape<F> & FieldOptions<T>
+export type AnyStruct = Struct<FieldTable, unknown>
+
+/** A struct whose type has `others`. */
+export function struct<F extends FieldTable>(name: string, fields: F): Struct<F, Values<F> & WithOthers> {
   return { kind: 'struct', name, fields }
+}
+
+/** A struct whose type hides `others`. Its msgpack codec preserves them all the same. */
+export function plainStruct<F extends FieldTable>(name: string, fields: F): Struct<F> {
+  return { kind: 'struct', name, fields }
+}
+
+/** Moves `names` to the front in JSON, as a custom `MarshalJSON` does with the fields that it shadows. */
+export function withJsonOrder<S extends AnyStruct>(shape: S, names: readonly (keyof S['fields'] & string)[]): S {
+  return { ...shape, jsonOrder: names }
+}
+
+/** The name of a field in HCL: `TLSMinVersion` is `tls_min_version`. */
+export function hclName(name: string, field: Field): string {
+  return (
+    field.alias ??
+    name
+      .replace(/([a-z])([A-Z0-9])/g, '$1_$2')
+      .replace(/([A-Z])([A-Z][a-z])/g, '$1_$2')
+      .toLowerCase()
+  )
 }
 
 const ZEROS: Record<ScalarKind, unknown> = {
@@ -112,7 +181,34 @@ const ZEROS: Record<ScalarKind, unknown> = {
   untyped: null,
 }
 
-/** Of a struct, some fields; so also of those in it. */
+const NO_ITEMS = Object.freeze([])
+const structZeros = new WeakMap<FieldTable, object>()
+
+/** The value of a field that is not set. That of a struct has no sparse fields, and is frozen and shared. */
+export function zeroOf<T>(field: Field<T>): T {
+  switch (field.kind) {
+    case 'struct':
+      return structZero(field.fields) as T
+    case 'list':
+    case 'map':
+    case 'services':
+    case 'pointer':
+      return (field.nonNull ? NO_ITEMS : null) as T
+    default:
+      return (field.default ?? ZEROS[field.kind]) as T
+  }
+}
+
+function structZero(fields: FieldTable): object {
+  let zero = structZeros.get(fields)
+  if (zero === undefined) {
+    const required = Object.entries(fields).filter(([, field]) => !field.sparse)
+    zero = Object.freeze(Object.fromEntries(required.map(([name, field]) => [name, zeroOf(field)])))
+    structZeros.set(fields, zero)
+  }
+  return zero
+}
+
 export type DeepPartial<T> = T extends string | number | bigint | boolean | Uint8Array | GoTime
   ? T
   : T extends readonly (infer I)[]
@@ -121,7 +217,7 @@ export type DeepPartial<T> = T extends string | number | bigint | boolean | Uint
       ? { [K in keyof T]?: DeepPartial<T[K]> }
       : T
 
-/** The whole value that a part of it stands for: what is not said says nothing. */
+/** A deep copy of `part` in which every missing field has its zero value. */
 export function withDefaults<T>(field: Field<T>, part?: DeepPartial<NoInfer<T>>): T {
   return fillDefaults(field, part) as T
 }
@@ -129,7 +225,7 @@ export function withDefaults<T>(field: Field<T>, part?: DeepPartial<NoInfer<T>>)
 function fillDefaults(field: Field, part: unknown): unknown {
   switch (field.kind) {
     case 'list':
-      return (part as unknown[] | null | undefined)?.map((each) => fillDefaults(field.of, each)) ?? null
+      return (part as unknown[] | null | undefined)?.map((each) => fillDefaults(field.of, each)) ?? zeroOf(field)
     case 'map':
     case 'services':
       if (part === undefined || part === null) return null
@@ -138,10 +234,12 @@ function fillDefaults(field: Field, part: unknown): unknown {
       return part === undefined || part === null ? null : fillDefaults(field.of, part)
     case 'struct': {
       const given = (part ?? {}) as Record<string, unknown>
-      const entries = Object.entries(field.fields).map(([name, each]) => [name, fillDefaults(each, given[name])])
+      const entries = Object.entries(field.fields)
+        .filter(([name, each]) => !each.sparse || given[name] !== undefined)
+        .map(([name, each]) => [name, fillDefaults(each, given[name])])
       return { ...given, ...Object.fromEntries(entries) }
     }
     default:
-      return part ?? ZEROS[field.kind]
+      return part ?? zeroOf(field)
   }
 }

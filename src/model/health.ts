@@ -1,103 +1,180 @@
-/** Health checks: their rows. What may be asked of them: health-methods.ts. */
-import type { Nanos } from '../base/units.ts'
-import type { WithOthers } from './fields.ts'
-import type { Imported, RaftIndex } from './query.ts'
+/** Field tables of health checks. Their RPC methods are in health-methods.ts. */
+import { allSparse, drop, keep, view } from './field-tables.ts'
+import {
+  alias,
+  always,
+  boolean,
+  duration,
+  goType,
+  type Infer,
+  integer,
+  list,
+  map,
+  nanos,
+  nonNullList,
+  plainStruct,
+  skipFilter,
+  sparse,
+  string,
+  struct,
+  withJsonOrder,
+  zeroOf,
+} from './fields.ts'
+import { RAFT_INDEX_FIELDS, TENANCY_FIELDS } from './node.ts'
 
 export type CheckStatus = 'passing' | 'warning' | 'critical'
 
-/** How the check is run, kept with it for those who read the catalog. */
-export interface HealthCheckDefinition {
-  HTTP: string
-  TLSSkipVerify: boolean
-  Header: Record<string, string[]> | null
-  Method: string
-  Body: string
-  TCP: string
-  Interval: Nanos
-  OutputMaxSize: number
-  Timeout: Nanos
-  DeregisterCriticalServiceAfter: Nanos
-  ScriptArgs: string[] | null
-  DockerContainerID: string
-  Shell: string
-  GRPC: string
-  GRPCUseTLS: boolean
-  AliasNode: string
-  AliasService: string
-  TTL: Nanos
-  /** "host:port" that gets a datagram. */
-  UDP?: string
-  /** "host:port" that gets an HTTP/2 ping. */
-  H2PING?: string
-  H2PingUseTLS?: boolean
-  /** Name of a service of the operating system. */
-  OSService?: string
-  TCPUseTLS?: boolean
-  /** The name that the certificate must carry; "" for the host of the target. */
-  TLSServerName?: string
-  /** An HTTP answer that points elsewhere is the answer. */
-  DisableRedirects?: boolean
+/** How a check is run: the fields that Consul 1.8 has. */
+export const BASE_CHECK_SETTINGS = {
+  HTTP: string,
+  TLSSkipVerify: boolean,
+  Header: map(nonNullList(string)),
+  Method: string,
+  Body: string,
+  TCP: string,
+  Interval: duration,
+  OutputMaxSize: integer,
+  Timeout: duration,
+  DeregisterCriticalServiceAfter: duration,
+  ScriptArgs: alias('args', list(string)),
+  DockerContainerID: string,
+  Shell: string,
+  GRPC: string,
+  GRPCUseTLS: boolean,
+  AliasNode: string,
+  AliasService: string,
+  TTL: nanos,
 }
 
-/** Of a check that nobody runs. Shared, so never changed. */
-export const NO_DEFINITION: HealthCheckDefinition = Object.freeze({
-  HTTP: '',
-  TLSSkipVerify: false,
-  Header: null,
-  Method: '',
-  Body: '',
-  TCP: '',
-  Interval: 0,
-  OutputMaxSize: 0,
-  Timeout: 0,
-  DeregisterCriticalServiceAfter: 0,
-  ScriptArgs: null,
-  DockerContainerID: '',
-  Shell: '',
-  GRPC: '',
-  GRPCUseTLS: false,
-  AliasNode: '',
-  AliasService: '',
-  TTL: 0,
-})
-
-export interface HealthCheck extends RaftIndex, Imported, WithOthers {
-  Node: string
-  CheckID: string
-  Name: string
-  /** Any text is kept; the three of `CheckStatus` mean something. */
-  Status: string
-  Notes: string
-  Output: string
-  /** "" for a check of the node itself. */
-  ServiceID: string
-  ServiceName: string
-  ServiceTags: string[] | null
-  Type: string
-  Definition: HealthCheckDefinition
-  /** As the agent that runs it tells them: durations as Go writes them. */
-  Interval?: string
-  Timeout?: string
-  /** Where a proxy lets the agent through to what is checked. */
-  ExposedPort?: number
+/** The fields added since, which are sparse in the catalog. New ones go here. */
+export const ADDED_CHECK_SETTINGS = {
+  /** "host:port" to send a datagram to. */
+  UDP: string,
+  /** "host:port" to send an HTTP/2 ping to. */
+  H2PING: string,
+  H2PingUseTLS: boolean,
+  /** The name of an operating system service. */
+  OSService: string,
+  TCPUseTLS: boolean,
+  /** The name that the certificate must have; "" for the target's host. */
+  TLSServerName: string,
+  /** Do not follow HTTP redirects. */
+  DisableRedirects: boolean,
 }
 
-/** A check of which nothing was said. Shared, so never changed. */
-export const NO_CHECK: HealthCheck = Object.freeze({
-  Node: '',
-  CheckID: '',
-  Name: '',
-  Status: '',
-  Notes: '',
-  Output: '',
-  ServiceID: '',
-  ServiceName: '',
-  ServiceTags: null,
-  Type: '',
-  Definition: NO_DEFINITION,
-  CreateIndex: 0,
-  ModifyIndex: 0,
+export const healthCheckDefinition = withJsonOrder(
+  plainStruct('HealthCheckDefinition', { ...BASE_CHECK_SETTINGS, ...allSparse(ADDED_CHECK_SETTINGS) }),
+  [
+    'Interval',
+    'OutputMaxSize',
+    'Timeout',
+    'DeregisterCriticalServiceAfter',
+    'HTTP',
+    'TLSServerName',
+    'TLSSkipVerify',
+    'Header',
+    'Method',
+    'Body',
+    'DisableRedirects',
+    'TCP',
+    'TCPUseTLS',
+    'UDP',
+    'H2PING',
+    'OSService',
+    'H2PingUseTLS',
+  ],
+)
+/** How a check is run, as the catalog stores it. */
+export interface HealthCheckDefinition extends Infer<typeof healthCheckDefinition> {}
+
+export const checkId = goType('types.CheckID', string)
+
+export const healthCheck = struct('HealthCheck', {
+  Node: always(string),
+  CheckID: always(checkId),
+  Name: always(string),
+  /** Any string is stored; only the values of `CheckStatus` have a meaning. */
+  Status: always(string),
+  Notes: always(string),
+  Output: always(string),
+  /** "" for a node check. */
+  ServiceID: always(string),
+  ServiceName: always(string),
+  ServiceTags: always(list(string)),
+  Type: always(string),
+  /** A Go duration string, reported by the agent that runs the check. */
+  Interval: sparse(always(string)),
+  Timeout: sparse(always(string)),
+  /** The port on which a proxy exposes the check's target. */
+  ExposedPort: sparse(always(integer)),
+  /** The peering that imported it. */
+  PeerName: sparse(string),
+  Definition: skipFilter(healthCheckDefinition),
+  ...RAFT_INDEX_FIELDS,
 })
+export interface HealthCheck extends Infer<typeof healthCheck> {}
+
+/** The definition of a check that no agent runs. Frozen and shared. */
+export const NO_DEFINITION: HealthCheckDefinition = zeroOf(healthCheckDefinition)
+/** The empty check. Frozen and shared. */
+export const NO_CHECK: HealthCheck = zeroOf(healthCheck)
+
+/** `api.HealthCheckDefinition`, which omits nothing. */
+const apiCheckDefinition = plainStruct(
+  'HealthCheckDefinition',
+  view(healthCheckDefinition.fields, {
+    Interval: always(duration),
+    Timeout: always(duration),
+    DeregisterCriticalServiceAfter: always(duration),
+    HTTP: always(string),
+    Header: always(BASE_CHECK_SETTINGS.Header),
+    Method: always(string),
+    Body: always(string),
+    TLSServerName: sparse(always(string)),
+    TLSSkipVerify: always(boolean),
+    TCP: always(string),
+    TCPUseTLS: sparse(always(boolean)),
+    UDP: sparse(always(string)),
+    GRPC: always(string),
+    OSService: sparse(always(string)),
+    GRPCUseTLS: always(boolean),
+    OutputMaxSize: drop,
+    ScriptArgs: drop,
+    DockerContainerID: drop,
+    Shell: drop,
+    AliasNode: drop,
+    AliasService: drop,
+    TTL: drop,
+    H2PING: drop,
+    H2PingUseTLS: drop,
+    DisableRedirects: drop,
+  }),
+)
+
+/** `api.HealthCheck`: a check as watches and the agent's health endpoints encode it. */
+export const apiHealthCheck = plainStruct(
+  'HealthCheck',
+  view(healthCheck.fields, {
+    Node: keep,
+    CheckID: keep,
+    Name: keep,
+    Status: keep,
+    Notes: keep,
+    Output: keep,
+    ServiceID: keep,
+    ServiceName: keep,
+    ServiceTags: keep,
+    Type: keep,
+    Interval: drop,
+    Timeout: drop,
+    ...TENANCY_FIELDS,
+    ExposedPort: keep,
+    PeerName: keep,
+    Definition: apiCheckDefinition,
+    CreateIndex: keep,
+    ModifyIndex: keep,
+  }),
+)
 
 /** Check id of the leader's own judgement of a member, by gossip. */
 export const SERF_HEALTH = 'serfHealth'

@@ -6,6 +6,9 @@
 
 import { serviceDefaults } from '../../model/config-entries/proxy.ts'
 import type { Field as StructField } from '../../model/fields.ts'
+import { healthCheck } from '../../model/health.ts'
+import { node } from '../../model/node.ts'
+import { nodeService, serviceNode } from '../../model/service.ts'
 
 export type Field =
   | { kind: 'text' }
@@ -25,111 +28,14 @@ const list = (of: Field): Field => ({ kind: 'list', of })
 const map = (of: Field): Field => ({ kind: 'map', of })
 const struct = (fields: Fields): Field => ({ kind: 'struct', fields })
 
-const addresses = map(struct({ Address: text, Port: int }))
-const weights = struct({ Passing: int, Warning: int })
-const meshGateway = struct({ Mode: text })
-const expose = struct({
-  Checks: bool,
-  Paths: list(struct({ ListenerPort: int, Path: text, LocalPathPort: int, Protocol: text, ParsedFromCheck: bool })),
-})
-const upstreams = list(
-  struct({
-    DestinationType: text,
-    DestinationNamespace: text,
-    DestinationPartition: text,
-    DestinationPeer: text,
-    DestinationName: text,
-    Datacenter: text,
-    LocalBindAddress: text,
-    LocalBindPort: int,
-    LocalBindSocketPath: text,
-    LocalBindSocketMode: text,
-    MeshGateway: meshGateway,
-  }),
-)
-const proxy = struct({
-  DestinationServiceName: text,
-  DestinationServiceID: text,
-  LocalServiceAddress: text,
-  LocalServicePort: int,
-  LocalServiceSocketPath: text,
-  Mode: text,
-  TransparentProxy: struct({ OutboundListenerPort: int, DialedDirectly: bool }),
-  Upstreams: upstreams,
-  MeshGateway: meshGateway,
-  Expose: expose,
-})
-const connect = struct({ Native: bool })
-
-export const NODE_FIELDS: Fields = {
-  ID: text,
-  Node: text,
-  Address: text,
-  Datacenter: text,
-  PeerName: text,
-  TaggedAddresses: map(text),
-  Meta: map(text),
-}
-
-export const NODE_SERVICE_FIELDS: Fields = {
-  Kind: text,
-  ID: text,
-  Service: text,
-  Tags: list(text),
-  Address: text,
-  TaggedAddresses: addresses,
-  Meta: map(text),
-  Port: int,
-  SocketPath: text,
-  Weights: weights,
-  EnableTagOverride: bool,
-  Proxy: proxy,
-  Connect: connect,
-  PeerName: text,
-}
+export const NODE_FIELDS: Fields = fieldsFrom(node)
+export const NODE_SERVICE_FIELDS: Fields = fieldsFrom(nodeService)
 
 /** A service as its own agent tells of it: the same names, in another structure. */
 export const AGENT_SERVICE_FIELDS: Fields = NODE_SERVICE_FIELDS
 
-export const SERVICE_NODE_FIELDS: Fields = {
-  ID: text,
-  Node: text,
-  Address: text,
-  Datacenter: text,
-  TaggedAddresses: map(text),
-  NodeMeta: map(text),
-  ServiceKind: text,
-  ServiceID: text,
-  ServiceName: text,
-  ServiceTags: list(text),
-  ServiceAddress: text,
-  ServiceTaggedAddresses: addresses,
-  ServiceWeights: weights,
-  ServiceMeta: map(text),
-  ServicePort: int,
-  ServiceSocketPath: text,
-  ServiceEnableTagOverride: bool,
-  ServiceProxy: proxy,
-  ServiceConnect: connect,
-  PeerName: text,
-}
-
-export const HEALTH_CHECK_FIELDS: Fields = {
-  Node: text,
-  CheckID: text,
-  Name: text,
-  Status: text,
-  Notes: text,
-  Output: text,
-  ServiceID: text,
-  ServiceName: text,
-  ServiceTags: list(text),
-  Type: text,
-  Interval: text,
-  Timeout: text,
-  ExposedPort: int,
-  PeerName: text,
-}
+export const SERVICE_NODE_FIELDS: Fields = fieldsFrom(serviceNode)
+export const HEALTH_CHECK_FIELDS: Fields = fieldsFrom(healthCheck)
 
 /** A member of gossip. */
 export const MEMBER_FIELDS: Fields = {
@@ -186,6 +92,7 @@ function fieldsFrom(field: StructField): Fields {
 }
 
 function fieldFrom(field: StructField): Field | undefined {
+  if (field.skipFilter || field.skipJson) return undefined
   switch (field.kind) {
     case 'struct':
       return struct(fieldsFrom(field))

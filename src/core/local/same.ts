@@ -3,9 +3,12 @@
  * to every reader, and a difference that survives the journey would be sent again with each comparison.
  * Source: Consul's agent/structs, `IsSame` of NodeService and HealthCheck.
  */
+
 import { fold } from '../../base/text.ts'
 import type { Node, NodeService } from '../../model/catalog.ts'
-import type { HealthCheck } from '../../model/health.ts'
+import { type Equal, equalityOf, omit } from '../../model/field-tables.ts'
+import { type HealthCheck, healthCheck } from '../../model/health.ts'
+import { SERVICE_SETTINGS } from '../../model/service.ts'
 import type { LocalSettings } from './messages.ts'
 
 const VIRTUAL = 'consul-virtual'
@@ -19,12 +22,11 @@ export function sameNodeInfo(node: Node | null, settings: LocalSettings): boolea
   )
 }
 
-export function sameService(a: NodeService, b: NodeService): boolean {
-  return (
-    SERVICE_FIELDS.every((field) => sameData(a[field], b[field])) &&
-    sameData(withoutVirtual(a.TaggedAddresses), withoutVirtual(b.TaggedAddresses))
-  )
-}
+export const sameService: Equal<NodeService> = equalityOf(
+  SERVICE_SETTINGS,
+  { TaggedAddresses: (a, b) => sameData(withoutVirtual(a), withoutVirtual(b)) },
+  sameData,
+)
 
 /** Virtual addresses are the servers' to give. */
 function withoutVirtual(addresses: NodeService['TaggedAddresses']): NodeService['TaggedAddresses'] {
@@ -33,41 +35,17 @@ function withoutVirtual(addresses: NodeService['TaggedAddresses']): NodeService[
   return Object.fromEntries(Object.entries(addresses ?? {}).filter(([name]) => !name.startsWith(VIRTUAL)))
 }
 
-/** @param withOutput false while the output waits to be sent */
+const sameCheckFields = equalityOf(
+  omit(healthCheck.fields, 'Output', 'Type', 'ExposedPort', 'PeerName', 'CreateIndex', 'ModifyIndex'),
+  // The catalog keeps a check's original spelling of the node name.
+  { Node: (a, b) => fold(a) === fold(b) },
+  sameData,
+)
+
+/** @param withOutput false while an output update is deferred */
 export function sameCheck(a: HealthCheck, b: HealthCheck, withOutput: boolean): boolean {
-  // The catalog keeps a check's spelling of the node name, however often another is sent.
-  if (fold(a.Node) !== fold(b.Node)) return false
-  return CHECK_FIELDS.every((field) => sameData(a[field], b[field])) && (!withOutput || a.Output === b.Output)
+  return sameCheckFields(a, b) && (!withOutput || a.Output === b.Output)
 }
-
-const SERVICE_FIELDS = [
-  'ID',
-  'Service',
-  'Tags',
-  'Address',
-  'Port',
-  'Weights',
-  'Meta',
-  'EnableTagOverride',
-  'Kind',
-  'Proxy',
-  'Connect',
-  'SocketPath',
-  'Locality',
-] as const satisfies (keyof NodeService)[]
-
-const CHECK_FIELDS = [
-  'CheckID',
-  'Name',
-  'Status',
-  'Notes',
-  'ServiceID',
-  'ServiceName',
-  'ServiceTags',
-  'Definition',
-  'Interval',
-  'Timeout',
-] as const satisfies (keyof HealthCheck)[]
 
 export function sameData(a: unknown, b: unknown): boolean {
   if (a === b) return true

@@ -1,7 +1,7 @@
 /** What configuration entries of several kinds are made of. */
+
 import {
   always,
-  boolean,
   type Field,
   type Infer,
   integer,
@@ -13,9 +13,9 @@ import {
   struct,
   uint32,
   uint64,
-  untyped,
   wireOmitEmpty,
 } from '../fields.ts'
+import * as proxy from '../proxy.ts'
 
 /** The kind of an entry, and its name. */
 export const headOf = <K extends string>(_kind: K) => ({
@@ -29,33 +29,14 @@ export const HASH = wireOmitEmpty({ Hash: uint64 })
 export const INDEXES = { CreateIndex: always(integer), ModifyIndex: always(integer) }
 export const TAIL = { ...META, ...HASH, ...INDEXES }
 
-export const meshGateway = struct('MeshGatewayConfig', { Mode: string })
-
-export const expose = struct('ExposeConfig', {
-  Checks: boolean,
-  Paths: list(
-    struct('ExposePath', {
-      ListenerPort: integer,
-      Path: string,
-      LocalPathPort: integer,
-      Protocol: string,
-      ParsedFromCheck: always(boolean),
-    }),
-  ),
+// The tables of service registrations, with `others` in their types.
+export const meshGateway = struct(proxy.meshGatewayConfig.name, proxy.meshGatewayConfig.fields)
+export const expose = struct(proxy.exposeConfig.name, {
+  ...proxy.exposeConfig.fields,
+  Paths: list(struct(proxy.exposePath.name, proxy.exposePath.fields)),
 })
-
-export const transparentProxy = struct('TransparentProxyConfig', {
-  OutboundListenerPort: integer,
-  DialedDirectly: boolean,
-})
-
-export const envoyExtension = struct('EnvoyExtension', {
-  Name: always(string),
-  Required: always(boolean),
-  Arguments: always(map(untyped)),
-  ConsulVersion: always(string),
-  EnvoyVersion: always(string),
-})
+export const transparentProxy = struct(proxy.transparentProxyConfig.name, proxy.transparentProxyConfig.fields)
+export const envoyExtension = struct(proxy.envoyExtension.name, proxy.envoyExtension.fields)
 export type EnvoyExtension = Infer<typeof envoyExtension>
 
 /** When a proxy stops sending requests to an instance that fails them. */

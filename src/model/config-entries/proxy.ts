@@ -15,6 +15,7 @@ import {
   untyped,
   wireOmitEmpty,
 } from '../fields.ts'
+import { accessLogsConfig } from '../proxy.ts'
 import {
   envoyExtension,
   expose,
@@ -81,14 +82,7 @@ export const serviceDefaults = struct('ServiceConfigEntry', {
 })
 export type ServiceDefaults = Infer<typeof serviceDefaults>
 
-export const accessLogs = struct('AccessLogsConfig', {
-  Enabled: boolean,
-  DisableListenerLogs: boolean,
-  Type: string,
-  Path: string,
-  JSONFormat: string,
-  TextFormat: string,
-})
+export const accessLogs = struct(accessLogsConfig.name, accessLogsConfig.fields)
 
 export const proxyDefaults = struct('ProxyConfigEntry', {
   ...headOf('proxy-defaults'),

@@ -26,6 +26,7 @@ import {
   bool,
   duration,
   type Field,
+  fullMessage,
   int,
   json,
   map,
@@ -48,9 +49,9 @@ const raftIndex = message<RaftIndex>({ CreateIndex: uint(1), ModifyIndex: uint(2
 /** Of what the open version of Consul leaves empty. */
 const nothing = message<object>({})
 
-const locality = message<Locality>({ Region: text(1), Zone: text(2) })
+const locality = fullMessage<Locality>({ Region: text(1), Zone: text(2) })
 
-const node = message<Node>(
+const node = fullMessage<Node, keyof RaftIndex>(
   {
     ID: text(1),
     Node: text(2),
@@ -64,9 +65,9 @@ const node = message<Node>(
   [[7, raftIndex]],
 )
 
-const meshGateway = message<MeshGatewayConfig>({ Mode: text(1) })
+const meshGateway = fullMessage<MeshGatewayConfig>({ Mode: text(1) })
 
-const upstream = message<Upstream>({
+const upstream = fullMessage<Upstream, 'IngressHosts'>({
   DestinationType: text(1),
   DestinationNamespace: text(2),
   DestinationName: text(3),
@@ -82,7 +83,7 @@ const upstream = message<Upstream>({
   DestinationPeer: text(13),
 })
 
-const exposePath = message<ExposePath>({
+const exposePath = fullMessage<ExposePath>({
   ListenerPort: int(1),
   Path: text(2),
   LocalPathPort: int(3),
@@ -90,7 +91,7 @@ const exposePath = message<ExposePath>({
   ParsedFromCheck: bool(5),
 })
 
-const accessLogs = message<AccessLogsConfig>({
+const accessLogs = fullMessage<AccessLogsConfig>({
   Enabled: bool(1),
   DisableListenerLogs: bool(2),
   Type: text(3),
@@ -99,7 +100,7 @@ const accessLogs = message<AccessLogsConfig>({
   TextFormat: text(6),
 })
 
-const extension = message<EnvoyExtension>({
+const extension = fullMessage<EnvoyExtension>({
   Name: text(1),
   Required: bool(2),
   Arguments: json(3),
@@ -107,7 +108,7 @@ const extension = message<EnvoyExtension>({
   EnvoyVersion: text(5),
 })
 
-const proxy = message<ConnectProxyConfig>({
+const proxy = fullMessage<ConnectProxyConfig, 'MutualTLSMode'>({
   DestinationServiceName: text(1),
   DestinationServiceID: text(2),
   LocalServiceAddress: text(3),
@@ -115,18 +116,18 @@ const proxy = message<ConnectProxyConfig>({
   Config: json(5),
   Upstreams: messages(6, upstream),
   MeshGateway: present(7, meshGateway),
-  Expose: present(8, message<ExposeConfig>({ Checks: bool(1), Paths: messages(2, exposePath) })),
+  Expose: present(8, fullMessage<ExposeConfig>({ Checks: bool(1), Paths: messages(2, exposePath) })),
   Mode: text(9),
   TransparentProxy: presentOrEmpty(
     10,
-    message<TransparentProxyConfig>({ OutboundListenerPort: int(1), DialedDirectly: bool(2) }),
+    fullMessage<TransparentProxyConfig>({ OutboundListenerPort: int(1), DialedDirectly: bool(2) }),
   ),
   LocalServiceSocketPath: text(11),
   EnvoyExtensions: someMessages(12, extension),
   AccessLogs: presentOrEmpty(13, accessLogs),
 })
 
-const service = message<NodeService>(
+const service = fullMessage<NodeService, 'LocallyRegisteredAsSidecar' | keyof RaftIndex>(
   {
     Kind: text(1),
     ID: text(2),
@@ -135,11 +136,11 @@ const service = message<NodeService>(
     Address: text(5),
     Meta: map(6, text(2)),
     Port: int(7),
-    Weights: optional(8, message<Weights>({ Passing: int(1), Warning: int(2) })),
+    Weights: optional(8, fullMessage<Weights>({ Passing: int(1), Warning: int(2) })),
     EnableTagOverride: bool(9),
     Proxy: present(11, proxy),
-    Connect: present(12, message<ServiceConnect>({ Native: bool(1) })),
-    TaggedAddresses: map(15, present(2, message<ServiceAddress>({ Address: text(1), Port: int(2) }))),
+    Connect: present(12, fullMessage<ServiceConnect, 'SidecarService'>({ Native: bool(1) })),
+    TaggedAddresses: map(15, present(2, fullMessage<ServiceAddress>({ Address: text(1), Port: int(2) }))),
     SocketPath: text(17),
     PeerName: text(18),
     Locality: maybe(19, locality),
@@ -161,7 +162,7 @@ const values: Field<string[]> = (() => {
   }
 })()
 
-const definition = message<HealthCheckDefinition>({
+const definition = fullMessage<HealthCheckDefinition>({
   HTTP: text(1),
   TLSSkipVerify: bool(2),
   Header: map(3, values),
@@ -189,7 +190,7 @@ const definition = message<HealthCheckDefinition>({
   TCPUseTLS: bool(25),
 })
 
-const check = message<HealthCheck>(
+const check = fullMessage<HealthCheck, keyof RaftIndex>(
   {
     Node: text(1),
     CheckID: text(2),

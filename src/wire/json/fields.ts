@@ -1,8 +1,8 @@
 /** The JSON of structs that are told as data (model/fields.ts): their fields in order, without those that say nothing. */
 import { formatGoDuration } from '../../base/go-duration.ts'
-import type { Field, Infer, ScalarKind } from '../../model/fields.ts'
+import { type Field, type Infer, type ScalarKind, type StructShape, zeroOf } from '../../model/fields.ts'
 import { type GoTime, isZeroTime } from '../../model/time.ts'
-import { jsonBytes, jsonMap, jsonText, jsonValue } from './json.ts'
+import { jsonBytes, jsonMap, jsonText, jsonTexts, jsonValue } from './json.ts'
 
 type Write<T> = (value: T) => string
 
@@ -20,64 +20,126 @@ const SCALARS: { [K in ScalarKind]: Write<never> } = {
   untyped: (value: unknown) => jsonValue(value),
 }
 
-/** Writes compact JSON. Made once for each struct, when the module loads. */
-export function jsonOf<F extends Field>(field: F): Write<Infer<F>> {
-  return anyJsonOf(field) as Write<unknown>
+export interface JsonOptions<T> {
+  /** Whether structs end with the unknown fields that they preserved (`others`). Default: true. */
+  others?: boolean
+  /** Encoders of single fields of the outermost struct. They must be pure. */
+  overrides?: { readonly [K in keyof T]?: Write<T[K]> }
 }
 
-function anyJsonOf(field: Field): Write<never> {
+/** An encoder of compact JSON. Create it once; it is compiled on first use, which keeps startup fast. */
+export function jsonOf<F extends Field>(field: F, options: JsonOptions<Infer<F>> = {}): Write<Infer<F>> {
+  let write: Write<unknown> | undefined
+  return (value) => {
+    write ??= anyJsonOf(field, options.others ?? true, options.overrides as Overrides | undefined)
+    return write(value)
+  }
+}
+
+type Overrides = Readonly<Record<string, Write<unknown> | undefined>>
+
+function anyJsonOf(field: Field, others: boolean, overrides: Overrides = {}): Write<unknown> {
   switch (field.kind) {
     case 'list': {
-      const item = anyJsonOf(field.of) as Write<unknown>
-      return (values: unknown[] | null) =>
-        values === null ? 'null' : `[${values.map((each) => item(each)).join(',')}]`
+      if (field.of.kind === 'string') return jsonTexts as Write<unknown>
+      const item = anyJsonOf(field.of, others)
+      return (values) => (values === null ? 'null' : `[${(values as unknown[]).map(item).join(',')}]`)
     }
     case 'services': {
-      const item = anyJsonOf(field.of) as Write<unknown>
-      return (values: Record<string, unknown> | null) => jsonMap(values ?? {}, item)
+      const item = anyJsonOf(field.of, others)
+      return (values) => jsonMap((values ?? {}) as Row, item)
     }
     case 'map': {
-      const item = anyJsonOf(field.of) as Write<unknown>
-      return (values: Record<string, unknown> | null) => jsonMap(values, item)
+      const item = anyJsonOf(field.of, others)
+      return (values) => jsonMap(values as Row | null, item)
     }
     case 'pointer': {
-      const inner = anyJsonOf(field.of) as Write<unknown>
-      return (value: unknown) => (value === null ? 'null' : inner(value))
+      const target = anyJsonOf(field.of, others)
+      return (value) => (value === null ? 'null' : target(value))
     }
     case 'struct':
-      return structJson(field.fields)
+      return structJson(field, others, overrides) as Write<unknown>
     default:
-      return SCALARS[field.kind]
+      return SCALARS[field.kind] as Write<unknown>
   }
 }
 
-function structJson(fields: Readonly<Record<string, Field>>): Write<never> {
-  const slots = Object.entries(fields)
-    .filter(([, { skipJson }]) => skipJson !== true)
-    .map(([name, field]) => ({
-      name,
-      key: `${jsonText(name)}:`,
-      write: anyJsonOf(field) as Write<unknown>,
-      always: field.always === true || field.kind === 'struct',
-      isEmpty: emptinessOf(field),
-    }))
-  return (value: Record<string, unknown>) => {
-    const parts: string[] = []
-    for (const { name, key, write, always, isEmpty } of slots) {
-      const held = value[name]
-      if (always || !isEmpty(held)) parts.push(key + write(held))
-    }
-    for (const [name, other] of Object.entries((value.others ?? {}) as object)) {
-      if (!isEmpty(other)) parts.push(`${jsonText(name)}:${jsonValue(other)}`)
-    }
-    return `{${parts.join(',')}}`
-  }
+type Row = Record<string, unknown>
+
+/** A field of a struct, with all that is known before a value is. */
+interface Slot {
+  name: string
+  write: Write<unknown>
+  /** Most fields of most rows are zero, so their JSON is prepared: undefined if the field is then omitted. */
+  zero: unknown
+  zeroJson: string | undefined
+  /** Set if values other than `zero` are omitted too, such as empty lists. */
+  isEmpty: ((value: unknown) => boolean) | undefined
 }
 
-function emptinessOf({ kind }: Field): (value: unknown) => boolean {
-  // What is behind a pointer says something by being there.
-  if (kind === 'pointer') return (value) => value === null
-  return kind === 'time' ? (value) => isZeroTime(value as GoTime) : isEmpty
+function structJson({ fields, jsonOrder = [] }: StructShape, others: boolean, overrides: Overrides): Write<Row> {
+  const slots = [...new Set([...jsonOrder, ...Object.keys(fields)])]
+    .filter((name) => !fields[name]!.skipJson)
+    .map((name) => slotOf(name, fields[name]!, overrides[name] ?? anyJsonOf(fields[name]!, others)))
+  return compile(slots, others)
+}
+
+function slotOf(name: string, field: Field, write: Write<unknown>): Slot {
+  // A sparse struct is a pointer in Go.
+  const isPointer = field.kind === 'struct' && field.sparse === true
+  const zero = isPointer ? null : zeroOf(field)
+  if (field.always || (field.kind === 'struct' && !isPointer)) {
+    return { name, write, zero, zeroJson: isPointer ? 'null' : write(zero), isEmpty: undefined }
+  }
+  return { name, write, zero, zeroJson: undefined, isEmpty: emptinessOf(field) }
+}
+
+/**
+ * Generates a function with one statement per field. A loop over the slots is up to twice as slow, since `row[name]` is a
+ * megamorphic access. The source contains only names and zero values of field tables, never data.
+ */
+function compile(slots: readonly Slot[], others: boolean): Write<Row> {
+  const statements = slots.map(({ name, zeroJson, isEmpty }, i) => {
+    const append = (json: string) =>
+      `json += json === '' ? ${quote(`{"${name}":${json}`)} : ${quote(`,"${name}":${json}`)}`
+    return `value = row[${quote(name)}]
+      if (value === undefined || value === zero${i}) { ${zeroJson === undefined ? '' : append(zeroJson)} }
+      else if (${isEmpty ? `!isEmpty${i}(value)` : true}) { ${append('')}; json += write${i}(value) }`
+  })
+  const source = `
+    ${slots.map((_, i) => `const { zero: zero${i}, write: write${i}, isEmpty: isEmpty${i} } = slots[${i}]`).join('\n')}
+    return (row) => {
+      let json = '', value
+      ${statements.join('\n')}
+      ${others ? 'if (row.others !== undefined) json = appendOthers(json, row.others)' : ''}
+      return json === '' ? '{}' : json + '}'
+    }`
+  return new Function('slots', 'appendOthers', source)(slots, appendOthers)
+}
+
+const quote = JSON.stringify
+
+function appendOthers(json: string, others: Row): string {
+  const pairs = Object.entries(others).filter(([, value]) => !isEmpty(value))
+  return pairs.reduce(
+    (all, [name, value]) => `${all}${all === '' ? '{' : ','}${jsonText(name)}:${jsonValue(value)}`,
+    json,
+  )
+}
+
+function emptinessOf({ kind }: Field): Slot['isEmpty'] {
+  switch (kind) {
+    case 'list':
+    case 'map':
+    case 'services':
+    case 'bytes':
+    case 'untyped':
+      return isEmpty
+    case 'time':
+      return (value) => isZeroTime(value as GoTime)
+    default:
+      return undefined
+  }
 }
 
 /** What Go leaves out where a field may be left out. */

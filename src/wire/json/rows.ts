@@ -3,27 +3,30 @@
  * its omissions (`json:",omitempty"`) and its nulls (agent/structs/structs.go, api/agent.go, serf's Member).
  * Every function here is a pure one from a row to text; the texts of store rows are remembered by identity.
  */
-import { formatGoDuration } from '../../base/go-duration.ts'
-import type { Locality, Node, NodeService, ServiceAddress, ServiceNode } from '../../model/catalog.ts'
-import type { HealthCheck, HealthCheckDefinition } from '../../model/health.ts'
+
+import type { Node, NodeService, ServiceNode } from '../../model/catalog.ts'
+import { omit } from '../../model/field-tables.ts'
+import { list, plainStruct, pointer } from '../../model/fields.ts'
+import { apiHealthCheck, type HealthCheck, healthCheck, NO_CHECK } from '../../model/health.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import type { DirEntry } from '../../model/kv.ts'
+import { node } from '../../model/node.ts'
+import { apiProxyConfig, apiUpstream } from '../../model/proxy.ts'
+import { apiService, nodeService, serviceNode } from '../../model/service.ts'
 import { isProxyOrGateway } from '../../model/service-rules.ts'
 import type { Session } from '../../model/session.ts'
+import { jsonOf } from './fields.ts'
 import {
   atDepth,
   COMPACT,
   type Depth,
   fragments,
   jsonBytes,
-  jsonMap,
-  jsonObject,
   jsonText,
   jsonTextMap,
   jsonTexts,
   lineBreak,
 } from './json.ts'
-import { apiProxyJson, flag, number, proxyJson, text } from './proxy.ts'
 
 const NO_TEXTS: readonly string[] = []
 
@@ -46,80 +49,43 @@ export function kvJson(entry: DirEntry, depth: Depth): string {
   return atDepth(compact, depth)
 }
 
-export const nodeJson = fragments(
-  (node: Node) =>
-    `{"ID":${jsonText(node.ID)},"Node":${jsonText(node.Node)},"Address":${jsonText(node.Address)},"Datacenter":${jsonText(
-      node.Datacenter,
-    )}${ifSet('PeerName', node.PeerName)},"TaggedAddresses":${jsonTextMap(node.TaggedAddresses)},"Meta":${jsonTextMap(
-      node.Meta,
-    )}${optionalLocality(node.Locality)},"CreateIndex":${node.CreateIndex},"ModifyIndex":${node.ModifyIndex}}`,
+/** Unlike config entries, catalog rows do not show the unknown fields that they preserve. */
+const KNOWN_FIELDS = { others: false }
+
+const tagsJson = (tags: readonly string[] | null): string => jsonTexts(tags ?? NO_TEXTS)
+const metaJson = (meta: Record<string, string> | null): string => jsonTextMap(meta ?? {})
+
+export const nodeJson = fragments<Node>(jsonOf(node, KNOWN_FIELDS))
+
+/** A service instance. Null tags are `[]`, as in nearly all endpoints. */
+export const nodeServiceJson = fragments<NodeService>(
+  jsonOf(nodeService, { ...KNOWN_FIELDS, overrides: { Tags: tagsJson } }),
 )
 
-/** A service instance. No tags read `[]`: nearly every endpoint that shows one sees to that. */
-export const nodeServiceJson = fragments((service: NodeService) => serviceText(service, service.Tags ?? NO_TEXTS))
+/** A service instance as stored, compact: null tags stay `null`. */
+export const bareServiceJson: (service: NodeService) => string = jsonOf(nodeService, KNOWN_FIELDS)
 
-/** As it is stored, compact: no tags read `null`. For the few endpoints that do not see to that. */
-export function bareServiceJson(service: NodeService): string {
-  return serviceText(service, service.Tags)
-}
+const compactServiceNode = jsonOf(serviceNode, {
+  ...KNOWN_FIELDS,
+  overrides: { ServiceTags: tagsJson, ServiceMeta: metaJson },
+})
 
-function serviceText(service: NodeService, tags: readonly string[] | null): string {
-  return `{${service.Kind === '' ? '' : `"Kind":${jsonText(service.Kind)},`}"ID":${jsonText(service.ID)},"Service":${jsonText(
-    service.Service,
-  )},"Tags":${jsonTexts(tags)},"Address":${jsonText(service.Address)}${optionalAddresses(
-    'TaggedAddresses',
-    service.TaggedAddresses,
-  )},"Meta":${jsonTextMap(service.Meta)},"Port":${service.Port}${ifSet('SocketPath', service.SocketPath)},"Weights":${weights(
-    service.Weights,
-  )},"EnableTagOverride":${service.EnableTagOverride}${optionalLocality(service.Locality)},"Proxy":${proxyJson(
-    service.Proxy,
-  )},"Connect":${connect(service.Connect)},"PeerName":${jsonText(service.PeerName ?? '')},"CreateIndex":${service.CreateIndex},"ModifyIndex":${service.ModifyIndex}}`
-}
-
-/** An instance together with its node, as the catalog lists a service; such rows are joined anew for each read. */
+/** An instance joined with its node, as the catalog lists a service. */
 export function serviceNodeJson(row: ServiceNode, depth: Depth): string {
-  const compact = `{"ID":${jsonText(row.ID)},"Node":${jsonText(row.Node)},"Address":${jsonText(row.Address)},"Datacenter":${jsonText(
-    row.Datacenter,
-  )},"TaggedAddresses":${jsonTextMap(row.TaggedAddresses)},"NodeMeta":${jsonTextMap(row.NodeMeta)},"ServiceKind":${jsonText(
-    row.ServiceKind,
-  )},"ServiceID":${jsonText(row.ServiceID)},"ServiceName":${jsonText(row.ServiceName)},"ServiceTags":${jsonTexts(
-    row.ServiceTags ?? NO_TEXTS,
-  )},"ServiceAddress":${jsonText(row.ServiceAddress)}${optionalAddresses(
-    'ServiceTaggedAddresses',
-    row.ServiceTaggedAddresses,
-  )},"ServiceWeights":${weights(row.ServiceWeights)},"ServiceMeta":${jsonTextMap(row.ServiceMeta ?? {})},"ServicePort":${
-    row.ServicePort
-  },"ServiceSocketPath":${jsonText(row.ServiceSocketPath ?? '')},"ServiceEnableTagOverride":${
-    row.ServiceEnableTagOverride
-  },"ServiceProxy":${proxyJson(row.ServiceProxy)},"ServiceConnect":${connect(row.ServiceConnect)},"ServiceLocality":${
-    row.ServiceLocality === undefined ? 'null' : localityJson(row.ServiceLocality)
-  }${ifSet('PeerName', row.PeerName)},"CreateIndex":${row.CreateIndex},"ModifyIndex":${row.ModifyIndex}}`
-  return atDepth(compact, depth)
+  return atDepth(compactServiceNode(row), depth)
 }
 
-export const healthCheckJson = fragments((check: HealthCheck) => checkText(check, check.ServiceTags ?? NO_TEXTS))
+export const healthCheckJson = fragments<HealthCheck>(
+  jsonOf(healthCheck, { ...KNOWN_FIELDS, overrides: { ServiceTags: tagsJson } }),
+)
 
-/** As it is stored, compact: no tags read `null`. */
-export function bareCheckJson(check: HealthCheck): string {
-  return checkText(check, check.ServiceTags)
-}
+/** A check as stored, compact: null tags stay `null`. */
+export const bareCheckJson: (check: HealthCheck) => string = jsonOf(healthCheck, KNOWN_FIELDS)
 
 /** An instance whose parts are as they are stored, compact: without checks it has `null` of them. */
 export function bareInstanceJson({ Node, Service, Checks }: CheckServiceNode): string {
   const checks = Checks.length === 0 ? 'null' : `[${Checks.map(bareCheckJson).join(',')}]`
   return `{"Node":${nodeJson(Node, COMPACT)},"Service":${bareServiceJson(Service)},"Checks":${checks}}`
-}
-
-function checkText(check: HealthCheck, tags: readonly string[] | null): string {
-  return `{"Node":${jsonText(check.Node)},"CheckID":${jsonText(check.CheckID)},"Name":${jsonText(check.Name)},"Status":${jsonText(
-    check.Status,
-  )},"Notes":${jsonText(check.Notes)},"Output":${jsonText(check.Output)},"ServiceID":${jsonText(
-    check.ServiceID,
-  )},"ServiceName":${jsonText(check.ServiceName)},"ServiceTags":${jsonTexts(tags)},"Type":${jsonText(
-    check.Type,
-  )},"Interval":${jsonText(check.Interval ?? '')},"Timeout":${jsonText(check.Timeout ?? '')},"ExposedPort":${
-    check.ExposedPort ?? 0
-  }${ifSet('PeerName', check.PeerName)},"Definition":${definitionJson(check.Definition)},"CreateIndex":${check.CreateIndex},"ModifyIndex":${check.ModifyIndex}}`
 }
 
 /**
@@ -180,93 +146,51 @@ export function sessionJson(session: Session, depth: Depth): string {
   return atDepth(compact, depth)
 }
 
-/** A service as the agent tells of its own: other names and other omissions than the catalog's (api.AgentService). */
-export function agentServiceJson(service: NodeService, datacenter: string, contentHash = ''): string {
-  const passing = service.Weights !== null && service.Weights.Passing > 0 ? service.Weights.Passing : 1
-  const warning = service.Weights === null ? 1 : service.Weights.Warning
-  const isProxy = isProxyOrGateway(service.Kind)
-  return `{${service.Kind === '' ? '' : `"Kind":${jsonText(service.Kind)},`}"ID":${jsonText(service.ID)},"Service":${jsonText(
-    service.Service,
-  )},"Tags":${jsonTexts(service.Tags ?? NO_TEXTS)},"Meta":${jsonTextMap(service.Meta ?? {})},"Port":${
-    service.Port
-  },"Address":${jsonText(service.Address)}${ifSet('SocketPath', service.SocketPath)}${optionalAddresses(
-    'TaggedAddresses',
-    service.TaggedAddresses,
-  )},"Weights":{"Passing":${passing},"Warning":${warning}},"EnableTagOverride":${service.EnableTagOverride}${
-    service.CreateIndex === 0 ? '' : `,"CreateIndex":${service.CreateIndex}`
-  }${service.ModifyIndex === 0 ? '' : `,"ModifyIndex":${service.ModifyIndex}`}${
-    contentHash === '' ? '' : `,"ContentHash":${jsonText(contentHash)}`
-  }${isProxy ? `,"Proxy":${apiProxyJson(service.Proxy)}` : ''}${service.Connect.Native ? ',"Connect":{"Native":true}' : ''}${ifSet(
-    'Datacenter',
-    datacenter,
-  )}${optionalLocality(service.Locality)}}`
+/** The agent's responses omit what config entries add to a proxy, and have the catalog's order of namespace and partition. */
+const { DestinationType, DestinationNamespace, ...UPSTREAM_REST } = omit(apiUpstream.fields, 'CentrallyConfigured')
+const agentUpstream = plainStruct(apiUpstream.name, { DestinationType, DestinationNamespace, ...UPSTREAM_REST })
+const agentProxy = plainStruct(apiProxyConfig.name, {
+  ...omit(apiProxyConfig.fields, 'EnvoyExtensions'),
+  Upstreams: list(agentUpstream),
+})
+
+const compactAgentService = jsonOf(
+  plainStruct(apiService.name, {
+    ...omit(apiService.fields, 'PeerName'),
+    Proxy: pointer(agentProxy),
+    Locality: nodeService.fields.Locality,
+  }),
+  { ...KNOWN_FIELDS, overrides: { Tags: tagsJson, Meta: metaJson } },
+)
+
+/** A local service, as the agent endpoints return it (`api.AgentService`). */
+export function agentServiceJson(service: NodeService, Datacenter: string, ContentHash = ''): string {
+  const { Passing, Warning } = service.Weights ?? { Passing: 1, Warning: 1 }
+  return compactAgentService({
+    ...service,
+    Weights: { Passing: Passing > 0 ? Passing : 1, Warning },
+    Proxy: isProxyOrGateway(service.Kind) ? service.Proxy : null,
+    Connect: service.Connect.Native ? service.Connect : null,
+    ContentHash,
+    Datacenter,
+  })
 }
 
-/** A field that is left out where it is empty, with the comma before it. */
-function ifSet(name: string, value: string | undefined): string {
-  return value === undefined || value === '' ? '' : `,"${name}":${jsonText(value)}`
-}
+const compactApiCheck = jsonOf(apiHealthCheck, KNOWN_FIELDS)
 
-function optionalLocality(locality: Locality | undefined): string {
-  return locality === undefined ? '' : `,"Locality":${localityJson(locality)}`
-}
-
-function localityJson({ Region, Zone }: Locality): string {
-  const fields: string[] = []
-  text(fields, 'Region', Region)
-  text(fields, 'Zone', Zone)
-  return jsonObject(fields, -1)
-}
-
-function weights(value: { Passing: number; Warning: number } | null): string {
-  return value === null ? 'null' : `{"Passing":${value.Passing},"Warning":${value.Warning}}`
-}
-
-function optionalAddresses(name: string, addresses: Record<string, ServiceAddress> | null): string {
-  if (addresses === null) return ''
-  const text = jsonMap(addresses, ({ Address, Port }) => `{"Address":${jsonText(Address)},"Port":${Port}}`)
-  return text === '{}' ? '' : `,"${name}":${text}`
-}
-
-function connect(value: NodeService['Connect']): string {
-  return value.Native ? '{"Native":true}' : '{}'
-}
-
-/** The first four come first: Go puts the fields that the custom encoder shadows before the ones it inherits. */
-function definitionJson(definition: HealthCheckDefinition): string {
-  const fields: string[] = []
-  duration(fields, 'Interval', definition.Interval)
-  number(fields, 'OutputMaxSize', definition.OutputMaxSize)
-  duration(fields, 'Timeout', definition.Timeout)
-  duration(fields, 'DeregisterCriticalServiceAfter', definition.DeregisterCriticalServiceAfter)
-  text(fields, 'HTTP', definition.HTTP)
-  text(fields, 'TLSServerName', definition.TLSServerName ?? '')
-  flag(fields, 'TLSSkipVerify', definition.TLSSkipVerify)
-  if (definition.Header !== null && Object.keys(definition.Header).length > 0) {
-    fields.push('Header', jsonMap(definition.Header, jsonTexts))
-  }
-  text(fields, 'Method', definition.Method)
-  text(fields, 'Body', definition.Body)
-  flag(fields, 'DisableRedirects', definition.DisableRedirects ?? false)
-  text(fields, 'TCP', definition.TCP)
-  flag(fields, 'TCPUseTLS', definition.TCPUseTLS ?? false)
-  text(fields, 'UDP', definition.UDP ?? '')
-  text(fields, 'H2PING', definition.H2PING ?? '')
-  text(fields, 'OSService', definition.OSService ?? '')
-  flag(fields, 'H2PingUseTLS', definition.H2PingUseTLS ?? false)
-  if (definition.ScriptArgs !== null && definition.ScriptArgs.length > 0) {
-    fields.push('ScriptArgs', jsonTexts(definition.ScriptArgs))
-  }
-  text(fields, 'DockerContainerID', definition.DockerContainerID)
-  text(fields, 'Shell', definition.Shell)
-  text(fields, 'GRPC', definition.GRPC)
-  flag(fields, 'GRPCUseTLS', definition.GRPCUseTLS)
-  text(fields, 'AliasNode', definition.AliasNode)
-  text(fields, 'AliasService', definition.AliasService)
-  number(fields, 'TTL', definition.TTL)
-  return jsonObject(fields, -1)
-}
-
-function duration(fields: string[], name: string, value: number): void {
-  if (value !== 0) fields.push(name, jsonText(formatGoDuration(value)))
+/** A local check, as the agent's health endpoints return it: Consul fills in its identity and status only. */
+export function agentHealthCheckJson(check: HealthCheck): string {
+  const { Node, CheckID, Name, Status, Notes, Output, ServiceID, ServiceName, ServiceTags } = check
+  return compactApiCheck({
+    ...NO_CHECK,
+    Node,
+    CheckID,
+    Name,
+    Status,
+    Notes,
+    Output,
+    ServiceID,
+    ServiceName,
+    ServiceTags,
+  })
 }

@@ -3,7 +3,7 @@
  * Zero values are left out on the wire and filled in on reading; unknown fields are passed over, but for messages that are
  * stored (`openMessage`); of a field that comes twice the last counts. Messages that are always present are written even when nothing stands in them, as Go's are.
  */
-import type { WithUnknown } from '../../model/fields.ts'
+import type { WithOthers, WithUnknown } from '../../model/fields.ts'
 import { setEntry } from '../msgpack/msgpack.ts'
 import { BYTES, FIXED64, ProtobufError, Reader, VARINT } from './reader.ts'
 import { Writer } from './writer.ts'
@@ -101,6 +101,14 @@ export function message<T extends object>(
   embedded: [number, Message<Partial<T>>][] = [],
 ): Message<T> {
   return makeMessage(fields, embedded, false)
+}
+
+/** A `message` that must number every field of `T` except `Skipped`, so that a new field does not compile without one. */
+export function fullMessage<T extends object, Skipped extends keyof T = never>(
+  fields: Fields<T> & Record<Exclude<keyof T, Skipped | keyof WithOthers>, unknown>,
+  embedded: [number, Message<Partial<T>>][] = [],
+): Message<T> {
+  return message<T>(fields, embedded)
 }
 
 /** For what is stored: fields that it does not name are kept as they came, and written again behind the others. */

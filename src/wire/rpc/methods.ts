@@ -15,7 +15,6 @@ import type {
   NodeService,
   NodeSpecificRequest,
   ServiceKind,
-  ServiceNode,
   ServiceSpecificRequest,
 } from '../../model/catalog.ts'
 import type { ConfigEntryListAllRequest } from '../../model/config-entries/config-entry.ts'
@@ -38,7 +37,6 @@ import {
   list,
   map,
   pointer,
-  RAFT_INDEX,
   sparse,
   struct,
   text,
@@ -48,18 +46,7 @@ import {
 import { ACL_METHOD_CODECS } from '../structs/acl-methods.ts'
 import { autoConfigRequest, autoConfigResponse, signedResponse } from '../structs/auto-config.ts'
 import { autopilotConfig, autopilotSetConfigRequest } from '../structs/autopilot.ts'
-import {
-  connectProxyConfig,
-  deregisterRequest,
-  IMPORTED,
-  locality,
-  node,
-  nodeService,
-  registerRequest,
-  serviceAddress,
-  serviceConnect,
-  weights,
-} from '../structs/catalog.ts'
+import { deregisterRequest, IMPORTED, node, nodeService, registerRequest, serviceNode } from '../structs/catalog.ts'
 import {
   configEntryDeleteResponse,
   configEntryQuery,
@@ -180,31 +167,6 @@ const sessionSpecific = struct<SessionSpecificRequest>({
   ...TO_DATACENTER,
   SessionID: text,
   Session: text,
-})
-
-export const serviceNode = struct<ServiceNode>({
-  ...RAFT_INDEX,
-  ID: text,
-  Node: text,
-  Address: text,
-  Datacenter: text,
-  TaggedAddresses: map(text),
-  NodeMeta: map(text),
-  ServiceKind: textOf<ServiceKind>(),
-  ServiceID: text,
-  ServiceName: text,
-  ServiceTags: list(text),
-  ServiceAddress: text,
-  ServiceTaggedAddresses: map(serviceAddress),
-  ServiceWeights: weights,
-  ServiceMeta: map(text),
-  ServicePort: int,
-  ServiceEnableTagOverride: bool,
-  ServiceProxy: connectProxyConfig,
-  ServiceConnect: serviceConnect,
-  ServiceSocketPath: sparse(text),
-  ServiceLocality: sparse(locality),
-  PeerName: sparse(text),
 })
 
 const noTags = (): string[] => []

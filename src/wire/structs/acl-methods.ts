@@ -1,35 +1,19 @@
 /** What access control is asked by RPC, and what it answers (docs/internals/rpc.md; later fields are Consul 1.16's). */
+
 import type { AclToken } from '../../model/acl.ts'
+import { aclAuthMethodListed, aclPolicyListed, aclTokenListed } from '../../model/acl.ts'
 import type {
-  AclAuthMethodListed,
   AclAuthorization,
   AclLoginRequest,
   AclMethods,
   AclOidcAuthUrlRequest,
   AclOidcCallbackRequest,
-  AclPolicyListed,
   AclReplicationStatus,
-  AclTokenListed,
 } from '../../model/acl-methods.ts'
 import { time } from '../go-time.ts'
-import {
-  bool,
-  bytes,
-  type Codec,
-  filled,
-  int,
-  list,
-  map,
-  pointer,
-  RAFT_INDEX,
-  sparse,
-  struct,
-  text,
-  textOf,
-  WRITE_REQUEST,
-} from '../schema.ts'
-import { ACL_IDENTITIES, aclAuthMethod, aclBindingRule, aclLinks, aclPolicy, aclRole, aclToken } from './acl.ts'
-import { grown } from './fields.ts'
+import { bool, type Codec, filled, int, list, map, pointer, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
+import { aclAuthMethod, aclBindingRule, aclPolicy, aclRole, aclToken } from './acl.ts'
+import { closedCodecOf, grown } from './fields.ts'
 import { QUERY_META, QUERY_OPTIONS, querySource, TO_DATACENTER } from './query.ts'
 
 type Codecs = { [M in keyof AclMethods]: { args: Codec<AclMethods[M]['args']>; reply: Codec<AclMethods[M]['reply']> } }
@@ -43,30 +27,9 @@ const bootstrap = grown<AclMethods['ACL.BootstrapTokens']['args']>(
   ['BootstrapSecret'],
 )
 
-const tokenListed = struct<AclTokenListed>({
-  ...RAFT_INDEX,
-  ...ACL_IDENTITIES,
-  AccessorID: text,
-  SecretID: text,
-  Description: text,
-  Policies: aclLinks,
-  Roles: aclLinks,
-  Local: bool,
-  AuthMethod: text,
-  ExpirationTime: pointer(time),
-  CreateTime: time,
-  Hash: bytes,
-})
-const policyListed = struct<AclPolicyListed>({
-  ...RAFT_INDEX,
-  ...{ ID: text, Name: text, Description: text, Datacenters: list(text), Hash: bytes },
-})
-const authMethodListed = struct<AclAuthMethodListed>({
-  ...RAFT_INDEX,
-  ...{ Name: text, Type: text, DisplayName: text, Description: text },
-  // Consul 1.8 does not tell them.
-  ...{ MaxTokenTTL: sparse(int), TokenLocality: sparse(text) },
-})
+const tokenListed = closedCodecOf(aclTokenListed)
+const policyListed = closedCodecOf(aclPolicyListed)
+const authMethodListed = closedCodecOf(aclAuthMethodListed)
 const tokenSet = struct<AclMethods['ACL.TokenSet']['args']>({ ...WRITING, ACLToken: aclToken, Create: bool })
 const policyBatch = struct<AclMethods['ACL.PolicyResolve']['args']>({ ...READING, PolicyIDs: list(text) })
 const policies = struct<AclMethods['ACL.PolicyResolve']['reply']>({ ...QUERY_META, Policies: list(aclPolicy) })

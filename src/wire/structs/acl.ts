@@ -1,4 +1,5 @@
 /** Wire structs of access control (docs/internals/rpc.md). */
+
 import type {
   AclAuthMethod,
   AclAuthMethodBatchDeleteRequest,
@@ -6,15 +7,12 @@ import type {
   AclBindingRule,
   AclBindingRuleBatchDeleteRequest,
   AclBindingRuleBatchSetRequest,
-  AclLink,
-  AclNodeIdentity,
   AclPolicy,
   AclPolicyBatchDeleteRequest,
   AclPolicyBatchSetRequest,
   AclRole,
   AclRoleBatchDeleteRequest,
   AclRoleBatchSetRequest,
-  AclServiceIdentity,
   AclToken,
   AclTokenBatchDeleteRequest,
   AclTokenBatchSetRequest,
@@ -22,88 +20,15 @@ import type {
   LegacyAcl,
   LegacyAclRequest,
 } from '../../model/acl.ts'
-import { time } from '../go-time.ts'
-import {
-  bool,
-  bytes,
-  int,
-  list,
-  map,
-  openStruct,
-  pointer,
-  RAFT_INDEX,
-  struct,
-  text,
-  textOf,
-  untyped,
-  WRITE_REQUEST,
-} from '../schema.ts'
+import * as acl from '../../model/acl.ts'
+import { bool, type Codec, int, list, pointer, RAFT_INDEX, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
+import { codecOf } from './fields.ts'
 
-export const aclLinks = list(openStruct<AclLink>({ ID: text, Name: text }))
-export const ACL_IDENTITIES = {
-  ServiceIdentities: list(openStruct<AclServiceIdentity>({ ServiceName: text, Datacenters: list(text) })),
-  NodeIdentities: list(openStruct<AclNodeIdentity>({ NodeName: text, Datacenter: text })),
-}
-
-export const aclToken = openStruct<AclToken>({
-  ...RAFT_INDEX,
-  ...ACL_IDENTITIES,
-  AccessorID: text,
-  SecretID: text,
-  Description: text,
-  Policies: aclLinks,
-  Roles: aclLinks,
-  Type: text,
-  Rules: text,
-  Local: bool,
-  AuthMethod: text,
-  ExpirationTime: pointer(time),
-  ExpirationTTL: int,
-  CreateTime: time,
-  Hash: bytes,
-})
-
-export const aclPolicy = openStruct<AclPolicy>({
-  ...RAFT_INDEX,
-  ID: text,
-  Name: text,
-  Description: text,
-  Rules: text,
-  Syntax: int,
-  Datacenters: list(text),
-  Hash: bytes,
-})
-
-export const aclRole = openStruct<AclRole>({
-  ...RAFT_INDEX,
-  ...ACL_IDENTITIES,
-  ID: text,
-  Name: text,
-  Description: text,
-  Policies: aclLinks,
-  Hash: bytes,
-})
-
-export const aclBindingRule = openStruct<AclBindingRule>({
-  ...RAFT_INDEX,
-  ID: text,
-  Description: text,
-  AuthMethod: text,
-  Selector: text,
-  BindType: text,
-  BindName: text,
-})
-
-export const aclAuthMethod = openStruct<AclAuthMethod>({
-  ...RAFT_INDEX,
-  Name: text,
-  Type: text,
-  DisplayName: text,
-  Description: text,
-  MaxTokenTTL: int,
-  TokenLocality: text,
-  Config: map(untyped),
-})
+export const aclToken: Codec<AclToken> = codecOf(acl.aclToken)
+export const aclPolicy: Codec<AclPolicy> = codecOf(acl.aclPolicy)
+export const aclRole: Codec<AclRole> = codecOf(acl.aclRole)
+export const aclBindingRule: Codec<AclBindingRule> = codecOf(acl.aclBindingRule)
+export const aclAuthMethod: Codec<AclAuthMethod> = codecOf(acl.aclAuthMethod)
 
 export const legacyAcl = struct<LegacyAcl>({ ...RAFT_INDEX, ID: text, Name: text, Type: text, Rules: text })
 export const legacyAclRequest = struct<LegacyAclRequest>({

@@ -1,5 +1,5 @@
 /** The bytes of structs that are told as data (model/fields.ts). They keep what later versions wrote into them. */
-import type { Field, Infer, ScalarKind } from '../../model/fields.ts'
+import type { AnyStruct, Field, FieldTable, Infer, ScalarKind } from '../../model/fields.ts'
 import { type GoTime, isZeroTime } from '../../model/time.ts'
 import { time } from '../go-time.ts'
 import type { Reader, Writer } from '../msgpack/msgpack.ts'
@@ -9,14 +9,17 @@ import {
   bytes,
   type Codec,
   type Fields,
+  filled,
   float32,
   int,
   list,
   map,
   openStruct,
   pointer,
+  sparse,
   struct,
   text,
+  textOf,
   u64,
   untyped,
 } from '../schema.ts'
@@ -35,14 +38,24 @@ const SCALARS: Record<ScalarKind, Codec<unknown>> = {
   untyped,
 } as Record<ScalarKind, Codec<unknown>>
 
+/** The codec of a field. Its structs preserve unknown fields. */
 export function codecOf<F extends Field>(field: F): Codec<Infer<F>> {
   return anyCodecOf(field) as Codec<Infer<F>>
 }
 
+/** The codec of a struct that is never stored, and so skips unknown fields. */
+export function closedCodecOf<S extends AnyStruct>({ fields }: S): Codec<Infer<S>> {
+  return structCodec(fields, struct) as Codec<Infer<S>>
+}
+
+const structCodecs = new WeakMap<FieldTable, Codec<unknown>>()
+
 function anyCodecOf(field: Field): Codec<unknown> {
   switch (field.kind) {
-    case 'list':
-      return list(anyCodecOf(field.of)) as Codec<unknown>
+    case 'list': {
+      const codec = list(anyCodecOf(field.of))
+      return (field.nonNull ? filled(codec, () => []) : codec) as Codec<unknown>
+    }
     case 'map':
       return map(anyCodecOf(field.of)) as Codec<unknown>
     case 'services':
@@ -50,17 +63,26 @@ function anyCodecOf(field: Field): Codec<unknown> {
     case 'pointer':
       return pointer(anyCodecOf(field.of))
     case 'struct': {
-      const wired = Object.entries(field.fields).filter(([, { skipWire }]) => skipWire !== true)
-      const codecs = Object.fromEntries(wired.map(([name, each]) => [name, anyCodecOf(each)])) as Fields<
-        Record<string, unknown>
-      >
-      const late = wired.filter(([, each]) => each.wireOmitEmpty === true)
-      const areSet = Object.fromEntries(late.map(([name, each]) => [name, (value: unknown) => isSet(each, value)]))
-      return grown(codecs, areSet, openStruct) as Codec<unknown>
+      const codec = structCodecs.get(field.fields) ?? structCodec(field.fields, openStruct)
+      structCodecs.set(field.fields, codec)
+      return codec
     }
     default:
-      return SCALARS[field.kind]
+      return field.enumerated ? (textOf() as Codec<unknown>) : SCALARS[field.kind]
   }
+}
+
+type Row = Record<string, unknown>
+
+function structCodec(fields: FieldTable, make: (codecs: Fields<Row>) => Codec<Row>): Codec<unknown> {
+  const codecs: Fields<Row> = {}
+  const omittable: Record<string, (value: unknown) => boolean> = {}
+  for (const [name, field] of Object.entries(fields)) {
+    if (field.skipWire) continue
+    codecs[name] = field.sparse ? sparse(anyCodecOf(field)) : anyCodecOf(field)
+    if (field.wireOmitEmpty) omittable[name] = (value) => isSet(field, value)
+  }
+  return grown(codecs, omittable, make) as Codec<unknown>
 }
 
 /** Whether a reader must be told of it, who takes for zero what is missing. */

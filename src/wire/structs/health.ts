@@ -1,50 +1,6 @@
 /** Wire structs of health checks (docs/internals/rpc.md). */
-import type { HealthCheck, HealthCheckDefinition } from '../../model/health.ts'
-import { bool, filled, int, list, map, openStruct, RAFT_INDEX, sparse, text } from '../schema.ts'
+import * as health from '../../model/health.ts'
+import type { Codec } from '../schema.ts'
+import { codecOf } from './fields.ts'
 
-export const healthCheckDefinition = openStruct<HealthCheckDefinition>({
-  HTTP: text,
-  TLSSkipVerify: bool,
-  Header: map(filled(list(text), () => [])),
-  Method: text,
-  Body: text,
-  TCP: text,
-  Interval: int,
-  OutputMaxSize: int,
-  Timeout: int,
-  DeregisterCriticalServiceAfter: int,
-  ScriptArgs: list(text),
-  DockerContainerID: text,
-  Shell: text,
-  GRPC: text,
-  GRPCUseTLS: bool,
-  AliasNode: text,
-  AliasService: text,
-  TTL: int,
-  UDP: sparse(text),
-  H2PING: sparse(text),
-  H2PingUseTLS: sparse(bool),
-  OSService: sparse(text),
-  TCPUseTLS: sparse(bool),
-  TLSServerName: sparse(text),
-  DisableRedirects: sparse(bool),
-})
-
-export const healthCheck = openStruct<HealthCheck>({
-  ...RAFT_INDEX,
-  Node: text,
-  CheckID: text,
-  Name: text,
-  Status: text,
-  Notes: text,
-  Output: text,
-  ServiceID: text,
-  ServiceName: text,
-  ServiceTags: list(text),
-  Type: text,
-  Definition: healthCheckDefinition,
-  Interval: sparse(text),
-  Timeout: sparse(text),
-  ExposedPort: sparse(int),
-  PeerName: sparse(text),
-})
+export const healthCheck: Codec<health.HealthCheck> = codecOf(health.healthCheck)

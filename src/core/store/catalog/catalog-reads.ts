@@ -3,6 +3,7 @@
  * returns the index specified in docs/internals/fsm-and-snapshots.md. Rows are returned as stored, so callers can
  * detect changes by identity. No ACL filtering happens here.
  */
+
 import type { Index } from '../../../base/units.ts'
 import type {
   IndexedNodeServiceList,
@@ -16,6 +17,7 @@ import type {
   ServiceRow,
 } from '../../../model/catalog.ts'
 import type { Found } from '../../../model/query.ts'
+import { SERVICE_NODE_COLUMNS } from '../../../model/service.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { gathered, SliceCounter, type Slices } from '../engine/slices.ts'
 import { counterKey, nodeKey, nodePrefix, serviceNamePrefix } from '../engine/tables.ts'
@@ -256,6 +258,10 @@ export function orNull<T>(list: T[]): T[] | null {
 
 const NO_TAGS: string[] = []
 const NO_META: Record<string, string> = {}
+/** `joined` copies these by name. It lists the required fields in a literal, which is faster and checked by its type. */
+const SPARSE_COLUMNS = Object.entries(SERVICE_NODE_COLUMNS)
+  .filter(([, field]) => field.sparse)
+  .map(([name]) => ({ from: name as keyof NodeService, to: `Service${name}` }))
 /** Caches the joined object per pair of rows, so that the JSON encoder's cache recognizes it by identity. */
 const joinCache = new WeakMap<NodeService, { node: Node; joined: ServiceNode }>()
 
@@ -283,12 +289,13 @@ function joined(row: ServiceRow, node: Node): ServiceNode {
     ServiceEnableTagOverride: service.EnableTagOverride,
     ServiceProxy: service.Proxy,
     ServiceConnect: service.Connect,
-    ...(service.SocketPath === undefined ? undefined : { ServiceSocketPath: service.SocketPath }),
-    ...(service.Locality === undefined ? undefined : { ServiceLocality: service.Locality }),
-    ...(service.PeerName === undefined ? undefined : { PeerName: service.PeerName }),
     CreateIndex: service.CreateIndex,
     ModifyIndex: service.ModifyIndex,
   }
+  for (const { from, to } of SPARSE_COLUMNS) {
+    if (service[from] !== undefined) Object.assign(fresh, { [to]: service[from] })
+  }
+  if (service.PeerName !== undefined) fresh.PeerName = service.PeerName
   joinCache.set(service, { node, joined: fresh })
   return fresh
 }

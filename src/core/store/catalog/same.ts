@@ -5,25 +5,26 @@
  * differs from empty. Node names are case-insensitive. Raft indexes are ignored, as are a check's type and timing
  * outside its `Definition`. Source: Consul's agent/structs, `IsSame` of Node, NodeService and HealthCheck.
  */
+
 import { deepEqual } from '../../../base/deep-equal.ts'
 import type { Node, NodeService, RegisterRequest, Weights } from '../../../model/catalog.ts'
-import type { HealthCheck } from '../../../model/health.ts'
+import { type Covers, equalityOf, omit } from '../../../model/field-tables.ts'
+import { type HealthCheck, healthCheck } from '../../../model/health.ts'
+import { node as nodeStruct } from '../../../model/node.ts'
+import { SERVICE_SETTINGS } from '../../../model/service.ts'
 import { nodeKey } from '../engine/tables.ts'
 
 export { deepEqual }
 
-/** Ignores `Locality`: a node that differs only in it keeps its row. */
+const sameNodeName = (a: string, b: string): boolean => nodeKey(a) === nodeKey(b)
+
+const sameNodeFields = equalityOf(omit(nodeStruct.fields, 'Locality', 'CreateIndex', 'ModifyIndex'), {
+  Node: sameNodeName,
+})
+
+/** Ignores `Locality`: a registration that changes nothing else keeps the row. */
 export function sameNode(a: Node, b: Node): boolean {
-  return (
-    a.ID === b.ID &&
-    nodeKey(a.Node) === nodeKey(b.Node) &&
-    a.Address === b.Address &&
-    a.Datacenter === b.Datacenter &&
-    deepEqual(a.TaggedAddresses, b.TaggedAddresses) &&
-    deepEqual(a.Meta, b.Meta) &&
-    a.PeerName === b.PeerName &&
-    deepEqual(a.others, b.others)
-  )
+  return sameNodeFields(a, b) && deepEqual(a.others, b.others)
 }
 
 /** Whether the request would change the node. `SkipNodeUpdate` leaves an existing node unchanged. */
@@ -36,7 +37,7 @@ export function changesNode(request: RegisterRequest, node: Node | undefined): b
 
 /** Builds the node row for a registration, with the Raft indexes of `before`, or zero. */
 export function nodeOf(request: RegisterRequest, before: Node | undefined): Node {
-  return {
+  const row = {
     ID: request.ID ?? '',
     Node: request.Node,
     Address: request.Address,
@@ -49,26 +50,18 @@ export function nodeOf(request: RegisterRequest, before: Node | undefined): Node
     CreateIndex: before?.CreateIndex ?? 0,
     ModifyIndex: before?.ModifyIndex ?? 0,
   }
+  true satisfies Covers<Node, keyof typeof row>
+  return row
 }
 
-/**
- * Whether storing `wanted` would leave the row unchanged. Like Consul, ignores `Locality` and `SocketPath`; all servers
- * must share this quirk. Missing weights count as the default.
- */
+/** Consul ignores `SocketPath` and `Locality` by oversight, and all servers of a cluster must agree. */
+const sameServiceFields = equalityOf(omit(SERVICE_SETTINGS, 'SocketPath', 'Locality', 'Weights'))
+
+/** Whether storing `wanted` would leave the row unchanged. Missing weights count as the default. */
 export function sameService(before: NodeService, wanted: NodeService): boolean {
   return (
-    before.ID === wanted.ID &&
-    before.Service === wanted.Service &&
-    before.Kind === wanted.Kind &&
-    before.Address === wanted.Address &&
-    before.Port === wanted.Port &&
-    before.EnableTagOverride === wanted.EnableTagOverride &&
-    deepEqual(before.Tags, wanted.Tags) &&
-    deepEqual(before.TaggedAddresses, wanted.TaggedAddresses) &&
-    deepEqual(before.Meta, wanted.Meta) &&
+    sameServiceFields(before, wanted) &&
     deepEqual(before.Weights, storedWeights(wanted.Weights)) &&
-    deepEqual(before.Proxy, wanted.Proxy) &&
-    deepEqual(before.Connect, wanted.Connect) &&
     deepEqual(before.others, wanted.others)
   )
 }
@@ -96,19 +89,11 @@ export function storedWeights(weights: Weights | null): Weights {
   return weights.Passing > WEIGHT_MAX || weights.Warning > WEIGHT_MAX ? { Passing: 1, Warning: 1 } : weights
 }
 
+const sameCheckFields = equalityOf(
+  omit(healthCheck.fields, 'Type', 'Interval', 'Timeout', 'ExposedPort', 'CreateIndex', 'ModifyIndex'),
+  { Node: sameNodeName },
+)
+
 export function sameCheck(a: HealthCheck, b: HealthCheck): boolean {
-  return (
-    nodeKey(a.Node) === nodeKey(b.Node) &&
-    a.CheckID === b.CheckID &&
-    a.Name === b.Name &&
-    a.Status === b.Status &&
-    a.Notes === b.Notes &&
-    a.Output === b.Output &&
-    a.ServiceID === b.ServiceID &&
-    a.ServiceName === b.ServiceName &&
-    deepEqual(a.ServiceTags, b.ServiceTags) &&
-    deepEqual(a.Definition, b.Definition) &&
-    a.PeerName === b.PeerName &&
-    deepEqual(a.others, b.others)
-  )
+  return sameCheckFields(a, b) && deepEqual(a.others, b.others)
 }

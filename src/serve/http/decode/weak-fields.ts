@@ -1,6 +1,6 @@
 /** Loose reading (weak-decode.ts) of structs that are told as data (model/fields.ts). */
 import { bytesFromText } from '../../../base/text.ts'
-import type { Field, Infer, ScalarKind } from '../../../model/fields.ts'
+import { type Field, hclName, type Infer, type ScalarKind } from '../../../model/fields.ts'
 import { ZERO_TIME } from '../../../model/time.ts'
 import {
   untypedValue,
@@ -54,18 +54,10 @@ function anyWeakOf(field: Field, own: Readonly<Record<string, Weak<unknown>>> = 
       // What stands neither in bytes nor in JSON is nobody's to say.
       const fields = Object.entries(field.fields).filter(([, { skipWire, skipJson }]) => !(skipWire && skipJson))
       const readers = fields.map(([name, each]) => [name, own[name] ?? anyWeakOf(each)])
-      const aliases = fields.map(([name, { alias }]) => [alias ?? snakeCase(name), name])
+      const aliases = fields.map(([name, each]) => [hclName(name, each), name])
       return weakStruct(Object.fromEntries(readers), Object.fromEntries(aliases))
     }
     default:
       return SCALARS[field.kind]
   }
-}
-
-/** `TLSMinVersion` is also `tls_min_version`, as people write it in HCL. */
-export function snakeCase(name: string): string {
-  return name
-    .replace(/([a-z])([A-Z0-9])/g, '$1_$2')
-    .replace(/([A-Z])([A-Z][a-z])/g, '$1_$2')
-    .toLowerCase()
 }

@@ -7,8 +7,8 @@ import { demand } from '../../../../core/acl/denied.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { NodeService } from '../../../../model/catalog.ts'
 import { type HealthCheck, NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../../../model/health.ts'
-import { jsonText, jsonTexts } from '../../../../wire/json/json.ts'
-import { agentServiceJson } from '../../../../wire/json/rows.ts'
+import { jsonText } from '../../../../wire/json/json.ts'
+import { agentHealthCheckJson, agentServiceJson } from '../../../../wire/json/rows.ts'
 import type { Self } from '../../../backend.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, jsonCompact, refuseNamespace } from '../../framework/exchange.ts'
@@ -91,7 +91,7 @@ function healthOf(self: Self, can: Authorizer, service: NodeService): ServiceHea
   const status = aggregate(checks)
   const code = STATUS_CODES[status] ?? UNHEALTHY
   const readable = checks.filter((check) => mayRead(can, check, self.nodeName))
-  const list = `[${readable.map(checkJson).join(',')}]`
+  const list = `[${readable.map(agentHealthCheckJson).join(',')}]`
   return {
     code,
     status,
@@ -111,15 +111,3 @@ function aggregate(checks: HealthCheck[]): string {
   }
   return maintenance ? 'maintenance' : worst
 }
-
-/** The API client's form of a check: everything is there, also what says nothing; and nothing of how it is run. */
-function checkJson(check: HealthCheck): string {
-  return `{"Node":${jsonText(check.Node)},"CheckID":${jsonText(check.CheckID)},"Name":${jsonText(check.Name)},"Status":${jsonText(
-    check.Status,
-  )},"Notes":${jsonText(check.Notes)},"Output":${jsonText(check.Output)},"ServiceID":${jsonText(
-    check.ServiceID,
-  )},"ServiceName":${jsonText(check.ServiceName)},"ServiceTags":${jsonTexts(check.ServiceTags)},"Type":"","ExposedPort":0,"Definition":${NO_DEFINITION},"CreateIndex":0,"ModifyIndex":0}`
-}
-
-const NO_DEFINITION =
-  '{"Interval":"0s","Timeout":"0s","DeregisterCriticalServiceAfter":"0s","HTTP":"","Header":null,"Method":"","Body":"","TLSServerName":"","TLSSkipVerify":false,"TCP":"","TCPUseTLS":false,"UDP":"","GRPC":"","OSService":"","GRPCUseTLS":false}'

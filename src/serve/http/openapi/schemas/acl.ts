@@ -1,6 +1,14 @@
 /** Access control: tokens, policies, roles, auth methods, binding rules, and what remains of the old system. */
-import type { AclToken } from '../../../../model/acl.ts'
-import { aclAuthMethod, aclBindingRule, aclPolicy, aclRole, aclToken, legacyAcl } from '../../../../wire/structs/acl.ts'
+import {
+  type AclToken,
+  aclAuthMethod,
+  aclBindingRule,
+  aclPolicy,
+  aclPolicyListed,
+  aclRole,
+  aclToken,
+} from '../../../../model/acl.ts'
+import { legacyAcl } from '../../../../wire/structs/acl.ts'
 import {
   anyOf,
   body,
@@ -46,8 +54,6 @@ const { Roles: _, ...givenRoleGrants } = givenGrants
 const RESOURCE = { Resource: text, Segment: text, Access: text }
 
 const TOKEN: View<AclToken> = {
-  optional: [...OPTIONAL, 'Rules', 'ExpirationTTL'],
-  hidden: ['Type'],
   as: { ...granted, ExpirationTTL: goDuration },
 }
 const EXPANDED = {
@@ -79,15 +85,13 @@ export const ACL_SCHEMAS = {
     [...OPTIONAL, 'Legacy'],
   ),
   GivenAclToken: given(aclToken, {
-    hidden: ['Type'],
     as: { ...givenGrants, ExpirationTTL: givenDuration },
   }),
   AclTokenCopy: body({ Description: text }),
-  AclPolicy: row(aclPolicy, { optional: ['Datacenters'], hidden: ['Syntax'] }),
-  AclPolicyListed: row(aclPolicy, { hidden: ['Syntax', 'Rules'] }),
-  GivenAclPolicy: given(aclPolicy, { hidden: ['Syntax'], required: ['Name'] }),
+  AclPolicy: row(aclPolicy),
+  AclPolicyListed: row(aclPolicyListed),
+  GivenAclPolicy: given(aclPolicy, { required: ['Name'] }),
   AclRole: row(aclRole, {
-    optional: ['Policies', 'ServiceIdentities', 'NodeIdentities'],
     as: { Policies: links, ...identities },
   }),
   GivenAclRole: given(aclRole, {
@@ -97,11 +101,9 @@ export const ACL_SCHEMAS = {
   AclBindingRule: row(aclBindingRule),
   GivenAclBindingRule: given(aclBindingRule, { hidden: ['CreateIndex', 'ModifyIndex'] }),
   AclAuthMethod: row(aclAuthMethod, {
-    optional: ['DisplayName', 'Description', 'MaxTokenTTL', 'TokenLocality'],
     as: { MaxTokenTTL: goDuration },
   }),
   AclAuthMethodListed: row(aclAuthMethod, {
-    optional: ['DisplayName', 'Description', 'MaxTokenTTL', 'TokenLocality'],
     as: { MaxTokenTTL: goDuration },
     hidden: ['Config'],
   }),

@@ -1,14 +1,18 @@
 /** What an agent says of itself: its settings, members, services and checks, the machine, what it measured. */
-import type { NodeService } from '../../../../model/catalog.ts'
-import { connectProxyConfig, nodeService, upstream } from '../../../../wire/structs/catalog.ts'
+import { checkRun } from '../../../../model/check-run.ts'
+import { omit } from '../../../../model/field-tables.ts'
+import { type Infer, plainStruct } from '../../../../model/fields.ts'
+import { apiHealthCheck } from '../../../../model/health.ts'
+import { apiProxyConfig, apiUpstream } from '../../../../model/proxy.ts'
+import { apiService, SERVICE_SETTINGS, weights } from '../../../../model/service.ts'
 import { coordinate } from '../../../../wire/structs/coordinate.ts'
+import { answerOf, bodyOf } from './fields.ts'
 import {
   anything,
   body,
   bytes,
   choice,
   flag,
-  givenDuration,
   list,
   listOrNull,
   map,
@@ -30,28 +34,28 @@ const summary = {
 }
 
 const check = {
-  ...{ Name: text, Notes: text, Status: text, ServiceID: text, TTL: givenDuration },
-  ...{ HTTP: text, Method: text, Header: mapOrNull(list(text)), Body: text, TLSSkipVerify: flag },
-  ...{ TCP: text, GRPC: text, GRPCUseTLS: flag, Args: listOrNull(text), ScriptArgs: listOrNull(text) },
-  ...{ DockerContainerID: text, Shell: text, AliasNode: text, AliasService: text },
-  ...{ Interval: givenDuration, Timeout: givenDuration, DeregisterCriticalServiceAfter: givenDuration },
-  ...{ SuccessBeforePassing: whole, FailuresBeforeWarning: whole, FailuresBeforeCritical: whole, OutputMaxSize: whole },
-  ...{ UDP: text, H2PING: text, H2PingUseTLS: flag, OSService: text, TCPUseTLS: flag, TLSServerName: text },
-  DisableRedirects: flag,
-} satisfies Record<string, Schema>
-
-const service = {
-  ...{ ID: text, Kind: text, Tags: listOrNull(text), Address: text, Port: whole, Meta: mapOrNull(text) },
-  TaggedAddresses: mapOrNull(body({ Address: text, Port: whole })),
-  Weights: body({ Passing: whole, Warning: whole }),
-  ...{ EnableTagOverride: flag, Token: text, Check: ref('CheckOfService'), Checks: listOrNull(ref('CheckOfService')) },
-  ...{ Proxy: ref('GivenProxy'), SocketPath: text, Locality: ref('Locality') },
+  ...{ Name: text, Notes: text, Status: text, ServiceID: text, Args: listOrNull(text) },
+  ...propertiesOf(bodyOf(checkRun, { Header: mapOrNull(list(text)) })),
 }
 
-/** A service as its own agent tells of it: with other omissions than the catalog's. */
-const AGENT_SERVICE: View<NodeService> = {
-  optional: ['Kind', 'TaggedAddresses', 'CreateIndex', 'ModifyIndex', 'Proxy', 'Connect'],
-  hidden: ['LocallyRegisteredAsSidecar'],
+const service = {
+  ...propertiesOf(
+    bodyOf(plainStruct('ServiceDefinition', omit(SERVICE_SETTINGS, 'Service', 'Connect')), {
+      Weights: bodyOf(weights),
+      Proxy: ref('GivenProxy'),
+      Locality: ref('Locality'),
+    }),
+  ),
+  ...{ Token: text, Check: ref('CheckOfService'), Checks: listOrNull(ref('CheckOfService')) },
+}
+
+function propertiesOf(schema: Schema): Record<string, Schema> {
+  return schema.properties as Record<string, Schema>
+}
+
+/** A local service, which omits other fields than the catalog does. */
+const AGENT_SERVICE: View<Infer<typeof apiService>> = {
+  hidden: ['Namespace', 'Partition', 'ContentHash', 'Datacenter'],
   as: {
     Tags: list(text),
     Meta: map(text),
@@ -112,21 +116,13 @@ export const AGENT_SCHEMAS = {
     ...{ ProtocolCur: whole, DelegateMin: whole, DelegateMax: whole, DelegateCur: whole },
   }),
   Coordinate: row(coordinate),
-  AgentUpstream: row(upstream, {
-    optional: ['DestinationType', 'DestinationNamespace', 'Datacenter', 'LocalBindAddress', 'LocalBindPort', 'Config'],
-    hidden: ['IngressHosts'],
-    as: { MeshGateway: ref('MeshGateway') },
-  }),
-  AgentProxy: row(connectProxyConfig, {
-    optional: [
-      ...(['DestinationServiceName', 'DestinationServiceID', 'LocalServiceAddress', 'LocalServicePort'] as const),
-      ...(['Config', 'Upstreams'] as const),
-    ],
-    hidden: ['MutualTLSMode', 'EnvoyExtensions'],
+  AgentUpstream: row(apiUpstream, { as: { MeshGateway: ref('MeshGateway') } }),
+  AgentProxy: row(apiProxyConfig, {
+    hidden: ['EnvoyExtensions'],
     as: { Upstreams: list(ref('AgentUpstream')), MeshGateway: ref('MeshGateway'), Expose: ref('Expose') },
   }),
-  AgentService: row(nodeService, AGENT_SERVICE),
-  HashedAgentService: row(nodeService, { ...AGENT_SERVICE, more: { ContentHash: text, Datacenter: text } }),
+  AgentService: row(apiService, AGENT_SERVICE),
+  HashedAgentService: row(apiService, { ...AGENT_SERVICE, more: { ContentHash: text, Datacenter: text } }),
   AgentServices: map(ref('AgentService')),
   AgentChecks: map(ref('HealthCheck')),
   AgentHealth: object({
@@ -134,16 +130,9 @@ export const AGENT_SCHEMAS = {
     Service: orNull(ref('AgentService')),
     Checks: listOrNull(ref('AgentHealthCheck')),
   }),
-  AgentHealthCheck: object({
-    ...{ Node: text, CheckID: text, Name: text, Status: text, Notes: text, Output: text, ServiceID: text },
-    ...{ ServiceName: text, ServiceTags: listOrNull(text), Type: text, ExposedPort: whole },
-    Definition: object({
-      ...{ Interval: text, Timeout: text, DeregisterCriticalServiceAfter: text, HTTP: text },
-      ...{ Header: mapOrNull(list(text)), Method: text, Body: text, TLSSkipVerify: flag, TCP: text },
-      ...{ TLSServerName: text, TCPUseTLS: flag, UDP: text, GRPC: text, OSService: text, GRPCUseTLS: flag },
-    }),
-    ...{ CreateIndex: whole, ModifyIndex: whole },
-  }),
+  AgentHealthCheck: answerOf(
+    plainStruct(apiHealthCheck.name, omit(apiHealthCheck.fields, 'Namespace', 'Partition', 'PeerName')),
+  ),
   UserEvent: object({
     ...{ ID: text, Name: text, Payload: bytes, NodeFilter: text },
     ...{ ServiceFilter: text, TagFilter: text, Version: whole, LTime: whole },

@@ -1,21 +1,11 @@
 /** Nodes, services, checks and instances, in the catalog and as the web UI lists them. */
 
-import { serviceNode } from '../../../../wire/rpc/methods.ts'
-import {
-  connectProxyConfig,
-  deregisterRequest,
-  exposeConfig,
-  locality,
-  meshGatewayConfig,
-  node,
-  nodeService,
-  registerRequest,
-  serviceAddress,
-  upstream,
-  weights,
-} from '../../../../wire/structs/catalog.ts'
+import { healthCheck, healthCheckDefinition } from '../../../../model/health.ts'
+import { locality, node } from '../../../../model/node.ts'
+import { connectProxyConfig, exposeConfig, exposePath, meshGatewayConfig, upstream } from '../../../../model/proxy.ts'
+import { nodeService, serviceAddress, serviceNode, weights } from '../../../../model/service.ts'
+import { deregisterRequest, registerRequest } from '../../../../wire/structs/catalog.ts'
 import { gatewayService } from '../../../../wire/structs/gateway.ts'
-import { healthCheck, healthCheckDefinition } from '../../../../wire/structs/health.ts'
 import { checkServiceNode } from '../../../../wire/structs/instances.ts'
 import { healthSummary, nodeInfo } from '../../../../wire/structs/internal.ts'
 import {
@@ -41,14 +31,6 @@ const services = list(ref('NodeService'))
 const checks = list(ref('HealthCheck'))
 const DURATIONS = ['Interval', 'Timeout', 'DeregisterCriticalServiceAfter'] as const
 const durations = (as: typeof goDuration) => Object.fromEntries(DURATIONS.map((name) => [name, as]))
-const PROXY_HEAD = [
-  'DestinationServiceName',
-  'DestinationServiceID',
-  'LocalServiceAddress',
-  'LocalServicePort',
-  'Config',
-  'Upstreams',
-] as const
 
 const SUMMARY = {
   ...{ Kind: text, Name: text, Datacenter: text, Tags: listOrNull(text), Nodes: listOrNull(text) },
@@ -70,31 +52,20 @@ export const CATALOG_SCHEMAS = {
   }),
   HealthSummary: row(healthSummary, { optional: ['Name'] }),
   Node: row(node),
-  Locality: row(locality, { optional: 'all' }),
+  Locality: row(locality),
   ServiceAddress: row(serviceAddress),
   Weights: row(weights),
-  MeshGateway: row(meshGatewayConfig, { optional: 'all' }),
-  Expose: row(exposeConfig, { optional: 'all', as: { Paths: list(ref('ExposePath')) } }),
-  ExposePath: object({ ListenerPort: whole, Path: text, LocalPathPort: whole, Protocol: text, ParsedFromCheck: flag }, [
-    'ListenerPort',
-    'Path',
-    'LocalPathPort',
-    'Protocol',
-  ]),
+  MeshGateway: row(meshGatewayConfig),
+  Expose: row(exposeConfig, { as: { Paths: list(ref('ExposePath')) } }),
+  ExposePath: row(exposePath),
   Upstream: row(upstream, {
-    optional: ['DestinationNamespace', 'LocalBindAddress'],
-    hidden: ['IngressHosts'],
     as: { MeshGateway: ref('MeshGateway') },
   }),
   ConnectProxyConfig: row(connectProxyConfig, {
-    optional: PROXY_HEAD,
-    hidden: ['MutualTLSMode'],
     as: { Upstreams: list(ref('Upstream')), MeshGateway: ref('MeshGateway'), Expose: ref('Expose') },
   }),
   ServiceConnect: object({ Native: flag, SidecarService: map(anything) }, ['Native', 'SidecarService']),
   NodeService: row(nodeService, {
-    optional: ['Kind', 'TaggedAddresses'],
-    hidden: ['LocallyRegisteredAsSidecar'],
     as: {
       TaggedAddresses: map(ref('ServiceAddress')),
       Weights: orNull(ref('Weights')),
@@ -103,7 +74,6 @@ export const CATALOG_SCHEMAS = {
     },
   }),
   ServiceNode: row(serviceNode, {
-    optional: ['ServiceTaggedAddresses'],
     as: {
       ServiceLocality: orNull(ref('Locality')),
       ServiceTaggedAddresses: map(ref('ServiceAddress')),
@@ -114,7 +84,7 @@ export const CATALOG_SCHEMAS = {
       ServiceConnect: ref('ServiceConnect'),
     },
   }),
-  HealthCheckDefinition: row(healthCheckDefinition, { optional: 'all', as: durations(goDuration) }),
+  HealthCheckDefinition: row(healthCheckDefinition, { as: durations(goDuration) }),
   HealthCheck: row(healthCheck, { as: { Definition: ref('HealthCheckDefinition') } }),
   CheckServiceNode: row(checkServiceNode, {
     as: { Node: ref('Node'), Service: ref('NodeService'), Checks: checks },
@@ -145,13 +115,11 @@ export const CATALOG_SCHEMAS = {
   ),
 
   GivenProxy: given(connectProxyConfig, {
-    hidden: ['MutualTLSMode'],
     as: {
-      Upstreams: listOrNull(given(upstream, { hidden: ['IngressHosts'] })),
+      Upstreams: listOrNull(given(upstream)),
     },
   }),
   GivenService: given(nodeService, {
-    hidden: ['LocallyRegisteredAsSidecar'],
     as: { Proxy: ref('GivenProxy'), Connect: body({ Native: flag, SidecarService: mapOrNull(anything) }) },
   }),
   GivenCheck: given(healthCheck, {

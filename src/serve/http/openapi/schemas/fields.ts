@@ -64,7 +64,7 @@ function fieldOf(field: Field, named: ReadonlyMap<Field, string>, bare: boolean)
   if (name !== undefined) return ref(name)
   switch (field.kind) {
     case 'list':
-      return (bare ? listOrNull : list)(fieldOf(field.of, named, true))
+      return (bare && !field.nonNull ? listOrNull : list)(fieldOf(field.of, named, true))
     case 'map':
     case 'services':
       return (bare ? mapOrNull : map)(fieldOf(field.of, named, true))

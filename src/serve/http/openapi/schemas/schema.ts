@@ -3,7 +3,9 @@
  * codec to a schema: `row`, as an answer shows it, and `given`, as a body may say it. So names, kinds and what may be
  * null come from where the structures are described for the wire, and here stands only how their JSON differs.
  */
+import type { Field, StructShape } from '../../../../model/fields.ts'
 import type { Codec, FieldShape, Shape } from '../../../../wire/schema.ts'
+import { codecOf } from '../../../../wire/structs/fields.ts'
 
 export type Schema = Readonly<Record<string, unknown>>
 type Schemas = Readonly<Record<string, Schema>>
@@ -62,27 +64,46 @@ export interface View<T> {
   more?: Schemas
 }
 
-/** A structure as answers show it: all fields are there, unless they may be left out. */
-export function row<T extends object>(codec: Codec<T>, { optional = [], hidden, as, more }: View<T> = {}): Schema {
-  const seldom = new Set<string>()
-  const mayMiss = (name: string) => optional === 'all' || (optional as readonly string[]).includes(name)
-  const own = fieldsOf(codec, hidden, (name, shape) => {
-    if (shape.sparse) seldom.add(name)
+/** A codec, or a field table (model/fields.ts), which also declares what JSON omits. */
+type Source<T> = Codec<T> | (Field<T> & StructShape)
+
+function resolve<T>(source: Source<T>): { codec: Codec<T>; skipped: string[]; omittable: string[] } {
+  if ('shape' in source) return { codec: source, skipped: [], omittable: [] }
+  const namesOf = (test: (field: Field) => boolean) =>
+    Object.keys(source.fields).filter((name) => test(source.fields[name]!))
+  return {
+    codec: codecOf(source) as Codec<T>,
+    skipped: namesOf(({ skipJson }) => skipJson === true),
+    omittable: namesOf(({ always, kind }) => !always && kind !== 'struct'),
+  }
+}
+
+/** The schema of a struct in a response: every field is required unless it can be omitted. */
+export function row<T extends object>(
+  source: Source<T>,
+  { optional = [], hidden = [], as, more }: View<T> = {},
+): Schema {
+  const { codec, skipped, omittable } = resolve(source)
+  const sparse = new Set<string>()
+  const isOptional = (name: string) => optional === 'all' || [...optional, ...omittable].includes(name)
+  const own = fieldsOf(codec, [...hidden, ...skipped], (name, shape) => {
+    if (shape.sparse) sparse.add(name)
     const schema = as?.[name as Name<T>] ?? schemaOf(shape)
-    return mayMiss(name) ? notNull(schema) : schema
+    return isOptional(name) ? notNull(schema) : schema
   })
   return object(
     { ...own, ...more },
-    Object.keys(own).filter((name) => mayMiss(name) || seldom.has(name)),
+    Object.keys(own).filter((name) => isOptional(name) || sparse.has(name)),
   )
 }
 
-/** A structure as bodies may say it: nothing has to be there but what is `required`. */
+/** The schema of a struct in a request: every field is optional unless it is `required`. */
 export function given<T extends object>(
-  codec: Codec<T>,
-  { hidden, as, more, required }: Omit<View<T>, 'optional'> & { required?: readonly string[] } = {},
+  source: Source<T>,
+  { hidden = [], as, more, required }: Omit<View<T>, 'optional'> & { required?: readonly string[] } = {},
 ): Schema {
-  const own = fieldsOf(codec, hidden, (name, shape) => as?.[name as Name<T>] ?? givenOf(shape))
+  const { codec, skipped } = resolve(source)
+  const own = fieldsOf(codec, [...hidden, ...skipped], (name, shape) => as?.[name as Name<T>] ?? givenOf(shape))
   return body({ ...own, ...more }, required)
 }
 

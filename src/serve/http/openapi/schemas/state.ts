@@ -1,7 +1,10 @@
 /** Keys, sessions, transactions, prepared queries, and where nodes stand in the network. */
+
+import { healthCheck, healthCheckDefinition } from '../../../../model/health.ts'
+import { node } from '../../../../model/node.ts'
 import type { PreparedQuery } from '../../../../model/prepared-query.ts'
+import { nodeService } from '../../../../model/service.ts'
 import { TXN_OPS_MAX } from '../../../../model/txn.ts'
-import { node, nodeService } from '../../../../wire/structs/catalog.ts'
 import { coordinate, datacenterMap, nodeCoordinate } from '../../../../wire/structs/coordinate.ts'
 import { dirEntry } from '../../../../wire/structs/kv.ts'
 import { preparedQuery } from '../../../../wire/structs/prepared-query.ts'
@@ -16,7 +19,6 @@ import {
   givenDuration,
   list,
   listOrNull,
-  mapOrNull,
   nanos,
   object,
   orNull,
@@ -68,27 +70,24 @@ export const STATE_SCHEMAS = {
         Verb: verb,
         Node: text,
         Service: given(nodeService, {
-          hidden: ['LocallyRegisteredAsSidecar'],
           as: { Proxy: ref('GivenProxy'), Connect: anything },
         }),
       }),
       Check: body({ Verb: verb, Check: ref('TxnCheck') }),
     }),
   },
-  TxnCheck: body({
-    ...{ Node: text, CheckID: text, Name: text, Status: text, Notes: text, Output: text, ServiceID: text },
-    ...{ ServiceName: text, ServiceTags: listOrNull(text), Type: text, ExposedPort: whole, PeerName: text },
-    ...{ Interval: text, Timeout: text },
-    Definition: body({
-      ...{ HTTP: text, Header: mapOrNull(list(text)), Method: text, Body: text, TLSSkipVerify: flag, TCP: text },
-      ...{ TLSServerName: text, DisableRedirects: flag, TCPUseTLS: flag, UDP: text, GRPC: text, GRPCUseTLS: flag },
-      ...{ H2PING: text, H2PingUseTLS: flag, OSService: text, DockerContainerID: text, Shell: text },
-      ...{ AliasNode: text, AliasService: text },
-      ...{ Interval: givenDuration, Timeout: givenDuration, DeregisterCriticalServiceAfter: givenDuration },
-      ...{ IntervalDuration: givenDuration, TimeoutDuration: givenDuration },
-      DeregisterCriticalServiceAfterDuration: givenDuration,
-    }),
-    ...{ CreateIndex: whole, ModifyIndex: whole },
+  TxnCheck: given(healthCheck, {
+    as: {
+      Definition: given(healthCheckDefinition, {
+        hidden: ['OutputMaxSize', 'ScriptArgs', 'TTL'],
+        as: { Interval: givenDuration, Timeout: givenDuration, DeregisterCriticalServiceAfter: givenDuration },
+        more: {
+          IntervalDuration: givenDuration,
+          TimeoutDuration: givenDuration,
+          DeregisterCriticalServiceAfterDuration: givenDuration,
+        },
+      }),
+    },
   }),
   PreparedQuery: row(preparedQuery),
   PreparedQueryRequest: given(preparedQuery, { required: QUERY }),
