@@ -40,7 +40,7 @@ export function keepLastSeen({ host, disk, log }: LastSeenParts): () => void {
   const write = () => {
     const text = JSON.stringify({ last_seen_unix: Math.floor(host.date() / 1000) })
     disk.writeFile(FILE, Buffer.from(text)).catch((error: unknown) => {
-      log.error('cannot note when this server last ran', { file: FILE, error: messageOf(error) })
+      log.error('failed to write server metadata', { file: FILE, error: messageOf(error) })
     })
     cancel = host.wake(host.now() + WRITE_INTERVAL_MS, write)
   }

@@ -133,8 +133,8 @@ export function readPeers(bytes: Uint8Array, raftProtocol: number): Configuratio
   const parsed: unknown = JSON.parse(new TextDecoder().decode(bytes))
   if (!Array.isArray(parsed)) throw new Error('expected a list of servers')
   const servers = parsed.map((each: unknown): Server => (raftProtocol < 3 ? byAddress(each) : byId(each)))
-  const error_ = faultOf({ servers })
-  if (error_ !== undefined) throw new Error(error_)
+  const problem = faultOf({ servers })
+  if (problem !== undefined) throw new Error(problem)
   return { servers }
 }
 

@@ -42,7 +42,7 @@ const text = (bytes: Uint8Array | undefined) => bytes && Buffer.from(bytes).toSt
 const bytes = (value: string) => new Uint8Array(Buffer.from(value))
 
 suite('a data directory', () => {
-  test('on a file system without locks is not called in use', async () => {
+  test('on a file system without locks is not reported as in use', async () => {
     const without = () => {
       throw Object.assign(new Error('database is locked'), { errcode: 5 })
     }
@@ -53,10 +53,10 @@ suite('a data directory', () => {
     assert.deepEqual(readdirSync(folder).sort(), ['proconsul.lock', 'proconsul.pid'])
   })
 
-  test('is not handed on to programs that the agent starts', { skip: systemLibrary() === undefined }, async () => {
+  test('does not leak file descriptors to child processes', { skip: systemLibrary() === undefined }, async () => {
     await withDisk(folder, async (disk) => {
       await disk.openLog()
-      // Files that are closed meanwhile are no fault.
+      // Descriptors may be closed while ls runs, so ignore its exit status.
       const own = execFileSync('sh', ['-c', `ls -l /proc/${process.pid}/fd || true`], { encoding: 'utf8' })
       assert.match(own, /raft\/log\//)
       assert.doesNotMatch(
@@ -66,18 +66,18 @@ suite('a data directory', () => {
     })
   })
 
-  test('where no folder can be made is refused at once', { skip: !existsSync('/proc/self') }, async () => {
+  test('fails immediately where no directory can be created', { skip: !existsSync('/proc/self') }, async () => {
     await assert.rejects(openDisk('/proc/none/data', silentLog), {
-      message: 'data directory "/proc/none/data": nothing can be made there',
+      message: 'data directory "/proc/none/data": no such file or directory',
     })
   })
 
-  test('is made with the folders above it', async () => {
+  test('is created along with its parents', async () => {
     const path = join(folder, 'a', 'b')
     await withDisk(path, async () => assert.equal(statSync(path).mode & 0o777, 0o755 & ~process.umask()))
   })
 
-  test('is refused when it is a file, or below one', async () => {
+  test('is rejected if it or a parent is a file', async () => {
     const path = join(folder, 'file')
     writeFileSync(path, '')
     for (const each of [path, join(path, 'below')])
@@ -87,10 +87,10 @@ suite('a data directory', () => {
       })
     const link = join(folder, 'link')
     symlinkSync(join(folder, 'gone', 'away'), link)
-    await assert.rejects(openDisk(link, silentLog), /it is a file, or a link to nowhere$/)
+    await assert.rejects(openDisk(link, silentLog), /the path is a file or a dangling symlink$/)
   })
 
-  test('is refused without the permission to write', { skip: process.platform === 'win32' }, async () => {
+  test('is rejected without write permission', { skip: process.platform === 'win32' }, async () => {
     const restore = asNobody()
     chmodSync(folder, 0o500)
     try {
@@ -105,7 +105,7 @@ suite('a data directory', () => {
     }
   })
 
-  test('of HashiCorp Consul is refused untouched, with the way to move', async () => {
+  test('of HashiCorp Consul is rejected unchanged, with migration advice', async () => {
     mkdirSync(join(folder, 'raft'))
     writeFileSync(join(folder, 'raft', 'raft.db'), 'bolt')
     await assert.rejects(openDisk(folder, silentLog), (error: Error & { fault?: string }) => {
@@ -117,7 +117,7 @@ suite('a data directory', () => {
     assert.deepEqual(readdirSync(folder), ['raft'])
   })
 
-  test('of a later layout, or with an unreadable one, is refused and can be opened once that is mended', async () => {
+  test('with a newer or unreadable layout file is rejected until that is fixed', async () => {
     await withDisk(folder, async () => {})
     const file = join(folder, 'proconsul.json')
     const good = readFileSync(file)
@@ -129,7 +129,7 @@ suite('a data directory', () => {
     await withDisk(folder, async () => {})
   })
 
-  test('belongs to one at a time in a process', async () => {
+  test('can be opened only once within a process', async () => {
     const first = await openDisk(folder, silentLog)
     await assert.rejects(openDisk(folder, silentLog), {
       fault: 'in-use',
@@ -139,8 +139,8 @@ suite('a data directory', () => {
     await withDisk(folder, async () => {})
   })
 
-  test('belongs to one process, and is free when that was killed', async () => {
-    const child = await holder(folder)
+  test('is locked by one process, and released when it is killed', async () => {
+    const child = await spawnLockHolder(folder)
     try {
       await assert.rejects(openDisk(folder, silentLog), {
         fault: 'in-use',
@@ -158,7 +158,7 @@ suite('a data directory', () => {
 })
 
 suite('small files', () => {
-  test('come back as they were written last', async () => {
+  test('return the last written content', async () => {
     await withDisk(folder, async (disk) => {
       assert.equal(await disk.readFile('node-id'), undefined)
       await disk.writeFile('node-id', bytes('one'))
@@ -174,7 +174,7 @@ suite('small files', () => {
     })
   })
 
-  test('grow by what is appended, in order', async () => {
+  test('are appended to in order', async () => {
     await withDisk(folder, async (disk) => {
       await Promise.all(['a', 'b', 'c'].map((part) => disk.appendFile('serf/log', bytes(part))))
       assert.equal(text(await disk.readFile('serf/log')), 'abc')
@@ -185,7 +185,7 @@ suite('small files', () => {
     assert.equal(statSync(join(folder, 'serf', 'log')).mode & 0o777, 0o600)
   })
 
-  test('are listed by folder, without what is unfinished', async () => {
+  test('are listed by directory, without temporary files', async () => {
     await withDisk(folder, async (disk) => {
       assert.deepEqual(await disk.listFiles('services'), [])
       await disk.writeFile('services/b', bytes('1'))
@@ -199,7 +199,7 @@ suite('small files', () => {
     assert.equal(statSync(join(folder, 'services')).mode & 0o777, 0o700)
   })
 
-  test('stay as they were when they cannot be written, and nothing is left over', async () => {
+  test('are unchanged after a failed write, which leaves no temporary file', async () => {
     await withDisk(folder, async (disk) => {
       mkdirSync(join(folder, 'taken', 'inside'), { recursive: true })
       await assert.rejects(disk.writeFile('taken', bytes('x')), { name: 'DiskError', message: /taken/ })
@@ -212,7 +212,7 @@ suite('small files', () => {
     })
   })
 
-  test('have names inside the directory', async () => {
+  test('must have names inside the data directory', async () => {
     await withDisk(folder, async (disk) => {
       for (const name of ['../x', '/etc/x', 'a/../../x', '', 'a//b', '.'])
         await assert.rejects(async () => disk.writeFile(name, bytes('x')), { name: 'InvariantError' })
@@ -225,7 +225,7 @@ suite('snapshots', () => {
     for (const part of parts) yield bytes(part)
   }
 
-  async function found(snapshots: SnapshotDisk): Promise<[string | undefined, string] | null> {
+  async function readNewest(snapshots: SnapshotDisk): Promise<[string | undefined, string] | null> {
     const open = await snapshots.open()
     if (open === null) return null
     const parts: Uint8Array[] = []
@@ -235,20 +235,22 @@ suite('snapshots', () => {
 
   const names = () => readdirSync(join(folder, 'raft', 'snapshots')).sort()
 
-  test('come back with their meta data, the newest first, and two are kept', async () => {
+  test('open the newest with its metadata, and retain two', async () => {
     await withDisk(folder, async (disk) => {
       const snapshots = await disk.openSnapshots()
-      assert.equal(await found(snapshots), null)
+      assert.equal(await readNewest(snapshots), null)
       await snapshots.save('2-9-1000', bytes('first'), chunks('a', 'b'))
-      assert.deepEqual(await found(snapshots), ['first', 'ab'])
+      assert.deepEqual(await readNewest(snapshots), ['first', 'ab'])
       await snapshots.save('2-100-1500', bytes('second'), chunks('c'.repeat(1e6), 'd'))
       await snapshots.save('10-101-900', bytes('third'), chunks())
       assert.deepEqual(names(), ['10-101-900', '2-100-1500'])
     })
-    await withDisk(folder, async (disk) => assert.deepEqual(await found(await disk.openSnapshots()), ['third', '']))
+    await withDisk(folder, async (disk) =>
+      assert.deepEqual(await readNewest(await disk.openSnapshots()), ['third', '']),
+    )
   })
 
-  test('from beyond the newest are of a history that lost: they go, and never stand in for it', async () => {
+  test('with a higher index but an older term are removed and never used as a fallback', async () => {
     await withDisk(folder, async (disk) => {
       const snapshots = await disk.openSnapshots()
       await snapshots.save('1-50-1', bytes('lost'), chunks('a'))
@@ -259,7 +261,7 @@ suite('snapshots', () => {
     })
   })
 
-  test('may be kept alone: then none is found but that one, also after a restart, and none that began before', async () => {
+  test('saved with `alone` remove all others, including those in progress', async () => {
     await withDisk(folder, async (disk) => {
       const snapshots = await disk.openSnapshots()
       await snapshots.save('3-40-1', bytes('before'), chunks('a'))
@@ -278,14 +280,16 @@ suite('snapshots', () => {
       go()
       await assert.rejects(late, /another state took the place of this one/)
       assert.deepEqual(names(), ['2-10-4'])
-      assert.deepEqual(await found(snapshots), ['theirs', 'c'])
+      assert.deepEqual(await readNewest(snapshots), ['theirs', 'c'])
       await snapshots.save('4-12-5', bytes('next'), chunks('d'))
       assert.deepEqual(names(), ['2-10-4', '4-12-5'])
     })
-    await withDisk(folder, async (disk) => assert.deepEqual(await found(await disk.openSnapshots()), ['next', 'd']))
+    await withDisk(folder, async (disk) =>
+      assert.deepEqual(await readNewest(await disk.openSnapshots()), ['next', 'd']),
+    )
   })
 
-  test('that are broken are skipped, and named in the log', async () => {
+  test('that are corrupt are skipped and logged', async () => {
     const records: LogRecord[] = []
     const log = makeLog(
       '',
@@ -298,19 +302,19 @@ suite('snapshots', () => {
     await snapshots.save('1-2-2', bytes('bad'), chunks('state'))
     const broken = join(folder, 'raft', 'snapshots', '1-2-2')
     writeFileSync(join(broken, 'state.bin'), 'stale')
-    assert.deepEqual(await found(snapshots), ['good', 'state'])
+    assert.deepEqual(await readNewest(snapshots), ['good', 'state'])
     assert.deepEqual(
       records.map(({ level, fields }) => [level, fields.path]),
       [['warn', broken]],
     )
     rmSync(join(broken, 'state.bin'))
-    assert.deepEqual(await found(snapshots), ['good', 'state'])
+    assert.deepEqual(await readNewest(snapshots), ['good', 'state'])
     rmSync(join(folder, 'raft', 'snapshots', '1-1-1', 'SHA256SUMS'))
-    assert.equal(await found(snapshots), null)
+    assert.equal(await readNewest(snapshots), null)
     await disk.close()
   })
 
-  test('that could not be finished leave the old ones and no trace', async () => {
+  test('that fail leave the old ones and no temporary files', async () => {
     await withDisk(folder, async (disk) => {
       const snapshots = await disk.openSnapshots()
       await snapshots.save('1-1-1', bytes('good'), chunks('state'))
@@ -326,12 +330,12 @@ suite('snapshots', () => {
     })
   })
 
-  test('that were moved aside for another of the same name are there again if that did not come', async () => {
+  test('that were moved aside for a replacement are restored if it never completed', async () => {
     await withDisk(folder, async (disk) => {
       await (await disk.openSnapshots()).save('1-1-1', bytes('old'), chunks('old'))
       const path = join(folder, 'raft', 'snapshots', '1-1-1')
       renameSync(path, `${path}.old.tmp`)
-      assert.deepEqual(await found(await disk.openSnapshots()), ['old', 'old'])
+      assert.deepEqual(await readNewest(await disk.openSnapshots()), ['old', 'old'])
     })
   })
 
@@ -340,13 +344,13 @@ suite('snapshots', () => {
       const snapshots = await disk.openSnapshots()
       await snapshots.save('1-1-1', bytes('old'), chunks('old'))
       await snapshots.save('1-1-1', bytes('new'), chunks('new'))
-      assert.deepEqual(await found(snapshots), ['new', 'new'])
+      assert.deepEqual(await readNewest(snapshots), ['new', 'new'])
       assert.deepEqual(names(), ['1-1-1'])
     })
   })
 })
 
-test('the disk of dev mode accepts all and keeps only small files', async () => {
+test('the dev mode disk accepts all writes and retains only small files', async () => {
   const disk = memoryDisk()
   await disk.writeFile('services/a', bytes('1'))
   await disk.writeFile('services/below/b', bytes('2'))
@@ -363,8 +367,8 @@ test('the disk of dev mode accepts all and keeps only small files', async () => 
   await disk.close()
 })
 
-/** Another process that has the directory, and has written one entry to its log. */
-async function holder(path: string): Promise<ChildProcess> {
+/** Starts a process that locks the directory and writes one log entry. */
+async function spawnLockHolder(path: string): Promise<ChildProcess> {
   const module = JSON.stringify(new URL('./disk.ts', import.meta.url))
   const logModule = JSON.stringify(new URL('../../base/log.ts', import.meta.url))
   const script = `
@@ -380,14 +384,14 @@ async function holder(path: string): Promise<ChildProcess> {
   return child
 }
 
-/** Root may do anything, so the test gives that up for a moment. */
+/** Temporarily drops root privileges, which bypass permission checks. */
 function asNobody(): () => void {
   if (process.geteuid?.() !== 0) return () => {}
   chmodSync(folder, 0o777)
   process.seteuid!(65534)
-  const mine = mkdtempSync(join(tmpdir(), 'proconsul-disk-'))
+  const ownFolder = mkdtempSync(join(tmpdir(), 'proconsul-disk-'))
   const before = folder
-  folder = mine
+  folder = ownFolder
   return () => {
     process.seteuid!(0)
     rmSync(before, { recursive: true, force: true })

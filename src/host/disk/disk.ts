@@ -1,15 +1,16 @@
 /**
- * The data directory: whose it is, who may use it now, and what lies where.
+ * Opens and locks the data directory. Its layout:
  *
- *   proconsul.lock, proconsul.pid   held by the agent that uses the directory
- *   proconsul.json                  the number of this layout, and the keys of what is encrypted (layout.ts)
- *   node-id, services/, checks/     small files, by the names that Consul gives them
- *   serf/local.*, serf/remote.*     gossip: the keyring and the snapshot of each pool, in Serf's own formats
+ *   proconsul.lock, proconsul.pid   held by the running agent
+ *   proconsul.json                  the layout version and the data keys (layout.ts)
+ *   node-id, services/, checks/     small files, named as in Consul
+ *   serf/local.*, serf/remote.*     keyring and snapshot of each gossip pool, in Serf's formats
  *   raft/log/                       the Raft log (log/log.ts)
- *   raft/snapshots/NAME/            snapshots of the state (snapshots.ts)
+ *   raft/snapshots/NAME/            state snapshots (snapshots.ts)
  *
- * The layout of the Raft log and of snapshots is our own. A directory of a server of HashiCorp Consul is refused, never changed:
- * `consul migrate data` makes one of ours from it (consul-data). A client agent has no such parts, and can take either's.
+ * The Raft log and snapshot layouts are our own. The directory of a HashiCorp Consul server is rejected without being
+ * modified; `consul migrate data` converts it (consul-data). Client agents have no Raft data, so they can use a
+ * directory from either.
  */
 import { constants } from 'node:fs'
 import { access, stat } from 'node:fs/promises'
@@ -26,16 +27,20 @@ import { lockDirectory } from './lock.ts'
 export { DiskError, type DiskFault } from './error.ts'
 export { memoryDisk } from './memory.ts'
 
-/** As Consul makes them. */
+/** The same mode as Consul's. */
 const FOLDER_MODE = 0o755
 const NOT_ENCRYPTED: DiskEncryption = { keyFile: '', enabled: false }
 
 /**
- * Takes the directory for this process alone, making it if need be.
+ * Locks the directory for this process, creating it if needed.
  * @throws DiskError with a message that names the directory
  */
-export async function openDisk(path: string, log: Log, wanted: DiskEncryption = NOT_ENCRYPTED): Promise<Disk> {
-  const masters = wanted.keyFile === '' ? [] : await readKeyFile(wanted.keyFile)
+export async function openDisk(
+  path: string,
+  log: Log,
+  encryptionConfig: DiskEncryption = NOT_ENCRYPTED,
+): Promise<Disk> {
+  const masterKeys = encryptionConfig.keyFile === '' ? [] : await readKeyFile(encryptionConfig.keyFile)
   await prepare(path)
   const lock = await lockDirectory(path)
   const raft = join(path, 'raft')
@@ -48,15 +53,23 @@ export async function openDisk(path: string, log: Log, wanted: DiskEncryption = 
       Object.assign(layout, change)
     }
     if (found === undefined) await save({})
-    const raise = async () => {
+    const upgradeLayout = async () => {
       if (layout.layout !== LAYOUT) await save({ layout: LAYOUT })
     }
-    const encryption = await openEncryption({ path, wanted, masters, layout, save, files: openFiles(path), log })
+    const encryption = await openEncryption({
+      path,
+      wanted: encryptionConfig,
+      masters: masterKeys,
+      layout,
+      save,
+      files: openFiles(path),
+      log,
+    })
     const { files, sealing } = encryption
     let settled = true
     if (await exists(raft)) {
       const { settleLog } = await import('./raft-log-place.ts')
-      settled = await settleLog({ raft, sealing, raise, log })
+      settled = await settleLog({ raft, sealing, raise: upgradeLayout, log })
       if (sealing.vault !== undefined) settled = (await (await openSnapshots()).refresh()) && settled
     }
     await encryption.settled(settled)
@@ -77,8 +90,8 @@ export async function openDisk(path: string, log: Log, wanted: DiskEncryption = 
       listFiles: files.list,
       async openLog() {
         await makeFolder(raft)
-        await raise()
-        // Loaded here: a client agent keeps files alone.
+        await upgradeLayout()
+        // Imported lazily, because client agents have no Raft log.
         const { openRaftLog } = await import('../log/open.ts')
         logDisk = await openRaftLog(raft, log, sealing.on ? sealing.vault : undefined)
         return logDisk
@@ -97,7 +110,7 @@ export async function openDisk(path: string, log: Log, wanted: DiskEncryption = 
   }
 }
 
-/** There, a directory, ours to read and write, and not another program's. */
+/** Ensures that the directory exists, is writable, and does not belong to a Consul server. */
 async function prepare(path: string): Promise<void> {
   const what = `data directory "${path}"`
   try {
@@ -106,19 +119,19 @@ async function prepare(path: string): Promise<void> {
   } catch (error) {
     throw diskError(what, error)
   }
-  await refuseConsuls(path, what)
+  await rejectConsulDataDir(path, what)
 }
 
-const OF_SERVERS = ['raft/raft.db', 'raft/wal']
+const CONSUL_SERVER_FILES = ['raft/raft.db', 'raft/wal']
 
-async function refuseConsuls(path: string, what: string): Promise<void> {
+async function rejectConsulDataDir(path: string, what: string): Promise<void> {
   const isOurs = await exists(join(path, LAYOUT_FILE))
-  for (const name of OF_SERVERS) {
+  for (const name of CONSUL_SERVER_FILES) {
     if (!(await exists(join(path, name)))) continue
     const why = isOurs
-      ? `has been used by HashiCorp Consul since Proconsul used it (it holds ${name}). To go on with what Proconsul had, move ${name} away`
-      : `belongs to a HashiCorp Consul server (it holds ${name}), and Proconsul keeps a format of its own. Make one from it with ` +
-        `"consul migrate data ${path} NEW_DATA_DIR", or keep it as it is and start on a new directory`
+      ? `has been used by HashiCorp Consul since Proconsul used it (it holds ${name}). To continue with Proconsul's data, move ${name} away`
+      : `belongs to a HashiCorp Consul server (it holds ${name}), and Proconsul uses a different format. Convert it with ` +
+        `"consul migrate data ${path} NEW_DATA_DIR", or leave it as it is and start with a new data directory`
     throw new DiskError('foreign', `${what} ${why}`)
   }
 }

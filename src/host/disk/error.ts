@@ -1,23 +1,22 @@
-/** What a data directory or a disk refuses, told apart for callers and said in words for the operator. */
+/** Errors of the data directory and the disk, with a kind for callers and a message for operators. */
 import { messageOf } from '../../base/message-of.ts'
 
 export type DiskFault =
   /** Another process, or another agent in this one, holds the directory. */
   | 'in-use'
-  /** The path is not a directory. */
   | 'not-a-directory'
-  /** This user may not read or write it. */
+  /** The user lacks read or write permission. */
   | 'permission'
-  /** The directory belongs to another program, or to a later Proconsul. */
+  /** The directory belongs to another program or to a newer Proconsul. */
   | 'foreign'
-  /** What is stored is not what was written. */
+  /** The stored data is damaged. */
   | 'corrupt'
   | 'full'
   /** The process or the system is out of file descriptors or memory: the data is not at fault. */
   | 'exhausted'
-  /** Anything else that the operating system refuses. */
+  /** Any other system error. */
   | 'io'
-  /** A log write that does not follow what is on disk, because a write before it failed. */
+  /** A log write does not continue the log on disk, because an earlier write failed. */
   | 'out-of-order'
   | 'closed'
 
@@ -30,15 +29,15 @@ export class DiskError extends Error {
   }
 }
 
-const FAULTS: Record<string, [DiskFault, string]> = {
+const BY_ERRNO: Record<string, [DiskFault, string]> = {
   EACCES: ['permission', 'permission denied'],
   EPERM: ['permission', 'permission denied'],
   EROFS: ['permission', 'the file system is read-only'],
-  ENOTDIR: ['not-a-directory', 'it, or a folder on the way to it, is a file'],
-  EEXIST: ['not-a-directory', 'it is a file, or a link to nowhere'],
-  ENOENT: ['io', 'nothing can be made there'],
+  ENOTDIR: ['not-a-directory', 'the path or one of its parents is not a directory'],
+  EEXIST: ['not-a-directory', 'the path is a file or a dangling symlink'],
+  ENOENT: ['io', 'no such file or directory'],
   ENOSPC: ['full', 'no space left on the disk'],
-  EDQUOT: ['full', 'the disk quota is used up'],
+  EDQUOT: ['full', 'disk quota exceeded'],
   EMFILE: ['exhausted', 'too many open files: raise the limit of the process (ulimit -n)'],
   ENFILE: ['exhausted', 'too many open files in the system'],
   ENOMEM: ['exhausted', 'out of memory'],
@@ -49,12 +48,12 @@ export const REPLACE_DATA_DIR =
   'Copy the data directory to a safe place first. Then start this server on a new data directory: ' +
   'it gets the state from the other servers, or from a snapshot that you restore'
 
-/** @param what names the file or directory, as a sentence's beginning */
+/** @param what the file or directory, used as the message prefix */
 export function diskError(what: string, error: unknown): DiskError {
   if (error instanceof DiskError) return error
   const code = (error as { code?: unknown } | null)?.code
-  const [fault, why] = (typeof code === 'string' ? FAULTS[code] : undefined) ?? ['io', messageOf(error)]
-  return new DiskError(fault, `${what}: ${why}`, { cause: error })
+  const [fault, reason] = (typeof code === 'string' ? BY_ERRNO[code] : undefined) ?? ['io', messageOf(error)]
+  return new DiskError(fault, `${what}: ${reason}`, { cause: error })
 }
 
 /** Whether a failed read says nothing about the data, which must then not be treated as lost or corrupt. */

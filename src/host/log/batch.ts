@@ -1,4 +1,4 @@
-/** Changes as the bytes of one batch: records, of a size that can be handled at once. */
+/** Encodes log changes as a batch of records, each small enough to process without blocking the event loop. */
 import { Buffer } from 'node:buffer'
 import { type Body, bodyBytes, type Change, encodeBody, entryBytes, NO_CHANGE } from './body.ts'
 import {
@@ -11,18 +11,18 @@ import {
   type Segment,
 } from './format.ts'
 
-/** About so much is put into one record, so that checksums and encryption do not hold up the main thread. */
+/** Approximate size limit of a record, so that one checksum or encryption call stays short. */
 const RECORD_BYTES = 1 << 19
-/** Most batches fit in this, and it is used again for each. */
+/** Size of the reusable buffer, which fits most batches. */
 const SCRATCH_BYTES = 1 << 16
-/** After so much the main thread does something else in between. */
-const PAUSE_BYTES = 2 << 20
+/** Yield to the event loop after encoding this many bytes. */
+const YIELD_BYTES = 2 << 20
 
 export function bodyOf(change: Change): Body {
   return { standing: null, ...change }
 }
 
-/** What becomes of a change: one record, or several that together are it. */
+/** Converts a change to record bodies, splitting it if its entries are too large for one. */
 export function pieces(change: Change): Body[] {
   if (change.entries.reduce((sum, entry) => sum + entryBytes(entry), 0) <= RECORD_BYTES) return [bodyOf(change)]
   const bodies: Body[] = [{ ...NO_CHANGE, truncateFrom: change.truncateFrom }]
@@ -45,7 +45,7 @@ export class BatchEncoder {
   private readonly pause: () => Promise<void>
   private readonly scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
 
-  /** @param pause lets the main thread do something else */
+  /** @param pause yields to the event loop */
   constructor(seal: Seal | undefined, pause: () => Promise<void>) {
     this.seal = seal
     this.pause = pause
@@ -57,34 +57,34 @@ export class BatchEncoder {
   }
 
   /**
-   * @param at where the batch will lie in its segment
-   * @returns bytes that are good until the next call
+   * @param at the batch's offset in its segment
+   * @returns bytes that are valid until the next call
    */
   async encode(
     bodies: Body[],
     { segment, at }: { segment: Segment; at: number },
-    about: Omit<RecordHeader, 'more'>,
+    headerFields: Omit<RecordHeader, 'more'>,
   ): Promise<Buffer> {
     const { seal } = this
     const bytes = this.bytesOf(bodies)
     const out = bytes <= SCRATCH_BYTES ? this.scratch.subarray(0, bytes) : Buffer.allocUnsafeSlow(bytes)
     let filled = 0
-    let pauseAt = PAUSE_BYTES
+    let pauseAt = YIELD_BYTES
     for (const [n, body] of bodies.entries()) {
       if (filled > pauseAt) {
         await this.pause()
-        pauseAt = filled + PAUSE_BYTES
+        pauseAt = filled + YIELD_BYTES
       }
-      const plain = bodyBytes(body)
-      const length = plain + (seal?.overhead ?? 0)
-      const header: RecordHeader = { ...about, more: n < bodies.length - 1 }
+      const plainBytes = bodyBytes(body)
+      const length = plainBytes + (seal?.overhead ?? 0)
+      const header: RecordHeader = { ...headerFields, more: n < bodies.length - 1 }
       const record = out.subarray(filled, filled + recordBytes(length))
-      const room = record.subarray(RECORD_HEADER_BYTES, RECORD_HEADER_BYTES + length)
-      if (seal === undefined) encodeBody(body, room)
+      const bodySlot = record.subarray(RECORD_HEADER_BYTES, RECORD_HEADER_BYTES + length)
+      if (seal === undefined) encodeBody(body, bodySlot)
       else {
-        const open = Buffer.allocUnsafe(plain)
-        encodeBody(body, open)
-        room.set(seal.seal(open, placeOf(at + filled, length, header, segment)))
+        const plaintext = Buffer.allocUnsafe(plainBytes)
+        encodeBody(body, plaintext)
+        bodySlot.set(seal.seal(plaintext, placeOf(at + filled, length, header, segment)))
       }
       finishRecord(record, at + filled, length, header, segment)
       filled += record.length

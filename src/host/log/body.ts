@@ -1,4 +1,4 @@
-/** What a record holds: a change of the log, or a part of one, and at the start of a segment all that was known before. */
+/** The body of a WAL record: all or part of a log change. The first record of a segment also holds the manifest. */
 import { Buffer } from 'node:buffer'
 import { assert } from '../../base/assert.ts'
 import { bytesFromText, textFromBytes } from '../../base/text.ts'
@@ -8,25 +8,25 @@ import type { LogDisk } from '../host.ts'
 
 export type Change = Parameters<LogDisk['write']>[0]
 
-/** Entries that lie in one segment, both ends included. */
+/** An inclusive range of entries stored in one segment. */
 export interface Run {
   segment: number
   from: Index
   to: Index
-  /** The last batch in that segment that counts. */
+  /** The last valid batch of that segment. */
   batch: number
 }
 
-/** Which entries the log has, and where they lie. Empty: `last` = `first` - 1. */
+/** Which entries the log has and which segments hold them. If empty, `last` is `first` - 1. */
 export interface Standing {
   first: Index
   last: Index
   runs: Run[]
-  /** From which index on entries have which term. */
+  /** The first index of each term. */
   terms: LogEnd[]
 }
 
-/** In the order in which they are performed. */
+/** The fields are applied in this order: manifest, truncateFrom, entries, hardState, compactTo. */
 export interface Body extends Change {
   standing: Standing | null
 }
@@ -34,11 +34,11 @@ export interface Body extends Change {
 export const NO_CHANGE: Body = { standing: null, truncateFrom: null, entries: [], hardState: null, compactTo: null }
 
 /**
- * Little-endian: u32 that says which parts there are (the sum of these), then the parts in this order. Indexes and terms
- * are f64, whole numbers below 2^53.
+ * Little-endian: a u32 bit mask of the fields present, then those fields in this order. Indexes and terms are f64
+ * integers below 2^53.
  */
-const PARTS = { standing: 1, truncateFrom: 2, entries: 4, hardState: 8, compactTo: 16 }
-/** f64 term, u32 length of the data, u8 type, u24 length of the extensions and 1; 0 for none. */
+const FIELD_BITS = { standing: 1, truncateFrom: 2, entries: 4, hardState: 8, compactTo: 16 }
+/** f64 term, u32 data length, u8 type, u24 extensions length plus 1 (0 for no extensions). */
 const ENTRY_HEADER_BYTES = 16
 const RUN_BYTES = 32
 const EXTENSIONS_BYTES_MAX = 2 ** 24 - 2
@@ -55,15 +55,15 @@ export function bodyBytes({ standing, truncateFrom, entries, hardState, compactT
   return bytes
 }
 
-/** Of the entry alone. */
+/** Encoded size of one entry. */
 export function entryBytes({ data, extensions }: Entry): number {
   return ENTRY_HEADER_BYTES + data.length + (extensions?.length ?? 0)
 }
 
-/** @param out has room for `bodyBytes` */
+/** @param out must be at least `bodyBytes` long */
 export function encodeBody(body: Body, out: Buffer): void {
   const { standing, truncateFrom, entries, hardState, compactTo } = body
-  let parts = 0
+  let present = 0
   let at = 4
   const number = (value: number): void => {
     at = out.writeDoubleLE(value, at)
@@ -72,7 +72,7 @@ export function encodeBody(body: Body, out: Buffer): void {
     at = out.writeUInt32LE(value, at)
   }
   if (standing !== null) {
-    parts += PARTS.standing
+    present += FIELD_BITS.standing
     number(standing.first)
     number(standing.last)
     count(standing.runs.length)
@@ -85,17 +85,17 @@ export function encodeBody(body: Body, out: Buffer): void {
     }
   }
   if (truncateFrom !== null) {
-    parts += PARTS.truncateFrom
+    present += FIELD_BITS.truncateFrom
     number(truncateFrom)
   }
   if (entries.length > 0) {
-    parts += PARTS.entries
+    present += FIELD_BITS.entries
     number(entries[0]!.index)
     count(entries.length)
     for (const entry of entries) at = encodeEntry(entry, out, at)
   }
   if (hardState !== null) {
-    parts += PARTS.hardState
+    present += FIELD_BITS.hardState
     const candidate = bytesFromText(hardState.votedFor)
     number(hardState.term)
     number(hardState.votedTerm)
@@ -106,27 +106,30 @@ export function encodeBody(body: Body, out: Buffer): void {
     at += candidate.length
   }
   if (compactTo !== null) {
-    parts += PARTS.compactTo
+    present += FIELD_BITS.compactTo
     number(compactTo)
   }
-  out.writeUInt32LE(parts, 0)
+  out.writeUInt32LE(present, 0)
 }
 
 function encodeEntry({ term, type, data, extensions }: Entry, out: Buffer, at: number): number {
-  const more = extensions?.length ?? 0
-  assert(more <= EXTENSIONS_BYTES_MAX, 'extensions of an entry are too long for the log')
+  const extensionBytes = extensions?.length ?? 0
+  assert(extensionBytes <= EXTENSIONS_BYTES_MAX, 'entry extensions are too long for the log')
   out.writeDoubleLE(term, at)
   out.writeUInt32LE(data.length, at + 8)
-  out.writeUInt32LE(ENTRY_TYPES[type] + (extensions === null ? 0 : more + 1) * 256, at + 12)
+  out.writeUInt32LE(ENTRY_TYPES[type] + (extensions === null ? 0 : extensionBytes + 1) * 256, at + 12)
   if (extensions !== null) out.set(extensions, at + ENTRY_HEADER_BYTES)
-  out.set(data, at + ENTRY_HEADER_BYTES + more)
-  return at + ENTRY_HEADER_BYTES + more + data.length
+  out.set(data, at + ENTRY_HEADER_BYTES + extensionBytes)
+  return at + ENTRY_HEADER_BYTES + extensionBytes + data.length
 }
 
-/** Data and extensions are views of `bytes`. @throws RangeError when `bytes` make no sense */
+/**
+ * Entry data and extensions are views of `bytes`.
+ * @throws RangeError if `bytes` are malformed
+ */
 export function decodeBody(bytes: Uint8Array): Body {
   const from = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  const parts = from.readUInt32LE(0)
+  const present = from.readUInt32LE(0)
   let at = 4
   const number = (): number => {
     at += 8
@@ -137,7 +140,7 @@ export function decodeBody(bytes: Uint8Array): Body {
     return from.readUInt32LE(at - 4)
   }
   const body: Body = { ...NO_CHANGE }
-  if (parts & PARTS.standing) {
+  if (present & FIELD_BITS.standing) {
     const [first, last, runs, terms] = [number(), number(), count(), count()]
     body.standing = {
       first,
@@ -146,27 +149,27 @@ export function decodeBody(bytes: Uint8Array): Body {
       terms: list(terms, () => ({ index: number(), term: number() })),
     }
   }
-  if (parts & PARTS.truncateFrom) body.truncateFrom = number()
-  if (parts & PARTS.entries) {
+  if (present & FIELD_BITS.truncateFrom) body.truncateFrom = number()
+  if (present & FIELD_BITS.entries) {
     const first = number()
     body.entries = list(count(), (n) => {
       const [term, length, kind] = [number(), count(), count()]
       const type = TYPE_NAMES[kind & 255]
-      if (type === undefined) throw new RangeError(`unknown type of entry ${kind & 255}`)
+      if (type === undefined) throw new RangeError(`unknown entry type ${kind & 255}`)
       const extensions = kind >>> 8 === 0 ? null : take((kind >>> 8) - 1)
       return { index: first + n, term, type, data: take(length), extensions }
     })
   }
-  if (parts & PARTS.hardState) {
+  if (present & FIELD_BITS.hardState) {
     const [term, votedTerm, floorIndex, floorTerm] = [number(), number(), number(), number()]
     const floor = floorIndex === 0 ? null : { index: floorIndex, term: floorTerm }
     body.hardState = { term, votedTerm, votedFor: textFromBytes(take(count())), floor } satisfies HardState
   }
-  if (parts & PARTS.compactTo) body.compactTo = number()
+  if (present & FIELD_BITS.compactTo) body.compactTo = number()
   return body
 
   function take(length: number): Uint8Array {
-    if (at + length > from.length) throw new RangeError('it ends too soon')
+    if (at + length > from.length) throw new RangeError('record body is truncated')
     at += length
     return from.subarray(at - length, at)
   }

@@ -1,4 +1,4 @@
-/** The log's folder on a real disk. */
+/** Implements `LogFiles` on the real file system. */
 import { randomBytes } from 'node:crypto'
 import { close, constants, fdatasync, open, write } from 'node:fs'
 import { readdir, readFile, rename, rm, statfs } from 'node:fs/promises'
@@ -7,13 +7,13 @@ import { promisify } from 'node:util'
 import { syncFolder, UNFINISHED, withFile } from '../disk/files.ts'
 import type { LogFile, LogFiles } from './port.ts'
 
-/** Of a new file that are written at once: little enough for a write of the log to slip in between. */
+/** Write size when preallocating a file: small enough not to delay a concurrent log write. */
 const FILL_BYTES = 1 << 17
 
-/** On Linux a write is durable when it returns: one call into the system instead of two, and a fifth faster. */
+/** On Linux, O_DSYNC makes each write durable: one system call instead of write plus fdatasync, and 20% faster. */
 const WRITE_SYNCS = process.platform === 'linux' ? constants.O_DSYNC : 0
 
-/** @param path of the folder, which exists */
+/** @param path an existing directory */
 export function openLogFiles(path: string): LogFiles {
   return {
     path,
@@ -26,8 +26,8 @@ export function openLogFiles(path: string): LogFiles {
     },
     read: (name) => readFile(join(path, name)),
     async create(name, head, fill, bytes) {
-      const whole = join(path, name)
-      const unfinished = whole + UNFINISHED
+      const target = join(path, name)
+      const unfinished = target + UNFINISHED
       try {
         await withFile(unfinished, async (file) => {
           const block = Buffer.alloc(Math.min(bytes, FILL_BYTES), fill)
@@ -35,14 +35,14 @@ export function openLogFiles(path: string): LogFiles {
           await writeFully(file.fd, head, 0)
           await file.sync()
         })
-        await rename(unfinished, whole)
+        await rename(unfinished, target)
         await syncFolder(path)
       } catch (error) {
-        for (const each of [unfinished, whole]) await rm(each, { force: true }).catch(() => {})
+        for (const each of [unfinished, target]) await rm(each, { force: true }).catch(() => {})
         throw error
       }
     },
-    // Node opens files so that no other program inherits them.
+    // Node opens files with O_CLOEXEC, so child processes do not inherit them.
     open: async (name) => logFile(await promisify(open)(join(path, name), constants.O_WRONLY | WRITE_SYNCS)),
     remove: (name) => rm(join(path, name), { force: true }),
     // Some file systems, such as FUSE ones, report no size at all.

@@ -1,9 +1,8 @@
 /**
- * The bytes of the Raft log: segments, and the records in them. docs/architecture.md describes both; nothing here touches
- * a disk.
+ * Binary format of the Raft WAL's segments and records, as described in docs/architecture.md. No I/O happens here.
  *
- * A new segment is full of its own pattern, eight random bytes again and again. So room that was never written can be told
- * from a record that decayed: a write that the power cut short leaves a piece of the pattern between its ends.
+ * A new segment is filled with its own repeating pattern of eight random bytes. That distinguishes unwritten space from
+ * corruption: a write torn by a power loss leaves some of the pattern inside the record.
  */
 import { Buffer } from 'node:buffer'
 import type { LogEnd } from '../../core/raft/messages.ts'
@@ -13,46 +12,49 @@ export const SEGMENT_HEADER_BYTES = 64
 export const RECORD_HEADER_BYTES = 48
 /** Records begin at multiples of this. */
 export const ALIGNMENT = 8
-/** What a disk writes whole or not at all. */
+/** The unit that a disk writes atomically. */
 const SECTOR_BYTES = 512
 const MAGIC = Buffer.from('PCRAFTLG')
 const FORMAT = 1
 
 /**
- * Encrypts what records hold. A place is written again after a crash with other content, so nothing that must be used
- * once may be derived from it.
+ * Encrypts record bodies. After a crash the same position is rewritten with different content, so nonces must not be
+ * derived from it.
  */
 export interface Seal {
-  /** How many bytes longer sealed bytes are than plain ones, whatever they are. */
+  /** Constant number of bytes that encryption adds. */
   readonly overhead: number
-  /** @param place which record this is, and where: to be bound to the bytes, so that they open nowhere else */
-  seal(plain: Uint8Array, place: Uint8Array): Uint8Array
-  /** @throws Error when the bytes are not what was sealed there, or the key is another */
-  open(sealed: Uint8Array, place: Uint8Array): Uint8Array
+  /** @param aad associated data that binds the ciphertext to its record and position */
+  seal(plain: Uint8Array, aad: Uint8Array): Uint8Array
+  /** @throws Error if authentication fails: the data is corrupt or the key is wrong */
+  open(sealed: Uint8Array, aad: Uint8Array): Uint8Array
 }
 
 export interface SegmentHeader {
   number: number
-  /** The pattern of what was never written: eight bytes, none of them 0. */
+  /** The fill pattern of unwritten space: eight non-zero bytes. */
   pattern: Uint8Array
-  /** Whether records went through a `Seal`. */
+  /** Whether record bodies are encrypted. */
   sealed: boolean
-  /** Of the whole file. */
+  /** Size of the file. */
   bytes: number
 }
 
 export interface Segment extends SegmentHeader {
-  /** Begins every checksum in the segment: bytes of another one, or of an earlier life of the file, never pass. */
+  /**
+   * Initial value of every checksum in the segment, so that records from another segment or an earlier use of the file
+   * never validate.
+   */
   seed: number
 }
 
-/** What a record says outside its body, so that it is known even when the body is lost. */
+/** Stored in the record header, so that it survives corruption of the body. */
 export interface RecordHeader {
-  /** One write to the disk; numbers rise through the whole log. Its records count together or not at all. */
+  /** Batch number, increasing across the whole log. A batch is one disk write and is atomic. */
   batch: number
   /** More records of the batch follow. */
   more: boolean
-  /** Where the log ends after the batch. */
+  /** The log's last index and term after the batch. */
   end: LogEnd
   /** The server's term after the batch. */
   term: number
@@ -70,7 +72,7 @@ export function encodeSegmentHeader({ number, pattern, sealed, bytes }: SegmentH
   return out
 }
 
-/** @returns undefined when this is no segment */
+/** @returns undefined if the file has no valid segment header */
 export function decodeSegmentHeader(file: Uint8Array): Segment | undefined {
   if (file.length < SEGMENT_HEADER_BYTES) return undefined
   const from = Buffer.from(file.buffer, file.byteOffset, SEGMENT_HEADER_BYTES)
@@ -90,9 +92,9 @@ export function recordBytes(body: number): number {
 }
 
 /**
- * Writes a record whose body is already in its place behind the header.
- * @param out the record, with its padding
- * @param at where it will lie in its segment
+ * Writes the header, padding and checksums of a record whose body is already in place.
+ * @param out the whole record, including padding
+ * @param at its offset in the segment
  */
 export function finishRecord(out: Buffer, at: number, body: number, header: RecordHeader, segment: Segment): void {
   fillHeader(out, at, body, header)
@@ -110,7 +112,7 @@ function fillHeader(out: Buffer, at: number, body: number, { batch, more, end, t
   out.writeDoubleLE(term, 40)
 }
 
-/** What a `Seal` binds a body to: its segment, its place in it, and all that the header says besides. */
+/** The associated data for encrypting a body: the segment's pattern, the record's offset and its header fields. */
 export function placeOf(at: number, body: number, header: RecordHeader, segment: Segment): Uint8Array {
   const out = Buffer.alloc(RECORD_HEADER_BYTES + 8)
   fillHeader(out, at, body, header)
@@ -120,15 +122,15 @@ export function placeOf(at: number, body: number, header: RecordHeader, segment:
 
 export interface FoundRecord extends RecordHeader {
   at: number
-  /** Where the next one begins. */
+  /** Offset of the next record. */
   to: number
-  /** As it lies there; undefined when that is not what was written. */
+  /** The stored bytes, or undefined if they fail the checksum. */
   body: Uint8Array | undefined
 }
 
-/** @returns undefined when there is no whole header of a record at that place */
+/** @returns undefined if there is no valid record header at that offset */
 export function readRecord(file: Buffer, at: number, segment: Segment): FoundRecord | undefined {
-  // The place is the quickest of all checks: it sends nearly everything away.
+  // Check the offset field first: it is the cheapest test and rejects almost all non-records.
   if (at + RECORD_HEADER_BYTES > file.length || file.readUInt32LE(at + 4) !== at) return undefined
   const header = file.subarray(at, at + RECORD_HEADER_BYTES)
   if (header.readUInt32LE(0) !== crc32(header.subarray(4), segment.seed)) return undefined
@@ -146,25 +148,25 @@ export function readRecord(file: Buffer, at: number, segment: Segment): FoundRec
   }
 }
 
-/** Whether nothing was ever written to any whole sector, or part of one, between two places. */
+/** Whether the part of any sector within [from, to) still holds the fill pattern. */
 export function hasGap(file: Buffer, from: number, to: number, { pattern }: Segment): boolean {
-  const fresh = Buffer.alloc(SECTOR_BYTES, pattern)
+  const unwritten = Buffer.alloc(SECTOR_BYTES, pattern)
   for (let at = from; at < to; ) {
     const next = Math.min(to, (Math.floor(at / SECTOR_BYTES) + 1) * SECTOR_BYTES)
-    if (file.subarray(at, next).equals(fresh.subarray(0, next - at))) return true
+    if (file.subarray(at, next).equals(unwritten.subarray(0, next - at))) return true
     at = next
   }
   return false
 }
 
-/** @returns where the last bytes end that are not the pattern; `from` when there are none behind it */
+/** @returns the offset after the last bytes that differ from the fill pattern, or `from` if there are none */
 export function writtenUntil(file: Buffer, from: number, { pattern }: Segment): number {
-  const fresh = Buffer.alloc(1 << 16, pattern)
+  const unwritten = Buffer.alloc(1 << 16, pattern)
   let end = file.length
   while (end > from) {
-    // Both ends lie where the pattern begins anew.
-    const start = Math.max(from, end - fresh.length)
-    if (!file.subarray(start, end).equals(fresh.subarray(0, end - start))) break
+    // Both ends are aligned with the pattern.
+    const start = Math.max(from, end - unwritten.length)
+    if (!file.subarray(start, end).equals(unwritten.subarray(0, end - start))) break
     end = start
   }
   const word = Buffer.from(pattern)

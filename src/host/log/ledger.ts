@@ -1,4 +1,7 @@
-/** Which entries a log has and in which segments they lie, as changes go by. The log knows nothing of Raft's rules but that indexes have no gaps. */
+/**
+ * Tracks which entries the WAL has and which segments hold them. The only Raft rule that it knows is that indexes are
+ * contiguous.
+ */
 import { type Entry, type HardState, type LogEnd, NO_HARD_STATE } from '../../core/raft/messages.ts'
 import type { Body, Run, Standing } from './body.ts'
 
@@ -9,8 +12,8 @@ export interface Ledger extends Standing {
 export const EMPTY_LEDGER: Ledger = { first: 1, last: 0, runs: [], terms: [], hardState: NO_HARD_STATE }
 
 /**
- * @param segment where the change is written
- * @returns the log after it, or why it cannot be made
+ * @param segment the segment to which the change is written
+ * @returns the new state, or an error message if the change is invalid
  */
 export function changed(before: Ledger, body: Body, segment: number): Ledger | string {
   const { standing, truncateFrom, entries, hardState, compactTo } = body
@@ -22,7 +25,7 @@ export function changed(before: Ledger, body: Body, segment: number): Ledger | s
   }
   const [first] = entries
   if (first !== undefined) {
-    const problem = gap(entries, after)
+    const problem = findGap(entries, after)
     if (problem !== undefined) return problem
     if (after.last < after.first) after.first = first.index
     after.last = first.index + entries.length - 1
@@ -35,14 +38,14 @@ export function changed(before: Ledger, body: Body, segment: number): Ledger | s
     after.first = compactTo + 1
     after.last = Math.max(after.last, compactTo)
     after.runs = clipped(after.runs, after.first, after.last)
-    // The term of the last one before is kept: the log may end there.
-    const known = after.terms.findLastIndex(({ index }) => index <= after.first)
-    after.terms = after.terms.slice(Math.max(0, known))
+    // Keep the term of the last compacted entry, since the log may end there.
+    const baseTermAt = after.terms.findLastIndex(({ index }) => index <= after.first)
+    after.terms = after.terms.slice(Math.max(0, baseTermAt))
   }
   return after
 }
 
-/** Where the log ends; the term is 0 when it was never known. */
+/** The log's last index and term. The term is 0 if unknown. */
 export function endOf({ last, terms }: Standing): LogEnd {
   return { index: last, term: terms.at(-1)?.term ?? 0 }
 }
@@ -53,14 +56,14 @@ export function clipped(runs: Run[], first: number, last: number): Run[] {
     .filter(({ from, to }) => from <= to)
 }
 
-/** Why entries do not follow the log. An empty one may begin anywhere behind its end. */
-function gap(entries: Entry[], { first, last }: Standing): string | undefined {
+/** Returns an error message if the entries do not continue the log. An empty log may resume at any later index. */
+function findGap(entries: Entry[], { first, last }: Standing): string | undefined {
   const from = entries[0]!.index
   if (from !== last + 1 && !(last < first && from > last)) {
-    return `entry ${from} does not follow ${last}, the last that was written`
+    return `entry ${from} does not follow ${last}, the last one written`
   }
-  const odd = entries.find((entry, i) => entry.index !== from + i)
-  return odd && `entry ${odd.index} stands out of order`
+  const misplaced = entries.find((entry, i) => entry.index !== from + i)
+  return misplaced && `entry ${misplaced.index} is out of order`
 }
 
 function extended(runs: Run[], run: Run): Run[] {

@@ -15,7 +15,7 @@ import { TAIL_MARKER } from './tail-marker.ts'
 
 const NO_STATE: HardState = { term: 0, votedTerm: 0, votedFor: '', floor: null }
 const STATE: HardState = { term: 3, votedTerm: 2, votedFor: '10.0.0.1:8300', floor: { index: 7, term: 2 } }
-/** Small, so that a test has many of them. */
+/** Small, so that tests span many segments. */
 const SEGMENT_BYTES = 16 << 10
 
 let folder: string
@@ -43,7 +43,7 @@ const change = (part: Partial<Change>): Change => ({
   ...part,
 })
 
-/** Closes the log and reads what a restart would find. */
+/** Closes and reopens the log, and returns its content. */
 async function reload(
   log: LogDisk,
   options?: Partial<LogOptions>,
@@ -56,7 +56,7 @@ async function reload(
   return { hardState: found.hardState, entries: found.entries.map(plain) }
 }
 
-/** Without Node's Buffers, as strict comparison wants. */
+/** Converts Buffers to plain Uint8Arrays for strict comparison. */
 function plain(each: Entry): Entry {
   return { ...each, data: new Uint8Array(each.data), extensions: each.extensions && new Uint8Array(each.extensions) }
 }
@@ -67,7 +67,7 @@ const segments = () =>
     .filter((name) => name.endsWith('.log'))
     .sort()
 
-suite('the raft log in segments', () => {
+suite('the segmented raft log', () => {
   test('is empty when new', async () => {
     assert.deepEqual(await reload(await open()), { hardState: NO_STATE, entries: [] })
   })
@@ -79,7 +79,7 @@ suite('the raft log in segments', () => {
     assert.deepEqual(await reload(log), { hardState: STATE, entries: [entry(1), entry(2, 3_000_000), odd] })
   })
 
-  test('leaves out what a snapshot covers, and still says where it ends', async () => {
+  test('loads from a given index and still reports the last index', async () => {
     const log = await open()
     assert.equal((await log.load()).last, 0)
     await log.write(change({ entries: entries(1, 9), hardState: STATE }))
@@ -96,7 +96,7 @@ suite('the raft log in segments', () => {
     await log.close()
   })
 
-  test('keeps the order of writes handed in together', async () => {
+  test('completes concurrent writes in order', async () => {
     const log = await open()
     const done: number[] = []
     const writes = entries(1, 50).map((each) =>
@@ -110,7 +110,7 @@ suite('the raft log in segments', () => {
     assert.equal((await reload(log)).entries.length, 50)
   })
 
-  test('replaces its tail, also where that lies in older segments', async () => {
+  test('truncates its tail, even across older segments', async () => {
     const log = await open()
     for (const each of entries(1, 40, 2000)) await log.write(change({ entries: [each], hardState: STATE }))
     assert.ok(segments().length > 5)
@@ -119,11 +119,11 @@ suite('the raft log in segments', () => {
       hardState: STATE,
       entries: [...entries(1, 5, 2000), ...entries(6, 7, 20, 2)],
     })
-    // The first, the one that is written to, and the next.
+    // The first segment, the active one and the spare.
     assert.equal(segments().length, 3)
   })
 
-  test('forgets its head with its files, and may then go on behind a snapshot far ahead', async () => {
+  test('removes compacted segments, and can continue after a snapshot far ahead', async () => {
     const log = await open()
     for (const each of entries(1, 40, 2000)) await log.write(change({ entries: [each] }))
     await log.write(change({ compactTo: 38 }))
@@ -135,20 +135,20 @@ suite('the raft log in segments', () => {
     assert.deepEqual(indexes(await reload(again)), [501, 502])
   })
 
-  test('refuses entries that leave a gap, and whatever was handed in behind them', async () => {
+  test('rejects entries that leave a gap, and all changes queued after them', async () => {
     const log = await open()
     await log.write(change({ entries: entries(1, 3) }))
     const gap = log.write(change({ entries: [entry(5)] }))
-    const behind = log.write(change({ hardState: STATE }))
+    const later = log.write(change({ hardState: STATE }))
     await assert.rejects(gap, { fault: 'out-of-order', message: /entry 5 does not follow 3/ })
-    await assert.rejects(behind, { fault: 'out-of-order' })
+    await assert.rejects(later, { fault: 'out-of-order' })
     await assert.rejects(log.write(change({ entries: [entry(4), entry(6)] })), { fault: 'out-of-order' })
     await assert.rejects(log.write(change({ entries: [entry(3)] })), { fault: 'out-of-order' })
     await log.write(change({ entries: [entry(4)] }))
     assert.deepEqual(await reload(log), { hardState: NO_STATE, entries: entries(1, 4) })
   })
 
-  test('finishes what was handed in before it closes, and takes no more', async () => {
+  test('finishes pending writes on close and rejects later ones', async () => {
     const log = await open()
     const write = log.write(change({ entries: entries(1, 3) }))
     await log.close()
@@ -158,12 +158,12 @@ suite('the raft log in segments', () => {
     assert.deepEqual(indexes(await reload(await open())), [1, 2, 3])
   })
 
-  test('is readable for its owner alone', async () => {
+  test('is readable only by its owner', async () => {
     await (await open()).close()
     for (const name of segments()) assert.equal(statSync(join(folder, name)).mode & 0o777, 0o600)
   })
 
-  test('is sealed from the next segment on, and says so to whoever has no key', async () => {
+  test('is encrypted from the next segment on, and fails to open without the key', async () => {
     const log = await open()
     await log.write(change({ entries: entries(1, 3) }))
     await log.close()
@@ -178,15 +178,16 @@ suite('the raft log in segments', () => {
   })
 })
 
-/** No cipher, but it has what one has: more bytes, and a place to which they belong. */
+/** A toy cipher with the relevant properties of a real one: overhead and associated data. */
 function xorSeal(key: number): Seal {
-  const mask = (bytes: Uint8Array, place: Uint8Array) => bytes.map((byte, n) => byte ^ key ^ place[n % place.length]!)
+  const mask = (bytes: Uint8Array, location: Uint8Array) =>
+    bytes.map((byte, n) => byte ^ key ^ location[n % location.length]!)
   return {
     overhead: 1,
-    seal: (plain, place) => Uint8Array.of(key, ...mask(plain, place)),
-    open(sealed, place) {
-      if (sealed[0] !== key) throw new Error('it was sealed with another key')
-      return mask(sealed.subarray(1), place)
+    seal: (plain, location) => Uint8Array.of(key, ...mask(plain, location)),
+    open(sealed, location) {
+      if (sealed[0] !== key) throw new Error('encrypted with another key')
+      return mask(sealed.subarray(1), location)
     },
   }
 }
@@ -194,7 +195,7 @@ function xorSeal(key: number): Seal {
 suite('a raft log without file descriptors', () => {
   const emfile = () => Promise.reject(Object.assign(new Error('EMFILE'), { code: 'EMFILE' }))
 
-  test('refuses what needs a new segment, leaks no segments, and recovers', async () => {
+  test('rejects writes that need a new segment, leaks no segments, and recovers', async () => {
     const real = openLogFiles(folder)
     let exhausted = false
     const log = await open({ files: { ...real, open: (name) => (exhausted ? emfile() : real.open(name)) } })
@@ -209,7 +210,7 @@ suite('a raft log without file descriptors', () => {
     assert.deepEqual(indexes(await reload(log)), [1, 2])
   })
 
-  test('does not take a segment that it cannot open for a lost one', async () => {
+  test('does not treat a segment that it cannot open as lost', async () => {
     const log = await open()
     for (const each of entries(1, 3, 10_000)) await log.write(change({ entries: [each] }))
     await log.close()
@@ -230,8 +231,11 @@ suite('a damaged raft log', () => {
     return log.load().finally(() => log.close())
   }
 
-  /** Three segments of single entries, and then some. @returns where the data of an entry lies */
-  async function written(): Promise<(index: number) => { path: string; at: number }> {
+  /**
+   * Writes several segments of single-entry batches.
+   * @returns a function that locates an entry's data
+   */
+  async function writeLog(): Promise<(index: number) => { path: string; at: number }> {
     const log = await open()
     const data = (index: number) => Buffer.alloc(500, `this is entry ${index}!`)
     for (const each of entries(1, 80)) {
@@ -259,35 +263,35 @@ suite('a damaged raft log', () => {
     ['the newest', 79],
     ['its last batch', 80],
   ] as const) {
-    test(`with a changed byte in ${what} says which, and where the log ended`, async () => {
-      const place = (await written())(index)
-      flip(place)
+    test(`with a changed byte in ${what} reports the file and where the log ended`, async () => {
+      const location = (await writeLog())(index)
+      flip(location)
       const log = await open({ begun: true })
       const { entries, lost } = await log.load()
       assert.deepEqual(
         indexes({ entries }),
         Array.from({ length: index - 1 }, (_, i) => i + 1),
       )
-      assert.ok(lost!.why.includes(`${place.path}", at byte `), lost!.why)
+      assert.ok(lost!.why.includes(`${location.path}", at byte `), lost!.why)
       assert.match(lost!.why, /checksum mismatch/)
       assert.deepEqual(lost!.known?.end, { index: 80, term: 1 })
-      // It can go on from there, and then all is well again.
+      // The log can continue from the loss and is then intact.
       await log.write(change({ truncateFrom: index, entries: entries.length > 0 ? [entry(index, 20, 9)] : [] }))
       const found = await reload(log)
       assert.deepEqual([found.entries.length, found.entries.at(-1)!.term], [index, 9])
     })
   }
 
-  test('does not mind damage in what nobody asks for', async () => {
-    flip((await written())(5))
+  test('ignores damage before the requested index', async () => {
+    flip((await writeLog())(5))
     const log = await open({ begun: true })
     const { entries, lost } = await log.load(60)
     assert.deepEqual([entries.length, lost], [21, undefined])
     await log.close()
   })
 
-  test('without one of its segments says which', async () => {
-    const { path } = (await written())(30)
+  test('reports which segment is missing', async () => {
+    const { path } = (await writeLog())(30)
     rmSync(path)
     const log = await open({ begun: true })
     const { lost } = await log.load()
@@ -301,7 +305,7 @@ suite('a damaged raft log', () => {
     'any segment': () => segments(),
   })) {
     test(`without ${what} reports the loss until the log is rewritten`, async () => {
-      const { path } = (await written())(80)
+      const { path } = (await writeLog())(80)
       for (const name of doomed(basename(path))) rmSync(join(folder, name))
       for (let start = 0; start < 2; start++) {
         assert.deepEqual((await load()).lost, { why: `raft log "${path}": the segment is missing`, known: UNKNOWN_END })
@@ -314,7 +318,7 @@ suite('a damaged raft log', () => {
   }
 
   test('whose newest segment was replaced by an older copy reports the loss', async () => {
-    const { path } = (await written())(80)
+    const { path } = (await writeLog())(80)
     const older = readFileSync(path)
     const log = await open({ begun: true })
     await log.write(change({ entries: [entry(81)] }))
@@ -325,7 +329,7 @@ suite('a damaged raft log', () => {
   })
 
   test('has lost nothing when only unwritten space is cut off, as a short write leaves it', async () => {
-    await written()
+    await writeLog()
     for (const name of segments().slice(-2)) truncateSync(join(folder, name), SEGMENT_BYTES - 4096)
     rmSync(join(folder, TAIL_MARKER))
     const log = await open({ begun: true })
@@ -335,7 +339,7 @@ suite('a damaged raft log', () => {
   })
 
   test('replaces a missing or corrupt tail marker', async () => {
-    const { path } = (await written())(80)
+    const { path } = (await writeLog())(80)
     const marker = join(folder, TAIL_MARKER)
     const intact = readFileSync(marker)
     for (const damage of [() => rmSync(marker), () => flip({ path: marker, at: 23 }), () => truncateSync(marker, 0)]) {
@@ -347,8 +351,8 @@ suite('a damaged raft log', () => {
     assert.notEqual((await load()).lost, undefined)
   })
 
-  test('does not take a lost sector for a torn write when later batches follow it', async () => {
-    const { path, at } = (await written())(77)
+  test('does not mistake a lost sector for a torn write when later batches follow it', async () => {
+    const { path, at } = (await writeLog())(77)
     const file = readFileSync(path)
     const sector = at - (at % 512)
     writeFileSync(path, file.fill(decodeSegmentHeader(file)!.pattern, sector, sector + 1024))
@@ -357,26 +361,26 @@ suite('a damaged raft log', () => {
     assert.deepEqual((await load()).lost?.known?.end, { index: 80, term: 1 })
   })
 
-  test('does not take the last readable record for the end when the rest is gone', async () => {
-    const { path, at } = (await written())(78)
-    const whole = readFileSync(path)
+  test('does not mistake the last readable record for the end when the rest is gone', async () => {
+    const { path, at } = (await writeLog())(78)
+    const original = readFileSync(path)
     rmSync(join(folder, TAIL_MARKER))
-    for (const damaged of [whole.subarray(0, at + 100), Buffer.from(whole).fill(0, at + 100)]) {
+    for (const damaged of [original.subarray(0, at + 100), Buffer.from(original).fill(0, at + 100)]) {
       writeFileSync(path, damaged)
       const { lost } = await load()
       assert.deepEqual([lost?.why.includes(path), lost?.known], [true, undefined])
     }
   })
 
-  test('cut short or overwritten with zeros is found out', async () => {
-    const { path, at } = (await written())(80)
-    const whole = readFileSync(path)
+  test('is detected when truncated or overwritten with zeros', async () => {
+    const { path, at } = (await writeLog())(80)
+    const original = readFileSync(path)
     for (const damage of [
       () => truncateSync(path, at + 100),
       () => truncateSync(path, at - 1000),
-      () => writeFileSync(path, Buffer.from(whole).fill(0, at - 600, at + 600)),
+      () => writeFileSync(path, Buffer.from(original).fill(0, at - 600, at + 600)),
     ]) {
-      writeFileSync(path, whole)
+      writeFileSync(path, original)
       damage()
       const log = await open({ begun: true })
       const { lost } = await log.load()
@@ -385,11 +389,11 @@ suite('a damaged raft log', () => {
     }
   })
 
-  test('that is gone, empty or something else is not taken for a new one', async () => {
-    await written()
+  test('is not mistaken for a new log when missing, empty or garbage', async () => {
+    await writeLog()
     rmSync(join(folder, TAIL_MARKER))
     for (const name of segments()) writeFileSync(join(folder, name), 'not a log '.repeat(2000))
-    await assert.rejects(open(), { fault: 'corrupt', message: /it does not begin as a segment of a log/ })
+    await assert.rejects(open(), { fault: 'corrupt', message: /invalid segment header/ })
     for (const name of segments()) truncateSync(join(folder, name), 0)
     await assert.rejects(open(), { fault: 'corrupt' })
     for (const name of segments()) rmSync(join(folder, name))

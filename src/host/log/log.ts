@@ -1,10 +1,10 @@
 /**
- * The Raft log, appended to in segments. A change is durable when its promise resolves: it is in a batch that went to the
- * disk with one write. Changes handed in while a write is under way go together into the next batch.
+ * The Raft write-ahead log, stored in append-only segments. A change is durable when its promise resolves. Each batch
+ * is a single disk write, and changes submitted during a write are grouped into the next batch.
  *
- * After a write that failed nobody knows what of it the disk has, nor of the page in which it began. So nothing more is
- * written there: the log goes on in a new segment, whose first batch says how far the old one counts, and brings along
- * what shared a page with the failed write.
+ * After a failed write, the content of its range and of the page where it started is unknown, so that segment is never
+ * written again. The log continues in a new segment, whose first batch records how much of the old one is valid and
+ * repeats the entries that shared a page with the failed write.
  */
 import { Buffer } from 'node:buffer'
 import type { Log } from '../../base/log.ts'
@@ -21,20 +21,20 @@ import { type Recovered, readEntries, recover, segmentName } from './recover.ts'
 import { checkHeadroom, RESERVE, Reserve } from './reserve.ts'
 import { TAIL_MARKER, TailMarker } from './tail-marker.ts'
 
-/** Large enough for seconds of load, small enough that a short log takes little room. */
+/** Large enough for seconds of load, small enough that a short log uses little space. */
 const SEGMENT_BYTES = 2 << 20
-/** A batch takes no further change once it has so much, so that the first writers do not wait for the last. */
+/** A batch takes no more changes once it reaches this size, which bounds the latency of its first writers. */
 const BATCH_BYTES = 1 << 20
-/** What the system writes to a disk at once, and may lose at once. */
+/** The unit in which the OS writes back, and so the unit that a failed write can damage. */
 const PAGE_BYTES = 4096
-/** Between two tries to get room ahead. */
-const ROOM_RETRY_MS = 1000
+/** Delay between attempts to preallocate a segment. */
+const ALLOCATE_RETRY_MS = 1000
 
 export interface LogOptions {
   files: LogFiles
   log: Log
   seal?: Seal | undefined
-  /** There has been a log here: it cannot be a new one. */
+  /** The log has existed before, so an empty directory means data loss. */
   begun?: boolean
   segmentBytes?: number
 }
@@ -45,18 +45,20 @@ interface Pending {
   reject(error: DiskError): void
 }
 
-/** The segment that is written to. */
+/** The active segment. */
 interface Current {
   segment: Segment
   file: LogFile
-  /** Where the next batch goes. */
+  /** Offset of the next batch. */
   at: number
-  /** The last batch that counts; 0 for none. */
+  /** The last valid batch; 0 for none. */
   batch: number
-  /** What was written into the page in which the next batch begins. */
+  /** The batches that reach into the page where the next batch starts. */
   recent: { end: number; entries: Entry[] }[]
-  /** Nothing more goes there: a write failed, or the next one began elsewhere, or it is to be encrypted in another way. */
-  over: 'broken' | 'left' | 'otherwise sealed' | undefined
+  /**
+   * Why the segment takes no more writes: a write failed, a newer segment may exist, or the encryption setting changed.
+   */
+  over: 'broken' | 'superseded' | 'encryption-changed' | undefined
 }
 
 /** @throws DiskError */
@@ -64,9 +66,9 @@ export async function openLog(options: LogOptions): Promise<LogDisk> {
   try {
     const recovered = await recover(options.files, options.seal)
     const { current, lost } = recovered
-    const gone = options.begun ? `raft log "${options.files.path}": it is gone or empty` : undefined
-    const nothing = current === undefined && lost?.known === undefined ? (lost?.why ?? gone) : undefined
-    if (nothing !== undefined) throw new DiskError('corrupt', `${nothing}. ${REPLACE_DATA_DIR}`)
+    const missing = options.begun ? `raft log "${options.files.path}": missing or empty` : undefined
+    const fatal = current === undefined && lost?.known === undefined ? (lost?.why ?? missing) : undefined
+    if (fatal !== undefined) throw new DiskError('corrupt', `${fatal}. ${REPLACE_DATA_DIR}`)
     const log = new SegmentedLog(options, recovered)
     try {
       await log.begin()
@@ -95,23 +97,23 @@ class SegmentedLog implements LogDisk {
   private readonly encoder: BatchEncoder
   private readonly marker: TailMarker
   private readonly reserve: Reserve
-  /** Until the entries were read. */
+  /** Retained until `load` has read the entries. */
   private recovered: Recovered | undefined
   private ledger: Ledger
   private batch: number
   private current: Current | undefined
-  /** The last batch that counted when the log was opened. */
+  /** The last valid batch when the log was opened. */
   private readonly found: number
-  /** Segments that lie on the disk. */
+  /** Numbers of the segments on disk. */
   private readonly numbers: Set<number>
   private newest: number
   private spare: Segment | undefined
-  /** Makes the next segment while there is room in this one. */
+  /** The background task that preallocates the next segment. */
   private sparing: Promise<void> | undefined
-  /** Its try that is under way. */
+  /** Its attempt in progress. */
   private attempt: Promise<void> | undefined
   private wakeSparing: (() => void) | undefined
-  /** Why there was no room for the next segment. */
+  /** Why the next segment could not be allocated. */
   private trouble: DiskError | undefined
   private writing: Promise<void> | undefined
   private closed = false
@@ -133,10 +135,10 @@ class SegmentedLog implements LogDisk {
     this.spare = recovered.spare
   }
 
-  /** Makes sure of what was found, or begins a new log. */
+  /** Resumes the recovered log, or creates a new one. */
   async begin(): Promise<void> {
     const { current, lost } = this.recovered!
-    // Until somebody decides what to do about it, the disk stays as it is.
+    // Leave the files untouched until the caller decides how to handle the loss.
     if (lost !== undefined) return
     if (current !== undefined) await this.goOn(current)
     else await this.commit([NO_CHANGE])
@@ -162,7 +164,7 @@ class SegmentedLog implements LogDisk {
     })
   }
 
-  /** Half a segment is left to those who make room, when there is no room for another. */
+  /** When no further segment can be allocated, the last half segment is reserved for writes that free space. */
   scarce(): string | undefined {
     if (this.trouble === undefined || this.current === undefined) return undefined
     const { at, segment } = this.current
@@ -170,7 +172,7 @@ class SegmentedLog implements LogDisk {
   }
 
   withReserve(run: () => Promise<void>): Promise<void> {
-    // What is left of the reserve is taken back at once, before others use it.
+    // Reallocate the reserve immediately, before anything else takes the space.
     return this.reserve.use(run, this.attempt).finally(() => this.wakeSparing?.())
   }
 
@@ -187,7 +189,7 @@ class SegmentedLog implements LogDisk {
   }
 
   private async writeQueued(): Promise<void> {
-    // All changes of this turn come before the first batch.
+    // Wait a microtask, so that all synchronously submitted changes share the first batch.
     await undefined
     while (this.queue.length > 0) {
       const group = this.takeGroup()
@@ -196,27 +198,27 @@ class SegmentedLog implements LogDisk {
         await this.commit(group.map(({ change }) => change))
         for (const pending of group) pending.resolve()
       } catch (error) {
-        const refused = diskError(`raft log "${this.files.path}"`, error)
-        // Whatever was handed in meanwhile builds on what was refused.
-        for (const pending of [...group, ...this.queue.splice(0)]) pending.reject(refused)
+        const rejection = diskError(`raft log "${this.files.path}"`, error)
+        // Changes queued meanwhile depend on the failed ones.
+        for (const pending of [...group, ...this.queue.splice(0)]) pending.reject(rejection)
       }
     }
     this.writing = undefined
   }
 
-  /** The next ones that go together. One that does not follow is refused, with all behind it. */
+  /** Takes the changes for the next batch. Rejects an out-of-order change and all after it. */
   private takeGroup(): Pending[] {
-    let { ledger } = this
+    let { ledger: state } = this
     let bytes = 0
     let count = 0
     for (const { change } of this.queue) {
-      const after = changed(ledger, bodyOf(change), 0)
+      const after = changed(state, bodyOf(change), 0)
       if (typeof after === 'string') {
-        const refused = new DiskError('out-of-order', `raft log "${this.files.path}": ${after}`)
-        for (const late of this.queue.splice(count)) late.reject(refused)
+        const rejection = new DiskError('out-of-order', `raft log "${this.files.path}": ${after}`)
+        for (const late of this.queue.splice(count)) late.reject(rejection)
         break
       }
-      ledger = after
+      state = after
       count += 1
       for (const entry of change.entries) bytes += entryBytes(entry)
       if (bytes > BATCH_BYTES) break
@@ -226,36 +228,36 @@ class SegmentedLog implements LogDisk {
 
   private async commit(changes: Change[]): Promise<void> {
     let bodies = changes.flatMap(pieces)
-    let { ledger, current } = this
+    let { ledger: state, current } = this
     const appends = changes.some(({ entries }) => entries.length > 0)
-    // What tells of votes and terms alone still fits when entries do not.
-    const kept = this.trouble !== undefined && appends ? this.segmentBytes / 32 : 0
+    // When space is low, keep some for hard state changes.
+    const reservedBytes = this.trouble !== undefined && appends ? this.segmentBytes / 32 : 0
     if (
       current === undefined ||
       current.over ||
-      current.at + this.encoder.bytesOf(bodies) + kept > current.segment.bytes
+      current.at + this.encoder.bytesOf(bodies) + reservedBytes > current.segment.bytes
     ) {
       bodies = [...this.opening(), ...bodies]
       current = await this.nextSegment(this.encoder.bytesOf(bodies), appends && !current?.over)
     }
     for (const body of bodies) {
-      const after = changed(ledger, body, current.segment.number)
+      const after = changed(state, body, current.segment.number)
       if (typeof after === 'string') throw new Error(after)
-      ledger = after
+      state = after
     }
-    // A number is used once, also when the write fails.
+    // Batch numbers are never reused, even after a failed write.
     const batch = ++this.batch
-    const bytes = await this.encoder.encode(bodies, current, { batch, end: endOf(ledger), term: ledger.hardState.term })
+    const bytes = await this.encoder.encode(bodies, current, { batch, end: endOf(state), term: state.hardState.term })
     try {
       await current.file.write(current.at, bytes)
     } catch (error) {
       if (current === this.current) {
         current.over = 'broken'
-        this.log.warn('failed to write the raft log, trying elsewhere', { error: messageOf(error) })
+        this.log.warn('failed to write the raft log, retrying in a new segment', { error: messageOf(error) })
         return this.commit(changes)
       }
-      // It may still count after a restart, as the newest. So nothing more may go to an older one.
-      if (this.current !== undefined) this.current.over ??= 'left'
+      // A restart may still find this segment valid and newest, so older segments must not be written again.
+      if (this.current !== undefined) this.current.over ??= 'superseded'
       current.file.close().catch(() => {})
       this.remove(current.segment.number)
       throw error
@@ -265,7 +267,7 @@ class SegmentedLog implements LogDisk {
     const page = current.at - (current.at % PAGE_BYTES)
     current.recent.push({ end: current.at, entries: bodies.flatMap((body) => body.entries) })
     current.recent = current.recent.filter(({ end }) => end > page)
-    this.ledger = ledger
+    this.ledger = state
     await this.mark(current)
     const before = this.current
     if (before !== current) {
@@ -281,24 +283,24 @@ class SegmentedLog implements LogDisk {
     return this.marker.advance({ segment: segment.number, batch, term: this.ledger.hardState.term })
   }
 
-  /** What a segment begins with: all that is known, so that older ones can go. */
+  /** The first records of a segment: the manifest and hard state, so that older segments can be removed. */
   private opening(): Body[] {
-    const { hardState, ...standing } = this.ledger
+    const { hardState, ...previous } = this.ledger
     const batch = this.current?.batch ?? this.found
-    const runs = standing.runs.map((run) => (run.batch === 0 ? { ...run, batch } : run))
-    const again = this.current?.over === 'broken' ? this.inBrokenPage(this.current) : []
-    const last = again.length === 0 ? standing.last : again[0]!.index - 1
-    const kept = {
-      first: standing.first,
+    const runs = previous.runs.map((run) => (run.batch === 0 ? { ...run, batch } : run))
+    const rewritten = this.current?.over === 'broken' ? this.inBrokenPage(this.current) : []
+    const last = rewritten.length === 0 ? previous.last : rewritten[0]!.index - 1
+    const manifest = {
+      first: previous.first,
       last,
-      runs: clipped(runs, standing.first, last),
-      terms: standing.terms.filter(({ index }) => index <= last),
+      runs: clipped(runs, previous.first, last),
+      terms: previous.terms.filter(({ index }) => index <= last),
     }
-    const body: Body = { ...NO_CHANGE, standing: kept, hardState }
-    return [body, ...(again.length === 0 ? [] : pieces({ ...NO_CHANGE, entries: again }))]
+    const body: Body = { ...NO_CHANGE, standing: manifest, hardState }
+    return [body, ...(rewritten.length === 0 ? [] : pieces({ ...NO_CHANGE, entries: rewritten }))]
   }
 
-  /** Entries of the log that share a page with a write that failed: whether the disk still has them is not known. */
+  /** Entries that share a page with a failed write, and so may be damaged on disk. */
   private inBrokenPage({ recent }: Current): Entry[] {
     const { first, last } = this.ledger
     const entries: Entry[] = []
@@ -321,11 +323,11 @@ class SegmentedLog implements LogDisk {
       at: end,
       batch: last.number,
       recent: recent.filter((batch) => batch.end > page || batch.end === end),
-      over: segment.sealed === (this.seal !== undefined) ? undefined : 'otherwise sealed',
+      over: segment.sealed === (this.seal !== undefined) ? undefined : 'encryption-changed',
     }
     this.current = current
-    // The process may have ended before the last batch was durable, and then the system says of nothing that it never will
-    // be. So it is written once more; and what a write left that was cut short gives way to the pattern again.
+    // The process may have died before the last batch was durable, and a later fsync would not report that. So rewrite
+    // the batch, and restore the fill pattern over the remains of any torn write.
     const bytes = Buffer.alloc(dirtyUntil - last.at, segment.pattern)
     bytes.set(file.subarray(last.at, end))
     try {
@@ -334,16 +336,16 @@ class SegmentedLog implements LogDisk {
     } catch (error) {
       current.over = 'broken'
       this.log.warn('failed to write the raft log', { error: messageOf(error) })
-      await this.commit([NO_CHANGE]).catch(async (why: unknown) => {
-        // A full disk does not keep a server down: it may still have what it takes to make room.
-        if ([error, why].some((each) => diskError('', each).fault !== 'full')) throw why
+      await this.commit([NO_CHANGE]).catch(async (retryError: unknown) => {
+        // A full disk must not prevent startup, since the server may be able to free space.
+        if ([error, retryError].some((each) => diskError('', each).fault !== 'full')) throw retryError
         await current.file.sync()
       })
     }
   }
 
   /**
-   * @param bytes of its first batch
+   * @param bytes size of the segment's first batch
    * @param keepsHeadroom false for votes, compaction and the retry of a failed write, which may use the headroom
    */
   private async nextSegment(bytes: number, keepsHeadroom: boolean): Promise<Current> {
@@ -378,15 +380,15 @@ class SegmentedLog implements LogDisk {
 
   private remove(number: number): void {
     this.numbers.delete(number)
-    // What stays is removed at the next start.
+    // If this fails, the next start removes the file.
     this.files.remove(segmentName(number)).catch(() => {})
   }
 
-  /** Gives back the room of segments that hold nothing of the log. */
+  /** Removes the segments that hold no live entries. */
   private tidy(): void {
     const used = new Set(this.ledger.runs.map(({ segment }) => segment))
     const current = this.current?.segment.number ?? 0
-    // The log goes on in ever higher numbers.
+    // Segment numbers must increase, so an older spare is unusable.
     if (this.spare !== undefined && this.spare.number < current) this.spare = undefined
     for (const number of this.numbers) if (number < current && !used.has(number)) this.remove(number)
   }
@@ -398,7 +400,7 @@ class SegmentedLog implements LogDisk {
   private async makeSpare(): Promise<void> {
     while (this.spare === undefined && !this.closed) {
       if (this.reserve.inUse) {
-        await this.pause(ROOM_RETRY_MS)
+        await this.pause(ALLOCATE_RETRY_MS)
         continue
       }
       this.attempt = this.reserve.allocateWith(async () => {
@@ -408,15 +410,15 @@ class SegmentedLog implements LogDisk {
       })
       try {
         await this.attempt
-        if (this.trouble !== undefined) this.log.info('there is room for the raft log again')
+        if (this.trouble !== undefined) this.log.info('disk space is available for the raft log again')
         this.trouble = undefined
       } catch (error) {
         this.attempt = undefined
         if (this.trouble === undefined) {
           this.trouble = diskError(`raft log "${this.files.path}"`, error)
-          this.log.error('failed to get more room for the raft log', { error: this.trouble.message })
+          this.log.error('failed to allocate a raft log segment', { error: this.trouble.message })
         }
-        await this.pause(ROOM_RETRY_MS)
+        await this.pause(ALLOCATE_RETRY_MS)
       }
     }
     this.attempt = undefined

@@ -1,6 +1,6 @@
 /**
- * The Raft log of a data directory: `raft/log`, a folder of segments (log.ts), and beside it a mark that there has been one,
- * from before anything was acknowledged: a log that is gone is then no new one.
+ * Opens the Raft log of a data directory: the segments in `raft/log` (log.ts), and a marker file next to it. The marker
+ * is written before anything is acknowledged, so that a missing log is not mistaken for a new one.
  */
 import { execFile } from 'node:child_process'
 import { access, statfs } from 'node:fs/promises'
@@ -17,62 +17,62 @@ import { openLogFiles } from './files.ts'
 import type { Seal } from './format.ts'
 import { openLog } from './log.ts'
 
-/** In the folder `raft`. */
+/** Relative to the `raft` directory. */
 export const FOLDER = 'log'
-/** As Linux numbers it. */
+/** File system type in Linux's statfs. */
 const BTRFS = 0x9123683e
-/** Beside it, once there has been a log. */
+/** Marker file in the `raft` directory, present once a log has existed. */
 export const BEGUN = 'log.begun'
-/** Entries hold tokens. */
+/** Owner only, because entries contain tokens. */
 const FOLDER_MODE = 0o700
-/** Of entries that are written at once. */
-const SLICE_BYTES = 1 << 20
+/** Approximate size of each write during an import. */
+const IMPORT_BATCH_BYTES = 1 << 20
 
 /**
- * @param raft the folder `raft` of a data directory, which exists
- * @param seal absent: records lie there as they are
+ * @param raft the existing `raft` directory of a data directory
+ * @param seal omit to store records unencrypted
  * @throws DiskError
  */
 export async function openRaftLog(raft: string, log: Log, seal?: Seal): Promise<LogDisk> {
   const folder = join(raft, FOLDER)
-  const mark = join(raft, BEGUN)
-  const begun = await exists(mark)
+  const marker = join(raft, BEGUN)
+  const begun = await exists(marker)
   await prepare(folder)
   const opened = await openLog({ files: openLogFiles(folder), log, seal, begun })
-  if (!begun) await writeFileDurably(mark, new Uint8Array())
+  if (!begun) await writeFileDurably(marker, new Uint8Array())
   return opened
 }
 
 export interface WholeLog {
   hardState: HardState
-  /** Index of the first entry, or of the one that comes first when there is none yet. */
+  /** Index of the first entry, or of the next one if the log is empty. */
   first: Index
-  /** Without gaps. Only some of them are held at a time. */
+  /** Contiguous entries. They are streamed rather than held in memory. */
   entries: Iterable<Entry> | AsyncIterable<Entry>
 }
 
 /**
- * Writes a log from elsewhere. Once it resolves all of it is durable, and the folder may be renamed to `raft/log`.
- * @param folder is made; if it is there, it is empty
+ * Imports a log. When this resolves everything is durable, and the directory can be renamed to `raft/log`.
+ * @param folder is created if missing, and must otherwise be empty
  */
-export async function writeRaftLog(folder: string, whole: WholeLog, log: Log, seal?: Seal): Promise<void> {
+export async function writeRaftLog(folder: string, source: WholeLog, log: Log, seal?: Seal): Promise<void> {
   await prepare(folder)
   const disk = await openLog({ files: openLogFiles(folder), log, seal })
   const write = (entries: Entry[]) => disk.write({ truncateFrom: null, entries, hardState: null, compactTo: null })
   try {
-    const { hardState, first } = whole
+    const { hardState, first } = source
     await disk.write({ truncateFrom: null, entries: [], hardState, compactTo: first - 1 })
-    let slice: Entry[] = []
+    let batch: Entry[] = []
     let bytes = 0
-    for await (const entry of whole.entries) {
-      slice.push(entry)
+    for await (const entry of source.entries) {
+      batch.push(entry)
       bytes += entryBytes(entry)
-      if (bytes < SLICE_BYTES) continue
-      await write(slice)
-      slice = []
+      if (bytes < IMPORT_BATCH_BYTES) continue
+      await write(batch)
+      batch = []
       bytes = 0
     }
-    if (slice.length > 0) await write(slice)
+    if (batch.length > 0) await write(batch)
   } finally {
     await disk.close()
   }
@@ -80,19 +80,19 @@ export async function writeRaftLog(folder: string, whole: WholeLog, log: Log, se
 
 async function prepare(folder: string): Promise<void> {
   if ((await makeFolders(folder, FOLDER_MODE)) === undefined) return
-  await writeInPlace(folder)
+  await disableCopyOnWrite(folder)
   await syncFolder(dirname(folder))
 }
 
 /**
- * Btrfs puts what is written over something else in a new place, so that a full disk takes not even what room was made for. It
- * can be told otherwise for the files that a folder will have; records have checksums of their own.
+ * Btrfs is copy-on-write, so on a full disk even writes to preallocated space fail. `chattr +C` disables that for new
+ * files in the directory. It also disables data checksums, but records have their own.
  */
-async function writeInPlace(folder: string): Promise<void> {
+async function disableCopyOnWrite(folder: string): Promise<void> {
   try {
     if ((await statfs(folder)).type === BTRFS) await promisify(execFile)('chattr', ['+C', folder])
   } catch {
-    // Without that program it works as well, until the disk is full.
+    // Without chattr the log still works, except on a full disk.
   }
 }
 

@@ -1,20 +1,20 @@
-/** All that the log wants of a disk: one folder of files. */
+/** The file system interface that the WAL needs: one directory of files. */
 import type { Cancel } from '../host.ts'
 
 export interface LogFiles {
-  /** For people. */
+  /** For messages. */
   readonly path: string
-  /** What it does not name will not come back. */
+  /** Lists the files. A file that is not listed cannot reappear after a crash. */
   list(): Promise<string[]>
   read(name: string): Promise<Uint8Array>
   /**
-   * Makes a file of `bytes` bytes: `head`, then `fill` again and again. It resolves when all of it is durable, with its
-   * name; a crash leaves all of it or nothing that `list` names, and so does a failure.
+   * Atomically and durably creates a file of `bytes` bytes: `head`, followed by repetitions of `fill`. After a crash or
+   * a failure, `list` shows either the complete file or nothing.
    */
   create(name: string, head: Uint8Array, fill: Uint8Array, bytes: number): Promise<void>
-  /** For writing. */
+  /** Opens a file for writing. */
   open(name: string): Promise<LogFile>
-  /** May come back after a power cut, until the next `list` or `create`. */
+  /** The file may reappear after a power loss, until the next `list` or `create`. */
   remove(name: string): Promise<void>
   /** Bytes available on the file system; undefined if it does not report them. */
   freeBytes?(): Promise<number | undefined>
@@ -23,9 +23,9 @@ export interface LogFiles {
 }
 
 export interface LogFile {
-  /** Over what is there, within the file. Resolves when durable; the bytes must not change until then. */
+  /** Overwrites bytes within the file and resolves when they are durable. The buffer must not change until then. */
   write(at: number, bytes: Uint8Array): Promise<void>
-  /** Of what anybody wrote, as far as the system still means to store it. */
+  /** fdatasync: flushes the dirty pages of the file, whoever wrote them. */
   sync(): Promise<void>
   close(): Promise<void>
 }

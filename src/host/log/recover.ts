@@ -1,7 +1,6 @@
 /**
- * What a log's files say after a restart. The newest segment with a whole batch in it tells which entries there are and in
- * which segments they lie; whatever it does not name is left over. The tail marker tells whether newer ones are missing.
- * Nothing is changed here.
+ * Read-only recovery of the WAL's state at startup. The newest segment with a complete batch has the manifest, and any
+ * segment that it does not reference is garbage. The tail marker reveals whether newer segments are missing.
  */
 import { messageOf } from '../../base/message-of.ts'
 import type { Index } from '../../base/units.ts'
@@ -21,19 +20,19 @@ export function segmentName(number: number): string {
 }
 
 export interface Recovered {
-  /** Up to what is lost, if something is. */
+  /** The state up to the first loss, if any. */
   ledger: Ledger
   /** The newest segment in use, with its content. */
   current: { segment: Segment; file: Uint8Array; scan: Scan } | undefined
-  /** Prepared for later. */
+  /** A preallocated, empty segment. */
   spare: Segment | undefined
-  /** All segments that lie there. */
+  /** Numbers of all segments on disk. */
   numbers: number[]
-  /** All files that lie there. */
+  /** Names of all files in the directory. */
   names: string[]
   /** Undefined when the tail marker is absent or corrupt. */
   tail: Tail | undefined
-  /** The highest number of a batch. */
+  /** The highest batch number seen. */
   batch: number
   lost: LostLog | undefined
 }
@@ -61,16 +60,16 @@ export async function recover(files: LogFiles, seal: Seal | undefined): Promise<
     const file = await files.read(segmentName(number))
     const segment = decodeSegmentHeader(file)
     if (segment === undefined || segment.number !== number) {
-      recovered.lost ??= { why: placeIn(files, number, 0, 'it does not begin as a segment of a log'), known: undefined }
+      recovered.lost ??= { why: errorAt(files, number, 0, 'invalid segment header'), known: undefined }
       reached ??= { segment: number, batch: Number.POSITIVE_INFINITY }
       continue
     }
-    const scan = scanned(files, file, segment, { seal })
+    const scan = scanOrThrow(files, file, segment, { seal })
     const { batches, damage, end, dirtyUntil } = scan
     // A short write may have left the file smaller than its header says.
     segment.bytes = Math.min(segment.bytes, file.length)
     if (damage !== undefined) {
-      recovered.lost ??= { why: placeIn(files, number, damage.at, damage.what), known: damage.known }
+      recovered.lost ??= { why: errorAt(files, number, damage.at, damage.what), known: damage.known }
       recovered.batch = Math.max(recovered.batch, damage.known?.batch ?? 0)
       reached ??= { segment: number, batch: damage.known?.batch ?? Number.POSITIVE_INFINITY }
     }
@@ -106,36 +105,36 @@ function isBefore(a: Position, b: Position): boolean {
 }
 
 function replay(files: LogFiles, { number }: Segment, { batches }: Scan): Ledger {
-  let ledger: Ledger = EMPTY_LEDGER
+  let state: Ledger = EMPTY_LEDGER
   for (const { at, bodies } of batches) {
     for (const body of bodies) {
-      const after = changed(ledger, body, number)
-      // Checksums say that this was written, so it was written wrongly.
-      if (typeof after === 'string') throw new Error(placeIn(files, number, at, after))
-      ledger = after
+      const after = changed(state, body, number)
+      // The checksums match, so this is a bug in the writer rather than corruption.
+      if (typeof after === 'string') throw new Error(errorAt(files, number, at, after))
+      state = after
     }
   }
-  return ledger
+  return state
 }
 
 /**
- * @param from entries before it are left out; segments that hold no others are not read
- * @returns entries up to the first that is lost
+ * @param from skips earlier entries, and the segments that hold only those
+ * @returns the entries before the first lost one
  */
 export async function readEntries(
   files: LogFiles,
-  { ledger, current }: Pick<Recovered, 'ledger' | 'current'>,
+  { ledger: state, current }: Pick<Recovered, 'ledger' | 'current'>,
   from: Index,
   seal: Seal | undefined,
 ): Promise<{ entries: Entry[]; lost: LostLog | undefined }> {
-  const first = Math.max(from, ledger.first)
+  const first = Math.max(from, state.first)
   const entries: Entry[] = []
-  const known = { end: endOf(ledger), term: ledger.hardState.term }
-  for (const run of ledger.runs) {
+  const known = { end: endOf(state), term: state.hardState.term }
+  for (const run of state.runs) {
     if (run.to < first) continue
     const start = Math.max(run.from, first)
-    const here = run.segment === current?.segment.number
-    const { batches, problem } = here
+    const isCurrent = run.segment === current?.segment.number
+    const { batches, problem } = isCurrent
       ? { batches: current.scan.batches, problem: undefined }
       : await readSegment(run.segment, run.batch)
     const found: Entry[] = []
@@ -147,7 +146,7 @@ export async function readEntries(
     for (let n = 0; n <= run.to - start; n++) {
       const entry = found[n]
       if (entry === undefined) {
-        const why = problem ?? placeIn(files, run.segment, 0, `entry ${start + n} is missing`)
+        const why = problem ?? errorAt(files, run.segment, 0, `entry ${start + n} is missing`)
         return { entries, lost: { why, known } }
       }
       entries.push(entry)
@@ -161,28 +160,28 @@ export async function readEntries(
       file = await files.read(segmentName(number))
     } catch (error) {
       if (isEnvironmental(error)) throw diskError(`raft log "${files.path}/${segmentName(number)}"`, error)
-      return { batches: [], problem: placeIn(files, number, 0, `it cannot be read: ${messageOf(error)}`) }
+      return { batches: [], problem: errorAt(files, number, 0, `the file cannot be read: ${messageOf(error)}`) }
     }
     const segment = decodeSegmentHeader(file)
     if (segment?.number !== number) {
-      return { batches: [], problem: placeIn(files, number, 0, 'it does not begin as a segment of a log') }
+      return { batches: [], problem: errorAt(files, number, 0, 'invalid segment header') }
     }
-    const { batches, damage, end } = scanned(files, file, segment, { until, seal })
-    const { at, what } = damage ?? { at: end, what: 'what was written there is gone' }
-    return { batches, problem: placeIn(files, number, at, what) }
+    const { batches, damage, end } = scanOrThrow(files, file, segment, { until, seal })
+    const { at, what } = damage ?? { at: end, what: 'records are missing' }
+    return { batches, problem: errorAt(files, number, at, what) }
   }
 }
 
-function scanned(files: LogFiles, file: Uint8Array, segment: Segment, options: ScanOptions): Scan {
+function scanOrThrow(files: LogFiles, file: Uint8Array, segment: Segment, options: ScanOptions): Scan {
   try {
     return scanSegment(file, segment, options)
   } catch (error) {
-    // No damage that others could mend: their entries would not read either.
+    // Not corruption that replication could repair: rewritten entries would be just as unreadable.
     const why = `raft log "${files.path}/${segmentName(segment.number)}": ${messageOf(error)}`
     throw new DiskError('permission', why, { cause: error })
   }
 }
 
-function placeIn({ path }: LogFiles, number: number, at: number, what: string): string {
+function errorAt({ path }: LogFiles, number: number, at: number, what: string): string {
   return `raft log "${path}/${segmentName(number)}", at byte ${at}: ${what}`
 }

@@ -5,7 +5,7 @@ import { Reserve } from './reserve.ts'
 
 const SEGMENT_BYTES = 200
 
-/** A reserve of 100 bytes on a disk with so much space. */
+/** A reserve of 100 bytes on a disk with `free` bytes available. */
 function onDisk(free: number) {
   const disk = { free, reserved: 0 }
   const take = async (bytes: number) => {
@@ -30,7 +30,7 @@ test('the log cannot grow into the reserve, also after a snapshot that did not f
   assert.deepEqual(disk, { free: 150, reserved: 100 })
 })
 
-test('after a snapshot, the space of one compacted segment is enough for the log to go on', async () => {
+test('after a snapshot, the space of one compacted segment is enough for the log to continue', async () => {
   const { disk, take, reserve, addSegment } = onDisk(100)
   await assert.rejects(addSegment())
   await reserve.use(() => take(10), undefined)

@@ -37,7 +37,7 @@ export class Reserve {
   private readonly files: LogFiles
   private readonly bytes: number
   private exists: boolean
-  /** A snapshot has succeeded. What the compaction freed may hold a segment, but not the reserve as well. */
+  /** A snapshot has just succeeded. The space freed by compaction may fit a segment, but not the reserve as well. */
   private hasServed = false
 
   constructor(files: LogFiles, bytes: number, exists: boolean) {
@@ -75,7 +75,7 @@ export class Reserve {
 
   private async allocate(): Promise<void> {
     if (this.exists) return
-    // Random, so that file systems that compress set the space aside too.
+    // Random data, so that compressing file systems allocate the full size.
     const fill = this.files.random(Math.min(this.bytes, 1 << 17))
     await this.files.create(RESERVE, fill, fill, this.bytes)
     this.exists = true

@@ -1,9 +1,9 @@
 /**
- * Reads a segment, and judges what does not read. A write that the power cut short was never acknowledged: it is left out.
- * Anything else that is not what was written may have been acknowledged, and is damage.
+ * Reads a segment and classifies any unreadable record. A write torn by a power loss was never acknowledged and is
+ * ignored. Anything else may have been acknowledged and counts as damage.
  *
- * One batch is written at a time. So when a later batch stands behind an unreadable one, that one was durable. When none
- * does, it was durable only if all of it arrived; and then no piece of it still has the pattern of a new segment.
+ * Batches are written one at a time, so an unreadable batch that is followed by a later one was durable. The last batch
+ * was durable only if it was written completely, in which case no part of it still holds the fill pattern.
  */
 import { Buffer } from 'node:buffer'
 import type { LogEnd } from '../../core/raft/messages.ts'
@@ -28,41 +28,41 @@ export interface Batch {
 }
 
 export interface Damage {
-  /** Where in the file. */
+  /** File offset. */
   at: number
-  /** What is wrong there. */
+  /** Description of the problem. */
   what: string
-  /** The segment's last record: where the log ended, and the server's term. Undefined when that record may be gone too. */
+  /** The log's end and the server's term, from the segment's last record. Undefined if that record may be lost too. */
   known: { batch: number; end: LogEnd; term: number } | undefined
 }
 
 export interface Scan {
   batches: Batch[]
-  /** Where the next batch goes. */
+  /** Offset for the next batch. */
   end: number
-  /** Until where a write that was cut short left something behind `end`; `end` when there is none. */
+  /** End offset of the remains of a torn write after `end`; equal to `end` if there are none. */
   dirtyUntil: number
   damage: Damage | undefined
 }
 
 export interface ScanOptions {
-  /** Batches behind this one do not count: they were refused, and written anew elsewhere. */
+  /** The last valid batch. Later ones failed and were rewritten in another segment. */
   until?: number
   seal?: Seal | undefined
 }
 
-/** @throws Error when what was written cannot be opened */
+/** @throws Error if an intact record cannot be decrypted or decoded */
 export function scanSegment(bytes: Uint8Array, segment: Segment, { until, seal }: ScanOptions = {}): Scan {
   const file = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const scan: Scan = { batches: [], end: SEGMENT_HEADER_BYTES, dirtyUntil: 0, damage: undefined }
-  /** The records of a batch that is not complete yet. */
+  /** The records of the current, incomplete batch. */
   let bodies: Body[] = []
   let newest = 0
   for (let at = scan.end; ; ) {
     if (until !== undefined && newest >= until && bodies.length === 0) break
     const found = readRecord(file, at, segment)
     if (found?.body === undefined || found.batch < newest) {
-      judge(at, found)
+      classifyUnreadable(at, found)
       break
     }
     bodies.push(bodyOf(found, segment, seal))
@@ -76,19 +76,19 @@ export function scanSegment(bytes: Uint8Array, segment: Segment, { until, seal }
   scan.dirtyUntil = Math.max(scan.dirtyUntil, scan.end)
   return scan
 
-  function judge(at: number, found: FoundRecord | undefined): void {
+  function classifyUnreadable(at: number, found: FoundRecord | undefined): void {
     const written = writtenUntil(file, at, segment)
-    const behind = recordsAfter(at)
-    // Of the batch that does not read. Before the first one, the next that reads may be the rest of it.
-    const batch = bodies.length > 0 ? newest : (found?.batch ?? (newest > 0 ? newest + 1 : (behind[0]?.batch ?? 0)))
-    const wasLast = behind.every((record) => record.batch <= batch)
+    const later = recordsAfter(at)
+    // The number of the unreadable batch. If it is the segment's first, the next readable record may belong to it.
+    const batch = bodies.length > 0 ? newest : (found?.batch ?? (newest > 0 ? newest + 1 : (later[0]?.batch ?? 0)))
+    const wasLast = later.every((record) => record.batch <= batch)
     const to = Math.min(file.length, found?.to ?? at + RECORD_HEADER_BYTES)
-    const cutShort = written === at || hasGap(file, at, to, segment)
-    const last = behind.at(-1) ?? found
+    const isTorn = written === at || hasGap(file, at, to, segment)
+    const last = later.at(-1) ?? found
     // A file that ends early has lost no record if unwritten space is left at its end.
     const isTruncated = file.length < segment.bytes && written + RECORD_HEADER_BYTES > file.length
-    if (isTruncated) damaged(file.length, 'the file is cut short', undefined)
-    else if (cutShort && wasLast) scan.dirtyUntil = written
+    if (isTruncated) damaged(file.length, 'the file is truncated', undefined)
+    else if (isTorn && wasLast) scan.dirtyUntil = written
     else damaged(at, 'checksum mismatch', last !== undefined && written <= last.to ? last : undefined)
   }
 
@@ -106,7 +106,7 @@ export function scanSegment(bytes: Uint8Array, segment: Segment, { until, seal }
   }
 }
 
-/** @throws Error when it cannot be opened: it is what was written, so that is no damage */
+/** @throws Error if it cannot be decrypted. Its checksum matched, so that is not damage. */
 function bodyOf(found: FoundRecord, segment: Segment, seal: Seal | undefined): Body {
   const body = found.body!
   if (!segment.sealed) return decodeBody(body)

@@ -1,12 +1,13 @@
 /**
- * Reads a file of LMDB: the main database of the newest transaction, in the order of its keys, which are numbers. Older
- * versions kept the Raft log so, by the npm package `lmdb`, whose LMDB has a format of its own (data version 2).
+ * Read-only LMDB parser: iterates over the main database of the newest transaction, whose keys are numbers. Older
+ * versions stored the Raft log with the npm package `lmdb`, which uses its own variant of the format (data version 2).
  *
- * Nothing in the file is trusted. Every page and record is held against the bounds of its surroundings, so a damaged file
- * ends in a `LmdbFault`, not in a loop or a crash. What a record says is for the reader's owner to check.
+ * The file is untrusted. Every page and record is bounds-checked, so corruption causes an `LmdbError` rather than a
+ * loop or a crash. The caller validates the content of records.
  *
- * Little-endian. A page begins with u64 its number, u64 transaction, u16, u16 flags, and u16 end of its pointers and u16
- * begin of its nodes, both counted from behind this header. The first two pages are headers of the whole, written in turn.
+ * All numbers are little-endian. A page starts with u64 page number, u64 transaction ID, u16 padding, u16 flags, u16
+ * end of the pointers and u16 start of the nodes; the last two are relative to the end of this header. The first two
+ * pages are meta pages, written alternately.
  */
 import { Buffer } from 'node:buffer'
 import { closeSync, openSync, readSync } from 'node:fs'
@@ -24,21 +25,26 @@ const META_BYTES = 160
 const MAGIC = 0xbeefc0de
 const DATA_VERSION = 2
 const PAGE_SIZES = new Set([4096, 8192, 16384, 32768, 65536])
-/** The root of a database that has no records: 2^64 - 1, as a double. */
+/** The root page of an empty database: 2^64 - 1, rounded to a double. */
 const NO_PAGE = 2 ** 64
 
-/** u32 length of the data (of a branch: a page's number, together with the next), u16 flags, u16 length of the key. */
+/**
+ * u32 data length (in a branch, the low bits of a page number), u16 flags (in a branch, its high bits), u16 key length.
+ */
 const NODE_HEADER_BYTES = 8
-/** The data lie on pages of their own: u64 the first, u64 transaction, u64 how many. */
-const NODE_ELSEWHERE = 1
-const ELSEWHERE_BYTES = 24
+/** The data is in overflow pages, referenced by u64 first page, u64 transaction ID and u64 page count. */
+const NODE_BIGDATA = 1
+const OVERFLOW_REF_BYTES = 24
 
 export class LmdbFault extends Error {
   override name = 'LmdbFault'
 }
 
 export interface LmdbFile {
-  /** Values may share memory, and stay as they are. @param from keys below it are left out @throws LmdbFault */
+  /**
+   * Yields the records with keys from `from` on. Values may share memory, but remain valid.
+   * @throws LmdbError
+   */
   records(from: number): Generator<{ key: number; value: Uint8Array }>
   close(): void
 }
@@ -52,7 +58,7 @@ interface Header {
   txn: number
 }
 
-/** @throws LmdbFault when it is no such file, or what the system says */
+/** @throws LmdbError if the file is not valid LMDB, or a system error */
 export function openLmdbFile(path: string): LmdbFile {
   const fd = openSync(path, 'r')
   try {
@@ -67,21 +73,22 @@ export function openLmdbFile(path: string): LmdbFile {
 function readHeader(fd: number): Header {
   const first = headerAt(fd, 0)
   const second = headerAt(fd, first.pageSize)
-  // Each transaction writes the one of them that the last did not. Were its number damaged, the one before would pass for
-  // the newest, and what was written last would be missing.
+  // Transactions alternate between the two meta pages, so their IDs differ by one. Without this check, a corrupt ID
+  // could select the older page and silently lose the last write.
   const apart = Math.abs(first.txn - second.txn)
-  if (apart !== 1 && !(apart === 0 && first.txn === 0)) throw new LmdbFault('its first pages do not go together')
+  if (apart !== 1 && !(apart === 0 && first.txn === 0)) throw new LmdbFault('the meta pages are inconsistent')
   return second.txn > first.txn ? second : first
 }
 
 function headerAt(fd: number, at: number): Header {
   const page = Buffer.alloc(META_BYTES)
-  const whole = readSync(fd, page, 0, META_BYTES, at) === META_BYTES
-  if (!whole || page.readUInt32LE(META.magic) !== MAGIC || (page.readUInt16LE(FLAGS_AT) & PAGE.meta) === 0) {
-    throw new LmdbFault('its first pages are not those of a log')
+  const isComplete = readSync(fd, page, 0, META_BYTES, at) === META_BYTES
+  if (!isComplete || page.readUInt32LE(META.magic) !== MAGIC || (page.readUInt16LE(FLAGS_AT) & PAGE.meta) === 0) {
+    throw new LmdbFault('invalid LMDB meta page')
   }
   const version = page.readUInt16LE(META.version)
-  if (version !== DATA_VERSION) throw new LmdbFault(`it has data version ${version}, not ${DATA_VERSION}`)
+  if (version !== DATA_VERSION)
+    throw new LmdbFault(`unsupported LMDB data version ${version}, expected ${DATA_VERSION}`)
   const pageSize = page.readUInt32LE(META.pageSize)
   const header = {
     pageSize,
@@ -91,38 +98,39 @@ function headerAt(fd: number, at: number): Header {
     lastPage: wholeAt(page, META.lastPage),
     txn: wholeAt(page, META.txn),
   }
-  if (!PAGE_SIZES.has(pageSize)) throw new LmdbFault(`its pages cannot have ${pageSize} bytes`)
+  if (!PAGE_SIZES.has(pageSize)) throw new LmdbFault(`invalid page size ${pageSize}`)
   return header
 }
 
 interface Pages {
   page(number: number): Buffer
-  /** What lies on `count` pages, as one. */
+  /** Reads `count` consecutive pages. */
   run(number: number, count: number): Buffer
 }
 
 function makePages(fd: number, { pageSize, lastPage }: Header): Pages {
-  const file = openPageFile(fd, pageSize, () => new LmdbFault('it is cut short'))
+  const file = openPageFile(fd, pageSize, () => new LmdbFault('the file is truncated'))
 
-  function place(number: number, count: number): number {
-    if (number < 2 || count < 1 || number + count - 1 > lastPage) throw new LmdbFault(`it refers to page ${number}`)
-    if ((number + count) * pageSize > file.size) throw new LmdbFault('it is cut short')
+  function offsetOf(number: number, count: number): number {
+    if (number < 2 || count < 1 || number + count - 1 > lastPage)
+      throw new LmdbFault(`invalid reference to page ${number}`)
+    if ((number + count) * pageSize > file.size) throw new LmdbFault('the file is truncated')
     return number * pageSize
   }
 
   function checked(page: Buffer, number: number): Buffer {
-    if (wholeAt(page, 0) !== number) throw new LmdbFault(`page ${number} is not what was written`)
+    if (wholeAt(page, 0) !== number) throw new LmdbFault(`page ${number} has a wrong page number`)
     return page
   }
 
   return {
-    page: (number) => checked(file.page(place(number, 1)), number),
-    run: (number, count) => checked(file.read(place(number, count), count * pageSize), number),
+    page: (number) => checked(file.page(offsetOf(number, 1)), number),
+    run: (number, count) => checked(file.read(offsetOf(number, count), count * pageSize), number),
   }
 }
 
-/** A page on the way down, and which of its nodes comes next. */
-interface Step {
+/** A page on the path from the root, and the index of its next node. */
+interface PathEntry {
   number: number
   page: Buffer
   next: number
@@ -132,10 +140,10 @@ interface Step {
 function* walk(pages: Pages, header: Header, from: number): Generator<{ key: number; value: Uint8Array }> {
   const { depth, records, root } = header
   if (root === NO_PAGE && records === 0) return
-  const path: Step[] = [enter(pages, root, depth === 1)]
-  // Each transaction writes the record of the vote, and with it the pages above.
-  if (wholeAt(path[0]!.page, TXN_AT) !== header.txn) throw new LmdbFault('its first pages do not go with the others')
-  let before = -1
+  const path: PathEntry[] = [enter(pages, root, depth === 1)]
+  // Every transaction writes the state record, and therefore the root page.
+  if (wholeAt(path[0]!.page, TXN_AT) !== header.txn) throw new LmdbFault('the meta page does not match the root page')
+  let previousKey = -1
   let skipped = false
   let count = 0
   for (let step = path.at(-1); step !== undefined; step = path.at(-1)) {
@@ -146,9 +154,9 @@ function* walk(pages: Pages, header: Header, from: number): Generator<{ key: num
     const { number, page } = step
     const at = nodeAt(step, step.next++)
     if (path.length < depth) {
-      // A branch's node has the lowest key of what is below it. The first has none.
-      const beyond = step.next < step.nodes ? keyAt(page, nodeAt(step, step.next), number) : Number.POSITIVE_INFINITY
-      if (beyond <= from) skipped = true
+      // A branch node holds the lowest key of its subtree, except for the first node.
+      const nextKey = step.next < step.nodes ? keyAt(page, nodeAt(step, step.next), number) : Number.POSITIVE_INFINITY
+      if (nextKey <= from) skipped = true
       else {
         const child = page.readUInt32LE(at) + page.readUInt16LE(at + 4) * 2 ** 32
         path.push(enter(pages, child, path.length + 1 === depth))
@@ -156,45 +164,45 @@ function* walk(pages: Pages, header: Header, from: number): Generator<{ key: num
       continue
     }
     const key = keyAt(page, at, number)
-    if (key <= before) throw new LmdbFault(`page ${number} is out of order`)
-    before = key
-    if (++count > records) throw new LmdbFault('it has more records than it says')
+    if (key <= previousKey) throw new LmdbFault(`page ${number} is out of order`)
+    previousKey = key
+    if (++count > records) throw new LmdbFault('more records than the meta page declares')
     if (key >= from) yield { key, value: valueAt(pages, step, at) }
   }
-  if (!skipped && count < records) throw new LmdbFault('it has fewer records than it says')
+  if (!skipped && count < records) throw new LmdbFault('fewer records than the meta page declares')
 }
 
-function enter(pages: Pages, number: number, isLeaf: boolean): Step {
+function enter(pages: Pages, number: number, isLeaf: boolean): PathEntry {
   const page = pages.page(number)
   const end = page.readUInt16LE(POINTERS_END_AT)
-  const room = page.length - PAGE_HEADER_BYTES
+  const capacity = page.length - PAGE_HEADER_BYTES
   const kind = page.readUInt16LE(FLAGS_AT) & (PAGE.branch | PAGE.leaf | PAGE.overflow | PAGE.meta)
-  const fits = end > 0 && end % 2 === 0 && end <= page.readUInt16LE(NODES_AT) && page.readUInt16LE(NODES_AT) <= room
-  if (kind !== (isLeaf ? PAGE.leaf : PAGE.branch) || !fits) throw new LmdbFault(`page ${number} makes no sense`)
+  const fits = end > 0 && end % 2 === 0 && end <= page.readUInt16LE(NODES_AT) && page.readUInt16LE(NODES_AT) <= capacity
+  if (kind !== (isLeaf ? PAGE.leaf : PAGE.branch) || !fits) throw new LmdbFault(`page ${number} is corrupt`)
   return { number, page, next: 0, nodes: end / 2 }
 }
 
-/** @returns where the node begins; its header and its key are within the page */
-function nodeAt({ number, page }: Step, n: number): number {
+/** @returns the node's offset, after checking that its header and key are within the page */
+function nodeAt({ number, page }: PathEntry, n: number): number {
   const at = PAGE_HEADER_BYTES + page.readUInt16LE(PAGE_HEADER_BYTES + 2 * n)
   const fits = at + NODE_HEADER_BYTES <= page.length
   if (!fits || at + NODE_HEADER_BYTES + page.readUInt16LE(at + 6) > page.length) {
-    throw new LmdbFault(`page ${number} makes no sense`)
+    throw new LmdbFault(`page ${number} is corrupt`)
   }
   return at
 }
 
-function valueAt(pages: Pages, { number, page }: Step, node: number): Uint8Array {
+function valueAt(pages: Pages, { number, page }: PathEntry, node: number): Uint8Array {
   const length = page.readUInt32LE(node)
   const flags = page.readUInt16LE(node + 4)
   const at = node + NODE_HEADER_BYTES + page.readUInt16LE(node + 6)
-  if (at + (flags === NODE_ELSEWHERE ? ELSEWHERE_BYTES : length) > page.length || flags > NODE_ELSEWHERE) {
-    throw new LmdbFault(`page ${number} makes no sense`)
+  if (at + (flags === NODE_BIGDATA ? OVERFLOW_REF_BYTES : length) > page.length || flags > NODE_BIGDATA) {
+    throw new LmdbFault(`page ${number} is corrupt`)
   }
   if (flags === 0) return page.subarray(at, at + length)
   const run = pages.run(wholeAt(page, at), wholeAt(page, at + 16))
-  const isWhole = (run.readUInt16LE(FLAGS_AT) & PAGE.overflow) !== 0 && PAGE_HEADER_BYTES + length <= run.length
-  if (!isWhole) throw new LmdbFault(`page ${wholeAt(page, at)} makes no sense`)
+  const isValid = (run.readUInt16LE(FLAGS_AT) & PAGE.overflow) !== 0 && PAGE_HEADER_BYTES + length <= run.length
+  if (!isValid) throw new LmdbFault(`page ${wholeAt(page, at)} is corrupt`)
   return run.subarray(PAGE_HEADER_BYTES, PAGE_HEADER_BYTES + length)
 }
 
@@ -202,14 +210,14 @@ const KEY_BYTES_MAX = 9
 const padded = Buffer.alloc(KEY_BYTES_MAX)
 
 /**
- * A number as the npm package `ordered-binary` writes it: four bits that say so (1), then the 64 of a double, big-endian,
- * without the zeros at their end.
+ * Decodes a number in the format of the npm package `ordered-binary`: a four-bit type tag (1), then a big-endian double
+ * without trailing zero bytes.
  */
 function keyAt(page: Buffer, node: number, number: number): number {
   const length = page.readUInt16LE(node + 6)
   const at = node + NODE_HEADER_BYTES
   if (length > KEY_BYTES_MAX || length === 0 || page[at]! >>> 4 !== 1) {
-    throw new LmdbFault(`page ${number} has a key that is no number`)
+    throw new LmdbFault(`page ${number} has a non-numeric key`)
   }
   padded.fill(0)
   page.copy(padded, 0, at, at + length)

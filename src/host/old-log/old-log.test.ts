@@ -1,6 +1,6 @@
 /**
- * testdata/logs.json has files as the npm package `lmdb` 3.5.6 wrote them for the version before, compressed, beside what
- * that version read in them: the vote, where the log begins and ends, and a sum of its entries.
+ * testdata/logs.json holds compressed files written by the previous version with the npm package `lmdb` 3.5.6, along
+ * with what that version read from them: the hard state, the index range and a hash of the entries.
  */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
@@ -53,16 +53,16 @@ suite('the raft log of formats 1 and 2', () => {
     })
   }
 
-  test('that is damaged is read whole or refused, never in part', () => {
+  test('is read completely or rejected when damaged, never read in part', () => {
     const name = 'killed while writing'
     const good = fileOf(name)
     const { file: _, ...expected } = recorded[name]!
     const random = seededRandom(3)
-    const refusals = new Set<string>()
+    const errors = new Set<string>()
     for (let round = 0; round < 600; round++) {
       const bytes = Buffer.from(good)
       const page = random.int(bytes.length / 4096) * 4096
-      // Cut short, a page of zeros, a page in another's place, or a bit or two that changed, most of them in headers.
+      // Truncation, a zeroed page, a misplaced page, or a flipped bit, usually in a header.
       const kind = random.int(5)
       if (kind === 1) bytes.fill(0, page, page + 4096)
       if (kind === 2) good.copy(bytes, page, random.int(bytes.length / 4096) * 4096)
@@ -74,13 +74,13 @@ suite('the raft log of formats 1 and 2', () => {
         const { fault, message } = error as Error & { fault?: string }
         assert.equal(fault, 'corrupt', message)
         assert.ok(message.startsWith(`raft log "${path}": `), message)
-        refusals.add(message.replaceAll(/\d+/g, 'N'))
+        errors.add(message.replaceAll(/\d+/g, 'N'))
       }
     }
-    assert.ok(refusals.size > 5, [...refusals].join('\n'))
+    assert.ok(errors.size > 5, [...errors].join('\n'))
   })
 
-  test('that is gone or empty is told from one that never was', () => {
+  test('distinguishes a missing or empty log from one that never existed', () => {
     rmSync(path, { force: true })
     assert.equal(openOldLog(path), undefined)
     writeFileSync(path + BEGUN, '')

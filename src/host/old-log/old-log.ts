@@ -1,6 +1,6 @@
 /**
- * The Raft log as formats 1 and 2 of the data directory have it, for the upgrade to the next: a file of LMDB with an entry
- * under its index, and under 0 the vote and which entries count. Here it is only read.
+ * Reads the Raft log of data directory formats 1 and 2, in order to upgrade it. It is an LMDB file with each entry
+ * under its index, and the hard state and index range under key 0.
  */
 import { existsSync, statSync } from 'node:fs'
 import { type Entry, type HardState, NO_HARD_STATE } from '../../core/raft/messages.ts'
@@ -9,31 +9,36 @@ import { DiskError, diskError, REPLACE_DATA_DIR } from '../disk/error.ts'
 import { LmdbFault, type LmdbFile, openLmdbFile } from './lmdb-file.ts'
 
 const STATE_KEY = 0
-/** Beside the log, from before its first write on: a log that is gone is then no new one. */
+/**
+ * Suffix of a marker file that is created before the first write, so that a missing log is not mistaken for a new one.
+ */
 export const BEGUN = '.begun'
 
 export interface OldLog {
   hardState: HardState
-  /** Entries from `first` to `last` are the log. Empty: `last` = `first` - 1. */
+  /** The log is the entries from `first` to `last`. If empty, `last` is `first` - 1. */
   first: number
   last: number
-  /** In order, none left out. @throws DiskError */
+  /**
+   * Yields all entries in order.
+   * @throws DiskError
+   */
   entries(): Generator<Entry>
   close(): void
 }
 
 /**
- * @returns undefined when there never was a log
+ * @returns undefined if no log has ever existed
  * @throws DiskError
  */
 export function openOldLog(path: string): OldLog | undefined {
   if (!existsSync(path) || statSync(path).size === 0) {
-    if (existsSync(path + BEGUN)) throw corrupt(path, 'it is gone or empty')
+    if (existsSync(path + BEGUN)) throw corrupt(path, 'missing or empty')
     return undefined
   }
-  const file = readingOf(path, () => openLmdbFile(path))
+  const file = withDiskErrors(path, () => openLmdbFile(path))
   try {
-    const { hardState, first, last } = readingOf(path, () => readState(file, path))
+    const { hardState, first, last } = withDiskErrors(path, () => readState(file, path))
     return { hardState, first, last, entries: () => readEntries(file, first, last, path), close: file.close }
   } catch (error) {
     file.close()
@@ -43,8 +48,8 @@ export function openOldLog(path: string): OldLog | undefined {
 
 function readState(file: LmdbFile, path: string): LogState {
   for (const { key, value } of file.records(STATE_KEY)) {
-    if (key !== STATE_KEY) throw corrupt(path, `it has entry ${key}, but not the vote`)
-    return decoded(path, 'the record of the vote', () => decodeLogState(value))
+    if (key !== STATE_KEY) throw corrupt(path, `entry ${key} exists, but the hard state is missing`)
+    return decoded(path, 'the hard state', () => decodeLogState(value))
   }
   return { hardState: NO_HARD_STATE, first: 1, last: 0 }
 }
@@ -53,7 +58,7 @@ function* readEntries(file: LmdbFile, first: number, last: number, path: string)
   let next = first
   const records = last < first ? undefined : file.records(first)
   while (next <= last) {
-    const found = readingOf(path, () => records!.next())
+    const found = withDiskErrors(path, () => records!.next())
     if (found.done || found.value.key !== next) throw corrupt(path, `entry ${next} is missing`)
     const { value } = found.value
     yield decoded(path, `entry ${next}`, () => decodeEntry(next, value))
@@ -61,7 +66,7 @@ function* readEntries(file: LmdbFile, first: number, last: number, path: string)
   }
 }
 
-function readingOf<T>(path: string, read: () => T): T {
+function withDiskErrors<T>(path: string, read: () => T): T {
   try {
     return read()
   } catch (error) {

@@ -38,7 +38,7 @@ function readResponses(bytes: Uint8Array, type: RaftRequest['type']): RaftAnswer
   new ReplyReader().push(
     bytes,
     () => type,
-    (response_) => found.push(response_),
+    (parsed) => found.push(parsed),
   )
   return found
 }
@@ -66,9 +66,9 @@ test('captured messages decode to the recorded values and re-encode to the same 
       assert.equal(body.entries?.length, (requestDecoded.Entries as unknown[] | null)?.length)
     }
     const responseBytes = vectorFile('raft', response)
-    const [response_] = readResponses(responseBytes, body.type)
-    assert.equal(response_?.ok, true, name)
-    const reply = (response_ as { body: RaftReply }).body
+    const [parsed] = readResponses(responseBytes, body.type)
+    assert.equal(parsed?.ok, true, name)
+    const reply = (parsed as { body: RaftReply }).body
     // Hand-written responses have a different field order.
     if (!made.includes('hand-written')) {
       assert.deepEqual(Buffer.from(encodeReply(reply)), Buffer.from(responseBytes), `${name}: reply`)

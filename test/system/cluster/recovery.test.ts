@@ -125,7 +125,7 @@ test('a follower whose log is damaged has it again from the leader', { timeout: 
     for (const key of ['a', 'b', 'c', 'd', 'e', 'f']) {
       await until(`${key} is there`, async () => (await storedAt(agents[2]!, key)) === `value of ${key}`)
     }
-    assert.doesNotMatch(agents[2]!.output(), /lost entries/)
+    assert.doesNotMatch(agents[2]!.output(), /entries were lost/)
   } finally {
     await cluster.end()
   }
@@ -159,7 +159,7 @@ test('a server that lost its newest or its first segment recovers from the leade
 
     // Only s0 still has the last write, so the other two must not elect a leader.
     for (const n of [1, 2]) await start(n)
-    await agents[2]!.printed(/the raft log lost entries.*the segment is missing.* to=unknown/)
+    await agents[2]!.printed(/raft log entries were lost.*the segment is missing.* to=unknown/)
     await agents[2]!.printed(/rejecting vote request since our last (index|term) is greater/)
     await start(0)
     for (const n of [1, 2]) await replicated(n, 'acknowledged')
@@ -167,7 +167,7 @@ test('a server that lost its newest or its first segment recovers from the leade
     await kill(2)
     rmSync(join(dataDir(2), 'raft', 'log', '0000000001.log'))
     await start(2)
-    await agents[2]!.printed(/the raft log lost entries.*0000000001\.log.* from=1 /)
+    await agents[2]!.printed(/raft log entries were lost.*0000000001\.log.* from=1 /)
     for (const key of ['first', 'acknowledged']) await replicated(2, key)
     // The quorum needs its vote.
     await kill(1)
