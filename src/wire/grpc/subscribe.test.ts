@@ -1,12 +1,12 @@
-/** Events byte for byte as a real 1.16.4 server sent them, and requests as its client agents did. */
+/** Tests against events and requests recorded from Consul 1.16.4. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { decode, encode } from '../protobuf/protobuf.ts'
 import { recordedMessages } from './recorded.testing.ts'
 import { subscribeEvent, subscribeRequest } from './subscribe.ts'
 
-suite('messages of a stream of changes', () => {
-  test('events are read, and written again as the real server writes them', () => {
+suite('streaming messages', () => {
+  test('recorded events re-encode to the same bytes', () => {
     const events = recordedMessages('server')
     assert.ok(events.length > 10)
     for (const bytes of events) {
@@ -15,7 +15,7 @@ suite('messages of a stream of changes', () => {
     }
   })
 
-  test('an event says what the catalog holds', () => {
+  test('an event decodes to the registered instance', () => {
     const { Index, ServiceHealth } = decode(subscribeEvent, recordedMessages('server')[0]!)
     assert.equal(Index, 10)
     const { Node, Service, Checks } = ServiceHealth!.CheckServiceNode
@@ -36,9 +36,9 @@ suite('messages of a stream of changes', () => {
   })
 
   test('a request names topic, datacenter and service', () => {
-    const asked = recordedMessages('client').map((bytes) => decode(subscribeRequest, bytes))
+    const requests = recordedMessages('client').map((bytes) => decode(subscribeRequest, bytes))
     assert.deepEqual(
-      asked.map(({ Topic, Datacenter, NamedSubject }) => [Topic, Datacenter, NamedSubject!.Key]),
+      requests.map(({ Topic, Datacenter, NamedSubject }) => [Topic, Datacenter, NamedSubject!.Key]),
       [
         [1, 'dc1', 'web'],
         [2, 'dc1', 'web'],

@@ -1,6 +1,6 @@
 /**
- * The messages of `subscribe.StateChangeSubscription` (docs/internals/consul-versions.md), with the fields that the state
- * has. Messages that real servers send without content are sent so too.
+ * The protobuf messages of `subscribe.StateChangeSubscription` (docs/internals/consul-versions.md), limited to the
+ * fields that the state stores. Submessages that Consul sends empty are sent empty here too.
  */
 import type {
   AccessLogsConfig,
@@ -46,7 +46,7 @@ export const SUBSCRIBE_PATH = '/subscribe.StateChangeSubscription/Subscribe'
 
 const raftIndex = message<RaftIndex>({ CreateIndex: uint(1), ModifyIndex: uint(2) })
 
-/** Of what the open version of Consul leaves empty. */
+/** A submessage that is empty in Consul's community edition. */
 const nothing = message<object>({})
 
 const locality = fullMessage<Locality>({ Region: text(1), Zone: text(2) })
@@ -151,13 +151,13 @@ const service = fullMessage<NodeService, 'LocallyRegisteredAsSidecar' | keyof Ra
   ],
 )
 
-/** A header's values, in a message of their own. */
+/** The values of an HTTP header, wrapped in their own message. */
 const values: Field<string[]> = (() => {
   const type = present(2, message<{ Value: string[] | null }>({ Value: texts(1) }))
   return {
     number: 2,
     write: (w, value) => type.write(w, { Value: value ?? null }),
-    read: (r, layout) => type.read(r, layout, type.zero()).Value ?? [],
+    read: (r, wireType) => type.read(r, wireType, type.zero()).Value ?? [],
     zero: () => [],
   }
 })()
@@ -236,7 +236,7 @@ export const subscribeRequest = message<SubscribeRequest>({
   ),
 })
 
-/** An event within a batch holds no batch. */
+/** An event inside a batch, which cannot itself be a batch. */
 const single = { Index: uint(1), ServiceHealth: optional(10, update) }
 
 export const subscribeEvent = message<SubscribeEvent>({

@@ -1,15 +1,18 @@
-/** The words that the writer, the reader and the stream scanner of msgpack.ts share: faults, and what a first byte means. */
+/**
+ * Definitions shared by the MessagePack writer, reader and stream scanner: errors, and lookup tables for a value's
+ * first byte.
+ */
 
 export type MsgpackFault =
-  /** The input ends inside a value: more bytes may mend it. */
+  /** The input ends inside a value; more bytes may complete it. */
   | 'truncated'
-  /** A byte that starts no value of this dialect. */
+  /** A byte that cannot start a value in this dialect. */
   | 'malformed'
-  /** A value of another kind than the field's. */
+  /** A value whose type does not match the field's. */
   | 'mismatch'
-  /** A number that does not fit the field. */
+  /** A number out of the field's range. */
   | 'range'
-  /** Nested deeper, or unpacking to more, than any real message. */
+  /** A limit on nesting depth or decoded size was exceeded. */
   | 'too-large'
 
 export class MsgpackError extends Error {
@@ -24,14 +27,14 @@ export class MsgpackError extends Error {
   }
 }
 
-/** What follows a value's first byte, by that byte: how many bytes of length, and what the length counts. */
+/** Kinds of values, which determine what a length counts: bytes, elements or pairs. */
 export const RAW = 1
 export const LIST = 2
 export const MAP = 3
 export const BAD = 0
-/** `lengthBytes << 4 | kind`. */
+/** By first byte: `lengthBytes << 4 | kind`. */
 export const SHAPES = new Uint8Array(256).fill(RAW)
-/** The length itself where the first byte tells it. */
+/** By first byte: the length, for types that have no length field. */
 export const FIXED = new Uint8Array(256)
 
 for (let i = 0; i < 16; i++) {

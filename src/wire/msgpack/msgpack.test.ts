@@ -12,7 +12,7 @@ const read = <T>(hex: string, run: (r: Reader) => T) => run(new Reader(bytesOf(h
 
 const I64_MIN = -(2n ** 63n)
 const U64_MAX = 2n ** 64n - 1n
-/** Around every limit between the widths. */
+/** Values on both sides of every width boundary. */
 const EDGES: [bigint, string][] = [
   [0n, '00'],
   [127n, '7f'],
@@ -38,7 +38,7 @@ const EDGES: [bigint, string][] = [
 ]
 
 suite('integers', () => {
-  test('take the shortest form, unsigned unless negative', () => {
+  test('use the shortest encoding, unsigned unless negative', () => {
     for (const [value, hex] of EDGES) {
       assert.equal(
         write((w) => w.bigint(value)),
@@ -61,7 +61,7 @@ suite('integers', () => {
     }
   })
 
-  test('are read in any form', () => {
+  test('are read in any encoding', () => {
     for (const hex of [
       '05',
       'cc05',
@@ -88,7 +88,7 @@ suite('integers', () => {
     }
   })
 
-  test('beyond 2^53 become the nearest double, and are held inside 64 bits when written', () => {
+  test('beyond 2^53 are rounded when read, and clamped to 64 bits when written', () => {
     assert.equal(
       read('cfffffffffffffffff', (r) => r.int()),
       2 ** 64,
@@ -107,7 +107,7 @@ suite('integers', () => {
     )
   })
 
-  test('come back as they were', () => {
+  test('round-trip', () => {
     fc.assert(
       fc.property(fc.maxSafeInteger(), (value) => {
         assert.equal(
@@ -133,8 +133,8 @@ suite('integers', () => {
   })
 })
 
-suite('text and bytes', () => {
-  test('never use the headers that old peers do not know', () => {
+suite('strings and bytes', () => {
+  test('never use str8 or bin headers, which old peers do not support', () => {
     for (const [size, header] of [
       [0, 'a0'],
       [31, 'bf'],
@@ -159,7 +159,7 @@ suite('text and bytes', () => {
     }
   })
 
-  test('tell text from bytes in user events alone', () => {
+  test('are distinguished only in the user event dialect', () => {
     const event = (run: (w: Writer) => void) => {
       const w = new Writer(8, 'event')
       run(w)
@@ -185,7 +185,7 @@ suite('text and bytes', () => {
     assert.equal(event((w) => w.text('a'.repeat(256))).slice(0, 6), 'da0100')
   })
 
-  test('a text field takes no bytes headers, a bytes field takes both', () => {
+  test('a string field rejects bin headers, and a bytes field accepts both', () => {
     for (const hex of ['c40161', 'c5000161', 'c60000000161']) {
       assert.throws(() => read(hex, (r) => r.text()), { fault: 'mismatch' })
       assert.deepEqual(
@@ -205,7 +205,7 @@ suite('text and bytes', () => {
     }
   })
 
-  test('keep every byte, also those that are not UTF-8', () => {
+  test('preserve all bytes, including invalid UTF-8', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
         const hex = write((w) => w.bytes(bytes))
@@ -240,7 +240,7 @@ suite('text and bytes', () => {
     )
   })
 
-  test('small bytes are copies, so the input can be let go', () => {
+  test('small byte values are copied, so that the input can be collected', () => {
     const input = new Uint8Array(1000)
     input.set([0xa2, 1, 2])
     const value = new Reader(input).bytes()!
@@ -249,7 +249,7 @@ suite('text and bytes', () => {
     assert.notEqual(new Reader(input).bytes(), value)
   })
 
-  test('large bytes are views of an input that is little else', () => {
+  test('large byte values are views if they make up most of the input', () => {
     const input = bytesOf(write((w) => w.bytes(new Uint8Array(5000))))
     assert.equal(new Reader(input).bytes()!.buffer, input.buffer)
     const shared = new Uint8Array(50_000)
@@ -258,7 +258,7 @@ suite('text and bytes', () => {
     assert.equal(new Reader(shared, 0, shared.length, true).bytes()!.buffer, shared.buffer)
   })
 
-  test('a recurring text reads as any text, whatever was remembered before', () => {
+  test('interned reads equal plain reads, whatever is cached', () => {
     const known = fc.constantFrom('', 'node-1', 'node-2', 'nöde', '\ufffd', '\0', 'a'.repeat(31), 'b'.repeat(32))
     fc.assert(
       fc.property(fc.array(fc.oneof(known, fc.string({ unit: 'binary', maxLength: 40 }))), (texts) => {
@@ -286,7 +286,7 @@ suite('text and bytes', () => {
     )
     assert.throws(() => new Reader(Uint8Array.of(0xa3, 97)).recurringBytes(), MsgpackError)
     assert.throws(() => new Reader(new Uint8Array(0)).recurringBytes(), MsgpackError)
-    // Of each pair the lengths in bytes and characters mislead.
+    // Inputs that a cache could confuse if it mixed up bytes and characters.
     for (const raw of [
       [0xa2, 0xc3, 0xa9],
       [0xa2, 0x43, 0x29],
@@ -301,7 +301,7 @@ suite('text and bytes', () => {
 })
 
 suite('other values', () => {
-  test('floats keep their width and are never shortened', () => {
+  test('floats keep their width', () => {
     assert.equal(
       write((w) => w.float64(2)),
       'cb4000000000000000',
@@ -333,7 +333,7 @@ suite('other values', () => {
     assert.throws(() => read('02', (r) => r.bool()), { fault: 'mismatch' })
   })
 
-  test('nil is the zero value of everything', () => {
+  test('nil reads as the zero value of every type', () => {
     assert.equal(
       read('c0', (r) => r.int()),
       0,
@@ -364,7 +364,7 @@ suite('other values', () => {
     )
   })
 
-  test('a writer with a bound stops there, whatever is written, and then begins anew', () => {
+  test('a size-limited writer throws at the limit and can be reused', () => {
     const w = new Writer(4, 'plain', 100)
     for (const write of [
       () => w.text('x'.repeat(101)),
@@ -381,7 +381,7 @@ suite('other values', () => {
     assert.equal(w.take().length, 93)
   })
 
-  test('counts have the shortest header that fits', () => {
+  test('counts use the shortest header', () => {
     assert.deepEqual(
       [0, 15, 16, 65535, 65536].map((n) => write((w) => w.arrayHeader(n))),
       ['90', '9f', 'dc0010', 'dcffff', 'dd00010000'],
@@ -392,7 +392,7 @@ suite('other values', () => {
     )
   })
 
-  test('a key like __proto__ is a key like any other', () => {
+  test('__proto__ is an ordinary key', () => {
     const value = read('81a95f5f70726f746f5f5f81a16101', (r) => r.any()) as Record<string, unknown>
     assert.deepEqual(Object.keys(value), ['__proto__'])
     assert.equal(Object.getPrototypeOf(value), Object.prototype)
@@ -402,7 +402,7 @@ suite('other values', () => {
     )
   })
 
-  test('any value comes back as it was', () => {
+  test('any value round-trips', () => {
     const { value } = fc.letrec((tie) => ({
       value: fc.oneof(
         { maxDepth: 4 },
@@ -433,7 +433,7 @@ suite('other values', () => {
 })
 
 suite('hostile input', () => {
-  test('a length or count beyond the input is refused before anything is made', () => {
+  test('a length or count beyond the input is rejected before allocating', () => {
     for (const hex of [
       'dbffffffff',
       'ddffffffff',
@@ -452,7 +452,7 @@ suite('hostile input', () => {
     assert.ok(process.memoryUsage().arrayBuffers - before < 50e6)
   })
 
-  test('nesting has an end, and skipping needs none', () => {
+  test('decoding limits the nesting depth, and skipping needs no limit', () => {
     const deep = (levels: number) => `${'91'.repeat(levels)}c0`
     assert.ok(Array.isArray(read(deep(DEPTH_MAX), (r) => r.any())))
     assert.throws(() => read(deep(DEPTH_MAX + 1), (r) => r.any()), { fault: 'too-large' })
@@ -460,14 +460,14 @@ suite('hostile input', () => {
     read(deep(100_000), (r) => r.skip())
   })
 
-  test('bytes that start no value are malformed', () => {
+  test('invalid first bytes are malformed', () => {
     for (const hex of ['c1', 'c7', 'c9', 'd4', 'd8']) {
       assert.throws(() => read(hex, (r) => r.any()), { fault: 'malformed' })
       assert.throws(() => read(hex, (r) => r.skip()), { fault: 'malformed' })
     }
   })
 
-  test('random bytes are refused by the codec and by nothing else', () => {
+  test('random bytes throw only MsgpackError', () => {
     const reads = [
       (r: Reader) => r.any(),
       (r: Reader) => r.skip(),
@@ -491,18 +491,18 @@ suite('hostile input', () => {
 })
 
 suite('golden bytes of go-msgpack', { skip: noVectors }, () => {
-  const whole = vectors('msgpack').filter(({ name }) => !name.startsWith('ext_'))
+  const supported = vectors('msgpack').filter(({ name }) => !name.startsWith('ext_'))
   const file = (name: string) => vectorFile('msgpack', `${name}.bin`)
 
-  test('are read as they were meant', () => {
-    const plain = whole.filter(({ decoded }) => !/\$(gotime|prefix|bytesOf)/.test(JSON.stringify(decoded)))
+  test('decode to the expected values', () => {
+    const plain = supported.filter(({ decoded }) => !/\$(gotime|prefix|bytesOf)/.test(JSON.stringify(decoded)))
     assert.ok(plain.length > 40)
     for (const { name, decoded } of plain) assert.ok(says(new Reader(file(name)).any(), decoded), name)
   })
 
-  test('are written again as they were', () => {
-    for (const { name } of whole) {
-      // 32-bit floats and the newer bytes headers have no untyped form of their own.
+  test('re-encode to the same bytes', () => {
+    for (const { name } of supported) {
+      // 32-bit floats and bin headers have no untyped representation.
       if (/float32|struct_outer|time_ext/.test(name)) continue
       const bytes = file(name)
       assert.equal(
@@ -514,23 +514,23 @@ suite('golden bytes of go-msgpack', { skip: noVectors }, () => {
   })
 })
 
-test('what is kept shares memory only with what else is kept, and one is never written over by the next', () => {
+test('retained outputs share memory only with each other and are never overwritten', () => {
   const w = new Writer(16)
   const keep = (size: number, fill: number) => {
     for (let i = 0; i < size; i++) w.byte(fill)
     return w.takeKept()
   }
   const pool = new Set<ArrayBufferLike>()
-  const kept: { bytes: Uint8Array; fill: number }[] = []
+  const retained: { bytes: Uint8Array; fill: number }[] = []
   for (let n = 0; n < 400; n++) {
     const size = n % 50 === 49 ? 5000 : (n * 37) % 700
-    kept.push({ bytes: keep(size, n & 0xff), fill: n & 0xff })
+    retained.push({ bytes: keep(size, n & 0xff), fill: n & 0xff })
     pool.add(encodeWith((other) => other.text('an answer')).buffer)
-    assert.equal(kept.at(-1)!.bytes.length, size)
-    // A large one has memory of its own; small ones have little beside them.
-    assert(kept.at(-1)!.bytes.buffer.byteLength === size || kept.at(-1)!.bytes.buffer.byteLength <= 16 * 1024)
+    assert.equal(retained.at(-1)!.bytes.length, size)
+    // A large output has its own buffer, and small ones share a small slab.
+    assert(retained.at(-1)!.bytes.buffer.byteLength === size || retained.at(-1)!.bytes.buffer.byteLength <= 16 * 1024)
   }
-  for (const { bytes, fill } of kept) {
+  for (const { bytes, fill } of retained) {
     assert(!pool.has(bytes.buffer))
     assert(bytes.every((byte) => byte === fill))
   }

@@ -1,9 +1,9 @@
 /**
- * The msgpack dialect of Go's go-msgpack 0.5.x as Consul 1.8 speaks it, value by value: one family for text and bytes,
- * the shortest integer form, floats never shortened (docs/internals/msgpack.md). How values make up a struct is
- * schema.ts's business; finding the end of a value on a stream is msgpack/stream.ts's.
+ * The MessagePack dialect of go-msgpack 0.5.x, as used by Consul 1.8: one raw type for strings and bytes, the shortest
+ * integer encoding, and floats that are never narrowed (docs/internals/msgpack.md). Structs are handled in schema.ts,
+ * and value boundaries in a stream in msgpack/stream.ts.
  *
- * A reader never trusts a length or a count: both are held against the bytes that are left before anything is made.
+ * The reader checks every length and count against the remaining input before allocating.
  */
 export { MsgpackError, type MsgpackFault } from './format.ts'
 export { DEPTH_MAX, Encoded, FIELDS_FREE, Reader, setEntry } from './reader.ts'

@@ -1,42 +1,42 @@
-/** Values of msgpack.ts's dialect out of bytes that nobody vouches for. */
+/** Decodes values of msgpack.ts's dialect from untrusted input. */
 import { Buffer } from 'node:buffer'
 import { textFromBytes } from '../../base/text.ts'
 import { BAD, FIXED, MAP, MsgpackError, type MsgpackFault, RAW, SHAPES } from './format.ts'
 
 /**
- * Untyped values nest at most so deep. Consul sets no limit; configurations of real services stay below ten. It must be
- * more than JSON_DEPTH_MAX, with what is around a value in a command: what HTTP lets into the log comes out of it again.
+ * Maximum nesting depth of untyped values. Consul has no limit, and real configurations stay below ten. It must exceed
+ * JSON_DEPTH_MAX plus the nesting of a command, so that anything that HTTP accepts into the log can be decoded again.
  */
 export const DEPTH_MAX = 1100
 /**
- * Fields that a message may unpack to beyond one for each of its bytes. A struct on the wire spells out its field names,
- * so real ones stay far below; a hostile list of empty structs, one byte each, does not.
+ * A message may decode to this many fields, plus one per input byte. Real structs spell out their field names and stay
+ * far below that; a malicious list of empty structs, one byte each, does not.
  */
 export const FIELDS_FREE = 4096
 
 const TWO_32 = 0x1_0000_0000
-/** Bytes up to here are copied one by one, which beats a call into native code. */
+/** Values up to this size are copied in a loop, which is faster than a native call. */
 const SHORT_BYTES = 31
-/** Texts that `recurring` remembers, one for each hash. */
+/** Size of the string intern table of `recurring`, with one string per hash slot. */
 const RECURRING_SLOTS = 4096
 const recurring = new Array<string>(RECURRING_SLOTS).fill('')
-/** Byte values that `recurringBytes` remembers, and the longest of them. */
+/** Size of the intern table of `recurringBytes`, and the longest value that it holds. */
 const RECURRING_BYTES_SLOTS = 1024
 const RECURRING_BYTES_MAX = 512
 const recurringBytes = new Array<Uint8Array | undefined>(RECURRING_BYTES_SLOTS)
-/** V8 keeps typed arrays up to here in its own heap, which makes them cheap. */
+/** V8 allocates typed arrays up to this size on its own heap, which is cheap. */
 const HEAP_BYTES = 64
 
-/** A value that `Reader.any` cannot give, as it stood: a map whose keys are numbers, for instance. */
+/** The raw encoding of a value that `Reader.any` cannot represent, such as a map with integer keys. */
 export class Encoded extends Uint8Array {}
 
 /**
- * Reads values from `input`, one after the other. `at` is the offset of the next one, so it tells exactly what was
- * consumed. Every method throws `MsgpackError` and nothing else; after that the reader is of no further use.
+ * Reads consecutive values from `input`. `at` is the offset of the next one. Methods throw only `MsgpackError`, after
+ * which the reader is unusable.
  */
 export class Reader {
   at: number
-  /** Told the name of each field that is kept without being known. */
+  /** Called with the name of each unknown field that is preserved. */
   onOther: ((field: string) => void) | undefined = undefined
   readonly #bytes: Buffer
   readonly #end: number
@@ -46,8 +46,8 @@ export class Reader {
   readonly #shared: boolean
 
   /**
-   * @param end reads stop here, as if the input did
-   * @param shared larger byte values are views of the input: for an input most of which is kept anyway
+   * @param end offset at which the input is considered to end
+   * @param shared return larger byte values as views of the input, for inputs that are mostly retained anyway
    */
   constructor(input: Uint8Array, at = 0, end: number = input.length, shared = false) {
     this.#shared = shared
@@ -57,10 +57,10 @@ export class Reader {
     this.#fieldsLeft = end - at + FIELDS_FREE
   }
 
-  /** Accounts for a struct of so many fields before it is made. */
+  /** Charges fields against the decoding budget before a struct is allocated. */
   charge(fields: number): void {
     this.#fieldsLeft -= fields
-    if (this.#fieldsLeft < 0) throw this.#fault('too-large', 'the message unpacks to more than its size allows')
+    if (this.#fieldsLeft < 0) throw this.#fault('too-large', 'the message decodes to too many fields for its size')
   }
 
   /** Consumes a nil, if one is next. */
@@ -78,7 +78,7 @@ export class Reader {
     throw this.#mismatch('a boolean', code)
   }
 
-  /** Any integer form; beyond 2^53 the nearest double. */
+  /** Reads any integer encoding. Values beyond 2^53 are rounded to the nearest double. */
   int(): number {
     const code = this.#next()
     if (code < 0x80) return code
@@ -124,7 +124,7 @@ export class Reader {
     }
   }
 
-  /** Any integer form, exactly. */
+  /** Reads any integer encoding without loss of precision. */
   bigint(): bigint {
     if (this.at >= this.#end) throw this.#truncated()
     const code = this.#bytes[this.at]!
@@ -136,7 +136,7 @@ export class Reader {
     return code === 0xcf ? this.#bytes.readBigUInt64BE(at) : this.#bytes.readBigInt64BE(at)
   }
 
-  /** A float of either width, or any integer. */
+  /** Reads a float of either width, or any integer. */
   float(): number {
     if (this.at >= this.#end) throw this.#truncated()
     const code = this.#bytes[this.at]!
@@ -161,8 +161,8 @@ export class Reader {
   }
 
   /**
-   * A text that comes again and again, such as a node's name. The same bytes mostly give the very same string, which
-   * costs no call into native code, no memory, and is found in maps without being hashed anew.
+   * Reads a frequently repeated string, such as a node name, through an intern table. A hit needs no native call or
+   * allocation, and the string's hash is already cached for map lookups.
    */
   recurring(): string {
     const size = this.textSize()
@@ -174,19 +174,19 @@ export class Reader {
     let hash = size
     for (let i = at; i < at + size; i++) hash = (Math.imul(hash, 31) + bytes[i]!) | 0
     const slot = (hash ^ (hash >>> 15)) & (RECURRING_SLOTS - 1)
-    const known = recurring[slot]!
-    if (known.length === size) {
+    const cached = recurring[slot]!
+    if (cached.length === size) {
       let i = 0
-      // Only ASCII has one character for each byte, so whatever is equal throughout is the same text.
-      while (i < size && known.charCodeAt(i) === bytes[at + i]! && bytes[at + i]! < 0x80) i += 1
-      if (i === size) return known
+      // Only ASCII has one character per byte, so only ASCII can be compared this way.
+      while (i < size && cached.charCodeAt(i) === bytes[at + i]! && bytes[at + i]! < 0x80) i += 1
+      if (i === size) return cached
     }
     const text = this.#textAt(at, at + size)
     recurring[slot] = text
     return text
   }
 
-  /** Consumes the header of a text; so many bytes of it follow, and are there. */
+  /** Consumes a string header and returns the length, which is checked against the remaining input. */
   textSize(): number {
     const code = this.#next()
     if (code >= 0xa0 && code <= 0xbf) return this.#sized(code & 0x1f)
@@ -198,9 +198,9 @@ export class Reader {
   }
 
   /**
-   * Bytes, null for nil. A view of the input where they are most of its memory (a large value in a log entry of its
-   * own), or where the input is `shared`; else a copy, so that keeping it keeps little else. Nobody may write to the
-   * input afterwards.
+   * Reads bytes; null for nil. Returns a view of the input if the value makes up most of its buffer (a large value in
+   * its own log entry) or if the input is `shared`, and otherwise a copy, so that the value does not pin a large
+   * buffer. The input must not be modified afterwards.
    */
   bytes(): Uint8Array | null {
     if (this.nil()) return null
@@ -221,7 +221,7 @@ export class Reader {
     return copy
   }
 
-  /** Everything up to the end, as a view: it is in another format. */
+  /** Returns a view of the remaining input, for data in another format. */
   rest(): Uint8Array {
     const { at } = this
     this.at = this.#end
@@ -229,13 +229,13 @@ export class Reader {
   }
 
   /**
-   * Bytes that come again and again, such as a node's tags: the same ones mostly give the very same array, to which
-   * nobody may write. Null for nil.
+   * Reads frequently repeated bytes, such as a node's tags, through an intern table. The result is shared and must not
+   * be modified. Null for nil.
    */
   recurringBytes(): Uint8Array | null {
     const start = this.at
     const code = this.#bytes[start]
-    // Bytes that say their type are rare; they and nil take the common way.
+    // Nil and the rare bin types take the general path.
     if (code === 0xc0 || (code !== undefined && code >= 0xc4 && code <= 0xc6)) return this.bytes()
     const size = this.textSize()
     if (size > RECURRING_BYTES_MAX) {
@@ -248,11 +248,11 @@ export class Reader {
     let hash = size
     for (let i = at; i < at + size; i++) hash = (Math.imul(hash, 31) + bytes[i]!) | 0
     const slot = (hash ^ (hash >>> 15)) & (RECURRING_BYTES_SLOTS - 1)
-    const known = recurringBytes[slot]
-    if (known !== undefined && known.length === size) {
+    const cached = recurringBytes[slot]
+    if (cached !== undefined && cached.length === size) {
       let i = 0
-      while (i < size && known[i] === bytes[at + i]) i += 1
-      if (i === size) return known
+      while (i < size && cached[i] === bytes[at + i]) i += 1
+      if (i === size) return cached
     }
     const copy = new Uint8Array(size)
     bytes.copy(copy, 0, at, at + size)
@@ -266,7 +266,7 @@ export class Reader {
     return (code >= 0x90 && code <= 0x9f) || code === 0xdc || code === 0xdd
   }
 
-  /** Count of an array's elements, -1 for nil. So many bytes at least are left. */
+  /** Returns an array's length, or -1 for nil. At least that many bytes remain. */
   arrayHeader(): number {
     const code = this.#next()
     if (code >= 0x90 && code <= 0x9f) return this.#sized(code & 0x0f)
@@ -276,7 +276,7 @@ export class Reader {
     throw this.#mismatch('a list', code)
   }
 
-  /** Count of a map's pairs, -1 for nil. Twice so many bytes at least are left. */
+  /** Returns a map's number of pairs, or -1 for nil. At least twice that many bytes remain. */
   mapHeader(): number {
     const code = this.#next()
     let count: number
@@ -289,7 +289,7 @@ export class Reader {
     return count
   }
 
-  /** True, and consumed, when the next text is exactly `key`. */
+  /** Consumes the next string and returns true if its encoding is exactly `key`. */
   key(key: Uint8Array): boolean {
     const bytes = this.#bytes
     const at = this.at
@@ -301,8 +301,8 @@ export class Reader {
   }
 
   /**
-   * Whatever comes. Text for all raw values; integers as bigint and floats as number, so that writing it again gives
-   * the same bytes (`untyped` in schema.ts); maps must have text keys.
+   * Reads an untyped value. Raw values become strings, integers bigints and floats numbers, so that re-encoding gives
+   * the same bytes (`untyped` in schema.ts). Map keys must be strings.
    */
   any(): unknown {
     if (this.at >= this.#end) throw this.#truncated()
@@ -323,7 +323,7 @@ export class Reader {
     throw this.#fault('malformed', `0x${code.toString(16)} starts no value`)
   }
 
-  /** Whatever comes, of which nothing is known: as `any` gives it, or else as it stands. */
+  /** Reads the value of an unknown field: like `any` if possible, and otherwise as its raw encoding. */
   other(): unknown {
     const bytes = this.encoded()
     try {
@@ -334,14 +334,14 @@ export class Reader {
     }
   }
 
-  /** A copy of whatever comes, as it stands. */
+  /** Returns a copy of the next value's raw encoding. */
   encoded(): Encoded {
     const from = this.at
     this.skip()
     return new Encoded(this.#bytes.subarray(from, this.at))
   }
 
-  /** Passes over one value, however deep, without recursion. */
+  /** Skips one value of any depth, without recursion. */
   skip(): void {
     let pending = 1
     while (pending > 0) {
@@ -390,7 +390,7 @@ export class Reader {
 
   #textAt(from: number, to: number): string {
     const text = this.#bytes.toString('utf8', from, to)
-    // A replacement character may be genuine, or stand for bytes that are not UTF-8.
+    // A replacement character may be genuine or may indicate invalid UTF-8.
     return text.includes('\ufffd') ? textFromBytes(this.#bytes.subarray(from, to)) : text
   }
 
@@ -433,9 +433,9 @@ export class Reader {
     return this.#fault('truncated', 'the input ends inside a value')
   }
 
-  #mismatch(wanted: string, code: number): MsgpackError {
+  #mismatch(expected: string, code: number): MsgpackError {
     this.at -= 1
-    return this.#fault('mismatch', `${wanted} was expected, not 0x${code.toString(16).padStart(2, '0')}`)
+    return this.#fault('mismatch', `${expected} was expected, not 0x${code.toString(16).padStart(2, '0')}`)
   }
 
   #fault(fault: MsgpackFault, message: string): MsgpackError {
@@ -443,7 +443,7 @@ export class Reader {
   }
 }
 
-/** Sets a map's entry, also under the one key that plain assignment would take for something else. */
+/** Sets a map entry safely, including the key `__proto__`. */
 export function setEntry<T>(map: Record<string, T>, key: string, value: T): void {
   if (key === '__proto__')
     Object.defineProperty(map, key, { value, enumerable: true, configurable: true, writable: true })

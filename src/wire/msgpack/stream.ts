@@ -1,33 +1,33 @@
 /**
- * Where a msgpack value ends, on a stream that comes in pieces. Values carry no length prefix, so a receiver counts what
- * is still to come: a few numbers of state, whatever the value's size or depth, and no byte is looked at twice. Once the
- * end is known the whole value is handed to a `Reader`.
+ * Finds the boundaries of MessagePack values in a chunked stream. Values have no length prefix, so the scanner counts
+ * what is still missing: it keeps constant state, whatever the value's size or depth, and reads each byte once. A
+ * complete value is then passed to a `Reader`.
  */
 import { BAD, FIXED, LIST, MAP, MsgpackError, SHAPES } from './format.ts'
 
-/** Finds the ends of values, one after the other. */
+/** Finds the ends of consecutive values. */
 export class ValueScanner {
-  /** Values still to be seen until the outermost one is whole. */
+  /** Number of values missing until the outermost one is complete. */
   #pending = 1
-  /** Payload bytes still to be passed over. */
+  /** Payload bytes still to skip. */
   #payload = 0
-  /** Bytes still missing of a length, what was read of it, and what it counts. */
+  /** State of a partially read length field: missing bytes, value so far, and kind. */
   #lengthBytes = 0
   #length = 0
   #kind = 0
   #seen = 0
   readonly #bytesMax: number
 
-  /** @param bytesMax a longer value is refused as soon as that is certain */
+  /** @param bytesMax a longer value is rejected as early as possible */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax
   }
 
   /**
-   * Looks at `chunk` from `at` on.
-   * @returns the offset just after the value, when it ends in this chunk: the scanner is then ready for the next value.
-   *   -1 when the chunk is used up and more must come.
-   * @throws MsgpackError on a byte that starts no value, or a value longer than the bound
+   * Scans `chunk` from offset `at`.
+   * @returns the offset just after the value if it ends in this chunk, which also resets the scanner; -1 if more input
+   *   is needed
+   * @throws MsgpackError on an invalid first byte or a value over the size limit
    */
   push(chunk: Uint8Array, at = 0): number {
     const end = chunk.length

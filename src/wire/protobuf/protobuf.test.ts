@@ -1,4 +1,4 @@
-/** What is written reads as it was, and bytes that are no message are refused, whatever they are. */
+/** Round-trip and fuzz tests of the protobuf codec. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -45,20 +45,20 @@ const sample = message<Sample>({
   Inner: optional(300, message({ Text: text(1) })),
 })
 
-const words = fc.string({ unit: 'grapheme', maxLength: 300 })
+const strings = fc.string({ unit: 'grapheme', maxLength: 300 })
 const samples: fc.Arbitrary<Sample> = fc.record({
-  Text: words,
+  Text: strings,
   Count: fc.nat({ max: Number.MAX_SAFE_INTEGER }),
   Signed: fc.integer(),
-  Names: fc.array(words, { minLength: 1 }),
-  Meta: fc.dictionary(words, words, { minKeys: 1 }),
-  Config: fc.dictionary(words, fc.jsonValue({ maxDepth: 4 })),
+  Names: fc.array(strings, { minLength: 1 }),
+  Meta: fc.dictionary(strings, strings, { minKeys: 1 }),
+  Config: fc.dictionary(strings, fc.jsonValue({ maxDepth: 4 })),
   Wait: fc.integer({ min: -(2 ** 50), max: 2 ** 50 }),
-  Inner: fc.option(fc.record({ Text: words })),
+  Inner: fc.option(fc.record({ Text: strings })),
 })
 
 suite('protobuf', () => {
-  test('a message comes back as it was', () => {
+  test('a message round-trips', () => {
     fc.assert(
       fc.property(samples, (value) => {
         const plain = (of: unknown) => JSON.parse(JSON.stringify(of))
@@ -68,7 +68,7 @@ suite('protobuf', () => {
     )
   })
 
-  test('numbers take the bytes that the format says', () => {
+  test('varints are encoded as specified', () => {
     const one = message<{ N: number }>({ N: int(1) })
     const hex = (N: number) => Buffer.from(encode(one, { N })).toString('hex')
     assert.equal(hex(0), '')
@@ -77,24 +77,24 @@ suite('protobuf', () => {
     assert.equal(hex(2 ** 53 - 1), '08ffffffffffffff0f')
   })
 
-  test('text that is not Unicode does not spoil the message', () => {
+  test('invalid Unicode is replaced with U+FFFD', () => {
     const { Text } = decode(sample, encode(sample, { ...sample.zero(), Text: 'a\udc80b' }))
     assert.equal(Text, 'a\ufffdb')
   })
 
-  test('messages within messages have an end', () => {
+  test('nesting depth is limited', () => {
     const nested = (depth: number): unknown => (depth === 0 ? 1 : [nested(depth - 1)])
     const of = (depth: number) => encode(sample, { ...sample.zero(), Config: { a: nested(depth) } })
     assert.ok(decode(sample, of(10)))
     assert.throws(() => decode(sample, of(40)), ProtobufError)
   })
 
-  test('spoilt messages are refused or read, and nothing else happens', () => {
+  test('corrupted messages throw only ProtobufError', () => {
     const random = seededRandom(SEED)
-    const sound = [...recordedMessages('server'), ...recordedMessages('client')]
-    let refused = 0
+    const valid = [...recordedMessages('server'), ...recordedMessages('client')]
+    let rejected = 0
     for (let i = 0; i < ROUNDS; i++) {
-      const bytes = Buffer.from(sound[random.int(sound.length)]!)
+      const bytes = Buffer.from(valid[random.int(valid.length)]!)
       for (let changes = random.int(4); changes >= 0; changes--) bytes[random.int(bytes.length)] = random.int(256)
       const cut = random.int(3) === 0 ? bytes.subarray(0, random.int(bytes.length)) : bytes
       for (const type of [subscribeEvent, subscribeRequest]) {
@@ -102,10 +102,10 @@ suite('protobuf', () => {
           decode<unknown>(type, cut)
         } catch (error) {
           assert.ok(error instanceof ProtobufError, `${error} of ${cut.toString('hex')}`)
-          refused += 1
+          rejected += 1
         }
       }
     }
-    assert.ok(refused > ROUNDS / 10 && refused < ROUNDS * 2)
+    assert.ok(rejected > ROUNDS / 10 && rejected < ROUNDS * 2)
   })
 })

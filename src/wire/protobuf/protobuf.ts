@@ -1,7 +1,7 @@
 /**
- * Protobuf messages as data (proto3): a table names each field's number and type, and from it come a writer and a reader.
- * Zero values are left out on the wire and filled in on reading; unknown fields are passed over, but for messages that are
- * stored (`openMessage`); of a field that comes twice the last counts. Messages that are always present are written even when nothing stands in them, as Go's are.
+ * Table-driven proto3 codecs: a table of field numbers and types yields a writer and a reader. Zero values are omitted
+ * when writing and filled in when reading. Unknown fields are skipped, except in stored messages (`openMessage`). If a
+ * field occurs twice, the last one wins. Non-nullable submessages are written even when empty, as Go does.
  */
 import type { WithOthers, WithUnknown } from '../../model/fields.ts'
 import { setEntry } from '../msgpack/msgpack.ts'
@@ -14,8 +14,8 @@ export { ProtobufError }
 export interface Field<T> {
   readonly number: number
   write(w: Writer, value: T | undefined): void
-  /** @param before what the field held, if it came already */
-  read(r: Reader, layout: number, before: T): T
+  /** @param before the field's current value, for repeated fields */
+  read(r: Reader, wireType: number, before: T): T
   zero(): T
 }
 
@@ -25,10 +25,10 @@ export interface Message<T> {
   zero(): T
 }
 
-/** Of an optional property a reader may leave out what is not there. */
+/** An optional property may have a field that reads as undefined. */
 export type Fields<T> = { [K in keyof T]?: Field<Exclude<T[K], undefined>> | Field<T[K]> }
 
-/** A type that stands in one piece behind its tag. */
+/** A scalar type and its wire type. */
 interface Scalar<T> {
   layout: number
   zero: T
@@ -69,8 +69,8 @@ function scalar<T>(type: Scalar<T>) {
       type.write(w, value)
       w.varint(number * 8 + type.layout)
     },
-    read(r, layout) {
-      expect(layout, type.layout)
+    read(r, wireType) {
+      expect(wireType, type.layout)
       return type.read(r) as U
     },
     zero: () => type.zero as U,
@@ -79,15 +79,15 @@ function scalar<T>(type: Scalar<T>) {
 
 export const text = scalar(TEXT)
 export const bool = scalar(BOOL)
-/** Never negative. */
+/** Unsigned integer. */
 export const uint = scalar(UINT)
 export const int = scalar(INT)
 
-function expect(layout: number, wanted: number): void {
-  if (layout !== wanted) throw new ProtobufError(`protobuf: wire type ${layout} where ${wanted} belongs`)
+function expect(wireType: number, expected: number): void {
+  if (wireType !== expected) throw new ProtobufError(`protobuf: wire type ${wireType} where ${expected} belongs`)
 }
 
-/** Writes a message behind its length and its tag. */
+/** Writes a submessage with its length and tag. */
 function writeMessage<T>(w: Writer, number: number, type: Message<T>, value: T): void {
   const before = w.length
   type.write(w, value)
@@ -95,7 +95,7 @@ function writeMessage<T>(w: Writer, number: number, type: Message<T>, value: T):
   w.varint(number * 8 + BYTES)
 }
 
-/** @param embedded messages that take their fields from the same object */
+/** @param embedded submessages whose fields are flattened into the same object */
 export function message<T extends object>(
   fields: Fields<T>,
   embedded: [number, Message<Partial<T>>][] = [],
@@ -111,7 +111,7 @@ export function fullMessage<T extends object, Skipped extends keyof T = never>(
   return message<T>(fields, embedded)
 }
 
-/** For what is stored: fields that it does not name are kept as they came, and written again behind the others. */
+/** For stored messages: unknown fields are preserved and written back after the known ones. */
 export function openMessage<T extends WithUnknown>(fields: Fields<Omit<T, 'unknown'>>): Message<T> {
   return makeMessage<T>(fields as Fields<T>, [], true)
 }
@@ -121,26 +121,26 @@ function makeMessage<T extends object>(
   embedded: [number, Message<Partial<T>>][],
   open: boolean,
 ): Message<T> {
-  type Slot = { number: number; write(w: Writer, from: T): void; read(r: Reader, layout: number, into: T): void }
+  type Slot = { number: number; write(w: Writer, from: T): void; read(r: Reader, wireType: number, into: T): void }
   const named = Object.entries(fields) as [keyof T, Field<unknown>][]
   const slots: Slot[] = named.map(([name, field]) => ({
     number: field.number,
     write: (w, from) => field.write(w, from[name]),
-    read(r, layout, into) {
-      into[name] = field.read(r, layout, into[name]) as T[keyof T]
+    read(r, wireType, into) {
+      into[name] = field.read(r, wireType, into[name]) as T[keyof T]
     },
   }))
   for (const [number, type] of embedded) {
     slots.push({
       number,
       write: (w, from) => writeMessage(w, number, type, from),
-      read(r, layout, into) {
-        expect(layout, BYTES)
+      read(r, wireType, into) {
+        expect(wireType, BYTES)
         Object.assign(into, type.read(r.message()))
       },
     })
   }
-  // From the last to the first: so the writer wants them.
+  // Descending, because the writer works backwards.
   slots.sort((a, b) => b.number - a.number)
   const byNumber = new Map(slots.map((slot) => [slot.number, slot]))
 
@@ -163,11 +163,11 @@ function makeMessage<T extends object>(
       while (!r.done) {
         const { at } = r
         const tag = r.tag()
-        const layout = tag % 8
-        const slot = byNumber.get((tag - layout) / 8)
-        if (slot !== undefined) slot.read(r, layout, out)
+        const wireType = tag % 8
+        const slot = byNumber.get((tag - wireType) / 8)
+        if (slot !== undefined) slot.read(r, wireType, out)
         else {
-          r.skip(layout)
+          r.skip(wireType)
           if (open) unknown.push(r.since(at))
         }
       }
@@ -178,47 +178,47 @@ function makeMessage<T extends object>(
   }
 }
 
-/** A message that is always there: absent on the wire it reads as one without content. */
+/** A non-nullable submessage. If absent on the wire, it reads as an empty message. */
 export function present<T extends object>(number: number, type: Message<T>): Field<T> {
   return {
     number,
     write: (w, value) => writeMessage(w, number, type, value ?? type.zero()),
-    read(r, layout) {
-      expect(layout, BYTES)
+    read(r, wireType) {
+      expect(wireType, BYTES)
       return type.read(r.message())
     },
     zero: type.zero,
   }
 }
 
-/** A message that may be missing. */
+/** A submessage that reads as null if absent. */
 export function optional<T extends object>(number: number, type: Message<T>): Field<T | null> {
   return {
     number,
     write(w, value) {
       if (value !== undefined && value !== null) writeMessage(w, number, type, value)
     },
-    read(r, layout) {
-      expect(layout, BYTES)
+    read(r, wireType) {
+      expect(wireType, BYTES)
       return type.read(r.message())
     },
     zero: () => null,
   }
 }
 
-/** A message that may be missing, where whoever reads it then has nothing in its place. */
+/** A submessage that reads as undefined if absent. */
 export function maybe<T extends object>(number: number, type: Message<T>): Field<T | undefined> {
   const { write, read } = optional(number, type)
-  return { number, write, read: (r, layout) => read(r, layout, null) ?? undefined, zero: () => undefined }
+  return { number, write, read: (r, wireType) => read(r, wireType, null) ?? undefined, zero: () => undefined }
 }
 
-/** One that is always there on the wire: whoever reads it has nothing in place of one without content. */
+/** A submessage that is always written, and reads as undefined if empty. */
 export function presentOrEmpty<T extends object>(number: number, type: Message<T>): Field<T | undefined> {
   return {
     number,
     write: (w, value) => writeMessage(w, number, type, value ?? type.zero()),
-    read(r, layout) {
-      expect(layout, BYTES)
+    read(r, wireType) {
+      expect(wireType, BYTES)
       const content = r.message()
       return content.done ? undefined : type.read(content)
     },
@@ -226,10 +226,10 @@ export function presentOrEmpty<T extends object>(number: number, type: Message<T
   }
 }
 
-/** The same of a list: whoever reads it has nothing in place of an empty one. */
+/** A repeated submessage that reads as undefined if there is none. */
 export function someMessages<T extends object>(number: number, type: Message<T>): Field<T[] | undefined> {
   const { write, read } = messages(number, type)
-  return { number, write, read: (r, layout, before) => read(r, layout, before ?? []), zero: () => undefined }
+  return { number, write, read: (r, wireType, before) => read(r, wireType, before ?? []), zero: () => undefined }
 }
 
 export function messages<T extends object>(number: number, type: Message<T>): Field<T[]> {
@@ -238,8 +238,8 @@ export function messages<T extends object>(number: number, type: Message<T>): Fi
     write(w, values) {
       if (values) for (let i = values.length - 1; i >= 0; i--) writeMessage(w, number, type, values[i]!)
     },
-    read(r, layout, before) {
-      expect(layout, BYTES)
+    read(r, wireType, before) {
+      expect(wireType, BYTES)
       before.push(type.read(r.message()))
       return before
     },
@@ -257,8 +257,8 @@ export function texts(number: number): Field<string[] | null> {
           w.varint(number * 8 + BYTES)
         }
     },
-    read(r, layout, before) {
-      expect(layout, BYTES)
+    read(r, wireType, before) {
+      expect(wireType, BYTES)
       const out = before ?? []
       out.push(r.text())
       return out
@@ -267,7 +267,7 @@ export function texts(number: number): Field<string[] | null> {
   }
 }
 
-/** A map from text: on the wire a message for each pair. @param value the field, numbered 2, that holds a pair's value */
+/** A map with string keys, encoded as one message per entry. @param value the entry's value field, number 2 */
 export function map<T>(number: number, value: Field<T>): Field<Record<string, T> | null> {
   const pair = message<{ key: string; value: T }>({ key: text(1), value: value as Field<Exclude<T, undefined>> })
   return {
@@ -279,8 +279,8 @@ export function map<T>(number: number, value: Field<T>): Field<Record<string, T>
         writeMessage(w, number, pair, { key: keys[i]!, value: values[keys[i]!]! })
       }
     },
-    read(r, layout, before) {
-      expect(layout, BYTES)
+    read(r, wireType, before) {
+      expect(wireType, BYTES)
       const found = pair.read(r.message())
       const out = before ?? {}
       setEntry(out, found.key, found.value)
@@ -297,12 +297,12 @@ export function encode<T>(type: Message<T>, value: T): Uint8Array {
   return writer.take()
 }
 
-/** @throws ProtobufError when the bytes are no such message */
+/** @throws ProtobufError if the bytes are not a valid message of this type */
 export function decode<T>(type: Message<T>, bytes: Uint8Array): T {
   return type.read(new Reader(bytes))
 }
 
-// Google's own messages that others use.
+// Seconds and nanoseconds, as in Google's well-known time types.
 
 export interface Span {
   Seconds: number
@@ -312,7 +312,7 @@ export interface Span {
 export const SPAN = message<Span>({ Seconds: int(1), Nanos: int(2) })
 const NANOS_PER_SECOND = 1e9
 
-/** `google.protobuf.Duration`, always present, as whole nanoseconds. */
+/** `google.protobuf.Duration`, always present, as integer nanoseconds. */
 export function duration(number: number): Field<number> {
   const field = present(number, SPAN)
   return {
@@ -320,15 +320,15 @@ export function duration(number: number): Field<number> {
     write(w, nanos = 0) {
       field.write(w, { Seconds: Math.trunc(nanos / NANOS_PER_SECOND), Nanos: nanos % NANOS_PER_SECOND })
     },
-    read(r, layout) {
-      const { Seconds, Nanos } = field.read(r, layout, SPAN.zero())
+    read(r, wireType) {
+      const { Seconds, Nanos } = field.read(r, wireType, SPAN.zero())
       return Seconds * NANOS_PER_SECOND + Nanos
     },
     zero: () => 0,
   }
 }
 
-/** `google.protobuf.Value`: any JSON. */
+/** `google.protobuf.Value`: any JSON value. */
 const JSON_VALUE: Message<unknown> = {
   write(w, value) {
     if (typeof value === 'string') tagged(w, 3, TEXT, value)
@@ -366,13 +366,13 @@ const JSON_OBJECT = message<{ fields: Record<string, unknown> | null }>({
   fields: map<unknown>(1, present(2, JSON_VALUE as Message<object>)),
 })
 
-/** `google.protobuf.Struct`: an object of any JSON. */
+/** `google.protobuf.Struct`: a JSON object. */
 export function json(number: number): Field<Record<string, unknown> | null> {
   const field = optional(number, JSON_OBJECT)
   return {
     number,
     write: (w, value) => field.write(w, value ? { fields: value } : null),
-    read: (r, layout) => field.read(r, layout, null)?.fields ?? {},
+    read: (r, wireType) => field.read(r, wireType, null)?.fields ?? {},
     zero: () => null,
   }
 }

@@ -1,9 +1,9 @@
-/** Protobuf's bytes, read by whoever knows the fields. A reader sees one message; what is malformed throws. */
+/** Low-level protobuf decoding. A reader covers one message and throws on malformed input. */
 
-/** Messages within messages; real ones come to about ten. */
+/** Maximum nesting depth. Actual messages reach about ten. */
 const DEPTH_MAX = 32
 
-/** How a field's bytes are laid out, as its tag says. */
+/** Wire types. */
 export const VARINT = 0
 export const FIXED64 = 1
 export const BYTES = 2
@@ -29,14 +29,14 @@ export class Reader {
     return this.#at >= this.#end
   }
 
-  /** The next field's number and layout, in one: number times 8 plus layout. */
+  /** The next tag: field number times 8, plus wire type. */
   tag(): number {
     const tag = this.varint()
     if (tag < 8 || tag > 0xffff_ffff) throw new ProtobufError('protobuf: invalid field number')
     return tag
   }
 
-  /** Beyond 2^53 it is the nearest double. */
+  /** Values beyond 2^53 are rounded to the nearest double. */
   varint(): number {
     let value = 0
     let scale = 1
@@ -48,7 +48,7 @@ export class Reader {
     throw new ProtobufError('protobuf: number too long')
   }
 
-  /** As `varint`, of a type that has negative numbers. */
+  /** Reads a varint as a two's complement 64-bit integer. */
   signed(): number {
     let value = 0n
     for (let shift = 0n; shift < 70n; shift += 7n) {
@@ -69,40 +69,40 @@ export class Reader {
     return this.#bytes.toString('utf8', at, at + size)
   }
 
-  /** The message that stands in this field. */
+  /** Returns a reader for a submessage. */
   message(): Reader {
     const size = this.varint()
     const at = this.#take(size)
     return new Reader(this.#bytes.subarray(at, at + size), this.#depth + 1)
   }
 
-  /** Where the next field begins; for `since`. */
+  /** The current offset, for `since`. */
   get at(): number {
     return this.#at
   }
 
-  /** A copy of what was read from there on. */
+  /** A copy of the bytes read since that offset. */
   since(at: number): Uint8Array {
     return new Uint8Array(this.#bytes.subarray(at, this.#at))
   }
 
-  /** Passes over a field's value. */
-  skip(layout: number): void {
-    if (layout === VARINT) this.varint()
-    else if (layout === FIXED64) this.#take(8)
-    else if (layout === BYTES) this.#take(this.varint())
-    else if (layout === FIXED32) this.#take(4)
-    else throw new ProtobufError(`protobuf: invalid wire type ${layout}`)
+  /** Skips a field's value. */
+  skip(wireType: number): void {
+    if (wireType === VARINT) this.varint()
+    else if (wireType === FIXED64) this.#take(8)
+    else if (wireType === BYTES) this.#take(this.varint())
+    else if (wireType === FIXED32) this.#take(4)
+    else throw new ProtobufError(`protobuf: invalid wire type ${wireType}`)
   }
 
   #byte(): number {
-    if (this.#at >= this.#end) throw new ProtobufError('protobuf: message ends too early')
+    if (this.#at >= this.#end) throw new ProtobufError('protobuf: unexpected end of message')
     return this.#bytes[this.#at++]!
   }
 
   #take(size: number): number {
     const at = this.#at
-    if (size > this.#end - at) throw new ProtobufError('protobuf: message ends too early')
+    if (size > this.#end - at) throw new ProtobufError('protobuf: unexpected end of message')
     this.#at += size
     return at
   }

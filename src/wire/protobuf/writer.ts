@@ -1,22 +1,22 @@
 /**
- * Protobuf's bytes, written from the end to the beginning: the length that stands before a message is known once the
- * message is written, so nothing is measured first or moved afterwards. Callers write the last field first.
+ * Low-level protobuf encoding, written back to front: a submessage's length prefix is known once its body is written,
+ * so there is no sizing pass and no copying. Callers write the last field first.
  */
 
-/** Enough for most messages; it doubles when one is larger. */
-const FIRST_BYTES = 4096
+/** Initial buffer size, enough for most messages. It doubles as needed. */
+const INITIAL_BYTES = 4096
 const UINT64_BITS = 64
 
 export class Writer {
-  #bytes = Buffer.allocUnsafeSlow(FIRST_BYTES)
-  #at = FIRST_BYTES
+  #bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES)
+  #at = INITIAL_BYTES
 
   /** Bytes written so far. */
   get length(): number {
     return this.#bytes.length - this.#at
   }
 
-  /** Negative numbers take ten bytes, as two's complement of 64 bits. */
+  /** Negative numbers take ten bytes, as 64-bit two's complement. */
   varint(value: number | bigint): void {
     if (typeof value === 'bigint' || value < 0) {
       this.#varint64(BigInt.asUintN(UINT64_BITS, BigInt(value)))
@@ -24,7 +24,7 @@ export class Writer {
     }
     let size = 1
     for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) size += 1
-    this.#room(size)
+    this.#reserve(size)
     let at = this.#at
     for (let rest = value; ; rest = Math.floor(rest / 0x80)) {
       if (rest < 0x80) {
@@ -38,7 +38,7 @@ export class Writer {
   #varint64(value: bigint): void {
     let size = 1
     for (let rest = value >> 7n; rest > 0n; rest >>= 7n) size += 1
-    this.#room(size)
+    this.#reserve(size)
     let rest = value
     for (let i = 0; i < size; i++, rest >>= 7n) {
       this.#bytes[this.#at + i] = Number(rest & 0x7fn) | (i < size - 1 ? 0x80 : 0)
@@ -46,30 +46,30 @@ export class Writer {
   }
 
   double(value: number): void {
-    this.#room(8)
+    this.#reserve(8)
     this.#bytes.writeDoubleLE(value, this.#at)
   }
 
-  /** What is not Unicode becomes U+FFFD: Go refuses a message with other text in it. */
+  /** Invalid Unicode becomes U+FFFD, because Go rejects messages with invalid UTF-8. */
   text(value: string): void {
     const size = Buffer.byteLength(value)
-    this.#room(size)
+    this.#reserve(size)
     this.#bytes.write(value, this.#at, size)
   }
 
   bytes(value: Uint8Array): void {
-    this.#room(value.length)
+    this.#reserve(value.length)
     this.#bytes.set(value, this.#at)
   }
 
-  /** What was written, as bytes of its own; the writer begins anew. */
+  /** Returns a copy of the output and resets the writer. */
   take(): Uint8Array {
     const taken = Uint8Array.prototype.slice.call(this.#bytes, this.#at)
     this.#at = this.#bytes.length
     return taken
   }
 
-  #room(size: number): void {
+  #reserve(size: number): void {
     if (size > this.#at) {
       const { length } = this
       let larger = this.#bytes.length * 2

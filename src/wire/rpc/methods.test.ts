@@ -1,4 +1,4 @@
-/** Calls and answers of real agents, read and written again byte by byte; and bytes that nobody would send. */
+/** Round-trips RPC requests and responses recorded from Consul byte for byte, and tests malformed input. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -19,30 +19,32 @@ interface Exchange {
 }
 
 const all = vectors('rpc') as unknown as Exchange[]
-const ours = all.filter(({ requestHeader }) => methodCodec(requestHeader.ServiceMethod) !== undefined)
+const supported = all.filter(({ requestHeader }) => methodCodec(requestHeader.ServiceMethod) !== undefined)
 
-/** Go writes maps in any order, so only messages without larger ones can be compared byte by byte. */
+/** Go writes map entries in random order, so only messages without multi-entry maps can be compared byte for byte. */
 function hasMap(value: unknown): boolean {
   return /"(NodeMeta|Meta|Services|TaggedAddresses|ServiceMeta|ServiceTaggedAddresses|Header|Config)":\{("[^"]*":.*?,")/.test(
     JSON.stringify(value),
   )
 }
 
-/** What these say has changed since Consul 1.8, from which the messages are: only what both versions know is compared. */
+/** The recordings are from Consul 1.8, and these messages have changed since: only the common fields are compared. */
 const CHANGED = /^(ACL\.(BootstrapTokens|ReplicationStatus|TokenList|AuthMethodList|TokenRead)|ConnectCA\.Sign)\b/
 
-function sharedWith(read: unknown, said: unknown): unknown {
-  if (Array.isArray(said) && Array.isArray(read)) return said.map((each, i) => sharedWith(read[i], each))
-  if (typeof said !== 'object' || said === null || typeof read !== 'object' || read === null) return said
-  if (Object.keys(said).some((name) => name.startsWith('$'))) return said
-  const known = Object.entries(said).filter(([name]) => name in read)
+function sharedWith(read: unknown, expected: unknown): unknown {
+  if (Array.isArray(expected) && Array.isArray(read)) return expected.map((each, i) => sharedWith(read[i], each))
+  if (typeof expected !== 'object' || expected === null || typeof read !== 'object' || read === null) return expected
+  if (Object.keys(expected).some((name) => name.startsWith('$'))) return expected
+  const known = Object.entries(expected).filter(([name]) => name in read)
   return Object.fromEntries(known.map(([name, value]) => [name, sharedWith((read as never)[name], value)]))
 }
 
-test('what real agents sent and got reads as the reference says', { skip: noVectors }, () => {
-  assert.ok(ours.length > 40, `only ${ours.length} exchanges are of methods that we have`)
+test('recorded Consul requests and responses decode to the expected values and re-encode identically', {
+  skip: noVectors,
+}, () => {
+  assert.ok(supported.length > 40, `only ${supported.length} exchanges are of methods that we have`)
   let rewritten = 0
-  for (const vector of ours) {
+  for (const vector of supported) {
     const codec = methodCodec(vector.requestHeader.ServiceMethod)!
     const request = vectorFile('rpc', vector.request)
     const [call] = new CallReader().push(request)
@@ -50,27 +52,27 @@ test('what real agents sent and got reads as the reference says', { skip: noVect
     const args = codec.args.read(call!.body)
     if (CHANGED.test(vector.name)) {
       assert.ok(says(args, sharedWith(args, vector.requestBody)), `${vector.name}: request`)
-      const [answer] = new AnswerReader().push(vectorFile('rpc', vector.response))
-      if (answer!.header.Error !== '') continue
-      const reply = codec.reply.read(answer!.body)
+      const [response] = new AnswerReader().push(vectorFile('rpc', vector.response))
+      if (response!.header.Error !== '') continue
+      const reply = codec.reply.read(response!.body)
       assert.ok(says(reply, sharedWith(reply, vector.responseBody)), `${vector.name}: reply`)
       continue
     }
     if (isRaw(vector.requestBody)) {
       const { Seq, ServiceMethod } = vector.requestHeader
-      const again = encodeCall(Seq, ServiceMethod, (w) => codec.args.write(w, args))
-      // An entry that does not say its kind again is given it.
-      const silent = JSON.stringify(vector.requestBody).includes('"Kind":""') ? 'service-defaults'.length : 0
-      assert.equal(again.length, request.length + silent, `${vector.name}: request`)
-      assert.deepEqual(codec.args.read(new CallReader().push(again)[0]!.body), args)
+      const reencoded = encodeCall(Seq, ServiceMethod, (w) => codec.args.write(w, args))
+      // Re-encoding fills in an entry's empty `Kind`.
+      const kindBytes = JSON.stringify(vector.requestBody).includes('"Kind":""') ? 'service-defaults'.length : 0
+      assert.equal(reencoded.length, request.length + kindBytes, `${vector.name}: request`)
+      assert.deepEqual(codec.args.read(new CallReader().push(reencoded)[0]!.body), args)
       rewritten++
     } else {
       assert.ok(says(args, vector.requestBody), `${vector.name}: request reads as ${JSON.stringify(args, bigints)}`)
     }
     if (!isRaw(vector.requestBody) && !hasMap(vector.requestBody)) {
       const { Seq, ServiceMethod } = vector.requestHeader
-      const again = encodeCall(Seq, ServiceMethod, (w) => codec.args.write(w, args))
-      assert.deepEqual(Buffer.from(again), Buffer.from(request), `${vector.name}: request`)
+      const reencoded = encodeCall(Seq, ServiceMethod, (w) => codec.args.write(w, args))
+      assert.deepEqual(Buffer.from(reencoded), Buffer.from(request), `${vector.name}: request`)
       rewritten++
     }
 
@@ -84,9 +86,9 @@ test('what real agents sent and got reads as the reference says', { skip: noVect
     }
     const reply = codec.reply.read(answer!.body)
     if (isRaw(vector.responseBody)) {
-      const again = encodeAnswer(Seq, ServiceMethod, (w) => codec.reply.write(w, reply))
-      assert.equal(again.length, response.length, `${vector.name}: reply`)
-      assert.deepEqual(codec.reply.read(new AnswerReader().push(again)[0]!.body), reply)
+      const reencoded = encodeAnswer(Seq, ServiceMethod, (w) => codec.reply.write(w, reply))
+      assert.equal(reencoded.length, response.length, `${vector.name}: reply`)
+      assert.deepEqual(codec.reply.read(new AnswerReader().push(reencoded)[0]!.body), reply)
       rewritten++
       continue
     }
@@ -95,14 +97,14 @@ test('what real agents sent and got reads as the reference says', { skip: noVect
       `${vector.name}: reply reads as ${JSON.stringify(reply, bigints)}`,
     )
     if (hasMap(vector.responseBody)) continue
-    const again = encodeAnswer(Seq, ServiceMethod, (w) => codec.reply.write(w, reply))
-    assert.deepEqual(Buffer.from(again), Buffer.from(response), `${vector.name}: reply`)
+    const reencoded = encodeAnswer(Seq, ServiceMethod, (w) => codec.reply.write(w, reply))
+    assert.deepEqual(Buffer.from(reencoded), Buffer.from(response), `${vector.name}: reply`)
     rewritten++
   }
   assert.ok(rewritten > 50, `only ${rewritten} messages could be compared byte by byte`)
 })
 
-/** An instance without checks has an empty list of them with us. */
+/** Proconsul decodes an instance's nil checks as an empty list. */
 function withoutNilChecks(body: unknown): unknown {
   return JSON.parse(JSON.stringify(body).replaceAll('"Checks":null,"Node"', '"Checks":[],"Node"'))
 }
@@ -111,7 +113,7 @@ function bigints(_key: string, value: unknown): unknown {
   return typeof value === 'bigint' ? String(value) : value
 }
 
-test('calls are cut out of a stream, however it comes in', () => {
+test('requests are reassembled from any chunking', () => {
   const codec = METHOD_CODECS['KVS.Get']
   const calls = [1, 2, 3].map((seq) =>
     encodeCall(seq, 'KVS.Get', (w) => codec.args.write(w, { Key: 'k'.repeat(seq * 100), MinQueryIndex: seq })),
@@ -121,8 +123,8 @@ test('calls are cut out of a stream, however it comes in', () => {
     fc.property(fc.array(fc.integer({ min: 1, max: 300 }), { minLength: 1 }), (sizes) => {
       const reader = new CallReader()
       const seen: [number, string, number | undefined][] = []
-      for (let at = 0, turn = 0; at < stream.length; turn++) {
-        const size = sizes[turn % sizes.length]!
+      for (let at = 0, i = 0; at < stream.length; i++) {
+        const size = sizes[i % sizes.length]!
         for (const { header, body } of reader.push(stream.subarray(at, at + size))) {
           const args = codec.args.read(body)
           seen.push([header.Seq, args.Key, args.MinQueryIndex])
@@ -140,21 +142,21 @@ test('calls are cut out of a stream, however it comes in', () => {
   )
 })
 
-test('a nil body is the zero value, and a header that is too long is refused', () => {
+test('a nil body is the zero value, and an oversized header is rejected', () => {
   const nilBody = encodeCall(7, 'Status.Ping', (w) => w.nil())
   const [call] = new CallReader().push(nilBody)
   assert.deepEqual(METHOD_CODECS['Status.Ping'].args.read(call!.body), {})
   assert.throws(() => new CallReader().push(encodeCall(1, 'x'.repeat(5000), (w) => w.nil())), MsgpackError)
 })
 
-test('names of no method get the answers of net/rpc', () => {
+test('unknown methods get the errors of net/rpc', () => {
   assert.equal(unknownMethod('KVS.Nope', isService), "rpc: can't find method KVS.Nope")
   assert.equal(unknownMethod('Nope.Get', isService), "rpc: can't find service Nope.Get")
   assert.equal(unknownMethod('Nope', isService), 'rpc: service/method request ill-formed: Nope')
   assert.equal(methodCodec('toString'), undefined)
 })
 
-test('arbitrary bytes are refused or read, and never anything else', () => {
+test('arbitrary bytes throw only MsgpackError', () => {
   const names = Object.keys(METHOD_CODECS) as Method[]
   fc.assert(
     fc.property(fc.constantFrom(...names), fc.uint8Array({ maxLength: 200 }), (name, bytes) => {
@@ -172,8 +174,8 @@ test('arbitrary bytes are refused or read, and never anything else', () => {
   )
 })
 
-test('damaged calls of real agents are refused or read', { skip: noVectors }, () => {
-  const files = ours.map((vector) => vectorFile('rpc', vector.request))
+test('corrupted Consul requests throw only MsgpackError', { skip: noVectors }, () => {
+  const files = supported.map((vector) => vectorFile('rpc', vector.request))
   fc.assert(
     fc.property(
       fc.constantFrom(...files),
@@ -194,7 +196,7 @@ test('damaged calls of real agents are refused or read', { skip: noVectors }, ()
   )
 })
 
-/** A body that is one raw string with more inside (docs/internals/msgpack.md). */
+/** A body that is a nested encoding inside one raw string (docs/internals/msgpack.md). */
 function isRaw(body: unknown): boolean {
   return typeof body === 'object' && body !== null && '$bytesOf' in body
 }

@@ -1,7 +1,7 @@
 /**
- * The arguments and replies of every RPC method as bytes (docs/internals/rpc.md). The table is complete by
- * its type: a method without its bytes does not compile, but for those that are called by gRPC (wire/rpc/grpc-methods.ts). What
- * methods mean is in core/methods.
+ * The MessagePack codecs of every RPC method's arguments and reply (docs/internals/rpc.md). The table's type makes it
+ * exhaustive: a method without a codec does not compile, except for the gRPC-only methods (wire/rpc/grpc-methods.ts).
+ * The methods themselves are defined in core/methods.
  */
 import type {
   CatalogRequest,
@@ -117,12 +117,12 @@ const read = struct<QueryOptions>(QUERY_OPTIONS)
 const NODE_FILTER = { NodeMetaFilters: map(text), Source: querySource }
 const dcSpecific = struct<DCSpecificRequest>({ ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER })
 const catalogRequest = struct<CatalogRequest>({ ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER, ...IMPORTED })
-/** For lists of which servers since 1.9 know more kinds than their callers may. */
+/** `Kinds` was added in Consul 1.9, whose servers know more kinds than an older caller may. */
 const configEntryList = grown<ConfigEntryListAllRequest>(
   { ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER, Kinds: list(text) },
   ['Kinds'],
 )
-/** Whoever asks without `Legacy` keeps intentions in another form (core/methods/intention.ts). */
+/** A request without `Legacy` comes from a datacenter that replicates legacy intentions (core/methods/intention.ts). */
 const intentionList = struct<IntentionListRequest>({
   ...{ ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER },
   Legacy: sparse(bool),
@@ -304,13 +304,16 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
 
 const SERVICES = new Set(Object.keys(METHOD_CODECS).map((name) => name.slice(0, name.indexOf('.'))))
 
-/** Whether any method stands under that name (the part before the dot). */
+/** Whether this is a known RPC service (the part of a method name before the dot). */
 export const isService = (name: string): boolean => SERVICES.has(name)
 
-/** Whether it is one of those by which agents without a certificate come to one; they are called nowhere else. */
+/**
+ * Whether the method is one that agents call to get their first certificate. These are served only on bootstrap
+ * connections.
+ */
 export const isFirstMethod = (name: string): boolean => /^Auto(Encrypt|Config)\./.test(name)
 
-/** @returns undefined for the name of no method */
+/** @returns undefined for an unknown method */
 export function methodCodec(name: string): MethodCodec<Method> | undefined {
   return Object.hasOwn(METHOD_CODECS, name)
     ? (METHOD_CODECS[name as keyof typeof METHOD_CODECS] as MethodCodec<Method>)

@@ -1,22 +1,23 @@
 /**
- * Go's net/rpc over Consul's msgpack dialect (docs/internals/rpc.md): a call is two values, header and body, and so
- * is its answer. Here are both ends as bytes; whose methods they are is methods.ts's affair, and streams are their
- * owner's. Calls of one stream are answered one after the other, in order.
+ * Go's net/rpc over Consul's MessagePack dialect (docs/internals/rpc.md). A request and a response each consist of two
+ * values, a header and a body. The requests of one stream are served sequentially. This file encodes and frames both
+ * directions; the bodies are in methods.ts.
  */
 import { Buffer } from 'node:buffer'
 import { encodeWith, MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
 import { ValueScanner } from '../msgpack/stream.ts'
 import { int, struct, text } from '../schema.ts'
 
-/** Headers hold a number and the name of a method. */
+/** Maximum header size. A header holds only a sequence number, a method name and an error text. */
 const HEADER_BYTES_MAX = 4096
 /**
- * The largest are registrations of many checks: with the names of all fields, given or not, they take three or four times
- * the bytes that their JSON had, and of that HTTP takes 32 MiB. As long may a command of the log be (wire/raft/command.ts).
+ * Maximum request size, equal to that of a Raft command (wire/raft/command.ts). The largest requests are registrations
+ * with many checks: HTTP accepts 32 MiB of JSON, and MessagePack, which spells out every field, takes three to four
+ * times as much.
  */
 const CALL_BYTES_MAX = 128 << 20
-/** Answers can list a whole state; they come from servers, whom we asked. */
-const ANSWER_BYTES_MAX = 1 << 30
+/** Maximum response size. A response can list the whole state, and it comes from a trusted server. */
+const RESPONSE_BYTES_MAX = 1 << 30
 
 export interface CallHeader {
   Seq: number
@@ -29,11 +30,11 @@ export interface AnswerHeader extends CallHeader {
 }
 
 const callHeader = struct<CallHeader>({ Seq: int, ServiceMethod: text })
-const answerHeader = struct<AnswerHeader>({ Error: text, Seq: int, ServiceMethod: text })
+const responseHeader = struct<AnswerHeader>({ Error: text, Seq: int, ServiceMethod: text })
 
 const callWriter = new Writer(4096, 'plain', CALL_BYTES_MAX)
 
-/** Throws `MsgpackError` (too-large) for what no server would take. */
+/** Throws `MsgpackError` (too-large) for a request over the size limit. */
 export function encodeCall(seq: number, method: string, body: (w: Writer) => void): Uint8Array {
   return encodeWith((w) => {
     callHeader.write(w, { Seq: seq, ServiceMethod: method })
@@ -43,20 +44,20 @@ export function encodeCall(seq: number, method: string, body: (w: Writer) => voi
 
 export function encodeAnswer(seq: number, method: string, body: (w: Writer) => void): Uint8Array {
   return encodeWith((w) => {
-    answerHeader.write(w, { Error: '', Seq: seq, ServiceMethod: method })
+    responseHeader.write(w, { Error: '', Seq: seq, ServiceMethod: method })
     body(w)
   })
 }
 
-/** An error has a body too: an empty map. */
+/** An error response also has a body: an empty map. */
 export function encodeErrorAnswer(seq: number, method: string, error: string): Uint8Array {
   return encodeWith((w) => {
-    answerHeader.write(w, { Error: error, Seq: seq, ServiceMethod: method })
+    responseHeader.write(w, { Error: error, Seq: seq, ServiceMethod: method })
     w.mapHeader(0)
   })
 }
 
-/** A value of a stream, whole: `body` reads it once. */
+/** A complete message of a stream. `body` can be read once. */
 export interface Received<Header> {
   header: Header
   body: Reader
@@ -64,7 +65,7 @@ export interface Received<Header> {
   exceededBytesMax?: number
 }
 
-/** Cuts a stream into headers and bodies, whatever the pieces it comes in. */
+/** Splits a byte stream into header and body pairs, regardless of chunk boundaries. */
 class PairReader<Header> {
   readonly #readHeader: (r: Reader) => Header
   readonly #headerScanner = new ValueScanner(HEADER_BYTES_MAX)
@@ -72,13 +73,13 @@ class PairReader<Header> {
   readonly #limitOf: (header: Header) => number
   #header: Header | undefined
   #parts: Uint8Array[] = []
-  /** Bytes of the current value so far, and how many are kept at most. */
+  /** Size of the current value so far. Beyond `#limit` it is discarded. */
   #bytes = 0
   #limit = Number.POSITIVE_INFINITY
 
   /**
-   * @param bodyBytesMax a longer body ends the stream
-   * @param limitOf a longer body is skipped, and the stream goes on
+   * @param bodyBytesMax a longer body fails the stream
+   * @param limitOf a longer body is skipped, and the stream continues
    */
   constructor(
     readHeader: (r: Reader) => Header,
@@ -90,14 +91,14 @@ class PairReader<Header> {
     this.#bodyScanner = new ValueScanner(bodyBytesMax)
   }
 
-  /** Whether a pair is begun and not yet whole. */
+  /** Whether the reader is at a message boundary. */
   get between(): boolean {
     return this.#header === undefined && this.#parts.length === 0
   }
 
   /**
-   * @param chunk given away
-   * @throws MsgpackError, after which the stream makes no sense any more
+   * @param chunk ownership passes to the reader
+   * @throws MsgpackError, after which the stream is unusable
    */
   push(chunk: Uint8Array): Received<Header>[] {
     const pairs: Received<Header>[] = []
@@ -111,15 +112,15 @@ class PairReader<Header> {
       if (skipped) this.#parts = []
       else this.#parts.push(part)
       if (end < 0) return pairs
-      const whole = new Reader(this.#parts.length === 1 ? part : Buffer.concat(this.#parts))
+      const value = new Reader(this.#parts.length === 1 ? part : Buffer.concat(this.#parts))
       this.#parts = []
       this.#bytes = 0
       at = end
       if (this.#header === undefined) {
-        this.#header = this.#readHeader(whole)
+        this.#header = this.#readHeader(value)
         this.#limit = this.#limitOf(this.#header)
       } else {
-        const pair = { header: this.#header, body: whole }
+        const pair = { header: this.#header, body: value }
         pairs.push(skipped ? { ...pair, exceededBytesMax: this.#limit } : pair)
         this.#header = undefined
         this.#limit = Number.POSITIVE_INFINITY
@@ -138,12 +139,12 @@ export class CallReader extends PairReader<CallHeader> {
 
 export class AnswerReader extends PairReader<AnswerHeader> {
   constructor() {
-    super((r) => answerHeader.read(r), ANSWER_BYTES_MAX)
+    super((r) => responseHeader.read(r), RESPONSE_BYTES_MAX)
   }
 }
 
 /**
- * What net/rpc answers to the name of a method that is not there.
+ * net/rpc's error text for an unknown method.
  * @param isService whether any method of that service is known
  */
 export function unknownMethod(name: string, isService: (service: string) => boolean): string {

@@ -1,6 +1,6 @@
 /**
- * yamux's frames as bytes: a header of twelve, big-endian (docs/internals/rpc.md), and the payload of data frames.
- * What frames mean is yamux.ts's affair.
+ * Encodes and decodes yamux frames: a 12-byte big-endian header (docs/internals/rpc.md), followed by the payload in
+ * data frames. The session logic is in yamux.ts.
  */
 import { Buffer } from 'node:buffer'
 
@@ -20,7 +20,7 @@ export interface Frame {
   type: FrameType
   flags: Flags
   stream: number
-  /** Of the payload; in other frames the increment, the ping's value, or the reason to go away. */
+  /** Payload length. In other frame types: the window increment, the ping ID, or the GoAway code. */
   length: number
 }
 
@@ -29,7 +29,7 @@ const ACK = 2
 const FIN = 4
 const RST = 8
 
-/** All sets of flags there are, so that reading a frame makes none. */
+/** All flag combinations, preallocated so that parsing allocates none. */
 const FLAG_SETS: Flags[] = Array.from({ length: 16 }, (_, bits) => ({
   syn: (bits & SYN) !== 0,
   ack: (bits & ACK) !== 0,
@@ -37,7 +37,7 @@ const FLAG_SETS: Flags[] = Array.from({ length: 16 }, (_, bits) => ({
   rst: (bits & RST) !== 0,
 }))
 
-/** @returns undefined for a version, type or flag that there is not */
+/** @returns undefined for an unknown version, type or flag */
 export function parseHeader(bytes: Uint8Array, at: number): Frame | undefined {
   const type = TYPES[bytes[at + 1]!]
   const flags = bytes[at + 2] === 0 ? FLAG_SETS[bytes[at + 3]!] : undefined
@@ -49,11 +49,11 @@ function readU32(bytes: Uint8Array, at: number): number {
   return bytes[at]! * 0x1_00_00_00 + ((bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!)
 }
 
-/** Payload up to here is copied beside its header; larger goes out as it is. */
+/** Payloads up to this size are copied behind their header. Larger ones are sent without copying. */
 const COPIED_BYTES_MAX = 8 * 1024
 const BUFFER_BYTES = 16 * 1024
 
-/** Collects frames to be sent. Small ones share a buffer, so that they leave in one write. */
+/** Collects outgoing frames. Small ones share a buffer, so that they need only one write. */
 export class FrameWriter {
   #buffer: Buffer | undefined
   #at = 0
@@ -62,13 +62,13 @@ export class FrameWriter {
 
   frame({ type, flags, stream, length }: Frame): void {
     const bits = (flags.syn ? SYN : 0) | (flags.ack ? ACK : 0) | (flags.fin ? FIN : 0) | (flags.rst ? RST : 0)
-    const buffer = this.#room(HEADER_BYTES)
+    const buffer = this.#reserve(HEADER_BYTES)
     this.#header(buffer, TYPES.indexOf(type), bits, stream, length)
   }
 
   data(stream: number, payload: Uint8Array): void {
     const copied = payload.length <= COPIED_BYTES_MAX
-    const buffer = this.#room(HEADER_BYTES + (copied ? payload.length : 0))
+    const buffer = this.#reserve(HEADER_BYTES + (copied ? payload.length : 0))
     this.#header(buffer, 0, 0, stream, payload.length)
     if (copied) {
       buffer.set(payload, this.#at)
@@ -79,7 +79,7 @@ export class FrameWriter {
     }
   }
 
-  /** The bytes so far; the writer never touches them again. */
+  /** Returns the bytes written so far. The writer never modifies them afterwards. */
   take(): Uint8Array[] {
     this.#cut()
     const parts = this.#parts
@@ -98,7 +98,7 @@ export class FrameWriter {
     this.#at = at + HEADER_BYTES
   }
 
-  #room(bytes: number): Buffer {
+  #reserve(bytes: number): Buffer {
     if (this.#buffer === undefined || this.#at + bytes > this.#buffer.length) {
       this.#cut()
       this.#buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES)

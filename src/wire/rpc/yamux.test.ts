@@ -1,4 +1,4 @@
-/** One side of yamux against the other, against frames of real agents, and against bytes that nobody would send. */
+/** Tests a yamux session against another session, against frames recorded from Consul, and against malformed input. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -13,7 +13,7 @@ function drain(side: Yamux): Uint8Array {
   return new Uint8Array(Buffer.concat(side.take()))
 }
 
-/** Carries bytes both ways until both are silent. */
+/** Exchanges bytes until neither side has output. */
 function settle(a: Yamux, b: Yamux): { a: YamuxEvent[]; b: YamuxEvent[] } {
   const events: { a: YamuxEvent[]; b: YamuxEvent[] } = { a: [], b: [] }
   for (;;) {
@@ -37,15 +37,15 @@ const size = (events: YamuxEvent[]) =>
   events.reduce((sum, event) => sum + (event.kind === 'data' ? event.bytes.length : 0), 0)
 const kinds = (events: YamuxEvent[]) => events.map(({ kind }) => kind)
 
-test('a stream is opened, used both ways, and ended by both', () => {
+test('a stream is opened, used in both directions and closed by both sides', () => {
   const a = client()
   const b = server()
   const stream = a.open()!
   assert.equal(stream, 1)
   a.write(stream, Buffer.from('question'))
-  const asked = settle(a, b)
-  assert.deepEqual(kinds(asked.b), ['opened', 'data'])
-  assert.equal(text(asked.b), 'question')
+  const opened = settle(a, b)
+  assert.deepEqual(kinds(opened.b), ['opened', 'data'])
+  assert.equal(text(opened.b), 'question')
   b.write(stream, Buffer.from('answer'))
   assert.equal(text(settle(a, b).a), 'answer')
   a.end(stream)
@@ -55,7 +55,7 @@ test('a stream is opened, used both ways, and ended by both', () => {
   assert.deepEqual([a.streams, b.streams], [0, 0])
 })
 
-test('no more is sent than the peer has a window for, and all of it arrives once it is freed', () => {
+test('data is limited by the window and resumes on window updates', () => {
   const a = client()
   const b = server()
   const stream = a.open()!
@@ -77,15 +77,15 @@ test('no more is sent than the peer has a window for, and all of it arrives once
   assert.equal(b.streams, 1, 'our side has not ended yet')
 })
 
-test('more than the window ends the session', () => {
+test('exceeding the window ends the session', () => {
   const b = server()
   b.receive(frame('window', { syn: true }, 1, 0))
   assert.throws(() => b.receive(frame('data', {}, 1, WINDOW_BYTES + 1)), YamuxError)
-  const farewell = drain(b).subarray(-12)
-  assert.deepEqual([...farewell], [0, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1])
+  const goAway = drain(b).subarray(-12)
+  assert.deepEqual([...goAway], [0, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1])
 })
 
-test('the same stream opened twice, and a second end, end the session', () => {
+test('a duplicate SYN or FIN ends the session', () => {
   const twice = server()
   twice.receive(frame('window', { syn: true }, 1, 0))
   assert.throws(() => twice.receive(frame('window', { syn: true }, 1, 0)), YamuxError)
@@ -95,7 +95,7 @@ test('the same stream opened twice, and a second end, end the session', () => {
   assert.throws(() => ended.receive(frame('window', { fin: true }, 1, 0)), YamuxError)
 })
 
-test('what comes for streams that are gone is passed over', () => {
+test('frames for closed streams are ignored', () => {
   const b = server()
   assert.deepEqual(b.receive(frame('data', {}, 9, 5, Buffer.from('bytes'))), [])
   assert.deepEqual(b.receive(frame('window', { fin: true }, 9, 0)), [])
@@ -105,26 +105,26 @@ test('what comes for streams that are gone is passed over', () => {
   assert.deepEqual(b.receive(frame('data', {}, 1, 2, Buffer.from('no'))), [])
 })
 
-test('flags may ride on data: opening, and ending', () => {
+test('SYN and FIN may be set on a data frame', () => {
   const b = server()
   const events = b.receive(frame('data', { syn: true, fin: true }, 1, 2, Buffer.from('ok')))
   assert.deepEqual(kinds(events), ['opened', 'data', 'ended'])
 })
 
-test('streams past the bound are reset, also all of those for a side that accepts none', () => {
+test('streams beyond the limit are reset', () => {
   const b = server(1)
   const a = client()
   const [first, second] = [a.open()!, a.open()!]
-  const { a: heard } = settle(a, b)
-  assert.deepEqual(heard, [{ kind: 'reset', stream: second }])
+  const { a: received } = settle(a, b)
+  assert.deepEqual(received, [{ kind: 'reset', stream: second }])
   a.end(first)
   b.end(first)
   settle(a, b)
   a.open()
-  assert.deepEqual(kinds(settle(a, b).b), ['opened'], 'a stream that ended makes room')
+  assert.deepEqual(kinds(settle(a, b).b), ['opened'], 'a closed stream frees its slot')
 })
 
-test('streams that are not accepted yet are bounded; the others wait for them', () => {
+test('SYNs beyond the accept backlog are held back', () => {
   const a = client()
   const ids = Array.from({ length: UNACCEPTED_MAX + 2 }, () => a.open()!)
   const last = ids.at(-1)!
@@ -138,7 +138,7 @@ test('streams that are not accepted yet are bounded; the others wait for them', 
   assert.equal(rest.length, 12 + 12 + 12 + 4, 'a reset, then the last stream with its bytes')
 })
 
-test('pings are answered with their value; a peer that does not answer ours is given up', () => {
+test('pings are echoed, and an unanswered ping ends the session', () => {
   const b = server()
   b.receive(frame('ping', { syn: true }, 0, 77))
   assert.deepEqual([...drain(b)], [0, 2, 0, 2, 0, 0, 0, 0, 0, 0, 0, 77])
@@ -155,7 +155,7 @@ test('pings are answered with their value; a peer that does not answer ours is g
   assert.throws(() => a.tick(71_000), YamuxError)
 })
 
-test('a peer that goes away gets no new streams', () => {
+test('no streams are opened after GoAway', () => {
   const a = client()
   const b = server()
   const stream = a.open()!
@@ -166,7 +166,7 @@ test('a peer that goes away gets no new streams', () => {
   assert.equal(text(settle(a, b).b), 'still')
 })
 
-test('a session of real agents, from both ends', { skip: noVectors }, () => {
+test('decodes both sides of a recorded Consul session', { skip: noVectors }, () => {
   const [session] = vectors('yamux').filter(({ name }) => name === 'session')
   const fromClient = vectorFile('yamux', String(session!.client)).subarray(1)
   const fromServer = vectorFile('yamux', String(session!.server))
@@ -174,9 +174,9 @@ test('a session of real agents, from both ends', { skip: noVectors }, () => {
     (frames as { type: string; length: number }[]).reduce((sum, f) => sum + (f.type === 'data' ? f.length : 0), 0)
 
   const b = server()
-  const heard = b.receive(fromClient)
-  assert.equal(kinds(heard)[0], 'opened')
-  assert.equal(size(heard), count(session!.clientFrames))
+  const received = b.receive(fromClient)
+  assert.equal(kinds(received)[0], 'opened')
+  assert.equal(size(received), count(session!.clientFrames))
 
   const a = client()
   a.open()
@@ -184,7 +184,7 @@ test('a session of real agents, from both ends', { skip: noVectors }, () => {
   assert.equal(size(a.receive(fromServer)), count(session!.serverFrames))
 })
 
-test('bytes in any pieces mean the same', () => {
+test('any chunking yields the same events', () => {
   const a = client()
   const streams = [a.open()!, a.open()!]
   for (const stream of streams) a.write(stream, Buffer.alloc(300, stream))
@@ -199,23 +199,23 @@ test('bytes in any pieces mean the same', () => {
     }
     return perStream
   }
-  const whole = summary(server().receive(bytes))
+  const expected = summary(server().receive(bytes))
   fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 }), (sizes) => {
       const b = server()
       const events: YamuxEvent[] = []
-      for (let at = 0, turn = 0; at < bytes.length; turn++) {
-        const size = sizes[turn % sizes.length]!
+      for (let at = 0, i = 0; at < bytes.length; i++) {
+        const size = sizes[i % sizes.length]!
         events.push(...b.receive(bytes.subarray(at, at + size)))
         at += size
       }
-      assert.deepEqual(summary(events), whole)
+      assert.deepEqual(summary(events), expected)
     }),
     { numRuns: 50 },
   )
 })
 
-test('arbitrary frames end the session by a YamuxError, or are lived with', () => {
+test('arbitrary frames throw only YamuxError', () => {
   const frames = fc.array(
     fc.record({
       type: fc.integer({ min: 0, max: 4 }),

@@ -1,24 +1,28 @@
 /**
- * yamux: many byte streams over one connection, as Consul's agents multiplex their calls to servers (docs/internals/rpc.md; hashicorp/yamux's spec.md). One object plays one side. It is handed bytes and says what they mean, is asked
- * to send and collects the bytes to be sent; sockets, and the clock, are its owner's.
+ * One side of a yamux session, which multiplexes byte streams over one connection, as Consul agents do for RPC
+ * (docs/internals/rpc.md; hashicorp/yamux's spec.md). It does no I/O: the owner feeds it received bytes and the time,
+ * and takes the bytes to send.
  *
- * A peer may send no more than the window of a stream allows, and open no more streams than `streamsMax`; a frame that
- * breaks the protocol ends the whole session, as it does at real peers. Payload is handed on as it comes in, piece by
- * piece, so nothing is gathered here but the bytes that wait for a window of the peer's.
+ * A peer may not exceed a stream's window or open more than `streamsMax` streams. A protocol violation ends the whole
+ * session, as in hashicorp/yamux. Received payload is passed on as it arrives; only outgoing data that waits for window
+ * space is buffered.
  */
 import type { Instant, Millis } from '../../base/units.ts'
 import { type Frame, FrameWriter, HEADER_BYTES, parseHeader } from './yamux-frame.ts'
 
-/** Of each stream and direction, at the start; real peers never change it. */
+/** Initial window of each stream and direction. Consul never changes it. */
 export const WINDOW_BYTES = 256 * 1024
-/** Open streams of one session. A client agent holds one for each blocking query, so thousands are honest. */
+/** Maximum open streams per session. A client agent holds one per blocking query, so thousands are normal. */
 const STREAMS_MAX = 16_384
-/** Streams that we opened and the peer has not accepted yet: past that, real peers refuse (their accept backlog). */
+/**
+ * Maximum number of our streams awaiting the peer's ACK. Beyond this accept backlog, hashicorp/yamux resets new
+ * streams.
+ */
 export const UNACCEPTED_MAX = 256
-/** A frame's payload, at most: small enough that streams take turns. */
+/** Maximum payload per frame, small enough for streams to interleave. */
 const PAYLOAD_BYTES_MAX = 64 * 1024
-const PING_EVERY_MS: Millis = 30_000
-/** Without an answer to a ping for so long the session is dead. */
+const PING_INTERVAL_MS: Millis = 30_000
+/** The session fails if a ping is not acknowledged within this time. */
 const PING_TIMEOUT_MS: Millis = 10_000
 
 export type GoAwayCode = 'normal' | 'protocol-error' | 'internal-error'
@@ -27,47 +31,47 @@ const GO_AWAY_CODES: GoAwayCode[] = ['normal', 'protocol-error', 'internal-error
 export type YamuxEvent =
   /** The peer opened a stream. */
   | { kind: 'opened'; stream: number }
-  /** A view of the received chunk. Give the window back with `consumed` once the bytes are dealt with. */
+  /** A view of the received chunk. Call `consumed` after processing it to reopen the window. */
   | { kind: 'data'; stream: number; bytes: Uint8Array }
-  /** The peer will send no more on it. */
+  /** The peer has half-closed the stream. */
   | { kind: 'ended'; stream: number }
-  /** The stream is gone, both ways, whatever was under way. */
+  /** The peer has reset the stream. */
   | { kind: 'reset'; stream: number }
   /** The peer opened a stream beyond `streamsMax`, and was sent a reset. */
   | { kind: 'refused'; max: number }
-  /** The peer takes no new streams; those that are open go on. */
+  /** The peer accepts no new streams. Open ones continue. */
   | { kind: 'go-away'; code: GoAwayCode }
 
-/** The peer broke the protocol, or no longer answers: the session is over. */
+/** A protocol violation or keepalive timeout, which ends the session. */
 export class YamuxError extends Error {
   override name = 'YamuxError'
 }
 
 interface Stream {
   id: number
-  /** Bytes that the peer lets us send. */
+  /** Bytes that we may still send. */
   sendWindow: number
-  /** Bytes that we let the peer send. */
+  /** Bytes that the peer may still send. */
   receiveWindow: number
-  /** Dealt with, and not yet given back to the peer. */
+  /** Bytes consumed and not yet returned in a window update. */
   freed: number
-  /** Waits for the window. */
+  /** Data waiting for window space. */
   queue: Uint8Array[]
-  /** We said (or will say, after the queue) that we send no more. */
+  /** `end` was called. The FIN is sent once the queue is empty. */
   ended: boolean
   finSent: boolean
   peerEnded: boolean
-  /** Our SYN went out; for the peer's streams always. */
+  /** Our SYN was sent. Always true for streams that the peer opened. */
   announced: boolean
-  /** The peer has accepted it. */
+  /** The peer has acknowledged the stream. */
   accepted: boolean
 }
 
 export interface YamuxOptions {
-  /** Clients open odd streams, servers even ones; servers of Consul never open any. */
+  /** Clients use odd stream IDs and servers even ones. Consul servers never open streams. */
   role: 'client' | 'server'
   now: Instant
-  /** Streams that the peer may have open; 0 for a side that accepts none. */
+  /** Maximum number of streams that the peer may have open; 0 to accept none. */
   streamsMax?: number
 }
 
@@ -77,16 +81,16 @@ export class Yamux {
   readonly #streams = new Map<number, Stream>()
   readonly #out = new FrameWriter()
   #nextId: number
-  #theirs = 0
+  #peerStreams = 0
   #unaccepted = 0
-  /** Streams of ours whose SYN waits for others to be accepted. */
+  /** Our streams whose SYN is held back by the accept backlog. */
   #unannounced: Stream[] = []
   #header = new Uint8Array(HEADER_BYTES)
   #headerBytes = 0
-  /** Of the data frame that is coming in: how much, and for whom (undefined: nobody). */
+  /** Remaining payload bytes of the incoming data frame. They are discarded if `#target` is undefined. */
   #payload = 0
   #target: Stream | undefined
-  /** Flags that take effect after the payload. */
+  /** The frame has a FIN, which takes effect after its payload. */
   #endsAfter = false
   #pingAt: Instant
   #pingId = 0
@@ -97,10 +101,10 @@ export class Yamux {
     this.#role = role
     this.#streamsMax = streamsMax
     this.#nextId = role === 'client' ? 1 : 2
-    this.#pingAt = now + PING_EVERY_MS
+    this.#pingAt = now + PING_INTERVAL_MS
   }
 
-  /** Streams that are not over. */
+  /** Number of open streams. */
   get streams(): number {
     return this.#streams.size
   }
@@ -109,14 +113,14 @@ export class Yamux {
     return this.#streams.has(id)
   }
 
-  /** False once the peer said it goes away, or ids ran out. */
+  /** False after a GoAway from the peer, or when stream IDs are exhausted. */
   get mayOpen(): boolean {
     return !this.#goneAway && this.#nextId < 2 ** 32
   }
 
   /**
-   * @param chunk given away: `data` events are views of it
-   * @throws YamuxError after which the session is of no use; `take` then holds the farewell
+   * @param chunk ownership passes to the session: `data` events are views of it
+   * @throws YamuxError, after which the session is unusable and `take` returns the GoAway frame
    */
   receive(chunk: Uint8Array): YamuxEvent[] {
     const events: YamuxEvent[] = []
@@ -134,13 +138,13 @@ export class Yamux {
         if (this.#payload === 0) this.#afterPayload(events)
         continue
       }
-      const wanted = HEADER_BYTES - this.#headerBytes
+      const missing = HEADER_BYTES - this.#headerBytes
       if (this.#headerBytes === 0 && chunk.length - at >= HEADER_BYTES) {
         this.#frame(parseHeader(chunk, at), events)
         at += HEADER_BYTES
         continue
       }
-      const part = chunk.subarray(at, at + wanted)
+      const part = chunk.subarray(at, at + missing)
       this.#header.set(part, this.#headerBytes)
       this.#headerBytes += part.length
       at += part.length
@@ -163,7 +167,7 @@ export class Yamux {
     return id
   }
 
-  /** Sends in order, as far as the peer's window allows; keeps the rest. Nothing on a stream that is gone or ended. */
+  /** Sends as much as the window allows and queues the rest. Ignored on a closed or ended stream. */
   write(id: number, bytes: Uint8Array): void {
     const stream = this.#streams.get(id)
     if (stream === undefined || stream.ended || bytes.length === 0) return
@@ -178,7 +182,7 @@ export class Yamux {
     return bytes
   }
 
-  /** No more from us on this stream, after what is written. What the peer still sends is passed over. */
+  /** Half-closes the stream after the queued data. Data that the peer still sends is discarded. */
   end(id: number): void {
     const stream = this.#streams.get(id)
     if (stream === undefined || stream.ended) return
@@ -186,7 +190,7 @@ export class Yamux {
     this.#push(stream)
   }
 
-  /** Gives the stream up, both ways, at once. */
+  /** Resets the stream in both directions. */
   reset(id: number): void {
     const stream = this.#streams.get(id)
     if (stream === undefined) return
@@ -194,7 +198,7 @@ export class Yamux {
     this.#remove(stream)
   }
 
-  /** So many bytes of `data` events of this stream are dealt with. */
+  /** Reports that bytes from `data` events have been processed, which may send a window update. */
   consumed(id: number, bytes: number): void {
     const stream = this.#streams.get(id)
     if (stream === undefined) return
@@ -209,7 +213,7 @@ export class Yamux {
     this.#out.frame({ type: 'go-away', flags: {}, stream: 0, length: GO_AWAY_CODES.indexOf(code) })
   }
 
-  /** Sends a ping when one is due. @throws YamuxError when the last one was not answered in time */
+  /** Sends a ping when one is due. @throws YamuxError if the last one timed out */
   tick(now: Instant): void {
     if (this.#pingSentAt !== null) {
       if (now >= this.#pingSentAt + PING_TIMEOUT_MS) throw new YamuxError('keepalive failed: i/o deadline reached')
@@ -217,22 +221,22 @@ export class Yamux {
     }
     if (now < this.#pingAt) return
     this.#pingSentAt = now
-    this.#pingAt = now + PING_EVERY_MS
+    this.#pingAt = now + PING_INTERVAL_MS
     this.#out.frame({ type: 'ping', flags: { syn: true }, stream: 0, length: this.#pingId })
   }
 
-  /** When `tick` next matters. */
+  /** When `tick` must next be called. */
   wakeAt(): Instant {
     return this.#pingSentAt === null ? this.#pingAt : this.#pingSentAt + PING_TIMEOUT_MS
   }
 
-  /** What is to be sent by now, in order; empty when nothing is. */
+  /** Returns the pending output, in order. */
   take(): Uint8Array[] {
     return this.#out.take()
   }
 
   #frame(frame: Frame | undefined, events: YamuxEvent[]): void {
-    if (frame === undefined) throw this.#broken('an unreadable frame header')
+    if (frame === undefined) throw this.#protocolError('invalid frame header')
     switch (frame.type) {
       case 'ping':
         if (frame.flags.syn) this.#out.frame({ type: 'ping', flags: { ack: true }, stream: 0, length: frame.length })
@@ -247,10 +251,10 @@ export class Yamux {
         return
       case 'window':
       case 'data': {
-        const stream = this.#addressed(frame, events)
+        const stream = this.#streamOf(frame, events)
         if (frame.type === 'window') {
           if (stream !== undefined) {
-            // A real window never comes near this; a hostile one would overflow.
+            // Cap the window, which a malicious peer could otherwise grow without bound.
             stream.sendWindow = Math.min(stream.sendWindow + frame.length, 2 ** 32)
             this.#push(stream)
             if (frame.flags.fin) this.#peerEnded(stream, events)
@@ -259,7 +263,7 @@ export class Yamux {
         }
         if (stream !== undefined) {
           if (frame.length > stream.receiveWindow)
-            throw this.#broken(`stream ${stream.id}: ${frame.length} bytes exceed its window`)
+            throw this.#protocolError(`stream ${stream.id}: ${frame.length} bytes exceed its window`)
           stream.receiveWindow -= frame.length
         }
         this.#target = stream
@@ -271,8 +275,10 @@ export class Yamux {
     }
   }
 
-  /** The stream of a frame, opened, accepted or reset by its flags. Undefined when there is none (any more). */
-  #addressed(frame: Frame, events: YamuxEvent[]): Stream | undefined {
+  /**
+   * Finds a frame's stream and applies its SYN, ACK and RST flags. Undefined if the stream does not exist or was reset.
+   */
+  #streamOf(frame: Frame, events: YamuxEvent[]): Stream | undefined {
     const { flags, stream: id } = frame
     if (flags.syn) return this.#accept(id, events)
     const stream = this.#streams.get(id)
@@ -287,13 +293,13 @@ export class Yamux {
   }
 
   #accept(id: number, events: YamuxEvent[]): Stream | undefined {
-    if (id === 0 || this.#streams.has(id)) throw this.#broken(`stream ${id} was opened twice`)
-    if (this.#theirs >= this.#streamsMax) {
+    if (id === 0 || this.#streams.has(id)) throw this.#protocolError(`stream ${id} was opened twice`)
+    if (this.#peerStreams >= this.#streamsMax) {
       this.#out.frame({ type: 'window', flags: { rst: true }, stream: id, length: 0 })
       events.push({ kind: 'refused', max: this.#streamsMax })
       return undefined
     }
-    this.#theirs += 1
+    this.#peerStreams += 1
     const stream = this.#add(id, true)
     this.#out.frame({ type: 'window', flags: { ack: true }, stream: id, length: 0 })
     events.push({ kind: 'opened', stream: id })
@@ -309,7 +315,7 @@ export class Yamux {
   }
 
   #peerEnded(stream: Stream, events: YamuxEvent[]): void {
-    if (stream.peerEnded) throw this.#broken(`stream ${stream.id} was ended twice`)
+    if (stream.peerEnded) throw this.#protocolError(`stream ${stream.id} was ended twice`)
     stream.peerEnded = true
     events.push({ kind: 'ended', stream: stream.id })
     if (stream.finSent) this.#remove(stream)
@@ -355,7 +361,7 @@ export class Yamux {
   #remove(stream: Stream): void {
     if (!this.#streams.delete(stream.id)) return
     const ours = stream.id % 2 === (this.#role === 'client' ? 1 : 0)
-    if (!ours) this.#theirs -= 1
+    if (!ours) this.#peerStreams -= 1
     else if (!stream.announced) this.#unannounced = this.#unannounced.filter((each) => each !== stream)
     else if (!stream.accepted) this.#settleAcceptance()
     stream.queue = []
@@ -377,8 +383,8 @@ export class Yamux {
     if (stream.peerEnded) this.#remove(stream)
   }
 
-  #broken(why: string): YamuxError {
+  #protocolError(reason: string): YamuxError {
     this.goAway('protocol-error')
-    return new YamuxError(why)
+    return new YamuxError(reason)
   }
 }
