@@ -27,7 +27,7 @@ export interface Target {
   stop(): Promise<void>
 }
 
-/** The path of the real Consul: given, or unpacked by the reference tools beside the checkout. */
+/** The path of the real Consul: given, or installed by `npm run test:setup`. */
 export function findConsul(given: string | undefined): string {
   const found = given ?? realConsul()
   if (found === undefined) throw new Error('no real Consul to compare with: give its path with --consul PATH')

@@ -2,22 +2,26 @@
  * `npm run package`: the command as one file that needs nothing else, in packages/, with the licences of all that is in it and
  * the SHA-256 sums beside it.
  * Without arguments it makes the zip file of this platform. Arguments name platforms (`linux_arm64`) and kinds of package
- * (`zip`, `deb`, `image`); `--all` makes every kind for every platform.
+ * (`zip`, `deb`, `image`); `--all` makes every kind for every platform. `--out=FOLDER` writes to that folder, and leaves
+ * packages/ alone.
  */
 import { createHash } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
+import { parseArgs } from 'node:util'
 import { KINDS } from './package/kinds.ts'
 import { licences } from './package/licences.ts'
 import { isHere, MANIFEST, PLATFORMS, ROOT } from './package/platforms.ts'
 import { buildParts, buildProgram } from './package/program.ts'
 
-const OUT = join(ROOT, 'packages')
-
-const asked = process.argv.slice(2)
-const all = asked.includes('--all')
-const unknown = asked.filter((word) => word !== '--all' && ![...PLATFORMS, ...KINDS].some(({ name }) => name === word))
+const { values, positionals: asked } = parseArgs({
+  options: { all: { type: 'boolean', default: false }, out: { type: 'string' } },
+  allowPositionals: true,
+})
+const { all } = values
+const OUT = resolve(values.out ?? join(ROOT, 'packages'))
+const unknown = asked.filter((word) => ![...PLATFORMS, ...KINDS].some(({ name }) => name === word))
 const platforms = named(PLATFORMS, PLATFORMS.filter(isHere))
 const kinds = named(KINDS, KINDS.slice(0, 1))
 const wanted = platforms.filter((platform) => kinds.some((kind) => kind.isFor(platform)))
@@ -35,7 +39,7 @@ if (lacking !== undefined) {
 
 const work = mkdtempSync(join(tmpdir(), 'proconsul-package-'))
 try {
-  rmSync(OUT, { recursive: true, force: true })
+  if (values.out === undefined) rmSync(OUT, { recursive: true, force: true })
   mkdirSync(OUT, { recursive: true })
   const parts = await buildParts(work)
   const files = [`proconsul_${MANIFEST.version}_LICENCES.txt`]
@@ -45,7 +49,7 @@ try {
     for (const kind of kinds.filter((each) => each.isFor(platform))) {
       const file = await kind.pack(platform, program, OUT)
       files.push(file)
-      console.log(join('packages', file))
+      console.log(join(values.out ?? 'packages', file))
     }
   }
   const sums = files.map((file) => `${sumOf(join(OUT, file))}  ${file}\n`)

@@ -3,7 +3,7 @@
  * codes.
  */
 import assert from 'node:assert/strict'
-import { execFileSync, spawn, spawnSync } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import {
   copyFileSync,
   existsSync,
@@ -16,7 +16,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join, relative, resolve } from 'node:path'
+import { join, relative, resolve } from 'node:path'
 import { after, suite, test } from 'node:test'
 
 const ROOT = resolve(import.meta.dirname, '../..')
@@ -133,27 +133,6 @@ suite('the published package', () => {
       assert.match(err, /npm ci/)
     }
   })
-})
-
-const NO_CHROOT = (process.platform !== 'linux' || process.getuid?.() !== 0) && 'chroot requires root on Linux'
-test('names the libraries that a minimal system lacks', { skip: NO_CHROOT }, () => {
-  const root = join(work, 'small')
-  const place = (path: string, to = path) => {
-    mkdirSync(join(root, dirname(to)), { recursive: true })
-    copyFileSync(path, join(root, to))
-  }
-  place('/bin/sh')
-  const linked = execFileSync('ldd', ['/bin/sh'], { encoding: 'utf8' })
-  for (const [library] of linked.matchAll(/\/\S+/g)) place(library)
-  place(BIN, '/app/bin/consul')
-  const node = join(root, `app/node_modules/node-linux-${process.arch}/bin/node`)
-  mkdirSync(dirname(node), { recursive: true })
-  writeFileSync(node, '#!/bin/sh\nexit 127\n', { mode: 0o755 })
-  mkdirSync(join(root, 'dev'))
-  writeFileSync(join(root, 'dev/null'), '')
-  const { code, out, err } = run('chroot', [root, '/bin/sh', '/app/bin/consul', 'version'])
-  assert.deepEqual([code, out], [1, ''])
-  assert.match(err, /^consul: .* glibc 2\.28 .* libatomic.*\n$/)
 })
 
 suite('the compile cache', () => {

@@ -1,5 +1,6 @@
 /** Spawns an agent process with the checks of leaks.ts. */
 import { type ChildProcess, spawn } from 'node:child_process'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import type { Resources } from '../../src/host/resource-tracker.ts'
@@ -14,6 +15,8 @@ import {
 } from './leaks.ts'
 import { isFrozen, socketsOf } from './sockets.ts'
 
+/** Given first, so that a test's own configuration takes precedence. */
+const CONSUL_1_16_DEFAULTS = join(import.meta.dirname, 'consul-1.16-defaults.hcl')
 const REPORT_FD = 3
 /** An agent that does not report is frozen or wedged, which is for its test to judge. */
 const REPORT_TIMEOUT_MS = 10_000
@@ -32,6 +35,7 @@ export interface CheckedProcess {
 
 export function spawnAgent(command: string, args: string[], options: SpawnOptions): CheckedProcess {
   const env = { ...process.env, ...options.env }
+  if (command === process.env.REAL_CONSUL_1_16) args = args.toSpliced(1, 0, `-config-file=${CONSUL_1_16_DEFAULTS}`)
   if (!options.checked || !CHECKS_ENABLED) {
     return { child: spawn(command, args, { env, stdio: ['ignore', 'pipe', 'pipe'] }), checkLeaks: async () => {} }
   }

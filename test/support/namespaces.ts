@@ -19,21 +19,23 @@ export interface Namespaces {
   remove(): void
 }
 
+const NO_NAMESPACES = 'needs root, the ip command, and permission to create network namespaces and bridges'
+
 function ip(...args: string[]): void {
   execFileSync('ip', args, { stdio: ['ignore', 'ignore', 'pipe'] })
 }
 
 /** @returns why there can be none here, or undefined */
 export function whyNoNamespaces(): string | undefined {
-  if (process.getuid?.() !== 0) return 'network namespaces need root'
+  if (process.getuid?.() !== 0) return NO_NAMESPACES
   const name = `pcprobe${randomInt(1e6)}`
   try {
     ip('netns', 'add', name)
     ip('link', 'add', name, 'type', 'bridge')
     ip('link', 'del', name)
     return undefined
-  } catch (error) {
-    return `network namespaces cannot be made here: ${error instanceof Error ? error.message.split('\n')[0] : error}`
+  } catch {
+    return NO_NAMESPACES
   } finally {
     quietly('netns', 'del', name)
   }

@@ -10,7 +10,7 @@ export const PREVIOUS_RELEASE = '575b3e4a6c285e3b6b3233dd1632a7b73e4e2291'
 /** @returns why a test of it cannot run, or false */
 export function previousReleaseMissing(): string | false {
   const { status } = spawnSync('git', ['cat-file', '-e', `${PREVIOUS_RELEASE}^{commit}`], { cwd: ROOT })
-  return status !== 0 && 'the previous release is not in the git history of this checkout'
+  return status !== 0 && 'needs the git history back to the previous release'
 }
 
 /** @returns the path of its `consul` command */

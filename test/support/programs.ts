@@ -1,61 +1,48 @@
-/**
- * Programs of Debian for the interop tests, unpacked below `.cache/debian` rather than installed. Where there is no apt, no
- * such package or no network, there is no program, and the tests that want it say so and skip.
- */
-import { execFileSync } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
+/** Locates the third-party programs that `npm run test:setup` installs (scripts/test/setup.ts). Nothing here downloads. */
+import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 
-const CACHE = resolve(import.meta.dirname, '../../.cache/debian')
-const DOWNLOAD_TIMEOUT_MS = 120_000
+/** Has one subfolder for each program. */
+export const PROGRAMS = resolve(
+  process.env.PROCONSUL_TEST_PROGRAMS || join(import.meta.dirname, '../../.cache/programs'),
+)
 
-/** @returns the folder that stands for the root of the package's files; undefined when it cannot be had */
-export function debianPackage(name: string): string | undefined {
-  return debianPackages([name])?.[0]
+export type Program =
+  | 'consul'
+  | 'serf'
+  | 'prometheus'
+  | 'python-consul'
+  | 'vault-nomad'
+  | 'go'
+  | 'image'
+  | 'patroni'
+  | 'arm64'
+
+/** The version of the official Go client whose tests we run: that of Consul 1.16.4. */
+export const GO_CLIENT = 'github.com/hashicorp/consul/api@v1.25.1'
+
+/** @returns the path of a file in the program's folder, or undefined if it is not installed */
+export function installed(program: Program, path = '.'): string | undefined {
+  const full = join(PROGRAMS, program, path)
+  return existsSync(full) ? full : undefined
 }
 
-/** All that are missing are fetched at once. @returns a root for each; undefined when one of them cannot be had */
-export function debianPackages(names: readonly string[]): string[] | undefined {
-  const folders = names.map((name) => join(CACHE, name))
-  const missing = names.filter((_, i) => !existsSync(folders[i]!))
-  if (missing.length === 0) return folders
-  const fresh = join(CACHE, `fresh.${process.pid}`)
-  try {
-    mkdirSync(fresh, { recursive: true })
-    const options = { cwd: fresh, stdio: 'ignore', timeout: DOWNLOAD_TIMEOUT_MS } as const
-    download(missing, fresh, options)
-    for (const name of missing) {
-      const file = readdirSync(fresh).find((each) => each.startsWith(`${name}_`) && each.endsWith('.deb'))
-      if (file === undefined) return undefined
-      execFileSync('dpkg', ['-x', file, join(fresh, name)], options)
-      place(join(fresh, name), join(CACHE, name))
-    }
-    return folders
-  } catch {
-    return folders.every((folder) => existsSync(folder)) ? folders : undefined
-  } finally {
-    rmSync(fresh, { recursive: true, force: true })
+/** The skip reason for a program that is not installed. */
+export function needs(program: Program): string {
+  return `needs ${program}: npm run test:setup -- ${program}`
+}
+
+/** The environment in which `go` uses the module and build caches in `folder`. */
+export function goCaches(folder: string): Record<string, string> {
+  return {
+    GOMODCACHE: join(folder, 'modules'),
+    GOCACHE: join(folder, 'build'),
+    GOFLAGS: '-buildvcs=false -modcacherw -trimpath',
+    GOTOOLCHAIN: 'local',
   }
 }
 
-/** A machine that has never asked what there is has no lists yet: then they are fetched too, for this once. */
-function download(names: string[], fresh: string, options: Parameters<typeof execFileSync>[2]): void {
-  try {
-    execFileSync('apt-get', ['download', ...names], options)
-  } catch {
-    const lists = join(fresh, 'lists')
-    mkdirSync(join(lists, 'partial'), { recursive: true })
-    const own = ['-o', `Dir::State::lists=${lists}`]
-    execFileSync('apt-get', [...own, 'update'], options)
-    execFileSync('apt-get', [...own, 'download', ...names], options)
-  }
-}
+/** The environment in which `go` uses the installed modules and never the network. */
+export const GO_OFFLINE = { ...goCaches(join(PROGRAMS, 'go')), GOPROXY: 'off', GOSUMDB: 'off' }
 
-/** Another test may have been quicker. */
-function place(from: string, to: string): void {
-  try {
-    renameSync(from, to)
-  } catch (error) {
-    if (!existsSync(to)) throw error
-  }
-}
+export const NO_GO = installed('go') === undefined && needs('go')

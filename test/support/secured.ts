@@ -2,11 +2,13 @@
  * Agents of secured datacenters, ours and real ones at will: where nobody may do anything but by a token. Each has an
  * address of its own.
  */
+
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { LeakOptions } from './leaks.ts'
 import { type AgentProcess, type Answer, freePorts, type Ports, realConsul, startAgentProcess } from './process.ts'
+import { missingConsul } from './real-consul.ts'
 
 export type Kind = 'ours' | '1.8.7' | '1.16.4'
 
@@ -19,8 +21,7 @@ const COMMANDS: Record<Kind, string | undefined> = {
 
 /** @returns why a test of these cannot run, or false */
 export function missing(...kinds: Kind[]): string | false {
-  const none = kinds.find((kind) => kind !== 'ours' && COMMANDS[kind] === undefined)
-  return none !== undefined && `there is no Consul ${none} here: REAL_CONSUL or REAL_CONSUL_1_16 names it`
+  return kinds.map((kind) => kind !== 'ours' && missingConsul(kind)).find(Boolean) ?? false
 }
 
 /** The secret of the first token, which may do all. */

@@ -2,6 +2,9 @@
 import { execFileSync } from 'node:child_process'
 import { rmSync, truncateSync, writeFileSync } from 'node:fs'
 
+/** The skip reason for when `mountMemory` fails. */
+export const NO_MOUNTS = 'needs root, and permission to mount'
+
 const WAIT_MS = 60_000
 
 /** A file system in memory over an empty folder. @returns whether it could be had */

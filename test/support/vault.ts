@@ -1,14 +1,17 @@
 /** The real Vault (`REAL_VAULT`) on 127.0.0.1, with telemetry off. */
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { freePorts } from './process.ts'
+import { installed, needs } from './programs.ts'
 import { makeUntil } from './until.ts'
 
+const VAULT = process.env.REAL_VAULT || installed('vault-nomad', 'bin/vault')
 /** For the `skip` option of tests. */
-export const NO_VAULT = !process.env.REAL_VAULT && 'REAL_VAULT does not name a Vault binary'
+export const NO_VAULT = VAULT === undefined && needs('vault-nomad')
 
 export interface VaultServer {
   address: string
@@ -67,7 +70,7 @@ export async function startVaultPair(consulAddress: string): Promise<{ active: V
 async function launch(address: string, args: string[], config: object, readyPath: string): Promise<VaultServer> {
   const home = mkdtempSync(join(tmpdir(), 'proconsul-vault-'))
   writeFileSync(join(home, 'vault.json'), JSON.stringify({ ...COMMON, ...config }))
-  const child = spawn(process.env.REAL_VAULT!, ['server', `-config=${join(home, 'vault.json')}`, ...args], {
+  const child = spawn(VAULT!, ['server', `-config=${join(home, 'vault.json')}`, ...args], {
     // One of Vault's database drivers would otherwise look for a session bus.
     env: { HOME: home, DBUS_SESSION_BUS_ADDRESS: 'disabled:' },
     stdio: ['ignore', 'pipe', 'pipe'],

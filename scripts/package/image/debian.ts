@@ -1,6 +1,7 @@
 /**
  * The parts of a Linux system that the program needs around it, from Debian's packages: the newest that the sources of this
- * machine's apt offer, for either processor. Everything that apt writes is in a folder of ours.
+ * machine's apt offer, for either processor. Everything that apt writes is in a folder of ours. For a build without
+ * a network, PROCONSUL_IMAGE_PACKAGES names a folder that has the .deb files in one subfolder per architecture.
  */
 import { execFileSync } from 'node:child_process'
 import { lstatSync, mkdirSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs'
@@ -42,8 +43,13 @@ export function lacksDebian(): string | undefined {
  */
 export function debianFiles(architecture: string, work: string): Map<string, Member> {
   const files = new Map<string, Member>()
-  for (const archive of download(architecture, work)) {
-    const folder = archive.replace(/\.deb$/, '')
+  const given = process.env.PROCONSUL_IMAGE_PACKAGES
+  const archives = given ? join(given, architecture) : downloadPackages(architecture, work)
+  for (const name of readdirSync(archives)
+    .filter((each) => each.endsWith('.deb'))
+    .sort()) {
+    const archive = join(archives, name)
+    const folder = join(work, name.replace(/\.deb$/, ''))
     execFileSync('dpkg-deb', ['--extract', archive, folder])
     for (const path of pathsIn(folder)) {
       const member = memberOf(folder, path)
@@ -57,7 +63,8 @@ export function debianFiles(architecture: string, work: string): Map<string, Mem
   return files
 }
 
-function download(architecture: string, work: string): string[] {
+/** @returns the folder with the .deb files */
+export function downloadPackages(architecture: string, work: string): string {
   for (const folder of ['lists/partial', 'archives/partial']) mkdirSync(join(work, folder), { recursive: true })
   const status = LEFT_OUT.map(
     (name) =>
@@ -78,9 +85,7 @@ function download(architecture: string, work: string): string[] {
     execFileSync('apt-get', ['-c', join(work, 'apt.conf'), '-qq', ...args], { stdio: ['ignore', 'ignore', 'inherit'] })
   apt('update')
   apt('install', '--download-only', '--yes', ...PACKAGES)
-  const archives = join(work, 'archives')
-  const names = readdirSync(archives).filter((name) => name.endsWith('.deb'))
-  return names.sort().map((name) => join(archives, name))
+  return join(work, 'archives')
 }
 
 function pathsIn(folder: string): string[] {

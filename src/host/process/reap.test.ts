@@ -1,9 +1,6 @@
 import assert from 'node:assert/strict'
-import { spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
 import { suite, test } from 'node:test'
-import { systemLibrary } from '../net/unix-datagram.ts'
-import { endedChildren, reapOrphans } from './reap.ts'
+import { reapOrphans } from './reap.ts'
 
 suite('orphaned zombies', () => {
   test('are reaped in the second scan, so Node’s own children never are', async () => {
@@ -21,42 +18,5 @@ suite('orphaned zombies', () => {
       })
     })
     assert.deepEqual(reaped, [8, 9])
-  })
-
-  const pidNamespace = ['--pid', '--fork', '--mount-proc', '--kill-child']
-  const canBePid1 = process.platform === 'linux' && spawnSync('unshare', [...pidNamespace, 'true']).status === 0
-  const skip = (!canBePid1 || systemLibrary() === undefined) && 'needs a PID namespace and node:ffi'
-
-  test('are reaped by an agent that is PID 1', { skip }, async () => {
-    const program = `
-      import { spawn } from 'node:child_process'
-      import { once } from 'node:events'
-      import { endedChildren, reapOrphans } from ${JSON.stringify(import.meta.resolve('./reap.ts'))}
-      import { loadLibc } from ${JSON.stringify(import.meta.resolve('../net/unix-datagram.ts'))}
-      const { waitpid } = loadLibc()
-      await once(spawn('sh', ['-c', 'sleep 0.05 & exit 0']), 'close')
-      let most = 0
-      reapOrphans({
-        async ended() {
-          const found = await endedChildren(1)
-          most = Math.max(most, found.size)
-          if (most > 0 && found.size === 0) {
-            const [code] = await once(spawn('sh', ['-c', 'exit 3']), 'exit')
-            console.log('process', process.pid, 'orphans', most, 'own', code)
-            process.exit()
-          }
-          return found
-        },
-        reap: (pid) => waitpid(pid, new Uint8Array(4), 1),
-        after: (ms, run) => setTimeout(run, 20),
-      })`
-    const child = spawn('unshare', [...pidNamespace, process.execPath, '--input-type=module', '-e', program])
-    let out = ''
-    child.stdout.on('data', (bytes) => {
-      out += bytes
-    })
-    await once(child, 'close')
-    assert.equal(out, 'process 1 orphans 1 own 3\n')
-    assert.deepEqual(await endedChildren(process.pid), new Map())
   })
 })

@@ -1,7 +1,7 @@
 /** Open responses end, and new requests fail, when their token is revoked: on every kind of agent, long before any TTL. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import { MANAGEMENT, missing, type SecuredAgent, secured } from '../../support/secured.ts'
+import { MANAGEMENT, type SecuredAgent, secured } from '../../support/secured.ts'
 
 const LONG_TTLS = { token_ttl: '1h', policy_ttl: '1h', role_ttl: '1h' }
 const RULES = `agent_prefix "" { policy = "read" }  service_prefix "" { policy = "write" }  node_prefix "" { policy = "read" }
@@ -119,22 +119,5 @@ suite('revocation', { timeout: 240_000 }, () => {
       if (text.includes('/v1/kv/marker')) return
     }
     assert.fail('the stream ended')
-  })
-})
-
-suite('revocation under servers of Consul', { skip: missing('1.8.7'), timeout: 120_000 }, () => {
-  const all = secured()
-  after(() => all.stop())
-
-  test('takes the TTL, and neither side logs the missing RPC', async () => {
-    const server = await all.start({ kind: '1.8.7', name: 'server', server: true })
-    const client = await all.start({ kind: 'ours', name: 'client', lan: [server], acl: { token_ttl: '1s' } })
-    await all.until('ACLs work', async () => (await client.ask('GET', '/v1/acl/tokens')).status === 200)
-    const token = await makeToken(server)
-    const monitor = await get(client, '/v1/agent/monitor', token.secret)
-    assert.equal(monitor.status, 200)
-    await token.delete()
-    await monitor.text()
-    assert.doesNotMatch(server.agent.output() + client.agent.output(), /WatchChanges|watch ACL changes/)
   })
 })

@@ -2,12 +2,14 @@
  * Agents as processes that take up changed configuration: by signal, by HTTP, under load; maintenance that outlives a
  * restart; watches of the configuration; the log in a file. The reload itself runs on the real Consul, too.
  */
+
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { type AgentProcess, CONSUL, runCommand, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 
 const real = process.env.REAL_CONSUL_1_16
 const WAIT_MS = 60_000
@@ -29,7 +31,7 @@ for (const [what, command] of [
   ['the real Consul', real],
 ] as const) {
   suite(`reload of ${what}`, {
-    skip: command === undefined && 'REAL_CONSUL_1_16 names no binary of Consul 1.16.4',
+    skip: command !== CONSUL && NO_CONSUL_1_16,
   }, () => {
     let folder = ''
     let agent: AgentProcess

@@ -7,7 +7,12 @@ import { type Kind, MANAGEMENT, missing, type SecuredAgent, secured } from '../.
 /** Serf's member status. */
 const ALIVE = 1
 
-suite('anti-entropy under default deny', { concurrency: true }, () => {
+/** @param kinds of the client agents; the server is Proconsul */
+export function antiEntropySuite(kinds: Kind[]): void {
+  suite('anti-entropy under default deny', { concurrency: true }, () => defineTests(kinds))
+}
+
+function defineTests(kinds: Kind[]): void {
   const cluster = secured()
   after(() => cluster.stop())
   let started: Promise<SecuredAgent> | undefined
@@ -18,7 +23,7 @@ suite('anti-entropy under default deny', { concurrency: true }, () => {
     return server
   }
 
-  for (const [n, kind] of (['ours', '1.8.7', '1.16.4'] satisfies Kind[]).entries()) {
+  for (const [n, kind] of kinds.entries()) {
     test(`a client agent (${kind}) registers, updates, deregisters and is renamed`, {
       skip: missing(kind),
     }, async () => {
@@ -126,4 +131,4 @@ suite('anti-entropy under default deny', { concurrency: true }, () => {
       await hasInstance(name, '_node_maintenance critical', 'serfHealth passing')
     })
   }
-})
+}

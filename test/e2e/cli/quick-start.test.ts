@@ -3,6 +3,7 @@
  * with its banner and log, members, the first HTTP and DNS answers, a service, some keys, and the end. What is printed is
  * held against the real Consul 1.8.7 where that is at hand.
  */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,6 +12,7 @@ import { after, before, describe, test } from 'node:test'
 import { BUILD_DATE } from '../../../src/agent/version.ts'
 import { askDns } from '../../support/dns-client.ts'
 import { type AgentProcess, runCommand, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 
 const NODE = 'csst-ubuntu-server'
 const WAIT_MS = 60_000
@@ -198,7 +200,7 @@ describe('consul agent -dev', () => {
 
   test('the same banner and log lines as the real one', async (t) => {
     const command = process.env.REAL_CONSUL_1_16
-    if (command === undefined) return t.skip('REAL_CONSUL_1_16 names no binary of Consul 1.16.4')
+    if (command === undefined) return t.skip(String(NO_CONSUL_1_16))
     const real = await startAgentProcess(['-dev', `-node=${NODE}`], { command })
     try {
       await started(real)

@@ -1,16 +1,7 @@
-/**
- * The typed client at work, on our agent and on the real one: locks that exclude each other and the real `consul lock`,
- * semaphores, sessions that live as long as they are held, services that report for themselves, reads that are followed.
- */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
 import { after, before, suite, test } from 'node:test'
-import { promisify } from 'node:util'
 import { type Consul, connect, follow, LockConflict } from '../../../src/api/index.ts'
-import { type AgentProcess, realConsul, startAgentProcess } from '../../support/process.ts'
-
-const run = promisify(execFile)
-const real = realConsul()
+import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 
 function aborted(signal: AbortSignal): Promise<unknown> {
   return new Promise((resolve) => {
@@ -19,8 +10,8 @@ function aborted(signal: AbortSignal): Promise<unknown> {
   })
 }
 
-for (const [name, command] of Object.entries({ Proconsul: undefined, 'the real Consul': real })) {
-  const skip = name !== 'Proconsul' && command === undefined && 'the real Consul is not here'
+/** @param command the agent to test against; Proconsul unless given */
+export function clientSuite(name: string, { command, skip }: { command?: string; skip?: string | false } = {}): void {
   suite(`the typed client on ${name}`, { skip }, () => {
     let agent: AgentProcess
     let consul: Consul
@@ -83,18 +74,6 @@ for (const [name, command] of Object.entries({ Proconsul: undefined, 'the real C
       const held = await three
       await Promise.all([two!.release(), held!.release()])
       assert.deepEqual((await consul.kv.keys('sem/')).value, ['sem/.lock'])
-    })
-
-    test('locks exclude those of the real client', {
-      skip: real === undefined && 'the real Consul is not here',
-    }, async () => {
-      const address = `-http-addr=127.0.0.1:${agent.ports.http}`
-      const held = await consul.lock('both/.lock')
-      const tried = run(real!, ['lock', address, '-try=1s', 'both', 'echo had it'])
-      await assert.rejects(tried)
-      await held!.release()
-      const { stdout } = await run(real!, ['lock', address, '-try=30s', 'both', 'echo had it'])
-      assert.match(stdout, /had it/)
     })
 
     test('a service reports for itself until it is stopped', async () => {

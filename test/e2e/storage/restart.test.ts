@@ -3,14 +3,12 @@
  * whoever starts it on a directory that cannot serve: in use, foreign, read-only, broken, full.
  */
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, beforeEach, describe, test } from 'node:test'
 import { damageLog } from '../../support/corrupt-log.ts'
 import { type AgentProcess, freePorts, type Ports, startAgentProcess } from '../../support/process.ts'
-import { mountMemory } from '../../support/small-disk.ts'
 
 let root: string
 let ports: Ports
@@ -262,17 +260,6 @@ describe('a data directory is refused', () => {
     const dataDir = folder()
     writeFileSync(dataDir, '')
     assert.match(await refused(dataDir), new RegExp(`data_dir "${dataDir}" is not a directory`))
-  })
-
-  test('when it is read-only', async (t) => {
-    const dataDir = folder()
-    mkdirSync(dataDir)
-    if (!mountMemory(dataDir, 'ro')) return t.skip('only root may mount a read-only file system')
-    try {
-      assert.match(await refused(dataDir), new RegExp(`data directory "${dataDir}": the file system is read-only`))
-    } finally {
-      execFileSync('umount', [dataDir])
-    }
   })
 
   test('when its newest written segment is missing', async () => {

@@ -1,14 +1,9 @@
 /** Snapshots of a running cluster: saved under writes, restored everywhere at once, refused without a trace. */
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { noArchive } from '../../../src/model/snapshot.ts'
 import { anEntry } from '../../support/cluster.ts'
-import { startAgentProcess } from '../../support/process.ts'
 import { type Cluster, type Member, startCluster } from '../../support/servers.ts'
 
 const Datacenter = 'dc1'
@@ -218,82 +213,3 @@ test('what is no archive changes nothing, and leaves nothing behind', { timeout:
     await cluster.stop()
   }
 })
-
-test('on a full disk a restore fails, the state stays, and all goes on with room', { timeout: 180_000 }, async (t) => {
-  const mounted = mkdtempSync(join(tmpdir(), 'proconsul-full-'))
-  if (!mount(mounted)) {
-    rmSync(mounted, { recursive: true })
-    return t.skip('only root may mount a small file system')
-  }
-  const ballast = join(mounted, 'ballast')
-  const dataDir = join(mounted, 'data')
-  mkdirSync(dataDir)
-  const args = ['-server', '-bootstrap', '-bind=127.0.0.1', `-data-dir=${dataDir}`, '-log-level=err']
-  const agent = await startAgentProcess(args).catch((error: unknown) => {
-    execFileSync('umount', [mounted])
-    throw error
-  })
-  try {
-    for (let n = 0; n < 40; n++) await agent.http('PUT', `/v1/kv/big/${n}`, randomText(50_000, n))
-    const saving = await fetch(`http://127.0.0.1:${agent.ports.http}/v1/snapshot`)
-    const archive = new Uint8Array(await saving.arrayBuffer())
-    await agent.http('PUT', '/v1/kv/later', 'x')
-    fillUp(ballast)
-    const refused = await agent.http('PUT', '/v1/snapshot', archive)
-    assert.equal(refused.status, 500)
-    assert.match(refused.body, /no space left/)
-    assert.equal((await agent.http('GET', '/v1/kv/later?raw')).body, 'x')
-    assert.deepEqual(
-      readdirSync(join(dataDir, 'raft', 'snapshots')).filter((name) => name.endsWith('.tmp')),
-      [],
-    )
-    rmSync(ballast)
-    let restored = await agent.http('PUT', '/v1/snapshot', archive)
-    // Had the server something of its own to write meanwhile, it waits a second before it tries the disk again.
-    while (/no space left/.test(restored.body)) restored = await agent.http('PUT', '/v1/snapshot', archive)
-    assert.equal(restored.status, 200, restored.body)
-    assert.equal((await agent.http('GET', '/v1/kv/later')).status, 404)
-    assert.equal((await agent.http('PUT', '/v1/kv/now', 'y')).body.trim(), 'true')
-    await agent.kill('SIGKILL')
-    const again = await startAgentProcess(args, { ports: agent.ports })
-    try {
-      assert.equal((await again.http('GET', '/v1/kv/now?raw')).body, 'y')
-      assert.equal((await again.http('GET', '/v1/kv/big/39?raw')).body, randomText(50_000, 39))
-    } finally {
-      await again.kill()
-    }
-  } finally {
-    await agent.kill()
-    execFileSync('umount', [mounted])
-    rmSync(mounted, { recursive: true, force: true })
-  }
-})
-
-/** Text that gzip makes little shorter. */
-function randomText(length: number, seed: number): string {
-  let state = seed + 1
-  let text = ''
-  while (text.length < length) {
-    state = (state * 1103515245 + 12345) % 2147483648
-    text += state.toString(36)
-  }
-  return text.slice(0, length)
-}
-
-function mount(path: string): boolean {
-  if (process.platform !== 'linux' || process.getuid?.() !== 0) return false
-  try {
-    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=24m', 'tmpfs', path], { stdio: 'ignore' })
-    return true
-  } catch {
-    return false
-  }
-}
-
-function fillUp(path: string): void {
-  try {
-    for (;;) writeFileSync(path, Buffer.alloc(4096), { flag: 'a' })
-  } catch (error) {
-    assert.equal(error instanceof Error && 'code' in error && error.code, 'ENOSPC')
-  }
-}

@@ -3,12 +3,14 @@
  * what was recorded of the real Consul 1.16.4 (command-outcomes.ts). Where REAL_CONSUL_1_16 names that, each is also run
  * against the other's agent.
  */
+
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { suite, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { run } from '../../../src/cli/canned.suite.ts'
 import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import type { CliCommand } from '../cli/commands.ts'
 import { type Outcome, outcomeOf } from '../cli/outcomes.ts'
 import { ACL_AGENT, ACL_RECORDED, aclSeen, filled } from './command-outcomes.ts'
@@ -64,7 +66,7 @@ suite('the commands of access control', () => {
     }
   })
 
-  const skip = real === undefined && 'REAL_CONSUL_1_16 names no binary of Consul 1.16.4'
+  const skip = NO_CONSUL_1_16
   test('each against the other’s agent', { skip }, async () => {
     const ours = await startAgentProcess(ACL_AGENT)
     const theirs = await startAgentProcess([...ACL_AGENT, '-hcl=ports { grpc_tls = -1 }'], { command: real })

@@ -3,9 +3,11 @@
  * differential.test.ts: against answers that were recorded, or against the binary that REAL_CONSUL_1_16 names. INTEROP_SEED
  * then asks other random requests, and INTEROP_RECORD=acl,random-acl records anew.
  */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { SideBySide } from '../harness/differential.ts'
 import { DescribedAnswers } from '../harness/openapi-check.ts'
 import { Recording } from '../harness/recording.ts'
@@ -29,7 +31,7 @@ suite('access control side by side with the real Consul', () => {
     ['acl', ACL_REQUESTS, true],
     ['random-acl', randomAclRequests(SEED, RANDOM_REQUESTS), SEED === 1],
   ] as const) {
-    const skip = real === undefined && !isRecorded && 'not recorded: it needs the real Consul'
+    const skip = !isRecorded && NO_CONSUL_1_16
     test(`${table}: ${requests.length} requests are answered alike`, { skip }, async () => {
       const found = await compare(table, requests, described)
       assert.equal(found.length, 0, `${found.length} differ:\n${found.join('\n')}`)

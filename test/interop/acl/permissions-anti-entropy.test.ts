@@ -2,15 +2,17 @@
  * What an agent brings into the catalog of a secured datacenter, ours beside the real Consul 1.16.4: each service and check
  * by the token that whoever registered it has shown, or else by the agent's own.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { AgentProcess } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { MANAGEMENT } from './random-permissions.ts'
 import { startSecured } from './secured-agents.ts'
 
 const real = process.env.REAL_CONSUL_1_16
-const skip = real === undefined && 'it needs a real Consul 1.16.4, named by REAL_CONSUL_1_16'
+const skip = NO_CONSUL_1_16
 const SETTLE_MS = 20_000
 /** For what is not to happen. */
 const LATER_MS = 1_000

@@ -4,6 +4,7 @@
  *
  * Recorded and compared as permissions.test.ts says.
  */
+
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,6 +12,7 @@ import { suite, test } from 'node:test'
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib'
 import { describeAnswer, parseQuestion } from '../../../src/serve/dns-questions.testing.ts'
 import { askOver } from '../../support/dns-bytes.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { put } from '../harness/request-table.ts'
 import { Live } from '../harness/targets.ts'
 import { MANAGEMENT, randomPermissions, SECRETS } from './random-permissions.ts'
@@ -41,7 +43,7 @@ function told(answer: Uint8Array | undefined, port: number): string {
 suite('DNS by the rights of the agent', () => {
   for (const otherwise of ['allow', 'deny'] as const) {
     const path = join(import.meta.dirname, '../testdata/consul-1.16.4', `permissions-dns-${otherwise}.json.br`)
-    const skip = real === undefined && !existsSync(path) && 'not recorded: it needs the real Consul'
+    const skip = !existsSync(path) && NO_CONSUL_1_16
     test(`answers alike where the default is to ${otherwise}`, { skip }, async () => {
       const agents = await startSecured(otherwise, real)
       try {

@@ -7,10 +7,12 @@
  *
  *     REAL_CONSUL_1_16=/path/to/consul INTEROP_RECORD=permissions node --conditions=proconsul-source --test test/interop/acl/permissions.test.ts
  */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeRouter } from '../../../src/serve/http/framework/router.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { SideBySide } from '../harness/differential.ts'
 import type { Explained } from '../harness/known-differences.ts'
 import { Recording } from '../harness/recording.ts'
@@ -44,7 +46,7 @@ suite('permissions side by side with the real Consul', () => {
     const table = `permissions-${otherwise}`
     const requests = randomPermissions(SEED, COUNT)
     const isRecorded = Recording.exists(table) && SEED === 1
-    const skip = real === undefined && !isRecorded && 'not recorded: it needs the real Consul'
+    const skip = !isRecorded && NO_CONSUL_1_16
     test(`${requests.length} requests are answered alike where the default is to ${otherwise}`, { skip }, async () => {
       const agents = await startSecured(otherwise, real)
       try {
@@ -63,7 +65,9 @@ suite('permissions side by side with the real Consul', () => {
   }
 
   const whole = SEED === 1 && COUNT >= 3000 && (real !== undefined || Recording.exists('permissions-deny'))
-  test('every explanation explains something', { skip: !whole && 'not all was asked' }, () => {
+  test('every explanation explains something', {
+    skip: NO_CONSUL_1_16 || (!whole && 'only some tables are compared'),
+  }, () => {
     const idle = OWN_EXPLANATIONS.filter((each) => !used.has(each))
     assert.deepEqual(
       idle.map(({ reason }) => reason),

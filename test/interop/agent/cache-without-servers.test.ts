@@ -2,6 +2,7 @@
  * What the cache of a client agent answers once its servers are gone, ours against the real one: what is still told, as
  * hit or miss, and in which words the rest fails. How old an answer is differs by a moment, so only that it grows counts.
  */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,10 +10,10 @@ import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { type AgentProcess, realConsul, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL } from '../../support/real-consul.ts'
 
 const real = realConsul()
-const skip =
-  real === undefined && 'the real Consul is not here: ../shared/tools/consul-peer finds it, or REAL_CONSUL names it'
+const skip = NO_CONSUL
 
 const LOOK_MS = 100
 const WAIT_MS = 120_000

@@ -1,4 +1,5 @@
 /** What our checks make of servers as they are is what the real agent's make of them, word for word. */
+
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
@@ -7,6 +8,7 @@ import { probeOf } from '../../../src/core/local/probes.ts'
 import { tryProbe } from '../../../src/host/probes/probes.ts'
 import { checkDefinitionBody } from '../../../src/serve/http/decode/definitions.ts'
 import { decodeJson } from '../../../src/wire/json/decode.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { CASES, type Definition, RECORDED, realVerdicts, serveCases, type Verdict } from './check-targets.ts'
 
 const recorded = JSON.parse(readFileSync(RECORDED, 'utf8')) as Record<string, Verdict>
@@ -30,7 +32,7 @@ test('every server is judged as the real agent judges it', async (t) => {
 })
 
 test('the real agent still says what was written down', {
-  skip: real === undefined && 'REAL_CONSUL_1_16 names none',
+  skip: NO_CONSUL_1_16,
 }, async () => {
   assert.deepEqual(await realVerdicts(real!, CASES), recorded)
 })

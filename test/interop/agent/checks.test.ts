@@ -2,6 +2,7 @@
  * The same checks on the real agent and on ours, of the same targets: healthy, failing, slow, broken, flapping and
  * recovering. What they make of them must be the same, word for word where the words are Consul's.
  */
+
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
@@ -11,9 +12,10 @@ import { after, before, suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { inspect, isDeepStrictEqual } from 'node:util'
 import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 
 const real = process.env.REAL_CONSUL_1_16
-const skip = real === undefined && 'REAL_CONSUL_1_16 names no binary of Consul 1.16.4'
+const skip = NO_CONSUL_1_16
 
 /** Far longer than any check takes to be run, followed and told. */
 const SEEN_MS = 120_000

@@ -2,10 +2,12 @@
  * What is counted, and under which names and labels: ours and the real one are asked the same, and then what they counted,
  * in Prometheus's form. How much of it is compared only where nothing but the requests decides it.
  */
+
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { AgentProcess } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { type Pair, startPair } from '../clients/differential.ts'
 import { SideBySide } from '../harness/differential.ts'
 import { EXPLAINED } from '../harness/known-differences.ts'
@@ -14,7 +16,7 @@ import { QUERY_REQUESTS } from '../http/requests/query.ts'
 import { TXN_REQUESTS } from '../http/requests/txn.ts'
 
 const real = process.env.REAL_CONSUL_1_16
-const skip = real === undefined && 'REAL_CONSUL_1_16 names no binary of Consul 1.16.4'
+const skip = NO_CONSUL_1_16
 
 const SETTLE_MS = 20_000
 const POLL_MS = 200

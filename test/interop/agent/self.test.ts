@@ -1,10 +1,12 @@
 /** What the real Consul 1.16.4 and ours tell of themselves: parts and the machine, in the same shapes. */
+
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { type AgentProcess, settled, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 
 const real = process.env.REAL_CONSUL_1_16
-const skip = real === undefined && 'REAL_CONSUL_1_16 names no real Consul'
+const skip = NO_CONSUL_1_16
 
 suite('what agents tell of themselves', { skip }, () => {
   let agents: AgentProcess[] = []

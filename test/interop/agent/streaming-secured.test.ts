@@ -56,8 +56,7 @@ for (const [before, clientKinds] of [
   ['1.16.4', ['ours', '1.16.4']],
   ['1.8.7', ['ours']],
 ] as [Kind, Kind[]][]) {
-  const skip =
-    before === '1.8.7' && !LONG ? 'it is gone only with PROCONSUL_LONG_TESTS' : missing(before, ...clientKinds)
+  const skip = before === '1.8.7' && !LONG ? 'needs PROCONSUL_LONG_TESTS=1' : missing(before, ...clientKinds)
   suite(`client agents of ${clientKinds.join(' and ')} in a secured datacenter of ${before}`, {
     skip,
     timeout: 500_000,

@@ -3,6 +3,7 @@
  * one server. Before ours they must show what the catalog holds, whatever happens to the servers: an instance that is gone
  * and still shown sends a load balancer's traffic nowhere.
  */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,9 +12,10 @@ import { after, before, suite, test } from 'node:test'
 import { askDns } from '../../support/dns-client.ts'
 import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 import { LAN_PORT, type Quorum, startQuorum } from '../../support/quorum.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 
 const newer = process.env.REAL_CONSUL_1_16
-const skip = newer === undefined && 'REAL_CONSUL_1_16 names no binary of Consul 1.16.4'
+const skip = NO_CONSUL_1_16
 
 /** Between a change that is acknowledged and its being shown; a busy machine's share is most of it. */
 const SHOWN_MS = 15_000

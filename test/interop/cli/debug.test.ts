@@ -2,6 +2,7 @@
  * `consul debug`, ours and the real one, each of its own agent and of the other's: the archives hold the same files. One
  * is missing of ours, a trace, which is of Go's runtime.
  */
+
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
@@ -11,9 +12,10 @@ import { after, before, suite, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { readPprof } from '../../support/pprof.ts'
 import { type AgentProcess, CONSUL, runCommand, settled, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 
 const real = process.env.REAL_CONSUL_1_16
-const skip = real === undefined && 'REAL_CONSUL_1_16 names no binary of Consul 1.16.4'
+const skip = NO_CONSUL_1_16
 
 /** The shortest that the command allows. */
 const TIMES = ['-duration=10s', '-interval=5s']

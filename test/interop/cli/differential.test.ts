@@ -3,6 +3,7 @@
  * what the real Consul 1.16.4 printed against its own. That is recorded; where REAL_CONSUL_1_16 names the real command, it is
  * run anew, and then each command also against the other's agent.
  */
+
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, suite, test } from 'node:test'
@@ -11,6 +12,7 @@ import type { Io } from '../../../src/cli/command.ts'
 import { main } from '../../../src/cli/main.ts'
 import { TABLE } from '../../../src/cli/table.ts'
 import { type AgentProcess, CONSUL, settled, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { ASKING_COMMANDS, CLI_COMMANDS, type CliCommand } from './commands.ts'
 import { explain } from './known-differences.ts'
 import { agentArgs, keysOf, type Outcome, outcomeOf, RECORDED, type Recorded, seen } from './outcomes.ts'
@@ -93,7 +95,7 @@ suite('the commands side by side', () => {
     assertSame(different)
   })
 
-  const skip = real === undefined && 'REAL_CONSUL_1_16 names no binary of Consul 1.16.4'
+  const skip = NO_CONSUL_1_16
   test(`${ASKING_COMMANDS.length} command lines, each against the other's agent`, { skip }, async () => {
     const theirAgent = await startAgentProcess(agentArgs(true), { command: real })
     try {

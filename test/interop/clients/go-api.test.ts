@@ -5,12 +5,13 @@
  * What still fails for want of something is listed in go-api-pending.ts with the reason. The list must stay true: a
  * listed test that passes fails the run, as does one that is not listed and fails.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { GO_CLIENT, NO_GO } from '../../support/programs.ts'
 import { PENDING } from './go-api-pending.ts'
 import { type GoResults, goTests } from './go-tests.ts'
 
-const MODULE = 'github.com/hashicorp/consul/api@v1.25.1'
 /**
  * The test server waits two seconds for each agent whatever happens: more at once use the time, too many starve the
  * agents. So what fails, or has no end in time, is looked at again with less going on.
@@ -21,9 +22,8 @@ const ROUNDS = [
   { parallel: 1, timeoutMs: 120_000 },
 ]
 
-test("the official Go client's own tests", { timeout: 900_000 }, async (t) => {
-  const tests = await goTests(MODULE)
-  if (typeof tests === 'string') return t.skip(tests)
+test("the official Go client's own tests", { skip: NO_GO, timeout: 900_000 }, async (t) => {
+  const tests = await goTests(GO_CLIENT)
   try {
     const listed = new Set<string>(Object.values(PENDING).flat())
     const failed = new Set<string>()

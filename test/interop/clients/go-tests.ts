@@ -1,7 +1,8 @@
 /**
- * The tests of a Go module, run as the module brings them: fetched and compiled by `go`, with our `consul` first on the
+ * The tests of a Go module, run as the module brings them: compiled by `go`, with our `consul` first on the
  * PATH, where HashiCorp's test server looks for it. Nothing of the module enters the checkout.
  */
+
 import { spawn } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,6 +10,7 @@ import { delimiter, dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { makeAuthority, type Pair } from '../../support/certificates.ts'
 import { CONSUL, runCommand } from '../../support/process.ts'
+import { GO_OFFLINE, PROGRAMS } from '../../support/programs.ts'
 
 export interface GoResults {
   passed: string[]
@@ -28,14 +30,10 @@ export interface GoTests {
 /** Agents log much, and the end tells what went wrong. */
 const TOLD_CHARS_MAX = 4_000
 
-/** @returns the reason, when `go` or the module cannot be had */
-export async function goTests(module: string): Promise<GoTests | string> {
-  const go = (args: string[], cwd?: string) =>
-    runCommand(args, { command: 'go', cwd, env: { GOFLAGS: '-buildvcs=false' } })
-  const fetched = await go(['mod', 'download', '-json', module]).catch(() => undefined)
-  if (fetched === undefined) return 'there is no go here'
-  if (fetched.code !== 0) return `go cannot fetch ${module}: there is no network`
-  const { Dir: fetchedTo } = JSON.parse(fetched.stdout) as { Dir: string }
+/** @param module path@version of a module that `npm run test:setup` has downloaded */
+export async function goTests(module: string): Promise<GoTests> {
+  const go = (args: string[], cwd?: string) => runCommand(args, { command: 'go', cwd, env: GO_OFFLINE })
+  const fetchedTo = join(PROGRAMS, 'go/modules', module)
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-go-'))
   const binary = join(folder, 'module.test')
   const bin = join(folder, 'bin')
@@ -53,7 +51,7 @@ export async function goTests(module: string): Promise<GoTests | string> {
   mkdirSync(bin)
   mkdirSync(temporary)
   symlinkSync(CONSUL, join(bin, 'consul'))
-  const env = { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH}`, TMPDIR: temporary }
+  const env = { ...process.env, ...GO_OFFLINE, PATH: `${bin}${delimiter}${process.env.PATH}`, TMPDIR: temporary }
   return {
     remove,
     async run({ parallel, timeoutMs, only }) {

@@ -23,13 +23,8 @@ import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { askDns } from '../../support/dns-client.ts'
 import { type AgentProcess, freePorts, runCommand, startAgentProcess } from '../../support/process.ts'
-import { debianPackages } from '../../support/programs.ts'
+import { installed, needs } from '../../support/programs.ts'
 
-const PACKAGES = [
-  ...['patroni', 'python3-consul', 'python3-requests', 'python3-six', 'python3-urllib3', 'python3-certifi'],
-  ...['python3-idna', 'python3-chardet', 'python3-charset-normalizer', 'python3-psycopg2', 'python3-psutil'],
-  ...['python3-yaml', 'python3-dateutil', 'python3-click', 'python3-prettytable', 'python3-cdiff', 'python3-wcwidth'],
-]
 /** PostgreSQL refuses to run as root. */
 const USER = 'postgres'
 const SERVERS = '/usr/lib/postgresql'
@@ -40,11 +35,11 @@ const TTL_SECONDS = 20
 const WAIT_MS = 120_000
 const LOOK_MS = 250
 
-const roots = debianPackages(PACKAGES)
+const patroniRoot = installed('patroni')
 const skip = whyNot()
 
 function whyNot(): string | false {
-  if (roots === undefined) return "Debian's patroni cannot be had: there is no apt here, or no network"
+  if (patroniRoot === undefined) return needs('patroni')
   if (!existsSync(PYTHON)) return `${PYTHON}, for which Debian's modules are built, is not here`
   if (binaries() === undefined) return `no PostgreSQL in ${SERVERS}`
   if (process.getuid?.() === 0 && ids() === undefined)
@@ -134,7 +129,7 @@ class Pair {
   }
 
   start(node: Node): void {
-    const path = roots!.map((root) => join(root, 'usr/lib/python3/dist-packages')).join(':')
+    const path = join(patroniRoot!, 'usr/lib/python3/dist-packages')
     const home = join(this.#folder, node.name)
     const child = spawn(PYTHON, ['-m', 'patroni', join(home, 'patroni.yml')], {
       env: { PATH: process.env.PATH, PYTHONPATH: path, PYTHONDONTWRITEBYTECODE: '1', HOME: home, LC_ALL: 'C' },

@@ -10,7 +10,7 @@ import { after, before, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { type AgentProcess, freePorts, httpRequest, startAgentProcess } from '../../support/process.ts'
-import { debianPackage } from '../../support/programs.ts'
+import { installed, needs } from '../../support/programs.ts'
 
 const run = promisify(execFile)
 const POLL_MS = 100
@@ -37,9 +37,9 @@ async function mayMount(): Promise<boolean> {
 }
 
 test('Prometheus finds its targets through our DNS SRV records', async (t) => {
-  if (!(await mayMount())) return t.skip('needs root and mount namespaces')
-  const root = debianPackage('prometheus')
-  if (root === undefined) return t.skip('no prometheus: there is no apt here, or no network')
+  if (!(await mayMount())) return t.skip('needs root, and permission to create mount namespaces')
+  const root = installed('prometheus')
+  if (root === undefined) return t.skip(needs('prometheus'))
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-prometheus-'))
   const scraped = new Set<string>()
   const target = createServer((request, response) => {

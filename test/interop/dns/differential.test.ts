@@ -2,10 +2,12 @@
  * The table of DNS questions (src/serve/testdata/dns/questions.txt), asked of the real Consul and of ours over UDP and TCP
  * while both hold the same catalog. Only the ports of the servers may differ.
  */
+
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { type AgentProcess, realConsul, runCommand, settled, startAgentProcess } from '../../support/process.ts'
+import { missingConsul } from '../../support/real-consul.ts'
 
 const REAL = { '1.8.7': realConsul(), '1.16.4': process.env.REAL_CONSUL_1_16 }
 
@@ -13,7 +15,7 @@ const REAL = { '1.8.7': realConsul(), '1.16.4': process.env.REAL_CONSUL_1_16 }
 const SINCE_1_8 = /consul-version=| of TXT 0$/
 
 for (const [version, command] of Object.entries(REAL)) {
-  const skip = command === undefined && `there is no Consul ${version} here: REAL_CONSUL or REAL_CONSUL_1_16 names it`
+  const skip = missingConsul(version)
   test(`DNS questions are answered as by ${version}`, { skip }, async () => {
     const args = ['-dev', '-node=x', '-log-level=err']
     const agents: AgentProcess[] = []

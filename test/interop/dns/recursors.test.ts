@@ -2,17 +2,18 @@
  * Names outside of Consul's domain, and aliases that lead there: asked of the real Consul and of ours with the same two
  * recursors, the first of which is gone. Then with none that answers.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { describeAnswer, parseQuestion } from '../../../src/serve/dns-questions.testing.ts'
 import { askOver } from '../../support/dns-bytes.ts'
 import { type AgentProcess, realConsul, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL } from '../../support/real-consul.ts'
 import { fakeRecursor } from '../../support/recursor.ts'
 
 const real = realConsul()
-const skip =
-  real === undefined && 'the real Consul is not here: ../shared/tools/consul-peer finds it, or REAL_CONSUL names it'
+const skip = NO_CONSUL
 
 const NAMES = [
   'one',

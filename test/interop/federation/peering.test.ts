@@ -2,6 +2,7 @@
  * Two datacenters that peer with each other, and share a service: one of real servers alone, the other a quorum of two real
  * servers and one of ours, which must show what they show, whatever the peering does.
  */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -15,9 +16,10 @@ import { askDns } from '../../support/dns-client.ts'
 import { meaningOf } from '../../support/normalize-json.ts'
 import { type AgentProcess, CONSUL, runCommand, startAgentProcess } from '../../support/process.ts'
 import { LAN_PORT, type Quorum, type QuorumServer, startQuorum } from '../../support/quorum.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 
 const newer = process.env.REAL_CONSUL_1_16
-const skip = newer === undefined && 'REAL_CONSUL_1_16 names no binary of Consul 1.16.4'
+const skip = NO_CONSUL_1_16
 
 const STREAMS_PORT = 24_005
 const MESH = { connect: { enabled: true }, ports: { grpc_tls: STREAMS_PORT } }

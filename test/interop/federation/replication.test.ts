@@ -2,14 +2,15 @@
  * A primary datacenter and a secondary, one of them real and the other ours: configuration entries and intentions that
  * are written in either are written in the primary, and come to the secondary.
  */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type AgentProcess, realConsul, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL } from '../../support/real-consul.ts'
 import { makeUntil } from '../../support/until.ts'
 
 const real = realConsul()
-const skip =
-  real === undefined && 'the real Consul is not here: ../shared/tools/consul-peer finds it, or REAL_CONSUL names it'
+const skip = NO_CONSUL
 
 const WAIT_MS = 60_000
 

@@ -2,6 +2,7 @@
  * Two datacenters in one WAN, a real one and one of ours, each with a server and a client agent: what is asked in one of
  * the other is answered as if it were asked there, by whichever agent, over HTTP and DNS.
  */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,6 +10,7 @@ import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { askDns } from '../../support/dns-client.ts'
 import { type AgentProcess, realConsul, startAgentProcess } from '../../support/process.ts'
+import { missingConsul } from '../../support/real-consul.ts'
 import { makeUntil } from '../../support/until.ts'
 
 const REAL = { '1.8.7': realConsul(), '1.16.4': process.env.REAL_CONSUL_1_16 || undefined }
@@ -27,7 +29,7 @@ interface Datacenter {
 }
 
 for (const [version, real] of Object.entries(REAL)) {
-  const skip = real === undefined && `there is no Consul ${version} here: REAL_CONSUL or REAL_CONSUL_1_16 names it`
+  const skip = missingConsul(version)
   suite(`two datacenters, one of Consul ${version} and ours`, { skip, timeout: 400_000 }, () => ask(version, real))
 }
 

@@ -2,11 +2,13 @@
  * Proconsul and the real Consul in one gossip pool over time: keys rotated from either side, restarts after a kill that
  * find back by themselves, leaves that do not, names that two claim, and a pool of many where nobody is wrongly accused.
  */
+
 import assert from 'node:assert/strict'
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, suite, test } from 'node:test'
-import { allSee, eventually, KEY, REAL, says, start, stopAll, type TestAgent } from './agents.ts'
+import { NO_CONSUL } from '../../support/real-consul.ts'
+import { allSee, eventually, KEY, says, start, stopAll, type TestAgent } from './agents.ts'
 
 const NEW_KEY = 'MTIzNDU2Nzg5MGFiY2RlZg=='
 /** Pools of so many, for so long: more and longer by hand. */
@@ -27,7 +29,7 @@ async function rings(agent: TestAgent): Promise<[wan: boolean, nodes: number, ke
 
 const key = (text: string) => JSON.stringify({ Key: text })
 
-suite('pools of two makers, in the long run', { skip: REAL === undefined && 'the real Consul is not here' }, () => {
+suite('pools of two makers, in the long run', { skip: NO_CONSUL }, () => {
   afterEach(stopAll)
 
   test('keys are rotated from either side, by all members, LAN and WAN', async () => {

@@ -2,11 +2,13 @@
  * Proconsul and the real Consul in one gossip pool: joining both ways, plain and encrypted; deaths, farewells and user
  * events seen on both sides; nobody falsely accused. Each agent has a loopback address of its own. Needs the real binary.
  */
+
 import assert from 'node:assert/strict'
 import { after, suite, test } from 'node:test'
-import { allSee, eventually, hears, KEY, type Member, REAL, says, start, stopAll } from './agents.ts'
+import { NO_CONSUL } from '../../support/real-consul.ts'
+import { allSee, eventually, hears, KEY, type Member, says, start, stopAll } from './agents.ts'
 
-suite('one pool, two makers', { skip: REAL === undefined && 'the real Consul is not here' }, () => {
+suite('one pool, two makers', { skip: NO_CONSUL }, () => {
   after(stopAll)
 
   for (const encrypted of [false, true]) {

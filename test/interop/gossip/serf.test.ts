@@ -2,8 +2,9 @@
  * Our pools and HashiCorp's own Serf agent (Debian's package `serf`) in one: joining, events and queries both ways, tags,
  * keys, deaths, farewells and coming back after a restart, plain and sealed. Without the program the suite is skipped.
  */
+
 import assert from 'node:assert/strict'
-import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process'
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -14,32 +15,13 @@ import type { GossipPool } from '../../../src/agent/gossip/pool.ts'
 import { makeLog } from '../../../src/base/log.ts'
 import { LAN } from '../../../src/core/gossip/config.ts'
 import { nodeHost } from '../../../src/host/node.ts'
+import { installed, needs } from '../../support/programs.ts'
 
-const SERF = findSerf()
+const SERF = installed('serf', 'usr/bin/serf')
 const PORT = 25_310
 const WAIT_MS = 60_000
 const POLL_MS = 50
 const KEY = '0123456789abcdef'
-
-/** The installed one; else, where Debian's packages can be had, one unpacked for this run. */
-function findSerf(): string | undefined {
-  try {
-    execFileSync('serf', ['version'], { stdio: 'ignore' })
-    return 'serf'
-  } catch {
-    // Not installed.
-  }
-  const folder = mkdtempSync(join(tmpdir(), 'proconsul-serf-'))
-  process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
-  try {
-    const options = { cwd: folder, stdio: 'ignore', timeout: 20_000 } as const
-    execFileSync('apt-get', ['download', 'serf'], options)
-    execFileSync('sh', ['-c', 'dpkg -x serf_*.deb .'], options)
-    return join(folder, 'usr', 'bin', 'serf')
-  } catch {
-    return undefined
-  }
-}
 
 interface Theirs {
   name: string
@@ -169,7 +151,7 @@ async function statuses(agent: Theirs): Promise<Record<string, string>> {
 
 const base64 = (key: Uint8Array) => Buffer.from(key).toString('base64')
 
-suite('one pool with Serf itself', { skip: SERF === undefined && 'no serf here, nor can its package be had' }, () => {
+suite('one pool with Serf itself', { skip: SERF === undefined && needs('serf') }, () => {
   afterEach(stopAll)
 
   for (const sealed of [false, true]) {

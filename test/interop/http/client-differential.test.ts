@@ -2,6 +2,7 @@
  * A client agent of Consul 1.16.4 and ours, side by side: each with a server of its own, asked the same requests in the
  * same order. What a client agent answers must be what a real one does, whatever it has to ask its server for.
  */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,6 +10,7 @@ import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { HTTP_QUESTIONS } from '../../support/http-requests.ts'
 import { type AgentProcess, settled, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { SideBySide } from '../harness/differential.ts'
 import { EXPLAINED } from '../harness/known-differences.ts'
 import type { Request } from '../harness/request-table.ts'
@@ -23,7 +25,7 @@ import { PROTOCOL_REQUESTS } from './requests/protocol.ts'
 import { SESSION_REQUESTS } from './requests/session.ts'
 
 const real = process.env.REAL_CONSUL_1_16
-const skip = real === undefined && 'it needs a real Consul 1.16.4, named by REAL_CONSUL_1_16'
+const skip = NO_CONSUL_1_16
 
 /** INTEROP_SEED asks other random requests. */
 const SEED = Number(process.env.INTEROP_SEED ?? 2)

@@ -7,11 +7,13 @@
  *
  *     REAL_CONSUL_1_16=/path/to/consul INTEROP_RECORD=kv,txn node --conditions=proconsul-source --test test/interop/http/differential.test.ts
  */
+
 import assert from 'node:assert/strict'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { suite, test } from 'node:test'
 import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { SideBySide } from '../harness/differential.ts'
 import { SMOOTHED, type Smooth } from '../harness/ignored-fields.ts'
 import { EXPLAINED, type Explained } from '../harness/known-differences.ts'
@@ -36,7 +38,7 @@ suite('side by side with the real Consul', () => {
 
   for (const [table, requests] of Object.entries({ ...TABLES, ...RANDOM_TABLES })) {
     const isRecorded = Recording.exists(table) && !(table in RANDOM_TABLES && SEED !== 1)
-    const other = real === undefined && !isRecorded && 'not recorded: it needs the real Consul'
+    const other = !isRecorded && NO_CONSUL_1_16
     const skip = wanted !== undefined && !wanted.includes(table) ? 'not to be recorded' : other
     test(`${table}: ${requests.length} requests are answered alike`, { skip }, async () => {
       const found = await compare(table, requests)
@@ -74,7 +76,9 @@ suite('side by side with the real Consul', () => {
   })
 
   const whole = wanted === undefined && real !== undefined
-  test('every operation that is described was asked for', { skip: !whole && 'not all was asked' }, () => {
+  test('every operation that is described was asked for', {
+    skip: NO_CONSUL_1_16 || (!whole && 'only some tables are compared'),
+  }, () => {
     const unanswered = described.unanswered()
     assert.deepEqual(
       unanswered.filter((operation) => !ELSEWHERE.test(operation)),
@@ -83,7 +87,9 @@ suite('side by side with the real Consul', () => {
     assert.ok(unanswered.length > 0)
   })
 
-  test('every explanation explains something', { skip: !whole && 'not all was asked' }, () => {
+  test('every explanation explains something', {
+    skip: NO_CONSUL_1_16 || (!whole && 'only some tables are compared'),
+  }, () => {
     assert.deepEqual(
       [...EXPLAINED, ...SMOOTHED].filter((each) => !used.has(each)).map(({ reason }) => reason),
       [],

@@ -3,6 +3,7 @@
  * certificate authority and federation of the real Consul, keys of gossip and snapshots of both. What ours does not
  * answer yet is thereby described as it will have to be.
  */
+
 import assert from 'node:assert/strict'
 import { generateKeyPairSync, randomBytes, sign } from 'node:crypto'
 import { suite, test } from 'node:test'
@@ -11,11 +12,11 @@ import { openApi } from '../../../src/serve/http/openapi/openapi.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
 import { describedBy } from '../../support/openapi-responses.ts'
 import { type AgentProcess, realConsul, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL } from '../../support/real-consul.ts'
 import { ELSEWHERE } from '../harness/openapi-check.ts'
 
 const real = realConsul()
-const skip =
-  real === undefined && 'the real Consul is not here: ../shared/tools/consul-peer finds it, or REAL_CONSUL names it'
+const skip = NO_CONSUL
 
 /** A dollar sign before a brace would pass for a mistake in a template. */
 const NAME_OF_BEARER = '\u0024{value.name}'

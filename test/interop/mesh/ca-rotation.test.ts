@@ -2,13 +2,14 @@
  * A new root certificate while services call each other all the time, through proxies of both kinds at an agent of either: no
  * connection is refused, from before anybody knows the new root until everybody has a certificate of it.
  */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type AgentProcess, freePorts, startAgentProcess } from '../../support/process.ts'
-import { ARGS, COMMANDS, exchange, pause, REAL, startEcho, startProxy } from './proxy-processes.ts'
+import { NO_CONSUL } from '../../support/real-consul.ts'
+import { ARGS, COMMANDS, exchange, pause, startEcho, startProxy } from './proxy-processes.ts'
 
-const skip =
-  REAL === undefined && 'the real Consul is not here: ../shared/tools/consul-peer finds it, or REAL_CONSUL names it'
+const skip = NO_CONSUL
 const SAID = Buffer.from('still there?')
 const CA = '/v1/connect/ca/configuration'
 

@@ -2,14 +2,16 @@
  * The root certificate that our leader makes is the mesh's also for real servers of the same cluster: one that leads after
  * ours goes on with it, and signs certificates of services with its key.
  */
+
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { after, before, suite, test } from 'node:test'
 import { ANSWER_MS, type Quorum, type QuorumServer, startQuorum } from '../../support/quorum.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 
 /** One of 1.8 cannot join: it does not know what a leader of ours writes for the mesh. */
 const real = process.env.REAL_CONSUL_1_16
-const skip = real === undefined && 'there is no Consul 1.16.4 here: REAL_CONSUL_1_16 names it'
+const skip = NO_CONSUL_1_16
 
 interface Roots {
   ActiveRootID: string

@@ -2,14 +2,15 @@
  * The mesh across datacenters, one of them real and the other ours, whichever is the primary: what signs in the secondary is
  * signed by the primary's root, and services reach each other through proxies of both kinds.
  */
+
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { after, before, suite, test } from 'node:test'
 import { type AgentProcess, freePorts, startAgentProcess } from '../../support/process.ts'
-import { ARGS, COMMANDS, exchange, type Kind, pause, REAL, SAID, startEcho, startProxy } from './proxy-processes.ts'
+import { NO_CONSUL } from '../../support/real-consul.ts'
+import { ARGS, COMMANDS, exchange, type Kind, pause, SAID, startEcho, startProxy } from './proxy-processes.ts'
 
-const skip =
-  REAL === undefined && 'the real Consul is not here: ../shared/tools/consul-peer finds it, or REAL_CONSUL names it'
+const skip = NO_CONSUL
 
 interface Roots {
   ActiveRootID: string

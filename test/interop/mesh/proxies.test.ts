@@ -2,13 +2,14 @@
  * The built-in proxy together with the real one, at agents of both kinds: a service that knows nothing of the mesh reaches
  * another through any pair of them, and does not where an intention forbids it.
  */
+
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { type AgentProcess, freePorts, startAgentProcess } from '../../support/process.ts'
-import { ARGS, COMMANDS, exchange, pause, REAL, SAID, startEcho, startProxy } from './proxy-processes.ts'
+import { NO_CONSUL } from '../../support/real-consul.ts'
+import { ARGS, COMMANDS, exchange, pause, SAID, startEcho, startProxy } from './proxy-processes.ts'
 
-const skip =
-  REAL === undefined && 'the real Consul is not here: ../shared/tools/consul-peer finds it, or REAL_CONSUL names it'
+const skip = NO_CONSUL
 
 suite('proxies of the mesh', { skip, timeout: 300_000 }, () => {
   let service: Awaited<ReturnType<typeof startEcho>>

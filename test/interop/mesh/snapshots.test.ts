@@ -2,6 +2,7 @@
  * Snapshots carry the certificate authority from one kind of server to the other: the next one has the same root, and signs
  * with its key.
  */
+
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -9,10 +10,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
 import { type AgentProcess, runCommand, startAgentProcess } from '../../support/process.ts'
-import { ARGS, COMMANDS, type Kind, pause, REAL } from './proxy-processes.ts'
+import { NO_CONSUL, NO_CONSUL_1_16 } from '../../support/real-consul.ts'
+import { ARGS, COMMANDS, type Kind, pause } from './proxy-processes.ts'
 
-const skip =
-  REAL === undefined && 'the real Consul is not here: ../shared/tools/consul-peer finds it, or REAL_CONSUL names it'
+const skip = NO_CONSUL
 
 /** Consul 1.8 keeps its root when another kind of key is asked for, and does not find the keys of one that was made so. */
 const CHANGES_KEYS = process.env.REAL_CONSUL_1_16 !== undefined
@@ -29,7 +30,7 @@ suite('a snapshot with a certificate authority', { skip, timeout: 120_000 }, () 
     ['real', 'ours'],
   ] as const) {
     // It does not know what a leader of ours writes for the mesh.
-    const unreadable = from === 'ours' && !CHANGES_KEYS && 'Consul 1.8 ends at it'
+    const unreadable = from === 'ours' && NO_CONSUL_1_16
     test(`of ${from} at ${to}`, { skip: unreadable }, async () => {
       const folder = mkdtempSync(join(tmpdir(), 'proconsul-authority-'))
       const agents: AgentProcess[] = []

@@ -3,6 +3,7 @@
  * (testdata/topology-1.16.4.json.gz, written anew with RECORD=1); where REAL_CONSUL_1_16 names its binary it is asked anew, and
  * agents of either kind ask servers of the other.
  */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,11 +11,12 @@ import { join } from 'node:path'
 import { suite, test } from 'node:test'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { QUESTIONS, STEPS, type Step } from './topology-cases.ts'
 
 const RECORDED = join(import.meta.dirname, '../testdata/topology-1.16.4.json.gz')
 const real = process.env.REAL_CONSUL_1_16
-const skip = real === undefined && 'REAL_CONSUL_1_16 names no real Consul'
+const skip = NO_CONSUL_1_16
 const TOKEN = '6c1a3d3e-4f0e-4b7a-9a52-0d6f0a3f9d11'
 const POLL_MS = 50
 

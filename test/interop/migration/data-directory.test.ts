@@ -2,6 +2,7 @@
  * Three servers of Consul become ours by their data directories and by a snapshot, while an application writes and reads:
  * one after the other, and all at once; and back. No acknowledged write may be lost on the way.
  */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -16,6 +17,7 @@ import {
   runCommand,
   startAgentProcess,
 } from '../../support/process.ts'
+import { missingConsul } from '../../support/real-consul.ts'
 import { makeUntil } from '../../support/until.ts'
 
 /** A server of 1.8 ends at what the mesh of ours writes; one of 1.16 has a port more by itself. */
@@ -80,7 +82,7 @@ function startApplication(servers: readonly Server[]) {
 }
 
 for (const [version, { real, settings }] of Object.entries(VERSIONS)) {
-  const skip = real === undefined && `the binary of Consul ${version} is not here`
+  const skip = missingConsul(version)
   suite(`servers of Consul ${version} become ours`, { skip, timeout: 500_000 }, () => {
     let root = ''
     before(() => {

@@ -2,6 +2,7 @@
  * A whole real datacenter, three servers and three client agents, becomes ours one node at a time, while an application
  * writes and discovers all the while: no acknowledged write may be lost, and no lookup may fail or come back empty.
  */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -18,11 +19,11 @@ import {
   realConsul,
   startAgentProcess,
 } from '../../support/process.ts'
+import { NO_CONSUL } from '../../support/real-consul.ts'
 import { makeUntil } from '../../support/until.ts'
 
 const real = realConsul()
-const skip =
-  real === undefined && 'the real Consul is not here: ../shared/tools/consul-peer finds it, or REAL_CONSUL names it'
+const skip = NO_CONSUL
 
 const WAIT_MS = 60_000
 const LOOK_MS = 50

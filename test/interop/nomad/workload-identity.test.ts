@@ -1,4 +1,5 @@
 /** The real Nomad (`REAL_NOMAD`) with workload identities, as `nomad setup consul` configures them, under default deny. */
+
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -7,9 +8,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { freePorts, httpRequest, type Ports, runCommand, startAgentProcess } from '../../support/process.ts'
+import { installed, needs } from '../../support/programs.ts'
 import { makeUntil } from '../../support/until.ts'
 
-const NOMAD = process.env.REAL_NOMAD
+const NOMAD = process.env.REAL_NOMAD || installed('vault-nomad', 'bin/nomad')
 const ROOT_TOKEN = '11111111-1111-1111-1111-111111111111'
 const ACL = `acl { enabled = true default_policy = "deny" tokens { initial_management = "${ROOT_TOKEN}" agent = "${ROOT_TOKEN}" } }`
 
@@ -80,7 +82,7 @@ interface Token {
   Roles?: { Name: string }[]
 }
 
-const options = { timeout: 200_000, skip: !NOMAD && 'REAL_NOMAD does not name a Nomad binary' }
+const options = { timeout: 200_000, skip: !NOMAD && needs('vault-nomad') }
 
 test('a Nomad job registers its service and reads KV with workload identities', options, async () => {
   await using stack = new AsyncDisposableStack()

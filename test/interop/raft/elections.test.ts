@@ -3,17 +3,16 @@
  * hands over tells it, a stopped follower comes back, and leaders leave. Nothing acknowledged may be lost, and no real
  * server may have got a message that it does not know.
  */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { suite, test } from 'node:test'
 import { encodeRequest } from '../../../src/wire/raft/raft.ts'
-import { realConsul } from '../../support/process.ts'
 import { ANSWER_MS, type Kind, type Quorum, type QuorumServer, SERVER_PORT, startQuorum } from '../../support/quorum.ts'
+import { NO_CONSUL } from '../../support/real-consul.ts'
 
-const skip =
-  realConsul() === undefined &&
-  'the real Consul is not here: ../shared/tools/consul-peer finds it, or REAL_CONSUL names it'
+const skip = NO_CONSUL
 /** After each change among the servers at least so many writes more must be acknowledged. */
 const WRITES_EACH = 20
 /** Longer than any wait for a leader. */

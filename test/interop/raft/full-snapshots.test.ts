@@ -2,6 +2,7 @@
  * Snapshots of all that Consul 1.16.4 can be brought to write down (secured, with a mesh, virtual addresses and every kind
  * of configuration entry) go whole from one kind of server to the other and back: record for record.
  */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -13,10 +14,11 @@ import { meaningOfState } from '../../../src/wire/archive/later.testing.ts'
 import { untar } from '../../../src/wire/archive/states.testing.ts'
 import { selfSigned } from '../../support/certificates.ts'
 import { type AgentProcess, CONSUL, runCommand, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { ENTRY_REQUESTS } from '../http/requests/entries.ts'
 
 const real = process.env.REAL_CONSUL_1_16
-const skip = real === undefined && 'REAL_CONSUL_1_16 does not name the binary of Consul 1.16.4'
+const skip = NO_CONSUL_1_16
 const MANAGEMENT = '11111111-2222-3333-4444-555555555555'
 
 const folder = mkdtempSync(join(tmpdir(), 'proconsul-whole-'))

@@ -3,15 +3,16 @@
  * the same data on every server; and three real servers replaced by ours one by one under writes, and back again.
  * The way back takes as long as the way there, so it is gone only with PROCONSUL_LONG_TESTS set.
  */
+
 import assert from 'node:assert/strict'
 import { after, suite, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { type Load, letLead, startLoad, untilWritable } from '../../support/chaos.ts'
 import { meaningOf } from '../../support/normalize-json.ts'
-import { realConsul } from '../../support/process.ts'
 import { ANSWER_MS, type Kind, type Quorum, startQuorum } from '../../support/quorum.ts'
+import { NO_CONSUL } from '../../support/real-consul.ts'
 
-const skip = realConsul() === undefined && 'the real Consul is not here'
+const skip = NO_CONSUL
 const LONG = process.env.PROCONSUL_LONG_TESTS !== undefined
 const QUICK_AUTOPILOT = { autopilot: { server_stabilization_time: '200ms', cleanup_dead_servers: true } }
 

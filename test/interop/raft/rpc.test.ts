@@ -1,4 +1,5 @@
 /** Server RPC and Raft against the real Consul: our calls to its server, and its server as a follower of ours. */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -15,10 +16,11 @@ import type { TxnKVVerb, TxnOp } from '../../../src/model/txn.ts'
 import { aCheck, anEntry, aRegistration, aService, aSession } from '../../support/cluster.ts'
 import { meaningOf } from '../../support/normalize-json.ts'
 import { type AgentProcess, freePorts, realConsul, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL } from '../../support/real-consul.ts'
 import { makeUntil } from '../../support/until.ts'
 
 const consul = realConsul()
-const skip = consul === undefined && 'the real Consul is not here'
+const skip = NO_CONSUL
 const Datacenter = 'dc1'
 const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 

@@ -1,4 +1,5 @@
 /** Snapshot archives both ways: ours restored by the real Consul, its by us, and each by a cluster of both kinds. */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -15,10 +16,11 @@ import {
   runCommand,
   startAgentProcess,
 } from '../../support/process.ts'
+import { NO_CONSUL } from '../../support/real-consul.ts'
 import { makeUntil } from '../../support/until.ts'
 
 const consul = realConsul()
-const skip = consul === undefined && 'the real Consul is not here'
+const skip = NO_CONSUL
 const NODE_ID = '5b8e2c1a-0000-4000-8000-0000000000aa'
 
 /** What the data endpoints tell, indexes and all; of what each agent writes of itself, nothing. */

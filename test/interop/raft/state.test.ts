@@ -3,6 +3,7 @@
  * tokens, policies, roles, rules, auth methods, configuration entries, intentions, a certificate authority, queries and
  * the rest; ours follows, applies the same log, and its snapshot says the same record for record. The real one takes it.
  */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,11 +13,12 @@ import { gunzipSync } from 'node:zlib'
 import { bytesFromText } from '../../../src/base/text.ts'
 import { Reader } from '../../../src/wire/msgpack/msgpack.ts'
 import { type AgentProcess, CONSUL, realConsul, runCommand, startAgentProcess } from '../../support/process.ts'
+import { NO_CONSUL } from '../../support/real-consul.ts'
 import { makeUntil } from '../../support/until.ts'
 import { CONFIG_REQUESTS } from '../http/requests/config.ts'
 
 const consul = realConsul()
-const skip = consul === undefined && 'the real Consul is not here'
+const skip = NO_CONSUL
 const MASTER = '11111111-2222-3333-4444-555555555555'
 const WAIT_MS = 60_000
 const RSA_KEY = `-----BEGIN PUBLIC KEY-----

@@ -2,6 +2,7 @@
  * Client agents that know a server's address, a CA file and a token that somebody has signed: all else they have from the
  * servers, and keep it. Both ways between Proconsul and Consul 1.8.7, and 1.16.4 where REAL_CONSUL_1_16 names it.
  */
+
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -18,6 +19,7 @@ import {
   realConsul,
   startAgentProcess,
 } from '../../support/process.ts'
+import { missingConsul } from '../../support/real-consul.ts'
 
 const REAL = { 'Consul 1.8.7': realConsul(), 'Consul 1.16.4': process.env.REAL_CONSUL_1_16 || undefined }
 const SECRET = '8f2b5a3e-6d0b-4b5f-9a57-0e6f3f1f7b11'
@@ -25,7 +27,7 @@ const KEY = 'pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvMwy7Cu5s='
 const AUDIENCE = 'agents'
 
 for (const [at, [name, real]] of Object.entries(REAL).entries()) {
-  const skip = real === undefined && 'it is not here'
+  const skip = missingConsul(name)
   for (const [side, command] of [CONSUL, real].entries()) {
     suite(`agents configured by a server of ${side === 0 ? 'Proconsul' : name}`, { skip, timeout: 300_000 }, () =>
       configured(command!, real!, `127.87.${30 + 2 * at + side}`),

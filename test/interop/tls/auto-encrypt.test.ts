@@ -2,6 +2,7 @@
  * Client agents that have a CA file and no certificate, with servers that let nobody in without one, of both kinds, with
  * access control. With Consul 1.8.7, and with 1.16.4 where REAL_CONSUL_1_16 names it.
  */
+
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
 import { once } from 'node:events'
@@ -14,6 +15,7 @@ import { type Authority, makeAuthority, serverNames, writeAll } from '../../supp
 import { letLead } from '../../support/chaos.ts'
 import { type AgentProcess, CONSUL, freePorts, realConsul, startAgentProcess } from '../../support/process.ts'
 import { LAN_PORT, type Quorum, SERVER_PORT, startQuorum } from '../../support/quorum.ts'
+import { missingConsul, NO_CONSUL } from '../../support/real-consul.ts'
 
 const REAL = { 'Consul 1.8.7': realConsul(), 'Consul 1.16.4': process.env.REAL_CONSUL_1_16 || undefined }
 const SECRET = '8f2b5a3e-6d0b-4b5f-9a57-0e6f3f1f7b11'
@@ -21,7 +23,7 @@ const KEY = 'pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvMwy7Cu5s='
 const VERIFY = { verify_incoming: true, verify_outgoing: true, verify_server_hostname: true }
 
 for (const [at, [name, real]] of Object.entries(REAL).entries()) {
-  const skip = real === undefined && 'it is not here'
+  const skip = missingConsul(name)
   for (const [side, server, client] of [
     [0, CONSUL, real],
     [1, real, CONSUL],
@@ -35,7 +37,7 @@ for (const [at, [name, real]] of Object.entries(REAL).entries()) {
   }
 }
 
-suite('a server that does not lead', { skip: realConsul() === undefined && 'it is not here', timeout: 300_000 }, () => {
+suite('a server that does not lead', { skip: NO_CONSUL, timeout: 300_000 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-auto-encrypt-'))
   const network = '127.87.20'
   let quorum: Quorum

@@ -2,6 +2,7 @@
  * Datacenters that let nobody in without a certificate, with agents of both kinds: servers in one quorum, each kind leading
  * in turn, and client agents of each before them. With Consul 1.8.7, and with 1.16.4 where REAL_CONSUL_1_16 names it.
  */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,12 +12,13 @@ import { type Authority, makeAuthority, serverNames, writeAll } from '../../supp
 import { letLead } from '../../support/chaos.ts'
 import { type AgentProcess, CONSUL, realConsul, startAgentProcess } from '../../support/process.ts'
 import { ANSWER_MS, LAN_PORT, type Quorum, startQuorum } from '../../support/quorum.ts'
+import { missingConsul } from '../../support/real-consul.ts'
 import { switchOver } from '../../support/tls-switch.ts'
 
 const REAL = { 'Consul 1.8.7': realConsul(), 'Consul 1.16.4': process.env.REAL_CONSUL_1_16 }
 
 for (const [at, [name, real]] of Object.entries(REAL).entries()) {
-  suite(`a secured datacenter with ${name}`, { skip: real === undefined && 'it is not here', timeout: 300_000 }, () => {
+  suite(`a secured datacenter with ${name}`, { skip: missingConsul(name), timeout: 300_000 }, () => {
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-secured-'))
     const network = `127.86.${10 + at}`
     let authority: Authority
@@ -116,11 +118,11 @@ for (const [at, [name, real]] of Object.entries(REAL).entries()) {
     })
   })
 
-  test(`two datacenters, one of ${name}, ask each other in TLS`, { skip: real === undefined, timeout: 200_000 }, () =>
+  test(`two datacenters, one of ${name}, ask each other in TLS`, { skip: missingConsul(name), timeout: 200_000 }, () =>
     askEachOther(real!),
   )
 
-  test(`servers of ours and ${name} are switched to TLS and back, one by one`, { skip: real === undefined }, () =>
+  test(`servers of ours and ${name} are switched to TLS and back, one by one`, { skip: missingConsul(name) }, () =>
     switchOver(['ours', 'real', 'ours'], `127.86.${20 + at}`, real),
   )
 }

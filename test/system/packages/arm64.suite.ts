@@ -2,6 +2,7 @@
  * The executable for arm64 on another processor, by QEMU: `qemu-aarch64-static` on the PATH, and in ARM64_ROOT the folder with Debian's
  * libc6, libstdc++6, libgcc-s1 and libatomic1 for arm64, unpacked. Only the agent itself is tried: programs that it starts cannot run.
  */
+
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -9,19 +10,25 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { ROOT, runCommand, startAgentProcess } from '../../support/process.ts'
+import { installed, needs } from '../../support/programs.ts'
 
 export const whyNoArm64 = () =>
   process.env.PROCONSUL_LONG_TESTS === undefined || process.env.ARM64_ROOT === undefined
-    ? 'takes PROCONSUL_LONG_TESTS, and ARM64_ROOT with libraries'
-    : false
+    ? 'needs PROCONSUL_LONG_TESTS=1, and the arm64 libraries in ARM64_ROOT'
+    : installed('arm64') === undefined && needs('arm64')
 
-/** @param packages is emptied for it */
-export function arm64(packages: string): void {
+export function arm64(): void {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-arm64-'))
   const command = join(folder, 'run')
 
   before(() => {
-    execFileSync('npm', ['run', 'package', '--', 'linux_arm64', 'zip'], { cwd: ROOT, stdio: 'pipe' })
+    const packages = join(folder, 'packages')
+    const env = { ...process.env, npm_config_cache: installed('arm64'), npm_config_offline: 'true' }
+    execFileSync('npm', ['run', 'package', '--', `--out=${packages}`, 'linux_arm64', 'zip'], {
+      cwd: ROOT,
+      env,
+      stdio: 'pipe',
+    })
     const archive = readdirSync(packages).find((name) => name.endsWith('.zip'))
     execFileSync('python3', ['-m', 'zipfile', '-e', join(packages, archive!), folder])
     // This unpacker does not heed what may be run.

@@ -58,7 +58,7 @@ export function debian(packages: string): void {
   const folders = [mkdtempSync(join(tmpdir(), 'proconsul-root-')), mkdtempSync(join(tmpdir(), 'proconsul-shared-'))]
   const [root, shared] = folders as [string, string]
   const tried = spawnSync('unshare', namespace(root, shared), { input: '', encoding: 'utf8' })
-  const skip = !tried.stdout?.startsWith('ready') && 'this user cannot mount an overlay'
+  const skip = !tried.stdout?.startsWith('ready') && 'needs root, and permission to mount an overlay'
   const tidyUp = () => {
     for (const folder of folders) rmSync(folder, { recursive: true, force: true })
   }

@@ -1,4 +1,5 @@
 /** The container image, as podman runs it: without a network, or in namespaces made here, with a storage of its own. */
+
 import assert from 'node:assert/strict'
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -7,13 +8,15 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { makeNamespaces, whyNoNamespaces } from '../../support/namespaces.ts'
 import { runCommand } from '../../support/process.ts'
+import { installed, needs } from '../../support/programs.ts'
 
 const NAME = 'localhost/proconsul:latest'
 
 /** @returns why no containers can be run here, or undefined */
 export function whyNoContainers(): string | undefined {
-  if (process.getuid?.() !== 0) return 'containers are tried as root'
-  return ['podman', 'apt-get'].every(isHere) ? undefined : 'the image needs apt-get to be made, and podman to be run'
+  if (process.getuid?.() !== 0) return 'needs root to run containers'
+  if (!isHere('podman')) return 'needs podman'
+  return installed('image') === undefined ? needs('image') : undefined
 }
 
 const isHere = (program: string) => spawnSync(program, ['--version']).status === 0

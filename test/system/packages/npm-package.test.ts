@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import {
+  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -20,7 +21,7 @@ import {
 } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { tmpdir } from 'node:os'
-import { delimiter, dirname, join, posix } from 'node:path'
+import { delimiter, dirname, join, posix, relative } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { type AgentProcess, ROOT, runCommand, startAgentProcess } from '../../support/process.ts'
 
@@ -34,6 +35,7 @@ interface Manifest {
 }
 
 const MANIFEST: Manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+const NOT_COPIED = ['.git', '.cache', 'node_modules', 'dist', 'packages', 'coverage']
 const TSC = join(ROOT, 'node_modules/typescript/bin/tsc')
 
 /** Real paths: where a program lies is not where it was asked for, behind a link. */
@@ -43,9 +45,15 @@ const installed = join(modules, 'proconsul')
 const command = join(modules, '.bin', 'consul')
 
 before(() => {
-  const npm = (...args: string[]) => execFileSync('npm', args, { cwd: ROOT, encoding: 'utf8', stdio: 'pipe' })
+  // The build replaces dist/, which other tests read meanwhile, so it runs in a copy.
+  const copy = mkdtempSync(join(tmpdir(), 'proconsul-checkout-'))
+  const filter = (path: string) => !NOT_COPIED.includes(relative(ROOT, path))
+  cpSync(ROOT, copy, { recursive: true, filter })
+  symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'))
+  const npm = (...args: string[]) => execFileSync('npm', args, { cwd: copy, encoding: 'utf8', stdio: 'pipe' })
   npm('run', 'build')
   const [{ filename }] = JSON.parse(npm('pack', '--json', '--ignore-scripts', `--pack-destination=${project}`))
+  rmSync(copy, { recursive: true })
   mkdirSync(join(modules, '.bin'), { recursive: true })
   execFileSync('tar', ['-xzf', join(project, filename), '-C', modules])
   execFileSync('mv', [join(modules, 'package'), installed])

@@ -1,23 +1,28 @@
 /** Each kind of package that `npm run package` makes, installed where there is nothing else, above all no Node.js. */
+
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { readdirSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { before, suite, test } from 'node:test'
+import { after, before, suite, test } from 'node:test'
 import { ROOT } from '../../support/process.ts'
+import { installed } from '../../support/programs.ts'
 import { arm64, whyNoArm64 } from './arm64.suite.ts'
 import { debian } from './debian.suite.ts'
 import { executable } from './executable.suite.ts'
 import { image, whyNoContainers } from './image.suite.ts'
 
 const SKIP = process.platform !== 'linux' && 'tried on Linux'
-const PACKAGES = join(ROOT, 'packages')
+const PACKAGES = mkdtempSync(join(tmpdir(), 'proconsul-packages-'))
+after(() => rmSync(PACKAGES, { recursive: true }))
 const NO_CONTAINERS = SKIP || whyNoContainers()
 
 suite('the packages', { skip: SKIP, timeout: 600_000 }, () => {
   before(() => {
     const kinds = ['zip', 'deb', ...(NO_CONTAINERS ? [] : ['image'])]
-    execFileSync('npm', ['run', 'package', '--', ...kinds], { cwd: ROOT, stdio: 'pipe' })
+    const env = { ...process.env, PROCONSUL_IMAGE_PACKAGES: installed('image') }
+    execFileSync('npm', ['run', 'package', '--', `--out=${PACKAGES}`, ...kinds], { cwd: ROOT, env, stdio: 'pipe' })
   })
 
   test('their sums are beside them', () => {
@@ -31,5 +36,5 @@ suite('the packages', { skip: SKIP, timeout: 600_000 }, () => {
   suite('the single executable', () => executable(PACKAGES))
   suite('the package for Debian', () => debian(PACKAGES))
   suite('the container image', { skip: NO_CONTAINERS }, () => image(PACKAGES))
-  suite('the executable for arm64', { skip: whyNoArm64() }, () => arm64(PACKAGES))
+  suite('the executable for arm64', { skip: whyNoArm64() }, arm64)
 })

@@ -1,7 +1,8 @@
 /**
- * `npm run soak:production -- [--duration 2m] [--executable PATH]`: builds what the soak test needs, which may use the
- * network, then runs production.ts in a loopback-only network namespace where one can be created.
+ * `npm run soak:production -- [--duration 2m] [--executable PATH]`: builds what the soak test needs, then runs
+ * production.ts in a loopback-only network namespace where one can be created.
  */
+
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -10,6 +11,7 @@ import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { isHere, PLATFORMS } from '../../../scripts/package/platforms.ts'
 import { buildParts, buildProgram } from '../../../scripts/package/program.ts'
+import { GO_OFFLINE, NO_GO } from '../../support/programs.ts'
 import type { SoakOptions } from './soak.ts'
 
 const UNIT_MS: Record<string, number> = { s: 1000, m: 60_000, h: 3_600_000 }
@@ -58,6 +60,7 @@ function succeeds(command: string, ...args: string[]): boolean {
 
 function whySkipped(): string | false {
   if (process.platform !== 'linux') return 'the soak test needs Linux'
+  if (NO_GO) return NO_GO
   const missing = REQUIRED_PROGRAMS.find(([command, argument]) => !succeeds(command, argument))
   return missing !== undefined && `${missing[0]} is not installed`
 }
@@ -65,7 +68,8 @@ function whySkipped(): string | false {
 function buildGoClient(): string {
   const output = join(work, 'goclient')
   const cwd = join(import.meta.dirname, 'goclient')
-  const { status } = spawnSync('go', ['build', '-buildvcs=false', '-o', output, '.'], { cwd, stdio: 'inherit' })
+  const env = { ...process.env, ...GO_OFFLINE }
+  const { status } = spawnSync('go', ['build', '-o', output, '.'], { cwd, env, stdio: 'inherit' })
   if (status !== 0) throw new Error(`go build failed in ${cwd}`)
   return output
 }

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { type AgentProcess, freePorts, type Ports, startAgentProcess } from '../../support/process.ts'
-import { mountImage, mountMemory, unmount } from '../../support/small-disk.ts'
+import { mountImage, mountMemory, NO_MOUNTS, unmount } from '../../support/small-disk.ts'
 
 /** Within it a disk that has room again is found out. */
 const ROOM_MS = 60_000
@@ -24,7 +24,9 @@ for (const [kind, mount] of Object.entries(DISKS)) {
     mkdirSync(mounted)
     if (!mount(mounted)) {
       rmSync(folder, { recursive: true })
-      return t.skip('this file system cannot be had here')
+      return t.skip(
+        kind === 'tmpfs' ? NO_MOUNTS : 'needs root, loop devices, and kernel support and mkfs for the file system',
+      )
     }
     const running: AgentProcess[] = []
     try {
@@ -132,7 +134,7 @@ const puts = async (agent: AgentProcess, key: string, value = LARGE) =>
 
 test('a single server that filled its disk with keys takes writes again once they are deleted', async (t) => {
   const servers = await smallServers(t, 1)
-  if (servers === undefined) return t.skip('only root may mount tmpfs')
+  if (servers === undefined) return t.skip(NO_MOUNTS)
   const { start, until, ballast } = servers
   let agent = await start(0)
   assert.ok(await puts(agent, 'kept', 'small'))
@@ -164,7 +166,7 @@ test('a single server that filled its disk with keys takes writes again once the
 
 test('a log that fills its disk leaves space for a snapshot that exceeds the reserve', async (t) => {
   const servers = await smallServers(t, 1, 40)
-  if (servers === undefined) return t.skip('only root may mount tmpfs')
+  if (servers === undefined) return t.skip(NO_MOUNTS)
   const { start, until } = servers
   const agent = await start(0)
   for (let n = 0; n < 15; n++) assert.ok(await puts(agent, `kept/${n}`))
@@ -185,7 +187,7 @@ test('a log that fills its disk leaves space for a snapshot that exceeds the res
 
 test('a leader with a full disk hands over, is reported unhealthy, and recovers', async (t) => {
   const servers = await smallServers(t, 3)
-  if (servers === undefined) return t.skip('only root may mount tmpfs')
+  if (servers === undefined) return t.skip(NO_MOUNTS)
   const { agents, start, until, ballast } = servers
   for (const n of [0, 1, 2]) await start(n)
   const health = async (): Promise<{ Name: string; Healthy: boolean; Leader: boolean }[]> =>

@@ -30,7 +30,7 @@ test('a put is one write to the disk, which is durable before the answer', async
         stdio: ['ignore', 'ignore', 'pipe'],
       },
     )
-    if (!(await attached(tracer))) return t.skip('strace cannot be had here')
+    if (!(await attached(tracer))) return t.skip('needs strace, and permission to trace processes')
     for (let n = 1; n <= PUTS; n++) await put(n)
     tracer.kill('SIGINT')
     await once(tracer, 'close')

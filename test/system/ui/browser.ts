@@ -7,7 +7,7 @@ import { after } from 'node:test'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 
 export const BROWSER = process.env.CHROMIUM ?? found()
-export const skip = BROWSER === undefined && 'there is no chromium here'
+export const skip = BROWSER === undefined && 'needs chromium on the PATH, or its path in CHROMIUM'
 
 /** It would ask its makers' hosts, and there are none. */
 export const QUIET = [

@@ -1,0 +1,4 @@
+/** The typed client against Proconsul. */
+import { clientSuite } from './client.suite.ts'
+
+clientSuite('Proconsul')
