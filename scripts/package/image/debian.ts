@@ -8,7 +8,7 @@ import { lstatSync, mkdirSync, readdirSync, readFileSync, readlinkSync, writeFil
 import { join } from 'node:path'
 import type { Member } from '../tar.ts'
 
-const PACKAGES = [
+export const PACKAGES = [
   // What Node.js is linked to.
   ...['libc6', 'libstdc++6', 'libatomic1'],
   // What users, their checks and the entry point call.

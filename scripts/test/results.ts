@@ -1,0 +1,52 @@
+/** Collects the results of a run from the events of `node:test`, and formats them. */
+import { relative } from 'node:path'
+import type { TestEvent } from 'node:test/reporters'
+import { ROOT } from './tiers.ts'
+
+export interface Skip {
+  /** The file that declares the test, from the root. */
+  file: string
+  reason: string
+}
+
+export interface Results {
+  passed: number
+  /** File and title of each. */
+  failures: string[]
+  /** A skipped suite counts once, because its tests are never declared. */
+  skips: Skip[]
+}
+
+export const noResults = (): Results => ({ passed: 0, failures: [], skips: [] })
+
+export function record(results: Results, event: TestEvent): void {
+  if (event.type !== 'test:pass' && event.type !== 'test:fail') return
+  const { name, details, skip, todo } = event.data
+  const file = relative(ROOT, event.data.file ?? name)
+  const excuse = skip ?? todo
+  if (event.type === 'test:fail' && !todo) {
+    // A parent that fails only because of its subtests is not a further failure.
+    const { failureType } = event.data.details.error as { failureType?: string }
+    if (failureType !== 'subtestsFailed') results.failures.push(`${file}: ${name}`)
+  } else if (excuse !== undefined && excuse !== false) {
+    results.skips.push({ file, reason: excuse === true ? 'no reason given' : excuse })
+  } else if (details.type !== 'suite') results.passed++
+}
+
+export function merge(all: readonly Results[]): Results {
+  return {
+    passed: all.reduce((sum, { passed }) => sum + passed, 0),
+    failures: all.flatMap(({ failures }) => failures),
+    skips: all.flatMap(({ skips }) => skips),
+  }
+}
+
+/** @returns the skips by reason, the failures, and the totals as the last line */
+export function summary({ passed, failures, skips }: Results): string {
+  const reasons = [...Map.groupBy(skips, ({ reason }) => reason)]
+  return [
+    ...reasons.map(([reason, { length }]) => `skipped ${length}: ${reason}`),
+    ...failures.map((failure) => `FAILED ${failure}`),
+    `${passed} passed, ${failures.length} failed${skips.length > 0 ? `, ${skips.length} skipped` : ''}`,
+  ].join('\n')
+}

@@ -1,0 +1,43 @@
+/** Assigns each test file to a tier, by its folder. docs/testing.md says what each tier may need. */
+import { globSync } from 'node:fs'
+import { resolve, sep } from 'node:path'
+
+export const ROOT = resolve(import.meta.dirname, '../..')
+
+export const TIERS = ['default', 'interop', 'system'] as const
+export type Tier = (typeof TIERS)[number]
+
+export const SOURCE_FOLDERS = ['test', 'src', 'ui', 'scripts', 'bench']
+
+/** These load the machine and have timeouts of their own, so each runs alone after the rest of its tier. */
+const EXCLUSIVE = ['test/interop/clients/go-api.test.ts', 'test/system/soak/run.ts']
+
+export function tierOf(file: string): Tier {
+  return TIERS.find((tier) => file.startsWith(`test/${tier}/`)) ?? 'default'
+}
+
+export function isTier(name: string): name is Tier {
+  return TIERS.some((tier) => tier === name)
+}
+
+/** @returns paths from the root, with `test/` first: its files take longest, and unit tests fill the gaps at the end */
+export function allTestFiles(): string[] {
+  const found = SOURCE_FOLDERS.flatMap((folder) => globSync(`${folder}/**/*.test.ts`, { cwd: ROOT }).sort())
+  return [...new Set([...found.map((file) => file.replaceAll(sep, '/')), ...EXCLUSIVE])]
+}
+
+/** @param selectors names of tiers, and paths of files or folders from the root */
+export function select(selectors: readonly string[], files = allTestFiles()): string[] {
+  const matches = (selector: string, file: string) =>
+    isTier(selector) ? tierOf(file) === selector : file === selector || file.startsWith(`${selector}/`)
+  const unknown = selectors.find((selector) => !files.some((file) => matches(selector, file)))
+  if (unknown !== undefined) throw new Error(`no test file matches ${unknown}`)
+  return files.filter((file) => selectors.some((selector) => matches(selector, file)))
+}
+
+/** @returns groups that run one after another; the files of a group run concurrently */
+export function batches(files: readonly string[]): string[][] {
+  const alone = files.filter((file) => EXCLUSIVE.includes(file))
+  const together = files.filter((file) => !alone.includes(file))
+  return [together, ...alone.map((file) => [file])].filter((batch) => batch.length > 0)
+}
