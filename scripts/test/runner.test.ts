@@ -1,0 +1,131 @@
+/** The test runner: tiers, the counting of results, the list of allowed skips, and CI's verdict. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { existsSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { basename, join } from 'node:path'
+import { after, run, suite, test } from 'node:test'
+import { ALLOWED_SKIPS, readAllowedSkips } from './allowed-skips.ts'
+import { noResults, type Results, record } from './results.ts'
+import { allTestFiles, batches, ROOT, SOURCE_FOLDERS, select, TIERS, type Tier } from './tiers.ts'
+
+const folder = mkdtempSync(join(tmpdir(), 'proconsul-runner-'))
+after(() => rmSync(folder, { recursive: true }))
+
+const sources = new Map(
+  globSync(`{${SOURCE_FOLDERS.join()}}/**/*.{ts,tsx}`, { cwd: ROOT }).map((file) => [
+    file,
+    readFileSync(join(ROOT, file), 'utf8'),
+  ]),
+)
+
+suite('tiers', () => {
+  test('each test file is in exactly one', () => {
+    assert.deepEqual(TIERS.flatMap((tier) => select([tier])).sort(), allTestFiles().sort())
+  })
+
+  test('a file that declares tests is in a tier, or a test or an npm script names it', () => {
+    const inTiers = new Set(allTestFiles())
+    const users = [...inTiers].map((file) => sources.get(file)).join() + readFileSync(join(ROOT, 'package.json'))
+    const declaresTests = /^import (?:test\b|\{[^}]*\b(?:test|it|suite|describe)\b[^}]*\} from 'node:test')/m
+    const isNamed = (file: string) => ['/', "'"].some((before) => users.includes(before + basename(file)))
+    const orphans = [...sources].filter(
+      ([file, text]) => declaresTests.test(text) && !inTiers.has(file) && !isNamed(file),
+    )
+    assert.deepEqual(
+      orphans.map(([file]) => file),
+      [],
+    )
+  })
+
+  test('files are selected by tier, folder or path, and a selector must match', () => {
+    const files = ['src/a.test.ts', 'test/e2e/b.test.ts', 'test/interop/c.test.ts', 'test/system/d.test.ts']
+    assert.deepEqual(select(['default'], files), files.slice(0, 2))
+    assert.deepEqual(select(['test/interop', 'src/a.test.ts'], files), [files[0], files[2]])
+    assert.throws(() => select(['test/inter'], files), /no test file matches test\/inter/)
+  })
+
+  test('the soak test runs alone, after the rest', () => {
+    assert.deepEqual(batches(select(['system'])).slice(1), [['test/system/soak/run.ts']])
+  })
+})
+
+test('results count failures once, and record the reason of each skip', async (t) => {
+  const files = Object.entries({
+    'mixed.mjs': `import { before, suite, test } from 'node:test'
+      suite('parent', () => {
+        test('passes', { skip: false }, () => {})
+        test('fails', () => { throw new Error() })
+      })
+      suite('setup', () => { before(() => { throw new Error() }) })
+      suite('skipped', { skip: 'for a suite' }, () => {})
+      test('skips itself', (t) => t.skip('at run time'))
+      test('silent', { skip: true }, () => {})
+      test('later', { todo: 'not yet' }, () => { throw new Error() })`,
+    'crashes.mjs': 'throw new Error()',
+  }).map(([name, text]) => {
+    writeFileSync(join(folder, name), text)
+    return join(folder, name)
+  })
+  // With this variable, node:test refuses to run files from within a test.
+  const context = process.env.NODE_TEST_CONTEXT
+  delete process.env.NODE_TEST_CONTEXT
+  t.after(() => {
+    if (context !== undefined) process.env.NODE_TEST_CONTEXT = context
+  })
+  const results = noResults()
+  for await (const event of run({ files, execArgv: [] })) record(results, event)
+  assert.equal(results.passed, 1)
+  assert.deepEqual(
+    results.failures.map((failure) => basename(failure)),
+    ['mixed.mjs: fails', 'mixed.mjs: setup', 'crashes.mjs'],
+  )
+  assert.deepEqual(
+    results.skips.map(({ file, reason }) => `${basename(file)}: ${reason}`),
+    ['for a suite', 'at run time', 'no reason given', 'not yet'].map((reason) => `mixed.mjs: ${reason}`),
+  )
+})
+
+test(`${ALLOWED_SKIPS} names files that exist, and reasons that tests give`, () => {
+  const all = [...sources.values()].join()
+  for (const { reason, why, files } of readAllowedSkips()) {
+    assert.ok(all.includes(reason), `no test gives the reason "${reason}"`)
+    assert.ok(why.length > 0, reason)
+    for (const file of files) assert.ok(existsSync(join(ROOT, file)), `${file} does not exist`)
+  }
+})
+
+suite('the verdict of CI', () => {
+  const clean: Results = { ...noResults(), passed: 2 }
+  const { reason, files } = readAllowedSkips()[0]!
+  const listed = { reason, file: files[0]! }
+
+  /** @returns the exit code and the last line */
+  function verdict(system: Partial<Results> | undefined, ...failedSteps: string[]) {
+    const results = mkdtempSync(join(folder, 'results-'))
+    const write = (tier: Tier, each: Results) => writeFileSync(join(results, `${tier}.json`), JSON.stringify(each))
+    write('default', clean)
+    write('interop', clean)
+    if (system !== undefined) write('system', { ...clean, ...system })
+    const args = [join(import.meta.dirname, 'verdict.ts'), results, ...failedSteps]
+    const { status, stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' })
+    return [status, stdout.trimEnd().split('\n').at(-1)]
+  }
+
+  test('accepts a listed skip', () => {
+    assert.deepEqual(verdict({ skips: [listed] }), [0, '6 passed, 0 failed, 1 skipped'])
+  })
+
+  test('fails on a skip in another file, or for another reason', () => {
+    const skips = [
+      { ...listed, file: 'other.test.ts' },
+      { ...listed, reason: 'other' },
+    ]
+    assert.deepEqual(verdict({ skips }), [1, '6 passed, 2 failed'])
+  })
+
+  test('fails on a failed test, a failed step, and a tier without results', () => {
+    assert.deepEqual(verdict({ failures: ['a test'] }, 'lint'), [1, '6 passed, 2 failed'])
+    assert.deepEqual(verdict(undefined), [1, '4 passed, 1 failed'])
+  })
+})
