@@ -18,7 +18,7 @@ const ON = { keyFile, enabled: true }
 const OFF = { keyFile, enabled: false }
 before(() => writeFileSync(keyFile, `${Buffer.alloc(32, 7).toString('base64')}\n`))
 
-const logs = JSON.parse(readFileSync(new URL('old-log/testdata/logs.json', import.meta.url), 'utf8'))
+const logs = JSON.parse(readFileSync(new URL('../old-log/testdata/logs.json', import.meta.url), 'utf8'))
 const old = logs['killed while writing'] as { hardState: object; first: number; last: number; file: string }
 
 let folders = 0
