@@ -1,6 +1,6 @@
 /**
- * People and programs log in to an agent that runs as a process, by every type of auth method, against servers that know them:
- * what they get, and what those are told who get nothing.
+ * Logins to an agent process with every type of auth method, against test identity providers: the tokens issued, and
+ * the errors for rejected logins.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -29,7 +29,7 @@ interface Token {
   ExpirationTime?: string
 }
 
-suite('logging in', { timeout: 200_000 }, () => {
+suite('login', { timeout: 200_000 }, () => {
   let folder = ''
   let agent: AgentProcess
   let provider: Provider
@@ -49,50 +49,50 @@ suite('logging in', { timeout: 200_000 }, () => {
     rmSync(folder, { recursive: true, force: true })
   })
 
-  const ask = (method: string, path: string, body?: object, token = ROOT_TOKEN) =>
+  const send = (method: string, path: string, body?: object, token = ROOT_TOKEN) =>
     agent.http(method, path, body && JSON.stringify(body), token === '' ? {} : { 'X-Consul-Token': token })
 
-  /** With a rule by which everybody is the service that his name says. */
+  /** Creates an auth method with a binding rule that maps the user's name to a service identity. */
   async function method(Name: string, Type: string, Config: Said, BindName = '\x24{value.name}'): Promise<void> {
-    const made = await ask('PUT', '/v1/acl/auth-method', { Name, Type, MaxTokenTTL: '10m', Config })
-    assert.equal(made.status, 200, made.body)
-    const ruled = await ask('PUT', '/v1/acl/binding-rule', { AuthMethod: Name, BindType: 'service', BindName })
-    assert.equal(ruled.status, 200, ruled.body)
+    const created = await send('PUT', '/v1/acl/auth-method', { Name, Type, MaxTokenTTL: '10m', Config })
+    assert.equal(created.status, 200, created.body)
+    const rule = await send('PUT', '/v1/acl/binding-rule', { AuthMethod: Name, BindType: 'service', BindName })
+    assert.equal(rule.status, 200, rule.body)
   }
 
   async function login(AuthMethod: string, BearerToken: string): Promise<Token> {
-    const { status, body } = await ask('POST', '/v1/acl/login', { AuthMethod, BearerToken }, '')
+    const { status, body } = await send('POST', '/v1/acl/login', { AuthMethod, BearerToken }, '')
     assert.equal(status, 200, body)
     return JSON.parse(body) as Token
   }
 
-  async function refused(AuthMethod: string, BearerToken: string, status: number, why: RegExp): Promise<void> {
-    const count = async () => (JSON.parse((await ask('GET', '/v1/acl/tokens')).body) as unknown[]).length
+  async function refused(AuthMethod: string, BearerToken: string, status: number, reason: RegExp): Promise<void> {
+    const count = async () => (JSON.parse((await send('GET', '/v1/acl/tokens')).body) as unknown[]).length
     const before = await count()
-    const answer = await ask('POST', '/v1/acl/login', { AuthMethod, BearerToken }, '')
-    assert.deepEqual([answer.status, why.test(answer.body)], [status, true], answer.body)
+    const response = await send('POST', '/v1/acl/login', { AuthMethod, BearerToken }, '')
+    assert.deepEqual([response.status, reason.test(response.body)], [status, true], response.body)
     assert.equal(await count(), before)
   }
 
   const consul = (args: string[], env: Record<string, string> = {}) =>
     runCommand(args, { env: { CONSUL_HTTP_ADDR: `127.0.0.1:${agent.ports.http}`, ...env } })
 
-  test('by a token that a known key has signed', async () => {
+  test('with a JWT signed by a configured key', async () => {
     const Config = { JWTValidationPubKeys: [key.pem], BoundAudiences: ['us'], ClaimMappings: { sub: 'name' } }
     await method('keys', 'jwt', Config)
     const token = await login('keys', await sign(key, { sub: 'web', aud: 'us' }))
     assert.deepEqual(token.ServiceIdentities, [{ ServiceName: 'web' }])
     assert.ok(Date.parse(token.ExpirationTime!) > Date.now() + 590_000)
     const service = { Name: 'web' }
-    assert.equal((await ask('PUT', '/v1/agent/service/register', service, token.SecretID)).status, 200)
-    const other = await ask('PUT', '/v1/agent/service/register', { Name: 'db' }, token.SecretID)
+    assert.equal((await send('PUT', '/v1/agent/service/register', service, token.SecretID)).status, 200)
+    const other = await send('PUT', '/v1/agent/service/register', { Name: 'db' }, token.SecretID)
     assert.deepEqual([other.status, other.body.includes("lacks permission 'service:write'")], [403, true])
-    assert.equal((await ask('POST', '/v1/acl/logout', undefined, token.SecretID)).status, 200)
-    assert.equal((await ask('POST', '/v1/acl/logout', undefined, token.SecretID)).status, 403)
+    assert.equal((await send('POST', '/v1/acl/logout', undefined, token.SecretID)).status, 200)
+    assert.equal((await send('POST', '/v1/acl/logout', undefined, token.SecretID)).status, 403)
 
     const now = Math.floor(Date.now() / 1000)
-    const late = { sub: 'web', aud: 'us', iat: now - 900, exp: now - 600 }
-    await refused('keys', await sign(key, late), 500, /token is expired \(exp\)/)
+    const expired = { sub: 'web', aud: 'us', iat: now - 900, exp: now - 600 }
+    await refused('keys', await sign(key, expired), 500, /token is expired \(exp\)/)
     await refused(
       'keys',
       await sign(key, { sub: 'web', aud: 'them' }),
@@ -105,20 +105,20 @@ suite('logging in', { timeout: 200_000 }, () => {
     await refused('nobody', 'nonsense', 403, /auth method "nobody" not found/)
   })
 
-  test('by a token whose key a server tells, also after it has changed', async () => {
+  test('with a JWT whose key comes from a JWKS URL, also after key rotation', async () => {
     await method('served', 'jwt', { JWKSURL: provider.keysUrl, ClaimMappings: { sub: 'name' } })
     const first = provider.keys[0]!
     await login('served', await sign(first, { sub: 'web' }))
-    const asked = provider.asked.length
+    const fetches = provider.asked.length
     await login('served', await sign(first, { sub: 'web' }))
-    assert.equal(provider.asked.length, asked, 'known keys are not asked for')
+    assert.equal(provider.asked.length, fetches, 'cached keys are not fetched again')
     const second = newKey('two')
     await refused('served', await sign(second, { sub: 'web' }), 500, /failed to verify id token signature/)
     provider.keys.push(second)
     await login('served', await sign(second, { sub: 'web' }))
   })
 
-  test('not with a withdrawn key, once the auth method is updated or recreated', async () => {
+  test('fails with a withdrawn key once the auth method is updated or recreated', async () => {
     const Config = { JWKSURL: provider.keysUrl, ClaimMappings: { sub: 'name' } }
     for (const recreate of [false, true]) {
       const withdrawn = newKey(`withdrawn-${recreate}`)
@@ -126,13 +126,13 @@ suite('logging in', { timeout: 200_000 }, () => {
       await method('withdrawn', 'jwt', Config)
       await login('withdrawn', await sign(withdrawn, { sub: 'web' }))
       provider.keys.pop()
-      if (recreate) await ask('DELETE', '/v1/acl/auth-method/withdrawn')
+      if (recreate) await send('DELETE', '/v1/acl/auth-method/withdrawn')
       await method('withdrawn', 'jwt', Config)
       await refused('withdrawn', await sign(withdrawn, { sub: 'web' }), 500, /failed to verify id token signature/)
     }
   })
 
-  test('by a token of a provider that is found by its address', async () => {
+  test('with a JWT from a provider found by OIDC discovery', async () => {
     await method('found', 'jwt', { OIDCDiscoveryURL: provider.url, ClaimMappings: { sub: 'name' } })
     const issuer = provider.keys[0]!
     await login('found', await sign(issuer, { iss: provider.url, sub: 'web' }))
@@ -140,7 +140,7 @@ suite('logging in', { timeout: 200_000 }, () => {
     await refused('found', await sign(newKey('two'), { iss: provider.url }), 500, /unsupported algorithm/)
   })
 
-  test('by the token of a service account', async () => {
+  test('with a Kubernetes service account token', async () => {
     const { host, authority, ownToken, accounts } = kubernetes
     const Config = { Host: host, CACert: authority, ServiceAccountJWT: ownToken }
     await method('cluster', 'kubernetes', Config, '\x24{serviceaccount.namespace}-\x24{serviceaccount.name}')
@@ -154,7 +154,7 @@ suite('logging in', { timeout: 200_000 }, () => {
     await refused('cluster', unknown, 500, /lookup failed: invalid bearer token/)
     await refused('cluster', 'nonsense', 500, /failed to parse and validate JWT/)
     const other = { ...Config, ServiceAccountJWT: web }
-    await ask('PUT', '/v1/acl/auth-method', { Name: 'cluster', Type: 'kubernetes', Config: other })
+    await send('PUT', '/v1/acl/auth-method', { Name: 'cluster', Type: 'kubernetes', Config: other })
     await refused('cluster', web, 500, /Unauthorized/)
   })
 
@@ -167,81 +167,81 @@ suite('logging in', { timeout: 200_000 }, () => {
     ListClaimMappings: { groups: 'groups' },
   })
 
-  test('with a browser, step by step', async () => {
+  test('with the OIDC authorization code flow', async () => {
     await method('sso', 'oidc', { ...oidc(), VerboseOIDCLogging: true })
     provider.claims = { name: 'nobody' }
     provider.info = { name: 'Ada' }
     const RedirectURI = 'https://ui.example?from=consul'
-    const begin = (more: Said = {}) =>
-      ask('POST', '/v1/acl/oidc/auth-url', { AuthMethod: 'sso', RedirectURI, ClientNonce: 'n', ...more }, '')
-    const finish = (more: Said) =>
-      ask('POST', '/v1/acl/oidc/callback', { AuthMethod: 'sso', ClientNonce: 'n', ...more }, '')
-    /** What the provider sends the browser back with. */
+    const begin = (extra: Said = {}) =>
+      send('POST', '/v1/acl/oidc/auth-url', { AuthMethod: 'sso', RedirectURI, ClientNonce: 'n', ...extra }, '')
+    const finish = (extra: Said) =>
+      send('POST', '/v1/acl/oidc/callback', { AuthMethod: 'sso', ClientNonce: 'n', ...extra }, '')
+    /** Returns the parameters of the provider's redirect back to us. */
     const browse = async () => {
       const { AuthURL } = JSON.parse((await begin({ Meta: { from: 'ui' } })).body) as { AuthURL: string }
       const { headers } = await fetch(AuthURL, { redirect: 'manual' })
       const { searchParams } = new URL(headers.get('location')!)
       return { State: searchParams.get('state'), Code: searchParams.get('code') }
     }
-    const back = await browse()
-    const { status, body } = await finish(back)
+    const callback = await browse()
+    const { status, body } = await finish(callback)
     assert.equal(status, 200, body)
     const token = JSON.parse(body) as Token
     assert.deepEqual([token.AuthMethod, token.Description], ['sso', 'token created via OIDC login: {"from":"ui"}'])
     assert.deepEqual(token.ServiceIdentities, [{ ServiceName: 'ada' }])
 
     const failures: [Promise<{ status: number; body: string }>, RegExp][] = [
-      [finish(back), /Expired or missing OAuth state/],
+      [finish(callback), /Expired or missing OAuth state/],
       [finish({ ...(await browse()), ClientNonce: 'another' }), /client nonce/],
       [finish({ ...(await browse()), Code: 'x' }), /Error exchanging oidc code: invalid_grant: no such code/],
       [finish({ ...(await browse()), Code: '' }), /OAuth code parameter not provided/],
       [begin({ RedirectURI: 'https://elsewhere.example/oidc/callback' }), /unauthorized redirect_uri/],
       [begin({ AuthMethod: 'keys' }), /is of type "jwt", not "oidc"/],
-      [ask('POST', '/v1/acl/login', { AuthMethod: 'sso', BearerToken: 'x' }, ''), /incompatible with type "oidc"/],
+      [send('POST', '/v1/acl/login', { AuthMethod: 'sso', BearerToken: 'x' }, ''), /incompatible with type "oidc"/],
     ]
-    for (const [answer, why] of failures) {
-      const { status, body } = await answer
-      assert.deepEqual([status, why.test(body)], [500, true], body)
+    for (const [response, reason] of failures) {
+      const { status, body } = await response
+      assert.deepEqual([status, reason.test(body)], [500, true], body)
     }
     provider.claims = { name: 'Ada', aud: 'another' }
     const foreign = await finish(await browse())
     assert.deepEqual([foreign.status, /audience|"aud"/.test(foreign.body)], [500, true], foreign.body)
   })
 
-  test('by the command line, and out again', async () => {
+  test('with consul login and consul logout', async () => {
     const bearer = join(folder, 'bearer')
     const sink = join(folder, 'new', 'token')
     writeFileSync(bearer, `${await sign(key, { sub: 'web', aud: 'us' })}\n`)
     const args = ['login', '-method=keys', `-token-sink-file=${sink}`, '-meta=a=b']
-    // What the environment has of an older login does not matter.
+    // A token file in the environment from an earlier login is ignored.
     const env = { CONSUL_HTTP_TOKEN_FILE: sink }
     assert.deepEqual(await consul([...args, `-bearer-token-file=${bearer}`], env), { code: 0, stdout: '', stderr: '' })
     assert.equal(statSync(sink).mode & 0o777, 0o600)
-    const self = await ask('GET', '/v1/acl/token/self', undefined, readFileSync(sink, 'utf8'))
+    const self = await send('GET', '/v1/acl/token/self', undefined, readFileSync(sink, 'utf8'))
     assert.equal((JSON.parse(self.body) as Token).Description, 'token created via login: {"a":"b"}')
     assert.deepEqual(await consul(['logout'], env), { code: 0, stdout: '', stderr: '' })
     const again = await consul(['logout'], env)
     assert.deepEqual([again.code, /^Error destroying token: .*403 \(ACL not found\)\n$/.test(again.stderr)], [1, true])
-    // Where no folder can be made, the command must not try for ever.
+    // If the directory cannot be created, the command must not retry forever.
     const nowhere = ['login', '-method=keys', '-token-sink-file=/proc/new/token', `-bearer-token-file=${bearer}`]
     const { code, stderr } = await consul(nowhere)
     assert.deepEqual([code, /^Error writing token to file sink: mkdir \/proc\S*: /.test(stderr)], [1, true], stderr)
     writeFileSync(bearer, 'nonsense')
     const wrong = await consul([...args, `-bearer-token-file=${bearer}`])
     assert.match(wrong.stderr, /^Error logging in: .*500 \(error parsing token: .*three parts\)\n$/)
-    for (const [more, why] of [
+    for (const [extra, reason] of [
       [['login'], "Missing required '-method' flag\n"],
       [['login', '-method=x'], "Missing required '-token-sink-file' flag\n"],
       [args, "Missing required '-bearer-token-file' flag\n"],
       [[...args, 'x'], 'Should have no non-flag arguments.\n'],
       [[...args, `-bearer-token-file=${folder}/no`], `open ${folder}/no: no such file or directory\n`],
     ] as const) {
-      assert.deepEqual(await consul([...more]), { code: 1, stdout: '', stderr: why })
+      assert.deepEqual(await consul([...extra]), { code: 1, stdout: '', stderr: reason })
     }
   })
 
-  test('by the command line and a browser', async () => {
-    // A browser that needs nobody before it, by the names under which systems open theirs.
+  test('with consul login and a browser', async () => {
+    // A headless stand-in for a browser, under the command names that systems use to open one.
     for (const name of ['xdg-open', 'open']) {
       const browse = `#!/bin/sh\nexec "${process.execPath}" -e 'fetch(process.argv[1])' "$1"\n`
       writeFileSync(join(folder, name), browse, { mode: 0o755 })
@@ -254,14 +254,14 @@ suite('logging in', { timeout: 200_000 }, () => {
     const done = await visit()
     assert.deepEqual([done.code, done.stderr], [0, ''])
     assert.match(done.stdout, /^\nComplete the login via your OIDC provider\. .*\n\n {4}http:.*\/authorize\?.*\n\n$/)
-    const self = await ask('GET', '/v1/acl/token/self', undefined, readFileSync(sink, 'utf8'))
+    const self = await send('GET', '/v1/acl/token/self', undefined, readFileSync(sink, 'utf8'))
     assert.deepEqual((JSON.parse(self.body) as Token).ServiceIdentities, [{ ServiceName: 'ada' }])
     provider.refuses = true
     const refusal = await visit()
     assert.deepEqual([refusal.code, refusal.stderr], [1, 'Error logging in: access_denied: not today\n'])
   })
 
-  test('no secret comes into the log', async () => {
+  test('no secret appears in the log', async () => {
     const logged = agent.output()
     assert.match(logged, /\/v1\/acl\/login/)
     assert.match(logged, /OIDC provider response: claims=.*Ada/)

@@ -1,4 +1,4 @@
-/** A client agent under default deny: which token its sidecars use, and what it logs about refusals. */
+/** A client agent under default deny: which token its sidecars use, and what it logs about denied registrations. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { type SecuredAgent, secured } from '../../support/secured.ts'

@@ -74,7 +74,7 @@ suite('revocation', { timeout: 240_000 }, () => {
           `/v1/agent/connect/ca/leaf/web?${FAR_INDEX}`,
           `/v1/kv/a?${FAR_INDEX}`,
           '/debug/pprof/allocs?seconds=3600',
-          // Lists are filtered, not refused, for a token without rules.
+          // For a token without rules, lists are filtered instead of denied.
           ...(revoke === 'delete'
             ? [
                 '/v1/event/list?index=1&wait=10m',
@@ -101,7 +101,7 @@ suite('revocation', { timeout: 240_000 }, () => {
     }
   }
 
-  test('a stream goes on while its token changes but keeps the permission', async () => {
+  test('a stream stays open if its token changes but keeps the permission', async () => {
     const client = agents.get('client')!
     const token = await server.must<{ AccessorID: string; SecretID: string }>('PUT', '/v1/acl/token', {
       Policies: [{ Name: 'global-management' }],

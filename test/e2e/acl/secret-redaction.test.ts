@@ -1,7 +1,7 @@
 /**
- * An agent is given secrets in every way that there is, and uses them on every path. None may then stand in anything that
- * people read or pass on: its log at its finest, the streams of it, what it tells of itself, metrics, the archive of
- * `consul debug`, the audit log.
+ * Gives an agent secrets in every supported way and uses them on every code path. None of them may then appear in any
+ * output that people read or share: the trace log, log streams, `/v1/agent/self`, metrics, the `consul debug` archive
+ * or the audit log.
  */
 import assert from 'node:assert/strict'
 import { randomBytes, randomUUID } from 'node:crypto'
@@ -12,27 +12,27 @@ import { after, before, suite, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { type AgentProcess, runCommand, startAgentProcess } from '../../support/process.ts'
 
-const own = () => `s3cret-${randomBytes(6).toString('hex')}`
+const randomSecret = () => `s3cret-${randomBytes(6).toString('hex')}`
 const key = () => randomBytes(32).toString('base64')
 
-/** By where they are put. */
+/** Named after where they are used. */
 const SECRETS = {
   management: randomUUID(),
   agent: randomUUID(),
-  recovery: own(),
-  byFlag: own(),
+  recovery: randomSecret(),
+  byFlag: randomSecret(),
   gossip: key(),
   newGossip: key(),
   ofService: randomUUID(),
   ofWatch: randomUUID(),
-  inHeader: own(),
-  inUrl: own(),
-  inJoin: own(),
+  inHeader: randomSecret(),
+  inUrl: randomSecret(),
+  inJoin: randomSecret(),
   ofQuery: randomUUID(),
   made: randomUUID(),
   setLater: randomUUID(),
   unknown: randomUUID(),
-  unknownWord: own(),
+  unknownWord: randomSecret(),
 }
 
 function settings(folder: string): object {
@@ -78,7 +78,7 @@ suite('secrets', { timeout: 120_000 }, () => {
   })
 
   const as = (token: string) => ({ 'X-Consul-Token': token })
-  const ask = (method: string, path: string, body?: object | string, headers = as(SECRETS.management)) =>
+  const send = (method: string, path: string, body?: object | string, headers = as(SECRETS.management)) =>
     agent.http(method, path, typeof body === 'object' ? JSON.stringify(body) : body, headers)
 
   async function follow(path: string): Promise<void> {
@@ -94,46 +94,46 @@ suite('secrets', { timeout: 120_000 }, () => {
     const Policies = [{ Name: 'global-management' }]
     for (const name of ['made', 'ofQuery', 'ofService', 'ofWatch', 'agent', 'setLater'] as const) {
       const token = { SecretID: SECRETS[name], Policies }
-      assert.equal((await ask('PUT', '/v1/acl/token', token)).status, 200, name)
+      assert.equal((await send('PUT', '/v1/acl/token', token)).status, 200, name)
     }
-    const { AccessorID } = JSON.parse((await ask('GET', '/v1/acl/token/self', undefined, as(SECRETS.made))).body)
-    await ask('GET', `/v1/acl/token/${AccessorID}?expanded`)
-    await ask('PUT', `/v1/acl/token/${AccessorID}`, { AccessorID, SecretID: SECRETS.made, Policies })
-    await ask('PUT', '/v1/acl/bootstrap', { BootstrapSecret: SECRETS.unknown })
-    await ask('PUT', '/v1/agent/token/agent', { Token: SECRETS.setLater })
+    const { AccessorID } = JSON.parse((await send('GET', '/v1/acl/token/self', undefined, as(SECRETS.made))).body)
+    await send('GET', `/v1/acl/token/${AccessorID}?expanded`)
+    await send('PUT', `/v1/acl/token/${AccessorID}`, { AccessorID, SecretID: SECRETS.made, Policies })
+    await send('PUT', '/v1/acl/bootstrap', { BootstrapSecret: SECRETS.unknown })
+    await send('PUT', '/v1/agent/token/agent', { Token: SECRETS.setLater })
     const Service = { Name: 'api', Token: SECRETS.made, Check: { TTL: '1m' } }
-    const registered = await ask('PUT', `/v1/agent/service/register?token=${SECRETS.made}`, Service)
+    const registered = await send('PUT', `/v1/agent/service/register?token=${SECRETS.made}`, Service)
     assert.equal(registered.status, 200, registered.body)
     const query = { Name: 'q', Token: SECRETS.ofQuery, Service: { Service: 'web' } }
-    assert.equal((await ask('POST', '/v1/query', query)).status, 200)
-    await ask('GET', '/v1/query/q/execute')
+    assert.equal((await send('POST', '/v1/query', query)).status, 200)
+    await send('GET', '/v1/query/q/execute')
     for (const Key of [SECRETS.newGossip, SECRETS.gossip]) {
-      await ask('POST', '/v1/operator/keyring', { Key })
-      await ask('PUT', '/v1/operator/keyring', { Key })
+      await send('POST', '/v1/operator/keyring', { Key })
+      await send('PUT', '/v1/operator/keyring', { Key })
     }
-    await ask('DELETE', '/v1/operator/keyring', { Key: SECRETS.newGossip })
+    await send('DELETE', '/v1/operator/keyring', { Key: SECRETS.newGossip })
     for (const token of Object.values(SECRETS)) {
       for (const path of ['/v1/kv/a', '/v1/catalog/nodes', '/v1/health/service/web', '/v1/agent/self', '/v1/nothing']) {
         const escaped = encodeURIComponent(token)
-        await ask('GET', `${path}?token=${escaped}`, undefined, {} as never)
-        await ask('GET', path, undefined, as(token))
-        await ask('GET', path, undefined, { Authorization: `Bearer ${token}` } as never)
+        await send('GET', `${path}?token=${escaped}`, undefined, {} as never)
+        await send('GET', path, undefined, as(token))
+        await send('GET', path, undefined, { Authorization: `Bearer ${token}` } as never)
       }
-      for (const path of ['info', 'destroy', 'clone', 'update']) await ask('PUT', `/v1/acl/${path}/${token}`)
-      await ask('GET', `/v1/acl/info/${token}`)
+      for (const path of ['info', 'destroy', 'clone', 'update']) await send('PUT', `/v1/acl/${path}/${token}`)
+      await send('GET', `/v1/acl/info/${token}`)
       if (token !== SECRETS.unknown && token !== SECRETS.unknownWord) {
-        await ask('GET', `/v1/acl/token/${token}`)
-        await ask('PUT', `/v1/kv/by/mistake/${token}`, 'v')
+        await send('GET', `/v1/acl/token/${token}`)
+        await send('PUT', `/v1/kv/by/mistake/${token}`, 'v')
       }
     }
-    await ask('PUT', '/v1/txn', [{ KV: { Verb: 'set', Key: 'k', Value: 'dg==' } }])
-    await ask('PUT', '/v1/event/fire/e', 'x')
-    await ask('POST', '/v1/acl/login', { AuthMethod: 'none', BearerToken: SECRETS.unknownWord })
-    await ask('PUT', '/v1/agent/reload')
-    await ask('POST', '/v1/acl/logout', undefined, as(SECRETS.made))
+    await send('PUT', '/v1/txn', [{ KV: { Verb: 'set', Key: 'k', Value: 'dg==' } }])
+    await send('PUT', '/v1/event/fire/e', 'x')
+    await send('POST', '/v1/acl/login', { AuthMethod: 'none', BearerToken: SECRETS.unknownWord })
+    await send('PUT', '/v1/agent/reload')
+    await send('POST', '/v1/acl/logout', undefined, as(SECRETS.made))
   }
 
-  test('are in nothing that an agent writes or tells', async () => {
+  test('appear in no log, response or debug archive', async () => {
     await follow('/v1/agent/monitor?loglevel=trace')
     await follow('/v1/agent/monitor?loglevel=trace&logjson')
     await useThemAll()
@@ -145,7 +145,7 @@ suite('secrets', { timeout: 120_000 }, () => {
     }
     const { code, stdout, stderr } = await runCommand(debug, { env })
     assert.equal(code, 0, stderr)
-    const told: [string, string][] = [
+    const outputs: [string, string][] = [
       ['output', agent.output()],
       ['debug', stdout + stderr],
       ...streams.map((text): [string, string] => ['monitor', text]),
@@ -158,12 +158,12 @@ suite('secrets', { timeout: 120_000 }, () => {
       '/v1/agent/metrics?format=prometheus',
       '/v1/agent/host',
     ]) {
-      told.push([path, (await ask('GET', path)).body])
+      outputs.push([path, (await send('GET', path)).body])
     }
-    const cmdline = await ask('GET', '/debug/pprof/cmdline')
+    const cmdline = await send('GET', '/debug/pprof/cmdline')
     assert.match(cmdline.body, /-log-level=trace/)
-    told.push(['cmdline', cmdline.body])
-    const found = told.flatMap(([where, text]) => {
+    outputs.push(['cmdline', cmdline.body])
+    const found = outputs.flatMap(([where, text]) => {
       assert.ok(text.length > 0, where)
       return Object.entries(SECRETS).flatMap(([name, secret]) =>
         [secret, encodeURIComponent(secret)].flatMap((form) => {

@@ -1,7 +1,7 @@
 /**
- * Nobody is answered with what another token may see. Answers are kept, encoded and compressed ones too, reads that wait are
- * woken together and share what they find: so the same is asked by several tokens at the same time, in every way in which
- * one can ask, and each must see what it alone may.
+ * No response may contain data that only another token can read. Responses are cached, also in encoded and compressed
+ * form, and blocking queries that wake together share their result. So several tokens send the same request
+ * concurrently, in every supported mode, and each must see only its own data.
  */
 import assert from 'node:assert/strict'
 import { request } from 'node:http'
@@ -12,17 +12,17 @@ import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 
 const MANAGEMENT = '11111111-1111-4111-8111-111111111111'
 const NAMES = ['alpha', 'beta'] as const
-/** Who may see what; whoever shows no token sees nothing. */
-const ASKERS: Record<string, readonly string[]> = {
+/** The names that each token may see. Requests without a token see nothing. */
+const VISIBLE_NAMES: Record<string, readonly string[]> = {
   '22222222-2222-4222-8222-00000000000a': ['alpha'],
   '22222222-2222-4222-8222-00000000000b': ['beta'],
-  // With the same rights as another.
+  // Has the same permissions as the previous token.
   '22222222-2222-4222-8222-00000000000c': ['beta'],
   [MANAGEMENT]: NAMES,
   '': [],
 }
 
-/** All that lists or tells something of both names. */
+/** Endpoints whose responses can contain both names. */
 const LISTS = [
   ...['catalog/nodes', 'catalog/services', 'catalog/service/shared', 'health/state/any', 'health/service/shared'],
   ...['health/checks/shared', 'kv/?recurse', 'kv/?keys', 'session/list', 'query', 'connect/intentions'],
@@ -35,8 +35,8 @@ const LISTS = [
   ],
   ...['event/list', 'agent/services', 'agent/checks'],
 ].map((path) => `/v1/${path}`)
-/** Of those, the ones that can wait for a change of the catalog. */
-const WAITING = LISTS.slice(0, 6)
+/** The subset that blocks on catalog changes. */
+const BLOCKING = LISTS.slice(0, 6)
 const CACHED = [
   '/v1/catalog/services',
   '/v1/catalog/service/shared',
@@ -46,7 +46,7 @@ const CACHED = [
 
 function rulesFor(name: string): string {
   const kinds = ['event', 'key', 'node', 'query', 'session']
-  // The service that both nodes have in common is everybody's; of its instances each sees those of its node.
+  // Every token may read the service that both nodes share, but sees only the instances on its own node.
   const shared = 'service "shared" { policy = "read" }\nquery "shared" { policy = "read" }'
   const service = `service_prefix "${name}" { policy = "read" intentions = "read" }`
   return [...kinds.map((kind) => `${kind}_prefix "${name}" { policy = "read" }`), service, shared].join('\n')
@@ -54,13 +54,13 @@ function rulesFor(name: string): string {
 
 const seenIn = (body: string) => NAMES.filter((name) => body.includes(name))
 
-suite('answers to several tokens', () => {
+suite('responses for different tokens', () => {
   let agent: AgentProcess
 
   async function manage(method: string, path: string, body: unknown): Promise<void> {
     const text = typeof body === 'string' ? body : JSON.stringify(body)
-    const answer = await agent.http(method, path, text, { 'X-Consul-Token': MANAGEMENT })
-    assert.equal(answer.status, 200, `${method} ${path}: ${answer.body}`)
+    const response = await agent.http(method, path, text, { 'X-Consul-Token': MANAGEMENT })
+    assert.equal(response.status, 200, `${method} ${path}: ${response.body}`)
   }
 
   function change(port: number): Promise<void>[] {
@@ -72,12 +72,12 @@ suite('answers to several tokens', () => {
   }
 
   before(async () => {
-    const own = `tokens { initial_management = "${MANAGEMENT}" agent = "${MANAGEMENT}" }`
-    const acl = `-hcl=acl { enabled = true default_policy = "deny" ${own} }`
+    const agentTokens = `tokens { initial_management = "${MANAGEMENT}" agent = "${MANAGEMENT}" }`
+    const acl = `-hcl=acl { enabled = true default_policy = "deny" ${agentTokens} }`
     agent = await startAgentProcess(['-dev', '-node=x', '-log-level=err', acl], { token: MANAGEMENT })
     for (const Name of NAMES) await manage('PUT', '/v1/acl/policy', { Name, Rules: rulesFor(Name) })
-    for (const [SecretID, [name, more]] of Object.entries(ASKERS)) {
-      if (name === undefined || more !== undefined) continue
+    for (const [SecretID, [name, extra]] of Object.entries(VISIBLE_NAMES)) {
+      if (name === undefined || extra !== undefined) continue
       await manage('PUT', '/v1/acl/token', { SecretID, Policies: [{ Name: name }] })
     }
     await Promise.all(change(1))
@@ -94,46 +94,46 @@ suite('answers to several tokens', () => {
       })
     }
     await manage('POST', '/v1/query', { Name: 'shared', Service: { Service: 'shared' } })
-    const placed = async () => {
+    const hasCoordinates = async () => {
       const { body } = await agent.http('GET', '/v1/coordinate/nodes', undefined, { 'X-Consul-Token': MANAGEMENT })
       return seenIn(body).length === NAMES.length
     }
-    while (!(await placed())) await delay(20)
+    while (!(await hasCoordinates())) await delay(20)
   })
   after(() => agent.kill())
 
-  /** All at the same time, each several times. */
-  async function askAll(path: string, headers: Record<string, string> = {}): Promise<void> {
-    const askers = Object.entries(ASKERS).flatMap((asker) => [asker, asker, asker])
+  /** Sends the request concurrently, several times per token. */
+  async function checkAll(path: string, headers: Record<string, string> = {}): Promise<void> {
+    const clients = Object.entries(VISIBLE_NAMES).flatMap((client) => [client, client, client])
     await Promise.all(
-      askers.map(async ([token, names]) => {
-        const answer = await ask(agent.ports.http, path, {
+      clients.map(async ([token, names]) => {
+        const response = await get(agent.ports.http, path, {
           ...headers,
           ...(token !== '' && { 'X-Consul-Token': token }),
         })
-        assert.deepEqual(seenIn(answer), names, `${path} by ${token || 'nobody'}: ${answer}`)
+        assert.deepEqual(seenIn(response), names, `${path} by ${token || 'nobody'}: ${response}`)
       }),
     )
   }
 
-  test('are told apart, also when compressed, laid out, stale or asked for again', async () => {
+  test('are isolated, also when compressed, pretty-printed, stale or repeated', async () => {
     for (const path of LISTS) {
       const mark = path.includes('?') ? '&' : '?'
-      for (const more of ['', 'stale', 'pretty=false', 'consistent']) {
-        await askAll(more === '' ? path : path + mark + more)
-        await askAll(more === '' ? path : path + mark + more, { 'Accept-Encoding': 'gzip' })
+      for (const extra of ['', 'stale', 'pretty=false', 'consistent']) {
+        await checkAll(extra === '' ? path : path + mark + extra)
+        await checkAll(extra === '' ? path : path + mark + extra, { 'Accept-Encoding': 'gzip' })
       }
     }
   })
 
-  test('are told apart by the cache', async () => {
-    for (const path of [...CACHED, ...CACHED]) await askAll(`${path}?cached`)
+  test('are isolated in the agent cache', async () => {
+    for (const path of [...CACHED, ...CACHED]) await checkAll(`${path}?cached`)
   })
 
-  test('are told apart when a change wakes them all', async () => {
-    for (const path of WAITING) {
+  test('are isolated when one change wakes all blocking queries', async () => {
+    for (const path of BLOCKING) {
       const { headers } = await agent.http('GET', path, undefined, { 'X-Consul-Token': MANAGEMENT })
-      const waiting = askAll(`${path}?index=${headers['x-consul-index']}&wait=10s`)
+      const waiting = checkAll(`${path}?index=${headers['x-consul-index']}&wait=10s`)
       await delay(50)
       await Promise.all(change(path.length))
       await manage('PUT', '/v1/catalog/register', { Node: 'third', Address: `10.1.1.${path.length}` })
@@ -141,9 +141,9 @@ suite('answers to several tokens', () => {
     }
   })
 
-  test('are told apart as streams of events', async () => {
-    for (const path of WAITING) {
-      const streams = Object.entries(ASKERS).map(([token, names]) => ({
+  test('are isolated in event streams', async () => {
+    for (const path of BLOCKING) {
+      const streams = Object.entries(VISIBLE_NAMES).map(([token, names]) => ({
         names,
         ...follow(agent.ports.http, path, token),
       }))
@@ -160,15 +160,15 @@ suite('answers to several tokens', () => {
   })
 })
 
-function ask(port: number, path: string, headers: Record<string, string>): Promise<string> {
+function get(port: number, path: string, headers: Record<string, string>): Promise<string> {
   return new Promise((done, fail) => {
     const call = request({ host: '127.0.0.1', port, path, headers, agent: false }, (response) => {
       const chunks: Buffer[] = []
       response.on('data', (chunk: Buffer) => chunks.push(chunk))
       response.on('end', () => {
         const bytes = Buffer.concat(chunks)
-        const isPressed = response.headers['content-encoding'] === 'gzip' && bytes.length > 0
-        done((isPressed ? gunzipSync(bytes) : bytes).toString())
+        const isGzip = response.headers['content-encoding'] === 'gzip' && bytes.length > 0
+        done((isGzip ? gunzipSync(bytes) : bytes).toString())
       })
     })
     call.on('error', fail)
@@ -176,7 +176,7 @@ function ask(port: number, path: string, headers: Record<string, string>): Promi
   })
 }
 
-/** A stream of events, one at a time. */
+/** Opens a server-sent event stream and returns its events one at a time. */
 function follow(port: number, path: string, token: string): { next(): Promise<string>; end(): void } {
   const events: string[] = []
   let text = ''

@@ -1,11 +1,11 @@
-/** `config_entries { bootstrap = [...] }`: written once by the first leader, and then left to those who change them. */
+/** `config_entries { bootstrap = [...] }`: the first leader writes them once, and later changes are not overwritten. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startCluster } from '../../support/servers.ts'
 
 const Datacenter = 'dc1'
 
-test('configured entries are there from the start, and a restart changes none of them', {
+test('bootstrap entries exist from the start, and a restart does not overwrite them', {
   timeout: 180_000,
 }, async () => {
   const settings = {

@@ -1,4 +1,7 @@
-/** A client agent's answers about health that come of a stream of changes: the same as its server's, and told as such. */
+/**
+ * Health queries that a client agent serves from the streaming backend match the server's responses and report their
+ * backend.
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,17 +11,17 @@ import type { Agent } from '../../../src/index.ts'
 import { startAgent } from '../../support/checked-agent.ts'
 import { freePorts, httpRequest } from '../../support/process.ts'
 
-suite('health of services through a client agent', { timeout: 120_000 }, () => {
+suite('service health through a client agent', { timeout: 120_000 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-client-streams-'))
   let server: Agent
   let client: Agent
   let lan = ''
 
-  async function startClient(more: Record<string, unknown> = {}): Promise<Agent> {
-    const name = `client-${Object.keys(more).join('')}`
+  async function startClient(extra: Record<string, unknown> = {}): Promise<Agent> {
+    const name = `client-${Object.keys(extra).join('')}`
     const ports = { http: 0, dns: -1, serf_lan: 0 }
-    const own = { node_name: name, bind_addr: '127.0.0.1', data_dir: join(folder, name), ports, start_join: [lan] }
-    const agent = await startAgent({ config: { ...own, ...more } })
+    const base = { node_name: name, bind_addr: '127.0.0.1', data_dir: join(folder, name), ports, start_join: [lan] }
+    const agent = await startAgent({ config: { ...base, ...extra } })
     await agent.ready
     return agent
   }
@@ -37,7 +40,7 @@ suite('health of services through a client agent', { timeout: 120_000 }, () => {
     rmSync(folder, { recursive: true, force: true })
   })
 
-  const ask = (agent: Agent, path: string) => httpRequest(Number(new URL(agent.http).port), 'GET', `/v1/${path}`)
+  const get = (agent: Agent, path: string) => httpRequest(Number(new URL(agent.http).port), 'GET', `/v1/${path}`)
   const put = async (path: string, body: unknown) => {
     const { status, body: text } = await httpRequest(
       Number(new URL(server.http).port),
@@ -47,9 +50,9 @@ suite('health of services through a client agent', { timeout: 120_000 }, () => {
     )
     assert.equal(status, 200, text)
   }
-  const backend = ({ headers }: Awaited<ReturnType<typeof ask>>) => headers['x-consul-query-backend']
+  const backend = ({ headers }: Awaited<ReturnType<typeof get>>) => headers['x-consul-query-backend']
 
-  test('is what the server says, whatever of it is asked for', async () => {
+  test("matches the server's response for every kind of query", async () => {
     const full = {
       ...{ Node: 'Full', Address: '10.0.0.1', NodeMeta: { rack: '1' }, TaggedAddresses: { wan: '1.2.3.4' } },
       Service: {
@@ -78,7 +81,7 @@ suite('health of services through a client agent', { timeout: 120_000 }, () => {
       Proxy: { DestinationServiceName: 'web', Config: { a: 1 } },
     }
     for (const body of [full, bare, { ...bare, Service: proxy }]) await put('catalog/register', body)
-    const questions = [
+    const queries = [
       'service/web',
       'service/WEB',
       'service/web?tag=a',
@@ -86,59 +89,59 @@ suite('health of services through a client agent', { timeout: 120_000 }, () => {
       'connect/web',
       'service/none',
     ]
-    questions.push(
+    queries.push(
       'service/web?passing',
       'service/web?node-meta=rack:1',
       `service/web?filter=${encodeURIComponent('Service.Port == 80')}`,
     )
-    for (const question of questions) {
-      const path = `health/${question}${question.includes('?') ? '&' : '?'}`
-      const plain = await ask(server, path)
-      const streamed = await ask(client, `${path}index=1&wait=1ms`)
-      assert.deepEqual(JSON.parse(streamed.body), JSON.parse(plain.body), question)
-      assert.equal(streamed.headers['x-consul-index'], plain.headers['x-consul-index'], question)
-      assert.equal(backend(streamed), 'streaming', question)
-      assert.equal(backend(await ask(client, path)), 'blocking-query')
-      await ask(client, `${path}cached`)
-      const hit = await ask(client, `${path}cached`)
+    for (const query of queries) {
+      const path = `health/${query}${query.includes('?') ? '&' : '?'}`
+      const plain = await get(server, path)
+      const streamed = await get(client, `${path}index=1&wait=1ms`)
+      assert.deepEqual(JSON.parse(streamed.body), JSON.parse(plain.body), query)
+      assert.equal(streamed.headers['x-consul-index'], plain.headers['x-consul-index'], query)
+      assert.equal(backend(streamed), 'streaming', query)
+      assert.equal(backend(await get(client, path)), 'blocking-query')
+      await get(client, `${path}cached`)
+      const hit = await get(client, `${path}cached`)
       assert.deepEqual([hit.headers['x-cache'], hit.headers.age], ['HIT', '0'])
       assert.equal(backend(hit), 'streaming')
       assert.equal(hit.body, streamed.body)
     }
   })
 
-  test('wakes whoever waits, each of many by one stream', async () => {
-    const { headers } = await ask(client, 'health/service/many?index=1&wait=1ms')
+  test('wakes many blocking queries from one stream', async () => {
+    const { headers } = await get(client, 'health/service/many?index=1&wait=1ms')
     const watching = Array.from({ length: 50 }, () =>
-      ask(client, `health/service/many?index=${headers['x-consul-index']}&wait=60s`),
+      get(client, `health/service/many?index=${headers['x-consul-index']}&wait=60s`),
     )
     await put('catalog/register', { Node: 'm', Address: '10.0.0.3', Service: { Service: 'many' } })
     for (const { body } of await Promise.all(watching)) assert.equal((JSON.parse(body) as unknown[]).length, 1)
   })
 
-  test('is asked for by blocking queries where use_streaming_backend is off, and where the servers order it', async () => {
+  test('uses blocking queries if use_streaming_backend is off or the query needs the servers', async () => {
     for (const path of ['health/service/web?near=_agent', 'health/ingress/web?', 'health/service/web?consistent']) {
-      assert.equal(backend(await ask(client, `${path}&index=1&wait=1ms`)), 'blocking-query', path)
+      assert.equal(backend(await get(client, `${path}&index=1&wait=1ms`)), 'blocking-query', path)
     }
     const other = await startClient({ use_streaming_backend: false })
-    const { body } = await ask(server, 'health/service/web')
-    const answer = await ask(other, 'health/service/web?index=1')
-    assert.deepEqual(JSON.parse(answer.body), JSON.parse(body))
-    assert.equal(backend(answer), 'blocking-query')
+    const { body } = await get(server, 'health/service/web')
+    const response = await get(other, 'health/service/web?index=1')
+    assert.deepEqual(JSON.parse(response.body), JSON.parse(body))
+    assert.equal(backend(response), 'blocking-query')
     await other.stop()
   })
 
-  test('is told on from the cache once the server is gone, with its age; who waits for news is told that there is none', async () => {
+  test('serves cached results with their age when the server is down, and fails blocking queries', async () => {
     const path = 'health/service/web'
-    const { body, headers } = await ask(client, `${path}?cached`)
-    const waiting = ask(client, `${path}?index=${headers['x-consul-index']}&wait=60s`)
+    const { body, headers } = await get(client, `${path}?cached`)
+    const waiting = get(client, `${path}?index=${headers['x-consul-index']}&wait=60s`)
     await server.stop()
     assert.equal((await waiting).status, 500)
     for (;;) {
-      const kept = await ask(client, `${path}?cached`)
-      assert.equal(kept.body, body)
-      assert.equal(kept.headers['x-cache'], 'HIT')
-      if (Number(kept.headers.age) > 0) break
+      const cached = await get(client, `${path}?cached`)
+      assert.equal(cached.body, body)
+      assert.equal(cached.headers['x-cache'], 'HIT')
+      if (Number(cached.headers.age) > 0) break
       await new Promise((done) => setTimeout(done, 100))
     }
   })

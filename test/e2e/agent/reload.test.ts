@@ -1,6 +1,6 @@
 /**
- * Agents as processes that take up changed configuration: by signal, by HTTP, under load; maintenance that outlives a
- * restart; watches of the configuration; the log in a file. The reload itself runs on the real Consul, too.
+ * Configuration reloads of agent processes: by signal, by HTTP and under load. Also covers maintenance mode across
+ * restarts, configured watches and log files. The reload suite runs against Consul too.
  */
 
 import assert from 'node:assert/strict'
@@ -28,7 +28,7 @@ const names = async (agent: AgentProcess) => Object.keys(await json(agent, '/v1/
 
 for (const [what, command] of [
   ['Proconsul', CONSUL],
-  ['the real Consul', real],
+  ['Consul', real],
 ] as const) {
   suite(`reload of ${what}`, {
     skip: command !== CONSUL && NO_CONSUL_1_16,
@@ -49,7 +49,7 @@ for (const [what, command] of [
       rmSync(folder, { recursive: true, force: true })
     })
 
-    test('services come, change and go; a check that stays keeps its status', async () => {
+    test('adds, changes and removes services; an unchanged check keeps its status', async () => {
       assert.deepEqual(await names(agent), ['a'])
       assert.equal((await agent.http('PUT', '/v1/agent/check/pass/service:a')).status, 200)
       write('b.json', '{"services": [{"name": "b", "port": 2}, {"name": "c", "port": 3}]}')
@@ -58,14 +58,14 @@ for (const [what, command] of [
       assert.equal((await json(agent, '/v1/agent/checks'))['service:a'].Status, 'passing')
       write('b.json', '{"services": [{"name": "b", "port": 4}]}')
       agent.child.kill('SIGHUP')
-      // One after the other.
+      // The changes are applied one at a time.
       await until(
         () => json(agent, '/v1/agent/services'),
         (found) => found.c === undefined && found.b?.Port === 4,
       )
     })
 
-    test('what is wrong is told, and changes nothing', async () => {
+    test('an invalid configuration is reported and changes nothing', async () => {
       write('z.hcl', 'service { name = "d" prot = 1 }')
       const { status, body } = await agent.http('PUT', '/v1/agent/reload')
       assert.equal(status, 500)
@@ -77,9 +77,9 @@ for (const [what, command] of [
       rmSync(join(folder, 'z.hcl'))
     })
 
-    // The real one may leave it to the next comparison, a minute or two later.
-    const late = command !== CONSUL && 'only ours does so at once, always'
-    test('node meta reaches the catalog', { skip: late }, async () => {
+    // Consul may leave it to the next full sync, a minute or two later.
+    const skip = command !== CONSUL && 'only Proconsul always syncs immediately'
+    test('node meta reaches the catalog', { skip }, async () => {
       write('m.json', '{"node_meta": {"k": "w"}}')
       await agent.http('PUT', '/v1/agent/reload')
       await until(
@@ -88,7 +88,7 @@ for (const [what, command] of [
       )
     })
 
-    test('a leader writes the configuration entries that are new, and changes none', async () => {
+    test('the leader writes new bootstrap config entries and keeps existing ones', async () => {
       const kind = 'service-defaults'
       await agent.http('PUT', '/v1/config', JSON.stringify({ Kind: kind, Name: 'old', Protocol: 'tcp' }))
       const bootstrap = ['old', 'new'].map((name) => ({ kind, name, protocol: 'http' }))
@@ -98,7 +98,7 @@ for (const [what, command] of [
       assert.deepEqual([await protocol('old'), await protocol('new')], ['tcp', 'http'])
     })
 
-    test('node meta is told by the agent', async () => {
+    test('the agent reports the new node meta', async () => {
       write('n.json', '{"node_meta": {"k": "x"}}')
       await agent.http('PUT', '/v1/agent/reload')
       const { Meta, DebugConfig } = await json(agent, '/v1/agent/self')
@@ -107,9 +107,9 @@ for (const [what, command] of [
       assert.deepEqual([k, segment], ['x', ''])
     })
 
-    test('it shows what it has measured when it is told to', async () => {
+    test('SIGUSR1 dumps the metrics', async () => {
       const end = Date.now() + WAIT_MS
-      // There is something to show once the first interval is over.
+      // Metrics are available only after the first interval.
       for (let shown = false; !shown && Date.now() < end; ) {
         agent.child.kill('SIGUSR1')
         await new Promise((done) => setTimeout(done, 200))
@@ -119,10 +119,10 @@ for (const [what, command] of [
       assert.deepEqual(await names(agent), ['a', 'b'])
     })
 
-    test('the log stands in the file that was named', async () => {
+    test('the log is written to the configured file', async () => {
       const files = readdirSync(join(folder, 'log'))
       assert.match(files.join(' '), /^agent\.log$/)
-      // It may be written after the answers that go with it.
+      // Log lines may be written after their responses.
       await until(
         () => readFileSync(join(folder, 'log', files[0]!), 'utf8'),
         (text) => /^\d{4}-.*\[INFO\] {2}agent/m.test(text),
@@ -131,7 +131,7 @@ for (const [what, command] of [
   })
 }
 
-suite('an agent on disk', () => {
+suite('an agent with a data directory', () => {
   let folder = ''
   let agent: AgentProcess | undefined
   const start = async () => {
@@ -148,7 +148,7 @@ suite('an agent on disk', () => {
     rmSync(folder, { recursive: true, force: true })
   })
 
-  test('maintenance outlives a restart, and files win over what was registered', async () => {
+  test('maintenance mode survives a restart, and configuration files override API registrations', async () => {
     const first = await start()
     assert.equal(readFileSync(join(folder, 'pid'), 'utf8'), String(first.child.pid))
     await first.http('PUT', '/v1/agent/service/register', '{"Name": "api", "Port": 1}')
@@ -165,7 +165,7 @@ suite('an agent on disk', () => {
     assert.equal((await json(second, '/v1/agent/checks'))['_service_maintenance:api'].Notes, 'why')
   })
 
-  test('watches run a program at each change, and begin anew with a reload', async () => {
+  test('watches run a program on each change, and restart on reload', async () => {
     const out = join(folder, 'out')
     const watch = (key: string) => ({
       type: 'key',
@@ -192,7 +192,7 @@ suite('an agent on disk', () => {
     )
   })
 
-  test('reloads and requests at once', async () => {
+  test('handles concurrent reloads and requests', async () => {
     const many = Array.from({ length: 200 }, (_, i) => ({ name: `s${i}`, port: i + 1, check: { ttl: '10m' } }))
     writeFileSync(join(folder, 'conf/w.json'), '{}')
     const work = Array.from({ length: 6 }, async (_, round) => {

@@ -1,4 +1,4 @@
-/** User events and membership over HTTP, on an agent in this process. */
+/** User events and membership over HTTP, on an in-process agent. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import type { Agent } from '../../../src/testing.ts'
@@ -11,13 +11,13 @@ interface UserEvent {
   LTime: number
 }
 
-/** In dev mode a third of a second of silence is a death: too little on a busy machine. */
-const PATIENT = { probe_interval: '500ms', probe_timeout: '500ms', suspicion_mult: 8 }
+/** Dev mode declares a node dead after a third of a second of silence, which is too short on a busy machine. */
+const RELAXED_GOSSIP = { probe_interval: '500ms', probe_timeout: '500ms', suspicion_mult: 8 }
 
 suite('events and members over HTTP', () => {
   let agent: Agent
   before(async () => {
-    agent = await startTestAgent({ config: { node_name: 'x', gossip_lan: PATIENT } })
+    agent = await startTestAgent({ config: { node_name: 'x', gossip_lan: RELAXED_GOSSIP } })
   })
   after(() => agent.stop())
 
@@ -27,7 +27,7 @@ suite('events and members over HTTP', () => {
     return { index: response.headers.get('x-consul-index')!, events: (await response.json()) as UserEvent[] }
   }
 
-  test('what is fired is listed, and wakes those who wait; the index says which was the last', async () => {
+  test('a fired event is listed and wakes blocking queries; the index identifies the last event', async () => {
     assert.deepEqual(await list(), { index: '1', events: [] })
     const waiting = list('?index=1&wait=60s')
     const fired = (await (await put('/v1/event/fire/deploy?node=^x$', 'v2')).json()) as UserEvent
@@ -37,7 +37,7 @@ suite('events and members over HTTP', () => {
     const hex = fired.ID.replaceAll('-', '')
     assert.equal(woken.index, String(BigInt(`0x${hex.slice(0, 16)}`) ^ BigInt(`0x${hex.slice(16)}`)))
 
-    // One that is not meant for this node is nobody's news here, and a name asks for its own events alone.
+    // An event filtered to another node is not listed, and `name` selects only matching events.
     await put('/v1/event/fire/elsewhere?node=^y$')
     await put('/v1/event/fire/other')
     assert.deepEqual(
@@ -49,8 +49,8 @@ suite('events and members over HTTP', () => {
     assert.deepEqual(await list(`?name=deploy&index=${woken.index}&wait=1ms`), named)
   })
 
-  test('events that make no sense, or are too long, are refused', async () => {
-    for (const [path, body, status, said] of [
+  test('invalid or oversized events are rejected', async () => {
+    for (const [path, body, status, message] of [
       ['/v1/event/fire/', '', 400, /^Missing name$/],
       ['/v1/event/fire/x?tag=t', '', 500, /^Cannot provide tag filter without service filter$/],
       ['/v1/event/fire/x?node=(', '', 500, /^Invalid node filter/],
@@ -58,23 +58,23 @@ suite('events and members over HTTP', () => {
     ] as const) {
       const response = await put(path, body)
       assert.equal(response.status, status, path)
-      assert.match(await response.text(), said)
+      assert.match(await response.text(), message)
     }
   })
 
-  test('joining nobody and giving up a stranger fail with the reason', async () => {
-    const nobody = await put('/v1/agent/join/127.0.0.1:1')
-    assert.equal(nobody.status, 500)
+  test('joining an unreachable address and force-leaving an unknown node fail with the reason', async () => {
+    const unreachable = await put('/v1/agent/join/127.0.0.1:1')
+    assert.equal(unreachable.status, 500)
     assert.match(
-      await nobody.text(),
+      await unreachable.text(),
       /Failed to join 127\.0\.0\.1: dial tcp 127\.0\.0\.1:1: connect: connection refused/,
     )
-    const stranger = await put('/v1/agent/force-leave/stranger')
-    assert.equal(stranger.status, 500)
-    assert.equal(await stranger.text(), "agent: No node found with name 'stranger'")
+    const unknownNode = await put('/v1/agent/force-leave/stranger')
+    assert.equal(unknownNode.status, 500)
+    assert.equal(await unknownNode.text(), "agent: No node found with name 'stranger'")
   })
 
-  test('the members name the ports that were found free', async () => {
+  test('members report their dynamically chosen ports', async () => {
     const members = async (query: string) =>
       (await (await fetch(`${agent.http}/v1/agent/members${query}`)).json()) as {
         Name: string
@@ -89,18 +89,18 @@ suite('events and members over HTTP', () => {
     assert.equal(lan!.Tags.wan_join_port, String(wan!.Port))
   })
 
-  test('an agent starts whether or not those are there that it is to join', async () => {
+  test('an agent starts even if start_join fails', async () => {
     const alone = await startTestAgent({ config: { node_name: 'y', start_join: ['127.0.0.1:1'] } })
     await alone.stop()
   })
 
-  test('two in one process meet, by a join that is tried until it works', async () => {
+  test('two agents in one process join through retry_join', async () => {
     const port = async (of: Agent) => {
       const members = (await (await fetch(`${of.http}/v1/agent/members`)).json()) as { Port: number }[]
       return members[0]!.Port
     }
     const other = await startTestAgent({
-      config: { node_name: 'z', gossip_lan: PATIENT, retry_join: [`127.0.0.1:${await port(agent)}`] },
+      config: { node_name: 'z', gossip_lan: RELAXED_GOSSIP, retry_join: [`127.0.0.1:${await port(agent)}`] },
     })
     const names = async (of: Agent) => {
       const members = (await (await fetch(`${of.http}/v1/agent/members`)).json()) as { Name: string; Status: number }[]
@@ -113,13 +113,13 @@ suite('events and members over HTTP', () => {
     while ((await names(agent)).length < 2 || (await names(other)).length < 2) assert.ok(Date.now() < until)
     assert.deepEqual(await names(agent), ['x', 'z'])
     assert.deepEqual(await names(other), ['x', 'z'])
-    // The leader writes down whom it has met, once the two have settled who leads.
+    // The leader registers the new member once the two have elected a leader.
     const health = async () => {
-      const answer = await fetch(`${agent.http}/v1/health/node/z`)
-      const text = await answer.text()
-      return answer.ok ? (JSON.parse(text) as { Status: string }[]).map(({ Status }) => Status).join() : text
+      const response = await fetch(`${agent.http}/v1/health/node/z`)
+      const text = await response.text()
+      return response.ok ? (JSON.parse(text) as { Status: string }[]).map(({ Status }) => Status).join() : text
     }
-    for (let told = ''; told !== 'passing'; told = await health()) assert.ok(Date.now() < until, told)
+    for (let status = ''; status !== 'passing'; status = await health()) assert.ok(Date.now() < until, status)
     await other.stop()
   })
 })

@@ -1,4 +1,7 @@
-/** Client agents with least-privilege tokens keep the catalog in sync: a node identity for the agent, a service identity each. */
+/**
+ * Client agents with least-privilege tokens keep the catalog in sync: a node identity for the agent, and a service
+ * identity for each service.
+ */
 import assert from 'node:assert/strict'
 import { after, suite, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
@@ -96,7 +99,7 @@ function defineTests(kinds: Kind[]): void {
       })
       const settings = { services: [{ name, token: MANAGEMENT }] }
       const common = { kind: 'ours' as const, lan: [server], home: name, settings }
-      /** The node of the one instance, and its checks. */
+      /** Waits for the only instance to have this node name and these checks. */
       const hasInstance = (...expected: string[]) =>
         cluster.until(`the instance has ${expected}`, async () => {
           type Instance = { Node: { Node: string }; Checks: Record<string, string>[] }

@@ -44,9 +44,7 @@ export class World {
     this.#hidden = hidden
   }
 
-  /**
-   * Worlds of one seed are equal but for `hidden`, the content of all that the token may not read.
-   */
+  /** Worlds with the same seed differ only in `hidden`, the content of everything that the token may not read. */
   static async start(seed: number, hidden: Content): Promise<World> {
     const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT, agent: MANAGEMENT } }
     const agent = await startTestAgent({ config: { node_name: LOCAL, node_id: fixedUuid(0x20), acl } })
@@ -72,7 +70,7 @@ export class World {
     return JSON.parse(text || 'null')
   }
 
-  /** Without its token the agent no longer writes its coordinate, which it does on a timer. */
+  /** Removes the agent token, so that the agent stops its periodic coordinate updates. */
   async silenceAgent(): Promise<void> {
     await this.http('PUT', '/v1/agent/token/agent', { Token: '' })
   }
@@ -99,7 +97,7 @@ export class World {
     for (const Name of QUERIES) {
       const Service = { Service: pick(SERVICES), Tags: [this.#inputs.content()] }
       const query = { Name, Service, Session: chance(0.5) ? pick(this.ids.sessions) : '' }
-      // Whoever may execute a query learns its service and TTL, but not the rest of its definition.
+      // A token that may execute a query learns its service and TTL, but not the rest of its definition.
       const unused = { IgnoreCheckIDs: [this.#contentOf('query', Name)] }
       this.ids.queries.push((await this.http('POST', '/v1/query', { ...query, Service: { ...Service, ...unused } })).ID)
     }
@@ -139,9 +137,9 @@ export class World {
 
   async #fillNode(Node: string): Promise<void> {
     const { pick, chance } = this.#inputs
-    const own = this.#contentOf('node', Node)
-    const Address = own === 'alpha' ? '127.0.0.2' : '127.0.0.3'
-    await this.call('Catalog.Register', { Node, ID: nodeId(Node), Address, NodeMeta: { k: own } })
+    const nodeContent = this.#contentOf('node', Node)
+    const Address = nodeContent === 'alpha' ? '127.0.0.2' : '127.0.0.3'
+    await this.call('Catalog.Register', { Node, ID: nodeId(Node), Address, NodeMeta: { k: nodeContent } })
     const update = { Node, Address, SkipNodeUpdate: true }
     const names = new Map<string, string>()
     for (const ID of [...SERVICE_IDS.filter(() => chance(0.8)), GATEWAY]) {
@@ -158,11 +156,11 @@ export class World {
     }
     for (const CheckID of CHECK_IDS) {
       const ServiceID = chance(0.3) ? '' : pick([...names.keys()])
-      const Output = ServiceID === '' ? own : this.#contentOf('service', names.get(ServiceID)!)
+      const Output = ServiceID === '' ? nodeContent : this.#contentOf('service', names.get(ServiceID)!)
       const Status = Output === 'alpha' ? 'passing' : 'critical'
       await this.call('Catalog.Register', { ...update, Check: aCheck({ CheckID, ServiceID, Output, Status }) })
     }
-    await this.call('Coordinate.Update', { Node, Coord: { ...COORDINATE, Error: own.length } })
+    await this.call('Coordinate.Update', { Node, Coord: { ...COORDINATE, Error: nodeContent.length } })
     const Session = aSession({ Node, Name: this.#contentOf('session', Node), Behavior: pick(['release', 'delete']) })
     this.ids.sessions.push(await this.call('Session.Apply', { Op: 'create', Session }))
   }

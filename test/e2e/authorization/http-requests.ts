@@ -3,9 +3,9 @@ import type { TxnOp } from '../../../src/model/txn.ts'
 import { COORDINATE, EVENTS, fixedUuid, type Inputs, LOCAL, OTHER_ACCESSOR } from './inputs.ts'
 
 export interface HttpInput {
-  /** Follows the route's pattern. */
+  /** The rest of the path after the route's pattern. */
   rest?: string
-  /** Empty values are left out. */
+  /** Empty values are omitted. */
   query?: Record<string, string>
   body?: unknown
 }
@@ -23,7 +23,7 @@ const instances = (i: Inputs, ...selectors: string[]): HttpInput => ({
   rest: i.service(),
   query: { ...selecting(i, ...selectors), ...maybe(i, 'tag', i.content()), ...maybe(i, 'merge-central-config') },
 })
-const ends = (i: Inputs) => ({ source: i.service(), destination: i.service() })
+const intentionQuery = (i: Inputs) => ({ source: i.service(), destination: i.service() })
 const intention = (i: Inputs) => ({ ...i.intentionEnds(), Action: 'deny', Description: i.content() })
 const query = (i: Inputs) => {
   const { Name, Service } = i.query()
@@ -47,7 +47,7 @@ function operationBody({ KV, Node, Service, Check }: TxnOp): object {
   return Check === null ? { Node } : { Check: { ...Check, Check: checkBody(Check.Check) } }
 }
 
-/** Operations that name no row. */
+/** Operations that do not refer to a row. */
 const WITHOUT_ROWS = [
   ...['bootstrap', 'create', 'update', 'destroy/', 'clone/'].map((path) => `PUT /v1/acl/${path}`),
   ...['info/', 'list', 'replication', 'rules/translate/'].map((path) => `GET /v1/acl/${path}`),
@@ -176,7 +176,7 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
   'POST /v1/connect/intentions': (i) => ({ body: intention(i) }),
   'GET /v1/connect/intentions/match': (i) => ({ query: { by: i.pick(['source', 'destination']), name: i.service() } }),
   ...each(
-    (i) => ({ query: ends(i), body: { Action: 'deny' } }),
+    (i) => ({ query: intentionQuery(i), body: { Action: 'deny' } }),
     ...['GET', 'PUT', 'DELETE'].map((method) => `${method} /v1/connect/intentions/exact`),
     'GET /v1/connect/intentions/check',
   ),
