@@ -332,8 +332,8 @@ const NOT_KEYS = new Set([
 ])
 
 function keyOf(method: string, args: object): string {
-  const deps = Object.entries(args)
+  const fields = Object.entries(args)
     .filter(([name, value]) => !NOT_KEYS.has(name) && value !== undefined)
     .sort(([a], [b]) => (a < b ? -1 : 1))
-  return `${method} ${JSON.stringify(deps)}`
+  return `${method} ${JSON.stringify(fields)}`
 }

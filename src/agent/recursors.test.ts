@@ -1,4 +1,4 @@
-/** Which recursor is asked, and whose answer counts. */
+/** Selection of recursors, and which response is used. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { silentLog } from '../base/log.ts'
@@ -17,18 +17,18 @@ const QUESTION: Message = {
   additional: [],
 }
 
-/** @param answers by the recursor's address: a response code, bytes, or an error */
-async function ask(
+/** @param answers by recursor address: a response code, raw bytes, or an error */
+async function forward(
   servers: string[],
   answers: Record<string, number | Uint8Array | Error>,
   recursorStrategy: 'sequential' | 'random' = 'sequential',
 ) {
-  const asked: string[] = []
+  const queried: string[] = []
   const recursors = makeRecursors({
     random: seededRandom(1),
     log: silentLog,
     exchange: async (network, { host, port }: Address, _message, timeoutMs) => {
-      asked.push(`${network} ${host} ${port} ${timeoutMs}`)
+      queried.push(`${network} ${host} ${port} ${timeoutMs}`)
       const answer = answers[host]!
       if (answer instanceof Error) throw answer
       if (typeof answer !== 'number') return answer
@@ -36,37 +36,37 @@ async function ask(
     },
   })
   await recursors.take({ recursors: servers, recursorTimeout: 250, recursorStrategy })
-  return { asked, answer: await recursors.forward(encodeMessage(QUESTION), 'udp') }
+  return { queried, answer: await recursors.forward(encodeMessage(QUESTION), 'udp') }
 }
 
 suite('recursors', () => {
-  test('in a random order, each of them comes first now and then', async () => {
+  test('the random strategy shuffles the order', async () => {
     const servers = ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4']
     const none = new Error('no answer')
-    const { asked } = await ask(servers, Object.fromEntries(servers.map((server) => [server, none])), 'random')
-    const order = asked.map((line) => line.split(' ')[1])
+    const { queried } = await forward(servers, Object.fromEntries(servers.map((server) => [server, none])), 'random')
+    const order = queried.map((line) => line.split(' ')[1])
     assert.deepEqual([...order].sort(), servers)
     assert.notDeepEqual(order, servers)
   })
 
-  test('the first that knows the name, or knows that there is none, has the last word', async () => {
+  test('the first NOERROR or NXDOMAIN response is used', async () => {
     for (const rcode of [0, RCODE.nameError]) {
-      const { asked, answer } = await ask(['10.0.0.1', '10.0.0.2:5353'], { '10.0.0.1': rcode })
-      assert.deepEqual(asked, ['udp 10.0.0.1 53 250'])
+      const { queried, answer } = await forward(['10.0.0.1', '10.0.0.2:5353'], { '10.0.0.1': rcode })
+      assert.deepEqual(queried, ['udp 10.0.0.1 53 250'])
       assert.equal(answer?.[3], rcode)
     }
   })
 
-  test('the next is asked when one fails, refuses, is not there or talks nonsense', async () => {
+  test('tries the next recursor after SERVFAIL, REFUSED, a network error or a malformed response', async () => {
     for (const bad of [RCODE.serverFailure, RCODE.refused, new Error('gone'), Uint8Array.of(0, 7, 1)]) {
-      const { asked, answer } = await ask(['10.0.0.1', '[::1]:5353'], { '10.0.0.1': bad, '::1': 0 })
-      assert.deepEqual(asked, ['udp 10.0.0.1 53 250', 'udp ::1 5353 250'])
+      const { queried, answer } = await forward(['10.0.0.1', '[::1]:5353'], { '10.0.0.1': bad, '::1': 0 })
+      assert.deepEqual(queried, ['udp 10.0.0.1 53 250', 'udp ::1 5353 250'])
       assert.notEqual(answer, undefined)
-      assert.equal((await ask(['10.0.0.1'], { '10.0.0.1': bad })).answer, undefined)
+      assert.equal((await forward(['10.0.0.1'], { '10.0.0.1': bad })).answer, undefined)
     }
   })
 
-  test('addresses are read as Consul reads them', async () => {
+  test('parses addresses like Consul', async () => {
     const lookup = async (name: string) => {
       if (name === 'none') throw new Error('ENOTFOUND')
       return name === 'six' ? ['::5'] : ['::5', '10.0.0.5']
@@ -82,7 +82,7 @@ suite('recursors', () => {
     ] as const) {
       assert.deepEqual(await recursorAddress(text, lookup), { host, port })
     }
-    for (const [text, why] of [
+    for (const [text, reason] of [
       ['1.2.3.4:x', 'address tcp/x: unknown port'],
       ['1.2.3.4:99999', 'address 99999: invalid port'],
       ['a:b:c::x', 'address a:b:c::x: too many colons in address'],
@@ -90,7 +90,7 @@ suite('recursors', () => {
       ['[::1]x', 'address [::1]x: missing port in address'],
       ['none', 'lookup none: no such host'],
     ] as const) {
-      await assert.rejects(recursorAddress(text, lookup), { message: `Invalid recursor address: ${why}` })
+      await assert.rejects(recursorAddress(text, lookup), { message: `Invalid recursor address: ${reason}` })
     }
   })
 })

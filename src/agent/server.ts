@@ -1,6 +1,6 @@
 /**
- * What a server is made of: a port for its peers, the replicated state, gossip, whoever answers calls, this node's own
- * services and checks, and the leader's duties. What begins last ends first.
+ * Assembles a server: the server RPC port, Raft and the state store, gossip, RPC dispatch, the node's own services and
+ * checks, and the leader's duties. Components stop in reverse start order.
  */
 import { close, stop } from '../base/ends.ts'
 import type { Log } from '../base/log.ts'
@@ -25,22 +25,25 @@ import { trustMesh } from './tls/mesh-roots.ts'
 import { CONSUL_API_VERSION } from './version.ts'
 
 export interface ServerParts extends NodeParts {
-  /** Who begins a new cluster, each of them told the same. This server alone, when absent and it may bootstrap. */
+  /**
+   * Initial Raft configuration of a new cluster, identical on all its servers. If omitted, a bootstrapping server
+   * starts alone.
+   */
   cluster?: Server[]
 }
 
-export async function startServer(parts: ServerParts): Promise<RunningNode> {
-  const { host, disk, tokens, tls, certifier, reloads, ends } = parts
+export async function startServer(deps: ServerParts): Promise<RunningNode> {
+  const { host, disk, tokens, tls, certifier, reloads, ends } = deps
   const log = host.log.named('server')
-  const port = ends.adopt(await bindPort(parts, log), close)
-  const withPort = { ...parts.config, ports: { ...parts.config.ports, server: port.address.port } }
-  /** Raft looks for its peers before gossip has met any. */
+  const port = ends.adopt(await bindPort(deps, log), close)
+  const withPort = { ...deps.config, ports: { ...deps.config.ports, server: port.address.port } }
+  /** Raft dials its peers before the gossip pools exist. */
   let wanMembers = (): SerfMember[] => []
   const peers = peersHost({ host, tls, datacenter: withPort.datacenter, members: () => wanMembers() })
-  const opened = await openRaft({ ...parts, host: peers, config: withPort, log })
+  const opened = await openRaft({ ...deps, host: peers, config: withPort, log })
   const pendingWrites = withPort.acl.enabled ? trackPendingWrites(opened.store, opened.replica) : undefined
   const raft = { ...opened, replica: { ...opened.replica, propose: (pendingWrites ?? opened.replica).propose } }
-  const pools = await openPools({ ...parts, config: withPort })
+  const pools = await openPools({ ...deps, config: withPort })
   wanMembers = () => pools.wan?.serf.members() ?? []
   const config = { ...withPort, ports: { ...withPort.ports, ...pools.ports } }
   pools.lanMembers().forEach(raft.meet)
@@ -58,7 +61,7 @@ export async function startServer(parts: ServerParts): Promise<RunningNode> {
   })
   const { dispatch, snapshot, pool, router, rights, own } = calls
   const { backend, cache, local, turnAway } = await runCommon({
-    ...{ ...parts, config, pools, snapshot, rights },
+    ...{ ...deps, config, pools, snapshot, rights },
     caller: limitedCaller(calls.limited, host, reloadedLimit(config, host, onReload)),
     facts: () => ({ kind: 'server', raft: raft.replica.status(), datacenters: router.datacenters().length || 1 }),
     leave,
@@ -71,7 +74,7 @@ export async function startServer(parts: ServerParts): Promise<RunningNode> {
   ends.defer(
     measureUsage({ host, datacenter, version: CONSUL_API_VERSION, store, caller: dispatch, members, token: own }),
   )
-  // Others are served last, and turned away before anything that serves them ends.
+  // Remote callers are admitted last, so that they are shut out before the components that serve them stop.
   ends.defer(watchLaterVersions({ host, pools, replica: raft.replica, log }))
   const subscriptions = serveSubscriptions({ ...common, host: peers, ...raft, ...calls })
   if (config.connect.enabled && (config.automatic.signs || config.automatic.authorization !== undefined)) {
@@ -86,9 +89,9 @@ export async function startServer(parts: ServerParts): Promise<RunningNode> {
     log.info('server starting leave')
     local.leaving()
     const leaveGossip = () => pools.leave().then(local.flush)
-    const others = members().some(({ name, status }) => name !== config.nodeName && status === 'alive')
+    const hasOtherMembers = members().some(({ name, status }) => name !== config.nodeName && status === 'alive')
     const { holdNobody } = dispatch
-    await leaveRaft({ host, raft, leaveGossip, holdNobody, drainMs: others ? config.leaveDrainTime : 0, log })
+    await leaveRaft({ host, raft, leaveGossip, holdNobody, drainMs: hasOtherMembers ? config.leaveDrainTime : 0, log })
   }
 
   return {

@@ -1,16 +1,16 @@
 /**
- * Names that stand for names: a service or a node whose address is a name of its own. What is behind one of ours is looked
- * up here, the rest is asked of the recursors.
+ * CNAME resolution for services and nodes whose address is a host name. Targets in the Consul domain are resolved
+ * locally, others through the recursors.
  */
 import { assert } from '../../base/assert.ts'
 import { CLASS_IN, type Question, type Resource, TYPE, typeNumber } from './message.ts'
 import { placeOf } from './name.ts'
 import { type Asking, emptyAnswer, type Query, type Task } from './task.ts'
 
-/** How many addresses an alias may bring, for askers without EDNS. */
+/** Maximum addresses returned for a CNAME target to clients without EDNS. */
 const ALIAS_ADDRESSES_MAX = 5
 
-/** What an external service's name leads to, with the service's lifetime. */
+/** Resolves an external service's host name, and gives the records the service's TTL. */
 export function* aliasRecords(task: Task, target: string, ttl: number): Asking<Resource[]> {
   const { question, ednsBytes } = task.query
   const records: Resource[] = []
@@ -24,18 +24,18 @@ export function* aliasRecords(task: Task, target: string, ttl: number): Asking<R
   return records
 }
 
-/** The records behind a name, of the type that was asked for. */
+/** Resolves a CNAME target for the question's type. */
 export function* follow(task: Task, target: string): Asking<Resource[]> {
   const { zone, query } = task
-  const place = placeOf(target.toLowerCase(), zone.domain, zone.altDomain)
+  const location = placeOf(target.toLowerCase(), zone.domain, zone.altDomain)
   const { type } = query.question
-  if (place.kind === 'domain' && place.below !== '') {
+  if (location.kind === 'domain' && location.below !== '') {
     if (task.aliasDepth < 1) return []
     const question = { name: target, type: type === TYPE.SRV ? TYPE.ANY : type, class: CLASS_IN }
     const inner: Query = { ...query, question }
     const answer = emptyAnswer()
-    const domain = target.slice(place.below.length)
-    yield* task.named({ ...task, query: inner, answer, domain, aliasDepth: task.aliasDepth - 1 }, place.below)
+    const domain = target.slice(location.below.length)
+    yield* task.named({ ...task, query: inner, answer, domain, aliasDepth: task.aliasDepth - 1 }, location.below)
     return answer.answers
   }
   if (!zone.hasRecursors) return []

@@ -1,7 +1,7 @@
 /**
- * From what the catalog says to records: which instances may be named, under which address, with which weight, and how
- * many fit. Pure functions; asking, and following names that stand for addresses, is `resolve.ts`.
- * Source: agent/dns.go and agent/translate_addr.go of Consul 1.8.7; RFC 1464 for attributes in TXT records.
+ * Builds DNS records from catalog data: health filtering, address selection and weights. Pure functions; RPCs and CNAME
+ * resolution start in `resolve.ts`. Source: agent/dns.go and agent/translate_addr.go of Consul 1.8.7; RFC 1464 for
+ * attributes in TXT records.
  */
 import { byteKey } from '../../base/text.ts'
 import type { Node, ServiceAddress } from '../../model/catalog.ts'
@@ -13,7 +13,7 @@ import { isPeer } from './name.ts'
 import type { Task } from './task.ts'
 import type { Zone } from './zone.ts'
 
-/** Instances without a critical check (or, if so wanted, with all checks passing), in a new array. */
+/** Returns a new array of the instances without a critical check, or with `onlyPassing` those whose checks all pass. */
 export function healthy(instances: CheckServiceNode[], onlyPassing: boolean): CheckServiceNode[] {
   return instances.filter(({ Checks }) => {
     for (const check of Checks ?? []) {
@@ -23,7 +23,7 @@ export function healthy(instances: CheckServiceNode[], onlyPassing: boolean): Ch
   })
 }
 
-/** The weight in SRV records: the instance's own for its state. */
+/** The SRV weight of an instance, according to its health status. */
 export function weightOf({ Service, Checks }: CheckServiceNode): number {
   let warning = false
   let maintenance = false
@@ -31,7 +31,7 @@ export function weightOf({ Service, Checks }: CheckServiceNode): number {
     if (check.ServiceName !== Service.Service && check.ServiceName !== '') continue
     if (check.CheckID === NODE_MAINTENANCE || check.CheckID.startsWith(SERVICE_MAINTENANCE_PREFIX)) maintenance = true
     else if (check.Status === 'warning') warning = true
-    // A status of the registrant's own making says nothing of weights.
+    // A custom status has no configured weight.
     else if (check.Status !== 'passing') return check.Status === 'critical' ? 0 : 1
   }
   if (maintenance) return 0
@@ -39,14 +39,16 @@ export function weightOf({ Service, Checks }: CheckServiceNode): number {
   return weight & 0xffff
 }
 
-/** The tagged address that suits a question, else the plain one: an asker for A does not want the IPv6 address. */
+/**
+ * Picks the tagged address that matches the query type, or else the plain one. An A query never gets the IPv6 address.
+ */
 function pick(type: number, plain: string, v4: string | undefined, v6: string | undefined): string {
   if (type !== TYPE.A && v6) return v6
   if (type !== TYPE.AAAA && v4) return v4
   return plain
 }
 
-/** @param datacenter where the node is */
+/** The node's address for a query type, with WAN translation for nodes in other datacenters. */
 export function nodeAddress(zone: Zone, type: number, node: Node): string {
   const tagged = node.TaggedAddresses
   if (tagged === null || tagged === undefined) return node.Address
@@ -59,8 +61,8 @@ export function nodeAddress(zone: Zone, type: number, node: Node): string {
 type Reachable = Pick<CheckServiceNode['Service'], 'Address' | 'Port' | 'TaggedAddresses'>
 
 /**
- * The service's address that suits a question, "" for none of its own, with the port that belongs to it.
- * @param datacenter where the service is
+ * The service's address and port for a query type. The address is "" if the service has none of its own.
+ * @param datacenter the service's datacenter
  */
 export function serviceAddress(zone: Zone, type: number, service: Reachable, datacenter: string): ServiceAddress {
   const { Address: plain, Port, TaggedAddresses: tagged } = service
@@ -75,7 +77,10 @@ export function serviceAddress(zone: Zone, type: number, service: Reachable, dat
   return { Address: pick(type, plain, v4, (tagged.wan_ipv6 ?? lan_ipv6)?.Address), Port }
 }
 
-/** One that somebody named. Agents repeat the plain address under the names of the families, which says nothing. */
+/**
+ * An explicitly configured WAN address. Agents copy the plain address into `wan_ipv4` and `wan_ipv6`; such copies are
+ * ignored.
+ */
 function wanAddress(
   type: number,
   plain: string,
@@ -89,7 +94,7 @@ function wanAddress(
   return suits ? wan : undefined
 }
 
-/** undefined when a question of this type does not want an address of this family. */
+/** Returns undefined if the address family does not match the query type. */
 export function addressRecord(
   type: number,
   name: string,
@@ -103,20 +108,20 @@ export function addressRecord(
   return wanted || type === TYPE.AAAA ? { type: 'AAAA', name, ttl, address } : undefined
 }
 
-/** With its final dot. */
+/** Appends the trailing dot if it is missing. */
 export function fullName(name: string): string {
   return name.endsWith('.') && !name.endsWith('\\.') ? name : `${name}.`
 }
 
-/** How one instance is to be named: by an address under a name of its node or of the address, or by another name. */
+/** How an instance appears in answers: an IP address with a `.node` or `.addr` target name, or a host name. */
 export type Endpoint =
   | { kind: 'address'; address: number | Uint8Array; target: string }
   | { kind: 'name'; target: string }
 
 /**
  * @param own the service's own address, or ""
- * @param datacenter the one asked for: it stands in the target's name
- * @returns undefined when nobody knows an address
+ * @param datacenter the queried datacenter, which appears in the target name
+ * @returns undefined if neither the service nor the node has an address
  */
 export function endpointOf(
   { zone, domain, query: { question } }: Task,
@@ -135,7 +140,7 @@ export function endpointOf(
   const ownIp = parseIp(own)
   if (ownIp !== undefined) return { kind: 'address', address: ownIp, target: addrName(domain, ownIp, datacenter) }
   const target = fullName(own)
-  // A service whose address is the very name that was asked: its node must do.
+  // The service's address is the queried name itself: use the node's address to avoid a loop.
   if (target === question.name && hostIp !== undefined) {
     return { kind: 'address', address: hostIp, target: nodeName(domain, node, datacenter) }
   }
@@ -161,7 +166,7 @@ export function srvRecord(
   return { type: 'SRV', name, ttl, priority: 1, weight: weightOf(instance), port: port & 0xffff, target }
 }
 
-/** A TXT record for each item of a node's meta data: `key=value`, or the value alone for keys that start "rfc1035-". */
+/** One TXT record per node metadata entry: `key=value`, or only the value for keys that start with "rfc1035-". */
 export function metaRecords(name: string, node: Node, ttl: number): Resource[] {
   const records: Resource[] = []
   for (const key in node.Meta) {
@@ -174,7 +179,7 @@ export function metaRecords(name: string, node: Node, ttl: number): Resource[] {
 
 const quoteSpaces = (spaces: string): string => '` '.repeat(spaces.length)
 
-/** RFC 1464: a grave accent quotes itself, "=", and spaces at the key's ends. */
+/** RFC 1464: a backtick escapes itself, "=", and leading or trailing spaces in the key. */
 function attribute(key: string, value: string): string {
   const quoted = key.replaceAll('`', '``').replaceAll('=', '`=').replace(/^ +/, quoteSpaces).replace(/ +$/, quoteSpaces)
   return `${quoted}=${value.replaceAll('`', '``')}`

@@ -1,4 +1,4 @@
-/** The domain's own records: SOA and NS, for any name of it. The servers of this datacenter are its name servers. */
+/** SOA and NS records, for any name in the domain. The name servers are the servers of this datacenter. */
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { nodeName } from './answer.ts'
 import { TYPE } from './message.ts'
@@ -6,7 +6,7 @@ import { nodeRecords } from './node.ts'
 import { healthyInstances } from './service.ts'
 import { type Asking, rcodeOfError, soa, type Task } from './task.ts'
 
-/** Name servers told of. */
+/** Maximum number of NS records. */
 const NAME_SERVERS_MAX = 3
 const SERVERS_SERVICE = 'consul'
 const NOT_A_HOST_NAME = /[^A-Za-z0-9\\-]/
@@ -14,7 +14,7 @@ const NOT_A_HOST_NAME = /[^A-Za-z0-9\\-]/
 export function* apex(task: Task): Asking<void> {
   const { zone, answer, query, domain } = task
   const wantsSoa = query.question.type === TYPE.SOA
-  // Under the very name that was asked for: resolvers that forward to us refuse an answer under any other.
+  // Use exactly the queried name: forwarding resolvers reject an answer with any other.
   if (wantsSoa) answer.answers.push({ ...soa(task), name: query.question.name })
   const servers = wantsSoa ? answer.authority : answer.answers
   let instances: CheckServiceNode[]

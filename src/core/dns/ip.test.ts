@@ -4,8 +4,8 @@ import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { formatIp, formatIpv6, hexOfIp, ipFromHex, parseIp, parseIpv4, parseIpv6, sameIp } from './ip.ts'
 
-suite('addresses', () => {
-  test('IPv4: any address is read as it is printed', () => {
+suite('IP addresses', () => {
+  test('IPv4 addresses round-trip', () => {
     fc.assert(fc.property(fc.nat(0xffffffff), (address) => assert.equal(parseIpv4(formatIp(address)), address)))
     assert.equal(parseIpv4('010.001.000.255'), 0x0a0100ff)
   })
@@ -25,19 +25,19 @@ suite('addresses', () => {
     test(`not an IPv4 address: ${JSON.stringify(text)}`, () => assert.equal(parseIpv4(text), -1))
   }
 
-  test('IPv6: any address is read as it is printed, in its one canonical text', () => {
+  test('IPv6 addresses round-trip in canonical form', () => {
     fc.assert(
       fc.property(fc.array(fc.constantFrom(0, 0, 0, 1, 0xab), { minLength: 16, maxLength: 16 }), (bytes) => {
         const text = formatIpv6(Uint8Array.from(bytes))
         assert.deepEqual(parseIpv6(text), Uint8Array.from(bytes))
-        // Dotted tails apart, the platform's parser has the same canonical text.
+        // Except for embedded IPv4 addresses, the URL parser produces the same canonical form.
         const host = new URL(`http://[${text}]/`).hostname
         assert.equal(`[${text}]`, host)
       }),
     )
   })
 
-  test('what is an IPv6 address is what the platform says it is', () => {
+  test('accepts the same IPv6 addresses as Node', () => {
     const piece = fc.constantFrom('', '0', 'ff', 'FFFF', '12345', 'g', ':', '::', '1.2.3.4', '1.2.3')
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 10 }), (pieces) => {
@@ -55,7 +55,7 @@ suite('addresses', () => {
     assert.equal(parseIp(''), undefined)
   })
 
-  test('hexadecimal digits stand for an address of their number', () => {
+  test('converts addresses to and from hex', () => {
     assert.equal(hexOfIp(0x0a000001), '0a000001')
     assert.equal(ipFromHex('0a000001'), 0x0a000001)
     const v6 = parseIpv6('2001:db8::1')!
@@ -63,7 +63,7 @@ suite('addresses', () => {
     for (const bad of ['', '0a00000', 'zz000001', '0a000001ff']) assert.equal(ipFromHex(bad), undefined)
   })
 
-  test('addresses are the same when their bits are', () => {
+  test('compares addresses by value', () => {
     assert.ok(sameIp(parseIpv6('2001:DB8:0:0::1')!, parseIpv6('2001:db8::1')!))
     assert.ok(!sameIp(parseIpv6('::1')!, 1))
     assert.ok(!sameIp(1, 2))

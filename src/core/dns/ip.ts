@@ -1,6 +1,6 @@
 /**
- * IP addresses as text and as bits, as Go's package net reads and prints them: the catalog holds addresses as text, and
- * whether a text is an address decides between an A record and a CNAME. Pure arithmetic, no names are looked up.
+ * Parses and formats IP addresses like Go's net package. The catalog stores addresses as strings, and whether one
+ * parses decides between an A record and a CNAME. No name lookups happen here.
  */
 
 /** @returns the address as an unsigned 32-bit number, or -1. Leading zeros are allowed, as in Go before 1.17. */
@@ -36,7 +36,7 @@ export function parseIpv6(text: string): Uint8Array | undefined {
   const head = groupsOf(halves[0]!)
   const tail = halves.length === 2 ? groupsOf(halves[1]!) : []
   if (head === undefined || tail === undefined) return undefined
-  // Only the last piece may be dotted.
+  // An embedded IPv4 address may only be the last part.
   if (halves.length === 2 && halves[0]!.includes('.')) return undefined
   const missing = 8 - head.length - tail.length
   if (halves.length === 1 ? missing !== 0 : missing < 1) return undefined
@@ -76,7 +76,7 @@ export function mappedIpv4(bytes: Uint8Array): number {
   return ((bytes[12]! << 24) | (bytes[13]! << 16) | (bytes[14]! << 8) | bytes[15]!) >>> 0
 }
 
-/** An address of either family; IPv4-mapped addresses count as IPv4. undefined for any other text. */
+/** Parses an address of either family, treating IPv4-mapped addresses as IPv4. Returns undefined if it is invalid. */
 export function parseIp(text: string): number | Uint8Array | undefined {
   const v4 = parseIpv4(text)
   if (v4 !== -1) return v4

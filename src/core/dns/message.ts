@@ -1,10 +1,9 @@
 /**
- * DNS messages as the resolver and the codec share them: questions, records, answers, and the numbers that name them.
- * Types, constants and what they say by themselves. Read RFC 1035 section 4 and RFC 6891 (EDNS).
+ * DNS message types and constants, shared by the resolver and the codec. See RFC 1035 section 4 and RFC 6891 (EDNS).
  *
- * A domain name is a string in presentation form (RFC 1035 section 5.1, RFC 4343): labels, each followed by a dot, the
- * root being "."; a byte that would be misread stands as `\X` or `\DDD`. So every name on the wire has exactly one
- * text, and the text has back exactly those bytes.
+ * A domain name is a string in presentation format (RFC 1035 section 5.1, RFC 4343): each label is followed by a dot,
+ * the root is ".", and special bytes are escaped as `\X` or `\DDD`. The mapping between wire names and strings is
+ * therefore one-to-one.
  */
 export const TYPE = {
   A: 1,
@@ -44,13 +43,13 @@ export const FLAG = {
   checkingDisabled: 0x0010,
 } as const
 
-/** A UDP answer's limit where the asker names none (RFC 1035 section 4.2.1). */
+/** UDP response size limit for clients without EDNS (RFC 1035 section 4.2.1). */
 export const UDP_SIZE_DEFAULT = 512
-/** What a 16-bit length can say: TCP's limit, and EDNS's. */
+/** Maximum size with a 16-bit length, as in TCP and EDNS. */
 export const MESSAGE_BYTES_MAX = 65535
 
 export interface Question {
-  /** As asked: its letter case is kept. */
+  /** The name with its original case. */
   name: string
   type: number
   class: number
@@ -66,7 +65,7 @@ export type ARecord = RecordHead & { type: 'A' /** Unsigned, 32 bits. */; addres
 export type AAAARecord = RecordHead & { type: 'AAAA' /** 16 bytes. */; address: Uint8Array }
 export type TargetRecord = RecordHead & { type: 'CNAME' | 'NS' | 'PTR'; target: string }
 export type SRVRecord = RecordHead & { type: 'SRV'; priority: number; weight: number; port: number; target: string }
-/** Character strings, one JavaScript character a byte; the codec splits at 255 bytes. */
+/** Character strings with one JavaScript character per byte. The codec splits them at 255 bytes. */
 export type TXTRecord = RecordHead & { type: 'TXT'; texts: string[] }
 export type SOARecord = RecordHead & {
   type: 'SOA'
@@ -78,7 +77,7 @@ export type SOARecord = RecordHead & {
   expire: number
   minimum: number
 }
-/** Of a type or class that we do not look into: its data as it came. */
+/** A record of a type or class that is not parsed, with its raw data. */
 export type OtherRecord = RecordHead & { type: 'other'; typeNumber: number; class: number; data: Uint8Array }
 
 export type Resource = ARecord | AAAARecord | TargetRecord | SRVRecord | TXTRecord | SOARecord | OtherRecord
@@ -96,19 +95,19 @@ export interface ClientSubnet {
   address: Uint8Array
 }
 
-/** The OPT pseudo-record, as far as we use it. */
+/** The fields of the OPT pseudo-record that we use. */
 export interface Edns {
   udpSize: number
   subnet?: ClientSubnet
 }
 
-/** What the OPT record takes in a message: its head, and the client subnet's head and prefix. */
+/** Encoded size of the OPT record, including the client subnet option. */
 export function ednsBytes(edns: Edns | undefined): number {
   if (edns === undefined) return 0
   return 11 + (edns.subnet === undefined ? 0 : 8 + Math.ceil(edns.subnet.sourceNetmask / 8))
 }
 
-/** One whole message. The OPT record is in `edns`, and last among the additional records when it is encoded. */
+/** A complete message. The OPT record is held in `edns`, and encoded as the last additional record. */
 export interface Message {
   id: number
   /** The header's second word: flags, opcode (bits 11 to 14) and response code (bits 0 to 3). */

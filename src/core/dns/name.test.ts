@@ -4,8 +4,8 @@ import { formatIp } from './ip.ts'
 import { TYPE } from './message.ts'
 import { addressOfReverse, isWithin, labelsOf, parseForm, placeOf } from './name.ts'
 
-/** A form in a few words. */
-function say(below: string, type: number = TYPE.A): string {
+/** Summarizes a parsed name as a string. */
+function summarize(below: string, type: number = TYPE.A): string {
   const form = parseForm(below, type)
   switch (form.kind) {
     case 'service':
@@ -44,14 +44,14 @@ const FORMS: [below: string, meaning: string, type?: number][] = [
   ['n1.example.node.dc2.', 'node n1.example in dc2'],
   ['n1.node.dc2.x.', 'invalid'],
   ['node.', 'branch'],
-  // The last word that says what it is counts.
+  // The last lookup type label wins.
   ['a.service.node.', 'node a.service in '],
   ['a.node.service.', 'service node tag a in '],
   ['near.me.query.', 'query near.me in '],
   ['_geo._tcp.query.', 'query geo in ', TYPE.SRV],
   ['_near.me._tcp.query.dc2.', 'query near.me in dc2'],
   ['_geo.query.', 'query _geo in '],
-  // What a label is may be said: a datacenter, or a cluster that is peered.
+  // Explicit `.dc` and `.peer` suffixes.
   ['web.service.dc2.dc.', 'service web tag  in dc2'],
   ['n1.node.dc2.dc.', 'node n1 in dc2'],
   ['web.connect.dc2.dc.', 'connect web in dc2'],
@@ -81,22 +81,22 @@ const FORMS: [below: string, meaning: string, type?: number][] = [
   ['', 'branch'],
 ]
 
-suite('names that are asked', () => {
-  for (const [below, meaning, type] of FORMS) {
-    test(`${below || '(the domain)'} is ${meaning}`, () => assert.equal(say(below, type), meaning))
+suite('query names', () => {
+  for (const [below, expected, type] of FORMS) {
+    test(`${below || '(the domain)'} is ${expected}`, () => assert.equal(summarize(below, type), expected))
   }
 
-  test('an escaped dot parts no labels, and ends no domain', () => {
+  test('an escaped dot does not separate labels or start the domain', () => {
     assert.deepEqual(labelsOf('a\\.b.c.'), ['a\\.b', 'c'])
     assert.deepEqual(labelsOf('a\\\\.c'), ['a\\\\', 'c'])
     assert.ok(!isWithin('x\\.consul.', 'consul.'))
     assert.ok(isWithin('x\\\\.consul.', 'consul.'))
   })
 
-  test('a name is in the domain, or in the alternative one, whichever is closer', () => {
+  test('the longer of the domain and the alternative domain matches', () => {
     const below = (name: string, domain: string, alt: string) => {
-      const place = placeOf(name, domain, alt)
-      return place.kind === 'domain' ? place.below : place.kind
+      const scope = placeOf(name, domain, alt)
+      return scope.kind === 'domain' ? scope.below : scope.kind
     }
     assert.equal(below('a.node.consul.', 'consul.', ''), 'a.node.')
     assert.equal(below('consul.', 'consul.', ''), '')
@@ -110,7 +110,7 @@ suite('names that are asked', () => {
     assert.equal(below('1.0.0.127.in-addr.arpa.', 'consul.', ''), 'reverse')
   })
 
-  test('reverse names stand for addresses', () => {
+  test('parses reverse names', () => {
     const address = (name: string) => {
       const found = addressOfReverse(name)
       return found === undefined ? undefined : formatIp(found)

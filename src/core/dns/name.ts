@@ -1,38 +1,38 @@
 /**
- * What a question's name asks for: the forms that Consul gives to names below its domain, and reverse names. Decides
- * from the text alone, never whether the thing exists. Source of the forms: agent/dns.go and dns_ce.go of Consul.
+ * Parses query names: Consul's name forms under its domain, and reverse names. Purely syntactic; it does not check what
+ * exists. Source of the forms: agent/dns.go and dns_ce.go of Consul.
  */
 import { ipFromHex, mappedIpv4, parseIpv4, parseIpv6 } from './ip.ts'
 import { TYPE } from './message.ts'
 
-/** `datacenter` is "" when the name has none; of services and nodes it may be a peer (`isPeer`). */
+/** A parsed name. `datacenter` is "" if the name has none; for services and nodes it may be a peer (`isPeer`). */
 export type Form =
   | { kind: 'service'; service: string; tag: string; datacenter: string }
   | { kind: 'node'; node: string; datacenter: string }
   | { kind: 'connect' | 'ingress' | 'query'; target: string; datacenter: string }
-  /** Of a service of another cluster when it names a peer. */
+  /** A virtual IP lookup, for a peer's service if `peer` is set. */
   | { kind: 'virtual'; service: string; peer: string }
-  /** Nothing has this name, and there are names below it: `service.dc1.`, and the domain itself. */
+  /** An empty non-terminal, such as `service.dc1.` or the domain itself. */
   | { kind: 'branch' }
-  /** The address itself, in the name; undefined when it has the digits of neither family. */
+  /** An `.addr` name with a hex-encoded IP; undefined if its length fits neither family. */
   | { kind: 'address'; address: number | Uint8Array | undefined }
   | { kind: 'invalid' }
 
 export type Place =
-  /** Within the domain, or the alternative one: `below` is the name without it, each label with its dot. */
+  /** In the domain or the alternative domain. `below` is the rest of the name, with a dot after each label. */
   { kind: 'domain'; below: string } | { kind: 'reverse' } | { kind: 'elsewhere' }
 
 const INVALID: Form = { kind: 'invalid' }
 const BRANCH: Form = { kind: 'branch' }
-/** Labels that say what sort of name it is. */
-const SORTS = new Set(['service', 'node', 'query', 'connect', 'ingress', 'virtual', 'addr'])
+/** Labels that select the lookup type. */
+const LOOKUP_LABELS = new Set(['service', 'node', 'query', 'connect', 'ingress', 'virtual', 'addr'])
 const REVERSE: Place = { kind: 'reverse' }
 const ELSEWHERE: Place = { kind: 'elsewhere' }
 
 /**
- * @param name lower case, with its final dot
- * @param domain with its final dot
- * @param altDomain with its final dot, or ""
+ * @param name lower case, with trailing dot
+ * @param domain with trailing dot
+ * @param altDomain with trailing dot, or ""
  */
 export function placeOf(name: string, domain: string, altDomain: string): Place {
   const inDomain = isWithin(name, domain)
@@ -43,7 +43,7 @@ export function placeOf(name: string, domain: string, altDomain: string): Place 
   return isWithin(name, 'arpa.') ? REVERSE : ELSEWHERE
 }
 
-/** True for the domain itself and all below it. */
+/** True for the domain itself and its subdomains. */
 export function isWithin(name: string, domain: string): boolean {
   if (!name.endsWith(domain)) return false
   const at = name.length - domain.length - 1
@@ -54,7 +54,7 @@ export function isWithin(name: string, domain: string): boolean {
   return backslashes % 2 === 0
 }
 
-/** The labels of a name (with or without a final dot); an escaped dot does not part them. */
+/** Splits a name, with or without trailing dot, into labels. Escaped dots do not separate labels. */
 export function labelsOf(name: string): string[] {
   const body = name.endsWith('.') ? name.slice(0, -1) : name
   if (body === '') return []
@@ -63,16 +63,16 @@ export function labelsOf(name: string): string[] {
 }
 
 /**
- * Where the part of a name begins that others of its sort end with too: `service.dc1.consul.` of `web.service.dc1.consul.`
+ * Returns the offset of the lookup type label, such as that of `service.dc1.consul.` in `web.service.dc1.consul.`
  * @param name lower case
- * @param domainAt where the domain begins: the answer for a name that is of no sort
+ * @param domainAt offset of the domain, which is returned if there is no such label
  */
 export function branchAt(name: string, domainAt: number): number {
   for (let end = domainAt - 1; end > 0; ) {
     const dot = name.lastIndexOf('.', end - 1)
-    // An escaped dot parts no labels: what stands so has no branch.
+    // Stop at an escaped dot, which does not separate labels.
     if (name.charCodeAt(dot - 1) === 0x5c) break
-    if (SORTS.has(name.slice(dot + 1, end))) return dot + 1
+    if (LOOKUP_LABELS.has(name.slice(dot + 1, end))) return dot + 1
     end = dot
   }
   return domainAt
@@ -82,7 +82,7 @@ export function branchAt(name: string, domainAt: number): number {
 export function parseForm(below: string, type: number): Form {
   const labels = labelsOf(below)
   if (labels.length === 0) return BRANCH
-  if (SORTS.has(labels[0]!) && labels.findLastIndex((label) => SORTS.has(label)) === 0) {
+  if (LOOKUP_LABELS.has(labels[0]!) && labels.findLastIndex((label) => LOOKUP_LABELS.has(label)) === 0) {
     return localityOf(labels.slice(1)) === undefined ? INVALID : BRANCH
   }
   for (let i = labels.length - 1; i >= 0; i--) {
@@ -100,19 +100,19 @@ export function parseForm(below: string, type: number): Form {
       case 'addr':
         return i === 1 ? addressForm(labels[0]!) : INVALID
       default:
-        // A question for SRV may leave the word out: _web._tcp.consul
+        // An SRV query may omit the `service` label: _web._tcp.consul
         if (type === TYPE.SRV && label.startsWith('_')) return serviceForm(labels.slice(0, i + 1), labels, i + 1)
     }
   }
   return INVALID
 }
 
-/** @param suffixAt where in `labels` the datacenter or the peer may stand */
+/** @param suffixAt index in `labels` of the optional datacenter or peer */
 function serviceForm(parts: string[], labels: string[], suffixAt: number): Form {
   const datacenter = localityOf(labels.slice(suffixAt))
   if (datacenter === undefined) return INVALID
   if (parts.length === 2 && parts[0]!.startsWith('_') && parts[1]!.startsWith('_')) {
-    // RFC 2782: _name._tcp says nothing of tags.
+    // RFC 2782: in _name._tcp, `_tcp` is not a tag.
     const tag = parts[1]!.slice(1)
     return { kind: 'service', service: parts[0]!.slice(1), tag: tag === 'tcp' ? '' : tag, datacenter }
   }
@@ -124,9 +124,9 @@ function targetForm(kind: 'node' | 'query' | 'connect' | 'ingress', labels: stri
   const joined = at === 1 ? labels[0]! : labels.slice(0, at).join('.')
   if (kind === 'query') {
     if (labels.length - at > 2) return INVALID
-    // RFC 2782: _name._tcp, whatever the protocol.
-    const formal = at > 1 && joined.startsWith('_') && labels[at - 1]!.startsWith('_')
-    const target = formal
+    // RFC 2782: _name._tcp, with any protocol.
+    const isRfc2782 = at > 1 && joined.startsWith('_') && labels[at - 1]!.startsWith('_')
+    const target = isRfc2782
       ? labels
           .slice(0, at - 1)
           .join('.')
@@ -137,22 +137,22 @@ function targetForm(kind: 'node' | 'query' | 'connect' | 'ingress', labels: stri
   const datacenter = localityOf(labels.slice(at + 1))
   if (datacenter === undefined) return INVALID
   if (kind === 'node') return { kind, node: joined, datacenter }
-  // Who takes connections for another cluster's services is none of a program's business.
+  // Connect and ingress lookups are not available for peers.
   return isPeer(datacenter) ? INVALID : { kind, target: labels[at - 1]!, datacenter }
 }
 
-/** What a peer's name has where another has a datacenter: `east.peer`. */
+/** Suffix that marks a peer where a datacenter is expected: `east.peer`. */
 const PEER = '.peer'
 
 export const peerPlace = (peer: string): string => peer + PEER
 export const isPeer = (datacenter: string): boolean => datacenter.endsWith(PEER)
 
-/** As calls name it. */
+/** The RPC arguments that select a datacenter or peer. */
 export function whereIs(datacenter: string): { Datacenter: string } | { PeerName: string } {
   return isPeer(datacenter) ? { PeerName: datacenter.slice(0, -PEER.length) } : { Datacenter: datacenter }
 }
 
-/** Addresses are each datacenter's own: what stands alone behind the word is a peer. */
+/** Virtual IPs are local to a datacenter, so a bare label after `virtual` is a peer. */
 function virtualForm(labels: string[], at: number): Form {
   const where = localityOf(labels.slice(at + 1))
   if (where === undefined) return INVALID
@@ -160,8 +160,8 @@ function virtualForm(labels: string[], at: number): Form {
 }
 
 /**
- * What may follow: a datacenter alone, or pairs that say what they are, `dc1.dc` and `east.peer`, not both kinds.
- * @returns the datacenter, or the peer as `east.peer`; "" for neither, undefined for anything else
+ * Parses the locality suffix: a bare datacenter, `dc1.dc` or `east.peer`, but not both a datacenter and a peer.
+ * @returns the datacenter, or the peer as `east.peer`; "" for neither; undefined if invalid
  */
 function localityOf(labels: string[]): string | undefined {
   if (labels.length < 2) return labels[0] ?? ''
@@ -176,7 +176,7 @@ function localityOf(labels: string[]): string | undefined {
   return found.dc === '' ? peerPlace(found.peer) : undefined
 }
 
-/** Of another length than an address has, the name is valid and says nothing; with other digits it is invalid. */
+/** A label of the wrong length gives a valid name without records; non-hex digits make it invalid. */
 function addressForm(hex: string): Form {
   const half = Math.floor(hex.length / 2)
   if (half !== 4 && half !== 16) return { kind: 'address', address: undefined }
@@ -185,9 +185,9 @@ function addressForm(hex: string): Form {
 }
 
 /**
- * The address that a reverse name stands for (RFC 1035 section 3.5, RFC 3596 section 2.5).
- * @param name lower case, with its final dot
- * @returns undefined unless the name has exactly the labels of one address
+ * Parses a reverse name (RFC 1035 section 3.5, RFC 3596 section 2.5).
+ * @param name lower case, with trailing dot
+ * @returns undefined unless the name encodes exactly one complete address
  */
 export function addressOfReverse(name: string): number | Uint8Array | undefined {
   if (name.endsWith('.in-addr.arpa.')) {

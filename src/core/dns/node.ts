@@ -1,4 +1,4 @@
-/** Names of nodes: their addresses, and what they say of themselves in TXT records. */
+/** Node lookups: address records, and node metadata as TXT records. */
 import type { Node } from '../../model/catalog.ts'
 import { follow } from './alias.ts'
 import { addressRecord, fullName, metaRecords, nodeAddress } from './answer.ts'
@@ -26,13 +26,13 @@ export function* nodeLookup(task: Task, name: string, datacenter: string): Askin
   }
   const ttl = zone.nodeTtlSeconds
   if (type !== TYPE.TXT) answer.answers = yield* nodeRecords(task, node, type, question.name)
-  const asked = type === TYPE.TXT || type === TYPE.ANY
-  if (!asked && !zone.nodeMetaTxt) return
-  const section = asked ? answer.answers : answer.additional
+  const wantsTxt = type === TYPE.TXT || type === TYPE.ANY
+  if (!wantsTxt && !zone.nodeMetaTxt) return
+  const section = wantsTxt ? answer.answers : answer.additional
   for (const record of metaRecords(question.name, node, ttl)) section.push(record)
 }
 
-/** A node's address under `name`, or the alias that it stands for. */
+/** The node's address record under `name`, or a CNAME and its targets if the address is a host name. */
 export function* nodeRecords(task: Task, node: Node, type: number, name: string): Asking<Resource[]> {
   const ttl = task.zone.nodeTtlSeconds
   const address = parseIp(nodeAddress(task.zone, type, node))

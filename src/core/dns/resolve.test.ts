@@ -33,12 +33,12 @@ function instance(host: Node, service: Partial<Service> = {}, statuses: string[]
   return { Node: host, Service: Service as Service, Checks }
 }
 
-/** Runs a resolution to its end; `reply` answers, or throws what the resolver is to see thrown. */
-function answer(name: string, type: number, zone: Partial<Zone>, reply: (ask: Ask) => Answered): Answer {
+/** Runs a resolution to completion. `reply` serves its requests; errors it throws are passed to the resolver. */
+function answer(name: string, type: number, zone: Partial<Zone>, reply: (request: Ask) => Answered): Answer {
   const question = { name, type, class: 1 }
   const query = { question, network: 'udp' as const, udpSize: 512, ednsBytes: 0, asker: '192.0.2.7' }
-  const around = { random: seededRandom(1), measure: () => 100, unixTime: 1234 }
-  const resolution = resolve(query, { ...DEFAULT_ZONE, ...zone }, around)
+  const env = { random: seededRandom(1), measure: () => 100, unixTime: 1234 }
+  const resolution = resolve(query, { ...DEFAULT_ZONE, ...zone }, env)
   let step = resolution.next()
   while (step.done !== true) {
     let replied: Answered
@@ -56,9 +56,9 @@ function answer(name: string, type: number, zone: Partial<Zone>, reply: (ask: As
 const of =
   (...Nodes: CheckServiceNode[]) =>
   (): Answered => ({ ...META, Nodes })
-const never = (ask: Ask): Answered => assert.fail(`asked ${ask.method}`)
+const never = (request: Ask): Answered => assert.fail(`asked ${request.method}`)
 const rcode = ({ flags }: Answer) => rcodeOf(flags)
-const say = (record: Resource) =>
+const format = (record: Resource) =>
   record.type === 'A' || record.type === 'AAAA'
     ? `${record.name} ${formatIp(record.address)}`
     : record.type === 'SRV'
@@ -67,28 +67,28 @@ const say = (record: Resource) =>
         ? `${record.name} ${record.type} ${record.target}`
         : `${record.name} ${record.type}`
 
-suite('resolving', () => {
-  test('names another cluster that shares the service, in what it asks and in what it answers', () => {
-    const asked: Ask[] = []
-    const keep = (ask: Ask) => {
-      asked.push(ask)
+suite('resolver', () => {
+  test('uses the peer name in the RPC and in the targets of a peered service', () => {
+    const requests: Ask[] = []
+    const keep = (request: Ask) => {
+      requests.push(request)
       return { ...META, Nodes: [instance(node('n1')), instance(node('n2'), { Address: '10.9.0.2' })] }
     }
     const found = answer('web.service.west.peer.consul.', TYPE.SRV, {}, keep)
-    const { PeerName, Datacenter } = (asked[0] as { args: { PeerName?: string; Datacenter?: string } }).args
+    const { PeerName, Datacenter } = (requests[0] as { args: { PeerName?: string; Datacenter?: string } }).args
     assert.deepEqual([PeerName, Datacenter], ['west', undefined])
     const targets = found.answers.map((record) => record.type === 'SRV' && record.target)
     assert.deepEqual(targets.sort(), ['0a090002.addr.consul.', 'n1.node.west.peer.consul.'])
   })
 
-  test('asks with what the zone and the name say', () => {
-    const asked: Ask[] = []
-    const keep = (ask: Ask) => {
-      asked.push(ask)
+  test('builds RPC arguments from the zone and the name', () => {
+    const requests: Ask[] = []
+    const keep = (request: Ask) => {
+      requests.push(request)
       return { ...META, Nodes: [] }
     }
     answer('Primary.WEB.service.DC2.consul.', TYPE.A, { token: 'secret', allowStale: false }, keep)
-    assert.deepEqual(asked, [
+    assert.deepEqual(requests, [
       {
         method: 'Health.ServiceNodes',
         args: {
@@ -103,12 +103,12 @@ suite('resolving', () => {
     ])
   })
 
-  test('what is too stale is asked again of the leader', () => {
+  test('retries a read that is too stale against the leader', () => {
     const stale: (boolean | undefined)[] = []
-    const reply = (ask: Ask): Answered => {
-      if (ask.method === 'Recurse') return never(ask)
-      stale.push(ask.args.AllowStale)
-      return { ...META, LastContact: ask.args.AllowStale === true ? 2e9 : 0, Nodes: [], NodeServices: null }
+    const reply = (request: Ask): Answered => {
+      if (request.method === 'Recurse') return never(request)
+      stale.push(request.args.AllowStale)
+      return { ...META, LastContact: request.args.AllowStale === true ? 2e9 : 0, Nodes: [], NodeServices: null }
     }
     answer('web.service.consul.', TYPE.A, { maxStaleMs: 1999 }, reply)
     answer('n1.node.consul.', TYPE.A, { maxStaleMs: 1999 }, reply)
@@ -116,12 +116,12 @@ suite('resolving', () => {
     assert.deepEqual(stale, [true, false, true, false, true])
   })
 
-  test('a failed call is SERVFAIL, one for an unknown datacenter NXDOMAIN; a defect is not swallowed', () => {
+  test('a failed RPC is SERVFAIL, an unknown datacenter NXDOMAIN, and other exceptions propagate', () => {
     const failing = (error: Error) => (): Answered => {
       throw error
     }
     for (const name of ['web.service.consul.', 'n1.node.consul.']) {
-      // A datacenter that cannot be reached now may hold the name: nobody must remember that it does not exist.
+      // The name may exist in the unreachable datacenter, so resolvers must not cache a negative answer.
       for (const code of ['no-leader', 'datacenter-unreachable'] as const) {
         const failed = answer(name, TYPE.A, {}, failing(new ConsulError(code)))
         assert.equal(rcode(failed), RCODE.serverFailure)
@@ -137,7 +137,7 @@ suite('resolving', () => {
     assert.equal(rcode(reverse), RCODE.serverFailure)
   })
 
-  test('critical instances are left out, and those with a warning if so wanted', () => {
+  test('omits critical instances, and warning ones with only_passing', () => {
     const all = of(
       instance(node('a', { Address: '10.0.0.1' }), {}, ['passing', 'critical']),
       instance(node('b', { Address: '10.0.0.2' }), {}, ['passing', 'warning']),
@@ -146,14 +146,14 @@ suite('resolving', () => {
     )
     const addresses = (zone: Partial<Zone>) =>
       answer('web.service.consul.', TYPE.A, { udpAnswerLimit: 8, ...zone }, all)
-        .answers.map(say)
+        .answers.map(format)
         .sort()
         .map((text) => text.split('.').pop())
     assert.deepEqual(addresses({}), ['2', '3', '4'])
     assert.deepEqual(addresses({ onlyPassing: true }), ['3', '4'])
   })
 
-  test('the order is shuffled: each instance comes first in its turn', () => {
+  test('shuffles instances evenly', () => {
     const hosts = ['10.0.0.1', '10.0.0.2', '10.0.0.3'].map((Address, i) => instance(node(`n${i}`, { Address })))
     const query = { network: 'udp' as const, udpSize: 512, ednsBytes: 0 }
     const random = seededRandom(7)
@@ -164,19 +164,19 @@ suite('resolving', () => {
       resolution.next()
       const done = resolution.next({ ...META, Nodes: hosts })
       assert.ok(done.done === true)
-      const text = say(done.value.answers[0]!)
+      const text = format(done.value.answers[0]!)
       first.set(text, (first.get(text) ?? 0) + 1)
     }
     assert.equal(first.size, 3)
     for (const count of first.values()) assert.ok(count > 60, `${count} of 300`)
-    // The reply may be shared with others: it must not be changed.
+    // The reply may be shared, so it must not be mutated.
     assert.deepEqual(
       hosts.map(({ Node }) => Node.Node),
       ['n0', 'n1', 'n2'],
     )
   })
 
-  test('the weight is that of the state, and of a service in maintenance none', () => {
+  test('the weight depends on the health status, and is 0 in maintenance', () => {
     const weights = { Weights: { Passing: 10, Warning: 2 } }
     const weight = (...statuses: string[]) => weightOf(instance(node('a'), weights, statuses))
     assert.equal(weight(), 10)
@@ -194,7 +194,7 @@ suite('resolving', () => {
     assert.equal(weightOf(foreign), 10)
   })
 
-  test('nodes and services of other datacenters go by their WAN addresses, if so wanted', () => {
+  test('uses WAN addresses for other datacenters with translate_wan_addrs', () => {
     const TaggedAddresses = { lan: '10.0.0.1', wan: '192.0.2.1' }
     const far = instance(node('a', { Datacenter: 'dc2', TaggedAddresses }))
     const own = instance(node('b', { Datacenter: 'dc2' }), {
@@ -203,7 +203,7 @@ suite('resolving', () => {
     })
     const records = (translateWanAddrs: boolean, given: CheckServiceNode) => {
       const found = answer('web.service.dc2.consul.', TYPE.SRV, { translateWanAddrs }, of(given))
-      return [...found.answers, ...found.additional].map(say)
+      return [...found.answers, ...found.additional].map(format)
     }
     assert.deepEqual(records(false, far), [
       'web.service.dc2.consul. 1 80 a.node.dc2.consul.',
@@ -219,7 +219,7 @@ suite('resolving', () => {
     ])
   })
 
-  test("a service's own WAN address counts, with its port, whatever the agent wrote beside it", () => {
+  test("prefers a service's explicit WAN address and port to those filled in by the agent", () => {
     const at = (Address: string, Port = 80) => ({ Address, Port })
     const repeated = { lan_ipv4: at('10.0.0.9'), wan_ipv4: at('10.0.0.9') }
     const reached = (type: number, tagged: Record<string, { Address: string; Port: number }>) => {
@@ -227,7 +227,7 @@ suite('resolving', () => {
       const found = answer('web.service.dc2.consul.', type, { translateWanAddrs: true }, of(own))
       const [first] = found.answers
       const address = first?.type === 'SRV' ? found.additional[0]! : first
-      return [address && say(address).split(' ')[1], first?.type === 'SRV' ? first.port : undefined]
+      return [address && format(address).split(' ')[1], first?.type === 'SRV' ? first.port : undefined]
     }
     const wan = at('192.0.2.9', 8443)
     assert.deepEqual(reached(TYPE.A, { ...repeated, wan }), ['192.0.2.9', undefined])
@@ -241,17 +241,17 @@ suite('resolving', () => {
     assert.deepEqual(reached(TYPE.A, { ...repeated, wan: at('') }), ['10.0.0.9', undefined])
   })
 
-  test('aliases are followed within the domain, to a depth', () => {
-    const asked: string[] = []
-    const reply = (ask: Ask): Answered => {
-      assert.ok(ask.method === 'Catalog.NodeServices')
-      asked.push(ask.args.Node)
-      const next = `n${Number(ask.args.Node.slice(1)) + 1}.node.consul`
-      return { ...META, NodeServices: { Node: node(ask.args.Node, { Address: next }), Services: {} } }
+  test('follows CNAMEs within the domain up to a maximum depth', () => {
+    const requests: string[] = []
+    const reply = (request: Ask): Answered => {
+      assert.ok(request.method === 'Catalog.NodeServices')
+      requests.push(request.args.Node)
+      const next = `n${Number(request.args.Node.slice(1)) + 1}.node.consul`
+      return { ...META, NodeServices: { Node: node(request.args.Node, { Address: next }), Services: {} } }
     }
     const found = answer('n1.node.consul.', TYPE.A, {}, reply)
-    assert.deepEqual(asked, ['n1', 'n2', 'n3', 'n4'])
-    assert.deepEqual(found.answers.map(say), [
+    assert.deepEqual(requests, ['n1', 'n2', 'n3', 'n4'])
+    assert.deepEqual(found.answers.map(format), [
       'n1.node.consul. CNAME n2.node.consul.',
       'n2.node.consul. CNAME n3.node.consul.',
       'n3.node.consul. CNAME n4.node.consul.',
@@ -259,23 +259,23 @@ suite('resolving', () => {
     ])
   })
 
-  test('aliases that lead outside are asked of the recursors, and at most five of their addresses are taken', () => {
+  test('resolves external CNAMEs through the recursors, with at most five addresses', () => {
     const external = instance(node('a'), { Address: 'db.example.com' })
     const outside: Resource[] = [
       { type: 'CNAME', name: 'db.example.com.', ttl: 300, target: 'x.example.com.' },
       { type: 'TXT', name: 'x.example.com.', ttl: 300, texts: ['no address'] },
       ...Array.from({ length: 6 }, (_, i): Resource => ({ type: 'A', name: 'x.example.com.', ttl: 300, address: i })),
     ]
-    const reply = (ask: Ask): Answered => {
-      if (ask.method !== 'Recurse') return { ...META, Nodes: [external] }
-      assert.deepEqual(ask.question, { name: 'db.example.com.', type: TYPE.A, class: 1 })
+    const reply = (request: Ask): Answered => {
+      if (request.method !== 'Recurse') return { ...META, Nodes: [external] }
+      assert.deepEqual(request.question, { name: 'db.example.com.', type: TYPE.A, class: 1 })
       return outside
     }
     const zone = { udpAnswerLimit: 8, serviceTtls: makeServiceTtls({ web: 9 }) }
     const alone = answer('web.service.consul.', TYPE.A, zone, reply)
-    assert.deepEqual(alone.answers.map(say), ['web.service.consul. CNAME db.example.com.'])
+    assert.deepEqual(alone.answers.map(format), ['web.service.consul. CNAME db.example.com.'])
     const recursing = answer('web.service.consul.', TYPE.A, { ...zone, hasRecursors: true }, reply)
-    assert.deepEqual(recursing.answers.map(say), [
+    assert.deepEqual(recursing.answers.map(format), [
       'web.service.consul. CNAME db.example.com.',
       'db.example.com. CNAME x.example.com.',
       'x.example.com. 0.0.0.0',
@@ -288,7 +288,7 @@ suite('resolving', () => {
     assert.ok((recursing.flags & FLAG.recursionAvailable) !== 0)
   })
 
-  test('aliases are followed for the type that was asked, services for IPv6 where there is no IPv4', () => {
+  test('follows CNAMEs with the queried type, and falls back to AAAA for SRV targets', () => {
     const external = instance(node('a'), { Address: 'db.example.com' })
     const six: Resource = { type: 'AAAA', name: 'db.example.com.', ttl: 300, address: new Uint8Array(16).fill(1) }
     const mail: Resource = {
@@ -299,12 +299,12 @@ suite('resolving', () => {
       class: 1,
       data: Uint8Array.of(0),
     }
-    const asked: (number | undefined)[] = []
+    const requests: (number | undefined)[] = []
     const found = (type: number) =>
-      answer('web.service.consul.', type, { hasRecursors: true }, (ask) => {
-        if (ask.method !== 'Recurse') return { ...META, Nodes: [external] }
-        asked.push(ask.question.type, ask.otherwise)
-        return ask.question.type === 15 ? [mail] : ask.question.type === TYPE.TXT ? [] : [six]
+      answer('web.service.consul.', type, { hasRecursors: true }, (request) => {
+        if (request.method !== 'Recurse') return { ...META, Nodes: [external] }
+        requests.push(request.question.type, request.otherwise)
+        return request.question.type === 15 ? [mail] : request.question.type === TYPE.TXT ? [] : [six]
       })
     assert.deepEqual(
       [found(TYPE.AAAA), found(15), found(TYPE.TXT)].map(({ answers }) => answers.map(({ type }) => type)),
@@ -314,10 +314,10 @@ suite('resolving', () => {
       found(TYPE.SRV).additional.map(({ type }) => type),
       ['AAAA'],
     )
-    assert.deepEqual(asked, [TYPE.AAAA, undefined, 15, undefined, TYPE.TXT, undefined, TYPE.A, TYPE.AAAA])
+    assert.deepEqual(requests, [TYPE.AAAA, undefined, 15, undefined, TYPE.TXT, undefined, TYPE.A, TYPE.AAAA])
   })
 
-  test('names in the answer end as the question did', () => {
+  test('answers use the domain and case of the question', () => {
     const zone = { altDomain: 'alt.example.' }
     const own = instance(node('a'), { Address: '10.0.0.9' })
     const srv = answer('web.service.Alt.EXAMPLE.', TYPE.SRV, zone, of(instance(node('a')), own))
@@ -329,26 +329,26 @@ suite('resolving', () => {
     assert.ok(soa?.type === 'SOA' && soa.name === 'service.alt.example.' && soa.nameserver === 'ns.alt.example.')
   })
 
-  test('an address as a name: in the answer if it was asked for, else beside it', () => {
+  test('an .addr name is in the answer section if the type matches, otherwise in the additional section', () => {
     const named = (type: number) => answer('0a000001.addr.dc1.consul.', type, {}, never)
-    assert.deepEqual(named(TYPE.A).answers.map(say), ['0a000001.addr.dc1.consul. 10.0.0.1'])
+    assert.deepEqual(named(TYPE.A).answers.map(format), ['0a000001.addr.dc1.consul. 10.0.0.1'])
     const other = named(TYPE.AAAA)
-    assert.deepEqual([other.answers, other.additional.map(say)], [[], ['0a000001.addr.dc1.consul. 10.0.0.1']])
+    assert.deepEqual([other.answers, other.additional.map(format)], [[], ['0a000001.addr.dc1.consul. 10.0.0.1']])
     assert.equal(other.authority[0]?.type, 'SOA')
   })
 
-  test('a virtual address, also of a service of another cluster', () => {
-    const asked: Ask[] = []
+  test('resolves virtual IPs, including those of peered services', () => {
+    const requests: Ask[] = []
     const of = (name: string) =>
-      answer(name, TYPE.A, {}, (ask) => {
-        asked.push(ask)
+      answer(name, TYPE.A, {}, (request) => {
+        requests.push(request)
         return '240.0.0.1'
       })
-    assert.deepEqual(of('web.virtual.consul.').answers.map(say), ['web.virtual.consul. 240.0.0.1'])
+    assert.deepEqual(of('web.virtual.consul.').answers.map(format), ['web.virtual.consul. 240.0.0.1'])
     of('web.virtual.east.peer.consul.')
     of('x.web.virtual.east.consul.')
     assert.deepEqual(
-      asked.map(({ method, args }: Ask & { args?: object }) => [method, { ...args, Token: '', AllowStale: true }]),
+      requests.map(({ method, args }: Ask & { args?: object }) => [method, { ...args, Token: '', AllowStale: true }]),
       ['', 'east', 'east'].map((PeerName) => [
         'Catalog.VirtualIPForService',
         { ServiceName: 'web', PeerName, Token: '', AllowStale: true },
@@ -360,7 +360,7 @@ suite('resolving', () => {
     assert.equal(rcode(refused), RCODE.serverFailure)
   })
 
-  test('a name without records of the type is told with the SOA record, and is no error', () => {
+  test('a name without records of the type gets NOERROR with an SOA record', () => {
     for (const found of [
       answer('web.virtual.consul.', TYPE.A, {}, () => ''),
       answer('web.virtual.consul.', TYPE.AAAA, {}, never),
@@ -371,25 +371,25 @@ suite('resolving', () => {
     }
   })
 
-  test('names outside are refused, or left to the recursors', () => {
+  test('external names are refused, or forwarded if there are recursors', () => {
     const refused = answer('example.com.', TYPE.A, {}, never)
     assert.deepEqual([refused.flags, refused.forward, refused.edns], [RCODE.refused, false, false])
     const left = answer('example.com.', TYPE.A, { hasRecursors: true }, never)
     assert.deepEqual([left.forward, rcode(left), left.edns], [true, RCODE.serverFailure, true])
   })
 
-  test('at most three name servers are told of, none with a name that is no host name', () => {
+  test('returns at most three name servers, skipping invalid host names', () => {
     const servers = ['a', 'b b', 'c', 'd', 'E'].map((name, i) => instance(node(name, { Address: `10.0.0.${i}` })))
     const found = answer('consul.', TYPE.SOA, {}, of(...servers))
     assert.equal(found.answers.length, 1)
     assert.equal(found.authority.length, 3)
     assert.equal(found.additional.length, 3)
-    for (const record of found.authority) assert.match(say(record), /^consul\. NS [acde]\.node\.dc1\.consul\.$/)
+    for (const record of found.authority) assert.match(format(record), /^consul\. NS [acde]\.node\.dc1\.consul\.$/)
     const [soa] = found.answers
     assert.ok(soa?.type === 'SOA' && soa.serial === 1234)
   })
 
-  test('the SOA record has the name that was asked for, or resolvers between would refuse it', () => {
+  test('the SOA answer has the queried name, as forwarding resolvers require', () => {
     for (const name of ['consul.', 'service.consul.', 'Web.service.dc1.CONSUL.', 'n1.node.consul.']) {
       assert.deepEqual(
         answer(name, TYPE.SOA, {}, of()).answers.map((record) => [record.type, record.name]),
@@ -398,7 +398,7 @@ suite('resolving', () => {
     }
   })
 
-  test('the lifetime is by exact name, then by the longest prefix', () => {
+  test('the TTL is matched by exact name, then by longest prefix', () => {
     const serviceTtls = makeServiceTtls({ '*': 1, 'db*': 2, 'db-main*': 3, 'db-main': 4 })
     const zone = { ...DEFAULT_ZONE, serviceTtls }
     assert.deepEqual(
@@ -408,18 +408,18 @@ suite('resolving', () => {
     assert.equal(serviceTtl(DEFAULT_ZONE, 'constructor'), 0)
   })
 
-  const searched = (more: object) => (): Answered =>
+  const queryReply = (more: object) => (): Answered =>
     ({ ...META, Service: 'web', Datacenter: 'dc1', DNS: { TTL: '' }, Failovers: 0, Nodes: null, ...more }) as Answered
 
-  test('a prepared query is run with who asks, and by whom', () => {
-    const asked: Ask[] = []
-    const run = (ask: Ask) => {
-      asked.push(ask)
+  test("a prepared query receives the client's address and the agent's identity", () => {
+    const requests: Ask[] = []
+    const run = (request: Ask) => {
+      requests.push(request)
       throw new ConsulError('query-not-found', 'rpc error making call: Query not found')
     }
     const zone = { token: 'secret', nodeName: 'here' }
     assert.equal(rcode(answer('My.Geo.query.DC2.consul.', TYPE.A, zone, run)), RCODE.nameError)
-    assert.deepEqual(asked, [
+    assert.deepEqual(requests, [
       {
         method: 'PreparedQuery.Execute',
         args: {
@@ -434,57 +434,62 @@ suite('resolving', () => {
     ])
   })
 
-  test("a query's instances keep their order, and have its lifetime or their service's", () => {
+  test("prepared query results keep their order, and use the query's or the service's TTL", () => {
     const Nodes = [instance(node('b', { Address: '10.0.0.2' })), instance(node('a', { Address: '10.0.0.1' }))]
     const run = (TTL: string) =>
-      answer('q.query.consul.', TYPE.A, { serviceTtls: makeServiceTtls({ web: 7 }) }, searched({ Nodes, DNS: { TTL } }))
-    assert.deepEqual(run('').answers.map(say), ['q.query.consul. 10.0.0.2', 'q.query.consul. 10.0.0.1'])
+      answer(
+        'q.query.consul.',
+        TYPE.A,
+        { serviceTtls: makeServiceTtls({ web: 7 }) },
+        queryReply({ Nodes, DNS: { TTL } }),
+      )
+    assert.deepEqual(run('').answers.map(format), ['q.query.consul. 10.0.0.2', 'q.query.consul. 10.0.0.1'])
     assert.deepEqual(
       ['', '90s', '1500ms', '10ms', 'junk'].map((ttl) => run(ttl).answers[0]!.ttl),
       [7, 90, 1, 0, 0],
     )
   })
 
-  test('where the instances are stands in the names of a query that went elsewhere', () => {
+  test('a prepared query that failed over names the remote datacenter in its targets', () => {
     const found = answer(
       'q.query.consul.',
       TYPE.SRV,
       {},
-      searched({ Datacenter: 'dc9', Nodes: [instance(node('a', { Address: '10.0.0.1' }))] }),
+      queryReply({ Datacenter: 'dc9', Nodes: [instance(node('a', { Address: '10.0.0.1' }))] }),
     )
-    assert.deepEqual(found.answers.map(say), ['q.query.consul. 1 80 a.node.dc9.consul.'])
+    assert.deepEqual(found.answers.map(format), ['q.query.consul. 1 80 a.node.dc9.consul.'])
   })
 
-  test('a query that finds nothing is no name, one that fails is a failure', () => {
-    assert.equal(rcode(answer('q.query.consul.', TYPE.A, {}, searched({}))), RCODE.nameError)
+  test('an empty prepared query is NXDOMAIN, and a failed one SERVFAIL', () => {
+    assert.equal(rcode(answer('q.query.consul.', TYPE.A, {}, queryReply({}))), RCODE.nameError)
     const fail = () => {
       throw new ConsulError('no-leader')
     }
     assert.equal(rcode(answer('q.query.consul.', TYPE.A, {}, fail)), RCODE.serverFailure)
   })
 
-  test('an answer that is too old is asked for again, of the leader', () => {
+  test('retries a prepared query that is too stale against the leader', () => {
     const stale: unknown[] = []
-    answer('q.query.consul.', TYPE.A, { maxStaleMs: 1000 }, (ask) => {
-      stale.push((ask as { args: { AllowStale: boolean } }).args.AllowStale)
-      return searched({ LastContact: 2e9 })()
+    answer('q.query.consul.', TYPE.A, { maxStaleMs: 1000 }, (request) => {
+      stale.push((request as { args: { AllowStale: boolean } }).args.AllowStale)
+      return queryReply({ LastContact: 2e9 })()
     })
     assert.deepEqual(stale, [true, false])
   })
 
-  test('names of the mesh ask for those who stand for the service in it', () => {
-    const asked: unknown[] = []
+  test('connect and ingress names request the matching instances', () => {
+    const requests: unknown[] = []
     for (const kind of ['connect', 'ingress']) {
-      const reply = answer(`web.${kind}.consul.`, TYPE.A, {}, (ask) => {
+      const reply = answer(`web.${kind}.consul.`, TYPE.A, {}, (request) => {
         const { ServiceName, Connect, Ingress, TagFilter } = (
-          ask as { args: { ServiceName: string; Connect?: boolean; Ingress?: boolean; TagFilter: boolean } }
+          request as { args: { ServiceName: string; Connect?: boolean; Ingress?: boolean; TagFilter: boolean } }
         ).args
-        asked.push([ServiceName, Connect, Ingress, TagFilter])
+        requests.push([ServiceName, Connect, Ingress, TagFilter])
         return { Index: 1, LastContact: 0, KnownLeader: true, Nodes: [] }
       })
       assert.equal(rcode(reply), RCODE.nameError)
     }
-    assert.deepEqual(asked, [
+    assert.deepEqual(requests, [
       ['web', true, undefined, false],
       ['web', undefined, true, false],
     ])

@@ -1,7 +1,7 @@
 /**
- * From a question to its answer, as Consul gives it: the names of its domain, reverse names, and the domain's own
- * records. A generator: it yields what it must know (method calls, or a name to be looked up outside), is sent the
- * replies, and returns the answer. It encodes nothing and waits for nothing. Source: agent/dns.go of Consul.
+ * Resolves a DNS question as Consul does: names in its domain, reverse names, and SOA and NS records. It is a generator
+ * that yields requests (RPCs or recursive lookups), receives their replies and returns the answer, so it does no
+ * encoding or I/O. Source: agent/dns.go of Consul.
  */
 import { addressRecord } from './answer.ts'
 import { apex } from './apex.ts'
@@ -28,34 +28,34 @@ export type { Answer, Answered, Ask, Query } from './task.ts'
 export type { Measure } from './trim.ts'
 export { DEFAULT_ZONE, makeServiceTtls, type Zone } from './zone.ts'
 
-/** How deep names that stand for names are followed. */
+/** Maximum length of a CNAME chain within the domain. */
 const ALIAS_DEPTH_MAX = 3
 
-export function* resolve(query: Query, zone: Zone, around: Surroundings): Asking<Answer> {
+export function* resolve(query: Query, zone: Zone, env: Surroundings): Asking<Answer> {
   const { question } = query
   const answer = emptyAnswer()
   const name = question.name.toLowerCase()
-  const place = placeOf(name, zone.domain, zone.altDomain)
-  // DS records belong to the zone above (RFC 4035 section 3.1.4.1).
-  if (place.kind === 'elsewhere' || (question.type === TYPE.DS && zone.hasRecursors)) {
+  const scope = placeOf(name, zone.domain, zone.altDomain)
+  // DS records belong to the parent zone (RFC 4035 section 3.1.4.1).
+  if (scope.kind === 'elsewhere' || (question.type === TYPE.DS && zone.hasRecursors)) {
     answer.forward = zone.hasRecursors
     answer.edns = zone.hasRecursors
     answer.flags = zone.hasRecursors ? FLAG.recursionAvailable | RCODE.serverFailure : RCODE.refused
     return answer
   }
   answer.flags = FLAG.authoritative | (zone.hasRecursors ? FLAG.recursionAvailable : 0)
-  // Mostly the very text of the zone: then names are made and written from what is known already.
-  const asked = place.kind === 'domain' ? question.name.slice(place.below.length) : zone.domain
-  const domain = asked === zone.domain ? zone.domain : asked
-  const task: Task = { zone, around, query, answer, domain, aliasDepth: ALIAS_DEPTH_MAX, named }
-  if (place.kind === 'reverse') {
+  // Usually equal to the zone's domain. Reusing that string lets later steps use their cached results.
+  const queriedDomain = scope.kind === 'domain' ? question.name.slice(scope.below.length) : zone.domain
+  const domain = queriedDomain === zone.domain ? zone.domain : queriedDomain
+  const task: Task = { zone, around: env, query, answer, domain, aliasDepth: ALIAS_DEPTH_MAX, named: lookUpName }
+  if (scope.kind === 'reverse') {
     yield* reverse(task, name)
     return answer
   }
   if (question.type === TYPE.SOA || question.type === TYPE.NS) yield* apex(task)
   else if (question.type === TYPE.AXFR) answer.flags |= RCODE.notImplemented
-  else yield* named(task, place.below)
-  // Whoever remembers that there is nothing must know for how long (RFC 2308).
+  else yield* lookUpName(task, scope.below)
+  // Negative answers need an SOA record so that resolvers can cache them (RFC 2308).
   const rcode = rcodeOf(answer.flags)
   if (answer.answers.length === 0 && (rcode === RCODE.success || rcode === RCODE.nameError)) {
     answer.authority.push(soa(task))
@@ -65,7 +65,7 @@ export function* resolve(query: Query, zone: Zone, around: Surroundings): Asking
 }
 
 /** @param below the name without the domain, lower case */
-function* named(task: Task, below: string): Asking<void> {
+function* lookUpName(task: Task, below: string): Asking<void> {
   const { zone, answer, query, domain } = task
   const form = parseForm(below, query.question.type)
   const datacenter = 'datacenter' in form && form.datacenter !== '' ? form.datacenter : zone.datacenter
@@ -81,8 +81,8 @@ function* named(task: Task, below: string): Asking<void> {
       const { address } = form
       const record = addressRecord(TYPE.ANY, below + domain, address, zone.nodeTtlSeconds) as Resource
       const { type } = query.question
-      const asked = type === TYPE.ANY || type === (typeof address === 'number' ? TYPE.A : TYPE.AAAA)
-      if (asked) answer.answers.push(record)
+      const matchesType = type === TYPE.ANY || type === (typeof address === 'number' ? TYPE.A : TYPE.AAAA)
+      if (matchesType) answer.answers.push(record)
       else answer.additional.push(record)
       break
     }
@@ -99,7 +99,7 @@ function* named(task: Task, below: string): Asking<void> {
       yield* virtualLookup(task, form)
       break
     case 'branch':
-      // A name error would deny all names below it, too (RFC 8020).
+      // NXDOMAIN would also deny all names below it (RFC 8020).
       break
     case 'invalid':
       nameError(task)
@@ -107,14 +107,14 @@ function* named(task: Task, below: string): Asking<void> {
   }
 }
 
-function trim({ zone, query, answer, around }: Task): void {
+function trim({ zone, query, answer, around: env }: Task): void {
   const { answers, authority, additional } = answer
   const message: Message = { id: 0, flags: 0, questions: [query.question], answers, authority, additional }
   const { compress, udpAnswerLimit } = zone
   const trimmed =
     query.network === 'tcp'
-      ? trimTcp(message, { ednsBytes: query.ednsBytes, compress }, around.measure)
-      : trimUdp(message, { size: query.udpSize, ednsBytes: query.ednsBytes, compress, udpAnswerLimit }, around.measure)
+      ? trimTcp(message, { ednsBytes: query.ednsBytes, compress }, env.measure)
+      : trimUdp(message, { size: query.udpSize, ednsBytes: query.ednsBytes, compress, udpAnswerLimit }, env.measure)
   answer.answers = message.answers
   answer.authority = message.authority
   answer.additional = message.additional

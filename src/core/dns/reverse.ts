@@ -1,4 +1,6 @@
-/** Reverse names: whose address it is, a node's or else a service's. An unknown one goes to the recursors. */
+/**
+ * Reverse (PTR) lookups: matches node addresses first, then service addresses. Unknown addresses go to the recursors.
+ */
 import { nodeName } from './answer.ts'
 import { formatIp, parseIp, sameIp } from './ip.ts'
 import { FLAG, RCODE, TYPE } from './message.ts'

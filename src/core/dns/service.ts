@@ -1,4 +1,4 @@
-/** Names of services and of prepared queries: their healthy instances, as addresses or as SRV records. */
+/** Service and prepared query lookups: healthy instances as address or SRV records. */
 import { shuffle } from '../../base/random.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
@@ -10,17 +10,17 @@ import { peerPlace, whereIs } from './name.ts'
 import { type Asking, askFresh, failed, nameError, type Query, secondsOf, type Task } from './task.ts'
 import { serviceTtl } from './zone.ts'
 
-/** Which instances are meant: those with a tag, those that stand for the service in the mesh, or its ingress gateways. */
+/** Selects instances: those with a tag, the service's mesh endpoints, or its ingress gateways. */
 export interface Way {
   tag?: string
   connect?: boolean
   ingress?: boolean
 }
 
-export function* serviceLookup(task: Task, service: string, way: Way, datacenter: string): Asking<void> {
+export function* serviceLookup(task: Task, service: string, filter: Way, datacenter: string): Asking<void> {
   let instances: CheckServiceNode[]
   try {
-    instances = yield* healthyInstances(task, service, way, datacenter)
+    instances = yield* healthyInstances(task, service, filter, datacenter)
   } catch (error) {
     failed(task, error)
     return
@@ -28,7 +28,7 @@ export function* serviceLookup(task: Task, service: string, way: Way, datacenter
   yield* answerInstances(task, instances, serviceTtl(task.zone, service), datacenter)
 }
 
-/** A prepared query: what is healthy, in which order and from which datacenter is the servers' to say. */
+/** Executes a prepared query. The servers decide health filtering, order and datacenter. */
 export function* queryLookup(task: Task, name: string, datacenter: string): Asking<void> {
   const { zone } = task
   const args: Args<'PreparedQuery.Execute'> = {
@@ -36,10 +36,10 @@ export function* queryLookup(task: Task, name: string, datacenter: string): Aski
     QueryIDOrName: name,
     Token: zone.token,
     AllowStale: zone.allowStale,
-    Source: { Ip: askerOf(task.query) },
+    Source: { Ip: clientIp(task.query) },
     Agent: { Datacenter: zone.datacenter, Node: zone.nodeName, Segment: '' },
   }
-  // It may sort by the asker's distance, and only the servers know which do.
+  // The query may sort by distance from the client, and only the servers know whether it does.
   task.answer.local = true
   let reply: Reply<'PreparedQuery.Execute'>
   try {
@@ -53,20 +53,20 @@ export function* queryLookup(task: Task, name: string, datacenter: string): Aski
   yield* answerInstances(task, reply.Nodes ?? [], ttl, where)
 }
 
-function askerOf({ asker, subnet }: Query): string {
+function clientIp({ asker, subnet }: Query): string {
   if (subnet === undefined || subnet.length === 0) return asker ?? ''
   if (subnet.length !== 4) return formatIp(subnet)
   return formatIpv4(subnet.reduce((address, byte) => address * 256 + byte, 0))
 }
 
-/** Shuffled. */
+/** Returns the healthy instances in random order. */
 export function* healthyInstances(
   task: Task,
   service: string,
   { tag = '', connect = false, ingress = false }: Way,
   datacenter: string,
 ): Asking<CheckServiceNode[]> {
-  const { zone, around } = task
+  const { zone, around: env } = task
   const args: Args<'Health.ServiceNodes'> = {
     ...whereIs(datacenter),
     ServiceName: service,
@@ -78,7 +78,7 @@ export function* healthyInstances(
   if (connect) args.Connect = true
   if (ingress) args.Ingress = true
   const reply = yield* askFresh(task, 'Health.ServiceNodes', args)
-  return shuffle(healthy(reply.Nodes ?? [], zone.onlyPassing), around.random)
+  return shuffle(healthy(reply.Nodes ?? [], zone.onlyPassing), env.random)
 }
 
 function* answerInstances(task: Task, instances: CheckServiceNode[], ttl: number, datacenter: string): Asking<void> {
@@ -87,7 +87,7 @@ function* answerInstances(task: Task, instances: CheckServiceNode[], ttl: number
   else yield* serviceRecords(task, instances, ttl, datacenter)
 }
 
-/** For all types but SRV: one address for each instance; an alias only when there are no addresses. */
+/** For all types except SRV: one address per instance, or a CNAME if no instance has an address. */
 function* serviceRecords(task: Task, instances: CheckServiceNode[], ttl: number, datacenter: string): Asking<void> {
   const { zone, query, answer } = task
   const { name, type } = query.question

@@ -1,6 +1,6 @@
 /**
- * What the parts of a resolution share: the question on its way with its answer so far, what may be asked on the way, and
- * how failures are told. `resolve.ts` is where it begins.
+ * State and helpers shared by the steps of a resolution: the query, the answer so far, the requests it may yield, and
+ * error handling. The entry point is `resolve.ts`.
  */
 import { parseGoDuration } from '../../base/go-duration.ts'
 import type { Random } from '../../base/random.ts'
@@ -19,62 +19,62 @@ type DnsMethod =
   | 'Catalog.ServiceNodes'
   | 'Catalog.VirtualIPForService'
   | 'PreparedQuery.Execute'
-type MethodAsk = { [M in DnsMethod]: { method: M; args: Args<M> } }[DnsMethod]
+type RpcRequest = { [M in DnsMethod]: { method: M; args: Args<M> } }[DnsMethod]
 
 /**
- * `Recurse` asks the recursors about a name outside; its reply is the records they know, or none. `otherwise` is the type to
- * ask for when the name is there and has no record of the first.
+ * A request yielded by the resolver. `Recurse` looks up an external name through the recursors and returns its records,
+ * if any. `otherwise` is the type to try if the name exists but has no records of the first type.
  */
-export type Ask = MethodAsk | { method: 'Recurse'; question: Question; otherwise?: number }
-/** The reply to the `Ask` that was yielded. A failed call is thrown into the generator as `ConsulError`. */
+export type Ask = RpcRequest | { method: 'Recurse'; question: Question; otherwise?: number }
+/** The reply to a yielded request. A failed RPC is thrown into the generator as a `ConsulError`. */
 export type Answered = Methods[DnsMethod]['reply'] | Resource[]
 export type Asking<T> = Generator<Ask, T, Answered>
 
 export interface Query {
   question: Question
   network: 'udp' | 'tcp'
-  /** What the asker can take; 512 without EDNS. */
+  /** The client's UDP payload size; 512 without EDNS. */
   udpSize: number
-  /** Bytes of the OPT record that the answer will have besides; 0 without EDNS. */
+  /** Size of the response's OPT record; 0 without EDNS. */
   ednsBytes: number
-  /** IP address of whoever asks, as text. */
+  /** The client's IP address. */
   asker?: string
-  /** The address that a resolver asks on behalf of, 4 or 16 bytes (RFC 7871). */
+  /** EDNS client subnet address, 4 or 16 bytes (RFC 7871). */
   subnet?: Uint8Array
 }
 
 export interface Surroundings {
   random: Random
   measure: Measure
-  /** Seconds since 1970: the zone's serial number. */
+  /** Unix time in seconds, used as the zone's serial number. */
   unixTime: number
 }
 
-/** What to reply. `forward` means: ask the recursors, and if none answers, reply this. */
+/** The response to send. If `forward` is set, the query goes to the recursors and this is the fallback. */
 export interface Answer {
-  /** Flags and response code of the header (not the response bit, not what is copied from the question). */
+  /** Header flags and response code, without the QR bit and the bits copied from the query. */
   flags: number
   answers: Resource[]
   authority: Resource[]
   additional: Resource[]
-  /** False where even EDNS is not spoken: a name that is none of ours. */
+  /** False to omit the OPT record, as when refusing a name outside the domain. */
   edns: boolean
-  /** It may depend on where the asker is, and holds for the asker's subnet alone. */
+  /** The answer may depend on the client's location, so it is valid only for the client's subnet. */
   local: boolean
   forward: boolean
 }
 
-/** One question on its way: what was asked, and the answer so far. */
+/** The state of one resolution. */
 export interface Task {
   zone: Zone
   around: Surroundings
   query: Query
   answer: Answer
-  /** The domain, or the alternative one, in the letters of the question: names in the answer end so. */
+  /** The domain or alternative domain in the question's letter case, used as the suffix of names in the answer. */
   domain: string
-  /** How many more names that stand for names may be followed. */
+  /** Remaining number of CNAMEs that may be followed. */
   aliasDepth: number
-  /** Finds what is asked of a name below the domain. Names that stand for names come back to it. */
+  /** Resolves a name under the domain. CNAME resolution calls it recursively. */
   named(task: Task, below: string): Asking<void>
 }
 
@@ -88,40 +88,40 @@ export const emptyAnswer = (): Answer => ({
   forward: false,
 })
 
-/** Here and in `askFresh` a reply gets the type of its method. */
+/** Yields an RPC and types its reply by the method. */
 export function* ask<M extends DnsMethod>(method: M, args: Args<M>): Asking<Reply<M>> {
-  return (yield { method, args } as MethodAsk) as Reply<M>
+  return (yield { method, args } as RpcRequest) as Reply<M>
 }
 
-/** Asks any server, and the leader when that one has been without news for too long. */
+/** Makes a stale read if allowed, and retries against the leader if the result exceeds `max_stale`. */
 export function* askFresh<M extends 'Health.ServiceNodes' | 'Catalog.NodeServices' | 'PreparedQuery.Execute'>(
   { zone }: Task,
   method: M,
   args: Args<M>,
 ): Asking<Reply<M>> {
-  const reply = (yield { method, args } as MethodAsk) as Reply<M>
+  const reply = (yield { method, args } as RpcRequest) as Reply<M>
   if (!zone.allowStale || reply.LastContact <= zone.maxStaleMs * NANOS_PER_MS) return reply
   return yield* ask(method, { ...args, AllowStale: false })
 }
 
-/** @param text a duration in Go's form, "" and what is none for 0 */
+/** Converts a Go duration to whole seconds; 0 if it is empty or invalid. */
 export function secondsOf(text: string): number {
   return Math.max(0, Math.floor((parseGoDuration(text) ?? 0) / NANOS_PER_SECOND))
 }
 
 /**
- * Of the domain that was asked, under the name of the branch: a resolver that is sent here for `service.consul` alone takes
- * no record from above it.
+ * Builds the SOA record of the queried domain, owned by the lookup branch: a resolver that forwards only
+ * `service.consul` here rejects records from above that zone.
  */
 export function soa({ zone, domain, around, query: { question } }: Task): SOARecord {
   const { refresh, retry, expire, minimum } = zone.soa
   const { name, nameserver, mailbox } = apexNames(domain)
-  const asked = question.name.toLowerCase()
-  const below = asked.endsWith(name) ? asked.length - name.length : 0
+  const queried = question.name.toLowerCase()
+  const below = queried.endsWith(name) ? queried.length - name.length : 0
   return {
     type: 'SOA',
-    name: below > 0 ? asked.slice(branchAt(asked, below)) : name,
-    // The same as `minimum`, so that a denial is kept no longer in one place than in another.
+    name: below > 0 ? queried.slice(branchAt(queried, below)) : name,
+    // Equal to `minimum`, so that all resolvers cache a negative answer for the same time.
     ttl: minimum,
     nameserver,
     mailbox,
@@ -139,7 +139,7 @@ interface ApexNames {
   mailbox: string
 }
 
-/** Those of the domain that was asked last: it is mostly the same. */
+/** Cached names for the most recently queried domain, which rarely changes. */
 let lastNames: ApexNames & { domain: string } = { domain: '', name: '', nameserver: '', mailbox: '' }
 
 function apexNames(domain: string): ApexNames {
@@ -150,7 +150,7 @@ function apexNames(domain: string): ApexNames {
   return lastNames
 }
 
-/** There is no such name. */
+/** Sets NXDOMAIN. */
 export function nameError(task: Task): void {
   task.answer.flags |= RCODE.nameError
 }
@@ -159,7 +159,7 @@ export function failed({ answer }: Task, error: unknown): void {
   answer.flags |= rcodeOfError(error)
 }
 
-/** Failures of calls are answers too; whatever else is thrown is a defect, and goes on. */
+/** Maps an RPC error to a response code. Any other exception is a bug and is rethrown. */
 export function rcodeOfError(error: unknown): number {
   if (!(error instanceof ConsulError)) throw error
   const unknown = error.code === 'no-path-to-datacenter' || error.code === 'query-not-found'

@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import { type Message, type Resource, TYPE } from './message.ts'
 import { trimTcp, trimUdp } from './trim.ts'
 
-/** A size that needs no codec: without compression, names as long as their text. */
+/** Approximates the uncompressed size without the codec. */
 function measure(message: Message): number {
   let bytes = 12
   for (const { name } of message.questions) bytes += name.length + 5
@@ -39,15 +39,15 @@ function services(count: number): Message {
   return { id: 0, flags: 0, questions: [question(TYPE.SRV)], answers, authority: [], additional }
 }
 
-/** For an asker with EDNS above 512 bytes. */
+/** Sizes above 512 bytes imply EDNS. */
 const udp = (message: Message, size: number, udpAnswerLimit = 3) =>
   trimUdp(message, { size, udpAnswerLimit, ednsBytes: size > 512 ? 11 : 0, compress: true }, measure)
 const TCP = { ednsBytes: 0, compress: true }
 
 const targets = (message: Message) => message.answers.map((answer) => (answer.type === 'SRV' ? answer.target : ''))
 
-suite('answers that fit', () => {
-  test('at 512 bytes the number is limited, by the setting and by a bound of our own', () => {
+suite('response trimming', () => {
+  test('at 512 bytes the answer count is limited by the setting and by a fixed maximum', () => {
     for (const [count, limit, left] of [
       [5, 3, 3],
       [3, 3, 3],
@@ -60,13 +60,13 @@ suite('answers that fit', () => {
     }
   })
 
-  test('above 512 bytes only the size counts', () => {
+  test('above 512 bytes only the size is limited', () => {
     const message = addresses(5)
     assert.equal(udp(message, 523), 'whole')
     assert.equal(message.answers.length, 5)
   })
 
-  test('the greatest number that fits is kept, whatever the size', () => {
+  test('keeps as many answers as fit, for any size', () => {
     fc.assert(
       fc.property(fc.integer({ min: 2, max: 80 }), fc.integer({ min: 513, max: 3000 }), (count, size) => {
         const message = addresses(count)
@@ -78,7 +78,7 @@ suite('answers that fit', () => {
     )
   })
 
-  test('with SRV records go all additional records but the first of each target that is left', () => {
+  test('trimming SRV records keeps only the first additional record of each remaining target', () => {
     const message = services(20)
     udp(message, 1232)
     assert.ok(message.answers.length > 3 && message.answers.length < 20)
@@ -88,7 +88,7 @@ suite('answers that fit', () => {
     )
   })
 
-  test('additional records that are too many go before any answer does', () => {
+  test('surplus additional records are dropped before answers', () => {
     const message = services(20)
     const size = measure(message) - 20 * 20
     udp(message, size)
@@ -96,7 +96,7 @@ suite('answers that fit', () => {
     assert.equal(message.additional.length, 20)
   })
 
-  test('an alias among the additional records leads to its address', () => {
+  test('follows CNAMEs in the additional section', () => {
     const message = services(4)
     message.additional = [
       { type: 'CNAME', name: 'N0.node.dc1.consul.', ttl: 0, target: 'b.' },
@@ -110,14 +110,14 @@ suite('answers that fit', () => {
     )
   })
 
-  test('one answer that is too long is cut, and the asker told', () => {
+  test('a single oversized answer is dropped and the response is truncated', () => {
     const message = addresses(1)
     message.answers[0]!.name = `${'x'.repeat(600)}.`
     assert.equal(udp(message, 512), 'cut')
     assert.equal(message.answers.length, 0)
   })
 
-  test('what nobody asked for goes before the one answer does', () => {
+  test('additional records are dropped before the only answer', () => {
     const message = services(1)
     message.additional = Array.from({ length: 40 }, (_, i) => ({
       type: 'AAAA',
@@ -130,7 +130,7 @@ suite('answers that fit', () => {
     assert.ok(message.additional.length > 5 && measure(message) <= 512)
   })
 
-  test('aliases do not count against the limit, and are no answer without what they lead to', () => {
+  test('CNAMEs do not count against the limit, and truncate the response if their targets do not fit', () => {
     const chain = (length: number): Message => {
       const message = addresses(5)
       const aliases = Array.from({ length: 3 }, (_, i): Resource => {
@@ -147,7 +147,7 @@ suite('answers that fit', () => {
     assert.equal(udp(chain(150), 512), 'cut')
   })
 
-  test('over TCP the number is limited, and then the size', () => {
+  test('over TCP the count is limited, then the size', () => {
     const many = addresses(5000)
     trimTcp(many, TCP, (message) => 12 + message.answers.length)
     assert.equal(many.answers.length, 4096)
@@ -157,7 +157,7 @@ suite('answers that fit', () => {
     assert.equal(long.additional.length, long.answers.length)
   })
 
-  test('a size without an end is no obstacle', () => {
+  test('handles an infinite measured size', () => {
     const message = services(1000)
     trimTcp(message, TCP, (trial) =>
       trial.answers.length > 10 ? Number.POSITIVE_INFINITY : trial.answers.length * 7000,

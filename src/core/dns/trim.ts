@@ -1,39 +1,42 @@
 /**
- * How many records fit. Answers are left out from the end, and with the SRV records go the addresses of their targets;
- * the limits and the sizes counted are Consul's (agent/dns.go), so that both leave out the same. What Consul would send
- * whole though the asker cannot take it is cut here, and the asker told to ask again by TCP.
+ * Trims responses to the size limit. Answers are dropped from the end, along with the address records of dropped SRV
+ * targets. Limits and size calculations match Consul's (agent/dns.go), so both drop the same records. Where Consul
+ * would send a response too large for the client, it is truncated here so that the client retries over TCP.
  */
 import { isAscii } from '../../base/text.ts'
 import { MESSAGE_BYTES_MAX, type Message, type Resource, TYPE, UDP_SIZE_DEFAULT } from './message.ts'
 
-/** Consul's own bound on `udp_answer_limit`. With 0 one answer is left: without any, nothing could be found. */
+/** Consul's upper bound on `udp_answer_limit`. A limit of 0 still keeps one answer. */
 const UDP_ANSWERS_MAX = 8
 const TCP_ANSWERS_MAX = 4096
 const TCP_SRV_ANSWERS_MAX = 1024
-/** Consul keeps the header's 12 bytes free. */
+/** Consul reserves 12 bytes for the header. */
 const TCP_BYTES_MAX = MESSAGE_BYTES_MAX - 12
-/** What one datagram holds, beside the heads of IP and UDP with options. */
+/** Maximum datagram payload, allowing for the UDP header and an IP header with options. */
 const UDP_BYTES_MAX = 65_467
-/** What UDP answers keep free at least. */
+/** Minimum headroom left in UDP responses. */
 const UDP_BYTES_SPARE = 8
-/** Farther than this beyond the limit, answers are not left out one by one: then it may happen that none is left. */
+/**
+ * A message that exceeds the limit by more than this is trimmed by search instead of one answer at a time, which may
+ * leave no answers.
+ */
 const FAR_BYTES = 100
 
-/** Bytes of the encoded message; Infinity when it is too long to encode. */
+/** Returns the encoded size, or Infinity if the message is too long to encode. */
 export type Measure = (message: Message, compress: boolean) => number
 
-/** `fewer`: answers were left out, and those that stay are as good. `cut`: ask again by TCP. */
+/** `fewer`: answers were dropped, but the rest are equivalent. `cut`: the client must retry over TCP. */
 export type Trimmed = 'whole' | 'fewer' | 'cut'
 
 interface Limits {
-  /** Of the OPT record that goes out with the message. */
+  /** Size of the response's OPT record. */
   ednsBytes: number
   compress: boolean
 }
 
 /**
- * Shortens the sections of `message` (replacing their arrays) for UDP.
- * @param limits.size what the asker can take; at most 512 means the plain limit and its bound on the number of answers
+ * Trims `message` for UDP, replacing its section arrays.
+ * @param limits.size the client's payload size; at 512 or less, `udpAnswerLimit` also applies
  */
 export function trimUdp(
   message: Message,
@@ -50,17 +53,17 @@ export function trimUdp(
   const index = indexAdditional(message)
   let counted = compress
   if (most < before.length) {
-    // Counted without compression from here on: whoever writes the names out must stay below 512 bytes as well.
+    // Measure without compression from here on, so that a resolver that expands the names also stays below 512 bytes.
     counted = false
     keep(message, most, index)
   }
-  // Compressed, as it is sent, there is room for the OPT record then.
+  // If measured uncompressed, the compressed message that is sent has room for the OPT record.
   const opt = counted === compress ? ednsBytes : 0
   shrink(message, bytesMax - Math.max(UDP_BYTES_SPARE, opt), bytesMax - opt, counted, index, measure)
   return cut(message, before, bytesMax - ednsBytes, compress, measure)
 }
 
-/** The same for TCP, whose messages have a 16-bit length. */
+/** Trims `message` for TCP, where messages have a 16-bit length. */
 export function trimTcp(message: Message, { ednsBytes, compress }: Limits, measure: Measure): Trimmed {
   const before = message.answers
   const answersMax = message.questions[0]?.type === TYPE.SRV ? TCP_SRV_ANSWERS_MAX : TCP_ANSWERS_MAX
@@ -69,11 +72,11 @@ export function trimTcp(message: Message, { ednsBytes, compress }: Limits, measu
   if (message.answers === before && fits(message, bytesMax)) return 'whole'
   const shrunk = shrink(message, bytesMax, bytesMax, compress, indexAdditional(message), measure)
   const trimmed = cut(message, before, bytesMax, compress, measure)
-  // That many answers are as good as all: only what did not fit is worth a word.
+  // Reaching the answer count limit is not reported; only trimming for size is.
   return trimmed === 'fewer' && !shrunk ? 'whole' : trimmed
 }
 
-/** How many of the answers hold `most` addresses or services. Aliases lead to them, and what a node says of itself is no choice. */
+/** Number of leading answers that contain at most `most` address or SRV records. CNAME and TXT records do not count. */
 function within(answers: readonly Resource[], most: number): number {
   let counted = 0
   for (const [at, { type }] of answers.entries()) {
@@ -83,8 +86,7 @@ function within(answers: readonly Resource[], most: number): number {
 }
 
 /**
- * The last resort, for what is too long without a choice: additional records go first, for nobody asked for them, then
- * those of the authority, then answers.
+ * Last resort if the message is still too long: drops additional records first, then authority records, then answers.
  */
 function cut(
   message: Message,
@@ -107,9 +109,9 @@ function cut(
   }
   if (message.answers.length < answers.length) return 'cut'
   if (answers.length === before.length) return 'whole'
-  // One address is as good as another. Of other records each says something else, and aliases alone lead nowhere.
-  const isChoice = ({ type }: Resource) => type === 'A' || type === 'AAAA' || type === 'SRV'
-  return answers.some(isChoice) && before.slice(answers.length).every(isChoice) ? 'fewer' : 'cut'
+  // Address and SRV records are interchangeable. Other records are not, and CNAMEs are useless without their targets.
+  const isInterchangeable = ({ type }: Resource) => type === 'A' || type === 'AAAA' || type === 'SRV'
+  return answers.some(isInterchangeable) && before.slice(answers.length).every(isInterchangeable) ? 'fewer' : 'cut'
 }
 
 /** First additional record of each name, lower case; undefined when there are none. */
@@ -135,7 +137,7 @@ function keep(message: Message, count: number, index: () => Index): void {
   if (found !== undefined) message.additional = additionalFor(message.answers, found)
 }
 
-/** The address records (through aliases) that the SRV records need. */
+/** The additional records that the SRV answers need, following CNAMEs. */
 function additionalFor(answers: Resource[], index: Map<string, Resource>): Resource[] {
   const additional: Resource[] = []
   const resolved = new Set<string>()
@@ -153,7 +155,7 @@ function additionalFor(answers: Resource[], index: Map<string, Resource>): Resou
   return additional
 }
 
-/** @returns true when something had to go */
+/** @returns true if records were dropped */
 function shrink(
   message: Message,
   allowed: number,
@@ -175,7 +177,10 @@ function shrink(
   return shrunk
 }
 
-/** Keeps the greatest number of answers within `limit`, none when not even one is. @returns the size of what is kept */
+/**
+ * Keeps as many answers as fit within `limit`, possibly none.
+ * @returns the resulting size
+ */
 function keepMost(message: Message, limit: number, compress: boolean, index: () => Index, measure: Measure): number {
   const all = message.answers
   const sizeOf = (count: number): number => {
@@ -183,13 +188,13 @@ function keepMost(message: Message, limit: number, compress: boolean, index: () 
     keep(message, count, index)
     return measure(message, compress)
   }
-  // With the additional records that are needed, and no others, it may all fit.
+  // All answers may fit once unneeded additional records are dropped.
   return sizeOf(mostWithin(all.length, limit, sizeOf))
 }
 
 /**
- * The greatest number of records, up to `total`, whose size is within `limit`; 0 when there is none. Records are mostly of
- * a size, so each trial is set where a straight line between the nearest known sizes says.
+ * The largest record count, up to `total`, whose size is within `limit`, or 0. Records have similar sizes, so this uses
+ * interpolation search.
  */
 function mostWithin(total: number, limit: number, sizeOf: (count: number) => number): number {
   let [high, highSize] = [total, sizeOf(total)]
@@ -206,14 +211,17 @@ function mostWithin(total: number, limit: number, sizeOf: (count: number) => num
   return low
 }
 
-/** False also where it may fit, once written. Most answers are so short that nobody need look at their letters. */
+/**
+ * Conservative check without encoding: may return false for a message that fits. Most responses pass the first bound,
+ * which does not scan the names.
+ */
 function fits(message: Message, limit: number): boolean {
   return bytesAtMost(message, limit, 3) <= limit || bytesAtMost(message, limit, 1) <= limit
 }
 
 /**
- * A bound from above that needs no encoding; it gives up counting once past `enough`.
- * @param perCharacter 3, the most, or 1 to count those of each name
+ * An upper bound on the encoded size. Stops counting once it exceeds `enough`.
+ * @param perCharacter 3 to assume the worst case, or 1 to check each name for ASCII
  */
 function bytesAtMost(message: Message, enough: number, perCharacter: 1 | 3): number {
   const nameAtMost = perCharacter === 3 ? roughly : precisely
@@ -228,7 +236,7 @@ function bytesAtMost(message: Message, enough: number, perCharacter: 1 | 3): num
   return bytes
 }
 
-/** The root's byte included. A character is at most three bytes. */
+/** Includes the root label. A character takes at most three bytes. */
 const roughly = (name: string): number => name.length * 3 + 1
 const precisely = (name: string): number => (isAscii(name) ? name.length : name.length * 3) + 1
 

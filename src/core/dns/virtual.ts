@@ -1,4 +1,4 @@
-/** Virtual addresses of services: of a name without one it is said that it is there, and has no records. */
+/** Virtual IP lookups. A service without a virtual IP gets NOERROR with no records. */
 import { addressRecord } from './answer.ts'
 import { parseIpv4 } from './ip.ts'
 import { TYPE } from './message.ts'

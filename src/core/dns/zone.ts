@@ -1,36 +1,36 @@
-/** What the DNS door of an agent is told once: names, lifetimes, limits. Source: dns_config of Consul 1.8.7. */
+/** Configuration of the agent's DNS server: domains, TTLs and limits. Source: dns_config of Consul 1.8.7. */
 import type { Millis } from '../../base/units.ts'
 
 export interface Zone {
-  /** Lower case, with its final dot: `consul.` */
+  /** Lower case, with trailing dot: `consul.` */
   domain: string
-  /** The same, or "" when there is none. */
+  /** Same format as `domain`, or "" if there is none. */
   altDomain: string
-  /** Of the agent that answers. */
+  /** The agent's datacenter. */
   datacenter: string
   nodeName: string
-  /** Of the agent that answers; asked with every question. */
+  /** The agent's ACL token for DNS, read on every query. */
   token: string
   nodeTtlSeconds: number
   serviceTtls: ServiceTtls
-  /** Instances with a warning are left out too. */
+  /** Also omit instances with a warning status. */
   onlyPassing: boolean
-  /** Most address records for one name; 0 for no limit. */
+  /** Maximum address records per name; 0 for no limit. */
   aRecordLimit: number
-  /** Most answers in 512 bytes. */
+  /** Maximum answers in a 512-byte response. */
   udpAnswerLimit: number
-  /** Say so (the TC flag) when answers were left out. */
+  /** Set the TC flag when answers were dropped. */
   enableTruncate: boolean
-  /** Names are written short by pointing to earlier ones. */
+  /** Use name compression. */
   compress: boolean
-  /** TXT records of a node's meta data come along without being asked. */
+  /** Add node metadata as TXT records to the additional section. */
   nodeMetaTxt: boolean
   /** Use the WAN addresses of other datacenters' nodes and services. */
   translateWanAddrs: boolean
   soa: { refresh: number; retry: number; expire: number; minimum: number }
-  /** Names outside of the domain are asked elsewhere. */
+  /** Whether names outside the domain are forwarded. */
   hasRecursors: boolean
-  /** Any server may answer, if it heard from the leader within `maxStaleMs`. */
+  /** Any server may respond if it has heard from the leader within `maxStaleMs`. */
   allowStale: boolean
   maxStaleMs: Millis
 }
@@ -56,14 +56,14 @@ export const DEFAULT_ZONE: Zone = {
   maxStaleMs: 87600 * 3600 * 1000,
 }
 
-/** Lifetimes of answers about services, in seconds. */
+/** TTLs of service answers, in seconds. */
 export interface ServiceTtls {
   exact: Map<string, number>
   /** Longest first. */
   prefixes: [prefix: string, seconds: number][]
 }
 
-/** @param seconds by service name; a key that ends in "*" stands for all names that start so */
+/** @param seconds TTLs by service name; a key that ends in "*" matches by prefix */
 export function makeServiceTtls(seconds: Record<string, number>): ServiceTtls {
   const all = Object.entries(seconds)
   const prefixes = all
@@ -73,7 +73,7 @@ export function makeServiceTtls(seconds: Record<string, number>): ServiceTtls {
   return { exact: new Map(all.filter(([name]) => !name.endsWith('*'))), prefixes }
 }
 
-/** The name itself counts before any prefix of it, a longer prefix before a shorter. */
+/** An exact match takes precedence, then the longest prefix. */
 export function serviceTtl({ serviceTtls }: Zone, service: string): number {
   const { exact, prefixes } = serviceTtls
   if (exact.size === 0 && prefixes.length === 0) return 0
