@@ -1,4 +1,4 @@
-/** When an agent tells whoever started it that it is ready. How it joins is shown by whole agents. */
+/** Tests when an agent signals readiness, and join retries. Joining itself is covered by tests of whole agents. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type LogRecord, makeLog } from '../../base/log.ts'
@@ -10,7 +10,7 @@ const QUIET = makeLog(
   () => {},
   () => 'error',
 )
-const NOBODY: JoinConfig = { atStart: [], retry: [], retryIntervalMs: 10, attemptsMax: 0 }
+const NO_ADDRESSES: JoinConfig = { atStart: [], retry: [], retryIntervalMs: 10, attemptsMax: 0 }
 
 function joins(lan: Partial<JoinConfig>, log = QUIET) {
   const told: string[] = []
@@ -23,7 +23,7 @@ function joins(lan: Partial<JoinConfig>, log = QUIET) {
     timers = []
     for (const run of due) run()
   }
-  const made = makeJoins({
+  const instance = makeJoins({
     host: {
       now: () => 0,
       wake(_, run) {
@@ -41,13 +41,13 @@ function joins(lan: Partial<JoinConfig>, log = QUIET) {
       },
     },
     wan: { join: async () => 1 },
-    wishes: { lan: { ...NOBODY, ...lan }, wan: { ...NOBODY, atStart: ['w'] } },
+    wishes: { lan: { ...NO_ADDRESSES, ...lan }, wan: { ...NO_ADDRESSES, atStart: ['w'] } },
     isCutOff: (pool) => pool === 'lan' && cutOff,
     stopAgent: () => told.push('stopped'),
   })
   const settle = () => new Promise((done) => setImmediate(done))
   return {
-    ...made,
+    ...instance,
     told,
     asked,
     async lose() {
@@ -67,13 +67,13 @@ function joins(lan: Partial<JoinConfig>, log = QUIET) {
 }
 
 suite('an agent is ready', () => {
-  test('at once, where it is to join nobody', async () => {
+  test('immediately if it has no join addresses', async () => {
     const { atStart, told } = joins({})
     await atStart()
     assert.deepEqual(told, ['ready'])
   })
 
-  test('once it has joined those that it retries', async () => {
+  test('once a retry_join succeeds', async () => {
     const { atStart, told, settle, reach } = joins({ retry: ['a'] })
     await atStart()
     await settle()
@@ -82,7 +82,7 @@ suite('an agent is ready', () => {
     assert.deepEqual(told, ['ready'])
   })
 
-  test('once those are there that it was to join at start', async () => {
+  test('once a start_join succeeds', async () => {
     const { atStart, told, settle, reach } = joins({ atStart: ['a'] })
     await atStart()
     await settle()
@@ -92,10 +92,10 @@ suite('an agent is ready', () => {
   })
 })
 
-suite('an agent that is to join', () => {
+suite('an agent with join addresses', () => {
   const NAMES = ['server.consul.example']
 
-  test('asks for the same names again once it has lost all servers, and never gives up then', async () => {
+  test('rejoins by the same names after losing all servers, without an attempt limit', async () => {
     const { atStart, asked, told, settle, reach, lose } = joins({ retry: NAMES, attemptsMax: 1 })
     await atStart()
     await settle()
@@ -112,7 +112,7 @@ suite('an agent that is to join', () => {
     assert.deepEqual(told, ['ready', 'ready'])
   })
 
-  test('shows no credentials in its log', async () => {
+  test('does not log credentials', async () => {
     const records: LogRecord[] = []
     const log = makeLog(
       'agent',

@@ -1,6 +1,5 @@
 /**
- * Joining a pool: once, on somebody's word, or again and again until it works, as the configuration asks. Whom a pool
- * lets in is decided in core/gossip/pools.ts.
+ * Joins gossip pools: once on request, or with retries as configured. The admission rules are in core/gossip/pools.ts.
  */
 
 import { formatGoDuration } from '../../base/go-duration.ts'
@@ -15,19 +14,22 @@ import type { GossipPool, PoolName } from './pool.ts'
 export interface JoinsParts {
   host: Pick<Host, 'now' | 'wake' | 'log' | 'ready'>
   lan: Pick<GossipPool, 'join'>
-  /** A client agent is in none. */
+  /** Undefined on a client agent. */
   wan: Pick<GossipPool, 'join'> | undefined
   wishes: Record<PoolName, JoinConfig>
-  /** Of the servers that the pool had, none is left but this agent itself. */
+  /** Whether the agent has lost all other servers of the pool. */
   isCutOff(pool: PoolName): boolean
-  /** After the last attempt to join has failed. */
+  /** Called when the join retries are exhausted. */
   stopAgent(failure: Error): void
 }
 
 export interface Joins {
-  /** @returns how many answered. Throws `ConsulError` when none did */
+  /**
+   * @returns the number of nodes joined
+   * @throws ConsulError if there were none
+   */
   join(addresses: readonly string[], pool: PoolName): Promise<number>
-  /** Waits for the first attempt to join those that are named for the start; then goes on trying for all. */
+  /** Awaits one attempt at the `start_join` addresses, then keeps retrying in the background. */
   atStart(): Promise<void>
   stop(): void
 }
@@ -47,15 +49,15 @@ export function makeJoins({ host, lan, wan, wishes, isCutOff, stopAgent }: Joins
       if (pool === 'lan') host.ready?.()
       return joined
     } catch (error) {
-      const why = messageOf(error)
-      host.log.warn(`(${area}) couldn't join`, { number_of_nodes: 0, error: why })
-      throw new ConsulError('refused', why)
+      const reason = messageOf(error)
+      host.log.warn(`(${area}) couldn't join`, { number_of_nodes: 0, error: reason })
+      throw new ConsulError('refused', reason)
     }
   }
 
   /**
-   * Joins these until it works, and anew whenever the pool is lost.
-   * @param now false for whoever is there already
+   * Retries until the join succeeds, and again whenever the agent is cut off from the pool.
+   * @param now false if the agent has already joined
    */
   function retry(pool: PoolName, addresses: readonly string[], now: boolean): void {
     if (addresses.length === 0) return
@@ -94,10 +96,10 @@ export function makeJoins({ host, lan, wan, wishes, isCutOff, stopAgent }: Joins
       }
     }
 
-    /** Whoever was replaced under another address is found by the names that were given, and by nothing else. */
+    /** Servers that were replaced at new addresses can only be found through the configured names. */
     const watch = () => {
       if (!isCutOff(pool)) return later(watch)
-      host.log.info('No server answers any more: joining cluster anew...', { cluster })
+      host.log.info('Lost contact with all servers, rejoining cluster...', { cluster })
       void attempt()
     }
 
@@ -117,7 +119,7 @@ export function makeJoins({ host, lan, wan, wishes, isCutOff, stopAgent }: Joins
 
   function isAddress(address: string, cluster: string): boolean {
     if (!isDiscovery(address)) return true
-    const error = 'cloud providers are not built: name addresses'
+    const error = 'cloud auto-join is not supported; use IP addresses or DNS names'
     host.log.error('Cannot discover address', { cluster, address: shownAddress(address), error })
     return false
   }
@@ -128,11 +130,11 @@ export function makeJoins({ host, lan, wan, wishes, isCutOff, stopAgent }: Joins
       for (const pool of ['lan', 'wan'] as const) {
         const { atStart, retry: others } = wishes[pool]
         const joined = atStart.length > 0 && (await join(atStart, pool).catch(() => 0)) > 0
-        // Who was to be met at the start has been: the others are still to be.
+        // After a successful start join, the `retry_join` addresses must still be joined.
         if (joined && others.length > 0) retry(pool, others, true)
         else retry(pool, [...atStart, ...others], !joined)
       }
-      // Whoever is to join others is ready once it has; the real one stays silent without.
+      // An agent with join addresses is ready once it has joined. Without any, Consul never signals readiness.
       if (wishes.lan.atStart.length + wishes.lan.retry.length === 0) host.ready?.()
     },
     stop() {

@@ -1,4 +1,4 @@
-/** The keyring's files: begun by the configured key, believed more than it from then on, and written as Serf writes them. */
+/** Tests the keyring files: initialization from the configured key, precedence over it, and Serf's format. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type LogRecord, makeLog } from '../../base/log.ts'
@@ -22,34 +22,34 @@ function load(disk: Disk, key: Uint8Array | undefined, keyringFile = true) {
   return loadKeyring('lan', config, disk, log).then((found) => ({ ...found, records }))
 }
 
-const kept = async (disk: Disk) => Buffer.from((await disk.readFile(LAN_FILE)) ?? []).toString()
+const fileContent = async (disk: Disk) => Buffer.from((await disk.readFile(LAN_FILE)) ?? []).toString()
 
-async function having(content: string): Promise<Disk> {
+async function diskWith(content: string): Promise<Disk> {
   const disk = memoryDisk()
   await disk.writeFile(LAN_FILE, Buffer.from(content))
   return disk
 }
 
-suite('the keyring as a file', () => {
-  test('is begun by the configured key, and not at all without one', async () => {
+suite('the keyring file', () => {
+  test('is initialized from the configured key, and not created without one', async () => {
     const disk = memoryDisk()
     assert.deepEqual((await load(disk, undefined)).keys, [])
     assert.equal(await disk.readFile(LAN_FILE), undefined)
     assert.deepEqual((await load(disk, KEY)).keys, [KEY])
-    assert.equal(await kept(disk), '["MDEyMzQ1Njc4OWFiY2RlZg=="]')
+    assert.equal(await fileContent(disk), '["MDEyMzQ1Njc4OWFiY2RlZg=="]')
   })
 
-  test('is written as Serf writes it, and read again, without the configured key too', async () => {
+  test("is written in Serf's format and loads without a configured key", async () => {
     const disk = memoryDisk()
     const { save } = await load(disk, KEY)
     await save([OTHER, KEY])
-    assert.equal(await kept(disk), `[\n  "${OTHER.toString('base64')}",\n  "${KEY.toString('base64')}"\n]`)
+    assert.equal(await fileContent(disk), `[\n  "${OTHER.toString('base64')}",\n  "${KEY.toString('base64')}"\n]`)
     const again = await load(disk, undefined)
     assert.deepEqual(again.keys.map(Buffer.from), [OTHER, KEY])
   })
 
-  test('counts more than another configured key, and says so', async () => {
-    const disk = await having(`["${OTHER.toString('base64')}"]`)
+  test('takes precedence over a different configured key, with a warning', async () => {
+    const disk = await diskWith(`["${OTHER.toString('base64')}"]`)
     const { keys, records } = await load(disk, KEY)
     assert.deepEqual(keys.map(Buffer.from), [OTHER])
     assert.deepEqual(
@@ -59,23 +59,23 @@ suite('the keyring as a file', () => {
     assert.deepEqual((await load(disk, OTHER)).records, [])
   })
 
-  test('stays away when it is turned off, whatever lies there', async () => {
-    const disk = await having(`["${OTHER.toString('base64')}"]`)
+  test('is neither read nor written when disabled', async () => {
+    const disk = await diskWith(`["${OTHER.toString('base64')}"]`)
     const { keys, save } = await load(disk, KEY, false)
     assert.deepEqual(keys, [KEY])
     await save([KEY, OTHER])
-    assert.equal(await kept(disk), `["${OTHER.toString('base64')}"]`)
+    assert.equal(await fileContent(disk), `["${OTHER.toString('base64')}"]`)
   })
 
-  test('that makes no sense is refused', async () => {
-    for (const [content, why] of [
+  test('is rejected if malformed', async () => {
+    for (const [content, expected] of [
       ['[]', /^Error: Failed to configure keyring: no keys present in keyring: \/data\/serf\/local\.keyring$/],
       ['["!"]', /^Error: Failed to configure keyring: illegal base64 data at input byte 0$/],
       ['["c2hvcnQ="]', /^Error: Failed to configure keyring: key size must be 16, 24 or 32 bytes$/],
       ['{"a":1}', /is not a list of keys/],
       ['[', /^Error: Failed to configure keyring: /],
     ] as const) {
-      await assert.rejects(async () => load(await having(content), KEY), why)
+      await assert.rejects(async () => load(await diskWith(content), KEY), expected)
     }
   })
 })

@@ -1,7 +1,7 @@
 /**
- * The gossip keys as files: `serf/local.keyring` and, for a server, `serf/remote.keyring`, each a JSON list of keys in
- * base 64, the primary one first. The key of the configuration only begins a file; from then on the file says what
- * counts, as changes of keys are written into it. Source: Consul's agent/keyring.go.
+ * The gossip keyring files: `serf/local.keyring` and, on servers, `serf/remote.keyring`. Each is a JSON list of base64
+ * keys, primary first. The configured key only initializes a file; afterwards the file takes precedence, because key
+ * changes are written to it. Source: Consul's agent/keyring.go.
  */
 import { decodeBase64 } from '../../base/base64.ts'
 import type { Log } from '../../base/log.ts'
@@ -14,9 +14,9 @@ import type { PoolName } from './pool.ts'
 const FILES: Record<PoolName, string> = { lan: 'serf/local.keyring', wan: 'serf/remote.keyring' }
 
 export interface PoolKeys {
-  /** The primary one first; none for plain gossip. */
+  /** Primary key first; empty for unencrypted gossip. */
   keys: readonly Uint8Array[]
-  /** Writes them down, where they are kept in a file. */
+  /** Persists the keys, if the keyring file is enabled. */
   save(keys: readonly Uint8Array[]): Promise<void>
 }
 
@@ -24,11 +24,11 @@ const NOT_SAVED = async (): Promise<void> => {}
 
 type Config = Pick<RuntimeConfig, 'gossip' | 'dataDir'>
 
-/** @throws an error that names what is wrong with a file */
+/** @throws if the keyring file is invalid */
 export async function loadKeyring(pool: PoolName, config: Config, disk: Disk, log: Log): Promise<PoolKeys> {
   const { keys, save } = await readKeyring(pool, config, disk, log)
   const hide = (all: readonly Uint8Array[]) => {
-    for (const key of all) log.secrets.hide(text(key))
+    for (const key of all) log.secrets.hide(toBase64(key))
   }
   hide(keys)
   return {
@@ -41,20 +41,20 @@ export async function loadKeyring(pool: PoolName, config: Config, disk: Disk, lo
 }
 
 async function readKeyring(pool: PoolName, { gossip, dataDir }: Config, disk: Disk, log: Log): Promise<PoolKeys> {
-  const given = gossip.key
-  if (!gossip.keyringFile) return { keys: given === undefined ? [] : [given], save: NOT_SAVED }
+  const configured = gossip.key
+  if (!gossip.keyringFile) return { keys: configured === undefined ? [] : [configured], save: NOT_SAVED }
   const name = FILES[pool]
   const save = (keys: readonly Uint8Array[]) =>
-    disk.writeFile(name, Buffer.from(JSON.stringify(keys.map(text), null, 2)))
-  const kept = await disk.readFile(name)
-  if (kept === undefined) {
-    if (given === undefined) return { keys: [], save: NOT_SAVED }
-    await disk.writeFile(name, Buffer.from(JSON.stringify([text(given)])))
-    return { keys: [given], save }
+    disk.writeFile(name, Buffer.from(JSON.stringify(keys.map(toBase64), null, 2)))
+  const stored = await disk.readFile(name)
+  if (stored === undefined) {
+    if (configured === undefined) return { keys: [], save: NOT_SAVED }
+    await disk.writeFile(name, Buffer.from(JSON.stringify([toBase64(configured)])))
+    return { keys: [configured], save }
   }
   try {
-    const keys = parseKeys(kept, `${dataDir}/${name}`)
-    if (given !== undefined && !keys.some((key) => Buffer.compare(key, given) === 0)) {
+    const keys = parseKeys(stored, `${dataDir}/${name}`)
+    if (configured !== undefined && !keys.some((key) => Buffer.compare(key, configured) === 0)) {
       const keyring = pool.toUpperCase()
       log.warn(" keyring doesn't include key provided with -encrypt, using keyring", { keyring })
     }
@@ -78,6 +78,6 @@ function parseKeys(bytes: Uint8Array, path: string): Uint8Array[] {
   })
 }
 
-function text(key: Uint8Array): string {
+function toBase64(key: Uint8Array): string {
   return Buffer.from(key).toString('base64')
 }

@@ -1,4 +1,4 @@
-/** One gossip pool, as those see it who use it: its members, and what can be asked of them all. gossip.ts drives it. */
+/** The interface of a gossip pool: its members and pool-wide operations. gossip.ts implements it. */
 import type { KeyOutcome, KeyRequestParams, QueryParams, Serf, SerfEffect } from '../../core/gossip/serf.ts'
 import type { Member } from '../../serve/backend.ts'
 
@@ -6,7 +6,7 @@ export type PoolName = 'lan' | 'wan'
 export type MemberEvent = Extract<SerfEffect, { kind: 'member' }>['event']
 
 export interface QueryAnswers {
-  /** Who has heard the question, if that was asked for. */
+  /** Members that acknowledged the query, if acks were requested. */
   acks: string[]
   responses: Map<string, Uint8Array | null>
 }
@@ -15,20 +15,23 @@ export interface GossipPool {
   readonly port: number
   readonly serf: Pick<Serf, 'members' | 'member' | 'coordinate' | 'coordinateOf' | 'stats'>
   members(): Member[]
-  /** By which it is secret; undefined where it is plain. */
+  /** The primary encryption key; undefined if gossip is unencrypted. */
   key(): Uint8Array | undefined
-  /** @param addresses IP or name, with or without port. @returns how many answered; rejects when none did */
+  /**
+   * @param addresses IP addresses or names, with optional ports
+   * @returns the number of nodes joined; rejects if there were none
+   */
   join(addresses: readonly string[]): Promise<number>
-  /** Says farewell, and gossips on until it has spread. */
+  /** Leaves gracefully, and keeps gossiping until that has propagated. */
   leave(): Promise<void>
   forceLeave(name: string, prune: boolean): Promise<void>
   fire(name: string, payload: Uint8Array | null, coalesce: boolean): Promise<void>
   setTags(tags: Record<string, string>): Promise<void>
-  /** Asks all members that the filters fit. Resolves when the query's time is up. */
+  /** Queries all members that match the filters. Resolves when the query times out. */
   query(params: QueryParams): Promise<QueryAnswers>
   /** Changes or lists the keys of all members. */
   keys(params: KeyRequestParams): Promise<KeyOutcome>
-  /** Asks those who were known before a restart, until one answers. */
+  /** Tries the members known before a restart until one responds. */
   rejoin(): void
   stop(): Promise<void>
 }

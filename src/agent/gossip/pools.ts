@@ -1,6 +1,6 @@
 /**
- * An agent's gossip pools: all agents of its datacenter (LAN) and, for a server, the servers of all datacenters (WAN),
- * into which it brings those of its own. Opens them as the configuration says, and tells what comes through them.
+ * An agent's gossip pools: the LAN, with all agents of its datacenter, and on servers the WAN, with the servers of all
+ * datacenters. Opens them from the configuration, starts the flood join, and dispatches their events.
  */
 import { type Ends, stop } from '../../base/ends.ts'
 import { joinHostPort } from '../../base/host-port.ts'
@@ -26,32 +26,32 @@ import { openSerfSnapshot } from './serf-snapshot.ts'
 const NEW_LEADER = 'consul:new-leader'
 
 type OnMember = (event: MemberEvent, member: SerfMember) => void
-/** @returns false when it is none that the listener knows */
+/** @returns false if the listener does not recognize the event */
 type OnUserEvent = (name: string, payload: Uint8Array | null, time: number) => boolean
 
 export interface Pools {
-  /** As the pools have them: a port of 0 has become a number. */
+  /** The bound ports, with a configured 0 resolved. */
   readonly ports: { serfLan: number; serfWan: number }
   members(pool: PoolName): Member[]
   lanMembers(): SerfMember[]
-  /** The pool itself; a client agent is in no WAN. */
+  /** The pools themselves. A client agent has no WAN. */
   readonly lan: Pick<GossipPool, 'serf' | 'key'>
   readonly wan: Pick<GossipPool, 'serf'> | undefined
   stats(pool: PoolName): Record<string, string>
   coordinate(): Coordinate
-  /** Tells all agents of the datacenter. */
+  /** Broadcasts a user event in the LAN. */
   fire(name: string, payload: Uint8Array): Promise<void>
   readonly self: Pick<Self, 'join' | 'forceLeave'>
-  /** Members of a pool, as they come and go from now on. */
+  /** Subscribes to a pool's future member events. */
   onMember(pool: PoolName, run: OnMember): void
   onUserEvent(run: OnUserEvent): void
-  /** Another server leads, and this agent has heard of it. */
+  /** Subscribes to announcements that another server became leader. */
   onNewLeader(run: () => void): void
-  /** Tells all agents who leads now. */
+  /** Announces this server as the new leader. */
   announceLeader(): void
-  /** Shows something behind this agent's version, for all who list the members; null: no more. */
-  showBuild(behind: string | null): void
-  /** Joins those that must be joined at start, or throws; goes on trying for the others. */
+  /** Appends a suffix to this agent's `build` tag, visible in member lists; null removes it. */
+  showBuild(suffix: string | null): void
+  /** Makes one attempt at the `start_join` addresses and keeps retrying in the background. */
   joinAtStart(): Promise<void>
   /** Changes or lists the keys of all members of a pool. */
   keys(pool: PoolName, params: KeyRequestParams): Promise<KeyOutcome>
@@ -59,17 +59,17 @@ export interface Pools {
 }
 
 export interface PoolsParts {
-  /** With the port that server RPC has. */
+  /** The configuration, with the bound server RPC port. */
   config: RuntimeConfig
   nodeId: string
   host: Host
   disk: Disk
-  /** After the last attempt to join has failed. */
+  /** Called when the join retries are exhausted. */
   stopAgent(failure: Error): void
   ends: Ends
 }
 
-/** @throws an error in Consul's words when a port cannot be had */
+/** @throws an error with Consul's message if a port cannot be bound */
 export async function openPools({ config, nodeId, host, disk, stopAgent, ends }: PoolsParts): Promise<Pools> {
   const { gossip } = config
   const log = host.log.named(config.server ? 'server' : 'client')
@@ -88,8 +88,8 @@ export async function openPools({ config, nodeId, host, disk, stopAgent, ends }:
   let onNewLeader = () => {}
   let flood: Flood | undefined
 
-  /** How the configuration tunes a pool, and what it knows from before. */
-  async function remembered(
+  /** Loads a pool's configured options, keyring and snapshot. */
+  async function loadPoolOptions(
     pool: PoolName,
   ): Promise<Pick<PoolParts, 'memberlist' | 'reconnectTimeoutMs' | 'allowed' | 'keyring' | 'snapshot'>> {
     const { memberlist, reconnectTimeoutMs, allowedCidrs } = gossip[pool]
@@ -116,7 +116,7 @@ export async function openPools({ config, nodeId, host, disk, stopAgent, ends }:
           bind: { host: gossip.wan.bindAddr, port: config.ports.serfWan },
           advertise: config.advertiseAddrWan,
           tags: wanSelf.Tags,
-          ...(await remembered('wan')),
+          ...(await loadPoolOptions('wan')),
           refusal: wanRefusal,
           onMember: wanEvent,
           onUserEvent: () => {},
@@ -131,15 +131,15 @@ export async function openPools({ config, nodeId, host, disk, stopAgent, ends }:
     bind: { host: gossip.lan.bindAddr, port: config.ports.serfLan },
     advertise: config.advertiseAddr,
     tags: lanTags,
-    ...(await remembered('lan')),
+    ...(await loadPoolOptions('lan')),
     refusal: lanRefusal({ nodeName: config.nodeName, nodeId, datacenter: config.datacenter, segment: '' }),
     onMember: lanEvent,
     onUserEvent: userEvent,
   })
   ends.adopt(lan, stop)
   if (wan !== undefined) {
-    // Of itself a server tells once both pools stand.
-    tellWan('join', wanSelf.Name)
+    // Log this server's own WAN join once both pools are open.
+    logWanEvent('join', wanSelf.Name)
     flood = ends.adopt(makeFlood({ host, nodeName: config.nodeName, lan, wan, log }), stop)
   }
   const joins = ends.adopt(
@@ -162,21 +162,21 @@ export async function openPools({ config, nodeId, host, disk, stopAgent, ends }:
   wan?.rejoin()
 
   function wanEvent(event: MemberEvent, member: SerfMember): void {
-    if (event !== 'reap' && member.name !== wanSelf.Name) tellWan(event, member.name)
+    if (event !== 'reap' && member.name !== wanSelf.Name) logWanEvent(event, member.name)
     for (const run of listeners.wan) run(event, member)
   }
 
-  function tellWan(event: MemberEvent, server: string): void {
+  function logWanEvent(event: MemberEvent, server: string): void {
     log.info('Handled event for server in area', { event: `member-${event}`, server, area: 'wan' })
   }
 
   function lanEvent(event: MemberEvent, member: SerfMember): void {
-    if (isServer(member.tags) && member.tags.segment === '') tellServer(event, member)
+    if (isServer(member.tags) && member.tags.segment === '') logServerEvent(event, member)
     for (const run of listeners.lan) run(event, member)
     if (event === 'join' && member.name !== config.nodeName) flood?.look()
   }
 
-  function tellServer(event: MemberEvent, { name, addr, tags }: SerfMember): void {
+  function logServerEvent(event: MemberEvent, { name, addr, tags }: SerfMember): void {
     const server = `${name} (Addr: tcp/${joinHostPort(addr, Number(tags.port))}) (DC: ${tags.dc})`
     const verb = event === 'join' ? 'Adding' : event === 'update' ? 'Updating' : 'Removing'
     log.info(config.server ? `${verb} LAN server` : `${verb.toLowerCase()} server`, { server })
@@ -185,7 +185,7 @@ export async function openPools({ config, nodeId, host, disk, stopAgent, ends }:
   function userEvent(name: string, payload: Uint8Array | null, time: number): void {
     if (name === NEW_LEADER) {
       const leader = Buffer.from(payload ?? []).toString()
-      // Of our own we have told already.
+      // This server has already logged its own election.
       if (leader === config.nodeName) return
       log.info('New leader elected', { payload: leader })
       onNewLeader()
@@ -214,13 +214,13 @@ export async function openPools({ config, nodeId, host, disk, stopAgent, ends }:
         if (pool === 'wan' && wan === undefined) {
           throw new ConsulError('refused', 'Must be a server to force-leave a node from the WAN cluster')
         }
-        // A server's name in the WAN has its datacenter behind it; that of another datacenter is given whole.
-        const whole = wan?.serf.member(name) === undefined ? `${name}.${config.datacenter}` : name
+        // WAN names end in the datacenter. A server of another datacenter must be given by its full name.
+        const wanName = wan?.serf.member(name) === undefined ? `${name}.${config.datacenter}` : name
         const known = pool === 'wan' ? [] : [lan.serf.member(name)]
-        if ([...known, wan?.serf.member(whole)].every((member) => member === undefined)) {
+        if ([...known, wan?.serf.member(wanName)].every((member) => member === undefined)) {
           throw new ConsulError('refused', `agent: No node found with name '${name}'`)
         }
-        await Promise.all([pool !== 'wan' && lan.forceLeave(name, prune), wan?.forceLeave(whole, prune)])
+        await Promise.all([pool !== 'wan' && lan.forceLeave(name, prune), wan?.forceLeave(wanName, prune)])
       },
     },
     onMember(pool, run) {
@@ -232,10 +232,10 @@ export async function openPools({ config, nodeId, host, disk, stopAgent, ends }:
     onNewLeader(run) {
       onNewLeader = run
     },
-    showBuild(behind) {
-      const build = behind === null ? lanTags.build : `${lanTags.build}+${behind}`
+    showBuild(suffix) {
+      const build = suffix === null ? lanTags.build : `${lanTags.build}+${suffix}`
       lan.setTags({ ...lanTags, build: build! }).catch((error: unknown) => {
-        log.warn('failed to tell the other agents', { error: messageOf(error) })
+        log.warn('failed to update the build tag', { error: messageOf(error) })
       })
     },
     announceLeader() {

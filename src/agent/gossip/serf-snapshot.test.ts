@@ -1,4 +1,4 @@
-/** The file of what a pool remembers: appended in batches, rewritten when long or broken, closed by a leave. */
+/** Tests the snapshot file: batched appends, compaction, recovery and leave. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type LogRecord, makeLog } from '../../base/log.ts'
@@ -10,7 +10,7 @@ import { openSerfSnapshot } from './serf-snapshot.ts'
 
 const FILE = 'serf/local.snapshot'
 
-/** A host whose timers run when told. */
+/** A host with a manual clock. */
 function clock() {
   const waiting = new Set<{ at: number; run: () => void }>()
   let now = 0
@@ -63,8 +63,8 @@ const member = (name: string): SerfMember => ({
 })
 const content = async (disk: Disk) => Buffer.from((await disk.readFile(FILE)) ?? []).toString()
 
-suite('what a pool remembers, on disk', () => {
-  test('comes in batches, and is there again after a restart', async () => {
+suite('the Serf snapshot file', () => {
+  test('is written in batches and loaded after a restart', async () => {
     const disk = memoryDisk()
     const { snapshot, pass } = await open(disk)
     snapshot.onMember('join', member('a'))
@@ -81,7 +81,7 @@ suite('what a pool remembers, on disk', () => {
     assert.deepEqual(again.clocks, { member: 4, event: 0, query: 0 })
   })
 
-  test('after a leave nobody is known, unless one may come back', async () => {
+  test('yields no members after a leave, unless rejoin_after_leave is set', async () => {
     const disk = memoryDisk()
     const { snapshot } = await open(disk)
     snapshot.onMember('join', member('a'))
@@ -91,16 +91,16 @@ suite('what a pool remembers, on disk', () => {
     assert.match(await content(disk), /leave\n$/)
     assert.deepEqual((await open(disk)).snapshot.previous, [])
 
-    // Whoever comes back may have left without a thought of it.
-    const back = await open(disk, true)
-    assert.deepEqual(back.snapshot.previous, [{ name: 'a', address: '10.0.0.1:8301' }])
+    // The option applies even if it was not set at the time of the leave.
+    const rejoining = await open(disk, true)
+    assert.deepEqual(rejoining.snapshot.previous, [{ name: 'a', address: '10.0.0.1:8301' }])
     assert.deepEqual(
-      back.records.map(({ message }) => message),
+      rejoining.records.map(({ message }) => message),
       ['serf: Ignoring previous leave in snapshot'],
     )
   })
 
-  test('does not grow for ever', async () => {
+  test('is compacted when it grows', async () => {
     const disk = memoryDisk()
     const { snapshot, pass } = await open(disk)
     let longest = 0
@@ -120,7 +120,7 @@ suite('what a pool remembers, on disk', () => {
     )
   })
 
-  test('a file that ends within a line is written anew before it is appended to', async () => {
+  test('is rewritten instead of appended to if it ends in a partial line', async () => {
     const disk = memoryDisk()
     await disk.writeFile(FILE, Buffer.from('alive: a 10.0.0.1:8301\nalive: b 10.'))
     const { snapshot, pass } = await open(disk)
@@ -133,13 +133,13 @@ suite('what a pool remembers, on disk', () => {
     await snapshot.stop()
   })
 
-  test('a disk that refuses is told of, and tried again with all that is known', async () => {
+  test('logs a disk error and retries with the full state', async () => {
     const inner = memoryDisk()
-    let refusing = true
+    let failing = true
     const disk: Disk = {
       ...inner,
       appendFile: async (name, bytes) => {
-        if (refusing) throw new Error('no space left on device')
+        if (failing) throw new Error('no space left on device')
         await inner.appendFile(name, bytes)
       },
     }
@@ -150,7 +150,7 @@ suite('what a pool remembers, on disk', () => {
       records.map(({ level, fields }) => [level, fields.error]),
       [['error', 'no space left on device']],
     )
-    refusing = false
+    failing = false
     await pass(30_000)
     assert.match(await content(inner), /^alive: a 10\.0\.0\.1:8301\n/)
     await snapshot.stop()

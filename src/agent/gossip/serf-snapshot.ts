@@ -1,7 +1,7 @@
 /**
- * Keeps what a pool remembers across a restart in its file, `serf/local.snapshot` or `serf/remote.snapshot`: lines are
- * appended now and then, and the file is written anew when it has grown too long. What the lines say is decided in
- * core/gossip/snapshot.ts. A disk that refuses costs memory of the pool, never the pool: it is told of in the log.
+ * Maintains a pool's snapshot file, `serf/local.snapshot` or `serf/remote.snapshot`: appends lines in batches and
+ * compacts the file when it grows too long. The format is in core/gossip/snapshot.ts. A disk error is logged and never
+ * stops the pool.
  */
 import { joinHostPort } from '../../base/host-port.ts'
 import type { Log } from '../../base/log.ts'
@@ -12,19 +12,19 @@ import type { Cancel, Disk, Host } from '../../host/host.ts'
 import type { MemberEvent, PoolName } from './pool.ts'
 
 const FILES: Record<PoolName, string> = { lan: 'serf/local.snapshot', wan: 'serf/remote.snapshot' }
-/** Lines wait so long for others, as in Serf. */
+/** Flush interval, as in Serf. */
 const FLUSH_MS: Millis = 500
-/** After a failure the whole file is tried again so much later. */
+/** Delay before rewriting the file after a failure. */
 const RECOVER_MS: Millis = 30_000
 
 export interface SerfSnapshot {
-  /** As it was before the restart. */
+  /** The state loaded at startup. */
   readonly clocks: Clocks
   readonly previous: readonly PreviousNode[]
   onMember(event: MemberEvent, member: SerfMember): void
-  /** Called often, with what the pool's clocks say now. */
+  /** Records the pool's current Lamport clocks. Called frequently. */
   onClocks(now: Clocks): void
-  /** Resolves once the farewell is on disk; nothing is remembered after it. */
+  /** Resolves once the leave is on disk. Nothing is recorded afterwards. */
   leave(): Promise<void>
   stop(): Promise<void>
 }
@@ -37,21 +37,21 @@ export interface SerfSnapshotParts {
   log: Log
 }
 
-export async function openSerfSnapshot(parts: SerfSnapshotParts): Promise<SerfSnapshot> {
-  const { disk, host, log } = parts
-  const name = FILES[parts.pool]
-  const kept = new SnapshotLog(parts.rejoinAfterLeave)
+export async function openSerfSnapshot(deps: SerfSnapshotParts): Promise<SerfSnapshot> {
+  const { disk, host, log } = deps
+  const name = FILES[deps.pool]
+  const state = new SnapshotLog(deps.rejoinAfterLeave)
   const found = Buffer.from((await disk.readFile(name)) ?? []).toString()
-  for (const { level, message } of kept.replay(found)) log[level](message)
-  const { clocks, alive: previous } = kept
+  for (const { level, message } of state.replay(found)) log[level](message)
+  const { clocks, alive: previous } = state
 
-  const labels = { network: parts.pool }
+  const labels = { network: deps.pool }
   const appended = host.metrics.sample('serf.snapshot.appendLine', labels)
   const compacted = host.metrics.sample('serf.snapshot.compact', labels)
   let pending = ''
   let length = found.length
-  /** The file must be written anew: it is too long, or ends within a line. */
-  let anew = found !== '' && !found.endsWith('\n')
+  /** Whether the file must be rewritten, e.g. because it is too long or ends in a partial line. */
+  let needsRewrite = found !== '' && !found.endsWith('\n')
   let timer: Cancel | undefined
   let writing: Promise<void> = Promise.resolve()
   let stopped = false
@@ -66,24 +66,24 @@ export async function openSerfSnapshot(parts: SerfSnapshotParts): Promise<SerfSn
   }
 
   function flush(): void {
-    if (pending === '' && !anew) return
+    if (pending === '' && !needsRewrite) return
     const lines = pending
     pending = ''
     length += lines.length
-    if (length > kept.bytesMax) anew = true
-    const whole = anew ? kept.whole() : undefined
-    if (whole !== undefined) length = whole.length
-    anew = false
+    if (length > state.bytesMax) needsRewrite = true
+    const content = needsRewrite ? state.whole() : undefined
+    if (content !== undefined) length = content.length
+    needsRewrite = false
     writing = writing
       .then(async () => {
-        const began = host.now()
-        if (whole === undefined) await disk.appendFile(name, Buffer.from(lines))
-        else await disk.writeFile(name, Buffer.from(whole))
-        ;(whole === undefined ? appended : compacted).add(host.now() - began)
+        const startedAt = host.now()
+        if (content === undefined) await disk.appendFile(name, Buffer.from(lines))
+        else await disk.writeFile(name, Buffer.from(content))
+        ;(content === undefined ? appended : compacted).add(host.now() - startedAt)
       })
       .catch((error: unknown) => {
         log.error('serf: Failed to update snapshot', { error: messageOf(error) })
-        anew = true
+        needsRewrite = true
         if (!stopped) timer ??= host.wake(host.now() + RECOVER_MS, retry)
       })
   }
@@ -98,16 +98,16 @@ export async function openSerfSnapshot(parts: SerfSnapshotParts): Promise<SerfSn
     clocks,
     previous,
     onMember(event, member) {
-      if (event === 'join') append(kept.joined(member.name, joinHostPort(member.addr, member.port)))
-      else if (event === 'leave' || event === 'failed') append(kept.gone(member.name))
+      if (event === 'join') append(state.joined(member.name, joinHostPort(member.addr, member.port)))
+      else if (event === 'leave' || event === 'failed') append(state.gone(member.name))
     },
     onClocks(now) {
-      append(kept.passed(now))
+      append(state.passed(now))
     },
     leave() {
-      if (kept.leave() !== '') {
-        // Durable, unlike what is appended: who has left must not come back by itself.
-        anew = true
+      if (state.leave() !== '') {
+        // Rewrite the file, which fsyncs unlike an append: a node that left must not rejoin on restart.
+        needsRewrite = true
         flush()
       }
       return writing

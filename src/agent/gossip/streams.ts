@@ -1,6 +1,6 @@
 /**
- * The streams of a gossip pool: what members tell each other over TCP, a message each way. Bytes and sockets end here; what
- * is asked and answered is the core's.
+ * A gossip pool's TCP streams, each with one message per direction. This file handles sockets and bytes; the core
+ * decides what to send.
  */
 import { joinHostPort } from '../../base/host-port.ts'
 import type { Log } from '../../base/log.ts'
@@ -17,37 +17,37 @@ import type { PoolMeters } from '../telemetry/pool-meters.ts'
 export interface StreamsParts {
   host: Pick<Host, 'now' | 'dial' | 'random'>
   options: StreamOptions
-  /** What we say is sealed with it; undefined where we speak openly. */
+  /** The key for outgoing messages; undefined to send plaintext. */
   sealingKey(): Uint8Array | undefined
-  /** By then a peer that has opened a stream must have said what it wants. */
+  /** Deadline of an inbound stream. */
   timeoutMs: Millis
   tell(input: SerfInput): void
-  /** What the core does about it is done before this returns. */
+  /** Like `dispatch`, but performs the resulting effects before returning. */
   tellNow(input: SerfInput): void
-  /** Numbers that nobody else uses towards the core. */
+  /** Returns an ID that is unique among the core's inputs. */
   nextId(): number
   meters: PoolMeters
   log: Log
 }
 
 export interface Streams {
-  /** Asks a member; the core is told the reply, or that there is none. */
+  /** Opens a stream to a member and reports the reply or the failure to the core. */
   ask(effect: Extract<SerfEffect, { kind: 'open-stream' }>): void
-  /** Takes over a stream that a member has opened. */
+  /** Handles an inbound connection. */
   accept(conn: Conn): void
-  /** @param message null ends the stream without a word */
+  /** @param message null closes the stream without a reply */
   answer(id: number, message: StreamMessage | null): void
   stop(): void
 }
 
-export function makeStreams(parts: StreamsParts): Streams {
-  const { host, options, tell, meters, log } = parts
-  const answers = new Map<number, (message: StreamMessage | null) => void>()
+export function makeStreams(deps: StreamsParts): Streams {
+  const { host, options, tell, meters, log } = deps
+  const responders = new Map<number, (message: StreamMessage | null) => void>()
   const conns = new Set<Conn>()
   let stopped = false
 
   function toBytes(message: StreamMessage): Uint8Array {
-    const key = parts.sealingKey()
+    const key = deps.sealingKey()
     const bytes = encodeStream(message, true, key && { key, nonce: host.random.bytes(12) })
     meters.streamBytesOut.add(bytes.length)
     if (message.type === 'pushPull') meters.stateBytes = bytes.length
@@ -57,15 +57,15 @@ export function makeStreams(parts: StreamsParts): Streams {
   function ask({ id, to, message, timeoutMs }: Extract<SerfEffect, { kind: 'open-stream' }>): void {
     const bytes = toBytes(message)
     const deadline = host.now() + timeoutMs
-    let over = false
+    let finished = false
     const finish = (input: SerfInput, conn?: Conn) => {
       conn?.destroy()
-      if (over) return
-      over = true
+      if (finished) return
+      finished = true
       tell(input)
     }
     const fail = (error: unknown, conn?: Conn) =>
-      finish({ kind: 'stream-failed', id, error: dialWords(error, to) + expectedOf(error, message, to) }, conn)
+      finish({ kind: 'stream-failed', id, error: dialWords(error, to) + protocolHint(error, message, to) }, conn)
     host.dial(to, timeoutMs).then((conn) => {
       if (stopped) {
         conn.destroy()
@@ -103,36 +103,36 @@ export function makeStreams(parts: StreamsParts): Streams {
     log.debug(`memberlist: Stream connection from=${remote.host}:${remote.port}`)
     conns.add(conn)
     meters.streamIn.add(1)
-    conn.deadline(host.now() + parts.timeoutMs)
+    conn.deadline(host.now() + deps.timeoutMs)
     const reader = new StreamReader(options)
-    const id = parts.nextId()
-    let asked = false
-    const answer = (message: StreamMessage | null) => {
+    const id = deps.nextId()
+    let received = false
+    const respond = (message: StreamMessage | null) => {
       if (message !== null) conn.write(toBytes(message))
       conn.end()
     }
     conn.open({
       data(chunk) {
-        if (asked) return
+        if (received) return
         try {
           const message = reader.feed(chunk)
           if (message === undefined) return
-          asked = true
-          answers.set(id, answer)
-          parts.tellNow({ kind: 'stream-request', id, from: remote, message })
+          received = true
+          responders.set(id, respond)
+          deps.tellNow({ kind: 'stream-request', id, from: remote, message })
         } catch (error) {
-          asked = true
+          received = true
           meters.fault.add(1)
           log.error(`memberlist: failed to receive: ${messageOf(error)} from=${remote.host}:${remote.port}`)
-          answer({ type: 'err', Error: messageOf(error) })
+          respond({ type: 'err', Error: messageOf(error) })
         }
       },
       end() {
-        if (!asked) conn.destroy()
+        if (!received) conn.destroy()
       },
       close() {
         conns.delete(conn)
-        answers.delete(id)
+        responders.delete(id)
       },
     })
   }
@@ -141,8 +141,8 @@ export function makeStreams(parts: StreamsParts): Streams {
     ask,
     accept,
     answer(id, message) {
-      answers.get(id)?.(message)
-      answers.delete(id)
+      responders.get(id)?.(message)
+      responders.delete(id)
     },
     stop() {
       stopped = true
@@ -151,8 +151,11 @@ export function makeStreams(parts: StreamsParts): Streams {
   }
 }
 
-/** What belongs behind the complaint of one that speaks another protocol: most often its port is that of HTTP. */
-function expectedOf(error: unknown, { type }: StreamMessage, { host, port }: GossipAddress): string {
+/**
+ * Returns the suffix of memberlist's error for a peer that speaks another protocol, usually because its HTTP port was
+ * given.
+ */
+function protocolHint(error: unknown, { type }: StreamMessage, { host, port }: GossipAddress): string {
   const isOther = error instanceof GossipError && error.message.startsWith('received invalid msgType')
   return isOther && type === 'pushPull' ? `, expected pushPullMsg (6) from=${joinHostPort(host, port)}` : ''
 }

@@ -1,6 +1,6 @@
 /**
- * The user events that this agent has accepted: the last 256, by their filters, with an index of their own for those who
- * wait for the next. Source: Consul's agent/user_event.go, event_endpoint.go.
+ * Fires and receives user events. Keeps the last 256 that match this agent's node and services, and wakes blocking
+ * queries on new ones. Source: Consul's agent/user_event.go, event_endpoint.go.
  */
 
 import { compileGoRegexp, type GoRegexp } from '../../base/go-regexp.ts'
@@ -15,77 +15,77 @@ import { decodeUserEvent, encodeUserEvent } from '../../wire/structs/user-event.
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Pools } from './pools.ts'
 
-const KEPT = 256
+const EVENTS_MAX = 256
 const PREFIX = 'consul:event:'
-/** A program's trigger, for `consul exec`: never listed. */
+/** The event that triggers `consul exec`. It is never listed. */
 const REMOTE_EXEC = '_rexec'
 
-type Wish = Pick<UserEvent, 'Name' | 'Payload' | 'NodeFilter' | 'ServiceFilter' | 'TagFilter'>
+type EventRequest = Pick<UserEvent, 'Name' | 'Payload' | 'NodeFilter' | 'ServiceFilter' | 'TagFilter'>
 
 export interface UserEventsParts {
   config: Pick<RuntimeConfig, 'nodeName' | 'datacenter' | 'disableRemoteExec'>
   host: Host
-  /** Events are told to the datacenter by its servers. */
+  /** Events are broadcast by the datacenter's servers. */
   caller: Pick<Caller, 'call'>
   services(): readonly LocalService[]
-  /** Does what `consul exec` asks of this node. */
+  /** Runs `consul exec` jobs on this node. */
   exec: { receive(payload: Uint8Array | null): void }
 }
 
 export interface UserEvents {
   self: Pick<Self, 'fireEvent' | 'events' | 'nextEvent'>
-  /** Nobody waits any longer. */
+  /** Releases all waiters. */
   stop(): void
-  /** What came by gossip. @returns false when it is none of Consul's user events */
+  /** Handles a Serf event. @returns false if it is not a Consul user event */
   receive(name: string, payload: Uint8Array | null, time: number): boolean
 }
 
-/** Tells the pool of an event, in the form that all its agents know: what a server does for those who ask it to. */
+/** Broadcasts a user event in the pool with Consul's name prefix. Servers do this on behalf of callers. */
 export async function fireUserEvent(pools: Pick<Pools, 'fire'>, name: string, payload: Uint8Array): Promise<void> {
   await pools.fire(PREFIX + name, payload).catch((error: unknown) => {
-    // Consul tells all segments, and gathers what goes wrong; there is one, without a name.
-    const fault = `error broadcasting event to segment "": ${messageOf(error)}`
-    throw new ConsulError('refused', `1 error occurred:\n\t* ${fault}\n\n`)
+    // Consul broadcasts to every segment and collects the errors. Here there is only the default segment.
+    const message = `error broadcasting event to segment "": ${messageOf(error)}`
+    throw new ConsulError('refused', `1 error occurred:\n\t* ${message}\n\n`)
   })
 }
 
-export function keepUserEvents(parts: UserEventsParts): UserEvents {
-  const { host, config, caller } = parts
+export function keepUserEvents(deps: UserEventsParts): UserEvents {
+  const { host, config, caller } = deps
   const { log } = host
-  const kept: UserEvent[] = []
+  const recent: UserEvent[] = []
   const waiting = new Set<() => void>()
 
-  function keep(event: UserEvent): void {
-    kept.push(event)
-    if (kept.length > KEPT) kept.shift()
-    const told = [...waiting]
+  function record(event: UserEvent): void {
+    recent.push(event)
+    if (recent.length > EVENTS_MAX) recent.shift()
+    const waiters = [...waiting]
     waiting.clear()
-    for (const run of told) run()
+    for (const run of waiters) run()
   }
 
   return {
     self: {
-      async fireEvent({ Datacenter, Token, ...wish }) {
-        validate(wish)
-        const event = { ...wish, ID: uuid(host.random), Version: EVENT_VERSION, LTime: 0 }
+      async fireEvent({ Datacenter, Token, ...request }) {
+        validate(request)
+        const event = { ...request, ID: uuid(host.random), Version: EVENT_VERSION, LTime: 0 }
         const payload = encodeUserEvent(event)
-        // Any server can tell of it, so an old one is as good as the leader.
+        // Any server can broadcast it, so the leader is not needed.
         const to = { Datacenter: Datacenter || config.datacenter, Token: Token ?? '', AllowStale: true }
         await caller.call('Internal.EventFire', { ...to, Name: event.Name, Payload: payload })
         return event
       },
-      events: () => kept,
-      nextEvent(timeoutMs, gone) {
+      events: () => recent,
+      nextEvent(timeoutMs, signal) {
         return new Promise((resolve) => {
           const finish = () => {
             cancel()
             waiting.delete(finish)
-            gone.removeEventListener('abort', finish)
+            signal.removeEventListener('abort', finish)
             resolve()
           }
           const cancel = host.wake(host.now() + timeoutMs, finish)
           waiting.add(finish)
-          gone.addEventListener('abort', finish)
+          signal.addEventListener('abort', finish)
         })
       },
     },
@@ -104,29 +104,29 @@ export function keepUserEvents(parts: UserEventsParts): UserEvents {
       if (event.Version > EVENT_VERSION) {
         log.warn('Event version may have unsupported features', { version: event.Version, event: event.Name })
       }
-      if (!isMeant(event, config.nodeName, parts.services())) return true
+      if (!matchesFilters(event, config.nodeName, deps.services())) return true
       const fields = { event_name: event.Name, event_id: event.ID }
       if (event.Name === REMOTE_EXEC) {
         if (config.disableRemoteExec) log.info('ignoring remote exec event, disabled.', fields)
-        else parts.exec.receive(event.Payload)
+        else deps.exec.receive(event.Payload)
       } else {
         log.debug('new event', fields)
-        keep(event)
+        record(event)
       }
       return true
     },
   }
 }
 
-function validate(wish: Wish): void {
-  if (wish.Name === '') throw new ConsulError('refused', 'User event missing name')
-  if (wish.TagFilter !== '' && wish.ServiceFilter === '') {
+function validate(request: EventRequest): void {
+  if (request.Name === '') throw new ConsulError('refused', 'User event missing name')
+  if (request.TagFilter !== '' && request.ServiceFilter === '') {
     throw new ConsulError('refused', 'Cannot provide tag filter without service filter')
   }
   for (const [kind, text] of [
-    ['node', wish.NodeFilter],
-    ['service', wish.ServiceFilter],
-    ['tag', wish.TagFilter],
+    ['node', request.NodeFilter],
+    ['service', request.ServiceFilter],
+    ['tag', request.TagFilter],
   ] as const) {
     try {
       compileGoRegexp(text)
@@ -136,11 +136,11 @@ function validate(wish: Wish): void {
   }
 }
 
-function isMeant(event: UserEvent, node: string, services: readonly LocalService[]): boolean {
-  if (!(expression(event.NodeFilter)?.test(node) ?? false)) return false
+function matchesFilters(event: UserEvent, node: string, services: readonly LocalService[]): boolean {
+  if (!(compileFilter(event.NodeFilter)?.test(node) ?? false)) return false
   if (event.ServiceFilter === '') return true
-  const name = expression(event.ServiceFilter)
-  const tag = expression(event.TagFilter)
+  const name = compileFilter(event.ServiceFilter)
+  const tag = compileFilter(event.TagFilter)
   if (name === undefined || tag === undefined) return false
   return services.some(
     ({ service }) =>
@@ -148,8 +148,8 @@ function isMeant(event: UserEvent, node: string, services: readonly LocalService
   )
 }
 
-/** "" matches everything; undefined for what is no expression. It is a peer's: matched in linear time. */
-function expression(text: string): GoRegexp | undefined {
+/** Compiles an untrusted filter for linear-time matching; undefined if it is invalid. "" matches everything. */
+function compileFilter(text: string): GoRegexp | undefined {
   try {
     return compileGoRegexp(text)
   } catch {

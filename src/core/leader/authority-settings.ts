@@ -1,6 +1,6 @@
 /**
- * What a certificate authority's configuration says, with Consul's defaults and limits. Users write it by hand, so numbers
- * may come as text and names in any case. Source: Consul's agent/structs/connect_ca.go (CommonCAProviderConfig).
+ * Parses a CA configuration, with Consul's defaults and limits. Users write it by hand, so numbers may be strings and
+ * keys are case-insensitive. Source: Consul's agent/structs/connect_ca.go (CommonCAProviderConfig).
  */
 import { formatGoDuration, goDurationFault, parseGoDuration } from '../../base/go-duration.ts'
 import { parseGoBool } from '../../base/go-flags.ts'
@@ -9,7 +9,7 @@ import type { CaConfiguration } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
 
 export interface AuthoritySettings {
-  /** PEM; '' has the provider make them. */
+  /** PEM; if empty, the provider generates key and certificate. */
   privateKey: string
   certificate: string
   keyType: string
@@ -17,11 +17,11 @@ export interface AuthoritySettings {
   rootMs: Millis
   intermediateMs: Millis
   leafMs: Millis
-  /** Whether a new root is signed by the one before it. */
+  /** Whether a new root is cross-signed by the previous one. */
   crossSigns: boolean
-  /** Certificates signed in a second; 0: no limit. */
+  /** Maximum CSRs signed per second; 0 for no limit. */
   perSecondMax: number
-  /** And at the same time, where there is no limit of the other kind; 0: none. */
+  /** Maximum concurrent CSRs, used if there is no rate limit; 0 for no limit. */
   atOnceMax: number
 }
 
@@ -29,9 +29,9 @@ const HOUR_MS: Millis = 3_600_000
 const DAY_MS: Millis = 24 * HOUR_MS
 const LEAF_MS_MIN = HOUR_MS
 const LEAF_MS_MAX = 365 * DAY_MS
-/** Whether intermediates must be renewed is looked at each hour, past half of their time. */
+/** Intermediates are checked hourly and renewed after half of their TTL. */
 const INTERMEDIATE_MS_MIN = 3 * HOUR_MS
-/** An intermediate reaches a proxy with the next leaf. */
+/** An intermediate must outlast several leaf certificates, since proxies receive it with their next one. */
 const LEAVES_PER_INTERMEDIATE = 3
 const PER_SECOND_MAX = 50
 
@@ -40,31 +40,31 @@ const KEY_BITS: Record<string, { bits: number[]; fault: string }> = {
   rsa: { bits: [2048, 4096], fault: 'RSA key length must be 2048 or 4096 bits' },
 }
 
-/** @throws ConsulError for values that make no sense */
+/** @throws ConsulError on invalid values */
 export function authoritySettings({ Config }: Pick<CaConfiguration, 'Config'>): AuthoritySettings {
   const given = new Map(Object.entries(Config ?? {}).map(([name, value]) => [name.toLowerCase(), value]))
   const text = (name: string) => String(given.get(name.toLowerCase()) ?? '')
-  const number = (name: string, other: number) => {
+  const number = (name: string, fallback: number) => {
     const value = given.get(name.toLowerCase())
-    if (value === undefined || value === null || value === '') return other
+    if (value === undefined || value === null || value === '') return fallback
     const found = Number(value)
-    if (Number.isNaN(found)) throw undecoded(`cannot parse '${name}' as a number`)
+    if (Number.isNaN(found)) throw decodeError(`cannot parse '${name}' as a number`)
     return found
   }
-  const time = (name: string, other: Millis): Millis => {
+  const time = (name: string, fallback: Millis): Millis => {
     const value = given.get(name.toLowerCase())
-    if (value === undefined || value === null) return other
-    if (typeof value === 'object') throw undecoded(`'${name}' is no duration: ${JSON.stringify(value)}`)
+    if (value === undefined || value === null) return fallback
+    if (typeof value === 'object') throw decodeError(`'${name}' is not a duration: ${JSON.stringify(value)}`)
     if (typeof value !== 'string') return Number(value) / NANOS_PER_MS
     const nanos = parseGoDuration(value)
-    if (nanos === undefined) throw undecoded(goDurationFault(value))
+    if (nanos === undefined) throw decodeError(goDurationFault(value))
     return nanos / NANOS_PER_MS
   }
   const isTrue = (name: string): boolean => {
     const value = given.get(name.toLowerCase())
     if (value === undefined || value === null || value === '') return false
     const found = typeof value === 'number' ? value !== 0 : parseGoBool(String(value))
-    if (found === undefined) throw undecoded(`cannot parse '${name}' as true or false`)
+    if (found === undefined) throw decodeError(`cannot parse '${name}' as true or false`)
     return found
   }
   const settings: AuthoritySettings = {
@@ -82,27 +82,27 @@ export function authoritySettings({ Config }: Pick<CaConfiguration, 'Config'>): 
   if (settings.privateKey === '' && settings.certificate !== '') {
     throw new ConsulError('refused', 'must provide a private key when providing a root cert')
   }
-  const fault = isTrue('SkipValidate') ? undefined : faultOf(settings)
-  if (fault !== undefined) throw new ConsulError('refused', fault)
+  const error = isTrue('SkipValidate') ? undefined : validate(settings)
+  if (error !== undefined) throw new ConsulError('refused', error)
   return settings
 }
 
-function undecoded(why: string): ConsulError {
-  return new ConsulError('refused', `error decoding config: ${why}`)
+function decodeError(reason: string): ConsulError {
+  return new ConsulError('refused', `error decoding config: ${reason}`)
 }
 
-function faultOf({ rootMs, intermediateMs, leafMs, keyType, keyBits }: AuthoritySettings): string | undefined {
+function validate({ rootMs, intermediateMs, leafMs, keyType, keyBits }: AuthoritySettings): string | undefined {
   const go = (ms: Millis) => formatGoDuration(ms * NANOS_PER_MS)
   if (rootMs < intermediateMs) {
-    const lives = `root cert ttl: ${go(rootMs)}, intermediate cert ttl: ${go(intermediateMs)}`
-    return `root cert TTL is set and is not greater than intermediate cert ttl. ${lives}`
+    const ttls = `root cert ttl: ${go(rootMs)}, intermediate cert ttl: ${go(intermediateMs)}`
+    return `root cert TTL is set and is not greater than intermediate cert ttl. ${ttls}`
   }
   if (leafMs < LEAF_MS_MIN) return `leaf cert TTL must be greater or equal than ${go(LEAF_MS_MIN)}`
   if (leafMs > LEAF_MS_MAX) return `leaf cert TTL must be less than ${go(LEAF_MS_MAX)}`
   if (intermediateMs < INTERMEDIATE_MS_MIN) return 'Intermediate Cert TTL must be greater or equal than 3h'
-  const least = LEAVES_PER_INTERMEDIATE * leafMs
-  if (intermediateMs < least) {
-    return `Intermediate Cert TTL must be greater or equal than 3 * LeafCertTTL (>=${go(least)}).`
+  const minMs = LEAVES_PER_INTERMEDIATE * leafMs
+  if (intermediateMs < minMs) {
+    return `Intermediate Cert TTL must be greater or equal than 3 * LeafCertTTL (>=${go(minMs)}).`
   }
   const kind = Object.hasOwn(KEY_BITS, keyType) ? KEY_BITS[keyType] : undefined
   if (kind === undefined) return "private key type must be either 'ec' or 'rsa'"

@@ -1,6 +1,6 @@
 /**
- * What the leader writes so that the mesh has a root certificate, in the rows of Consul's own provider. Keys, ids and
- * times are given: all servers store the same. Source: Consul's agent/consul/leader_connect_ca.go.
+ * Builds the commands with which the leader installs and prunes the mesh's CA roots, in the rows that Consul uses.
+ * Keys, IDs and times are inputs, so all servers store the same. Source: Consul's agent/consul/leader_connect_ca.go.
  */
 import type { WallMs } from '../../base/units.ts'
 import type { Command } from '../../model/command.ts'
@@ -10,14 +10,14 @@ import type { ReadTxn } from '../store/engine/rows.ts'
 import { expectedIndex, rootsAndConfig } from '../store/mesh/connect-ca.ts'
 import { authoritySettings } from './authority-settings.ts'
 
-/** Consul's. */
+/** Consul's defaults. */
 const DEFAULTS = { LeafCertTTL: '72h', IntermediateCertTTL: '8760h', RootCertTTL: '87600h' }
 
 export function caCommand(request: Partial<CaRequest> & Pick<CaRequest, 'Op'>): Command {
   return { type: 'ConnectCA', body: { Index: 0, Roots: null, Config: null, ProviderState: null, ...request } }
 }
 
-/** What a new cluster is told of its authority. @param settings as the agent's configuration has them */
+/** Returns the CA configuration of a new cluster. @param settings from the agent's configuration */
 export function firstConfiguration(
   Provider: string,
   settings: Readonly<Record<string, unknown>>,
@@ -35,19 +35,19 @@ export function firstConfiguration(
 }
 
 /**
- * What a provider keeps beside its configuration. Consul's own keeps nothing there, but what the tests of clients have it
- * keep (`test_state`).
+ * Returns the provider state to store with a configuration. The built-in provider has none, except the `test_state`
+ * that clients' tests set.
  */
 export function stateOf(wanted: CaConfiguration, before: CaConfiguration): CaConfiguration['State'] {
   const given = wanted.Provider === 'consul' ? wanted.Config?.test_state : undefined
   if (typeof given === 'object' && given !== null) {
     return Object.fromEntries(Object.entries(given).filter(([, value]) => typeof value === 'string'))
   }
-  const kept = wanted.Provider === before.Provider ? before.State : null
-  return Object.keys(kept ?? {}).length === 0 ? null : kept
+  const previous = wanted.Provider === before.Provider ? before.State : null
+  return Object.keys(previous ?? {}).length === 0 ? null : previous
 }
 
-/** What a certificate says of itself. */
+/** Fields parsed from a root certificate. */
 export interface RootFacts {
   certificate: string
   id: string
@@ -59,33 +59,36 @@ export interface RootFacts {
   keyBits: number
 }
 
-/** A root as the state holds it, which signs its leaves itself. @param provider its name in configurations */
-export function rootOf(facts: RootFacts, provider: string, clusterId: string): CaRoot {
+/**
+ * Builds the row of a root that signs leaf certificates directly. @param provider the provider's name in the
+ * configuration
+ */
+export function rootOf(info: RootFacts, provider: string, clusterId: string): CaRoot {
   return {
-    ID: facts.id,
+    ID: info.id,
     Name: `${provider[0]!.toUpperCase()}${provider.slice(1)} CA Primary Cert`,
     // The field is a uint64 in Consul, too.
-    SerialNumber: BigInt.asUintN(64, BigInt(facts.serial)),
-    SigningKeyID: facts.keyId,
+    SerialNumber: BigInt.asUintN(64, BigInt(info.serial)),
+    SigningKeyID: info.keyId,
     ExternalTrustDomain: clusterId,
-    NotBefore: timeOf(facts.notBefore),
-    NotAfter: timeOf(facts.notAfter),
-    RootCert: facts.certificate,
+    NotBefore: timeOf(info.notBefore),
+    NotAfter: timeOf(info.notAfter),
+    RootCert: info.certificate,
     IntermediateCerts: null,
     SigningCert: '',
     SigningKey: '',
     Active: true,
     RotatedOutAt: ZERO_TIME,
-    PrivateKeyType: facts.keyType,
-    PrivateKeyBits: facts.keyBits,
+    PrivateKeyType: info.keyType,
+    PrivateKeyBits: info.keyBits,
     CreateIndex: 0,
     ModifyIndex: 0,
   }
 }
 
 /**
- * Makes a root the active one. The one that was active before stays trusted. Refused by the state if another was written
- * meanwhile. @param configuration a new one, if it changes with the root
+ * Returns the CAS command that makes a root the active one. The previously active root stays trusted.
+ * @param configuration the new configuration, if it changes with the root
  */
 export function withRoot(txn: ReadTxn, root: CaRoot, now: WallMs, configuration?: CaConfiguration): Command {
   const { roots, config } = rootsAndConfig(txn)
@@ -103,8 +106,7 @@ export function withRoot(txn: ReadTxn, root: CaRoot, now: WallMs, configuration?
 }
 
 /**
- * Forgets roots that nobody needs any more: what they have signed has ended twice over. Refused by the state if another was
- * written meanwhile. Undefined where there are none.
+ * Returns the CAS command that prunes roots rotated out more than two leaf TTLs ago, or undefined if there are none.
  */
 export function withoutOldRoots(txn: ReadTxn, now: WallMs): Command | undefined {
   const { roots, config } = rootsAndConfig(txn)
@@ -112,7 +114,7 @@ export function withoutOldRoots(txn: ReadTxn, now: WallMs): Command | undefined 
   const { leafMs } = authoritySettings(config)
   const isOld = ({ Active, RotatedOutAt }: CaRoot) =>
     !Active && !isZeroTime(RotatedOutAt) && now - msOf(RotatedOutAt) > 2 * leafMs
-  const kept = roots.filter((root) => !isOld(root))
-  if (kept.length === roots.length) return undefined
-  return caCommand({ Op: 'set-roots', Index: txn.counter('connect-ca-roots'), Roots: kept })
+  const remaining = roots.filter((root) => !isOld(root))
+  if (remaining.length === roots.length) return undefined
+  return caCommand({ Op: 'set-roots', Index: txn.counter('connect-ca-roots'), Roots: remaining })
 }

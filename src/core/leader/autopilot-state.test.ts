@@ -5,7 +5,7 @@ import { autopilotState } from './autopilot-state.ts'
 
 const since = (seconds: number) => ({ seconds, nanos: 0, offsetMin: null, offsetSec: 0 })
 
-function server(ID: string, more: Partial<ServerHealth>): ServerHealth {
+function server(ID: string, overrides: Partial<ServerHealth>): ServerHealth {
   return {
     ID,
     Name: `node-${ID}`,
@@ -19,7 +19,7 @@ function server(ID: string, more: Partial<ServerHealth>): ServerHealth {
     Healthy: true,
     Voter: true,
     StableSince: since(100),
-    ...more,
+    ...overrides,
   }
 }
 
@@ -27,8 +27,8 @@ function stateOf(...Servers: ServerHealth[]) {
   return autopilotState({ Healthy: true, FailureTolerance: 1, Servers }, (id) => ({ raftVersion: 3, meta: { id } }))
 }
 
-suite('the state that autopilot tells', () => {
-  test('names each server with what its node says, and the leader', () => {
+suite('the autopilot state', () => {
+  test("lists each server with its node's data, and the leader", () => {
     const { Servers, Leader } = stateOf(server('1', {}), server('2', { Leader: true }))
     assert.equal(Leader, '2')
     assert.deepEqual(Servers!['1'], {
@@ -50,7 +50,7 @@ suite('the state that autopilot tells', () => {
     assert.equal(Servers!['2']!.State, 'leader')
   })
 
-  test('lists voters by their standing: the leader, healthy ones, those that have been so for longer', () => {
+  test('orders voters by leader, health and stable time', () => {
     const { Voters, Servers } = stateOf(
       server('1', { Healthy: false, StableSince: since(50) }),
       server('2', { StableSince: since(90) }),

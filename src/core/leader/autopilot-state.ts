@@ -1,28 +1,28 @@
 /**
- * All that autopilot knows of the servers, in the form of later versions of Consul: what `Operator.ServerHealth` tells,
- * and what the servers' nodes are. Source: github.com/hashicorp/raft-autopilot, types.go and state.go.
+ * Builds the autopilot state of later Consul versions from the reply of `Operator.ServerHealth` and the servers' node
+ * data. Source: github.com/hashicorp/raft-autopilot, types.go and state.go.
  */
 import type { AutopilotServer, AutopilotState, OperatorHealthReply, ServerHealth } from '../../model/operator.ts'
 
-/** By Serf's number. A server that is leaving has not left yet, and one that gossip does not know is taken to have. */
+/** Indexed by Serf status. A leaving server counts as alive, and one unknown to gossip as left. */
 const NODE_STATUSES = ['left', 'alive', 'alive', 'left', 'failed']
 
-/** What is known of a server besides its health. */
+/** Server data that the health reply lacks. */
 export interface ServerFacts {
   raftVersion: number
   meta: Record<string, string> | null
 }
 
-export function autopilotState(health: OperatorHealthReply, factsOf: (id: string) => ServerFacts): AutopilotState {
+export function autopilotState(health: OperatorHealthReply, detailsOf: (id: string) => ServerFacts): AutopilotState {
   const servers = health.Servers ?? []
   return {
     Healthy: health.Healthy,
     FailureTolerance: health.FailureTolerance,
-    Servers: Object.fromEntries(servers.map((server) => [server.ID, stateOf(server, factsOf(server.ID))])),
+    Servers: Object.fromEntries(servers.map((server) => [server.ID, stateOf(server, detailsOf(server.ID))])),
     Leader: servers.find(({ Leader }) => Leader)?.ID ?? '',
     Voters: servers
       .filter(({ Voter }) => Voter)
-      .sort(byStanding)
+      .sort(compareVoters)
       .map(({ ID }) => ID),
   }
 }
@@ -47,8 +47,8 @@ function stateOf(server: ServerHealth, { raftVersion, meta }: ServerFacts): Auto
   }
 }
 
-/** The leader, then healthy ones, then those that have been healthy for longer, or ill for less long. */
-function byStanding(a: ServerHealth, b: ServerHealth): number {
+/** Orders the leader first, then healthy servers by longest stable, then unhealthy ones by most recent change. */
+function compareVoters(a: ServerHealth, b: ServerHealth): number {
   if (a.Leader !== b.Leader) return a.Leader ? -1 : 1
   if (a.Healthy !== b.Healthy) return a.Healthy ? -1 : 1
   const age = since(a) - since(b)

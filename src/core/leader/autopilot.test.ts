@@ -1,4 +1,4 @@
-/** Who joins Raft, who votes, who is removed, and when a cluster begins. */
+/** Tests joining, promoting and removing Raft peers, and bootstrapping. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -32,7 +32,7 @@ const peer = (n: number, suffrage: Peer['suffrage'] = 'voter'): Peer => ({
 const three = [server(1), server(2), server(3)]
 const voters = [peer(1), peer(2), peer(3)]
 
-test('servers are known by their tags; clients and other datacenters are none', () => {
+test('servers are recognized by their tags, excluding clients and other datacenters', () => {
   const tags = { role: 'consul', dc: 'dc1', port: '8300', id: 'x', raft_vsn: '3', expect: '3', segment: '' }
   const member = { name: 'a', addr: '10.0.0.1', status: 'alive', tags } as const
   assert.deepEqual(serverOf(member, 'dc1'), { ...server(1), name: 'a', id: 'x' })
@@ -42,7 +42,7 @@ test('servers are known by their tags; clients and other datacenters are none', 
   assert.equal(serverOf({ ...member, tags: { ...tags, raft_vsn: '2' } }, 'dc1')?.id, '10.0.0.1:8300')
 })
 
-test('a newcomer joins without a vote; one that is there already changes nothing', () => {
+test('a new server joins as a non-voter, and a known one changes nothing', () => {
   const four = [...three, server(4)]
   assert.deepEqual(joining(server(4), four, voters, 'id1').changes, [
     { kind: 'add-nonvoter', id: 'id4', address: '10.0.0.4:8300' },
@@ -52,7 +52,7 @@ test('a newcomer joins without a vote; one that is there already changes nothing
   assert.equal(joining(server(4), old, voters, 'id1').changes[0]?.kind, 'add-voter')
 })
 
-test('servers that have moved keep their votes, all in one step, and also when they have changed places', () => {
+test('servers with new addresses keep their votes and are updated in one change, even if they swapped', () => {
   const moved = server(3, { address: '10.0.0.9:8300' })
   const to = (...servers: [id: string, n: number][]) => [
     { kind: 're-address', servers: servers.map(([id, n]) => ({ id, address: `10.0.0.${n}:8300` })) },
@@ -67,7 +67,7 @@ test('servers that have moved keep their votes, all in one step, and also when t
   for (const each of around) {
     assert.deepEqual(joining(each, around, voters, 'id1').changes, to(['id1', 2], ['id2', 3], ['id3', 1]))
   }
-  // The third is not back yet: another has its address.
+  // The third server is not back yet, and another has its address.
   const gone = [around[0]!, around[1]!, server(3, { alive: false })]
   assert.deepEqual(joining(around[0]!, gone, voters, 'id1').changes, [
     { kind: 'remove', id: 'id3' },
@@ -75,7 +75,7 @@ test('servers that have moved keep their votes, all in one step, and also when t
   ])
 })
 
-test('an address with a new server first loses the old one', () => {
+test('a new server at a known address replaces the old peer', () => {
   const replaced = server(3, { id: 'new' })
   assert.deepEqual(joining(replaced, three, voters, 'id1').changes, [
     { kind: 'remove', id: 'id3' },
@@ -84,32 +84,32 @@ test('an address with a new server first loses the old one', () => {
   assert.deepEqual(joining(server(1), three, [peer(2)], 'id1').changes, [], 'a leader that was removed')
 })
 
-test('two that both bootstrap do not make one cluster', () => {
+test('a second server in bootstrap mode is not added', () => {
   const both = [server(1, { bootstrap: true }), server(2, { bootstrap: true })]
   const { changes, fault } = joining(both[1]!, both, [peer(1)], 'id1')
   assert.deepEqual(changes, [])
   assert.match(fault ?? '', /bootstrap mode/)
 })
 
-test('who left is removed, the leader itself excepted', () => {
+test('a server that left is removed, unless it is the leader', () => {
   assert.deepEqual(leaving(server(3), voters, 'id1'), [{ kind: 'remove', id: 'id3' }])
   assert.deepEqual(leaving(server(1), voters, 'id1'), [])
   assert.deepEqual(leaving(server(4), voters, 'id1'), [])
 })
 
-test('health: alive, in touch with the leader, of its term, and not far behind', () => {
-  const standard = { lastTerm: 3, lastIndex: 1000, config: { LastContactThreshold: 200e6, MaxTrailingLogs: 250 } }
+test('a server is healthy if alive, in contact with the leader, in its term and not far behind', () => {
+  const criteria = { lastTerm: 3, lastIndex: 1000, config: { LastContactThreshold: 200e6, MaxTrailingLogs: 250 } }
   const stats = { LastContact: '10ms', LastTerm: 3, LastIndex: 800 }
-  assert.equal(isHealthy(true, stats, 10e6, standard), true)
-  assert.equal(isHealthy(false, stats, 10e6, standard), false)
-  assert.equal(isHealthy(true, undefined, 10e6, standard), false)
-  assert.equal(isHealthy(true, stats, undefined, standard), false)
-  assert.equal(isHealthy(true, stats, 201e6, standard), false)
-  assert.equal(isHealthy(true, { ...stats, LastTerm: 2 }, 10e6, standard), false)
-  assert.equal(isHealthy(true, { ...stats, LastIndex: 749 }, 10e6, standard), false)
+  assert.equal(isHealthy(true, stats, 10e6, criteria), true)
+  assert.equal(isHealthy(false, stats, 10e6, criteria), false)
+  assert.equal(isHealthy(true, undefined, 10e6, criteria), false)
+  assert.equal(isHealthy(true, stats, undefined, criteria), false)
+  assert.equal(isHealthy(true, stats, 201e6, criteria), false)
+  assert.equal(isHealthy(true, { ...stats, LastTerm: 2 }, 10e6, criteria), false)
+  assert.equal(isHealthy(true, { ...stats, LastIndex: 749 }, 10e6, criteria), false)
 })
 
-test('a non-voter votes once it was healthy for the stabilization time', () => {
+test('a non-voter is promoted after the stabilization time', () => {
   const config = { ServerStabilizationTime: 10e9 }
   const peers = [peer(1), peer(2, 'nonvoter')]
   const since = (healthy: boolean, at: number) =>
@@ -122,7 +122,7 @@ test('a non-voter votes once it was healthy for the stabilization time', () => {
   assert.deepEqual(promotions(peers, new Map(), 10_000, config), [])
 })
 
-test('dead servers go as long as a minority is dead', () => {
+test('dead servers are removed only if they are a minority', () => {
   const config = { CleanupDeadServers: true, MinQuorum: 0 }
   const failed = (...names: string[]) => new Set(names)
   assert.deepEqual(cleanup(three, failed('s3'), voters, 'id1', config), { forceLeave: ['s3'], changes: [] })
@@ -135,12 +135,12 @@ test('dead servers go as long as a minority is dead', () => {
   assert.deepEqual(
     cleanup(three, failed('s2', 's3'), [peer(1), peer(2, 'nonvoter'), peer(3, 'nonvoter')], 'id1', config).forceLeave,
     ['s2', 's3'],
-    'those without a vote go in any case',
+    'non-voters are always removed',
   )
   assert.deepEqual(cleanup(three, failed('s3'), voters, 'id1', { ...config, CleanupDeadServers: false }).forceLeave, [])
 })
 
-test('a cluster begins when all that are expected have met, and agree', () => {
+test('the cluster bootstraps when the expected servers have joined and agree', () => {
   assert.equal(founders(three.slice(0, 2), 3), undefined)
   assert.deepEqual(founders(three, 3), voters)
   assert.deepEqual(founders([...three.slice(0, 2), server(3, { alive: false })], 3), voters)

@@ -1,7 +1,7 @@
 /**
- * Who takes part in Raft, decided from who is in gossip: newcomers join as non-voters and vote once they were healthy for
- * long enough, those that left are removed, dead ones are cleaned up as far as the others stay safe, and a new cluster
- * begins when as many servers as expected have met. Pure judgements; the agent asks for health and carries changes out.
+ * Derives Raft membership from gossip. New servers join as non-voters and are promoted once stable, servers that left
+ * are removed, dead ones are cleaned up while that is safe for the quorum, and a new cluster bootstraps when the
+ * expected number of servers has joined. These are pure decisions; the agent collects health and applies the changes.
  *
  * Source: Consul's agent/consul/leader.go (`joinConsulServer`, `removeConsulServer`), agent/consul/autopilot, and
  * `maybeBootstrap` of agent/consul/server_serf.go. See docs/internals/raft.md.
@@ -11,7 +11,7 @@ import { type Instant, NANOS_PER_MS, type WallMs } from '../../base/units.ts'
 import type { AutopilotConfig } from '../../model/autopilot.ts'
 import type { ServerStats } from '../../model/status.ts'
 
-/** A member of the LAN, as gossip knows it. */
+/** A member of the LAN pool. */
 export interface PoolMember {
   name: string
   /** IP address as text. */
@@ -20,7 +20,7 @@ export interface PoolMember {
   tags: Readonly<Record<string, string>>
 }
 
-/** A server of Raft's configuration. */
+/** A server in the Raft configuration. */
 export interface Peer {
   id: string
   address: string
@@ -33,7 +33,7 @@ export type PeerChange =
   | { kind: 're-address'; servers: { id: string; address: string }[] }
   | { kind: 'remove'; id: string }
 
-/** What a server says of itself by its tags. */
+/** Why the cluster cannot bootstrap, and the member that causes it. */
 export interface FoundingFault {
   fault: string
   member: string
@@ -46,11 +46,11 @@ export interface ServerIdentity {
   alive: boolean
   raftVersion: number
   bootstrap: boolean
-  /** How many servers it expects to begin with; 0 when it does not begin anything. */
+  /** Its `bootstrap_expect`; 0 if unset. */
   expect: number
 }
 
-/** @returns undefined for members that are no servers of this datacenter */
+/** Parses a server's tags. @returns undefined if the member is not a server of this datacenter */
 export function serverOf({ name, addr, status, tags }: PoolMember, datacenter: string): ServerIdentity | undefined {
   const port = Number(tags.port)
   if (tags.role !== 'consul' || tags.dc !== datacenter || !(port > 0) || tags.segment) return undefined
@@ -58,7 +58,7 @@ export function serverOf({ name, addr, status, tags }: PoolMember, datacenter: s
   const raftVersion = Number(tags.raft_vsn ?? 1)
   return {
     name,
-    // Before version 3 servers were known by their addresses.
+    // Before Raft protocol 3, a server's ID is its address.
     id: raftVersion >= 3 && tags.id ? tags.id : address,
     address,
     alive: status === 'alive',
@@ -68,22 +68,22 @@ export function serverOf({ name, addr, status, tags }: PoolMember, datacenter: s
   }
 }
 
-/** Of those that are alive. */
+/** The lowest Raft protocol version among the live servers. */
 export function lowestRaftVersion(servers: readonly ServerIdentity[]): number {
   return Math.min(3, ...servers.filter(({ alive }) => alive).map(({ raftVersion }) => raftVersion))
 }
 
 export interface Joining {
   changes: PeerChange[]
-  /** Why it cannot join, for the log. */
+  /** Why the server cannot join, for the log. */
   fault?: string
 }
 
 /**
- * What Raft must learn of a server that is alive. One that has come back at another address keeps its place and its vote.
- * Several may have moved at once, also to each other's addresses, so that all are told in one step. Who stands at an
- * address that has a new owner loses its place, unless it has moved itself.
- * @param all the servers in gossip, this one among them
+ * Returns the Raft changes for a live server. A server with a new address keeps its vote. Several may have moved at
+ * once, even to each other's addresses, so all are updated in one change. A peer whose address now belongs to another
+ * server is removed, unless it has moved too.
+ * @param all the servers in gossip, including this one
  */
 export function joining(
   server: ServerIdentity,
@@ -96,17 +96,20 @@ export function joining(
   if (server.bootstrap) {
     const other = all.find((each) => each.bootstrap && each.name !== server.name)
     if (other !== undefined) {
-      return { changes: [], fault: `${other.name} and ${server.name} are both in bootstrap mode: only one may be` }
+      return {
+        changes: [],
+        fault: `${other.name} and ${server.name} are both in bootstrap mode; only one server may be`,
+      }
     }
   }
-  // The last word on an address is that of the server that is looked at.
+  // `server` comes last, so that it wins if two claim an address.
   const present = [...all.filter(({ id, alive }) => alive && id !== server.id), server]
-  const places = new Map(present.map(({ id, address }) => [id, address]))
+  const addresses = new Map(present.map(({ id, address }) => [id, address]))
   const owners = new Map(present.map(({ id, address }) => [address, id]))
   const changes: PeerChange[] = []
   const servers: { id: string; address: string }[] = []
   for (const { id, address } of peers) {
-    const now = places.get(id) ?? address
+    const now = addresses.get(id) ?? address
     if ((owners.get(now) ?? id) !== id) changes.push({ kind: 'remove', id })
     else if (now !== address) servers.push({ id, address: now })
   }
@@ -118,31 +121,31 @@ export function joining(
   return { changes }
 }
 
-/** What Raft must learn of a server that left or was forgotten. A leader does not remove itself this way. */
+/** Returns the Raft changes for a server that left or was reaped. The leader never removes itself here. */
 export function leaving(server: ServerIdentity, peers: readonly Peer[], selfId: string): PeerChange[] {
   if (server.id === selfId) return []
   return peers.filter(({ id }) => id === server.id).map(({ id }) => ({ kind: 'remove', id }))
 }
 
-/** How a server has fared lately. */
+/** A server's recent health. */
 export interface Health {
   healthy: boolean
-  /** Since when `healthy` is what it is. */
+  /** When `healthy` last changed. */
   since: Instant
-  /** The same for people; null for one that never answered. */
+  /** The same as wall-clock time, for the API; null if the server did not respond. */
   stableSince: WallMs | null
 }
 
 export interface Standard {
-  /** The leader's own. */
+  /** The leader's last log term and index. */
   lastTerm: number
   lastIndex: number
   config: Pick<AutopilotConfig, 'LastContactThreshold' | 'MaxTrailingLogs'>
 }
 
 /**
- * @param stats undefined when it did not answer
- * @param contactNanos its `LastContact`, or undefined when it never heard a leader
+ * @param stats undefined if the server did not respond
+ * @param contactNanos its `LastContact`, or undefined if it has never heard from a leader
  */
 export function isHealthy(
   alive: boolean,
@@ -156,7 +159,7 @@ export function isHealthy(
   return stats.LastIndex + config.MaxTrailingLogs >= lastIndex
 }
 
-/** Non-voters that were healthy for the stabilization time shall vote. */
+/** Promotes the non-voters that have been healthy for the stabilization time. */
 export function promotions(
   peers: readonly Peer[],
   health: ReadonlyMap<string, Health>,
@@ -172,15 +175,15 @@ export function promotions(
 }
 
 export interface Cleanup {
-  /** Members that gossip shall take for gone. */
+  /** Members to force-leave in gossip. */
   forceLeave: string[]
-  /** Places in Raft that nobody stands behind. */
+  /** Removals of Raft peers that gossip does not know. */
   changes: PeerChange[]
-  /** Why nothing is done, for the log. */
+  /** Why dead voters are not removed, for the log. */
   fault?: string
 }
 
-/** Dead servers, as far as they can go: never so many at once that the rest could not have decided anything without them. */
+/** Selects the dead servers to remove. Voters are removed only if they are a minority and `MinQuorum` remain. */
 export function cleanup(
   servers: readonly ServerIdentity[],
   failed: ReadonlySet<string>,
@@ -201,14 +204,17 @@ export function cleanup(
     forceLeave: dead.filter(({ id }) => !isVoter(id)).map(({ name }) => name),
     changes: stale.filter(({ suffrage }) => suffrage !== 'voter').map(({ id }) => ({ kind: 'remove', id })),
   }
-  const leavers = deadVoters.length + staleVoters.length
-  if (leavers === 0) return nonVoters
+  const removals = deadVoters.length + staleVoters.length
+  if (removals === 0) return nonVoters
   const voters = peers.filter(({ suffrage }) => suffrage === 'voter').length
-  if (leavers > Math.floor((voters - 1) / 2)) {
-    return { ...nonVoters, fault: `too many dead servers: ${leavers} of ${voters}` }
+  if (removals > Math.floor((voters - 1) / 2)) {
+    return { ...nonVoters, fault: `too many dead servers: ${removals} of ${voters}` }
   }
-  if (voters - leavers < config.MinQuorum) {
-    return { ...nonVoters, fault: `no more than ${config.MinQuorum} servers shall be left, ${voters} are there` }
+  if (voters - removals < config.MinQuorum) {
+    return {
+      ...nonVoters,
+      fault: `removing ${removals} of ${voters} voters would leave fewer than min_quorum (${config.MinQuorum})`,
+    }
   }
   return {
     forceLeave: [...nonVoters.forceLeave, ...deadVoters.map(({ name }) => name)],
@@ -217,10 +223,10 @@ export function cleanup(
 }
 
 /**
- * Whether all the servers that shall begin a cluster have met. One that failed since counts as well: it has its place,
- * and the others can be a majority without it.
- * @param expect of this server, above 1
- * @returns them, `undefined` while some are missing, or why this must not be, in Consul's words, and whose fault it is
+ * Decides whether the expected servers have joined, so that the cluster can bootstrap. One that has failed since still
+ * counts, as the others can form a quorum without it.
+ * @param expect this server's `bootstrap_expect`, above 1
+ * @returns the initial peers, undefined while some are missing, or a conflict with Consul's message
  */
 export function founders(servers: readonly ServerIdentity[], expect: number): Peer[] | FoundingFault | undefined {
   for (const server of servers) {

@@ -1,4 +1,4 @@
-/** Coordinates are gathered for a round, the newest of each node, and no more than a round can hold. */
+/** Tests the batching of coordinate updates. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -14,7 +14,7 @@ const at = (node: string, Height: number, Segment = '') => ({
 })
 const tick = { kind: 'tick' } as const
 
-test('one command a round, with the newest of each node and segment', () => {
+test('writes one command per round, with the latest update per node and segment', () => {
   const batches = makeCoordinateBatches()
   assert.equal(batches.wakeAt(), null)
   batches.step(100, at('a', 1))
@@ -33,10 +33,10 @@ test('one command a round, with the newest of each node and segment', () => {
   assert.equal(batches.wakeAt(), null)
 })
 
-test('large rounds are cut into commands, and what does not fit is dropped', () => {
+test('splits large rounds into batches and drops the excess', () => {
   const batches = makeCoordinateBatches()
-  const room = COORDINATE_BATCH_MAX * COORDINATE_BATCHES_MAX
-  for (let n = 0; n < room + 3; n++) batches.step(0, at(`n${n}`, n))
+  const capacity = COORDINATE_BATCH_MAX * COORDINATE_BATCHES_MAX
+  for (let n = 0; n < capacity + 3; n++) batches.step(0, at(`n${n}`, n))
   batches.step(0, at('n0', 7))
   batches.step(0 + COORDINATE_ROUND_MS, tick)
   const sizes = batches.take().map(({ command }) => (command.body as unknown[]).length)
@@ -44,7 +44,7 @@ test('large rounds are cut into commands, and what does not fit is dropped', () 
   assert.equal(batches.dropped, 3)
 })
 
-test('who leads no more forgets them', () => {
+test('discards pending updates on losing leadership', () => {
   const batches = makeCoordinateBatches()
   batches.step(0, at('a', 1))
   batches.step(1, { kind: 'follow' })

@@ -1,8 +1,7 @@
 /**
- * Network coordinates on their way into the catalog: every agent sends its own every quarter of a minute or so, the
- * leader gathers them and writes them together, so that a large cluster costs few log entries. A pure core. The newest of
- * a node counts; what is too much for one round is dropped, as another will come. Source: Consul's
- * agent/consul/coordinate_endpoint.go.
+ * Batches network coordinate updates on the leader, so that a large cluster needs few log entries. Agents send their
+ * coordinates about every 15 s. The latest update per node wins, and those beyond a round's capacity are dropped, since
+ * more will follow. A pure core. Source: Consul's agent/consul/coordinate_endpoint.go.
  */
 import type { Core, Tick } from '../../base/core.ts'
 import type { Instant, Millis } from '../../base/units.ts'
@@ -11,14 +10,14 @@ import type { NodeCoordinate } from '../../model/coordinate.ts'
 
 /** Consul's `CoordinateUpdatePeriod`, `...BatchSize` and `...MaxBatches`. */
 export const COORDINATE_ROUND_MS: Millis = 5_000
-/** The period of dev mode, where nobody wants to wait. */
+/** The shorter period of dev mode. */
 export const COORDINATE_ROUND_DEV_MS: Millis = 100
 export const COORDINATE_BATCH_MAX = 128
 export const COORDINATE_BATCHES_MAX = 5
 
 export type CoordinateInput =
   | { kind: 'update'; coordinate: NodeCoordinate }
-  /** This server leads no more: what is gathered is forgotten. */
+  /** This server lost leadership; pending updates are discarded. */
   | { kind: 'follow' }
 
 export interface CoordinateWrite {
@@ -27,7 +26,7 @@ export interface CoordinateWrite {
 }
 
 export interface CoordinateBatches extends Core<CoordinateInput, CoordinateWrite> {
-  /** Updates that were dropped so far, for want of room in their round. */
+  /** Number of updates dropped because their round was full. */
   readonly dropped: number
 }
 

@@ -1,6 +1,6 @@
 /**
- * What a leader writes of federation states: its own datacenter's mesh gateways where they are told otherwise, and what the
- * primary datacenter has of all. Source: Consul's agent/consul/leader_federation_state_ae.go and
+ * Decides which federation states a leader writes: its own datacenter's when the mesh gateways changed, and those
+ * replicated from the primary. Source: Consul's agent/consul/leader_federation_state_ae.go and
  * federation_state_replication.go.
  */
 import type { Command } from '../../model/command.ts'
@@ -9,9 +9,9 @@ import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { sameCheck, sameNode, sameService } from '../store/catalog/same.ts'
 import { fold } from '../store/engine/tables.ts'
 
-/** Whether these gateways are what is told already, but for indexes. */
-export function sameGateways(told: readonly CheckServiceNode[], gateways: readonly CheckServiceNode[]): boolean {
-  return told.length === gateways.length && told.every((before, at) => sameInstance(before, gateways[at]!))
+/** Whether the gateways equal the published ones, ignoring Raft indexes. */
+export function sameGateways(published: readonly CheckServiceNode[], gateways: readonly CheckServiceNode[]): boolean {
+  return published.length === gateways.length && published.every((before, at) => sameInstance(before, gateways[at]!))
 }
 
 function sameInstance(a: CheckServiceNode, b: CheckServiceNode): boolean {
@@ -23,18 +23,21 @@ function sameInstance(a: CheckServiceNode, b: CheckServiceNode): boolean {
   )
 }
 
-/** @param own what a secondary datacenter has @param primary what the primary one has */
+/**
+ * @param own the secondary datacenter's states
+ * @param primary the primary datacenter's states
+ */
 export function federationReplication(
   own: readonly FederationState[],
   primary: readonly FederationState[],
   Datacenter: string,
 ): Command[] {
-  const here = new Map(own.map((state) => [fold(state.Datacenter), state]))
-  const there = new Set(primary.map((state) => fold(state.Datacenter)))
-  const gone = own.filter((state) => !there.has(fold(state.Datacenter)))
-  const changed = primary.filter((state) => !isCopy(here.get(fold(state.Datacenter)), state))
+  const local = new Map(own.map((state) => [fold(state.Datacenter), state]))
+  const remote = new Set(primary.map((state) => fold(state.Datacenter)))
+  const removed = own.filter((state) => !remote.has(fold(state.Datacenter)))
+  const changed = primary.filter((state) => !isCopy(local.get(fold(state.Datacenter)), state))
   return [
-    ...gone.map((State): Command => ({ type: 'FederationState', body: { Datacenter, Op: 'delete', State } })),
+    ...removed.map((State): Command => ({ type: 'FederationState', body: { Datacenter, Op: 'delete', State } })),
     ...changed.map((state): Command => {
       const State = { ...state, PrimaryModifyIndex: state.ModifyIndex }
       return { type: 'FederationState', body: { Datacenter, Op: 'upsert', State } }
@@ -42,7 +45,7 @@ export function federationReplication(
   ]
 }
 
-/** The time tells a primary that began anew from the former one. */
+/** Also compares the timestamp, since a rebuilt primary may reuse indexes. */
 function isCopy(copy: FederationState | undefined, { ModifyIndex, UpdatedAt }: FederationState): boolean {
   if (copy?.PrimaryModifyIndex !== ModifyIndex) return false
   return copy.UpdatedAt.seconds === UpdatedAt.seconds && copy.UpdatedAt.nanos === UpdatedAt.nanos

@@ -1,4 +1,4 @@
-/** How the leader sums up what its servers say of themselves. */
+/** Tests how the leader computes cluster health from the servers' stats. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { serverOf } from './autopilot.ts'
@@ -11,7 +11,7 @@ const standard = {
   config: { LastContactThreshold: SECOND / 5, MaxTrailingLogs: 250 },
 }
 
-function examined(n: number, more: Partial<Examined> = {}, status: 'alive' | 'failed' = 'alive'): Examined {
+function sample(n: number, overrides: Partial<Examined> = {}, status: 'alive' | 'failed' = 'alive'): Examined {
   const tags = { role: 'consul', dc: 'dc1', id: `id${n}`, port: '8300', raft_vsn: '3', build: '1.8.7:abc' }
   const member = { name: `s${n}`, addr: `10.0.0.${n}`, status, tags }
   return {
@@ -19,15 +19,15 @@ function examined(n: number, more: Partial<Examined> = {}, status: 'alive' | 'fa
     member,
     identity: serverOf(member, 'dc1'),
     stats: { LastContact: n === 1 ? '0' : '10ms', LastTerm: 3, LastIndex: 1000 },
-    ...more,
+    ...overrides,
   }
 }
 
 const at = (servers: Examined[], now: number, before: Parameters<typeof assess>[0]['before'] = null) =>
   assess({ servers, leader: '10.0.0.1:8300', standard, before, now, date: 1_600_000_000_000 + now })
 
-test('all well: one more than the quorum may be lost', () => {
-  const { reply } = at([examined(1), examined(2), examined(3)], 0)
+test('three healthy voters tolerate one failure', () => {
+  const { reply } = at([sample(1), sample(2), sample(3)], 0)
   assert.equal(reply.Healthy, true)
   assert.equal(reply.FailureTolerance, 1)
   const [first, second] = reply.Servers!
@@ -39,10 +39,10 @@ test('all well: one more than the quorum may be lost', () => {
   assert.equal(second!.StableSince?.seconds, 1_600_000_000)
 })
 
-test('a failed server, a silent one, and one that gossip does not know', () => {
-  const silent = examined(2, { stats: undefined })
-  const unknown = examined(3, { member: undefined, identity: undefined, stats: undefined })
-  const { reply } = at([examined(1), silent, unknown, examined(4, {}, 'failed')], 0)
+test('failed, unresponsive and unknown servers are unhealthy', () => {
+  const silent = sample(2, { stats: undefined })
+  const unknown = sample(3, { member: undefined, identity: undefined, stats: undefined })
+  const { reply } = at([sample(1), silent, unknown, sample(4, {}, 'failed')], 0)
   assert.equal(reply.Healthy, false)
   assert.equal(reply.FailureTolerance, 0)
   assert.deepEqual(
@@ -57,27 +57,23 @@ test('a failed server, a silent one, and one that gossip does not know', () => {
   assert.equal(reply.Servers![1]!.StableSince, null)
 })
 
-test('stable since the last change, not since the last look', () => {
-  const first = at([examined(1), examined(2)], 0)
-  const second = at([examined(1), examined(2)], 2000, first)
+test('StableSince is the time of the last change, not of the last check', () => {
+  const first = at([sample(1), sample(2)], 0)
+  const second = at([sample(1), sample(2)], 2000, first)
   assert.equal(second.health.get('id2')!.since, 0)
   const worse = at(
-    [examined(1), examined(2, { stats: { LastContact: 'never', LastTerm: 3, LastIndex: 1000 } })],
+    [sample(1), sample(2, { stats: { LastContact: 'never', LastTerm: 3, LastIndex: 1000 } })],
     4000,
     second,
   )
   assert.deepEqual([worse.health.get('id2')!.healthy, worse.health.get('id2')!.since], [false, 4000])
-  const still = at(
-    [examined(1), examined(2, { stats: { LastContact: '1s', LastTerm: 3, LastIndex: 1000 } })],
-    6000,
-    worse,
-  )
+  const still = at([sample(1), sample(2, { stats: { LastContact: '1s', LastTerm: 3, LastIndex: 1000 } })], 6000, worse)
   assert.equal(still.health.get('id2')!.since, 4000)
   assert.equal(still.reply.Servers![1]!.StableSince?.seconds, 1_600_000_004)
 })
 
-test('servers without a vote count for health, not for what may be lost', () => {
-  const nonvoter = examined(3, { peer: { id: 'id3', address: '10.0.0.3:8300', suffrage: 'nonvoter' } })
-  const { reply } = at([examined(1), examined(2), nonvoter], 0)
+test('non-voters count towards health but not failure tolerance', () => {
+  const nonvoter = sample(3, { peer: { id: 'id3', address: '10.0.0.3:8300', suffrage: 'nonvoter' } })
+  const { reply } = at([sample(1), sample(2), nonvoter], 0)
   assert.deepEqual([reply.Healthy, reply.FailureTolerance, reply.Servers![2]!.Voter], [true, 0, false])
 })

@@ -1,6 +1,6 @@
 /**
- * How the servers fare, as the leader sees them: each one's health by its answer to `Status.RaftStats`, and how many
- * more could be lost. Source: Consul's agent/consul/autopilot/autopilot.go (`updateClusterHealth`).
+ * Computes each server's health from its `Status.RaftStats` reply, and the cluster's failure tolerance. Source:
+ * Consul's agent/consul/autopilot/autopilot.go (`updateClusterHealth`).
  */
 import { parseGoDuration } from '../../base/go-duration.ts'
 import type { Instant, WallMs } from '../../base/units.ts'
@@ -10,13 +10,13 @@ import { type Health, isHealthy, type Peer, type PoolMember, type ServerIdentity
 
 const STATUS_NUMBERS: Record<PoolMember['status'], number> = { none: 0, alive: 1, leaving: 2, left: 3, failed: 4 }
 
-/** What was found out about one server. */
+/** The data collected about one server. */
 export interface Examined {
   peer: Peer
-  /** As gossip knows it; undefined for one that gossip does not know, or that has left. */
+  /** Its gossip member; undefined if it is unknown or has left. */
   member: PoolMember | undefined
   identity: ServerIdentity | undefined
-  /** Undefined when it did not answer. */
+  /** Undefined if it did not respond. */
   stats: ServerStats | undefined
 }
 
@@ -25,7 +25,7 @@ export interface Examination {
   /** Address of the leader. */
   leader: string
   standard: Standard
-  /** The outcome of the examination before; null at the first. */
+  /** The previous result; null the first time. */
   before: ClusterHealth | null
   now: Instant
   date: WallMs
@@ -33,7 +33,7 @@ export interface Examination {
 
 export interface ClusterHealth {
   reply: OperatorHealthReply
-  /** By id. */
+  /** By server ID. */
   health: Map<string, Health>
 }
 
@@ -44,7 +44,7 @@ export function assess({ servers, leader, standard, before, now, date }: Examina
     const contact = stats === undefined ? undefined : parseGoDuration(stats.LastContact)
     const healthy = isHealthy(identity?.alive === true, stats, contact, standard)
     const changed = last === undefined || last.healthy !== healthy
-    // Of one that does not answer nothing is known, so not since when either.
+    // A server that does not respond has no known state, and so no stable time.
     const stableSince = stats === undefined ? null : changed ? date : last.stableSince
     health.set(peer.id, { healthy, since: changed ? now : last.since, stableSince })
     return {
@@ -75,13 +75,13 @@ export function assess({ servers, leader, standard, before, now, date }: Examina
   }
 }
 
-/** Whole milliseconds are all that the clock tells. */
+/** The clock has millisecond precision. */
 function timeOf(ms: WallMs): ServerHealth['StableSince'] {
   const seconds = Math.floor(ms / 1000)
   return { seconds, nanos: Math.floor(ms - seconds * 1000) * 1e6, offsetMin: null, offsetSec: 0 }
 }
 
-/** The tag holds the version, and what it was built from behind a colon. */
+/** The tag has the form `version:revision`. */
 function versionOf(member: PoolMember | undefined): string {
   return member?.tags.build?.split(':')[0] ?? ''
 }

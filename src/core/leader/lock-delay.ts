@@ -1,7 +1,7 @@
 /**
- * Which keys must rest before they can be locked again, since a session that held them was ended. Every server keeps
- * its own account by its own clock, for the day it leads; only the leader asks it, before a lock gets into the log.
- * Source: Consul's agent/consul/state/delay.go, after Chubby's lock-delay.
+ * Tracks the keys that cannot be locked yet because the session holding them was destroyed. Every server tracks them on
+ * its own clock in case it becomes leader; only the leader checks them, before proposing a lock. Source: Consul's
+ * agent/consul/state/delay.go, after Chubby's lock-delay.
  */
 import type { Core, Tick } from '../../base/core.ts'
 import { Deadlines } from '../../base/deadlines.ts'
@@ -11,7 +11,7 @@ import type { Change } from '../store/store.ts'
 
 export type LockDelayInput =
   | { kind: 'commit'; changes: readonly Change[] }
-  /** The state was replaced: what is known of its sessions is no longer true. */
+  /** The state was restored from a snapshot, which invalidates all delays. */
   | { kind: 'restored' }
 
 export interface LockDelays extends Core<LockDelayInput, never> {

@@ -1,4 +1,4 @@
-/** What the catalog is told of members, and when it is left alone. */
+/** Tests which catalog writes each member state leads to. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { aCheck, aRegistration, aService, makeCluster, type TestCluster } from '../../../test/support/cluster.ts'
@@ -36,7 +36,7 @@ function server(fields: Partial<GossipMember> = {}): GossipMember {
   return client({ name: 's1', ...fields, tags: { ...tags, ...fields.tags } })
 }
 
-/** Reconciles, and applies what that asks for. */
+/** Reconciles a member and applies the resulting command. */
 function settle(cluster: TestCluster, member: GossipMember): Reconciliation | undefined {
   const decided = cluster.store.read((txn) => reconcileMember(txn, member, SELF))
   if (decided?.command !== undefined) {
@@ -52,7 +52,7 @@ function serfHealth(cluster: TestCluster, node: string): string | undefined {
   return HealthChecks?.find((check) => check.CheckID === 'serfHealth')?.Status
 }
 
-suite('a member alive', () => {
+suite('a live member', () => {
   test('is registered with a passing check', () => {
     const cluster = makeCluster()
     const decided = settle(cluster, client())
@@ -70,7 +70,7 @@ suite('a member alive', () => {
     assert.deepEqual(cluster.call('Catalog.ListServices', {}).Services, Object.create(null))
   })
 
-  test('that is a server stands in the catalog as `consul`', () => {
+  test('that is a server is registered as the `consul` service', () => {
     const cluster = makeCluster()
     settle(cluster, server())
     const [row] = cluster.call('Catalog.ServiceNodes', { ServiceName: 'consul' }).ServiceNodes ?? []
@@ -87,7 +87,7 @@ suite('a member alive', () => {
     })
   })
 
-  test('keeps what its agent wrote: addresses and metadata', () => {
+  test('keeps the addresses and metadata that its agent registered', () => {
     const cluster = makeCluster()
     const TaggedAddresses = { lan: '10.0.0.7' }
     const NodeMeta = { rack: '1' }
@@ -104,7 +104,7 @@ suite('a member alive', () => {
     return [node?.Address, node?.TaggedAddresses, node?.Meta]
   }
 
-  test('does not lose what its agent wrote after the leader had looked', () => {
+  test("keeps what its agent registered after the leader's read", () => {
     const cluster = makeCluster()
     const decided = cluster.store.read((txn) => reconcileMember(txn, client(), SELF))
     cluster.call('Catalog.Register', aRegistration({ Node: 'c1', ID, Address: '10.0.0.7', TaggedAddresses, NodeMeta }))
@@ -113,7 +113,7 @@ suite('a member alive', () => {
     assert.equal(serfHealth(cluster, 'c1'), 'passing')
   })
 
-  test('that has moved is looked at again when its agent wrote its new address first', () => {
+  test('with a new address loses the CAS if its agent registered that first', () => {
     const cluster = makeCluster()
     settle(cluster, client())
     const moved = client({ addr: '10.0.0.8' })
@@ -123,7 +123,7 @@ suite('a member alive', () => {
     assert.deepEqual(ownOf(cluster), ['10.0.0.8', TaggedAddresses, NodeMeta])
   })
 
-  test('that has moved keeps the rest of what its agent wrote', () => {
+  test('with a new address keeps its other node data', () => {
     const cluster = makeCluster()
     cluster.call('Catalog.Register', aRegistration({ Node: 's1', ID: SERVER_ID, TaggedAddresses, NodeMeta }))
     assert.equal(settle(cluster, server({ addr: '10.0.0.8' }))?.command?.type, 'Txn')
@@ -134,7 +134,7 @@ suite('a member alive', () => {
   })
 
   for (const addr of ['10.0.0.7', '10.0.0.8']) {
-    test(`that came back without its data, at ${addr}, has its name again`, () => {
+    test(`that restarted without its data at ${addr} regains its name`, () => {
       const cluster = makeCluster()
       settle(cluster, client())
       const tags = { ...client().tags, id: SERVER_ID }
@@ -156,7 +156,7 @@ suite('a member alive', () => {
     ['became a server', client({ name: 's1' }), server({ tags: { id: ID } })],
   ]
   for (const [what, before, after] of changes) {
-    test(`is registered anew when it ${what}`, () => {
+    test(`is registered again when it ${what}`, () => {
       const cluster = makeCluster()
       settle(cluster, before)
       assert.ok(settle(cluster, after)?.command !== undefined)
@@ -164,8 +164,8 @@ suite('a member alive', () => {
   }
 })
 
-suite('a member failed', () => {
-  test('gets a critical check, and its node is left as it is', () => {
+suite('a failed member', () => {
+  test('gets a critical check without a node update', () => {
     const cluster = makeCluster()
     settle(cluster, client())
     const decided = settle(cluster, client({ status: 'failed' }))
@@ -177,14 +177,14 @@ suite('a member failed', () => {
     assert.equal(serfHealth(cluster, 'c1'), 'passing')
   })
 
-  test('that the catalog does not know is not brought in', () => {
+  test('that is not in the catalog is not registered', () => {
     const decided = settle(makeCluster(), client({ status: 'failed' }))
     assert.equal(decided?.command, undefined)
     assert.match(decided?.message ?? '', /does not exist in the catalog/)
   })
 })
 
-suite('a member gone', () => {
+suite('a member that left or was reaped', () => {
   for (const [status, reason] of [
     ['left', 'left'],
     ['reap', 'reaped'],
@@ -198,7 +198,7 @@ suite('a member gone', () => {
     })
   }
 
-  test('is left to others when it is this server', () => {
+  test('is not deregistered if it is this server', () => {
     const cluster = makeCluster()
     settle(cluster, server())
     const decided = settle(cluster, server({ status: 'left' }))
@@ -292,7 +292,7 @@ suite('members whose names differ only in case', () => {
   })
 })
 
-test('members on their way, and members of others, are passed over', () => {
+test('leaving members and those that do not belong in this catalog are skipped', () => {
   const cluster = makeCluster()
   assert.equal(settle(cluster, client({ status: 'leaving' })), undefined)
   assert.equal(settle(cluster, client({ status: 'none' })), undefined)
@@ -308,13 +308,13 @@ test('members on their way, and members of others, are passed over', () => {
   assert.equal(cluster.store.applied, 0)
 })
 
-test('nodes that gossip has forgotten are reaped; those registered by hand stay', () => {
+test('nodes unknown to gossip are reaped, but not externally registered ones', () => {
   const cluster = makeCluster()
   settle(cluster, server())
   settle(cluster, client())
   settle(cluster, client({ name: 'c2', tags: { role: 'node', dc: 'dc1' } }))
-  const byHand = { Service: aService({ Service: 'db' }), Check: aCheck({ CheckID: 'ping', Status: 'passing' }) }
-  cluster.call('Catalog.Register', aRegistration({ Node: 'external', ...byHand }))
+  const external = { Service: aService({ Service: 'db' }), Check: aCheck({ CheckID: 'ping', Status: 'passing' }) }
+  cluster.call('Catalog.Register', aRegistration({ Node: 'external', ...external }))
   const reap = (known: string[]) =>
     cluster.store.read((txn) =>
       unknownMembers(txn, new Set(known)).flatMap((name) => reapMember(txn, name, SELF) ?? []),

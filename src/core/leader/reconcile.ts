@@ -1,9 +1,9 @@
 /**
- * What the catalog must learn of a gossip member, decided by the leader: members alive are registered with a passing
- * serfHealth check, failed ones get a critical check, those that left or were reaped are deregistered. Servers also
- * stand in the catalog as instances of the service `consul`. Nothing is proposed when the catalog says so already.
+ * Reconciles gossip members with the catalog, on the leader. Live members are registered with a passing serfHealth
+ * check, failed ones get a critical check, and those that left or were reaped are deregistered. Servers are also
+ * registered as instances of the `consul` service. Nothing is proposed if the catalog is up to date.
  *
- * Who votes in Raft is not decided here. Source: Consul's agent/consul/leader.go, `reconcileMember`.
+ * Raft membership is in autopilot.ts. Source: Consul's agent/consul/leader.go, `reconcileMember`.
  */
 import { NO_SERVICE, type Node, type NodeService, type RegisterRequest } from '../../model/catalog.ts'
 import type { Command, Result } from '../../model/command.ts'
@@ -25,7 +25,7 @@ export interface GossipMember {
   name: string
   /** IP address as text. */
   addr: string
-  /** 'reap': failed or left for so long that gossip has forgotten it. */
+  /** 'reap' means that gossip has removed it, long after it failed or left. */
   status: 'none' | 'alive' | 'leaving' | 'left' | 'failed' | 'reap'
   tags: Readonly<Record<string, string>>
   protocolMin: number
@@ -33,16 +33,16 @@ export interface GossipMember {
   protocolCur: number
 }
 
-/** The server that decides. */
+/** The server doing the reconciliation. */
 export interface ReconcileSelf {
   nodeName: string
   datacenter: string
 }
 
 export interface Reconciliation {
-  /** To be proposed, if any. */
+  /** The command to propose, if any. */
   command: Command | undefined
-  /** For the log, in Consul's words. */
+  /** The log record, with Consul's message. */
   level: 'info' | 'warn'
   message: string
   fields: { member: string; reason?: string }
@@ -77,18 +77,18 @@ function belongsInCatalog(member: GossipMember, self: ReconcileSelf): boolean {
   return member.tags.dc === self.datacenter && (member.tags.role === 'node' || serverTags(member)?.segment === '')
 }
 
-/** @returns undefined when there is nothing to do and nothing to say */
+/** @returns undefined if there is nothing to do or log */
 export function reconcileMember(txn: ReadTxn, member: GossipMember, self: ReconcileSelf): Reconciliation | undefined {
-  if (!belongsInCatalog(member, self)) return say('warn', 'skipping reconcile of node', member.name)
+  if (!belongsInCatalog(member, self)) return logOnly('warn', 'skipping reconcile of node', member.name)
   switch (member.status) {
     case 'alive':
       return alive(txn, member, serverTags(member), self)
     case 'failed':
       return failed(txn, member, self)
     case 'left':
-      return gone(txn, member.name, 'left', self)
+      return deregister(txn, member.name, 'left', self)
     case 'reap':
-      return gone(txn, member.name, 'reaped', self)
+      return deregister(txn, member.name, 'reaped', self)
     case 'none':
     case 'leaving':
       return undefined
@@ -96,8 +96,8 @@ export function reconcileMember(txn: ReadTxn, member: GossipMember, self: Reconc
 }
 
 /**
- * Nodes that gossip once vouched for and knows no longer; nodes registered by hand are none of them, as they have no
- * serfHealth check.
+ * Returns the nodes that have a serfHealth check but are no longer gossip members. Externally registered nodes have no
+ * such check.
  * @param known names of all members, in any state
  */
 export function unknownMembers(txn: ReadTxn, known: ReadonlySet<string>): string[] {
@@ -110,9 +110,9 @@ export function unknownMembers(txn: ReadTxn, known: ReadonlySet<string>): string
   return names
 }
 
-/** @param name of one that gossip knows no longer */
+/** @param name a node that is no longer a gossip member */
 export function reapMember(txn: ReadTxn, name: string, self: ReconcileSelf): Reconciliation | undefined {
-  return gone(txn, name, 'reaped', self)
+  return deregister(txn, name, 'reaped', self)
 }
 
 function alive(
@@ -123,36 +123,42 @@ function alive(
 ): Reconciliation | undefined {
   const node = txn.get('nodes', nodeKey(member.name))
   const service = server === undefined ? null : consulService(member, server)
-  const current = node?.Node === member.name && node.Address === member.addr && !isAnother(node, member)
+  const current = node?.Node === member.name && node.Address === member.addr && !hasDifferentId(node, member)
   if (current && hasService(txn, member, service) && serfStatus(txn, member) === 'passing') return undefined
   const check = serfCheck(member.name, 'passing', ALIVE_OUTPUT)
   const command: Command =
     node === undefined || current
       ? {
           type: 'Register',
-          // The agent registers its node itself, with addresses and metadata. It may have done so since this was read.
+          // The agent registers its own node with addresses and metadata, possibly after this read.
           body: { ...registration(member, self), Service: service, Check: check, SkipNodeUpdate: true },
         }
-      : { type: 'Txn', body: { Datacenter: self.datacenter, Token: '', Ops: moved(node, member, service, check) } }
-  return { ...say('info', 'member joined, marking health alive', member.name), command }
+      : {
+          type: 'Txn',
+          body: { Datacenter: self.datacenter, Token: '', Ops: updateNodeOps(node, member, service, check) },
+        }
+  return { ...logOnly('info', 'member joined, marking health alive', member.name), command }
 }
 
 /**
- * Gossip has one member of a name. When that has another id than the node, the node has come back without its data, sooner
- * than anybody saw it fail; its agent could never register.
+ * Whether the member has a different ID than the node of its name. The node then restarted without its data before it
+ * was seen to fail, and its agent could not register otherwise.
  */
-function isAnother(node: Node, member: GossipMember): boolean {
+function hasDifferentId(node: Node, member: GossipMember): boolean {
   const id = member.tags.id ?? ''
   return id !== '' && node.ID !== '' && id !== node.ID
 }
 
-/** Its new address, ID and spelling, unless somebody has written the node since it was read: then none of it happens. */
-function moved(node: Node, member: GossipMember, service: NodeService | null, check: HealthCheck): TxnOp[] {
+/**
+ * Returns the operations that update a node's address, ID and spelling. They fail together if the node was modified
+ * since it was read.
+ */
+function updateNodeOps(node: Node, member: GossipMember, service: NodeService | null, check: HealthCheck): TxnOp[] {
   const updated: Node = { ...node, Node: member.name, ID: member.tags.id || node.ID, Address: member.addr }
-  // A name is its node's until that has failed.
-  const ops = isAnother(node, member) ? [setCheck(serfCheck(member.name, 'critical', REPLACED_OUTPUT))] : []
+  // Another ID can take the name over only while serfHealth is critical.
+  const ops = hasDifferentId(node, member) ? [setCheck(serfCheck(member.name, 'critical', REPLACED_OUTPUT))] : []
   if (node.Node === member.name) ops.push(writeNode('cas', updated))
-  else ops.push(...respelled(updated))
+  else ops.push(...renameCaseOps(updated))
   if (service !== null) ops.push({ ...NO_OP, Service: { Verb: 'set', Node: member.name, Service: service } })
   return [...ops, setCheck(check)]
 }
@@ -161,7 +167,7 @@ function moved(node: Node, member: GossipMember, service: NodeService | null, ch
  * The state store of every version ignores a write that changes only the case of a name. So the node and its serfHealth check
  * first get another value, which is overwritten in the same transaction. Services, checks and sessions stay.
  */
-function respelled(node: Node): TxnOp[] {
+function renameCaseOps(node: Node): TxnOp[] {
   return [
     writeNode('cas', { ...node, Address: '' }),
     writeNode('set', node),
@@ -177,7 +183,7 @@ function setCheck(check: HealthCheck): TxnOp {
   return { ...NO_OP, Check: { Verb: 'set', Check: check } }
 }
 
-/** Whether a command was refused because somebody else had written first, so that the member must be looked at again. */
+/** Whether a command lost a CAS race, so that the member must be reconciled again. */
 export function wasOvertaken(result: Result): boolean {
   return result.kind === 'txn' && result.response.Errors !== null
 }
@@ -185,7 +191,7 @@ export function wasOvertaken(result: Result): boolean {
 function failed(txn: ReadTxn, member: GossipMember, self: ReconcileSelf): Reconciliation | undefined {
   const node = txn.get('nodes', nodeKey(member.name))
   if (node === undefined) {
-    return say('info', 'ignoring failed event for member because it does not exist in the catalog', member.name)
+    return logOnly('info', 'ignoring failed event for member because it does not exist in the catalog', member.name)
   }
   if (node.Address === member.addr && serfStatus(txn, member) === 'critical') return undefined
   const body: RegisterRequest = {
@@ -193,20 +199,28 @@ function failed(txn: ReadTxn, member: GossipMember, self: ReconcileSelf): Reconc
     Check: serfCheck(member.name, 'critical', FAILED_OUTPUT),
     SkipNodeUpdate: true,
   }
-  return { ...say('info', 'member failed, marking health critical', member.name), command: { type: 'Register', body } }
+  return {
+    ...logOnly('info', 'member failed, marking health critical', member.name),
+    command: { type: 'Register', body },
+  }
 }
 
-function gone(txn: ReadTxn, name: string, why: 'left' | 'reaped', self: ReconcileSelf): Reconciliation | undefined {
+function deregister(
+  txn: ReadTxn,
+  name: string,
+  reason: 'left' | 'reaped',
+  self: ReconcileSelf,
+): Reconciliation | undefined {
   if (name === self.nodeName) {
-    return say('warn', 'deregistering self should be done by follower', name)
+    return logOnly('warn', 'deregistering self should be done by follower', name)
   }
   if (txn.get('nodes', nodeKey(name)) === undefined) return undefined
   const body = { Datacenter: self.datacenter, Node: name, ServiceID: '', CheckID: '', Token: '' }
-  const fields = { member: name, reason: why }
+  const fields = { member: name, reason }
   return { command: { type: 'Deregister', body }, level: 'info', message: 'deregistering member', fields }
 }
 
-function say(level: 'info' | 'warn', message: string, member: string): Reconciliation {
+function logOnly(level: 'info' | 'warn', message: string, member: string): Reconciliation {
   return { command: undefined, level, message, fields: { member } }
 }
 
@@ -232,7 +246,7 @@ function serfStatus(txn: ReadTxn, member: GossipMember): string | undefined {
   return txn.get('checks', checkKey(member.name, SERF_HEALTH))?.Status
 }
 
-/** Only the metadata counts: a server that comes back with another version or protocol is registered anew. */
+/** Compares only the metadata, so a server that returns with another version or protocol is registered again. */
 function hasService(txn: ReadTxn, member: GossipMember, service: NodeService | null): boolean {
   if (service === null) return true
   const row = txn.get('services', serviceKey(member.name, service.ID))
@@ -268,21 +282,21 @@ interface ServerTags {
   raftVersion: number
   build: string
   segment: string
-  /** The ports of what programs ask by gRPC, of those that there are: agents beside them look for servers by these. */
+  /** The gRPC ports that are enabled. Dataplanes discover servers by these. */
   grpc: Record<string, string>
 }
 
-const WHOLE_NUMBER = /^[+-]?\d+$/
+const INTEGER = /^[+-]?\d+$/
 const BUILD = /\d+\.\d+\.\d+/
 const GRPC_TAGS = ['grpc_port', 'grpc_tls_port'] as const
 
-/** What a server says of itself in its tags; undefined for other members and for tags that make no sense. */
+/** Parses a server's tags. Returns undefined for other members and for invalid tags. */
 function serverTags(member: GossipMember): ServerTags | undefined {
   const { tags } = member
   const build = BUILD.exec(tags.build ?? '')?.[0]
   if (tags.role !== 'consul' || build === undefined) return undefined
   const numbers = [tags.port ?? '', tags.vsn ?? '', tags.raft_vsn ?? '0', tags.expect ?? '0', tags.wan_join_port ?? '0']
-  if (!numbers.every((text) => WHOLE_NUMBER.test(text))) return undefined
+  if (!numbers.every((text) => INTEGER.test(text))) return undefined
   const grpc = Object.fromEntries(GRPC_TAGS.flatMap((tag) => (Number(tags[tag]) > 0 ? [[tag, tags[tag]!]] : [])))
   return {
     port: Number(tags.port),

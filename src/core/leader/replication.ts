@@ -1,7 +1,7 @@
 /**
- * What a datacenter must write to have the configuration entries and intentions of the primary one: what is missing or
- * differs comes, what is not there goes. Indexes are each datacenter's own and count for nothing.
- * Source: Consul's agent/consul/config_replication.go and leader_connect.go.
+ * Computes the commands that replicate config entries and intentions from the primary datacenter: upserts for missing
+ * or different rows, and deletions for extra ones. Raft indexes are local to each datacenter and are ignored. Source:
+ * Consul's agent/consul/config_replication.go and leader_connect.go.
  */
 import type { Index } from '../../base/units.ts'
 import type { Command } from '../../model/command.ts'
@@ -9,8 +9,8 @@ import type { ConfigEntry, ConfigEntryRequest } from '../../model/config-entries
 import type { Intention } from '../../model/intention.ts'
 
 /**
- * Those that go come first: what replaces them may not stand beside them.
- * @param since up to which of the primary's indexes all is here, so that only what came later need be compared
+ * Deletions come first, since a new entry may conflict with the one that it replaces.
+ * @param since the primary's index up to which everything is replicated; only later entries are compared
  */
 export function configReplication(
   own: readonly ConfigEntry[],
@@ -19,25 +19,27 @@ export function configReplication(
   since: Index = 0,
 ): Command[] {
   const keyOf = ({ Kind, Name }: ConfigEntry) => `${Kind}/${Name}`
-  const isSame = (before: ConfigEntry, now: ConfigEntry) =>
-    now.ModifyIndex <= since || sameHash(before, now) || sameContent(before, now)
+  const isSame = (before: ConfigEntry, next: ConfigEntry) =>
+    next.ModifyIndex <= since || sameHash(before, next) || sameContent(before, next)
   const { gone, changed } = difference(own, primary, keyOf, isSame)
   const command = (Op: ConfigEntryRequest['Op'], Entry: ConfigEntry): Command => {
     return { type: 'ConfigEntry', body: { Datacenter, Op, Entry } }
   }
   return [
     ...gone.map((entry) => command('delete', entry)),
-    ...changed.map(({ now, before }) => {
-      if (!('Status' in now)) return command('upsert', now)
-      // What became of a gateway or a route is the primary's to say, too; other operations leave it as it was.
-      return command('upsert-with-status-cas', { ...now, ModifyIndex: before?.ModifyIndex ?? 0 })
+    ...changed.map(({ now: next, before }) => {
+      if (!('Status' in next)) return command('upsert', next)
+      // The status of a gateway or route is replicated too, and only this operation writes it.
+      return command('upsert-with-status-cas', { ...next, ModifyIndex: before?.ModifyIndex ?? 0 })
     }),
   ]
 }
 
-/** Whether servers have found the same content; what became of a gateway or a route came later. */
-function sameHash(before: ConfigEntry, now: ConfigEntry): boolean {
-  return 'Hash' in before && 'Hash' in now && !('Status' in now) && before.Hash === now.Hash && Boolean(now.Hash)
+/**
+ * Whether both entries have the same content hash. The hash does not cover `Status`, so entries with one never match.
+ */
+function sameHash(before: ConfigEntry, next: ConfigEntry): boolean {
+  return 'Hash' in before && 'Hash' in next && !('Status' in next) && before.Hash === next.Hash && Boolean(next.Hash)
 }
 
 export function intentionReplication(
@@ -51,7 +53,7 @@ export function intentionReplication(
   }
   return [
     ...gone.map((row) => command('delete', row)),
-    ...changed.map(({ now, before }) => command(before === undefined ? 'create' : 'update', now)),
+    ...changed.map(({ now: next, before }) => command(before === undefined ? 'create' : 'update', next)),
   ]
 }
 
@@ -59,20 +61,20 @@ function difference<T extends object>(
   own: readonly T[],
   primary: readonly T[],
   keyOf: (row: T) => string,
-  isSame: (before: T, now: T) => boolean,
+  isSame: (before: T, next: T) => boolean,
 ) {
-  const here = new Map(own.map((row) => [keyOf(row), row]))
-  const there = new Set(primary.map(keyOf))
+  const local = new Map(own.map((row) => [keyOf(row), row]))
+  const remote = new Set(primary.map(keyOf))
   return {
-    gone: own.filter((row) => !there.has(keyOf(row))),
+    gone: own.filter((row) => !remote.has(keyOf(row))),
     changed: primary
-      .map((now) => ({ now, before: here.get(keyOf(now)) }))
-      .filter(({ now, before }) => before === undefined || !isSame(before, now)),
+      .map((next) => ({ now: next, before: local.get(keyOf(next)) }))
+      .filter(({ now: next, before }) => before === undefined || !isSame(before, next)),
   }
 }
 
-function sameContent(before: object, now: object): boolean {
-  return contentOf(before) === contentOf(now)
+function sameContent(before: object, next: object): boolean {
+  return contentOf(before) === contentOf(next)
 }
 
 function contentOf(row: object): string {
