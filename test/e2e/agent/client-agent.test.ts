@@ -88,9 +88,9 @@ suite('a client agent', { timeout: 180_000 }, () => {
     const Config = Object.fromEntries(Array.from({ length: 30_000 }, (_, i) => [`key ${i}`, { at: i, of: ['x', 'y'] }]))
     const entry = JSON.stringify({ Kind: 'proxy-defaults', Name: 'global', Config })
     assert.equal((await send(client, 'PUT', '/v1/config', entry)).body, 'true')
-    const back = await readFromServer<{ Config: Record<string, unknown> }>('/v1/config/proxy-defaults/global')
-    assert.deepEqual(back.Config['key 29999'], { at: 29999, of: ['x', 'y'] })
-    assert.equal(Object.keys(back.Config).length, 30_000)
+    const storedEntry = await readFromServer<{ Config: Record<string, unknown> }>('/v1/config/proxy-defaults/global')
+    assert.deepEqual(storedEntry.Config['key 29999'], { at: 29999, of: ['x', 'y'] })
+    assert.equal(Object.keys(storedEntry.Config).length, 30_000)
 
     const malformed = await send(client, 'PUT', '/v1/config', `${entry.slice(0, -2)},`)
     assert.deepEqual([malformed.status, malformed.body], [400, 'Request decoding failed: unexpected EOF'])

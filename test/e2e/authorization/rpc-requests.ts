@@ -27,7 +27,7 @@ function intentionRequest(i: Inputs) {
   return { Op, Intention: { ...i.intention(), ID } }
 }
 
-/** Also the operations that only RPC offers. */
+/** Includes the operations that are available only over RPC. */
 function operation(i: Inputs): TxnOp {
   if (i.chance(0.75)) return i.operation()
   if (i.chance(0.3)) return { ...NO_OP, Session: { Verb: 'delete', Session: aSession({ ID: i.id('sessions') }) } }

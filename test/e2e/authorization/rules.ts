@@ -1,4 +1,4 @@
-/** Random ACL rules, and a small evaluator of them that shares no code with the agent's. */
+/** Random ACL rules, with a small evaluator that shares no code with the agent's. */
 import { EVENTS, type Inputs, KEYS, LOCAL, NODES, QUERIES, SERVICES } from './inputs.ts'
 
 const NAMES = {
@@ -27,19 +27,19 @@ interface Rule {
  */
 export class Rules {
   readonly #rules: Rule[] = []
-  readonly #whole: { mesh: Level; acl: Level }
+  readonly #global: { mesh: Level; acl: Level }
 
   constructor(inputs: Inputs) {
     const level = () => inputs.pick(['write', 'write', 'read', 'deny', 'deny'] as const)
     for (const resource of Object.keys(NAMES) as Named[]) {
       const add = (prefix: boolean, name: string, chosen = level()) =>
         this.#rules.push({ resource, prefix, name, level: chosen, intentions: inputs.chance(0.7) ? chosen : level() })
-      // A broad grant with exact exceptions is what a different spelling could get around.
+      // A broad grant with exact-name exceptions is the case that a different letter case could bypass.
       if (inputs.chance(0.6)) add(true, '', inputs.pick(['write', 'write', 'read'] as const))
       if (resource === 'key') add(true, 'app', 'write')
       for (const name of NAMES[resource]) if (inputs.chance(0.8)) add(false, name)
     }
-    this.#whole = { mesh: level(), acl: inputs.pick(['read', 'deny'] as const) }
+    this.#global = { mesh: level(), acl: inputs.pick(['read', 'deny'] as const) }
   }
 
   may(resource: Resource, access: 'read' | 'write', name = ''): boolean {
@@ -48,7 +48,7 @@ export class Rules {
   }
 
   #level(resource: Resource, name: string): Level | undefined {
-    if (resource === 'mesh' || resource === 'acl') return this.#whole[resource]
+    if (resource === 'mesh' || resource === 'acl') return this.#global[resource]
     const rules = this.#rules.filter((rule) => rule.resource === (resource === 'intention' ? 'service' : resource))
     const rule =
       rules.find((each) => !each.prefix && each.name === name) ??
@@ -58,9 +58,9 @@ export class Rules {
 
   toString(): string {
     const lines = this.#rules.map(({ resource, prefix, name, level, intentions }) => {
-      const more = resource === 'service' ? ` intentions = "${intentions}"` : ''
-      return `${resource}${prefix ? '_prefix' : ''} "${name}" { policy = "${level}"${more} }`
+      const extra = resource === 'service' ? ` intentions = "${intentions}"` : ''
+      return `${resource}${prefix ? '_prefix' : ''} "${name}" { policy = "${level}"${extra} }`
     })
-    return [...lines, `mesh = "${this.#whole.mesh}"`, `acl = "${this.#whole.acl}"`].join('\n')
+    return [...lines, `mesh = "${this.#global.mesh}"`, `acl = "${this.#global.acl}"`].join('\n')
   }
 }

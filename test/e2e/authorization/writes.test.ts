@@ -1,4 +1,4 @@
-/** Specific ways to replace or delete the rows of others, each against a default-deny agent. */
+/** Attempts to replace or delete rows without permission, against a default-deny agent. */
 import assert from 'node:assert/strict'
 import { after, before, beforeEach, suite, test } from 'node:test'
 import { NO_INTENTION } from '../../../src/model/intention.ts'
@@ -59,7 +59,7 @@ suite('a token for node mine and service web', () => {
 
   const web = { ID: 'web1', Service: 'web' }
 
-  test('a request without a token changes no service by calling it consul', async () => {
+  test('a request without a token cannot change a service by naming it consul', async () => {
     for (const Verb of ['delete', 'set']) {
       for (const ID of ['db1', 'new']) {
         await isDenied('/v1/txn', [{ Service: { Verb, Node: 'other', Service: { ID, Service: 'consul' } } }], '')
@@ -74,7 +74,7 @@ suite('a token for node mine and service web', () => {
     await isDenied('/v1/catalog/register', { Node: 'ab00', SkipNodeUpdate: true, Service: web })
   })
 
-  test('cannot replace a service or check in the catalog, in any case', async () => {
+  test('cannot replace a service or check in the catalog, in any letter case', async () => {
     const node = { Node: 'mine', SkipNodeUpdate: true }
     await isDenied('/v1/catalog/register', { ...node, Service: { ID: 'DB1', Service: 'web' } })
     for (const CheckID of ['db-check', 'DB-CHECK']) {
@@ -83,7 +83,7 @@ suite('a token for node mine and service web', () => {
     }
   })
 
-  test('is told which ID conflicts with a row that it may not read, and nothing of that row', async () => {
+  test('learns which ID conflicts with an unreadable row, but nothing about that row', async () => {
     const node = { Node: 'mine', SkipNodeUpdate: true }
     await succeeds(MANAGEMENT, '/v1/catalog/register', {
       Node: 'other',
@@ -121,7 +121,7 @@ suite('a token for node mine and service web', () => {
     await isDenied('/v1/catalog/register', { Node: 'other', SkipNodeUpdate: true, Service: web, Check })
   })
 
-  test('cannot change rows in a transaction by calling them web', async () => {
+  test('cannot change rows in a transaction by naming them web', async () => {
     for (const Verb of ['set', 'cas', 'delete', 'delete-cas']) {
       await isDenied('/v1/txn', [{ Service: { Verb, Node: 'other', Service: { ID: 'db1', Service: 'web' } } }])
       const Check = { Node: 'other', CheckID: 'db-check', ServiceID: 'web1', ServiceName: 'web' }
@@ -196,7 +196,7 @@ suite('a token for node mine and service web', () => {
     t.after(() => client.stop())
     const proxy = { Name: 'web', Kind: 'connect-proxy', Port: 1, Proxy: { DestinationServiceName: 'web' } }
     for (const ID of ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']) {
-      // In either order the service is db in the end: it replaces the proxy, or the proxy is denied.
+      // In either order the service ends up as db: it replaces the proxy, or the proxy is denied.
       await Promise.all([
         put(TOKEN, '/v1/agent/service/register', { ID, ...proxy }, client),
         put(MANAGEMENT, '/v1/agent/service/register', { ID, Name: 'db' }, client),

@@ -1,4 +1,7 @@
-/** Completion as shells use it: set up in the files of a home, asked with a line, answered with what an agent knows too. */
+/**
+ * Shell completion: installation in a home directory, and completions for a command line, including values from an
+ * agent.
+ */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -7,15 +10,15 @@ import { join } from 'node:path'
 import { after, suite, test } from 'node:test'
 import { CONSUL, runCommand, startAgentProcess } from '../../support/process.ts'
 
-suite('completion by the shell', () => {
+suite('shell completion', () => {
   const home = mkdtempSync(join(tmpdir(), 'proconsul-home-'))
   after(() => rmSync(home, { recursive: true, force: true }))
   const read = (name: string) => readFileSync(join(home, name), 'utf8')
 
-  test('is set up once for each shell that is there, and taken back', async () => {
-    const set = (wish: string) => runCommand([`-autocomplete-${wish}`], { env: { HOME: home } })
-    const nowhere = await set('install')
-    assert.deepEqual([nowhere.code, /No bash, zsh or fish/.test(nowhere.stderr)], [1, true])
+  test('is installed once for each configured shell, and can be uninstalled', async () => {
+    const set = (action: string) => runCommand([`-autocomplete-${action}`], { env: { HOME: home } })
+    const noShell = await set('install')
+    assert.deepEqual([noShell.code, /No bash, zsh or fish/.test(noShell.stderr)], [1, true])
 
     writeFileSync(join(home, '.bashrc'), 'alias ll="ls -l"')
     writeFileSync(join(home, '.zshrc'), '')
@@ -32,39 +35,42 @@ suite('completion by the shell', () => {
     assert.equal((await set('uninstall')).code, 1)
   })
 
-  test('finds a command whose folder has spaces', async () => {
+  test("works if the command's directory contains spaces", async () => {
     const folder = join(home, "my own user's programs")
     mkdirSync(folder)
     symlinkSync(CONSUL, join(folder, 'consul'))
     writeFileSync(join(home, '.bashrc'), '')
     const env = { HOME: home, PATH: `${folder}:${process.env.PATH}` }
     assert.equal((await runCommand(['-autocomplete-install'], { env })).code, 0)
-    // Bash runs what `complete` was given as a line of its own.
+    // Bash evaluates the argument of `complete -C` as a command line.
     const line = 'complete() { eval "$2"; }; . ~/.bashrc'
-    const offered = execFileSync('bash', ['-c', line], { env: { ...env, COMP_LINE: 'consul kv ge' }, encoding: 'utf8' })
-    assert.equal(offered, 'get\n')
+    const completions = execFileSync('bash', ['-c', line], {
+      env: { ...env, COMP_LINE: 'consul kv ge' },
+      encoding: 'utf8',
+    })
+    assert.equal(completions, 'get\n')
   })
 
-  test('offers keys, names and files', async (context) => {
+  test('completes keys, node names and files', async (context) => {
     const agent = await startAgentProcess(['-dev', '-node=here'])
     context.after(() => agent.kill())
     const address = `127.0.0.1:${agent.ports.http}`
     for (const key of ['app/db/user', 'app/db/pass word', 'other'])
       await agent.http('PUT', `/v1/kv/${encodeURI(key)}`, '')
-    const offered = async (line: string, env = {}, args: string[] = []) => {
-      const answer = await runCommand(args, { env: { CONSUL_HTTP_ADDR: address, COMP_LINE: line, ...env } })
-      assert.deepEqual([answer.code, answer.stderr], [0, ''])
-      return answer.stdout.split('\n').slice(0, -1)
+    const completions = async (line: string, env = {}, args: string[] = []) => {
+      const response = await runCommand(args, { env: { CONSUL_HTTP_ADDR: address, COMP_LINE: line, ...env } })
+      assert.deepEqual([response.code, response.stderr], [0, ''])
+      return response.stdout.split('\n').slice(0, -1)
     }
-    assert.deepEqual(await offered('consul kv get '), ['app/', 'other'])
-    assert.deepEqual(await offered('consul kv get a'), ['app/db/pass\\ word', 'app/db/user'])
-    assert.deepEqual(await offered('consul force-leave h'), ['here'])
-    assert.deepEqual(await offered(`consul validate ${home}/.bash`), [`${home}/.bashrc`])
-    // The cursor stands before the end.
-    assert.deepEqual(await offered('consul kv ge foo', { COMP_POINT: '12' }), ['get'])
+    assert.deepEqual(await completions('consul kv get '), ['app/', 'other'])
+    assert.deepEqual(await completions('consul kv get a'), ['app/db/pass\\ word', 'app/db/user'])
+    assert.deepEqual(await completions('consul force-leave h'), ['here'])
+    assert.deepEqual(await completions(`consul validate ${home}/.bash`), [`${home}/.bashrc`])
+    // The cursor is before the end of the line.
+    assert.deepEqual(await completions('consul kv ge foo', { COMP_POINT: '12' }), ['get'])
     // Bash replaces only what follows the equals sign.
     const bash = ['consul', 'service-i', '=']
-    assert.deepEqual(await offered('consul config list -kind=service-i', {}, bash), ['service-intentions'])
-    assert.deepEqual(await offered('consul kv get ', { CONSUL_HTTP_ADDR: '127.0.0.1:1' }), [])
+    assert.deepEqual(await completions('consul config list -kind=service-i', {}, bash), ['service-intentions'])
+    assert.deepEqual(await completions('consul kv get ', { CONSUL_HTTP_ADDR: '127.0.0.1:1' }), [])
   })
 })

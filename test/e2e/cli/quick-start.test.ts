@@ -1,7 +1,7 @@
 /**
- * The newcomer's path, step by step, with real processes: the command without arguments, its version, an agent in dev mode
- * with its banner and log, members, the first HTTP and DNS answers, a service, some keys, and the end. What is printed is
- * held against the real Consul 1.8.7 where that is at hand.
+ * The getting-started path with real processes: usage, version, a dev agent with its banner and log, members, first
+ * HTTP and DNS queries, a service, some keys, and shutdown. The output is compared with Consul's if its binary is
+ * available.
  */
 
 import assert from 'node:assert/strict'
@@ -16,10 +16,10 @@ import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 
 const NODE = 'csst-ubuntu-server'
 const WAIT_MS = 60_000
-const LOOK_MS = 20
+const POLL_MS = 20
 const UUID = '[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}'
 
-/** Of Consul 1.8.7, and `configtest` of older ones, which the usual introductions still show. */
+/** Consul's commands, plus `configtest` from older versions, which common tutorials still show. */
 const COMMANDS: Record<string, string> = {
   acl: "Interact with Consul's ACLs",
   agent: 'Runs a Consul agent',
@@ -57,7 +57,10 @@ const COMMANDS: Record<string, string> = {
   watch: 'Watch for changes in Consul',
 }
 
-/** What a dev agent tells of its start, and of its election, each in this order. `<...>` stands for what differs from run to run. */
+/**
+ * The log lines of a dev agent's startup and of its election, each in this order. `<...>` marks values that vary
+ * between runs.
+ */
 const START_LOG = [
   '[INFO]  agent.server.raft: initial configuration: index=1 servers="[{Suffrage:Voter ID:<id> Address:127.0.0.1:<server>}]"',
   '[INFO]  agent.server.raft: entering follower state: follower="Node at 127.0.0.1:<server> [Follower]" leader=',
@@ -85,22 +88,22 @@ const ELECTION_LOG = [
   '[DEBUG] agent: Node info in sync',
 ]
 
-/** Ours are as in Consul 1.8: later ones say more of leaders, terms and partitions in them. */
-const WORDED_OTHERWISE =
+/** Lines that we word as Consul 1.8 does; later versions add leader, term and partition fields. */
+const CHANGED_SINCE_1_8 =
   /raft: (entering follower state|heartbeat timeout|votes:|election won)|Started HTTP server|marking health alive/
 
-/** The lines without times, and with words for what differs from run to run. */
+/** The output lines without timestamps, and with placeholders for values that vary between runs. */
 function normalised(agent: AgentProcess): string[] {
   const { ports } = agent
   let text = agent.output().replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}(Z|[+-]\d{4}) /g, '')
-  // Ids first: there may be a port's digits in one.
+  // Replace IDs first, since one may contain a port's digits.
   text = text.replace(new RegExp(UUID, 'g'), '<id>')
   for (const [name, port] of Object.entries(ports))
     text = text.replaceAll(new RegExp(`\\b${port}\\b`, 'g'), `<${name}>`)
   return text.split('\n')
 }
 
-/** All of a start is told: of its two threads neither waits for the other to come to its end. */
+/** Waits for both startup and the first sync, which can finish in either order. */
 async function started(agent: AgentProcess): Promise<void> {
   await agent.printed(/agent: Consul agent running!/)
   await agent.printed(/Node info in sync/)
@@ -109,7 +112,7 @@ async function started(agent: AgentProcess): Promise<void> {
 const env = (agent: AgentProcess) => ({ CONSUL_HTTP_ADDR: `127.0.0.1:${agent.ports.http}` })
 
 describe('consul', () => {
-  test('without arguments prints the usage with every command on stderr, and ends with 127', async () => {
+  test('without arguments prints the usage with every command to stderr, and exits with 127', async () => {
     const { code, stdout, stderr } = await runCommand([])
     assert.equal(code, 127)
     assert.equal(stdout, '')
@@ -120,12 +123,12 @@ describe('consul', () => {
       'Available commands are:',
     ])
     const listed = Object.entries(COMMANDS).map(([name, about]) => `    ${name.padEnd(15)} ${about}`)
-    // One more is ours.
+    // `migrate` exists only in Proconsul.
     const others = lines.slice(3).filter((line) => line !== '' && !line.startsWith('    migrate '))
     assert.deepEqual(others, listed)
   })
 
-  test('version tells the compatible version first, then its own', async () => {
+  test('version prints the compatible Consul version first, then its own', async () => {
     const { code, stdout, stderr } = await runCommand(['version'])
     assert.deepEqual({ code, stderr }, { code: 0, stderr: '' })
     const [first, second, third, fourth] = stdout.split('\n')
@@ -145,9 +148,9 @@ describe('consul agent -dev', () => {
     return JSON.parse(body)
   }
   const put = async (path: string, body: unknown) => {
-    const answer = await agent.http('PUT', path, typeof body === 'string' ? body : JSON.stringify(body))
-    assert.equal(answer.status, 200, `${path}: ${answer.body}`)
-    return answer.body.trim()
+    const response = await agent.http('PUT', path, typeof body === 'string' ? body : JSON.stringify(body))
+    assert.equal(response.status, 200, `${path}: ${response.body}`)
+    return response.body.trim()
   }
 
   before(async () => {
@@ -183,48 +186,48 @@ describe('consul agent -dev', () => {
     ])
   })
 
-  test('the log of a start: configuration, members, doors, election, sync', () => {
-    const told = normalised(agent).map((line) => line.trim())
-    // Two threads of one story: a leader may be found before or after the doors are open.
+  test('the startup log: configuration, members, listeners, election, sync', () => {
+    const logged = normalised(agent).map((line) => line.trim())
+    // The two sequences interleave: the election can finish before or after the listeners start.
     for (const expected of [START_LOG, ELECTION_LOG]) {
       assert.deepEqual(
-        // What is in sync is told again after each look.
-        [...new Set(told)].filter((line) => expected.includes(line)),
+        // "Node info in sync" is logged after every sync.
+        [...new Set(logged)].filter((line) => expected.includes(line)),
         expected,
       )
-      assert.doesNotMatch(agent.output(), /already shutdown/, 'what ends by itself is no fault')
+      assert.doesNotMatch(agent.output(), /already shutdown/, 'a normal shutdown is not logged as an error')
     }
     const stamped = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}(Z|[+-]\d{4}) \[INFO\] {2}agent: Synced node info$/m
     assert.match(agent.output(), stamped)
   })
 
-  test('the same banner and log lines as the real one', async (t) => {
+  test('prints the same banner and log lines as Consul', async (t) => {
     const command = process.env.REAL_CONSUL_1_16
     if (command === undefined) return t.skip(String(NO_CONSUL_1_16))
-    const real = await startAgentProcess(['-dev', `-node=${NODE}`], { command })
+    const consul = await startAgentProcess(['-dev', `-node=${NODE}`], { command })
     try {
-      await started(real)
-      const [theirs, ours] = [normalised(real), normalised(agent)]
+      await started(consul)
+      const [theirs, ours] = [normalised(consul), normalised(agent)]
       const banner = (lines: string[]) =>
         lines
           .slice(0, lines.findIndex((line) => line.includes('Log data')) + 2)
           .map((line) => line.replace(/(?<=Build Date: |gRPC: |gRPC-TLS: )[^,]*/g, '<own>'))
       assert.deepEqual(banner(ours), banner(theirs))
-      // Its parts log from several threads: the order is not always the same, nor what comes last.
+      // Consul logs from several goroutines, so the order and the last line vary.
       const missing = () => {
-        const told = new Set(normalised(real).map((line) => line.trim()))
-        return [...START_LOG, ...ELECTION_LOG].filter((line) => !told.has(line) && !WORDED_OTHERWISE.test(line))
+        const logged = new Set(normalised(consul).map((line) => line.trim()))
+        return [...START_LOG, ...ELECTION_LOG].filter((line) => !logged.has(line) && !CHANGED_SINCE_1_8.test(line))
       }
       for (const end = Date.now() + WAIT_MS; missing().length > 0 && Date.now() < end; ) {
-        await new Promise((done) => setTimeout(done, LOOK_MS))
+        await new Promise((done) => setTimeout(done, POLL_MS))
       }
       assert.deepEqual(missing(), [])
     } finally {
-      await real.kill()
+      await consul.kill()
     }
   })
 
-  test('members, and what they tell with -detailed', async () => {
+  test('members, with and without -detailed', async () => {
     const { ports } = agent
     const plain = await cli('members')
     assert.deepEqual(plain, {
@@ -259,10 +262,10 @@ describe('consul agent -dev', () => {
     assert.equal(body.trimEnd(), JSON.stringify([{ ...node, CreateIndex, ModifyIndex }], null, 4))
   })
 
-  test('a DNS query for the node: qr aa rd, lifetime 0', async () => {
-    const answer = await askDns(agent.ports.dns, `${NODE}.node.consul`)
-    const rcode = (answer.flags ?? 0) & 0xf
-    const { flag_qr, flag_aa, flag_tc, flag_rd, flag_ra, questions } = answer
+  test('a DNS query for the node: qr aa rd, TTL 0', async () => {
+    const response = await askDns(agent.ports.dns, `${NODE}.node.consul`)
+    const rcode = (response.flags ?? 0) & 0xf
+    const { flag_qr, flag_aa, flag_tc, flag_rd, flag_ra, questions } = response
     assert.deepEqual(
       { rcode, flag_qr, flag_aa, flag_tc, flag_rd, flag_ra, questions },
       {
@@ -276,14 +279,14 @@ describe('consul agent -dev', () => {
       },
     )
     const a = { name: `${NODE}.node.consul`, type: 'A', ttl: 0, class: 'IN', flush: false, data: '127.0.0.1' }
-    assert.deepEqual(answer.answers, [a])
-    assert.deepEqual(answer.authorities, [])
+    assert.deepEqual(response.answers, [a])
+    assert.deepEqual(response.authorities, [])
   })
 
   test('a service registered with the agent is found everywhere', async () => {
     const before = Number((await agent.http('GET', '/v1/catalog/services')).headers['x-consul-index'])
     assert.equal(await put('/v1/agent/service/register', { Name: 'web', Port: 8080, Tags: ['v1'] }), '')
-    // The agent brings it to the catalog by itself: that is waited for as users do, by a blocking query.
+    // Anti-entropy syncs it to the catalog; wait with a blocking query, as users do.
     for (let index = before; !('web' in (await get('/v1/catalog/services'))); ) {
       const { headers } = await agent.http('GET', `/v1/catalog/services?index=${index}&wait=10s`)
       index = Number(headers['x-consul-index'])
@@ -297,7 +300,7 @@ describe('consul agent -dev', () => {
     await foundByDns('v1.web', { address: '127.0.0.1', node: NODE, port: 8080 })
   })
 
-  test('so is one that is registered with the catalog, on a node of its own', async () => {
+  test('a service registered in the catalog on an external node is found everywhere', async () => {
     const Service = { ID: 'db-1', Service: 'db', Port: 5432, Address: '10.1.2.4' }
     assert.equal(await put('/v1/catalog/register', { Node: 'outside', Address: '10.1.2.3', Service }), 'true')
     assert.deepEqual((await get('/v1/catalog/services')).db, [])
@@ -341,7 +344,7 @@ describe('consul agent -dev', () => {
     assert.equal(CreateIndex, ModifyIndex)
     const raw = await agent.http('GET', '/v1/kv/app/colour?raw')
     assert.deepEqual([raw.status, raw.body, raw.headers['x-consul-index']], [200, 'green', String(ModifyIndex)])
-    // Past what a number holds in JavaScript: looked at as text.
+    // Exceeds the precision of a JavaScript number, so compare it as text.
     assert.match((await agent.http('GET', '/v1/kv/app/size')).body, /"Flags": 18446744073709551615,/)
     const all = await get('/v1/kv/app/?recurse')
     assert.deepEqual(
@@ -364,7 +367,7 @@ describe('consul agent -dev', () => {
     assert.equal((await agent.http('GET', '/v1/kv/app/?recurse')).status, 404)
   })
 
-  test('a blocking query waits for the change of its own key, and has the headers', async () => {
+  test('a blocking query waits for a change of its own key, and sets the query headers', async () => {
     await put('/v1/kv/watched', 'one')
     const first = await agent.http('GET', '/v1/kv/watched')
     const index = Number(first.headers['x-consul-index'])
@@ -372,42 +375,42 @@ describe('consul agent -dev', () => {
     assert.equal(first.headers['x-consul-lastcontact'], '0')
     assert.equal(index, JSON.parse(first.body)[0].ModifyIndex)
 
-    let answered = false
+    let returned = false
     const waiting = agent.http('GET', `/v1/kv/watched?index=${index}&wait=60s`).finally(() => {
-      answered = true
+      returned = true
     })
-    // Answered in order on the same server: had the change of another key woken it, it would be answered by then.
+    // The server responds in order, so if the other key's change had woken the query, it would have returned by now.
     await put('/v1/kv/watched-too', 'other')
     await get('/v1/kv/watched-too')
-    assert.equal(answered, false)
+    assert.equal(returned, false)
     await put('/v1/kv/watched', 'two')
     const second = await waiting
     const [{ ModifyIndex, Value }] = JSON.parse(second.body)
     assert.deepEqual([Buffer.from(Value, 'base64').toString(), ModifyIndex > index], ['two', true])
     assert.equal(Number(second.headers['x-consul-index']), ModifyIndex)
 
-    // Time runs out: the same answer, the same index, still good for the next wait.
+    // On timeout, the query returns the same body and index.
     const third = await agent.http('GET', `/v1/kv/watched?index=${ModifyIndex}&wait=10ms`)
     assert.deepEqual(
       [third.status, third.body, third.headers['x-consul-index']],
       [200, second.body, String(ModifyIndex)],
     )
 
-    // A key that is not there yet can be waited for, and one that goes wakes its waiter with a higher index.
+    // A query can block on a missing key, and a deletion wakes it with a higher index.
     const absent = await agent.http('GET', '/v1/kv/to-come')
     assert.equal(absent.status, 404)
     const coming = agent.http('GET', `/v1/kv/to-come?index=${absent.headers['x-consul-index']}&wait=60s`)
     await put('/v1/kv/to-come', 'here')
-    const come = await coming
-    assert.equal(come.status, 200)
-    const going = agent.http('GET', `/v1/kv/to-come?index=${come.headers['x-consul-index']}&wait=60s`)
+    const created = await coming
+    assert.equal(created.status, 200)
+    const going = agent.http('GET', `/v1/kv/to-come?index=${created.headers['x-consul-index']}&wait=60s`)
     await agent.http('DELETE', '/v1/kv/to-come')
-    const gone = await going
-    assert.equal(gone.status, 404)
-    assert.ok(Number(gone.headers['x-consul-index']) > Number(come.headers['x-consul-index']))
+    const deleted = await going
+    assert.equal(deleted.status, 404)
+    assert.ok(Number(deleted.headers['x-consul-index']) > Number(created.headers['x-consul-index']))
   })
 
-  test('the same by commands', async () => {
+  test('the same through the CLI', async () => {
     assert.deepEqual(await cli('kv', 'put', 'cli/a', 'value'), {
       code: 0,
       stdout: 'Success! Data written to: cli/a\n',
@@ -436,7 +439,7 @@ describe('consul agent -dev', () => {
     }
   })
 
-  test('consul leave ends it with 0', async () => {
+  test('consul leave makes the agent exit with 0', async () => {
     assert.deepEqual(await cli('leave'), { code: 0, stdout: 'Graceful leave complete\n', stderr: '' })
     assert.equal(await agent.exited, 0)
     assert.match(agent.output(), /agent\.server: server starting leave\n[\s\S]*agent: Exit code: code=0\n$/)
@@ -446,16 +449,16 @@ describe('consul agent -dev', () => {
   })
 })
 
-describe('the end of an agent', () => {
-  // A server does not leave on a signal unless told to, and says so with 1; a second one has no patience.
+describe('agent shutdown', () => {
+  // By default a server does not leave gracefully on a signal, and exits with 1.
   for (const [signal, word] of [
     ['SIGINT', 'interrupt'],
     ['SIGTERM', 'terminated'],
   ] as const) {
-    test(`${signal} ends it, with 1 as the real one`, async () => {
+    test(`${signal} makes it exit with 1, like Consul`, async () => {
       const agent = await startAgentProcess(['-dev'])
       assert.equal(await agent.kill(signal), 1)
-      const told = normalised(agent).map((line) => line.trim())
+      const logged = normalised(agent).map((line) => line.trim())
       const expected = [
         `[INFO]  agent: Caught: signal=${word}`,
         '[INFO]  agent: Graceful shutdown disabled. Exiting',
@@ -466,14 +469,14 @@ describe('the end of an agent', () => {
         '[INFO]  agent: Exit code: code=1',
       ]
       assert.deepEqual(
-        // What is in sync is told again after each look.
-        [...new Set(told)].filter((line) => expected.includes(line)),
+        // "Node info in sync" is logged after every sync.
+        [...new Set(logged)].filter((line) => expected.includes(line)),
         expected,
       )
     })
   }
 
-  test('where it is told to leave on a signal, it leaves and ends with 0', async () => {
+  test('with leave_on_terminate, it leaves and exits with 0', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-leave-'))
     const file = join(folder, 'agent.json')
     writeFileSync(file, JSON.stringify({ leave_on_terminate: true }))
@@ -484,7 +487,7 @@ describe('the end of an agent', () => {
     assert.match(agent.output(), /Gracefully shutting down agent\.\.\.\n[\s\S]*Graceful exit completed\n/)
   })
 
-  test('a port in use is told, and ends it with 1', async () => {
+  test('a port in use is reported, and it exits with 1', async () => {
     const agent = await startAgentProcess(['-dev'])
     try {
       const second = await startAgentProcess(['-dev'], { ports: agent.ports, wait: false })

@@ -1,4 +1,4 @@
-/** Servers that come back with their data at other addresses, as containers do, and go on as one cluster. */
+/** Servers that restart with their data at new addresses, as containers do, remain one cluster. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,9 +9,9 @@ import { makeUntil } from '../../support/until.ts'
 
 const WAIT_MS = 60_000
 
-suite('servers that have moved', { timeout: 400_000 }, () => {
+suite('servers whose addresses change', { timeout: 400_000 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-moved-'))
-  let places: Ports[] = []
+  let ports: Ports[] = []
   let agents: AgentProcess[] = []
 
   const start = (n: number) =>
@@ -22,10 +22,10 @@ suite('servers that have moved', { timeout: 400_000 }, () => {
         '-bind=127.0.0.1',
         `-node=s${n}`,
         `-data-dir=${join(folder, String(n))}`,
-        ...places.map(({ serfLan }) => `-retry-join=127.0.0.1:${serfLan}`),
+        ...ports.map(({ serfLan }) => `-retry-join=127.0.0.1:${serfLan}`),
         '-retry-interval=1s',
       ],
-      { ports: places[n]!, wait: false },
+      { ports: ports[n]!, wait: false },
     )
 
   const until = makeUntil(WAIT_MS, () => agents.map((a) => a.output()).join('\n'))
@@ -38,18 +38,18 @@ suite('servers that have moved', { timeout: 400_000 }, () => {
       .map(({ Node, Address, Voter }) => `${Node} ${Address} ${Voter}`)
       .sort()
   }
-  /** That all vote, and are listed where they are now. */
+  /** Waits until all are voters at their current addresses. */
   const settled = () =>
     until('all vote, at their new addresses', async () => {
-      const wanted = places.map(({ server }, n) => `s${n} 127.0.0.1:${server} true`).sort()
-      return (await servers(agents[0]!)).join() === wanted.join()
+      const expected = ports.map(({ server }, n) => `s${n} 127.0.0.1:${server} true`).sort()
+      return (await servers(agents[0]!)).join() === expected.join()
     })
 
   before(async () => {
-    places = await Promise.all([freePorts(), freePorts(), freePorts()])
+    ports = await Promise.all([freePorts(), freePorts(), freePorts()])
     agents = await Promise.all([0, 1, 2].map(start))
     await until('the cluster takes writes', () => put(agents[0]!, 'first'))
-    for (const agent of agents) await until('each has it', () => has(agent, 'first'))
+    for (const agent of agents) await until('the write is replicated', () => has(agent, 'first'))
   })
   after(async () => {
     await Promise.all(agents.map((agent) => agent.kill()))
@@ -58,7 +58,7 @@ suite('servers that have moved', { timeout: 400_000 }, () => {
 
   async function moveAll(to: Ports[]): Promise<void> {
     await Promise.all(agents.map((agent) => agent.kill('SIGKILL')))
-    places = to
+    ports = to
     agents = await Promise.all([0, 1, 2].map(start))
   }
 
@@ -69,22 +69,19 @@ suite('servers that have moved', { timeout: 400_000 }, () => {
     await settled()
   })
 
-  test('all at once, to the addresses of one another', async () => {
-    const [a, b, c] = places
+  test('all at once, swapping addresses', async () => {
+    const [a, b, c] = ports
     await moveAll([b!, c!, a!])
     await until('they elect a leader that takes writes', () => put(agents[0]!, 'third'))
     for (const agent of agents) await until('nothing is lost', () => has(agent, 'second'))
     await settled()
   })
 
-  test('one, while the others go on', async () => {
+  test('one, while the others keep running', async () => {
     await agents[2]!.kill('SIGKILL')
-    places = [places[0]!, places[1]!, await freePorts()]
+    ports = [ports[0]!, ports[1]!, await freePorts()]
     agents[2] = await start(2)
-    await until(
-      'it has what is written now',
-      async () => (await put(agents[0]!, 'fourth')) && has(agents[2]!, 'fourth'),
-    )
+    await until('it receives new writes', async () => (await put(agents[0]!, 'fourth')) && has(agents[2]!, 'fourth'))
     await settled()
     assert.equal(agents.length, 3)
   })

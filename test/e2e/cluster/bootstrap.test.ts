@@ -1,4 +1,4 @@
-/** Three servers as processes that find one another by gossip: they begin together, outlive a kill, and let one go. */
+/** Three server processes that discover each other through gossip: bootstrap, leader failure and graceful leave. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,7 +9,7 @@ import { makeUntil } from '../../support/until.ts'
 
 const WAIT_MS = 60_000
 
-suite('servers that find one another', { timeout: 400_000 }, () => {
+suite('servers with bootstrap-expect', { timeout: 400_000 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-servers-'))
   let ports: Ports[] = []
   let agents: AgentProcess[] = []
@@ -33,7 +33,7 @@ suite('servers that find one another', { timeout: 400_000 }, () => {
   const put = async (at: AgentProcess, key: string) =>
     (await at.http('PUT', `/v1/kv/${key}`, key)).body.trim() === 'true'
   const peers = async (at: AgentProcess) => JSON.parse((await at.http('GET', '/v1/status/peers')).body) as string[]
-  /** Which one leads, once the first has heard of it. */
+  /** Returns the leader's index, once the first server knows it. */
   async function leader(): Promise<number> {
     let found = -1
     await until('a leader', async () => {
@@ -44,7 +44,7 @@ suite('servers that find one another', { timeout: 400_000 }, () => {
     return found
   }
 
-  async function takeBack(n: number, key: string): Promise<void> {
+  async function restart(n: number, key: string): Promise<void> {
     const agent = await start(n)
     agents[n] = agent
     await until('it has caught up by itself', async () => {
@@ -65,29 +65,32 @@ suite('servers that find one another', { timeout: 400_000 }, () => {
     rmSync(folder, { recursive: true, force: true })
   })
 
-  test('begin together, once all three are there', async () => {
+  test('bootstrap once all three have joined', async () => {
     for (const [n, agent] of agents.entries()) {
       await until('it takes writes', () => put(agent, `from/${n}`))
-      await until('it knows of three', async () => (await peers(agent)).length === 3)
+      await until('it has three peers', async () => (await peers(agent)).length === 3)
     }
     for (const agent of agents) {
-      await until('it has what all were given', async () => {
+      await until('it has all writes', async () => {
         const { body } = await agent.http('GET', '/v1/kv/from/?keys')
         return JSON.parse(body).join() === 'from/0,from/1,from/2'
       })
     }
   })
 
-  test('go on when the leader is killed, and take it back', async () => {
+  test('survive a killed leader, which then rejoins', async () => {
     const lost = await leader()
     const [one, other] = agents.filter((_, n) => n !== lost)
     await agents[lost]!.kill('SIGKILL')
     await until('another leads and takes writes', () => put(one!, 'after'))
-    await until('the other tells of it', async () => (await other!.http('GET', '/v1/kv/after?raw')).body === 'after')
-    await takeBack(lost, 'after')
+    await until(
+      'the other server has the write',
+      async () => (await other!.http('GET', '/v1/kv/after?raw')).body === 'after',
+    )
+    await restart(lost, 'after')
   })
 
-  test('say what changed while nobody led as soon as somebody does, whoever it is', async () => {
+  test('sync changes made without a leader as soon as one is elected', async () => {
     const lost = await leader()
     const stay = agents.filter((_, n) => n !== lost)
     const statuses = async () => {
@@ -100,27 +103,28 @@ suite('servers that find one another', { timeout: 400_000 }, () => {
     await until('both are known', async () => (await statuses()).join() === 'passing,passing')
     await agents[lost]!.kill('SIGKILL')
     for (const agent of stay) await agent.http('PUT', '/v1/agent/check/fail/ttl')
-    for (const agent of stay) await until('nobody heard', async () => /Syncing check failed/.test(agent.output()))
+    for (const agent of stay)
+      await until('the sync has failed', async () => /Syncing check failed/.test(agent.output()))
     await until('another leads', () => put(stay[0]!, 'led'))
     const began = Date.now()
-    await until('both are right', async () => (await statuses()).join() === 'critical,critical')
-    assert.ok(Date.now() - began < 10_000, 'sooner than a failed call is tried again')
-    await takeBack(lost, 'led')
+    await until('both are critical', async () => (await statuses()).join() === 'critical,critical')
+    assert.ok(Date.now() - began < 10_000, 'synced before the retry interval')
+    await restart(lost, 'led')
   })
 
-  test('let one go that leaves, and count on the others', async () => {
+  test('remove a server that leaves, and keep accepting writes', async () => {
     const leading = await leader()
     const leaving = agents.findIndex((_, n) => n !== leading)
     const [one, other] = agents.filter((_, n) => n !== leaving)
-    // Whether it still answers when all is done depends on who closes first.
+    // The agent may close the connection before it responds.
     await agents[leaving]!.http('PUT', '/v1/agent/leave').catch(() => {})
     assert.equal(await agents[leaving]!.exited, 0)
     for (const stays of [one!, other!]) {
-      await until('it is no longer one of them', async () => {
+      await until('it is removed from the peers', async () => {
         const left = await peers(stays)
         return !left.includes(`127.0.0.1:${ports[leaving]!.server}`)
       })
-      await until('it takes writes still', () => put(stays, 'still'))
+      await until('it still accepts writes', () => put(stays, 'still'))
     }
   })
 })

@@ -1,4 +1,4 @@
-/** What operators ask of a cluster, answered by the leader whichever server is asked. */
+/** Operator RPCs, which any server forwards to the leader. */
 import assert from 'node:assert/strict'
 import { connect as connectHttp2 } from 'node:http2'
 import { connect } from 'node:net'
@@ -10,7 +10,7 @@ import { makeLog } from '../../../src/base/log.ts'
 import { nodeHost } from '../../../src/host/node.ts'
 import { type Cluster, startCluster } from '../../support/servers.ts'
 
-suite('operators of a cluster', { timeout: 200_000 }, () => {
+suite('operator RPCs', { timeout: 200_000 }, () => {
   let cluster: Cluster
   before(async () => {
     cluster = await startCluster(3, { disk: false })
@@ -26,13 +26,13 @@ suite('operators of a cluster', { timeout: 200_000 }, () => {
     return cluster.members.find((member) => member !== leader)!
   }
 
-  test('the state of autopilot names every server, and Raft`s members how far they are', async () => {
-    const asked = await follower()
+  test('autopilot state lists every server, and the Raft configuration has their last indexes', async () => {
+    const server = await follower()
     await cluster.until('all servers are healthy', async () => {
-      const state = await asked.call('Operator.AutopilotState', {}).catch(() => undefined)
+      const state = await server.call('Operator.AutopilotState', {}).catch(() => undefined)
       return state?.Healthy === true && Object.keys(state.Servers ?? {}).length === 3
     })
-    const { Leader, Voters, Servers } = await asked.call('Operator.AutopilotState', {})
+    const { Leader, Voters, Servers } = await server.call('Operator.AutopilotState', {})
     const leader = await cluster.leader()
     assert.deepEqual([Leader, Voters![0], Voters!.length], [leader.id, leader.id, 3])
     assert.deepEqual(
@@ -41,31 +41,31 @@ suite('operators of a cluster', { timeout: 200_000 }, () => {
         .sort(),
       ['server-1', 'server-2', 'server-3'],
     )
-    const { Servers: peers } = await asked.call('Operator.RaftGetConfiguration', {})
+    const { Servers: peers } = await server.call('Operator.RaftGetConfiguration', {})
     assert.equal(peers!.length, 3)
     for (const { LastIndex } of peers!) assert.ok(LastIndex! > 0)
   })
 
-  test('usage counts what is in the catalog', async () => {
+  test('usage counts the catalog', async () => {
     const { Usage, Index } = await (await follower()).call('Operator.Usage', { Datacenter: 'dc1', Global: true })
     assert.deepEqual(Object.keys(Usage), ['dc1'])
     assert.ok(Index > 0)
     assert.ok(Usage.dc1!.Nodes >= 1)
   })
 
-  test('leadership goes to the server that is named, asked of any', async () => {
-    const asked = await follower()
+  test('any server can transfer leadership to the named one', async () => {
+    const server = await follower()
     const before = await cluster.leader()
-    const next = cluster.members.find((member) => member !== before && member !== asked)!
+    const next = cluster.members.find((member) => member !== before && member !== server)!
     await assert.rejects(
-      asked.call('Operator.TransferLeader', { ID: 'nobody' }),
+      server.call('Operator.TransferLeader', { ID: 'nobody' }),
       /Could not find address for server id nobody/,
     )
     await assert.rejects(
-      asked.call('Operator.TransferLeader', { ID: before.id }),
+      server.call('Operator.TransferLeader', { ID: before.id }),
       /cannot transfer leadership to itself/,
     )
-    assert.deepEqual(await asked.call('Operator.TransferLeader', { ID: next.id }), { Success: true })
+    assert.deepEqual(await server.call('Operator.TransferLeader', { ID: next.id }), { Success: true })
     await cluster.until('the named server leads', () => next.leads())
   })
 
@@ -91,7 +91,7 @@ suite('operators of a cluster', { timeout: 200_000 }, () => {
     await cluster.until('the named server leads', () => target.leads())
   })
 
-  test('a server without the RPC method, as Consul is, is called by gRPC', async () => {
+  test('a server that lacks the RPC method, like Consul, is called over gRPC', async () => {
     const target = await follower()
     const withoutMethod = { call: () => Promise.reject(new UnknownMethod('refused')), drop() {}, stop() {} }
     const pool = alsoByGrpc(

@@ -1,11 +1,11 @@
-/** Servers that start with data: whoever asks them before they are up to date does not hear that what exists is missing. */
+/** A restarted server must not report existing data as missing before it has caught up. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { type Cluster, type Member, startCluster } from '../../support/servers.ts'
 
 const KEYS = 300
 
-suite('a server that comes back', { timeout: 240_000 }, () => {
+suite('a restarted server', { timeout: 240_000 }, () => {
   let cluster: Cluster
 
   before(async () => {
@@ -21,31 +21,32 @@ suite('a server that comes back', { timeout: 240_000 }, () => {
   })
   after(() => cluster.stop())
 
-  async function look(member: Member): Promise<{ keys: number; known: boolean }> {
+  async function staleRead(member: Member): Promise<{ keys: number; known: boolean }> {
     const reply = await member.call('KVS.ListKeys', { Prefix: 'k/', Seperator: '', AllowStale: true })
     return { keys: reply.Keys?.length ?? 0, known: reply.KnownLeader }
   }
 
-  test('answers stale reads from its first moment on as it did before', async () => {
+  test('serves complete stale reads immediately', async () => {
     const leader = await cluster.leader()
     const follower = cluster.members.find((member) => member !== leader)!
     for (let round = 0; round < 3; round++) {
       await follower.stop()
       await follower.start()
-      for (let asked = 0; asked < 50; asked++) assert.deepEqual(await look(follower), { keys: KEYS, known: true })
+      for (let attempt = 0; attempt < 50; attempt++)
+        assert.deepEqual(await staleRead(follower), { keys: KEYS, known: true })
     }
   })
 
-  test('says, when nobody leads, that it may be missing something, and does not wait each time', async () => {
+  test('reports KnownLeader false without a leader, and does not wait on every read', async () => {
     await Promise.all(cluster.members.map((member) => member.stop()))
     const [alone, ...others] = cluster.members
     await alone!.start()
-    assert.equal((await look(alone!)).known, false)
+    assert.equal((await staleRead(alone!)).known, false)
     const began = Date.now()
-    for (let asked = 0; asked < 20; asked++) assert.equal((await look(alone!)).known, false)
+    for (let attempt = 0; attempt < 20; attempt++) assert.equal((await staleRead(alone!)).known, false)
     assert.ok(Date.now() - began < 20 * 1000, 'only the first of them waited')
     await Promise.all(others.map((member) => member.start()))
-    await cluster.until('it knows again', async () => (await look(alone!)).known)
-    assert.deepEqual(await look(alone!), { keys: KEYS, known: true })
+    await cluster.until('it has a leader again', async () => (await staleRead(alone!)).known)
+    assert.deepEqual(await staleRead(alone!), { keys: KEYS, known: true })
   })
 })

@@ -1,4 +1,4 @@
-/** Three servers over real sockets: they elect, replicate, forward, survive, and bring back those who were away. */
+/** Three servers over real sockets: election, replication, forwarding, failover and catch-up. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import type { Reply } from '../../../src/model/rpc.ts'
@@ -12,8 +12,10 @@ const textOf = ({ Entries }: Reply<'KVS.Get'>) => {
   const value = Entries?.[0]?.Value
   return value === undefined || value === null ? undefined : Buffer.from(value).toString()
 }
-/** Of this server's own state, whoever leads; undefined also while it cannot say how old that is. */
-const ownValue = (at: Member, key: string) => {
+/**
+ * Reads this server's local state, whichever server leads. Also undefined while the server cannot tell how stale it is.
+ */
+const localValue = (at: Member, key: string) => {
   const found = at.caller().peek('KVS.Get', { Key: key, AllowStale: true })
   return found === undefined ? undefined : textOf(found)
 }
@@ -22,14 +24,14 @@ const get = async (at: Member, key: string, how = {}) => textOf(await at.call('K
 suite('three servers with data directories', { timeout: 300_000 }, () => {
   let cluster: Cluster
   before(async () => {
-    // Long enough for an election, short enough to wait for in vain.
+    // Long enough for an election, and short enough for tests that wait for the timeout.
     cluster = await startCluster(3, { settings: { performance: { raft_multiplier: 2, rpc_hold_timeout: '8s' } } })
   })
   after(() => cluster.stop())
 
-  test('one leads, and all name it', async () => {
+  test('all servers report the same leader and peers', async () => {
     for (const member of cluster.members) {
-      await cluster.until('all hear of the leader', async () => {
+      await cluster.until('all know the leader', async () => {
         return (await member.call('Status.Leader', {})) === (await cluster.leader()).address
       })
       assert.deepEqual(
@@ -39,7 +41,7 @@ suite('three servers with data directories', { timeout: 300_000 }, () => {
     }
   })
 
-  test('what is written at any of them is read at each, in every way', async () => {
+  test('a write to any server is readable on all, in every consistency mode', async () => {
     for (const at of cluster.members) {
       await put(at, `from/${at.name}`, at.name)
       for (const reader of cluster.members) {
@@ -50,16 +52,16 @@ suite('three servers with data directories', { timeout: 300_000 }, () => {
     for (const reader of cluster.members) {
       await cluster.until(
         `${reader.name} has it in its own state`,
-        () => ownValue(reader, 'from/server-3') === 'server-3',
+        () => localValue(reader, 'from/server-3') === 'server-3',
       )
     }
   })
 
-  test('answers of followers say how they came about', async () => {
+  test('responses from followers report KnownLeader and LastContact', async () => {
     const leader = await cluster.leader()
     const follower = cluster.members.find((member) => member !== leader)!
-    const asked = await follower.call('KVS.Get', { Key: 'from/server-1' })
-    assert.deepEqual([asked.KnownLeader, asked.LastContact], [true, 0])
+    const forwarded = await follower.call('KVS.Get', { Key: 'from/server-1' })
+    assert.deepEqual([forwarded.KnownLeader, forwarded.LastContact], [true, 0])
     const stale = await follower.call('KVS.Get', { Key: 'from/server-1', AllowStale: true })
     assert.equal(stale.KnownLeader, true)
     assert.ok(stale.LastContact > 0)
@@ -86,7 +88,7 @@ suite('three servers with data directories', { timeout: 300_000 }, () => {
     }
   })
 
-  test('errors of the leader come back with the mark of the hop', async () => {
+  test('forwarded errors get the RPC error prefix', async () => {
     const leader = await cluster.leader()
     const follower = cluster.members.find((member) => member !== leader)!
     const refused = { message: 'rpc error making call: Must provide key' }
@@ -123,14 +125,14 @@ suite('three servers with data directories', { timeout: 300_000 }, () => {
     assert.equal(await follower.call('KVS.Apply', { Op: 'lock', DirEnt }), true)
   })
 
-  test('every server registers itself, wherever it is', async () => {
+  test('every server registers itself in the catalog', async () => {
     await cluster.until('three instances of consul', async () => {
       const { Nodes } = await cluster.members[0]!.call('Catalog.ListNodes', {})
       return Nodes?.length === 3
     })
   })
 
-  test('the leader is lost: another takes over, nothing acknowledged is gone, and writes go on', async () => {
+  test('after the leader fails, another takes over and no acknowledged write is lost', async () => {
     const lost = await cluster.leader()
     const others = cluster.members.filter((member) => member !== lost)
     const acknowledged: string[] = []
@@ -140,7 +142,7 @@ suite('three servers with data directories', { timeout: 300_000 }, () => {
         const key = `during/${at.name}/${n}`
         await put(at, key, key).then(
           () => acknowledged.push(key),
-          // Whether it happened is unknown.
+          // The outcome of a failed write is unknown.
           () => {},
         )
       }
@@ -156,16 +158,16 @@ suite('three servers with data directories', { timeout: 300_000 }, () => {
     for (const key of acknowledged) assert.equal(await get(leader, key), key)
   })
 
-  test('one that comes back catches up', async () => {
-    const back = cluster.members.find(({ running }) => running === undefined)!
+  test('a restarted server catches up', async () => {
+    const restarted = cluster.members.find(({ running }) => running === undefined)!
     const leader = await cluster.leader()
     await put(leader, 'while/away', 'yes')
-    await back.start()
-    await cluster.until('it has what was written without it', () => ownValue(back, 'while/away') === 'yes')
-    assert.equal(await get(back, 'while/away'), 'yes')
+    await restarted.start()
+    await cluster.until('it has the writes that it missed', () => localValue(restarted, 'while/away') === 'yes')
+    assert.equal(await get(restarted, 'while/away'), 'yes')
   })
 
-  test('no answer without a majority', async () => {
+  test('without a quorum, only stale reads succeed', async () => {
     const leader = await cluster.leader()
     const others = cluster.members.filter((member) => member !== leader)
     for (const other of others) await other.stop()
@@ -179,7 +181,7 @@ suite('three servers with data directories', { timeout: 300_000 }, () => {
 })
 
 for (const disk of [true, false]) {
-  test(`a follower that lost all is sent a snapshot (${disk ? 'on disk' : 'in memory'})`, {
+  test(`a follower that lost its data receives a snapshot (${disk ? 'on disk' : 'in memory'})`, {
     timeout: 180_000,
   }, async () => {
     const cluster = await startCluster(3, {
@@ -192,27 +194,27 @@ for (const disk of [true, false]) {
       await away.stop()
       const value = 'v'.repeat(3000)
       await Promise.all(Array.from({ length: 300 }, (_, n) => put(leader, `many/${n}`, `${value}${n}`)))
-      await cluster.until('the leader shortened its log', () => said(leader, 'compacting logs'))
+      await cluster.until('the leader compacted its log', () => hasLogged(leader, 'compacting logs'))
       away.wipe()
       await away.start()
-      await cluster.until('it has the state', () => ownValue(away, 'many/299') === `${value}299`)
-      await cluster.until('it tells of the snapshot', () => said(away, 'Installed remote snapshot'))
+      await cluster.until('it has the state', () => localValue(away, 'many/299') === `${value}299`)
+      await cluster.until('it logs the snapshot', () => hasLogged(away, 'Installed remote snapshot'))
       const { Entries } = await away.call('KVS.List', { Key: 'many/', AllowStale: true })
       assert.equal(Entries?.length, 300)
 
-      // It goes on from there: with new entries, as a voter, and by itself after a restart.
+      // It then continues with new entries, and recovers on its own after a restart.
       await put(leader, 'after', 'snapshot')
-      await cluster.until('it has what came after', () => ownValue(away, 'after') === 'snapshot')
+      await cluster.until('it has the later write', () => localValue(away, 'after') === 'snapshot')
       if (!disk) return
       await away.stop()
       await away.start()
-      await cluster.until('it stands again', () => ownValue(away, 'after') === 'snapshot')
+      await cluster.until('it has recovered', () => localValue(away, 'after') === 'snapshot')
     } finally {
       await cluster.stop()
     }
   })
 }
 
-function said(member: Member, message: string): boolean {
+function hasLogged(member: Member, message: string): boolean {
   return member.log.some((record) => record.message === message)
 }

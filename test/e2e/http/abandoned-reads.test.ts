@@ -1,4 +1,4 @@
-/** Every kind of blocking read ends when its client goes away, on a server and on a client agent. */
+/** Every kind of blocking query ends when its client disconnects, on a server and on a client agent. */
 import { get } from 'node:http'
 import { after, before, suite, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -69,11 +69,11 @@ suite('a blocking read ends when its client disconnects', { concurrency: true },
           const { headers } = await httpRequest(Number(new URL(http).port), 'GET', `/v1/${path}`)
           const hash = headers['x-consul-contenthash']
           url = `${http}/v1/${path}${hash ? `hash=${hash}` : `index=${headers['x-consul-index']}`}`
-          let answered = false
-          const request = get(url, { agent: false }, () => (answered = true)).on('error', () => {})
-          while (!running.has(url) && !answered) await sleep(10)
+          let returned = false
+          const request = get(url, { agent: false }, () => (returned = true)).on('error', () => {})
+          while (!running.has(url) && !returned) await sleep(10)
           request.destroy()
-          return !answered
+          return !returned
         })
         await until('its handler finishes', async () => !running.has(url))
       })

@@ -1,6 +1,6 @@
 /**
- * What is wrong is refused with Consul's status or exit code and a message that names it; the agent keeps answering, and
- * nothing that was stored is lost: at the end it is killed, started again, and asked for everything.
+ * Invalid input is rejected with Consul's status or exit code and a message that names the problem. The agent keeps
+ * serving and loses no data: finally it is killed, restarted and checked again.
  */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
@@ -30,7 +30,7 @@ suite('a running agent', () => {
   let agent: AgentProcess
 
   before(async () => {
-    // Room for the queries that are opened at once; one client may have 200 connections otherwise, as in Consul.
+    // Allow for the many concurrent queries; the default is 200 connections per client, as in Consul.
     writeFileSync(settings, JSON.stringify({ limits: { http_max_conns_per_client: 400 } }))
     ports = await freePorts()
     agent = await startAgentProcess([...SERVER, `-data-dir=${data}`, `-config-file=${settings}`], { ports })
@@ -42,8 +42,8 @@ suite('a running agent', () => {
   })
   after(() => agent?.kill())
 
-  /** Everything that was stored at first, and nothing that was refused. */
-  async function isWhole(): Promise<void> {
+  /** Asserts that the initial data is intact and that nothing rejected was stored. */
+  async function assertDataIntact(): Promise<void> {
     const keys = await agent.http('GET', '/v1/kv/?recurse')
     const found = (JSON.parse(keys.body) as { Key: string; Value: string }[]).map(({ Key, Value }) => [
       Key.slice('stored/'.length),
@@ -57,12 +57,12 @@ suite('a running agent', () => {
     )
     const services = await agent.http('GET', '/v1/catalog/services')
     assert.deepEqual(JSON.parse(services.body), { consul: [], stored: [] })
-    const own = await agent.http('GET', '/v1/agent/services')
-    assert.deepEqual(JSON.parse(own.body), {})
+    const localServices = await agent.http('GET', '/v1/agent/services')
+    assert.deepEqual(JSON.parse(localServices.body), {})
     assert.notEqual((await askDns(ports.dns)).length, 0)
   }
 
-  suite('refuses requests', () => {
+  suite('rejects invalid requests', () => {
     const TOO_LARGE = 'v'.repeat(512 * 1024 + 1)
     const cases: [method: string, path: string, body: string | undefined, status: number, says: RegExp][] = [
       ['PUT', '/v1/catalog/register', '{', 400, /Request decode failed: unexpected EOF/],
@@ -117,51 +117,51 @@ suite('a running agent', () => {
       ['PUT', '/v1/txn', '{}', 400, /Failed to parse body/],
       ['GET', '/v1/internal/ui/service-topology/web', undefined, 400, /Missing service kind/],
     ]
-    for (const [method, path, body, status, says] of cases) {
+    for (const [method, path, body, status, message] of cases) {
       const shown = body === undefined || body.length < 60 ? (body ?? '') : `(${body.length} bytes)`
       test(`${method} ${path} ${shown.replaceAll(NUL, '\\0')}`, async () => {
         const line = `${method} ${path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n`
         const bytes = Buffer.from(body ?? '')
-        const answer = await exchange(
+        const response = await exchange(
           ports.http,
           Buffer.concat([Buffer.from(`${line}Content-Length: ${bytes.length}\r\n\r\n`), bytes]),
         )
-        const text = answer.toString('latin1')
+        const text = response.toString('latin1')
         assert.match(text, new RegExp(`^HTTP/1\\.1 ${status} `))
-        assert.match(bodyOf(text), says)
+        assert.match(bodyOf(text), message)
       })
     }
 
-    test('a key as long as a request line may be is stored and found; a longer line is refused', async () => {
+    test('a key within the request line limit is stored; a longer line is rejected', async () => {
       const key = `/v1/kv/${'k'.repeat(500_000)}`
       assert.equal((await agent.http('PUT', key, 'v')).status, 200)
       assert.equal((await agent.http('GET', `${key}?raw`)).body, 'v')
       assert.equal((await agent.http('DELETE', key)).status, 200)
-      const answer = await exchange(
+      const response = await exchange(
         ports.http,
         Buffer.from(`GET /v1/kv/${'k'.repeat(2 << 20)} HTTP/1.1\r\nHost: x\r\n\r\n`),
       )
-      assert.match(answer.toString(), /^HTTP\/1\.1 431 /)
+      assert.match(response.toString(), /^HTTP\/1\.1 431 /)
     })
 
-    test('a body of many megabytes, chunked, is refused without being kept', async () => {
+    test('a chunked body of many megabytes is rejected without being buffered', async () => {
       const chunk = Buffer.concat([Buffer.from('100000\r\n'), Buffer.alloc(1 << 20), Buffer.from('\r\n')])
       const head = 'PUT /v1/kv/k HTTP/1.1\r\nHost: x\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n'
-      const answer = await exchange(
+      const response = await exchange(
         ports.http,
         Buffer.concat([Buffer.from(head), ...Array(8).fill(chunk), Buffer.from('0\r\n\r\n')]),
       )
-      assert.match(answer.toString(), /^HTTP\/1\.1 413 [\s\S]*too large/)
+      assert.match(response.toString(), /^HTTP\/1\.1 413 [\s\S]*too large/)
     })
 
-    test('and all is as before', isWhole)
+    test('the data is unchanged', assertDataIntact)
   })
 
-  suite('bears what is no HTTP', () => {
+  suite('survives malformed HTTP', () => {
     const random = seededRandom(7)
     const cases: [string, Buffer, RegExp][] = [
       ['random bytes', Buffer.from(random.bytes(4096)), /^HTTP\/1\.1 400 /],
-      ['a TLS greeting', Buffer.from('16030100f5010000f10303', 'hex'), /^(HTTP\/1\.1 400 |$)/],
+      ['a TLS ClientHello', Buffer.from('16030100f5010000f10303', 'hex'), /^(HTTP\/1\.1 400 |$)/],
       ['a DNS question', dnsQuestion(), /^HTTP\/1\.1 400 |^$/],
       ['HTTP/2', Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'), /^HTTP\/1\.1 (400|505) |^$/],
       ['HTTP/9.9', Buffer.from('GET / HTTP/9.9\r\nHost: x\r\n\r\n'), /^HTTP\/1\.1 (400|505) /],
@@ -178,7 +178,7 @@ suite('a running agent', () => {
         /^HTTP\/1\.1 400 /,
       ],
       [
-        // As Go has it, the chunks count: what comes after them is another request.
+        // As in Go, chunked encoding takes precedence, and what follows is another request.
         'a length and chunks',
         Buffer.from(
           'PUT /v1/txn HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n',
@@ -186,7 +186,7 @@ suite('a running agent', () => {
         /^HTTP\/1\.1 400 [\s\S]*Failed to parse body: EOF/,
       ],
       [
-        'a chunk of no size',
+        'an invalid chunk size',
         Buffer.from('PUT /v1/kv/x HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n'),
         /^HTTP\/1\.1 (400|500) /,
       ],
@@ -201,24 +201,24 @@ suite('a running agent', () => {
     ]
     for (const [what, bytes, expected] of cases) {
       test(what, async () => {
-        // The client says all that it has to say and closes its side: a half-open connection.
+        // The client sends its bytes and then half-closes.
         assert.match((await exchange(ports.http, bytes, { end: true })).toString('latin1'), expected)
       })
     }
 
-    test('clients that send a byte now and then keep nobody waiting', async () => {
+    test('slow clients do not block others', async () => {
       const slow = await Promise.all(Array.from({ length: 50 }, () => open(ports.http)))
       for (const socket of slow) socket.write(LEADER.slice(0, 10))
       for (let i = 0; i < 20; i++) assert.equal((await agent.http('GET', '/v1/kv/stored/a?raw')).body, STORED.a)
-      const answers = slow.map(received)
+      const responses = slow.map(received)
       for (const char of LEADER.slice(10)) {
         for (const socket of slow) socket.write(char)
         await new Promise(setImmediate)
       }
-      for (const answer of answers) assert.match((await answer).toString(), /^HTTP\/1\.1 200 OK/)
+      for (const response of responses) assert.match((await response).toString(), /^HTTP\/1\.1 200 OK/)
     })
 
-    test('requests at once on one connection are answered in order', async () => {
+    test('pipelined requests get their responses in order', async () => {
       const one = (path: string) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`
       const last = 'GET /v1/kv/stored/a?raw HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n'
       const many =
@@ -228,7 +228,7 @@ suite('a running agent', () => {
       assert.deepEqual(statuses, [...Array.from({ length: 200 }, (_, i) => (i % 2 ? 404 : 200)), 200])
     })
 
-    test('a client that has too many connections is told so', async () => {
+    test('a client with too many connections gets a 429', async () => {
       const sockets = await Promise.all(Array.from({ length: 400 }, () => open(ports.http)))
       try {
         const text = (await exchange(ports.http, Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'))).toString()
@@ -239,23 +239,23 @@ suite('a running agent', () => {
       await eventually(async () => (await agent.http('GET', '/v1/status/leader')).status === 200)
     })
 
-    test('and all is as before', isWhole)
+    test('the data is unchanged', assertDataIntact)
   })
 
-  suite('bears what is no DNS', () => {
+  suite('survives malformed DNS', () => {
     const random = seededRandom(8)
-    const sound = dnsQuestion()
+    const valid = dnsQuestion()
     const broken: [string, Buffer][] = [
       ['nothing', Buffer.alloc(0)],
       ['one byte', Buffer.from([1])],
-      ['a header cut short', sound.subarray(0, 11)],
-      ['a header alone', sound.subarray(0, 12)],
-      ['a question cut short', sound.subarray(0, 20)],
-      ['an answer', Buffer.concat([sound.subarray(0, 2), Buffer.from([0x80]), sound.subarray(3)])],
-      ['a name that points at itself', Buffer.concat([sound.subarray(0, 12), Buffer.from([0xc0, 12, 0, 1, 0, 1])])],
-      ['a name that points ahead', Buffer.concat([sound.subarray(0, 12), Buffer.from([0xc0, 0xff, 0, 1, 0, 1])])],
-      ['a label that is too long', Buffer.concat([sound.subarray(0, 12), Buffer.from([0xbf]), Buffer.alloc(200, 'a')])],
-      ['65535 questions', Buffer.concat([sound.subarray(0, 4), Buffer.from([255, 255]), sound.subarray(6)])],
+      ['a header cut short', valid.subarray(0, 11)],
+      ['a header alone', valid.subarray(0, 12)],
+      ['a question cut short', valid.subarray(0, 20)],
+      ['an answer', Buffer.concat([valid.subarray(0, 2), Buffer.from([0x80]), valid.subarray(3)])],
+      ['a name that points at itself', Buffer.concat([valid.subarray(0, 12), Buffer.from([0xc0, 12, 0, 1, 0, 1])])],
+      ['a name that points ahead', Buffer.concat([valid.subarray(0, 12), Buffer.from([0xc0, 0xff, 0, 1, 0, 1])])],
+      ['a label that is too long', Buffer.concat([valid.subarray(0, 12), Buffer.from([0xbf]), Buffer.alloc(200, 'a')])],
+      ['65535 questions', Buffer.concat([valid.subarray(0, 4), Buffer.from([255, 255]), valid.subarray(6)])],
       ['an HTTP request', Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n')],
       ['random bytes', Buffer.from(random.bytes(512))],
       ['the largest datagram', Buffer.from(random.bytes(60_000))],
@@ -277,21 +277,21 @@ suite('a running agent', () => {
         assert.equal(answersOf(await askDns(ports.dns)), 1)
       })
     }
-    test('over TCP: a frame that never comes whole, while others are answered', async () => {
+    test('over TCP: an incomplete frame does not block other clients', async () => {
       const socket = await open(ports.dns)
       socket.write(Buffer.from([0xff, 0xff, 1, 2, 3]))
-      const framed = Buffer.concat([Buffer.from([0, sound.length]), sound])
+      const framed = Buffer.concat([Buffer.from([0, valid.length]), valid])
       const other = await open(ports.dns)
-      const answer = new Promise<Buffer>((done) => other.once('data', done))
+      const response = new Promise<Buffer>((done) => other.once('data', done))
       for (const byte of framed) other.write(Buffer.from([byte]))
-      assert.equal(answersOf((await answer).subarray(2)), 1)
+      assert.equal(answersOf((await response).subarray(2)), 1)
       socket.destroy()
       other.destroy()
     })
-    test('and all is as before', isWhole)
+    test('the data is unchanged', assertDataIntact)
   })
 
-  test('thousands of blocking queries, opened and dropped, keep no file open and nobody waiting', async () => {
+  test('thousands of abandoned blocking queries leak no descriptors and block nothing', async () => {
     const index = Number((await agent.http('GET', '/v1/kv/stored/a')).headers['x-consul-index'])
     const files = () => readdirSync(`/proc/${agent.child.pid}/fd`).length
     const filesBefore = files()
@@ -299,18 +299,18 @@ suite('a running agent', () => {
       await openAndDrop(ports.http, 300, index)
       await eventually(async () => files() <= filesBefore + 5)
     }
-    await isWhole()
+    await assertDataIntact()
   })
 
-  test('after kill -9 and a new start, all is there', async () => {
+  test('all data survives kill -9 and a restart', async () => {
     assert.equal(await agent.kill(), 'SIGKILL')
     agent = await startAgentProcess([...SERVER, `-data-dir=${data}`], { ports })
-    await isWhole()
+    await assertDataIntact()
   })
 
   suite('a second agent', () => {
-    test('may not use the same data directory', async () => {
-      const { code, text } = await refused([...SERVER, `-data-dir=${data}`])
+    test('cannot use the same data directory', async () => {
+      const { code, text } = await startFailing([...SERVER, `-data-dir=${data}`])
       assert.equal(code, 1)
       assert.match(text, new RegExp(`data directory "${data}" is in use by process ${agent.child.pid}`))
     })
@@ -318,8 +318,8 @@ suite('a running agent', () => {
       ['HTTP', 'http'],
       ['DNS', 'dns'],
     ] as const) {
-      test(`may not use the same ${name} port`, async () => {
-        const { code, text } = await refused(['-dev', '-bind=127.0.0.1'], {
+      test(`cannot use the same ${name} port`, async () => {
+        const { code, text } = await startFailing(['-dev', '-bind=127.0.0.1'], {
           ...(await freePorts()),
           [flag]: ports[flag],
         })
@@ -327,22 +327,22 @@ suite('a running agent', () => {
         assert.match(text, new RegExp(`listen (tcp|udp) 127\\.0\\.0\\.1:${ports[flag]}: bind: address already in use`))
       })
     }
-    test('nor a DNS port that is taken over TCP alone', async () => {
+    test('cannot use a DNS port that is taken only for TCP', async () => {
       const server = createServer()
       const free = await freePorts()
       const port = free.dns
       await new Promise<void>((done) => server.listen(port, '127.0.0.1', done))
-      const { code, text } = await refused(['-dev'], free)
+      const { code, text } = await startFailing(['-dev'], free)
       server.close()
       assert.equal(code, 1)
       assert.match(text, new RegExp(`listen tcp 127\\.0\\.0\\.1:${port}: bind: address already in use`))
     })
-    test('and the first one does not mind', isWhole)
+    test('does not affect the first one', assertDataIntact)
   })
 })
 
-test('what waited for a blocking query that was dropped is let go', async () => {
-  // In this process, where the garbage can be collected and what is left be measured.
+test('abandoned blocking queries do not leak memory', async () => {
+  // Runs in this process, so that it can collect garbage and measure the heap.
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as () => void
   const agent = await startTestAgent({ config: { limits: { http_max_conns_per_client: 0 } } })
@@ -352,7 +352,7 @@ test('what waited for a blocking query that was dropped is let go', async () => 
   try {
     for (let round = 0; round < 9; round++) {
       await openAndDrop(port, 500, 1)
-      // Who has closed his side is given a while for the answer before he is taken for gone.
+      // A half-closed client gets a grace period before it counts as disconnected.
       while (connections() > 50) await new Promise((later) => setTimeout(later, 20))
       await (await fetch(`${agent.http}/v1/status/leader`)).text()
       collect()
@@ -361,8 +361,8 @@ test('what waited for a blocking query that was dropped is let go', async () => 
   } finally {
     await agent.stop()
   }
-  // The first rounds warm up, and tables that double do so once in a while. Were they still there, the queries of every
-  // round would hold some kilobytes each.
+  // The first rounds warm up, and hash tables occasionally double, so use the median. Leaked queries would hold a few
+  // kilobytes each.
   const growth = used.slice(2).map((bytes, i) => bytes - used[i + 1]!)
   const median = growth.sort((a, b) => a - b)[growth.length >> 1]!
   assert.ok(median < 1 << 19, `bytes in use after each 500 queries: ${used.join(', ')}`)
@@ -379,7 +379,7 @@ suite('the agent refuses to start', () => {
   writeFileSync(inFolder('garbled/proconsul.json'), 'garbage')
   mkdirSync(inFolder('closed'))
   chmodSync(inFolder('closed'), 0)
-  // Only root can remove what nobody may read.
+  // Only root can remove an unreadable directory.
   after(() => chmodSync(inFolder('closed'), 0o700))
   writeFileSync(inFolder('broken.json'), '{"node_name": ')
   writeFileSync(inFolder('unknown.json'), '{"node_nmae": "x"}')
@@ -393,43 +393,48 @@ suite('the agent refuses to start', () => {
     ['on a file', [...server, `-data-dir=${inFolder('file')}`], /data_dir ".*file" is not a directory/],
     ['below a file', [...server, `-data-dir=${inFolder('file/sub')}`], /data directory ".*sub".* is a file/],
     [
-      "on a real Consul's data",
+      'on a Consul data directory',
       [...server, `-data-dir=${inFolder('foreign')}`],
       /belongs to a HashiCorp Consul server/,
     ],
     ['on data of a newer version', [...server, `-data-dir=${inFolder('newer')}`], /has layout 99/],
     ['on data that is garbled', [...server, `-data-dir=${inFolder('garbled')}`], /proconsul\.json is unreadable/],
-    ['on what may not be read', [...server, `-data-dir=${inFolder('closed')}`], /closed".*permission denied/, isRoot],
-    ['with a flag that is none', ['-dev', '-bogus'], /flag provided but not defined: -bogus/],
-    ['with a port that is no number', ['-dev', '-http-port=x'], /invalid value "x" for flag -http-port/],
-    ['with a port that is none', ['-dev', '-https-port=70000'], /ports\.https: invalid port: 70000/],
-    ['with an address that is none', ['-dev', '-bind=300.1.1.1'], /bind_addr.*300\.1\.1\.1/],
-    ['with words after the flags', ['-dev', 'now'], /Unexpected|argument|now/],
+    [
+      'on an unreadable directory',
+      [...server, `-data-dir=${inFolder('closed')}`],
+      /closed".*permission denied/,
+      isRoot,
+    ],
+    ['with an unknown flag', ['-dev', '-bogus'], /flag provided but not defined: -bogus/],
+    ['with a non-numeric port', ['-dev', '-http-port=x'], /invalid value "x" for flag -http-port/],
+    ['with an out-of-range port', ['-dev', '-https-port=70000'], /ports\.https: invalid port: 70000/],
+    ['with an invalid address', ['-dev', '-bind=300.1.1.1'], /bind_addr.*300\.1\.1\.1/],
+    ['with positional arguments', ['-dev', 'now'], /Unexpected|argument|now/],
     ['with an unknown log level', ['-dev', '-log-level=loud'], /Invalid log level: LOUD|loud/i],
-    ['with a file that is not there', ['-dev', '-config-file=/no/such.json'], /\/no\/such\.json/],
-    ['with a file that is no JSON', ['-dev', `-config-file=${inFolder('broken.json')}`], /broken\.json/],
-    ['with a key that is none', ['-dev', `-config-file=${inFolder('unknown.json')}`], /node_nmae/],
+    ['with a missing file', ['-dev', '-config-file=/no/such.json'], /\/no\/such\.json/],
+    ['with malformed JSON', ['-dev', `-config-file=${inFolder('broken.json')}`], /broken\.json/],
+    ['with an unknown key', ['-dev', `-config-file=${inFolder('unknown.json')}`], /node_nmae/],
     ['with a value of the wrong type', ['-dev', `-config-file=${inFolder('typed.json')}`], /ports.*http|http.*many/i],
     [
-      'with a duration that is none',
+      'with an invalid duration',
       ['-dev', `-config-file=${inFolder('duration.json')}`],
       /max_query_time: invalid duration/,
     ],
   ]
-  for (const [what, args, says, skip = false] of cases) {
+  for (const [what, args, message, skip = false] of cases) {
     test(what, { skip: skip && 'root may read everything' }, async () => {
-      const { code, text } = await refused(args)
+      const { code, text } = await startFailing(args)
       assert.equal(code, 1, text)
-      assert.match(text, says)
+      assert.match(text, message)
     })
   }
-  test("the real Consul's directory was left alone", () => {
+  test('a Consul data directory is left untouched', () => {
     assert.deepEqual(readdirSync(inFolder('foreign')), ['raft'])
     assert.deepEqual(readdirSync(inFolder('foreign/raft')), ['raft.db'])
   })
 })
 
-suite('the command line names the mistake', () => {
+suite('the CLI reports the mistake', () => {
   const cases: [args: string[], code: number, says: RegExp][] = [
     [[], 127, /Usage: consul/],
     [['bogus'], 127, /Usage: consul/],
@@ -444,17 +449,17 @@ suite('the command line names the mistake', () => {
     [['lock', 'x'], 1, /Key prefix and child command must be specified/],
     [['login'], 1, /Missing required '-method' flag/],
   ]
-  for (const [args, expected, says] of cases) {
+  for (const [args, expected, message] of cases) {
     test(`consul ${args.join(' ')}`, async () => {
       const { code, stderr } = await runCommand(args)
       assert.equal(code, expected)
-      assert.match(stderr, says)
+      assert.match(stderr, message)
     })
   }
 })
 
-/** Starts an agent that must not come up. */
-async function refused(args: string[], ports?: Ports): Promise<{ code: number | NodeJS.Signals; text: string }> {
+/** Starts an agent that is expected to fail. */
+async function startFailing(args: string[], ports?: Ports): Promise<{ code: number | NodeJS.Signals; text: string }> {
   const agent = await startAgentProcess(args, { ports, wait: false })
   const timer = setTimeout(() => agent.kill(), 60_000)
   const code = await agent.exited
@@ -476,7 +481,7 @@ function open(port: number): Promise<Socket> {
 
 const WATCHED = ['kv/a', 'kv/?recurse', 'kv/?keys', 'catalog/nodes', 'catalog/service/consul', 'health/service/consul']
 
-/** Opens blocking queries that nothing answers, waits until the agent has them, and hangs up: half politely, half not. */
+/** Opens blocking queries, waits until the agent has them, and disconnects: half with FIN, half with RST. */
 async function openAndDrop(port: number, count: number, index: number): Promise<void> {
   const sockets = await Promise.all(Array.from({ length: count }, () => open(port)))
   for (const [i, socket] of sockets.entries()) {
@@ -484,38 +489,38 @@ async function openAndDrop(port: number, count: number, index: number): Promise<
     const rest = `index=${index + 1_000_000}&wait=10m HTTP/1.1\r\nHost: x\r\n\r\n`
     socket.write(`GET /v1/${path}${path.includes('?') ? '&' : '?'}${rest}`)
   }
-  // This comes after all of those.
+  // This request is handled after all of them.
   assert.match((await exchange(port, Buffer.from(LEADER))).toString(), /^HTTP\/1\.1 200 OK/)
   const closed = sockets.map((socket) => new Promise((done) => socket.once('close', done)))
   for (const [i, socket] of sockets.entries()) i % 2 ? socket.destroy() : socket.resetAndDestroy()
   await Promise.all(closed)
 }
 
-/** All that comes until the other side closes. */
+/** Resolves with everything received until the peer closes. */
 function received(socket: Socket): Promise<Buffer> {
   const chunks: Buffer[] = []
   return new Promise((done) => {
     socket.on('data', (chunk: Buffer) => chunks.push(chunk))
-    const over = () => {
+    const finish = () => {
       socket.destroy()
       done(Buffer.concat(chunks))
     }
-    socket.on('end', over)
-    socket.on('close', over)
+    socket.on('end', finish)
+    socket.on('close', finish)
   })
 }
 
-/** @param end close our side once all is sent */
+/** @param end half-close after sending */
 async function exchange(port: number, bytes: Buffer, { end = false } = {}): Promise<Buffer> {
   const socket = await open(port)
-  const answer = received(socket)
+  const response = received(socket)
   if (bytes.length > 0) socket.write(bytes)
   if (end) socket.end()
-  return answer
+  return response
 }
 
-function bodyOf(answer: string): string {
-  return answer.slice(answer.indexOf('\r\n\r\n') + 4)
+function bodyOf(response: string): string {
+  return response.slice(response.indexOf('\r\n\r\n') + 4)
 }
 
 /** `stored.service.consul` A. */
@@ -528,7 +533,7 @@ function answersOf(message: Buffer): number {
   return message.readUInt16BE(6)
 }
 
-/** Asked again until answered: datagrams may be lost, most of all when many were sent at once. */
+/** Retries until there is an answer, since datagrams can be lost, especially after a burst. */
 function askDns(port: number): Promise<Buffer> {
   const socket = createSocket('udp4')
   return new Promise((done) => {
@@ -550,7 +555,7 @@ function send(socket: ReturnType<typeof createSocket>, bytes: Buffer, port: numb
 async function eventually(holds: () => Promise<boolean>): Promise<void> {
   const until = Date.now() + 60_000
   while (!(await holds())) {
-    assert.ok(Date.now() < until, 'it did not come to be so')
+    assert.ok(Date.now() < until, 'the condition was not met in time')
     await new Promise((done) => setTimeout(done, 10))
   }
 }
