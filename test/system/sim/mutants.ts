@@ -7,10 +7,10 @@
 import { readFileSync } from 'node:fs'
 import { registerHooks, stripTypeScriptTypes } from 'node:module'
 import { fileURLToPath } from 'node:url'
-import type { makeRaft } from '../../src/core/raft/raft.ts'
-import type { openLog } from '../../src/host/log/log.ts'
-import { type Fault, LEADER } from '../../src/sim/faults.ts'
-import { RESTORES_EVERY } from '../../src/sim/run.ts'
+import type { makeRaft } from '../../../src/core/raft/raft.ts'
+import type { openLog } from '../../../src/host/log/log.ts'
+import { type Fault, LEADER } from '../../../src/sim/faults.ts'
+import { RESTORES_EVERY } from '../../../src/sim/run.ts'
 
 export interface Mutant {
   /** What goes wrong with it, and where that is written. */
@@ -190,7 +190,7 @@ export interface LogMutant {
 
 export type LogMutantName = keyof typeof LOG_MUTANTS
 
-const FOLDERS = ['core/raft', 'host/log'].map((name) => new URL(`../../src/${name}/`, import.meta.url).href)
+const FOLDERS = ['core/raft', 'host/log'].map((name) => new URL(`../../../src/${name}/`, import.meta.url).href)
 const [RAFT, LOG] = FOLDERS
 const PATCHES: Record<string, { patches: Patch[] }> = { ...MUTANTS, ...LOG_MUTANTS }
 const MARK = 'mutant'

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { suite, type TestContext, test } from 'node:test'
-import { LAN } from './config.ts'
-import { type SimMember, type SimOptions, Simulation } from './simulation.suite.ts'
-import { suspicionMinMs } from './suspicion.ts'
+import { LAN } from '../../../src/core/gossip/config.ts'
+import { type SimMember, type SimOptions, Simulation } from '../../../src/core/gossip/simulation.suite.ts'
+import { suspicionMinMs } from '../../../src/core/gossip/suspicion.ts'
 
 const SEED = Number(process.env.GOSSIP_SEED ?? 1)
 

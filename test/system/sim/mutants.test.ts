@@ -1,9 +1,9 @@
 /** Bugs that are known to break Raft, planted one at a time: the simulator finds each, within a bounded number of seeds. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { stormLog } from '../../src/sim/log-storm.testing.ts'
-import { simulate } from '../../src/sim/run.ts'
-import { shrink } from '../../src/sim/shrink.ts'
+import { stormLog } from '../../../src/sim/log-storm.testing.ts'
+import { simulate } from '../../../src/sim/run.ts'
+import { shrink } from '../../../src/sim/shrink.ts'
 import {
   LOG_MUTANTS,
   type LogMutant,
