@@ -16,7 +16,7 @@ import { openTunnel } from '../http-client/open.ts'
 import { closeWithPeer } from '../http2/session.ts'
 import { type DialTarget, dialTcp } from '../net/dial.ts'
 import { secured } from '../tls/tls.ts'
-import { dialFault, dialTarget, fieldsOf, handshakeWords } from './messages.ts'
+import { dialFault, dialTarget, fieldsOf, handshakeWords } from './words.ts'
 
 const METHOD = '/grpc.health.v1.Health/Check'
 /** Maximum size of a response. A valid health response has two bytes. */

@@ -35,7 +35,8 @@ suite('an agent that speaks TLS', { timeout: 120_000 }, () => {
       data_dir: folder,
       addresses: { https: `127.0.0.1 unix://${join(folder, 'https.sock')}` },
       ports: { https, grpc_tls: -1 },
-      limits: { https_handshake_timeout: '300ms', rpc_handshake_timeout: '300ms' },
+      // These also end the handshakes of well-behaved clients, so they must outlast a stall of a busy machine.
+      limits: { https_handshake_timeout: '4s', rpc_handshake_timeout: '4s' },
       tls: {
         defaults: { ca_file: ca, cert_file: cert, key_file: key, verify_incoming: true, verify_outgoing: true },
         https: { verify_incoming: false },
@@ -112,12 +113,14 @@ suite('an agent that speaks TLS', { timeout: 120_000 }, () => {
       await heard(https, 'GET /v1/status/leader HTTP/1.1\r\nHost: a\r\n\r\n'),
       /^HTTP\/1\.0 400 .*HTTPS server\.\n$/s,
     )
-    const [nothing, half] = [await heard(https, ''), await heard(https, '\x16\x03\x01')]
-    assert.deepEqual([nothing, half], ['', ''])
-    assert.equal(await heard(agent.ports.server, '\x03\x16\x03\x01'), '')
-    // The handshake alone is not enough either.
-    const idle = connectTls(trusting()).on('error', () => {})
-    assert.equal(await text(idle), '')
+    const hanging = await Promise.all([
+      heard(https, ''),
+      heard(https, '\x16\x03\x01'),
+      heard(agent.ports.server, '\x03\x16\x03\x01'),
+      // A complete handshake without a request times out too.
+      text(connectTls(trusting()).on('error', () => {})),
+    ])
+    assert.deepEqual(hanging, ['', '', '', ''])
     assert.equal((await ask('GET', '/v1/status/leader')).status, 200)
   })
 
