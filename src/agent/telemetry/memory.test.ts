@@ -53,7 +53,7 @@ function setUp() {
   return { state, timers, records, watch, advance, liveAt }
 }
 
-test('garbage requests a collection and refuses nothing', () => {
+test('garbage triggers a collection without raising the pressure', () => {
   const { state, watch, advance } = setUp()
   advance(1000)
   assert.equal(state.collections, 0)

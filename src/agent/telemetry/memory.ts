@@ -13,7 +13,10 @@ import type { MemoryUsage } from '../../host/process/memory.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
-/** The default limit, and V8's heap limit in the command (bin/consul), as a share of the machine's or the cgroup's memory. */
+/**
+ * The default limit, and V8's heap limit in the command (bin/consul), as a fraction of the machine's or the cgroup's
+ * memory.
+ */
 export const MEMORY_SHARE = 0.75
 
 /** In rising order. `high` only warns; `full` refuses new rows; `critical` refuses updates too. */
@@ -35,7 +38,7 @@ export interface MemoryWatchDeps {
   host: Pick<Host, 'now' | 'wake' | 'metrics' | 'memory'>
   config: Pick<RuntimeConfig, 'memoryLimitMb'>
   onReload: OnReload
-  /** A server's state. */
+  /** The state store, on servers. */
   rows?: Pick<Rows, 'freeBytes' | 'reclaim'>
   log: Log
 }
@@ -113,8 +116,8 @@ export function watchMemory({ host, config, onReload, rows, log }: MemoryWatchDe
     else cancelSweep = host.wake(host.now() + SWEEP_MS, () => update(lowerOf(collected, measure())))
   })
 
-  onReload((fresh) => {
-    limit = limitOf(fresh.memoryLimitMb)
+  onReload((reloaded) => {
+    limit = limitOf(reloaded.memoryLimitMb)
     update(live)
   })
   metrics.gauge('runtime.heap_limit_bytes', () => heapLimit)

@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import { Registry } from '../../base/metrics.ts'
 import { dispatchMeters } from './meters.ts'
 
-suite('what calls are counted as', () => {
+suite('dispatch metrics', () => {
   const make = () => {
     const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
     const counted = () =>
@@ -14,7 +14,7 @@ suite('what calls are counted as', () => {
     return { meters: dispatchMeters(metrics), counted }
   }
 
-  test('who is looked for, with which tags, and in vain', () => {
+  test('count lookups by service, by tag and without results', () => {
     const { meters, counted } = make()
     assert.equal(meters.lookup('KVS.Get'), undefined)
     const health = meters.lookup('Health.ServiceNodes')!
@@ -35,14 +35,14 @@ suite('what calls are counted as', () => {
     ])
   })
 
-  test('names that askers make up are counted up to a bound', () => {
+  test('limit the number of distinct service names', () => {
     const { meters, counted } = make()
     const catalog = meters.lookup('Catalog.ServiceNodes')!
     for (let i = 0; i < 3000; i++) catalog({ ServiceName: `made-up-${i}` }, { ServiceNodes: [] })
     assert.equal(counted().filter(([name]) => name === 'catalog.service.query').length, 2000)
   })
 
-  test('reads and writes whose cost is watched', () => {
+  test('time only selected methods', () => {
     const { meters } = make()
     assert.ok(meters.took('KVS.Apply') !== undefined && meters.tookRead('Txn.Read') !== undefined)
     assert.ok(meters.took('KVS.Get') === undefined && meters.tookRead('KVS.Get') === undefined)

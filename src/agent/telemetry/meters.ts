@@ -1,12 +1,12 @@
 /**
- * Which of the agent's doings are counted, and under which names: those of Consul's telemetry reference, so that what
- * operators graph and alert on goes on. Each group is made once, with the part that it measures.
+ * The agent's metric instruments, named as in Consul's telemetry reference so that existing dashboards and alerts keep
+ * working. Each group is created once, by the component that it measures.
  */
 import { both, type Instrument, type Labels, type Metrics } from '../../base/metrics.ts'
 import type { Method } from '../../model/rpc.ts'
 import type { CachedMethod } from '../../serve/backend.ts'
 
-/** Of calls whose cost operators watch. */
+/** Metric names of the timed write and handler methods. */
 const CALL_NAMES: Partial<Record<Method, string>> = {
   'ACL.TokenSet': 'acl.token.upsert',
   'ACL.TokenClone': 'acl.token.clone',
@@ -34,7 +34,7 @@ const CALL_NAMES: Partial<Record<Method, string>> = {
   'FederationState.Apply': 'federation_state.apply',
 }
 
-/** Of reads whose cost operators watch. A blocking one's includes its waiting. */
+/** Metric names of the timed read methods. The time of a blocking query includes its wait. */
 const READ_NAMES: Partial<Record<Method, string>> = {
   'Txn.Read': 'txn.read',
   'PreparedQuery.Execute': 'prepared-query.execute',
@@ -49,34 +49,36 @@ const READ_NAMES: Partial<Record<Method, string>> = {
   'FederationState.ListMeshGateways': 'federation_state.list_mesh_gateways',
 }
 
-/** Of reads that look for the instances of a service. */
+/** Read methods that look up the instances of a service. */
 const LOOKUPS: Partial<Record<Method, 'catalog' | 'health'>> = {
   'Catalog.ServiceNodes': 'catalog',
   'Health.ServiceNodes': 'health',
 }
-/** More names of services come of those who make them up, and are not counted. */
+/**
+ * Maximum number of service names with their own lookup counters. Callers choose the names, so this bounds cardinality.
+ */
 const SERVICES_MAX = 2_000
-/** Of one service. */
+/** Maximum number of tag counters per service. */
 const TAGS_MAX = 100
 
 export interface DispatchMeters {
-  /** A read was asked for. */
+  /** Counts read requests. */
   query: Instrument
   consistentRead: Instrument
-  /** What carrying out a call took, where that is counted. */
+  /** The timer of a write or handler method, if it has one. */
   took(method: Method): Instrument | undefined
   crossDatacenter(datacenter: string): void
-  /** The same of reads. */
+  /** The timer of a read method, if it has one. */
   tookRead(method: Method): Instrument | undefined
-  /** Whoever is to be told of the answers to this method, for it looks for instances of services. */
+  /** The function that counts this method's lookups, if it looks up service instances. */
   lookup(method: Method): Lookup | undefined
-  /** A majority was asked whether the leader still is one. */
+  /** Counts leadership verifications with a quorum. */
   verified: Instrument
-  /** A blocking read begins to wait. @returns to be called when it ends */
+  /** Counts a blocking query as waiting. @returns a function to call when it ends */
   blocks(): () => void
 }
 
-/** @param args the question @param reply what was found */
+/** Counts one lookup, given its request and reply. */
 export type Lookup = (args: unknown, reply: unknown) => void
 
 interface LookupArgs {
@@ -114,7 +116,7 @@ export function dispatchMeters(metrics: Metrics): DispatchMeters {
   }
 }
 
-/** Of how a leader begins. */
+/** Metrics of establishing leadership. */
 export interface LeadershipMeters {
   barriers: Instrument
   barrier: Instrument
@@ -129,13 +131,13 @@ export function leadershipMeters(metrics: Metrics): LeadershipMeters {
   }
 }
 
-/** Of a leader's timers: how long it took to have it written. */
+/** Durations of the writes that the leader's timers trigger. */
 export interface DutyMeters {
   sessionEnded: Instrument
   tombstonesReaped: Instrument
 }
 
-/** @param sessions how many have a time to live, on the leader */
+/** @param sessions returns the number of sessions with a TTL, on the leader */
 export function dutyMeters(metrics: Metrics, sessions: () => number): DutyMeters {
   metrics.gauge('session_ttl.active', sessions)
   return {
@@ -144,17 +146,17 @@ export function dutyMeters(metrics: Metrics, sessions: () => number): DutyMeters
   }
 }
 
-/** How often one service was looked for: at all, in vain, with each tag. */
-interface Looked {
+/** The lookup counters of one service: total, not found, and by tag. */
+interface LookupCounters {
   query: Instrument
   missing: Instrument
   tags: Map<string, Instrument>
 }
 
-/** How often each service was looked for, with which tags, and how often in vain. */
+/** Counts lookups per service: total, by tag, and without results. */
 function countLookups(metrics: Metrics, group: 'catalog' | 'health'): Lookup {
   const counted = (kind: string) => {
-    const services = new Map<string, Looked>()
+    const services = new Map<string, LookupCounters>()
     return (service: string) => {
       let found = services.get(service)
       if (found === undefined && services.size < SERVICES_MAX) {
@@ -174,7 +176,7 @@ function countLookups(metrics: Metrics, group: 'catalog' | 'health'): Lookup {
     if (counters === undefined) return
     counters.query.add(1)
     if (tags?.length) {
-      // Of several, a label holds the last one in order.
+      // With several tags, the label is the last one in sort order.
       const tag = tags.reduce((last, each) => (each > last ? each : last))
       let counter = counters.tags.get(tag)
       if (counter === undefined && counters.tags.size < TAGS_MAX) {
@@ -187,13 +189,13 @@ function countLookups(metrics: Metrics, group: 'catalog' | 'health'): Lookup {
   }
 }
 
-/** What the agent's cache does, under Consul's names for what it keeps. */
+/** Metrics of the agent cache, under Consul's names for the cache types. */
 export interface CacheMeters {
   hit(method: CachedMethod): void
-  /** @param waits for a newer one than there is */
-  missed(method: CachedMethod, waits: boolean): void
-  fetched(method: CachedMethod, well: boolean): void
-  /** Nobody asked for it any more. */
+  /** @param blocking the request waits for a newer value than the cached one */
+  missed(method: CachedMethod, blocking: boolean): void
+  fetched(method: CachedMethod, successLabels: boolean): void
+  /** Counts entries evicted because they were unused. */
   expired: Instrument
 }
 
@@ -209,9 +211,9 @@ const CACHE_NAMES: Record<CachedMethod, string> = {
   'PreparedQuery.Execute': 'prepared-query',
 }
 
-/** @param size how many answers it keeps */
+/** @param size returns the number of entries */
 export function cacheMeters(metrics: Metrics, size: () => number): CacheMeters {
-  // Each has an older name, too.
+  // Each counter is also emitted under its legacy name.
   const counter = (name: string, labels?: Labels) =>
     both(metrics.counter(`cache.${name}`, labels), metrics.counter(`consul.cache.${name}`, labels))
   const counted = (what: string, labels?: Labels) => {
@@ -225,27 +227,27 @@ export function cacheMeters(metrics: Metrics, size: () => number): CacheMeters {
       found.add(1)
     }
   }
-  // Every answer is a whole one, and every failure is tried again.
-  const [well, badly] = [{ result_not_modified: 'false' }, { fatal: 'false' }]
-  const [ofAll, ofAllBadly] = [counter('fetch_success', well), counter('fetch_error', badly)]
+  // Both labels are constant: every fetch returns a full result, and every failure is retried.
+  const [successLabels, errorLabels] = [{ result_not_modified: 'false' }, { fatal: 'false' }]
+  const [totalSuccesses, totalErrors] = [counter('fetch_success', successLabels), counter('fetch_error', errorLabels)]
   const [missedNew, missedNext] = [counted('miss_new'), counted('miss_block')]
-  const [fetched, fetchedBadly] = [counted('fetch_success', well), counted('fetch_error', badly)]
+  const [fetched, fetchFailed] = [counted('fetch_success', successLabels), counted('fetch_error', errorLabels)]
   for (const name of ['cache.entries_count', 'consul.cache.entries_count']) metrics.gauge(name, size)
   return {
     hit: counted('hit'),
-    missed: (method, waits) => (waits ? missedNext : missedNew)(method),
-    fetched(method, isGood) {
-      ;(isGood ? ofAll : ofAllBadly).add(1)
-      ;(isGood ? fetched : fetchedBadly)(method)
+    missed: (method, blocking) => (blocking ? missedNext : missedNew)(method),
+    fetched(method, succeeded) {
+      ;(succeeded ? totalSuccesses : totalErrors).add(1)
+      ;(succeeded ? fetched : fetchFailed)(method)
     },
     expired: counter('evict_expired'),
   }
 }
 
-/** Of what others ask at the servers' port. */
+/** Metrics of the server port. */
 export interface PortMeters {
   accepted: Instrument
-  /** Connections that carry Raft. */
+  /** Counts Raft connections. */
   raft: Instrument
   requests: Instrument
   failures: Instrument
@@ -260,7 +262,7 @@ export function portMeters(metrics: Metrics): PortMeters {
   }
 }
 
-/** Of those who follow changes over gRPC. Each returns what is to be called at the end. */
+/** Metrics of the gRPC server. Each function returns one to call when the connection or stream closes. */
 export interface GrpcMeters {
   connection(): () => void
   stream(): () => void
@@ -269,7 +271,7 @@ export interface GrpcMeters {
 export function grpcMeters(metrics: Metrics): GrpcMeters {
   const labels = { server_type: 'internal' }
   const open = { connections: 0, streams: 0 }
-  const begins = (what: keyof typeof open, counters: readonly Instrument[]) => () => {
+  const track = (what: keyof typeof open, counters: readonly Instrument[]) => () => {
     for (const counter of counters) counter.add(1)
     open[what] += 1
     return () => {
@@ -280,7 +282,7 @@ export function grpcMeters(metrics: Metrics): GrpcMeters {
   metrics.gauge('grpc.server.connections', () => open.connections, labels)
   metrics.gauge('grpc.server.streams', () => open.streams, labels)
   return {
-    connection: begins('connections', [counter('connection')]),
-    stream: begins('streams', [counter('request'), counter('stream')]),
+    connection: track('connections', [counter('connection')]),
+    stream: track('streams', [counter('request'), counter('stream')]),
   }
 }

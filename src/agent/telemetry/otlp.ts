@@ -1,29 +1,32 @@
 /**
- * Metrics to an OpenTelemetry collector (OTLP over HTTP), by OpenTelemetry's own library. It is large and few want it, so
- * it is no dependency: whoever configures an endpoint installs it. Its settings for headers, timeouts and certificates
- * are its environment variables, OTEL_EXPORTER_OTLP_*. Source: opentelemetry.io/docs/specs/otlp.
+ * Exports metrics to an OpenTelemetry collector (OTLP over HTTP) with the OpenTelemetry SDK. The SDK is large and
+ * rarely needed, so it is not a dependency: users who configure an endpoint install it. Headers, timeouts and
+ * certificates are set by its OTEL_EXPORTER_OTLP_* environment variables. Source: opentelemetry.io/docs/specs/otlp.
  */
 import type { Counter, Histogram, Meter } from '@opentelemetry/api'
 import { INTERVAL_MS, type Registry, type Series } from '../../base/metrics.ts'
 import type { Millis } from '../../base/units.ts'
 import { dependencyOf } from '../../host/process/libraries.ts'
 
-/** With all attempts: an agent that stops waits no longer for a collector that is down. */
+/** Timeout of an export including retries, which bounds how long shutdown waits for an unreachable collector. */
 const EXPORT_TIMEOUT_MS = 2_000
 
 export interface OtlpParts {
-  /** URL of the collector, as in `http://127.0.0.1:4318`, or of where it takes metrics. */
+  /** Base URL of the collector, such as `http://127.0.0.1:4318`, or its full metrics URL. */
   endpoint: string
   registry: Registry
-  /** Who tells, unless OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES say otherwise. */
+  /** Resource attributes, which OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES override. */
   nodeId: string
   hostname: string
   intervalMs?: Millis
 }
 
-/** @returns what sends the rest and ends it, in a moment or two. @throws when the library is not installed */
-export async function sendOtlp(parts: OtlpParts): Promise<() => void> {
-  const { endpoint, registry, intervalMs = INTERVAL_MS } = parts
+/**
+ * @returns a function that flushes and shuts down the exporter in the background
+ * @throws if the SDK is not installed
+ */
+export async function sendOtlp(options: OtlpParts): Promise<() => void> {
+  const { endpoint, registry, intervalMs = INTERVAL_MS } = options
   const [{ MeterProvider, PeriodicExportingMetricReader }, { OTLPMetricExporter }] = await Promise.all([
     import('@opentelemetry/sdk-metrics'),
     import('@opentelemetry/exporter-metrics-otlp-http'),
@@ -37,18 +40,18 @@ export async function sendOtlp(parts: OtlpParts): Promise<() => void> {
     exportIntervalMillis: intervalMs,
     exportTimeoutMillis: Math.min(intervalMs, EXPORT_TIMEOUT_MS),
   })
-  const provider = new MeterProvider({ readers: [reader], resource: resourceOf(parts) })
+  const provider = new MeterProvider({ readers: [reader], resource: resourceOf(options) })
   const meter = provider.getMeter('proconsul')
   const counters = new Map<string, Counter>()
   const histograms = new Map<string, Histogram>()
   registry.tap(({ kind, common: name, labels }, value) => {
-    if (kind === 'counter') remembered(counters, name, () => meter.createCounter(name)).add(value, labels)
-    else remembered(histograms, name, () => meter.createHistogram(name)).record(value, labels)
+    if (kind === 'counter') getOrCreate(counters, name, () => meter.createCounter(name)).add(value, labels)
+    else getOrCreate(histograms, name, () => meter.createHistogram(name)).record(value, labels)
   })
   const gauges = new Map<string, Series[]>()
   const watch = () => watchGauges(meter, registry, gauges)
   watch()
-  // Gauges are made by parts of the agent that start after this one.
+  // Components that start later register more gauges, so rescan periodically.
   const timer = setInterval(watch, intervalMs).unref()
   return () => {
     clearInterval(timer)
@@ -56,7 +59,7 @@ export async function sendOtlp(parts: OtlpParts): Promise<() => void> {
   }
 }
 
-/** Collectors take metrics at one path unless they were told another, and HTTP where nothing else is said. */
+/** Adds the default scheme (http) and the default path (/v1/metrics) if they are missing. */
 export function metricsUrl(endpoint: string): string {
   const url = /^https?:/i.test(endpoint) ? endpoint : `http://${endpoint}`
   return url.replace(/^(https?:\/\/[^/?#]+)\/?$/i, '$1/v1/metrics')
@@ -67,35 +70,35 @@ function resourceOf({ nodeId, hostname }: OtlpParts) {
     '@opentelemetry/sdk-metrics',
     '@opentelemetry/resources',
   ) as typeof import('@opentelemetry/resources')
-  const own = { 'service.name': 'consul', 'service.instance.id': nodeId, 'host.name': hostname }
-  return resourceFromAttributes(own).merge(detectResources({ detectors: [envDetector] }))
+  const defaults = { 'service.name': 'consul', 'service.instance.id': nodeId, 'host.name': hostname }
+  return resourceFromAttributes(defaults).merge(detectResources({ detectors: [envDetector] }))
 }
 
-function remembered<T>(known: Map<string, T>, name: string, make: () => T): T {
-  let one = known.get(name)
+function getOrCreate<T>(cache: Map<string, T>, name: string, make: () => T): T {
+  let one = cache.get(name)
   if (one === undefined) {
     one = make()
-    known.set(name, one)
+    cache.set(name, one)
   }
   return one
 }
 
-/** Looks the registry through once, so that a collection need not do so for each gauge. @param gauges by their names */
+/** Groups the registry's gauges by name in one pass, so that a collection need not scan it for each gauge. */
 function watchGauges(meter: Meter, registry: Registry, gauges: Map<string, Series[]>): void {
-  for (const lines of gauges.values()) lines.length = 0
+  for (const group of gauges.values()) group.length = 0
   for (const series of registry.series()) {
     if (series.kind !== 'gauge') continue
-    remembered(gauges, series.common, () => watched(meter, series.common)).push(series)
+    getOrCreate(gauges, series.common, () => observeGauge(meter, series.common)).push(series)
   }
 }
 
-function watched(meter: Meter, name: string): Series[] {
-  const lines: Series[] = []
+function observeGauge(meter: Meter, name: string): Series[] {
+  const group: Series[] = []
   meter.createObservableGauge(name).addCallback((result) => {
-    for (const series of lines) {
+    for (const series of group) {
       const value = series.read()
       if (!Number.isNaN(value)) result.observe(value, series.labels)
     }
   })
-  return lines
+  return group
 }

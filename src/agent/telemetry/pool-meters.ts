@@ -1,22 +1,22 @@
-/** What a gossip pool does with its sockets. What its core decides is counted there (core/gossip/meters.ts). */
+/** Network metrics of a gossip pool. Protocol events are counted in core/gossip/meters.ts. */
 import type { Instrument, Metrics } from '../../base/metrics.ts'
 import type { RumourKind } from '../../core/gossip/rumours.ts'
 
 export interface PoolMeters {
   member(event: string): void
   event(name: string): void
-  /** Bytes. */
+  /** Byte counters. */
   packetIn: Instrument
   packetOut: Instrument
   streamBytesOut: Instrument
-  /** Of the state that was told last over a stream. */
+  /** Size of the state sent in the last push/pull. */
   stateBytes: number
-  /** Streams that were opened. */
+  /** Count TCP connections. */
   streamIn: Instrument
   streamOut: Instrument
-  /** What telling members the news took. */
+  /** Duration of a gossip round. */
   gossip: Instrument
-  /** Something that came could not be read. */
+  /** Counts messages that could not be decoded. */
   fault: Instrument
   queues(sizeOf: (kind: RumourKind | 'broadcast') => number): void
 }

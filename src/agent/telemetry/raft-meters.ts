@@ -1,6 +1,6 @@
 /**
- * What a server's share of the log costs, under the names of github.com/hashicorp/raft and of Consul's state machine
- * (agent/consul/fsm). Durations are in milliseconds.
+ * Raft and state machine metrics, named as in github.com/hashicorp/raft and Consul's agent/consul/fsm. Durations are in
+ * milliseconds.
  */
 import { both, type Instrument, type Labels, type Metrics } from '../../base/metrics.ts'
 import type { Millis } from '../../base/units.ts'
@@ -9,7 +9,7 @@ import type { Raft } from '../../core/raft/raft.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { Command } from '../../model/command.ts'
 
-/** Of commands as they are applied: `fsm.` and these, with the operation as a label where there is one. */
+/** Metric name after `fsm.` for each command type. The operation, if any, is a label. */
 const FSM_NAMES: Partial<Record<Command['type'], string>> = {
   Register: 'register',
   Deregister: 'deregister',
@@ -27,7 +27,7 @@ const FSM_NAMES: Partial<Record<Command['type'], string>> = {
   FederationState: 'federation_state',
   SystemMetadata: 'system_metadata',
 }
-/** Commands that are an operation each. */
+/** Command types that imply their operation. */
 const FSM_OPERATIONS: Partial<Record<Command['type'], [name: string, op: string]>> = {
   ACLBootstrap: ['acl.token', 'bootstrap'],
   ACLTokenSet: ['acl.token', 'upsert'],
@@ -41,25 +41,25 @@ const FSM_OPERATIONS: Partial<Record<Command['type'], [name: string, op: string]
   ACLAuthMethodSet: ['acl.authmethod', 'upsert'],
   ACLAuthMethodDelete: ['acl.authmethod', 'delete'],
 }
-/** Of these, `consul.fsm.` is an older name. */
-const FSM_DOUBLED = new Set<Command['type']>(['Intention', 'ConnectCA'])
+/** These are also emitted under the legacy prefix `consul.fsm.`. */
+const FSM_LEGACY_NAMED = new Set<Command['type']>(['Intention', 'ConnectCA'])
 
-/** A leader looks this often how long its followers have been silent. */
-const SILENCE_MS: Millis = 1000
+/** Interval at which the leader samples its last contact with each follower. */
+const CONTACT_SAMPLE_MS: Millis = 1000
 
 export interface ReplicaMeters {
-  /** Entries were offered to the log. */
+  /** Counts proposed entries. */
   proposed: Instrument
-  /** From then until they were applied. */
+  /** Time from proposal to apply. */
   committed: Instrument
-  /** How many were committed at once. */
+  /** Records the size of a committed batch. */
   committedAtOnce(entries: number): void
-  /** What one write to the log's disk took. @param shortened the log lost entries that are no longer needed */
-  stored(write: { leading: boolean; entries: number; shortened: boolean }, tookMs: Millis): void
-  applied(command: Command, tookMs: Millis): void
+  /** Records a write to the log. @param shortened the write also compacted the log */
+  stored(write: { leading: boolean; entries: number; shortened: boolean }, durationMs: Millis): void
+  applied(command: Command, durationMs: Millis): void
   role(role: Role): void
-  /** A user's snapshot has taken the place of the state. */
-  restored(tookMs: Millis): void
+  /** Records the restore of a user snapshot. */
+  restored(durationMs: Millis): void
   stop(): void
 }
 
@@ -69,9 +69,9 @@ export function replicaMeters(host: Pick<Host, 'metrics' | 'now' | 'wake'>, raft
   const fsm = new Map<Command['type'], Map<string, Instrument>>()
   const applyAll = metrics.sample('raft.fsm.apply')
   const dispatched = metrics.sample('raft.leader.dispatchLog')
-  const followed = metrics.sample('raft.rpc.appendEntries.storeLogs')
+  const followerStored = metrics.sample('raft.rpc.appendEntries.storeLogs')
   const compacted = metrics.sample('raft.compactLogs')
-  const silence = metrics.sample('raft.leader.lastContact')
+  const lastContact = metrics.sample('raft.leader.lastContact')
   const leasesLost = metrics.counter('raft.transition.leader_lease_timeout')
   const status = () => raft.status(host.now())
   let dispatchedLast = 0
@@ -80,7 +80,7 @@ export function replicaMeters(host: Pick<Host, 'metrics' | 'now' | 'wake'>, raft
   let role: Role = 'follower'
   let cancel: Cancel = () => {}
   const whileLeading = (read: () => number) => () => (role === 'leader' ? read() : Number.NaN)
-  // Everybody begins as one.
+  // Every server starts as a follower.
   metrics.counter('raft.state.follower').add(1)
   metrics.gauge('raft.last_index', () => status().lastIndex)
   metrics.gauge('raft.applied_index', () => status().appliedIndex)
@@ -98,9 +98,9 @@ export function replicaMeters(host: Pick<Host, 'metrics' | 'now' | 'wake'>, raft
   )
   metrics.gauge('server.isLeader', () => Number(role === 'leader'))
 
-  function listen(): void {
-    for (const silentMs of raft.silences(host.now())) silence.add(silentMs)
-    cancel = host.wake(host.now() + SILENCE_MS, listen)
+  function sampleContacts(): void {
+    for (const silentMs of raft.silences(host.now())) lastContact.add(silentMs)
+    cancel = host.wake(host.now() + CONTACT_SAMPLE_MS, sampleContacts)
   }
 
   return {
@@ -109,20 +109,20 @@ export function replicaMeters(host: Pick<Host, 'metrics' | 'now' | 'wake'>, raft
     committedAtOnce(entries) {
       committedLast = entries
     },
-    stored({ leading, entries, shortened }, tookMs) {
+    stored({ leading, entries, shortened }, durationMs) {
       if (leading) dispatchedLast = entries
-      ;(leading ? dispatched : followed).add(tookMs)
-      if (shortened) compacted.add(tookMs)
+      ;(leading ? dispatched : followerStored).add(durationMs)
+      if (shortened) compacted.add(durationMs)
     },
-    applied(command, tookMs) {
-      applyAll.add(tookMs)
+    applied(command, durationMs) {
+      applyAll.add(durationMs)
       const { type } = command
       let instruments = fsm.get(type)
       if (instruments === undefined) {
         instruments = new Map()
         fsm.set(type, instruments)
       }
-      // The few that are told apart by more than that need not mind the text.
+      // The key is concatenated only for the few command types whose name has a suffix.
       const op = 'body' in command && 'Op' in command.body ? String(command.body.Op) : ''
       const kind = kindOf(command)
       const key = kind === '' ? op : op + kind
@@ -131,7 +131,7 @@ export function replicaMeters(host: Pick<Host, 'metrics' | 'now' | 'wake'>, raft
         instrument = fsmMeter(metrics, type, kind, op)
         instruments.set(key, instrument)
       }
-      instrument.add(tookMs)
+      instrument.add(durationMs)
     },
     role(next) {
       if (next === role) return
@@ -142,17 +142,17 @@ export function replicaMeters(host: Pick<Host, 'metrics' | 'now' | 'wake'>, raft
       if (now > lost) leasesLost.add(now - lost)
       lost = now
       cancel()
-      if (next === 'leader') listen()
+      if (next === 'leader') sampleContacts()
     },
-    restored(tookMs) {
+    restored(durationMs) {
       metrics.counter('raft.restore').add(1)
-      metrics.sample('raft.restoreUserSnapshot').add(tookMs)
+      metrics.sample('raft.restoreUserSnapshot').add(durationMs)
     },
     stop: () => cancel(),
   }
 }
 
-/** What else is part of the name. */
+/** The suffix of the metric name, if any. */
 function kindOf(command: Command): string {
   if (command.type === 'ConfigEntry') return `.${command.body.Entry.Kind}`
   return command.type === 'FederationState' ? `.${command.body.State?.Datacenter ?? ''}` : ''
@@ -163,18 +163,20 @@ function fsmMeter(metrics: Metrics, type: Command['type'], kind: string, op: str
   const name = `${named}${kind}`
   const labels: Labels = operation === '' ? {} : { op: operation }
   const instrument = metrics.sample(`fsm.${name}`, labels)
-  return FSM_DOUBLED.has(type) ? both(instrument, metrics.sample(`consul.fsm.${name}`, labels)) : instrument
+  return FSM_LEGACY_NAMED.has(type) ? both(instrument, metrics.sample(`consul.fsm.${name}`, labels)) : instrument
 }
 
-/** What one follower takes to answer. */
+/** Replication metrics of one follower. */
 export interface PeerMeters {
-  /** Its answer came. @param heartbeat on the connection of the heartbeats, which is also that of votes */
-  answered(body: RaftReply, heartbeat: boolean, tookMs: Millis): void
+  /**
+   * Records the round-trip time of an RPC. @param heartbeat it used the heartbeat connection, which also carries votes
+   */
+  answered(body: RaftReply, heartbeat: boolean, durationMs: Millis): void
   entries: Instrument
   installed: Instrument
 }
 
-/** @param peer its id: a label, and the end of an older name */
+/** @param peer the server ID, used as a label and as the suffix of the legacy name */
 export function peerMeters(metrics: Metrics, peer: string): PeerMeters {
   const of = (make: 'sample' | 'counter', name: string) =>
     both(metrics[make](name, { peer_id: peer }), metrics[make](`${name}.${peer}`))
@@ -182,29 +184,29 @@ export function peerMeters(metrics: Metrics, peer: string): PeerMeters {
   const appends = of('sample', 'raft.replication.appendEntries.rpc')
   const votes = metrics.sample('raft.candidate.electSelf')
   return {
-    answered({ type }, heartbeat, tookMs) {
-      if (type === 'append') (heartbeat ? heartbeats : appends).add(tookMs)
-      else if (type === 'vote') votes.add(tookMs)
+    answered({ type }, heartbeat, durationMs) {
+      if (type === 'append') (heartbeat ? heartbeats : appends).add(durationMs)
+      else if (type === 'vote') votes.add(durationMs)
     },
     entries: of('counter', 'raft.replication.appendEntries.logs'),
     installed: of('sample', 'raft.replication.installSnapshot'),
   }
 }
 
-/** What this server takes to answer its peers, by what they ask; what lies on the disk by then is part of it. */
-export function answerMeters(metrics: Metrics): (body: RaftReply, heartbeat: boolean, tookMs: Millis) => void {
+/** Time that this server takes to handle Raft RPCs, by type, including disk writes. */
+export function answerMeters(metrics: Metrics): (body: RaftReply, heartbeat: boolean, durationMs: Millis) => void {
   const appends = metrics.sample('raft.rpc.appendEntries')
   const heartbeats = both(metrics.sample('raft.rpc.processHeartbeat'), appends)
   const votes = metrics.sample('raft.rpc.requestVote')
   const installs = metrics.sample('raft.rpc.installSnapshot')
-  return ({ type }, heartbeat, tookMs) => {
-    if (type === 'append') (heartbeat ? heartbeats : appends).add(tookMs)
-    else if (type === 'vote') votes.add(tookMs)
-    else if (type === 'install') installs.add(tookMs)
+  return ({ type }, heartbeat, durationMs) => {
+    if (type === 'append') (heartbeat ? heartbeats : appends).add(durationMs)
+    else if (type === 'vote') votes.add(durationMs)
+    else if (type === 'install') installs.add(durationMs)
   }
 }
 
-/** Snapshots of the state: to show it as it stands, to write that down, all of it; and to read one back. */
+/** Snapshot durations: the total, capturing the state, and persisting it. */
 export interface SnapshotMeters {
   taken: Instrument
   shown: Instrument
@@ -219,15 +221,15 @@ export function snapshotMeters(metrics: Metrics): SnapshotMeters {
   }
 }
 
-/** @returns to be told what it took to put a snapshot in place of the state, at the start or later */
+/** @returns an instrument for the duration of a snapshot restore, at startup or later */
 export function restoreMeter(metrics: Metrics): Instrument {
   const all = metrics.sample('raft.fsm.restore')
   let last = Number.NaN
   metrics.gauge('raft.fsm.lastRestoreDuration', () => last)
   return {
-    add(tookMs: Millis) {
-      last = tookMs
-      all.add(tookMs)
+    add(durationMs: Millis) {
+      last = durationMs
+      all.add(durationMs)
     },
   }
 }

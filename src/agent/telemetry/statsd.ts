@@ -1,6 +1,7 @@
 /**
- * Numbers as lines to statsd and dogstatsd (datagrams) and statsite (a stream): each value of a sample, what was added to a
- * counter since the last lines went out, gauges once an interval. Forms: github.com/statsd/statsd docs/metric_types.md, docs.datadoghq.com (DogStatsD datagrams).
+ * Sinks for statsd and DogStatsD (datagrams) and statsite (TCP). They send every sample value, each counter's sum since
+ * the last flush, and gauges once per interval. Formats: github.com/statsd/statsd docs/metric_types.md,
+ * docs.datadoghq.com (DogStatsD datagrams).
  */
 
 import { isIP } from 'node:net'
@@ -10,53 +11,55 @@ import { INTERVAL_MS, type Registry, type Series } from '../../base/metrics.ts'
 import type { Address, Cancel, Host, UdpPort } from '../../host/host.ts'
 import { openDatagrams, systemLibrary, unixAddress } from '../../host/net/unix-datagram.ts'
 
-/** Lines are gathered into one datagram that any network carries whole, and sent this often. */
+/** Maximum datagram size, below common MTUs, and the flush interval. */
 const DATAGRAM_BYTES_MAX = 1400
 const FLUSH_MS = 100
-/** The addresses of a name may change: it is looked up again this often, and as long as it is not found. */
+/** Interval for resolving the sink's host name again, since its address may change or not exist yet. */
 const LOOKUP_MS = 30_000
-/** After a connection that could not be had, as in github.com/armon/go-metrics. */
+/** Delay after a failed connection attempt, as in github.com/armon/go-metrics. */
 const REDIAL_MS = 5_000
 
 const KINDS = { counter: 'c', sample: 'ms', gauge: 'g' }
 
-/** What stands before a value on its line, and behind it. */
+/** The text before and after the value in a series' line. */
 interface Frame {
-  /** Of the series, when this was made: it may get another. */
+  /** The series' name when this was built. A reload may rename it. */
   name: string
   head: string
   tail: string
 }
-/** A series on its way out. */
+/** The sink's state for one series. */
 interface Outgoing extends Frame {
-  /** What was added to a counter and is not sent yet. */
+  /** A counter's increments since the last flush. */
   sum: number
 }
-/** Durations are told to the microsecond: more would only be longer. */
+/** Durations are rounded to microseconds to keep lines short. */
 const ROUNDING = 1000
-type Form = (series: Series) => Frame
+type Format = (series: Series) => Frame
 
-/** Labels become parts of the name, since plain statsd has none. */
+/** Labels are appended to the name, since plain statsd has none. */
 export function statsdForm({ name, kind, labels }: Series): Frame {
   const parts = [name, ...Object.values(labels)].map((part) => part.replaceAll(/[:\s|@]/g, '_'))
   return { name, head: `${parts.join('.')}:`, tail: `|${KINDS[kind]}\n` }
 }
 
-/** Labels are tags. The host's name is none of the gauge's: the DogStatsD server tells it. */
-export function dogstatsdForm(tags: readonly string[]): Form {
+/** Labels become tags. Gauge names omit the host name, which the DogStatsD server adds. */
+export function dogstatsdForm(tags: readonly string[]): Format {
   const clean = (text: string) => text.replaceAll(/[:,\s|]/g, '_')
   return ({ name, common, kind, labels }) => {
-    const own = Object.entries(labels).map(([key, text]) => (text === '' ? clean(key) : `${clean(key)}:${clean(text)}`))
-    const all = [...tags.map((tag) => tag.replaceAll(/[\s|]/g, '_')), ...own]
+    const labelTags = Object.entries(labels).map(([key, text]) =>
+      text === '' ? clean(key) : `${clean(key)}:${clean(text)}`,
+    )
+    const all = [...tags.map((tag) => tag.replaceAll(/[\s|]/g, '_')), ...labelTags]
     const suffix = all.length === 0 ? '' : `|#${all.join(',')}`
     return { name, head: `${common.replaceAll(/[:\s|@]/g, '_')}:`, tail: `|${KINDS[kind]}${suffix}\n` }
   }
 }
 
-/** Gathers lines, and hands them over by the datagram. */
-function gather(registry: Registry, host: Host, form: Form, send: (lines: string) => void): () => void {
-  const known = new WeakMap<Series, Outgoing>()
-  /** Counters that were added to. */
+/** Buffers lines and passes them to `send` in datagram-sized batches. */
+function bufferLines(registry: Registry, host: Host, format: Format, send: (lines: string) => void): () => void {
+  const bySeries = new WeakMap<Series, Outgoing>()
+  /** Counters with unflushed increments. */
   const counted: Outgoing[] = []
   let lines = ''
   let cancelFlush: Cancel | undefined
@@ -80,10 +83,10 @@ function gather(registry: Registry, host: Host, form: Form, send: (lines: string
     lines = ''
   }
   const add = (series: Series, value: number) => {
-    let outgoing = known.get(series)
+    let outgoing = bySeries.get(series)
     if (outgoing === undefined || outgoing.name !== series.name) {
-      outgoing = { ...form(series), sum: 0 }
-      known.set(series, outgoing)
+      outgoing = { ...format(series), sum: 0 }
+      bySeries.set(series, outgoing)
     }
     if (series.kind === 'counter') {
       if (outgoing.sum === 0) counted.push(outgoing)
@@ -93,14 +96,14 @@ function gather(registry: Registry, host: Host, form: Form, send: (lines: string
   }
   registry.tap(add)
   let cancelGauges: Cancel = () => {}
-  const levels = () => {
+  const sendGauges = () => {
     for (const series of registry.series()) {
       const value = series.kind === 'gauge' ? series.read() : Number.NaN
       if (!Number.isNaN(value)) add(series, value)
     }
-    cancelGauges = host.wake(host.now() + INTERVAL_MS, levels)
+    cancelGauges = host.wake(host.now() + INTERVAL_MS, sendGauges)
   }
-  levels()
+  sendGauges()
   return () => {
     cancelGauges()
     flush()
@@ -109,13 +112,13 @@ function gather(registry: Registry, host: Host, form: Form, send: (lines: string
 }
 
 /**
- * @param patient a name that is not found is looked for again and again; else that is a reason not to start
- * @returns sends the rest and ends it
+ * @param retry keep retrying a host name that does not resolve, instead of failing
+ * @returns a function that flushes and closes the sink
  */
 export async function sendDatagrams(
   registry: Registry,
   host: Host,
-  { address, form, patient }: { address: string; form: Form; patient: boolean },
+  { address, form: format, patient: retry }: { address: string; form: Format; patient: boolean },
 ): Promise<() => void> {
   const to = addressOf(address)
   let port: UdpPort | undefined
@@ -123,9 +126,9 @@ export async function sendDatagrams(
   let stopped = false
   let cancelLookup: Cancel = () => {}
 
-  async function find(): Promise<void> {
+  async function resolve(): Promise<void> {
     const found = isIP(to.host) === 0 ? ((await host.lookup?.(to.host)) ?? [])[0] : to.host
-    if (found === undefined) throw new Error(`no address of ${to.host}`)
+    if (found === undefined) throw new Error(`no address found for ${to.host}`)
     if (port === undefined || isIP(found) !== isIP(target?.host ?? '')) {
       void port?.close()
       port = undefined
@@ -135,25 +138,28 @@ export async function sendDatagrams(
     target = { host: found, port: to.port }
   }
 
-  /** Whoever was found stays until another is. */
-  const lookAgain = () => {
+  /** The last resolved address stays in use until a lookup succeeds. */
+  const scheduleLookup = () => {
     if (stopped) return
     cancelLookup = host.wake(host.now() + LOOKUP_MS, () => {
-      find().then(lookAgain, (error: unknown) => {
+      resolve().then(scheduleLookup, (error: unknown) => {
         if (target === undefined) warn(error)
-        lookAgain()
+        scheduleLookup()
       })
     })
   }
   const warn = (error: unknown) =>
-    host.log.warn('Metrics are not sent, as their receiver is not found', { address, error: messageOf(error) })
+    host.log.warn('cannot resolve the metrics sink: metrics are dropped until it resolves', {
+      address,
+      error: messageOf(error),
+    })
 
-  await find().catch((error: unknown) => {
-    if (!patient) throw new Error(`telemetry: cannot find ${address}: ${messageOf(error)}`, { cause: error })
+  await resolve().catch((error: unknown) => {
+    if (!retry) throw new Error(`telemetry: cannot find ${address}: ${messageOf(error)}`, { cause: error })
     warn(error)
   })
-  if (isIP(to.host) === 0) lookAgain()
-  const stop = gather(registry, host, form, (lines) => {
+  if (isIP(to.host) === 0) scheduleLookup()
+  const stop = bufferLines(registry, host, format, (lines) => {
     if (target !== undefined) port?.send(Buffer.from(lines), target)
   })
   return () => {
@@ -164,20 +170,22 @@ export async function sendDatagrams(
   }
 }
 
-/** To a socket on this machine. Whoever takes them may come and go. @throws Error when the path is too long for a socket */
-export function sendToSocket(registry: Registry, host: Host, path: string, form: Form): () => void {
+/**
+ * Sends to a Unix datagram socket, whose receiver may come and go. @throws Error if the path is too long for a socket
+ */
+export function sendToSocket(registry: Registry, host: Host, path: string, format: Format): () => void {
   const library = systemLibrary()
   if (library === undefined) {
-    host.log.warn('Metrics are not sent: only Node.js 26 on Linux reaches such a socket', { path })
+    host.log.warn('metrics are not sent: Unix datagram sockets require Node.js 26 on Linux', { path })
     return () => {}
   }
   unixAddress(path)
   const socket = openDatagrams(library)
-  let taken = true
-  const stop = gather(registry, host, form, (lines) => {
-    const before = taken
-    taken = socket.send(path, Buffer.from(lines))
-    if (before && !taken) host.log.warn('Metrics are lost, as nobody takes them', { path })
+  let delivered = true
+  const stop = bufferLines(registry, host, format, (lines) => {
+    const before = delivered
+    delivered = socket.send(path, Buffer.from(lines))
+    if (before && !delivered) host.log.warn('dropped metrics: the socket is not accepting datagrams', { path })
   })
   return () => {
     stop()
@@ -190,10 +198,10 @@ const UNSENT: Limit = {
   name: 'statsite_backlog',
   message: 'dropped metrics: statsite does not read them; check telemetry.statsite_address',
 }
-/** How long statsite has to take the last lines and close. */
+/** Time that statsite gets to read the last lines and close. */
 const CLOSE_MS = 1_000
 
-/** statsite takes the same lines over TCP. What cannot be sent is lost, as with datagrams; the peer is sought again. */
+/** Sends the same lines to statsite over TCP. Lines that cannot be sent are dropped, and the connection is redialed. */
 export function sendStream(registry: Registry, host: Host, address: string): () => void {
   const to = addressOf(address)
   let conn: Awaited<ReturnType<Host['dial']>> | undefined
@@ -225,7 +233,7 @@ export function sendStream(registry: Registry, host: Host, address: string): () 
       },
     )
   }
-  const stop = gather(registry, host, statsdForm, (lines) => {
+  const stop = bufferLines(registry, host, statsdForm, (lines) => {
     if (conn === undefined) connect()
     else if (conn.unsent <= UNSENT_BYTES_MAX) conn.write(Buffer.from(lines))
     else if (!overflowed) {
@@ -245,7 +253,7 @@ export function sendStream(registry: Registry, host: Host, address: string): () 
   }
 }
 
-/** @throws for what is no "host:port" */
+/** @throws if the text is not "host:port" */
 function addressOf(text: string): Address {
   const at = text.lastIndexOf(':')
   const port = Number(text.slice(at + 1))

@@ -1,4 +1,4 @@
-/** Numbers on their way out: the lines that statsd, dogstatsd and statsite are sent, and the intervals. */
+/** Tests the metric sinks: statsd, DogStatsD, statsite and OpenTelemetry. */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -36,24 +36,24 @@ const CONFIG: TelemetryConfig = {
   otlpEndpoint: '',
 }
 
-/** Lines that come as datagrams, until one matches. */
+/** A UDP server that collects lines and can wait for one that matches. */
 async function datagrams(t: TestContext): Promise<{ address: string; until(pattern: RegExp): Promise<string[]> }> {
   const socket = createSocket('udp4')
   t.after(() => socket.close())
   await new Promise<void>((done) => socket.bind(0, '127.0.0.1', done))
   const lines: string[] = []
-  let look = () => {}
+  let check = () => {}
   socket.on('message', (bytes) => {
     assert.ok(bytes.length <= 1400)
     lines.push(...bytes.toString().trimEnd().split('\n'))
-    look()
+    check()
   })
   return {
     address: `127.0.0.1:${socket.address().port}`,
     until(pattern) {
       return new Promise((done) => {
-        look = () => lines.some((line) => pattern.test(line)) && done(lines)
-        look()
+        check = () => lines.some((line) => pattern.test(line)) && done(lines)
+        check()
       })
     },
   }
@@ -61,13 +61,13 @@ async function datagrams(t: TestContext): Promise<{ address: string; until(patte
 
 const SELF = { nodeId: 'f0e1', dataDir: '', server: true }
 
-async function started(t: TestContext, more: Partial<TelemetryConfig>, parts: Partial<Host> = {}) {
-  const ends = new Ends()
-  t.after(() => ends.disposeAsync())
-  return startTelemetry({ ...CONFIG, ...more }, { ...nodeHost(silentLog), ...parts }, SELF, ends)
+async function started(t: TestContext, overrides: Partial<TelemetryConfig>, hostOverrides: Partial<Host> = {}) {
+  const disposables = new Ends()
+  t.after(() => disposables.disposeAsync())
+  return startTelemetry({ ...CONFIG, ...overrides }, { ...nodeHost(silentLog), ...hostOverrides }, SELF, disposables)
 }
 
-test('statsd gets each value, and the sums of counters, with labels as parts of the name', async (t) => {
+test('statsd receives sample values and counter sums, with labels in the name', async (t) => {
   const server = await datagrams(t)
   const { registry } = await started(t, { statsdAddress: server.address })
   registry.sample('fsm.kvs', { op: 'set' }).add(1.5)
@@ -82,7 +82,7 @@ test('statsd gets each value, and the sums of counters, with labels as parts of 
   assert.ok(lines.some((line) => /^consul\.runtime\.sys_bytes:\d+\|g$/.test(line)))
 })
 
-test('dogstatsd gets labels as tags, behind those of the configuration', async (t) => {
+test('DogStatsD receives labels as tags, after the configured tags', async (t) => {
   const server = await datagrams(t)
   const { registry } = await started(t, { dogstatsdAddress: server.address, dogstatsdTags: ['env:test'] })
   registry.sample('fsm.kvs', { op: 'set' }).add(2)
@@ -91,7 +91,7 @@ test('dogstatsd gets labels as tags, behind those of the configuration', async (
 
 const library = systemLibrary()
 
-test('dogstatsd may listen at a Unix socket, and come later than the agent', {
+test('DogStatsD may use a Unix socket that appears after the agent starts', {
   skip: library === undefined,
 }, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-dogstatsd-'))
@@ -113,11 +113,11 @@ test('dogstatsd may listen at a Unix socket, and come later than the agent', {
     length = Number(library!.recv(fd, bytes, BigInt(bytes.length), MSG_DONTWAIT))
   }
   assert.match(Buffer.from(bytes.subarray(0, length)).toString(), /^consul\.fsm\.kvs:2\|ms\|#op:set$/m)
-  assert.deepEqual(warned, ['Metrics are lost, as nobody takes them'])
+  assert.deepEqual(warned, ['dropped metrics: the socket is not accepting datagrams'])
   await assert.rejects(started(t, { dogstatsdAddress: `unix:///${'x'.repeat(200)}` }), /socket path is too long/)
 })
 
-test('dogstatsd gets gauges without the name of the host, which it knows itself; statsd with it', async (t) => {
+test('gauge names include the host name for statsd but not for DogStatsD', async (t) => {
   const [tagged, plain] = [await datagrams(t), await datagrams(t)]
   await started(
     t,
@@ -130,27 +130,27 @@ test('dogstatsd gets gauges without the name of the host, which it knows itself;
   await plain.until(/^consul\.web1\.example\.runtime\.sys_bytes:\d+\|g$/)
 })
 
-test('tags hold nothing that would end them', async (t) => {
+test('separators in tags are replaced', async (t) => {
   const server = await datagrams(t)
   const { registry } = await started(t, { dogstatsdAddress: server.address })
   registry.counter('rpc.query', { 'a,b': 'c:d|e f', alone: '' }).add(1)
   await server.until(/^consul\.rpc\.query:1\|c\|#a_b:c_d_e_f,alone$/)
 })
 
-test('a receiver may be named, and is looked for again while its name is unknown', async (t) => {
+test("a sink's host name is resolved again until it exists", async (t) => {
   const server = await datagrams(t)
   const port = server.address.split(':')[1]
-  const asked: string[] = []
+  const lookups: string[] = []
   const { wake } = nodeHost(silentLog)
   const { registry } = await started(
     t,
     { statsdAddress: `metrics.example:${port}` },
     {
-      // The next look is due at once.
+      // Shorten all timers, so that the next lookup happens at once.
       wake: (at, run) => wake(Math.min(at, performance.now() + 10), run),
       async lookup(name) {
-        asked.push(name)
-        if (asked.length < 3) throw new Error('getaddrinfo ENOTFOUND')
+        lookups.push(name)
+        if (lookups.length < 3) throw new Error('getaddrinfo ENOTFOUND')
         return ['127.0.0.1']
       },
     },
@@ -158,16 +158,16 @@ test('a receiver may be named, and is looked for again while its name is unknown
   const timer = setInterval(() => registry.counter('a').add(1), 10)
   t.after(() => clearInterval(timer))
   await server.until(/^consul\.a:\d+\|c$/)
-  assert.deepEqual(new Set(asked), new Set(['metrics.example']))
+  assert.deepEqual(new Set(lookups), new Set(['metrics.example']))
 })
 
-test('without retry_failed_connection an unknown name of a dogstatsd is a reason not to start', async (t) => {
+test('without retry_failed_connection, an unresolvable DogStatsD address fails startup', async (t) => {
   const config = { dogstatsdAddress: 'metrics.example:8125', retryFailedConnection: false }
   const lookup = () => Promise.reject(new Error('no such host'))
   await assert.rejects(started(t, config, { lookup }), /cannot find metrics.example:8125: no such host/)
 })
 
-test('the machine is measured where that is wanted', async (t) => {
+test('host metrics are sent if enabled', async (t) => {
   const server = await datagrams(t)
   const { wake } = nodeHost(silentLog)
   await started(
@@ -181,14 +181,14 @@ test('the machine is measured where that is wanted', async (t) => {
   assert.ok(lines.some((line) => /^consul\.host\.memory\.total:[1-9]\d+\|g$/.test(line)))
 })
 
-test('statsite gets the same lines over TCP, again after it was away', async (t) => {
-  let heard = ''
-  let look = () => {}
+test('statsite receives the same lines over TCP, also after a reconnect', async (t) => {
+  let received = ''
+  let check = () => {}
   const server = createServer((socket) => {
     socket.on('error', () => {})
     socket.on('data', (chunk) => {
-      heard += chunk
-      look()
+      received += chunk
+      check()
       socket.destroy()
     })
   })
@@ -199,14 +199,14 @@ test('statsite gets the same lines over TCP, again after it was away', async (t)
   const timer = setInterval(() => registry.counter('again').add(1), 20)
   t.after(() => clearInterval(timer))
   for (let round = 0; round < 2; round++) {
-    heard = ''
+    received = ''
     await new Promise<void>((done) => {
-      look = () => /^consul\.again:\d+\|c$/m.test(heard) && done()
+      check = () => /^consul\.again:\d+\|c$/m.test(received) && done()
     })
   }
 })
 
-test('a filter that is reloaded holds from then on', async (t) => {
+test('a reloaded filter takes effect', async (t) => {
   const { registry, reload } = await started(t, {})
   registry.counter('a').add(1)
   reload({ ...CONFIG, block: ['consul.a'] })
@@ -214,12 +214,12 @@ test('a filter that is reloaded holds from then on', async (t) => {
   assert.ok(!registry.series().some(({ name }) => name === 'consul.a'))
 })
 
-test('an address without a port is refused', async (t) => {
+test('an address without a port is rejected', async (t) => {
   await assert.rejects(started(t, { statsdAddress: 'nowhere' }), /not an address with a port: nowhere/)
 })
 
 test('an OpenTelemetry collector gets counters, histograms and gauges', async (t) => {
-  let heard = (_body: string) => {}
+  let received = (_body: string) => {}
   const collector = createHttp((request, response) => {
     let body = ''
     request.on('data', (chunk) => {
@@ -227,7 +227,7 @@ test('an OpenTelemetry collector gets counters, histograms and gauges', async (t
     })
     request.on('end', () => {
       response.end('{}')
-      heard(body)
+      received(body)
     })
   })
   await new Promise<void>((done) => collector.listen(0, '127.0.0.1', done))
@@ -237,30 +237,30 @@ test('an OpenTelemetry collector gets counters, histograms and gauges', async (t
   const endpoint = `http://127.0.0.1:${port}/v1/metrics`
   const stop = await sendOtlp({ endpoint, registry, intervalMs: 50, nodeId: 'f0e1', hostname: 'web1' })
   t.after(() => {
-    // The rest comes yet.
-    heard = () => collector.close()
+    // Close the collector after the final export.
+    received = () => collector.close()
     stop()
   })
   registry.counter('rpc.query').add(3)
   registry.sample('fsm.kvs', { op: 'set' }).add(1.5)
-  let who: Record<string, string> = {}
-  const told = await new Promise<Told>((done) => {
-    heard = (body) => {
+  let attributes: Record<string, string> = {}
+  const exported = await new Promise<MetricsByName>((done) => {
+    received = (body) => {
       const [{ resource, scopeMetrics }] = (JSON.parse(body) as Export).resourceMetrics
       const [scope] = scopeMetrics
-      who = Object.fromEntries(resource.attributes.map(({ key, value }) => [key, value.stringValue]))
+      attributes = Object.fromEntries(resource.attributes.map(({ key, value }) => [key, value.stringValue]))
       const byName = new Map(scope?.metrics.map((metric) => [metric.name, metric]))
       if (byName.size >= 3) done(byName)
     }
   })
-  assert.deepEqual(who, { 'service.name': 'consul', 'service.instance.id': 'f0e1', 'host.name': 'web1' })
-  assert.equal(told.get('consul.rpc.query')?.sum?.dataPoints[0]?.asDouble, 3)
-  assert.equal(told.get('consul.raft.last_index')?.gauge?.dataPoints[0]?.asDouble, 7)
-  const point = told.get('consul.fsm.kvs')?.histogram?.dataPoints[0]
+  assert.deepEqual(attributes, { 'service.name': 'consul', 'service.instance.id': 'f0e1', 'host.name': 'web1' })
+  assert.equal(exported.get('consul.rpc.query')?.sum?.dataPoints[0]?.asDouble, 3)
+  assert.equal(exported.get('consul.raft.last_index')?.gauge?.dataPoints[0]?.asDouble, 7)
+  const point = exported.get('consul.fsm.kvs')?.histogram?.dataPoints[0]
   assert.deepEqual([point?.count, point?.sum, point?.attributes?.[0]?.key], [1, 1.5, 'op'])
 })
 
-test('a collector is named by its address alone, or by where it takes metrics', () => {
+test('the OTLP endpoint may be a base address or a full metrics URL', () => {
   for (const [endpoint, url] of [
     ['http://otel:4318', 'http://otel:4318/v1/metrics'],
     ['https://otel:4318/', 'https://otel:4318/v1/metrics'],
@@ -279,7 +279,7 @@ interface Point {
   attributes?: { key: string }[]
 }
 type Metric = { name: string } & Partial<Record<'sum' | 'gauge' | 'histogram', { dataPoints: Point[] }>>
-type Told = Map<string, Metric>
+type MetricsByName = Map<string, Metric>
 interface Export {
   resourceMetrics: [
     {

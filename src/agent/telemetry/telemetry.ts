@@ -1,7 +1,7 @@
 /**
- * What becomes of the agent's numbers: they are kept by intervals for `/v1/agent/metrics`, and sent as they come to
- * statsd, dogstatsd and statsite (statsd.ts), or to OpenTelemetry (otlp.ts), where those are configured. What the process
- * and its machine cost is in host/process/process-stats.ts and host/process/machine-stats.ts.
+ * Sets up telemetry: metrics are aggregated per interval for `/v1/agent/metrics`, and sent to statsd, DogStatsD and
+ * statsite (statsd.ts) or OpenTelemetry (otlp.ts) if configured. Process and host metrics are in
+ * host/process/process-stats.ts and host/process/machine-stats.ts.
  */
 import type { Ends } from '../../base/ends.ts'
 import { socketPath } from '../../base/host-port.ts'
@@ -11,7 +11,7 @@ import { measureProcess } from '../../host/process/process-stats.ts'
 import type { TelemetryConfig } from '../config/telemetry.ts'
 import { dogstatsdForm, sendDatagrams, sendStream, sendToSocket, statsdForm } from './statsd.ts'
 
-/** Whose numbers they are. */
+/** The agent that is measured. */
 export interface Measured {
   nodeId: string
   /** "" in dev mode. */
@@ -21,7 +21,7 @@ export interface Measured {
 
 export interface Telemetry {
   registry: Registry
-  /** The naming and the filter are now these; addresses stay until the next start, as Consul's do. */
+  /** Applies the new prefix and filter. As in Consul, sink addresses change only on restart. */
   reload(config: TelemetryConfig): void
 }
 
@@ -29,7 +29,7 @@ export async function startTelemetry(
   config: TelemetryConfig,
   host: Host,
   { nodeId, dataDir, server }: Measured,
-  ends: Ends,
+  disposables: Ends,
 ): Promise<Telemetry> {
   const registry = new Registry(namingOf(config, host), host.date())
   if (config.prometheusRetention > 0) {
@@ -38,29 +38,32 @@ export async function startTelemetry(
     if (config.hostMetrics) registry.describe(HOST_DESCRIPTIONS)
     if (server) registry.describe(SERVER_DESCRIPTIONS)
   }
-  ends.defer(measureProcess(registry))
-  const { statsdAddress, dogstatsdAddress, dogstatsdTags, retryFailedConnection: patient } = config
+  disposables.defer(measureProcess(registry))
+  const { statsdAddress, dogstatsdAddress, dogstatsdTags, retryFailedConnection: retry } = config
   if (config.hostMetrics) {
     const { measureMachine } = await import('../../host/process/machine-stats.ts')
-    ends.defer(measureMachine(registry, host, dataDir))
+    disposables.defer(measureMachine(registry, host, dataDir))
   }
   if (statsdAddress !== '') {
-    ends.defer(await sendDatagrams(registry, host, { address: statsdAddress, form: statsdForm, patient: true }))
+    disposables.defer(await sendDatagrams(registry, host, { address: statsdAddress, form: statsdForm, patient: true }))
   }
   if (dogstatsdAddress !== '') {
-    const form = dogstatsdForm(dogstatsdTags)
+    const format = dogstatsdForm(dogstatsdTags)
     const path = socketPath(dogstatsdAddress)
-    if (path !== undefined) ends.defer(sendToSocket(registry, host, path, form))
-    else ends.defer(await sendDatagrams(registry, host, { address: dogstatsdAddress, form, patient }))
+    if (path !== undefined) disposables.defer(sendToSocket(registry, host, path, format))
+    else
+      disposables.defer(
+        await sendDatagrams(registry, host, { address: dogstatsdAddress, form: format, patient: retry }),
+      )
   }
   if (config.otlpEndpoint !== '') {
     const { sendOtlp } = await import('./otlp.ts')
-    ends.defer(await sendOtlp({ endpoint: config.otlpEndpoint, registry, nodeId, hostname: host.hostname() }))
+    disposables.defer(await sendOtlp({ endpoint: config.otlpEndpoint, registry, nodeId, hostname: host.hostname() }))
   }
-  if (config.statsiteAddress !== '') ends.defer(sendStream(registry, host, config.statsiteAddress))
+  if (config.statsiteAddress !== '') disposables.defer(sendStream(registry, host, config.statsiteAddress))
   let cancel = () => {}
   const arm = () => {
-    // At even times, so that the intervals of several agents can be laid side by side.
+    // Intervals are aligned to the wall clock, so that those of different agents are comparable.
     const wait = INTERVAL_MS - (host.date() % INTERVAL_MS)
     cancel = host.wake(host.now() + wait, () => {
       registry.turn(Math.floor(host.date() / INTERVAL_MS) * INTERVAL_MS)
@@ -68,8 +71,8 @@ export async function startTelemetry(
     })
   }
   arm()
-  ends.defer(() => cancel())
-  return { registry, reload: (fresh) => registry.rename(namingOf(fresh, host)) }
+  disposables.defer(() => cancel())
+  return { registry, reload: (reloaded) => registry.rename(namingOf(reloaded, host)) }
 }
 
 function namingOf(

@@ -5,7 +5,7 @@ import { MsgpackError, Reader } from './msgpack.ts'
 import { ValueScanner } from './stream.ts'
 
 const bytesOf = (hex: string) => new Uint8Array(Buffer.from(hex, 'hex'))
-/** A struct, a list, scalars of every width, text and bytes of every header, one after the other. */
+/** A sequence of values: a struct, a list, scalars of every width, and strings and bytes with every header. */
 const STREAM = bytesOf(
   '83a14101a14290a1439301c0c2' +
     '05' +
@@ -37,7 +37,7 @@ const STREAM = bytesOf(
     '9190',
 )
 
-function ends(): number[] {
+function boundaries(): number[] {
   const reader = new Reader(STREAM)
   const out: number[] = []
   while (reader.at < STREAM.length) {
@@ -47,27 +47,27 @@ function ends(): number[] {
   return out
 }
 
-suite('the end of a value on a stream', () => {
-  test('is found where the reader finds it', () => {
+suite('ValueScanner', () => {
+  test('finds the same boundaries as the reader', () => {
     const scanner = new ValueScanner(1000)
     const found: number[] = []
     for (let at = 0; at < STREAM.length; ) {
       at = scanner.push(STREAM, at)
       found.push(at)
     }
-    assert.deepEqual(found, ends())
+    assert.deepEqual(found, boundaries())
   })
 
-  test('is found however the stream is cut', () => {
+  test('finds the same boundaries for any chunking', () => {
     const cuts = fc.array(fc.nat(STREAM.length), { maxLength: STREAM.length })
     const property = fc.property(cuts, (at) =>
-      assert.deepEqual(scan([0, ...at.sort((a, b) => a - b), STREAM.length]), ends()),
+      assert.deepEqual(scan([0, ...at.sort((a, b) => a - b), STREAM.length]), boundaries()),
     )
     fc.assert(property)
-    assert.deepEqual(scan(Array.from({ length: STREAM.length + 1 }, (_, at) => at)), ends())
+    assert.deepEqual(scan(Array.from({ length: STREAM.length + 1 }, (_, at) => at)), boundaries())
   })
 
-  test('a value longer than the bound is refused as soon as its header says so', () => {
+  test('rejects an oversized value as soon as its header is read', () => {
     assert.throws(() => new ValueScanner(100).push(bytesOf('dbffffffff')), { fault: 'too-large' })
     assert.throws(() => new ValueScanner(100).push(bytesOf('ddffffffff')), { fault: 'too-large' })
     const scanner = new ValueScanner(100)
@@ -77,7 +77,7 @@ suite('the end of a value on a stream', () => {
     assert.throws(() => nested.push(bytesOf('91'.repeat(200))), { fault: 'too-large' })
   })
 
-  test('random bytes are refused by the codec, or give ends that the reader agrees with', () => {
+  test('on random bytes, throws MsgpackError or agrees with the reader', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
         try {
@@ -97,7 +97,7 @@ suite('the end of a value on a stream', () => {
   })
 })
 
-/** Feeds the stream in the parts between the edges; offsets of the ends found. */
+/** Feeds the stream in chunks split at `edges` and returns the offsets of the value ends. */
 function scan(edges: number[]): number[] {
   const scanner = new ValueScanner(1000)
   const found: number[] = []

@@ -1,4 +1,7 @@
-/** Values of msgpack.ts's dialect into bytes: one family for text and bytes, the shortest integers, floats as they are. */
+/**
+ * Encodes values in msgpack.ts's dialect: one raw type for strings and bytes, the shortest integers, and floats at
+ * their own width.
+ */
 import { Buffer } from 'node:buffer'
 import { bytesFromText } from '../../base/text.ts'
 import { MsgpackError } from './format.ts'
@@ -6,15 +9,18 @@ import { MsgpackError } from './format.ts'
 const TWO_32 = 0x1_0000_0000
 const U64_MAX = 0xffff_ffff_ffff_ffffn
 const I64_MIN = -0x8000_0000_0000_0000n
-/** A buffer that grew past this is let go after use. */
-const KEEP_BYTES_MAX = 1 << 20
-/** Memory that what is kept is cut from, and the largest piece that is: so that little is left over at its end. */
-const KEPT_SLAB_BYTES = 16 * 1024
-const KEPT_BYTES_MAX = 2048
-/** Text up to here is copied character by character, which beats a call into native code. */
+/** A buffer that has grown beyond this is released after use. */
+const REUSE_BYTES_MAX = 1 << 20
+/**
+ * Size of the slabs for retained outputs, and the largest output allocated from one, which bounds the waste at a slab's
+ * end.
+ */
+const SLAB_BYTES = 16 * 1024
+const SLAB_ITEM_BYTES_MAX = 2048
+/** Strings up to this length are copied in a loop, which is faster than a native call. */
 const SHORT_TEXT = 31
 
-/** `event` is the payload of user events: it alone tells text (`d9`) from bytes (`c4`). */
+/** `event` is for user event payloads, the only place where strings (`d9`) and bytes (`c4`) are distinguished. */
 export type Dialect = 'plain' | 'event'
 
 /** Appends values to a growing buffer. */
@@ -26,7 +32,7 @@ export class Writer {
   readonly #event: boolean
   readonly #bytesMax: number
 
-  /** @param bytesMax where a value would be longer, writing it throws `MsgpackError` (too-large) */
+  /** @param bytesMax writing beyond this size throws `MsgpackError` (too-large) */
   constructor(bytesInitial = 1024, dialect: Dialect = 'plain', bytesMax: number = Number.POSITIVE_INFINITY) {
     this.#initial = bytesInitial
     this.#bytesMax = bytesMax
@@ -43,7 +49,7 @@ export class Writer {
     this.byte(value ? 0xc3 : 0xc2)
   }
 
-  /** A whole number; beyond 2^53 its nearest double, held inside the 64-bit range. */
+  /** Writes an integer, clamped to the 64-bit range. */
   int(value: number): void {
     if (value >= 0) {
       this.#reserve(9)
@@ -85,7 +91,7 @@ export class Writer {
     else this.bigint(value > -(2 ** 63) ? BigInt(Math.trunc(value)) : I64_MIN)
   }
 
-  /** A whole number of at most 64 bits, signed or not. */
+  /** Writes a signed or unsigned integer of at most 64 bits. */
   bigint(value: bigint): void {
     if (value >= -0x8000_0000n && value <= 0xffff_ffffn) this.int(Number(value))
     else {
@@ -126,7 +132,7 @@ export class Writer {
     }
   }
 
-  /** null is the nil byte slice, which the wire tells from the empty one. */
+  /** null is Go's nil slice, which is encoded differently from an empty one. */
   bytes(value: Uint8Array | null): void {
     const length = value === null ? 0 : value.length
     if (value === null) this.nil()
@@ -154,7 +160,7 @@ export class Writer {
     this.#bytes[this.at++] = value
   }
 
-  /** Bytes as they are: a value encoded before, or what follows a value. */
+  /** Appends raw bytes, such as a value that is already encoded. */
   append(encoded: Uint8Array): void {
     const length = encoded.length
     this.#reserve(length)
@@ -167,8 +173,8 @@ export class Writer {
   }
 
   /**
-   * A copy of all written so far; the writer starts anew. Small ones come out of Node's shared pool, ten times quicker
-   * than an ArrayBuffer of their own: right for what is sent, logged and let go, not for what is kept for years.
+   * Returns a copy of the output and resets the writer. Small copies come from Node's buffer pool, which is ten times
+   * faster than a new ArrayBuffer but suits only short-lived data.
    */
   take(): Uint8Array<ArrayBuffer> {
     const size = this.at
@@ -179,12 +185,12 @@ export class Writer {
   }
 
   /**
-   * The same, for what is kept while others are let go, as the entries of the log are: in memory that nothing else is cut
-   * from. In the shared pool each would hold the answers and messages around it, too.
+   * Like `take`, for long-lived data such as log entries. It allocates from a separate slab, because a slice of Node's
+   * pool would pin the short-lived buffers around it.
    */
   takeKept(): Uint8Array<ArrayBuffer> {
     const size = this.at
-    const out = size > KEPT_BYTES_MAX ? new Uint8Array(size) : keptPlace(size)
+    const out = size > SLAB_ITEM_BYTES_MAX ? new Uint8Array(size) : allocateFromSlab(size)
     this.#bytes.copy(out, 0, 0, size)
     this.clear()
     return out
@@ -192,7 +198,7 @@ export class Writer {
 
   clear(): void {
     this.at = 0
-    if (this.#bytes.length > KEEP_BYTES_MAX) {
+    if (this.#bytes.length > REUSE_BYTES_MAX) {
       this.#bytes = Buffer.allocUnsafeSlow(this.#initial)
       this.#view = viewOf(this.#bytes)
     }
@@ -255,7 +261,7 @@ export class Writer {
   }
 }
 
-/** Writes into memory that calls share, or that of `writer`, and returns a copy of what was written. Not to be nested. */
+/** Encodes with a shared writer, or with `writer`, and returns a copy of the output. Not reentrant. */
 export function encodeWith(write: (w: Writer) => void, writer: Writer = shared): Uint8Array<ArrayBuffer> {
   writer.clear()
   write(writer)
@@ -264,14 +270,14 @@ export function encodeWith(write: (w: Writer) => void, writer: Writer = shared):
 
 const shared = new Writer(4096)
 
-/** Where the next small one that is kept comes from. */
-let kept = { memory: new ArrayBuffer(KEPT_SLAB_BYTES), used: 0 }
+/** The current slab for retained outputs. */
+let slab = { memory: new ArrayBuffer(SLAB_BYTES), used: 0 }
 
-function keptPlace(size: number): Uint8Array<ArrayBuffer> {
-  if (kept.used + size > KEPT_SLAB_BYTES) kept = { memory: new ArrayBuffer(KEPT_SLAB_BYTES), used: 0 }
-  const place = new Uint8Array(kept.memory, kept.used, size)
-  kept.used += size
-  return place
+function allocateFromSlab(size: number): Uint8Array<ArrayBuffer> {
+  if (slab.used + size > SLAB_BYTES) slab = { memory: new ArrayBuffer(SLAB_BYTES), used: 0 }
+  const slice = new Uint8Array(slab.memory, slab.used, size)
+  slab.used += size
+  return slice
 }
 
 function viewOf(bytes: Buffer): DataView {

@@ -84,7 +84,7 @@ export const uint = scalar(UINT)
 export const int = scalar(INT)
 
 function expect(wireType: number, expected: number): void {
-  if (wireType !== expected) throw new ProtobufError(`protobuf: wire type ${wireType} where ${expected} belongs`)
+  if (wireType !== expected) throw new ProtobufError(`protobuf: wire type ${wireType} where ${expected} was expected`)
 }
 
 /** Writes a submessage with its length and tag. */

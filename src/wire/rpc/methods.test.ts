@@ -77,14 +77,14 @@ test('recorded Consul requests and responses decode to the expected values and r
     }
 
     const response = vectorFile('rpc', vector.response)
-    const [answer] = new AnswerReader().push(response)
-    const { Error: error, Seq, ServiceMethod } = answer!.header
+    const [decoded] = new AnswerReader().push(response)
+    const { Error: error, Seq, ServiceMethod } = decoded!.header
     assert.equal(error, vector.responseHeader.Error)
     if (error !== '') {
       assert.deepEqual(Buffer.from(encodeErrorAnswer(Seq, ServiceMethod, error)), Buffer.from(response), vector.name)
       continue
     }
-    const reply = codec.reply.read(answer!.body)
+    const reply = codec.reply.read(decoded!.body)
     if (isRaw(vector.responseBody)) {
       const reencoded = encodeAnswer(Seq, ServiceMethod, (w) => codec.reply.write(w, reply))
       assert.equal(reencoded.length, response.length, `${vector.name}: reply`)

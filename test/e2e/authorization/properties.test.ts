@@ -133,7 +133,8 @@ test('integrity: a request changes only rows that its token may write, before an
         const { request, status } = await send(world, operation, requestSeed)
         const after = await rowsOf(world, world.rules)
         const changes = changesOf(before, after)
-        // Background changes stem from the token's earlier requests, so anonymous requests answer for the others only.
+        // Background changes stem from the token's earlier requests, so they are not attributed to an anonymous
+        // request.
         const anonymous = changes.filter(
           ({ key }) => isAnonymous(requestSeed) && !/^(catalog local|coordinate|event)/.test(key),
         )

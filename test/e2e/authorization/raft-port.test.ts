@@ -12,24 +12,26 @@ import { startTestAgent } from '../../support/checked-agent.ts'
 
 const RAFT = 1
 const TLS = 3
-/** RequestVote, with all fields at their zero values: an empty msgpack map. A Raft server answers it with a refusal. */
+/**
+ * RequestVote with all fields at their zero values: an empty msgpack map. A Raft server responds by denying the vote.
+ */
 const VOTE_REQUEST = [1, 0x80]
 
-test('a Raft request is answered for a server certificate, and not for a client certificate', async (t) => {
+test('a Raft request gets a response with a server certificate, but not with a client certificate', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-raft-port-'))
   t.after(() => rmSync(folder, { recursive: true }))
-  const authority = await makeAuthority()
-  const own = await authority.issue(serverNames())
-  const files = writeAll(folder, { ca_file: authority.cert, cert_file: own.cert, key_file: own.key })
+  const ca = await makeAuthority()
+  const own = await ca.issue(serverNames())
+  const files = writeAll(folder, { ca_file: ca.cert, cert_file: own.cert, key_file: own.key })
   const verify = { verify_incoming: true, verify_outgoing: true, verify_server_hostname: true }
   const agent = await startTestAgent({ config: { tls: { internal_rpc: { ...files, ...verify } } } })
   t.after(() => agent.stop())
   const port = Number((await agent.call('Status.Leader', {})).split(':')[1])
 
-  async function isAnswered({ cert, key }: Pair): Promise<boolean> {
+  async function getsResponse({ cert, key }: Pair): Promise<boolean> {
     const socket = connect(port, '127.0.0.1')
     await new Promise((sent) => socket.write(Uint8Array.of(TLS), sent))
-    const secured = connectTls({ socket, cert, key, ca: authority.cert, servername: 'server.dc1.consul' })
+    const secured = connectTls({ socket, cert, key, ca: ca.cert, servername: 'server.dc1.consul' })
     await once(secured, 'secureConnect')
     secured.write(Uint8Array.of(RAFT, ...VOTE_REQUEST))
     return new Promise<boolean>((resolve) => {
@@ -39,6 +41,6 @@ test('a Raft request is answered for a server certificate, and not for a client 
     }).finally(() => secured.destroy())
   }
 
-  assert.equal(await isAnswered(await authority.issue(serverNames())), true)
-  assert.equal(await isAnswered(await authority.issue({ names: ['client.dc1.consul'] })), false)
+  assert.equal(await getsResponse(await ca.issue(serverNames())), true)
+  assert.equal(await getsResponse(await ca.issue({ names: ['client.dc1.consul'] })), false)
 })

@@ -21,26 +21,26 @@ export const json = (value: unknown) =>
 
 export async function rowsOf(world: World, rules: Pick<Rules, 'may'>): Promise<Rows> {
   const rows: Rows = new Map()
-  const add = (key: string, value: unknown, writable: boolean, more?: Partial<Row>) =>
-    rows.set(key, { text: json(value), writable, ...more })
+  const add = (key: string, value: unknown, writable: boolean, extra?: Partial<Row>) =>
+    rows.set(key, { text: json(value), writable, ...extra })
   const may = (resource: Parameters<Rules['may']>[0], name = '') => rules.may(resource, 'write', name)
 
-  function addInstances(place: string, node: string, services: NodeService[], checks: HealthCheck[]): void {
-    // The catalog alone lets a node's token remove services. The agent's catalog rows mirror its local ones.
+  function addInstances(scope: string, node: string, services: NodeService[], checks: HealthCheck[]): void {
+    // Only in the catalog may a node's token remove services. The agent's catalog rows mirror its local ones.
     const removable = node !== LOCAL && may('node', node)
     for (const service of services) {
       // Documented cascade: a terminating gateway's config entry sets the virtual IPs among its tagged addresses.
       const own =
         service.Kind === 'terminating-gateway' ? { ...service, TaggedAddresses: null, ModifyIndex: 0 } : service
-      add(`${place} service ${service.ID}`, own, may('service', service.Service), { removable })
+      add(`${scope} service ${service.ID}`, own, may('service', service.Service), { removable })
     }
     for (const check of checks) {
       const service = services.find(({ ID }) => fold(ID) === fold(check.ServiceID))
       const owned = service === undefined ? may('node', node) : may('service', service.Service)
       const reserved = ['serfhealth', '_node_maintenance'].includes(fold(check.CheckID)) && !may('node', node)
-      add(`${place} check ${check.CheckID}`, check, owned && !reserved, {
+      add(`${scope} check ${check.CheckID}`, check, owned && !reserved, {
         removable,
-        ...(service && { parent: `${place} service ${service.ID}` }),
+        ...(service && { parent: `${scope} service ${service.ID}` }),
       })
     }
   }
@@ -48,7 +48,7 @@ export async function rowsOf(world: World, rules: Pick<Rules, 'may'>): Promise<R
   const nodeNames = new Map<string, string>()
   for (const { Services, Checks, ...node } of (await world.call('Internal.NodeDump', {})).Dump ?? []) {
     nodeNames.set(fold(node.Node), node.Node)
-    // The agent writes its own node whenever it likes.
+    // The agent may write its own node at any time.
     if (node.Node !== LOCAL) add(`node ${fold(node.Node)}`, node, may('node', node.Node))
     addInstances(`catalog ${fold(node.Node)}`, node.Node, Services ?? [], Checks ?? [])
   }
@@ -105,7 +105,7 @@ export function changesOf(before: Rows, after: Rows): Change[] {
     .filter((change) => change.before?.text !== change.after?.text)
 }
 
-/** @param changes all of the same request; a deleted parent is judged by its own change */
+/** @param changes all changes of the same request; a deleted parent is checked as its own change */
 export function isAuthorized({ before, after }: Change, changes: readonly Change[]): boolean {
   if (before?.writable !== false && after?.writable !== false) return true
   if (after === undefined && before?.removable) return true
