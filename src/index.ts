@@ -1,6 +1,6 @@
 /**
  * @module proconsul
- * Runs Consul agents inside a Node program: as many as you like, each with its own state, none with global state.
+ * Runs any number of Consul agents inside a Node program. Each has its own state; there is no global state.
  *
  * ```ts
  * import { startAgent } from 'proconsul'
@@ -22,19 +22,21 @@ export { ConsulError } from './model/errors.ts'
 export type { Args, Caller, Method, Methods, Reply } from './model/rpc.ts'
 
 export interface AgentOptions {
-  /** Dev mode: one server, everything in memory. The default unless `config.data_dir` is given. */
+  /** Dev mode: a single server with all state in memory. The default unless `config.data_dir` is set. */
   dev?: boolean
-  /** Keys as in Consul's configuration files: `{ node_name: 'a', ports: { http: 0 } }`. A port of 0 means any free one. */
+  /**
+   * Settings as in Consul's configuration files: `{ node_name: 'a', ports: { http: 0 } }`. Port 0 picks a free port.
+   */
   config?: Record<string, unknown>
-  /** Command-line flags, as after `consul agent`. */
+  /** Command-line flags of `consul agent`. */
   args?: string[]
-  /** Receives the log records; nothing is printed by itself. */
+  /** Receives the log records. By default nothing is printed. */
   log?: Sink
 }
 
 /**
- * Starts an agent in this process; resolves when its doors are open (a leader may be a moment away: `agent.ready`).
- * @throws ConfigError for a configuration that cannot work; an error naming the address for a port in use
+ * Starts an agent in this process. Resolves when its listeners are open; await `agent.ready` for a leader.
+ * @throws ConfigError if the configuration is invalid, or an error naming the address if a port is in use
  */
 export async function startAgent(options: AgentOptions = {}): Promise<Agent> {
   const { config: settings = {}, args = [], log: sink = () => {} } = options

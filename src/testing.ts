@@ -1,6 +1,6 @@
 /**
  * @module proconsul/testing
- * A throw-away agent for tests: dev mode, free ports, gone without a trace when stopped.
+ * A disposable agent for tests: it runs in dev mode on free ports, and leaves nothing behind when stopped.
  *
  * ```ts
  * const agent = await startTestAgent()
@@ -14,7 +14,7 @@ const FREE_PORTS = { http: 0, dns: 0, server: 0, serf_lan: 0, serf_wan: 0, grpc:
 
 export type { Agent, AgentOptions } from './index.ts'
 
-/** Resolves once the agent leads and answers, so that a test's first request succeeds. */
+/** Resolves once the agent is the leader and serves requests, so that a test's first request succeeds. */
 export async function startTestAgent(options: AgentOptions = {}): Promise<Agent> {
   const { ports, ...settings } = { ports: {}, ...options.config }
   const agent = await startAgent({

@@ -1,14 +1,14 @@
-/** The agent that serves this UI, asked by the same client that programs use. */
+/** API client for the agent that serves this UI. */
 import { ApiError, type Consul, connect } from '../src/api/index.ts'
 import { kept } from './session.ts'
 import { API_ROOT } from './settings.ts'
 
-/** @param datacenter the one that the page is about */
+/** @param datacenter the datacenter of the current page */
 export function agentOf(datacenter: string): Consul {
   return connect({ address: API_ROOT, token: kept('token'), datacenter })
 }
 
-/** What went wrong, in the agent's own words: a refusal names the right that is missing. */
+/** The error message to show, preferably the agent's, which names a missing permission. */
 export function reasonOf(error: unknown): string {
   if (error instanceof ApiError) return error.body.trim() || `HTTP ${error.status}`
   return error instanceof Error ? error.message : String(error)

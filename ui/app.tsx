@@ -1,4 +1,4 @@
-/** What surrounds every page: the menu, the datacenter, who looks, and whether the agent is heard. */
+/** The page layout: navigation, datacenter selector, session menu and connection status. */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { useConnected, useLive } from './live.ts'
 import { type Page, SECTIONS } from './pages/index.tsx'
@@ -76,7 +76,8 @@ function Current({ place }: { place: Place }) {
     )
   }, [key])
   useEffect(() => {
-    // The agent was away, or has another version of this UI by now. If loading all of it has just failed too, it is neither.
+    // A page's module failed to load: the agent was down or now serves another UI version, so reload. Right after a
+    // full load neither applies, and reloading would loop.
     wasDisconnected.current ||= !connected
     if (unloadable && connected && (wasDisconnected.current || performance.now() > JUST_LOADED_MS)) location.reload()
   }, [unloadable, connected])

@@ -1,4 +1,4 @@
-/** How far nodes are from each other, by the coordinates that gossip has found for them. */
+/** Estimates round-trip times between nodes from their network coordinates. */
 import type { Coordinate, CoordinateEntry } from '../src/api/index.ts'
 
 const MS_PER_SECOND = 1000
@@ -15,7 +15,7 @@ export interface Neighbour {
   ms: number
 }
 
-/** The nearest first. */
+/** The other nodes of the segment, nearest first. */
 export function neighboursOf(node: string, entries: readonly CoordinateEntry[]): Neighbour[] {
   const own = entries.find((entry) => entry.Node === node)
   if (own === undefined) return []

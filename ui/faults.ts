@@ -1,4 +1,4 @@
-/** What is wrong with a text in a language that needs a parser of its own: loaded when such a text is first edited. */
+/** Syntax checks for YAML and HCL. Loaded on first use, because the parsers are large. */
 import { parseDocument } from 'yaml'
 import { parseHcl } from '../src/base/hcl/hcl.ts'
 

@@ -1,20 +1,20 @@
 /**
- * What a page shows is followed, not fetched: one stream of events carries every read that is on the screen (`/v1/follow`). It
- * comes back by itself after an election or a restart, and says meanwhile that it is away.
+ * Live data for pages: one event stream (`/v1/follow`) carries all reads that are on screen. It reconnects after an
+ * election or restart, and reports the connection state.
  */
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import { type FollowedRead, takeEvents } from '../src/api/follow-many.ts'
 import { kept, onKept } from './session.ts'
 import { API_ROOT } from './settings.ts'
 
-/** `value` stays what it was when the agent is away, or the read fails later. */
+/** `value` keeps its last value if the agent is unreachable or a later read fails. */
 export interface Live<T> {
   value: T | undefined
-  /** There is no such thing. */
+  /** The resource was not found. */
   missing: boolean
-  /** In the agent's words. */
+  /** The agent's error message. */
   failure: string | undefined
-  /** Reads it anew: there for what is too large to be followed. */
+  /** Fetches the value again. Set only for results that are too large to stream. */
   again?: () => void
 }
 
@@ -27,8 +27,8 @@ interface Read {
   isTooLarge: boolean
 }
 
-/** A stream that has failed is opened again after so long, then later and later. */
-const PAUSES_MS = [200, 500, 1000, 2000]
+/** Reconnect backoff; the last delay repeats. */
+const BACKOFF_MS = [200, 500, 1000, 2000]
 
 const reads = new Map<string, Read>()
 const connectionWatchers = new Set<() => void>()
@@ -36,41 +36,41 @@ let connected = true
 let stream: AbortController | undefined
 let scheduled = false
 
-/** @param url of a read, as in `/v1/catalog/nodes?dc=dc1`; undefined for none yet */
+/** @param url an API read such as `/v1/catalog/nodes?dc=dc1`, or undefined to read nothing */
 export function useLive<T>(url: string | undefined): Live<T> {
-  const [, again] = useState({})
-  // Asked before the page is painted, not after.
-  useLayoutEffect(() => (url === undefined ? undefined : watch(url, () => again({}))), [url])
+  const [, rerender] = useState({})
+  // Subscribe before the page is painted.
+  useLayoutEffect(() => (url === undefined ? undefined : watch(url, () => rerender({}))), [url])
   return ((url === undefined ? undefined : reads.get(url)?.state) ?? NOTHING) as Live<T>
 }
 
-/** Whether the agent is heard. */
+/** Whether the stream to the agent is connected. */
 export function useConnected(): boolean {
-  const [, again] = useState({})
+  const [, rerender] = useState({})
   useEffect(() => {
-    const tell = () => again({})
-    connectionWatchers.add(tell)
-    return () => void connectionWatchers.delete(tell)
+    const notify = () => rerender({})
+    connectionWatchers.add(notify)
+    return () => void connectionWatchers.delete(notify)
   }, [])
   return connected
 }
 
-function watch(url: string, tell: () => void): () => void {
+function watch(url: string, notify: () => void): () => void {
   let read = reads.get(url)
   if (read === undefined) {
     read = { state: NOTHING, mark: '', watchers: new Set(), isTooLarge: false }
     reads.set(url, read)
   }
-  read.watchers.add(tell)
+  read.watchers.add(notify)
   schedule()
   return () => {
-    read.watchers.delete(tell)
-    // A page that follows may want the same: what nobody watches any more is dropped once that is settled.
+    read.watchers.delete(notify)
+    // Unwatched reads are dropped later, because the next page may need the same ones.
     schedule()
   }
 }
 
-/** All that a page begins to watch goes into one stream. */
+/** Batches subscription changes, so that a page's reads share one stream. */
 function schedule(): void {
   if (scheduled) return
   scheduled = true
@@ -93,7 +93,7 @@ function reopen(): void {
   void follow(stream.signal)
 }
 
-// Another token may see other things.
+// Reset all reads when the token changes, since it may have different permissions.
 let token = kept('token')
 onKept(() => {
   if (kept('token') === token) return
@@ -108,16 +108,16 @@ async function follow(signal: AbortSignal): Promise<void> {
       await followOnce(signal, () => {
         failures = 0
       })
-      // The agent has ended it: it stops, or this page was too slow, and goes on where it was.
+      // The agent closed the stream, because it is stopping or this client was too slow. Resume from the last event ID.
     } catch {
       if (!signal.aborted) setConnected(false)
     }
     if (signal.aborted) return
-    await new Promise((done) => setTimeout(done, PAUSES_MS[Math.min(failures++, PAUSES_MS.length - 1)]))
+    await new Promise((done) => setTimeout(done, BACKOFF_MS[Math.min(failures++, BACKOFF_MS.length - 1)]))
   }
 }
 
-async function followOnce(signal: AbortSignal, heard: () => void): Promise<void> {
+async function followOnce(signal: AbortSignal, onOpen: () => void): Promise<void> {
   const all = [...reads].filter(([, { isTooLarge }]) => !isTooLarge)
   if (all.length === 0) return new Promise((done) => signal.addEventListener('abort', () => done()))
   const query = all.map(([url]) => `url=${encodeURIComponent(url)}`).join('&')
@@ -125,7 +125,7 @@ async function followOnce(signal: AbortSignal, heard: () => void): Promise<void>
   if (token !== '') headers['X-Consul-Token'] = token
   const response = await fetch(`${API_ROOT}/v1/follow?${query}`, { headers, signal })
   if (!response.ok || response.body === null) throw new Error(await response.text())
-  heard()
+  onOpen()
   setConnected(true)
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader()
   let text = ''
@@ -134,11 +134,11 @@ async function followOnce(signal: AbortSignal, heard: () => void): Promise<void>
     if (done) return
     const { told, rest } = takeEvents(text + value)
     text = rest
-    for (const each of told) take(each, all)
+    for (const each of told) applyEvent(each, all)
   }
 }
 
-function take({ Url, Kind, Body, mark }: FollowedRead, all: readonly (readonly [string, Read])[]): void {
+function applyEvent({ Url, Kind, Body, mark }: FollowedRead, all: readonly (readonly [string, Read])[]): void {
   const marks = mark.split(',')
   for (const [at, [, read]] of all.entries()) read.mark = marks[at] ?? ''
   const read = reads.get(Url)
@@ -150,7 +150,7 @@ function take({ Url, Kind, Body, mark }: FollowedRead, all: readonly (readonly [
     void readOnce(Url, read)
     return
   } else read.state = { ...read.state, failure: String(Body) }
-  for (const tell of read.watchers) tell()
+  for (const notify of read.watchers) notify()
 }
 
 async function readOnce(url: string, read: Read): Promise<void> {
@@ -162,11 +162,11 @@ async function readOnce(url: string, read: Read): Promise<void> {
   } catch (error) {
     read.state = { ...read.state, failure: String((error as Error).message), again }
   }
-  for (const tell of read.watchers) tell()
+  for (const notify of read.watchers) notify()
 }
 
-function setConnected(is: boolean): void {
-  if (connected === is) return
-  connected = is
-  for (const tell of connectionWatchers) tell()
+function setConnected(value: boolean): void {
+  if (connected === value) return
+  connected = value
+  for (const notify of connectionWatchers) notify()
 }

@@ -1,13 +1,13 @@
 /**
- * Every page has an address, and those of Consul's UI lead to the same: `/ui/dc1/services/web`. Links are plain ones; a click on
- * them changes the page without loading it again.
+ * Client-side routing. Every page has a URL, compatible with Consul's UI: `/ui/dc1/services/web`. Links are ordinary
+ * anchors whose clicks are intercepted to avoid a page load.
  */
 import { useEffect, useState } from 'preact/hooks'
 import { settings, UI_ROOT } from './settings.ts'
 
 export interface Place {
   datacenter: string
-  /** What follows the datacenter, each part decoded: ["services", "web"]. An empty last part stands for a final slash. */
+  /** Decoded path segments after the datacenter: ["services", "web"]. An empty last segment means a trailing slash. */
   path: readonly string[]
   query: URLSearchParams
 }
@@ -18,7 +18,7 @@ export function placeOf(url: URL): Place {
   return { datacenter: datacenter || settings.datacenter, path, query: url.searchParams }
 }
 
-/** A URL that somebody has typed may hold anything. */
+/** A URL typed by hand may contain invalid escapes. */
 function decode(part: string): string {
   try {
     return decodeURIComponent(part)
@@ -27,7 +27,7 @@ function decode(part: string): string {
   }
 }
 
-/** @param path parts behind the datacenter; a key's slashes stay slashes */
+/** @param path segments after the datacenter */
 export function linkTo(
   datacenter: string,
   path: readonly string[],
@@ -39,10 +39,10 @@ export function linkTo(
 }
 
 const listeners = new Set<() => void>()
-/** Asked before a page is left: undefined while no form holds something unsaved. */
+/** Called before navigating away; undefined unless a form has unsaved changes. */
 let mayLeave: (() => boolean) | undefined
 
-/** @param options `saved`: what was typed is kept, and need not be asked about */
+/** @param options `saved` skips the confirmation about unsaved changes */
 export function go(href: string, { replace = false, saved = false } = {}): void {
   if (!replace && !saved && mayLeave?.() === false) return
   if (replace) history.replaceState(null, '', href)
@@ -50,24 +50,27 @@ export function go(href: string, { replace = false, saved = false } = {}): void 
     history.pushState(null, '', href)
     scrollTo(0, 0)
   }
-  for (const tell of listeners) tell()
+  for (const notify of listeners) notify()
 }
 
 export function usePlace(): Place {
-  const [place, setPlace] = useState(() => placeOf(new URL(location.href)))
+  const [route, setRoute] = useState(() => placeOf(new URL(location.href)))
   useEffect(() => {
-    const look = () => setPlace(placeOf(new URL(location.href)))
-    listeners.add(look)
-    addEventListener('popstate', look)
+    const update = () => setRoute(placeOf(new URL(location.href)))
+    listeners.add(update)
+    addEventListener('popstate', update)
     return () => {
-      listeners.delete(look)
-      removeEventListener('popstate', look)
+      listeners.delete(update)
+      removeEventListener('popstate', update)
     }
   }, [])
-  return place
+  return route
 }
 
-/** Keeps people from losing what they have typed. @param question undefined while there is nothing to lose */
+/**
+ * Asks for confirmation before leaving a page with unsaved changes.
+ * @param question the prompt, or undefined if there are none
+ */
 export function useUnsaved(question: string | undefined): void {
   useEffect(() => {
     if (question === undefined) return
@@ -81,12 +84,12 @@ export function useUnsaved(question: string | undefined): void {
   }, [question])
 }
 
-/** What is typed into stays on the page, whatever becomes of what it was made for. */
+/** Whether a form has unsaved changes. Such a form stays open even if its object changes or is deleted. */
 export function hasUnsaved(): boolean {
   return mayLeave !== undefined
 }
 
-/** Follows plain clicks on links to pages of this UI. */
+/** Intercepts plain clicks on links to pages of this UI. */
 export function takeLinks(): void {
   document.addEventListener('click', (event) => {
     if (

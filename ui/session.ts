@@ -1,53 +1,53 @@
-/** Who looks: the token that requests show, and how the UI looks to them. Kept by the browser. */
+/** The user's token, theme and language, stored in the browser's localStorage. */
 import { useEffect, useState } from 'preact/hooks'
 
 const listeners = new Set<() => void>()
 
 export type Theme = 'auto' | 'light' | 'dark'
 
-interface Kept {
+interface Preferences {
   token: string
   theme: Theme
   language: string
 }
 
-const INITIAL: Kept = { token: '', theme: 'auto', language: '' }
+const INITIAL: Preferences = { token: '', theme: 'auto', language: '' }
 
-export function kept<K extends keyof Kept>(name: K): Kept[K] {
+export function kept<K extends keyof Preferences>(name: K): Preferences[K] {
   try {
-    return (localStorage.getItem(`proconsul.${name}`) as Kept[K] | null) ?? INITIAL[name]
+    return (localStorage.getItem(`proconsul.${name}`) as Preferences[K] | null) ?? INITIAL[name]
   } catch {
-    // Storage may be forbidden; then it lasts as long as the page.
+    // Storage may be blocked; values then last only as long as the page.
     return memory[name]
   }
 }
 
-const memory: Kept = { ...INITIAL }
+const memory: Preferences = { ...INITIAL }
 
-export function keep<K extends keyof Kept>(name: K, value: Kept[K]): void {
+export function keep<K extends keyof Preferences>(name: K, value: Preferences[K]): void {
   memory[name] = value
   try {
     if (value === INITIAL[name]) localStorage.removeItem(`proconsul.${name}`)
     else localStorage.setItem(`proconsul.${name}`, value)
   } catch {
-    // As above.
+    // Storage is blocked.
   }
-  for (const tell of listeners) tell()
+  for (const notify of listeners) notify()
 }
 
-export function useKept<K extends keyof Kept>(name: K): Kept[K] {
+export function useKept<K extends keyof Preferences>(name: K): Preferences[K] {
   const [value, setValue] = useState(kept(name))
   useEffect(() => onKept(() => setValue(kept(name))), [name])
   return value
 }
 
-/** @returns ends it */
-export function onKept(tell: () => void): () => void {
-  listeners.add(tell)
-  // Another window of the same browser.
-  addEventListener('storage', tell)
+/** @returns a function that unsubscribes */
+export function onKept(notify: () => void): () => void {
+  listeners.add(notify)
+  // Also fires for changes in other tabs.
+  addEventListener('storage', notify)
   return () => {
-    listeners.delete(tell)
-    removeEventListener('storage', tell)
+    listeners.delete(notify)
+    removeEventListener('storage', notify)
   }
 }

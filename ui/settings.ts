@@ -1,22 +1,22 @@
-/** What the agent has written into the page. */
+/** Settings that the agent embeds in the page. */
 export interface Settings {
   version: string
-  /** The agent's own. */
+  /** The agent's datacenter. */
   datacenter: string
   acl: boolean
-  /** URLs of other systems' pages about a service, by name. */
+  /** URL templates of external service dashboards, by name. */
   dashboards: Record<string, string>
-  /** Where the figures of proxies come from; `provider` is "" for nowhere. */
+  /** Source of proxy metrics; `provider` is "" if there is none. */
   metrics: { provider: string; proxy: boolean; options: Record<string, unknown> }
-  /** The operator's own script, which registers providers; "" for none. */
+  /** The operator's script that registers custom metrics providers; "" if there is none. */
   metricsScript: string
-  /** From this UI's own root to that of the API. */
+  /** Path from the UI root to the API root. */
   root: string
 }
 
 export const settings: Settings = JSON.parse(document.querySelector<HTMLMetaElement>('meta[name=proconsul]')!.content)
 
-/** Ends in a slash. A proxy may have put a path before it. */
+/** Ends with a slash. A reverse proxy may add a path prefix. */
 export const UI_ROOT = new URL(document.baseURI)
-/** Without a slash at its end, as the API's client wants it. */
+/** Without a trailing slash, as the API client expects. */
 export const API_ROOT = new URL(settings.root, UI_ROOT).href.replace(/\/+$/, '')

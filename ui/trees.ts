@@ -1,12 +1,12 @@
-/** Whole trees of keys: copied, moved, exported, put back. Each key keeps its flags, all 64 bits of them. */
+/** Copies, moves, exports and imports KV trees, preserving each key's 64-bit flags. */
 import type { Consul, KVPair } from '../src/api/index.ts'
 import { bytesOf, toBase64 } from './values.ts'
 
 export type Key = Pick<KVPair, 'Key' | 'Flags' | 'Value'>
 
-const AT_A_TIME = 8
+const CONCURRENCY = 8
 
-/** As `consul kv export` writes it. */
+/** Formats keys like `consul kv export`. */
 export function exported(keys: readonly Key[]): string {
   const rows = keys.map(
     ({ Key, Flags, Value }) =>
@@ -18,42 +18,42 @@ export function exported(keys: readonly Key[]): string {
 type Reviver = (name: string, value: unknown, context?: { source?: string }) => unknown
 const parse = JSON.parse as (text: string, reviver: Reviver) => unknown
 
-/** @throws with what is wrong */
+/** @throws if the text is not a valid export */
 export function readExported(text: string): Key[] {
   const rows = parse(text.replace(/^\ufeff/, ''), (name, value, context) =>
     name === 'flags' ? BigInt(context?.source ?? String(value)) : value,
   )
-  if (!Array.isArray(rows)) throw new Error('this is no export of keys, which is a list')
+  if (!Array.isArray(rows)) throw new Error('not a KV export: expected a JSON array')
   return rows.map((row: { key?: unknown; flags?: bigint; value?: unknown }) => {
-    if (typeof row?.key !== 'string') throw new Error('this is no export of keys: an entry has no "key"')
+    if (typeof row?.key !== 'string') throw new Error('not a KV export: an entry has no "key"')
     return { Key: row.key, Flags: row.flags ?? 0n, Value: bytesOf({ text: String(row.value ?? ''), binary: true }) }
   })
 }
 
 /**
- * @param over replaces keys that exist; otherwise they stay as they are
- * @returns those that existed, and were not written
+ * @param overwrite replace existing keys
+ * @returns the keys that were skipped because they exist
  */
-export async function writeKeys(consul: Consul, keys: readonly Key[], over: boolean): Promise<string[]> {
+export async function writeKeys(consul: Consul, keys: readonly Key[], overwrite: boolean): Promise<string[]> {
   const present: string[] = []
   await eachOf(keys, async ({ Key, Flags, Value }) => {
-    const written = await consul.kv.put(Key, Value, { flags: Flags, ...(over ? {} : { cas: 0 }) })
+    const written = await consul.kv.put(Key, Value, { flags: Flags, ...(overwrite ? {} : { cas: 0 }) })
     if (!written) present.push(Key)
   })
   return present
 }
 
-/** The copies are there before anything is taken away, and what somebody has changed meanwhile stays. */
-export async function moveTree(consul: Consul, from: string, to: string, keep: boolean): Promise<string[]> {
+/** Writes all copies before deleting anything, and keeps source keys that were modified in the meantime. */
+export async function moveTree(consul: Consul, from: string, to: string, keepSource: boolean): Promise<string[]> {
   const pairs = await treeOf(consul, from)
   const copies = pairs.map((pair) => ({ ...pair, Key: to + pair.Key.slice(from.length) }))
   const present = await writeKeys(consul, copies, false)
-  if (keep || present.length > 0) return present
+  if (keepSource || present.length > 0) return present
   await eachOf(pairs, ({ Key, ModifyIndex }) => consul.kv.delete(Key, { cas: ModifyIndex }))
   return []
 }
 
-/** @param key of one, or with a slash at its end of all below it */
+/** @param key a single key, or a prefix if it ends with a slash */
 export async function treeOf(consul: Consul, key: string): Promise<KVPair[]> {
   if (key === '' || key.endsWith('/')) return (await consul.kv.list(key)).value
   const { value } = await consul.kv.get(key)
@@ -61,5 +61,5 @@ export async function treeOf(consul: Consul, key: string): Promise<KVPair[]> {
 }
 
 async function eachOf<T>(items: readonly T[], run: (item: T) => Promise<unknown>): Promise<void> {
-  for (let at = 0; at < items.length; at += AT_A_TIME) await Promise.all(items.slice(at, at + AT_A_TIME).map(run))
+  for (let at = 0; at < items.length; at += CONCURRENCY) await Promise.all(items.slice(at, at + CONCURRENCY).map(run))
 }

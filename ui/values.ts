@@ -1,24 +1,24 @@
-/** Values of keys are bytes. Most are text, which people want to read and edit; the others are told and moved, not shown. */
+/** Converts KV values, which are bytes, to editable text: UTF-8 where possible, otherwise base64. */
 
 export interface Shown {
   text: string
-  /** Not UTF-8, or with bytes that no editor would keep: shown in base 64. */
+  /** The value is shown as base64, because it is not UTF-8 or has bytes that an editor would not preserve. */
   binary: boolean
 }
 
 export function shownOf(bytes: Uint8Array): Shown {
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)
-    // A text field turns carriage returns into line feeds, and drops what cannot be typed.
-    const kept = [...text].every((char) => char >= ' ' || char === '\n' || char === '\t')
-    if (kept) return { text, binary: false }
+    // A text area converts carriage returns to line feeds and drops control characters.
+    const isEditable = [...text].every((char) => char >= ' ' || char === '\n' || char === '\t')
+    if (isEditable) return { text, binary: false }
   } catch {
-    // No text.
+    // Not valid UTF-8.
   }
   return { text: toBase64(bytes), binary: true }
 }
 
-/** @throws when text that should be base 64 is not */
+/** @throws if a binary value is not valid base64 */
 export function bytesOf({ text, binary }: Shown): Uint8Array<ArrayBuffer> {
   if (!binary) return new TextEncoder().encode(text)
   return Uint8Array.from(atob(text.replace(/\s+/g, '')), (char) => char.charCodeAt(0))
@@ -33,15 +33,15 @@ export function toBase64(bytes: Uint8Array): string {
 
 export type Language = 'text' | 'json' | 'yaml' | 'hcl'
 
-/** By what the key ends in, or else by how the value begins. */
+/** Detects the language from the key's extension, or else from the start of the value. */
 export function languageOf(key: string, text: string): Language {
-  const ending = /\.(json|ya?ml|hcl|tf)$/i.exec(key)?.[1]?.toLowerCase()
-  if (ending !== undefined) return ending === 'json' ? 'json' : ending.startsWith('y') ? 'yaml' : 'hcl'
+  const extension = /\.(json|ya?ml|hcl|tf)$/i.exec(key)?.[1]?.toLowerCase()
+  if (extension !== undefined) return extension === 'json' ? 'json' : extension.startsWith('y') ? 'yaml' : 'hcl'
   if (/^\s*[[{]/.test(text)) return 'json'
   return /^---\s/.test(text) ? 'yaml' : 'text'
 }
 
-/** @returns what is wrong with it, where that can be told */
+/** @returns the JSON syntax error, if any */
 export function faultOf(language: Language, text: string): string | undefined {
   if (language !== 'json' || text.trim() === '') return undefined
   try {

@@ -1,6 +1,6 @@
 /**
- * What the doors (HTTP, DNS) need of an agent: the cluster's methods by `call` and `peek`, and the agent itself.
- * Implemented by servers now, by client agents and workers later; the doors cannot tell them apart.
+ * The interface that the HTTP and DNS handlers need from an agent: RPC through `call` and `peek`, and the agent's local
+ * operations. Servers and client agents implement it identically.
  */
 import type { Log } from '../base/log.ts'
 import type { Registry } from '../base/metrics.ts'
@@ -23,7 +23,7 @@ export interface Member {
   Addr: string
   Port: number
   Tags: Record<string, string>
-  /** Serf's: 0 none, 1 alive, 2 leaving, 3 left, 4 failed. */
+  /** Serf status: 0 none, 1 alive, 2 leaving, 3 left, 4 failed. */
   Status: number
   ProtocolMin: number
   ProtocolMax: number
@@ -33,7 +33,7 @@ export interface Member {
   DelegateCur: number
 }
 
-/** A service as this agent holds it. */
+/** A service in the agent's local state. */
 export interface LocalService {
   service: NodeService
   token: string
@@ -44,7 +44,7 @@ export interface LocalCheck {
   token: string
 }
 
-/** What `PUT /v1/agent/service/register` asks, after decoding and validation. */
+/** A decoded and validated `PUT /v1/agent/service/register` request. */
 export interface ServiceRegistration {
   service: NodeService
   checks: CheckRegistration[]
@@ -52,15 +52,14 @@ export interface ServiceRegistration {
   replaceExistingChecks: boolean
 }
 
-/** A check as registered: who it is, and how it is run. */
+/** A check registration: the check and how to run it. */
 export interface CheckRegistration {
   check: HealthCheck
   run: CheckRun
   token: string
 }
 
-/** This agent: its own services and checks, its members, its life. */
-/** Tokens that the agent has itself, by Consul's names for what they are for; "" where there is none. */
+/** The agent's own tokens, by Consul's token type names; "" if not set. */
 export interface OwnTokens {
   get(kind: 'default' | 'dns'): string
   set(kind: string, secret: string): Promise<void>
@@ -70,25 +69,26 @@ export interface Self {
   nodeName: string
   nodeId: string
   datacenter: string
-  /** Answers are pretty-printed without being asked (dev mode). */
+  /** Dev mode: responses are pretty-printed by default. */
   dev: boolean
-  /** The DNS domain, lower case, with its final dot: `consul.` */
+  /** The DNS domain, lower case, with trailing dot: `consul.` */
   domain: string
   /** `GET /v1/agent/self`, as JSON-ready objects: Config, DebugConfig, Coord, Member, Stats, Meta. */
   describe(): Record<string, unknown>
   members(pool: 'lan' | 'wan'): Member[]
-  /** Servers alone are, and not even all of them. */
+  /** Whether the agent is in the WAN pool, which only some servers are. */
   inWan: boolean
-  /** Why there is no such network segment: Consul's servers and clients have words of their own for it. */
+  /** Error message for an unknown network segment, which differs between Consul servers and clients. */
   noSegment(name: string): string
   services(): LocalService[]
   checks(): LocalCheck[]
-  /** Where the ports of sidecars are taken from that name none. */
+  /** Port range for sidecars that do not specify a port. */
   sidecarPorts: PortRange
   /**
-   * Resolves once stored locally (and on disk); the catalog follows by anti-entropy, at once when it can. When it rejects,
-   * neither the service nor its sidecar is registered.
-   * @param authorize runs right before the local state changes, which may be after a wait for the servers; throws to refuse
+   * Resolves once the service is in the local state and persisted; anti-entropy then syncs it to the catalog. If it
+   * rejects, neither the service nor its sidecar is registered.
+   * @param authorize runs right before the local state changes, which may be after waiting for the servers; throws to
+   *   deny
    */
   registerService(
     registration: ServiceRegistration,
@@ -99,43 +99,43 @@ export interface Self {
   deregisterService(id: string): Promise<void>
   registerCheck(registration: CheckRegistration): Promise<void>
   deregisterCheck(id: string): Promise<void>
-  /** TTL checks: the owner reports. Throws `ConsulError`. */
+  /** Sets the status of a TTL check. Throws `ConsulError`. */
   updateCheck(id: string, status: string, output: string): Promise<void>
-  /** True when the own services and checks may have changed; false after the time, or when nobody waits any more. */
-  nextChange(timeoutMs: Millis, gone: AbortSignal): Promise<boolean>
+  /** Resolves to true when local services or checks may have changed, or false on timeout or abort. */
+  nextChange(timeoutMs: Millis, signal: AbortSignal): Promise<boolean>
   /**
-   * Takes a service of this agent, or with "" the whole node, out of use by a critical check; or takes that check away.
+   * Enables or disables maintenance mode, a critical check, for a local service, or for the node if `service` is "".
    * Throws `ConsulError` for an unknown service.
    */
-  maintain(wish: { service: string; enable: boolean; reason: string; token: string }): Promise<void>
-  /** Reads the configuration again and takes up what can change. Throws what is wrong with it; nothing changes then. */
+  maintain(request: { service: string; enable: boolean; reason: string; token: string }): Promise<void>
+  /** Reloads the configuration and applies the reloadable settings. If it is invalid, throws and changes nothing. */
   reload(): Promise<void>
   leave(): Promise<void>
-  /** Meets the agents at that address. Throws `ConsulError` when none answers. */
+  /** Joins the agents at the address. Throws `ConsulError` if none responds. */
   join(address: string, pool: 'lan' | 'wan'): Promise<void>
   /**
-   * Counts a failed member as one that left; `prune` takes it off the list. Without a pool, in all that this agent is in.
-   * Throws `ConsulError` for unknown names.
+   * Marks a failed member as left; `prune` removes it from the member list. Without `pool`, applies to all of the
+   * agent's pools. Throws `ConsulError` for an unknown name.
    */
   forceLeave(name: string, prune: boolean, pool?: 'wan'): Promise<void>
-  /** Tells all agents of a datacenter. Throws `ConsulError` for what makes no sense or is too long. */
+  /** Fires a user event in a datacenter. Throws `ConsulError` if it is invalid or too large. */
   fireEvent(
-    wish: Pick<UserEvent, 'Name' | 'Payload' | 'NodeFilter' | 'ServiceFilter' | 'TagFilter'> & {
+    request: Pick<UserEvent, 'Name' | 'Payload' | 'NodeFilter' | 'ServiceFilter' | 'TagFilter'> & {
       Datacenter?: string
       Token?: string
     },
   ): Promise<UserEvent>
-  /** Those that this agent has accepted lately, oldest first. */
+  /** Recent user events accepted by this agent, oldest first. */
   events(): readonly UserEvent[]
-  /** Resolves at the next one, after the time, or when the asker has gone. */
-  nextEvent(timeoutMs: Millis, gone: AbortSignal): Promise<void>
-  /** The machine: Memory, CPU, Host, Disk, CollectionTime, Errors, as JSON-ready objects. */
+  /** Resolves on the next user event, on timeout or on abort. */
+  nextEvent(timeoutMs: Millis, signal: AbortSignal): Promise<void>
+  /** Host information as JSON-ready objects: Memory, CPU, Host, Disk, CollectionTime, Errors. */
   hostInfo(): Promise<Record<string, unknown>>
   /** Sections of `consul info`. */
   stats(): Record<string, Record<string, string>>
 }
 
-/** What the agent's cache keeps. */
+/** RPC methods that the agent cache supports. */
 export type CachedMethod =
   | 'Catalog.ListDatacenters'
   | 'Catalog.ListServices'
@@ -147,31 +147,34 @@ export type CachedMethod =
   | 'Intention.Match'
   | 'PreparedQuery.Execute'
 
-/** A certificate that a service shall have. */
+/** A request for a leaf certificate. */
 export interface LeafWish {
   service: string
-  /** A client agent's node, in place of a service. */
+  /** A client agent's node name, instead of a service. */
   agent?: string
-  /** Names of hosts and addresses that it shall have beside its own. */
+  /** Additional DNS and IP subject alternative names. */
   names: { type: 'dns' | 'ip'; value: string }[]
   token: string
-  /** A later one than this is wanted; 0: the one that counts now. */
+  /** Block until the certificate's index exceeds this; 0 returns the current one. */
   index: Index
-  /** How long to wait for that; 0: as long as usual. */
+  /** Maximum blocking time; 0 for the default. */
   waitMs: Millis
 }
 
 export interface CachedReply<M extends Method> {
   reply: Reply<M>
-  /** It was there already. */
+  /** Whether this was a cache hit. */
   hit: boolean
-  /** How long ago it was last known to be true. */
+  /** Time since the result was last known to be current. */
   ageMs: Millis
 }
 
 export interface ResolvedToken {
   readonly can: Authorizer
-  /** Calls back once when the token has to be resolved again: it changed, expired or was deleted. @returns unsubscribes */
+  /**
+   * Calls back once when the token has to be resolved again because it changed, expired or was deleted.
+   * @returns a function that unsubscribes
+   */
   onEnd(run: () => void): () => void
 }
 
@@ -180,24 +183,24 @@ export interface Backend extends Caller {
   snapshot: SnapshotCaller
   now(): Instant
   date(): WallMs
-  /** Aborted once the agent answers nobody any more: who follows something ends. */
+  /** Aborted when the agent stops serving requests, which ends streams and blocking queries. */
   stopping: AbortSignal
-  /** After what waits already: the end of this turn of the event loop. */
+  /** Runs a callback at the end of the current event loop tick. */
   soon(run: () => void): void
   random: Random
   log: Log
-  /** What this agent counts of itself. */
+  /** The agent's metrics registry. */
   measured: Registry
-  /** Absent where nothing can be measured. */
+  /** Absent if the host cannot profile. */
   profiler?: Profiler
-  /** From the agent's cache, which then keeps it fresh. Rejects as `call` does. */
+  /** Reads through the agent cache. Rejects like `call`. */
   cached<M extends CachedMethod>(method: M, args: Args<M>, context?: CallContext): Promise<CachedReply<M>>
-  /** The certificate of a service, which is kept and replaced in time. Rejects as `call` does. */
-  leaf(wish: LeafWish, context?: CallContext): Promise<{ issued: IssuedCert; hit: boolean }>
-  /** What this token may do. Rejects with a `ConsulError` for tokens that are not known. */
+  /** Returns a service's leaf certificate, which is cached and renewed automatically. Rejects like `call`. */
+  leaf(request: LeafWish, context?: CallContext): Promise<{ issued: IssuedCert; hit: boolean }>
+  /** Returns the token's authorizer. Rejects with a `ConsulError` for an unknown token. */
   authorize(token: string): Authorizer | Promise<Authorizer>
-  /** The same for long-lived responses. Absent where permissions never change. */
+  /** Like `authorize`, for long-lived responses. Absent if permissions never change. */
   resolveToken?(token: string): ResolvedToken | Promise<ResolvedToken>
-  /** Absent where the agent has none. */
+  /** Absent if the agent has no tokens of its own. */
   tokens?: OwnTokens
 }

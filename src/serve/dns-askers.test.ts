@@ -1,4 +1,4 @@
-/** What resolvers and load balancers need of answers: that they fit, and for whom they hold. */
+/** What resolvers and load balancers need from responses: size limits and correct cache scope. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { ednsBytes, FLAG, type Message, RCODE, type Resource, TYPE } from '../core/dns/message.ts'
@@ -20,7 +20,7 @@ const CATALOG = fakeCatalog([
   { Node: 'far', Address: '10.3.0.1', Service: { Service: 'far', Address: 'far.example' } },
 ])
 
-/** Runs any prepared query over all instances of `many`. */
+/** A backend whose prepared queries all return the instances of `many`. */
 function withQuery(): FakeBackend {
   const backend = fakeBackend(CATALOG)
   const { peek } = backend
@@ -33,7 +33,7 @@ function withQuery(): FakeBackend {
   return backend
 }
 
-async function ask(line: string, dns = makeDns(withQuery(), { zone: DEFAULT_ZONE })): Promise<Message> {
+async function query(line: string, dns = makeDns(withQuery(), { zone: DEFAULT_ZONE })): Promise<Message> {
   const { bytes, network } = parseQuestion(line)
   const reply = await dns[network](bytes)
   assert.ok(reply !== undefined)
@@ -41,9 +41,9 @@ async function ask(line: string, dns = makeDns(withQuery(), { zone: DEFAULT_ZONE
 }
 
 suite('dns answers for resolvers', () => {
-  test('what depends on the asker holds for the subnet that was named, all else for everybody', async () => {
+  test('prepared query answers are scoped to the client subnet, and others are global', async () => {
     const scope = async (line: string) => {
-      const { sourceNetmask, scopeNetmask } = (await ask(line)).edns!.subnet!
+      const { sourceNetmask, scopeNetmask } = (await query(line)).edns!.subnet!
       return `/${sourceNetmask}/${scopeNetmask}`
     }
     assert.equal(await scope('geo.query.consul. A edns=1232 ecs=203.0.113.0/24'), '/24/24')
@@ -54,7 +54,7 @@ suite('dns answers for resolvers', () => {
     assert.equal(await scope('none.service.consul. A edns=1232 ecs=203.0.113.0/24'), '/24/0')
   })
 
-  test('every UDP answer fits what the asker takes, and says when there is more', () => {
+  test("every UDP response fits the client's size, and sets TC if answers were dropped", () => {
     for (const compress of [true, false]) {
       const dns = makeDns(withQuery(), { zone: { ...DEFAULT_ZONE, compress, enableTruncate: true } })
       for (const name of ['many.service.consul.', 'geo.query.consul.', 'far.service.consul.', 'node-1.node.consul.']) {
@@ -73,37 +73,37 @@ suite('dns answers for resolvers', () => {
     }
   })
 
-  test('as many answers are told as there is room for', async () => {
-    const { answers, edns } = await ask('many.service.consul. A edns=1232')
+  test('returns as many answers as fit', async () => {
+    const { answers, edns } = await query('many.service.consul. A edns=1232')
     // A compressed address takes 16 bytes.
-    const room = 1232 - ednsBytes(edns) - 12 - 'many.service.consul.'.length - 1 - 4
-    assert.equal(answers.length, Math.floor(room / 16))
+    const space = 1232 - ednsBytes(edns) - 12 - 'many.service.consul.'.length - 1 - 4
+    assert.equal(answers.length, Math.floor(space / 16))
   })
 
-  /** Answers `records`, by UDP only when they fit `limit`. */
+  /** A recursor that returns `records`, truncated over UDP if they exceed `limit`. */
   function recursor(records: Resource[], limit: number) {
     const asked: string[] = []
     const forward = async (bytes: Uint8Array, network: string) => {
       const question = decodeMessage(bytes)
       asked.push(`${network} ${question.questions[0]!.type}`)
-      const whole = encodeMessage({ ...question, flags: FLAG.response, answers: records })
-      if (network === 'tcp' || whole.length <= limit) return whole
+      const full = encodeMessage({ ...question, flags: FLAG.response, answers: records })
+      if (network === 'tcp' || full.length <= limit) return full
       return encodeMessage({ ...question, flags: FLAG.response | FLAG.truncated, answers: records.slice(0, 1) })
     }
     return { asked, dns: makeDns(fakeBackend(CATALOG), { zone: { ...DEFAULT_ZONE, hasRecursors: true }, forward }) }
   }
 
-  test('what a recursor cut is asked of it again, by TCP', async () => {
+  test('retries a truncated recursor response over TCP', async () => {
     const records = Array.from(
       { length: 40 },
       (_, i): Resource => ({ type: 'A', name: 'far.example.', ttl: 1, address: i }),
     )
     const { asked, dns } = recursor(records, 512)
-    assert.equal((await ask('far.service.consul. A edns=4096', dns)).answers.length, 1 + records.length)
+    assert.equal((await query('far.service.consul. A edns=4096', dns)).answers.length, 1 + records.length)
     assert.deepEqual(asked, ['udp 1', 'tcp 1'])
   })
 
-  test('where a name outside has no IPv4 address, its IPv6 address serves; a name that is not there is asked once', async () => {
+  test('falls back to AAAA for an external name without A records, but not after NXDOMAIN', async () => {
     const address = new Uint8Array(16).fill(1)
     const outside = (rcode: number) => {
       const asked: number[] = []
@@ -118,35 +118,35 @@ suite('dns answers for resolvers', () => {
       return { asked, dns: makeDns(fakeBackend(CATALOG), { zone, forward }) }
     }
     const there = outside(RCODE.success)
-    const found = await ask('far.service.consul. SRV', there.dns)
+    const found = await query('far.service.consul. SRV', there.dns)
     assert.deepEqual([found.answers.length, found.additional.map(({ type }) => type)], [1, ['AAAA']])
     assert.deepEqual(there.asked, [TYPE.A, TYPE.AAAA])
     const nowhere = outside(RCODE.nameError)
-    assert.deepEqual((await ask('far.service.consul. SRV', nowhere.dns)).additional, [])
+    assert.deepEqual((await query('far.service.consul. SRV', nowhere.dns)).additional, [])
     assert.deepEqual(nowhere.asked, [TYPE.A])
   })
 
-  test('however many records of another type there are, they are told, or the answer is cut', async () => {
+  test('returns all records of other types, or sets TC', async () => {
     const texts = (count: number) =>
       Array.from(
         { length: count },
         (_, i): Resource => ({ type: 'TXT', name: 'far.example.', ttl: 1, texts: [`t${i}`] }),
       )
-    const short = await ask('far.service.consul. TXT', recursor(texts(24), 4096).dns)
+    const short = await query('far.service.consul. TXT', recursor(texts(24), 4096).dns)
     assert.deepEqual([short.answers.length, short.flags & FLAG.truncated], [25, 0])
-    const long = await ask('far.service.consul. TXT', recursor(texts(60), 4096).dns)
+    const long = await query('far.service.consul. TXT', recursor(texts(60), 4096).dns)
     assert.notEqual(long.flags & FLAG.truncated, 0)
-    const whole = await ask('far.service.consul. TXT tcp', recursor(texts(60), 4096).dns)
-    assert.equal(whole.answers.length, 61)
+    const full = await query('far.service.consul. TXT tcp', recursor(texts(60), 4096).dns)
+    assert.equal(full.answers.length, 61)
   })
 
-  test('an address is no answer to whoever asks for text', async () => {
-    const { answers, authority, flags } = await ask('many.service.consul. TXT')
+  test('a TXT query gets no address records', async () => {
+    const { answers, authority, flags } = await query('many.service.consul. TXT')
     assert.deepEqual([answers, flags & 0xf, authority.map(({ type }) => type)], [[], 0, ['SOA']])
   })
 
-  test('a denial names the branch that was asked, for resolvers that send only that one here', async () => {
-    const owner = async (line: string) => (await ask(line)).authority[0]?.name
+  test("a negative answer's SOA names the queried branch, for resolvers that forward only that zone", async () => {
+    const owner = async (line: string) => (await query(line)).authority[0]?.name
     assert.equal(await owner('none.service.consul. A'), 'service.consul.')
     assert.equal(await owner('many.Service.Consul. AAAA'), 'service.consul.')
     assert.equal(await owner('x.node.dc1.consul. A'), 'node.dc1.consul.')

@@ -1,7 +1,4 @@
-/**
- * A catalog of plain maps behind the `Backend` that the DNS door asks, for its tests: filled by the same bodies that
- * `PUT /v1/catalog/register` takes. Not part of the agent.
- */
+/** A fake `Backend` for DNS tests: an in-memory catalog filled from `PUT /v1/catalog/register` bodies. */
 import { silentLog } from '../base/log.ts'
 import { Registry } from '../base/metrics.ts'
 import { seededRandom } from '../base/random.ts'
@@ -97,7 +94,7 @@ function makeCheck(given: NonNullable<Registration['Checks']>[number], serviceNa
   }
 }
 
-type Answers = { [M in Method]?: (args: Args<M>) => Reply<M> }
+type Handlers = { [M in Method]?: (args: Args<M>) => Reply<M> }
 
 function instances(catalog: FakeCatalog, args: Args<'Health.ServiceNodes'>): CheckServiceNode[] {
   const tag = args.TagFilter === true ? args.ServiceTags?.[0]?.toLowerCase() : undefined
@@ -113,11 +110,11 @@ function instances(catalog: FakeCatalog, args: Args<'Health.ServiceNodes'>): Che
   return found
 }
 
-function answersOf(catalog: FakeCatalog): Answers {
+function handlersOf(catalog: FakeCatalog): Handlers {
   return {
     'Health.ServiceNodes': (args) => {
       if (args.ServiceName === '') throw new ConsulError('refused', 'Must provide service name')
-      // Nothing of this catalog stands in the mesh, or comes from another cluster.
+      // This catalog has no mesh or peered services.
       return { ...META, Nodes: args.Connect || args.Ingress || args.PeerName ? null : instances(catalog, args) }
     },
     'PreparedQuery.Execute': () => {
@@ -128,7 +125,7 @@ function answersOf(catalog: FakeCatalog): Answers {
       const node = args.PeerName ? undefined : catalog.nodes.get(args.Node.toLowerCase())
       return { ...META, NodeServices: node === undefined ? null : { Node: node, Services: {} } }
     },
-    // The recorded catalog has none.
+    // The recorded catalog has no virtual IPs.
     'Catalog.VirtualIPForService': () => '',
     'Catalog.ServiceNodes': (args) => ({
       ...META,
@@ -163,21 +160,21 @@ function answersOf(catalog: FakeCatalog): Answers {
 }
 
 export interface FakeBackend extends Backend {
-  /** Methods asked, in order. */
+  /** The RPC methods called, in order. */
   asked: string[]
 }
 
-/** @param style whether replies are at hand (`peek`), or come later (`call`) */
+/** @param style whether replies are synchronous (`peek`) or asynchronous (`call`) */
 export function fakeBackend(catalog: FakeCatalog, style: 'peek' | 'call' = 'peek', seed = 1): FakeBackend {
-  const answers = answersOf(catalog)
+  const handlers = handlersOf(catalog)
   const asked: string[] = []
   function reply<M extends Method>(method: M, args: Args<M>): Reply<M> {
     asked.push(method)
     const { Datacenter } = args as { Datacenter?: string }
     if (Datacenter !== undefined && Datacenter !== 'dc1') throw new ConsulError('no-path-to-datacenter')
-    const answer = answers[method]
-    if (answer === undefined) throw new ConsulError('not-built', method)
-    return answer(args)
+    const handler = handlers[method]
+    if (handler === undefined) throw new ConsulError('not-built', method)
+    return handler(args)
   }
   return {
     asked,
@@ -185,7 +182,7 @@ export function fakeBackend(catalog: FakeCatalog, style: 'peek' | 'call' = 'peek
     call: async (method, args) => reply(method, args),
     snapshot: () => Promise.reject(new ConsulError('not-built')),
     leaf: () => Promise.reject(new ConsulError('not-built')),
-    // The DNS door asks nothing of it.
+    // Not used by the DNS handler.
     self: {} as unknown as Self,
     now: () => 0,
     date: () => 1_600_000_000_000,

@@ -1,30 +1,30 @@
-/** Where our DNS answers are not those of Consul 1.16.4, and why. Not part of the agent. */
+/** The known differences between our DNS responses and Consul's, with reasons. For tests only. */
 
-/** Of all answers. */
+/** Normalizes our response by removing the improvements that apply to all queries. */
 export function withoutBetter(ours: readonly string[], theirs: readonly string[]): string[] {
-  const told = (start: string) => theirs.some((line) => line.startsWith(start))
-  // Theirs leaves out every answer where udp_answer_limit is 0, ours all but one.
-  if (theirs[0]!.includes(' truncated ') && !told('answers') && ours.some((line) => line.startsWith('answers'))) {
+  const theirsHas = (start: string) => theirs.some((line) => line.startsWith(start))
+  // With udp_answer_limit 0, Consul drops all answers and we keep one.
+  if (theirs[0]!.includes(' truncated ') && !theirsHas('answers') && ours.some((line) => line.startsWith('answers'))) {
     return [...theirs]
   }
-  // Ours is named by the branch, for resolvers that send only that one here: `service.consul.` in place of `consul.`
+  // Our SOA is owned by the branch, `service.consul.` instead of `consul.`, for resolvers that forward only that zone.
   const plain = ours.map((line) => line.replace(/^(authority|answers) \S+?( \d+ SOA ns\.)(\S+)/, '$1 $3$2$3'))
   return plain.filter((line) => {
-    // Theirs says that there is nothing, but not for how long that may be remembered.
+    // Consul omits the SOA record from some negative answers.
     if (/^authority .* SOA /.test(line) || /^authority \d+ of SOA/.test(line))
-      return told('authority') || told('answers')
-    // Theirs loses the EDNS record with the records that it leaves out.
-    if (line.startsWith('edns ')) return told('edns ')
+      return theirsHas('authority') || theirsHas('answers')
+    // Consul drops the EDNS record when it trims a response.
+    if (line.startsWith('edns ')) return theirsHas('edns ')
     return true
   })
 }
 
 interface Difference {
-  /** Of the questions, as their table writes them. */
+  /** Matches lines of the query table. */
   lines: RegExp
-  /** Name of the agent's configuration, when it is about that one alone. */
+  /** Set if the difference applies only to this agent configuration. */
   configuration?: string
-  /** Of Consul, when the other one answers like ours. */
+  /** Set if only this Consul version differs from us. */
   version?: '1.8.7' | '1.16.4'
   why: string
 }
@@ -32,20 +32,20 @@ interface Difference {
 export const DIFFERENCES: Difference[] = [
   {
     lines: /^((service|node|query|connect|ingress|addr)\.)?consul\. /i,
-    why: 'a name that others end with is there, with no records: an error would deny them, too',
+    why: 'an empty non-terminal gets NOERROR, because NXDOMAIN would deny the names below it',
   },
-  { lines: /\.(service|query)\.\S+ TXT/i, why: 'an address is no answer to whoever asks for TXT' },
+  { lines: /\.(service|query)\.\S+ TXT/i, why: 'a TXT query gets no address records' },
   {
     lines: /^(inner\d?|loop|(dot)?host)\.node\./i,
-    why: 'aliases are no choice of records, and are not left out; they are followed for the type asked, not for any',
+    why: 'CNAMEs are not dropped by the answer limit, and are followed with the queried type instead of ANY',
   },
   {
     lines: /^(to\w+|on\w+|ring\w|named|mixed)\.service\./i,
-    why: 'the same, for services that have a name as their address',
+    why: 'the same CNAME handling, for services whose address is a host name',
   },
   {
     lines: /^(meta|plain|x)\.node\..* (TXT|ANY)/i,
-    why: 'what a node says of itself is left out only if it does not fit',
+    why: 'node metadata is dropped only if it does not fit',
   },
   {
     lines: /^(zeros\.node\.|10\.0\.1\.10\.)/i,
@@ -55,26 +55,26 @@ export const DIFFERENCES: Difference[] = [
   {
     lines: /\.(alt\.example|sub\.consul)\. |^CONSUL\. /,
     version: '1.8.7',
-    why: 'names in the answer end as the question does, as in 1.16.4',
+    why: 'names in the answer use the domain of the question, as in 1.16.4',
   },
   {
     lines: /\.addr\.consul\. /i,
     version: '1.8.7',
-    why: 'an address of another type than asked is told beside the answer, as in 1.16.4',
+    why: 'an address of another type than queried goes in the additional section, as in 1.16.4',
   },
   {
     lines: /^many\.service\.consul\. SRV edns=/,
     configuration: 'uncompressed',
-    why: 'the EDNS record counts too, where nothing is compressed',
+    why: 'the EDNS record counts towards the size limit without compression',
   },
 ]
 
-/** @returns undefined for a question that should be answered alike */
-export function explain(line: string, asked: { configuration: string; version: string }): string | undefined {
+/** @returns the reason for a known difference, or undefined if the responses should match */
+export function explain(line: string, context: { configuration: string; version: string }): string | undefined {
   return DIFFERENCES.find(
     ({ lines, configuration, version }) =>
       lines.test(line) &&
-      (configuration ?? asked.configuration) === asked.configuration &&
-      (version ?? asked.version) === asked.version,
+      (configuration ?? context.configuration) === context.configuration &&
+      (version ?? context.version) === context.version,
   )?.why
 }

@@ -1,9 +1,9 @@
 /**
- * The table of DNS questions that our answers and the real Consul's are compared by, and how two answers are compared.
- * Used by the golden test beside this file, and by the side-by-side run (test/interop/dns/compare.ts). Not part of the agent.
+ * The table of DNS queries used to compare our responses with Consul's, and the comparison itself. Used by the golden
+ * test next to this file and by test/interop/dns/compare.ts.
  *
- * A question is a line: `name TYPE`, then any of `tcp`, `edns=SIZE`, `ecs=ADDRESS/BITS`, `class=N`, and `random` where
- * chance decides which records are told; or `raw` and the packet's bytes in hexadecimal.
+ * Each query is a line: `name TYPE`, followed by any of `tcp`, `edns=SIZE`, `ecs=ADDRESS/BITS`, `class=N`, and `random`
+ * if the returned records are a random subset; or `raw` followed by the packet in hex.
  */
 import { readFileSync } from 'node:fs'
 import { formatIp, parseIp } from '../core/dns/ip.ts'
@@ -19,12 +19,12 @@ export interface TableQuestion {
   random: boolean
 }
 
-/** `PUT /v1/catalog/register` bodies that make the catalog which the questions are about. */
+/** The `PUT /v1/catalog/register` bodies of the catalog that the queries run against. */
 export function readCatalog(): Record<string, unknown>[] {
   return JSON.parse(readFileSync(new URL('catalog.json', DNS_TESTDATA), 'utf8'))
 }
 
-/** @param newer the names that Consul 1.8.7 does not know */
+/** @param newer read the queries for names that Consul 1.8.7 does not support */
 export function readQuestions(newer = false): TableQuestion[] {
   const file = newer ? 'questions-newer.txt' : 'questions.txt'
   const lines = readFileSync(new URL(file, DNS_TESTDATA), 'utf8').split('\n')
@@ -37,7 +37,7 @@ export function parseQuestion(line: string): TableQuestion {
   if (line.startsWith('raw ')) {
     return { line, bytes: Buffer.from(line.slice(4), 'hex'), network: 'udp', random: false }
   }
-  // A name may hold an escaped space.
+  // A name may contain an escaped space.
   const words = line.match(/(?:\\.|[^ \\])+/g) ?? []
   const [name, type, ...rest] = words
   const option = (key: string) => rest.find((word) => word.startsWith(`${key}=`))?.slice(key.length + 1)
@@ -70,8 +70,8 @@ function ednsOf(udpSize: number, subnet: string | undefined): Edns {
 }
 
 /**
- * An answer as text that is equal for equal answers: order within a section and the serial number count for nothing,
- * and of random answers only how many records there are of which sort.
+ * Describes a response in a canonical form that ignores record order and the SOA serial. For random responses, only the
+ * number of records of each type and TTL is included.
  */
 export function describeAnswer(bytes: Uint8Array | undefined, random: boolean): string[] {
   if (bytes === undefined) return ['no answer']
@@ -88,18 +88,19 @@ export function describeAnswer(bytes: Uint8Array | undefined, random: boolean): 
   for (const { name, type, class: qclass } of message.questions) lines.push(`question ${name} ${type} ${qclass}`)
   for (const section of ['answers', 'authority', 'additional'] as const) {
     const records = message[section].map(describeRecord).sort()
-    if (random) lines.push(...countSorts(section, message[section]))
+    if (random) lines.push(...countByType(section, message[section]))
     else lines.push(...records.map((record) => `${section} ${record}`))
   }
   if (edns !== undefined) {
     const { subnet } = edns
-    const said = subnet === undefined ? '' : ` subnet ${Object.values({ ...subnet, address: [...subnet.address] })}`
-    lines.push(`edns ${edns.udpSize}${said}`)
+    const subnetText =
+      subnet === undefined ? '' : ` subnet ${Object.values({ ...subnet, address: [...subnet.address] })}`
+    lines.push(`edns ${edns.udpSize}${subnetText}`)
   }
   return lines
 }
 
-function countSorts(section: string, records: Resource[]): string[] {
+function countByType(section: string, records: Resource[]): string[] {
   const counts = new Map<string, number>()
   for (const { type, ttl } of records) counts.set(`${type} ${ttl}`, (counts.get(`${type} ${ttl}`) ?? 0) + 1)
   return [...counts].map(([sort, count]) => `${section} ${count} of ${sort}`).sort()

@@ -1,6 +1,6 @@
 /**
- * Our answers against those that the real Consul 1.16.4 gave to the same questions about the same catalog. Where ours are
- * others, dns-differences.testing.ts says why.
+ * Compares our responses with those recorded from Consul for the same queries and catalog. dns-differences.testing.ts
+ * explains each difference.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ import { fakeBackend, fakeCatalog } from './dns-catalog.testing.ts'
 import { DIFFERENCES, explain, withoutBetter } from './dns-differences.testing.ts'
 import { DNS_TESTDATA, describeAnswer, readCatalog, readQuestions } from './dns-questions.testing.ts'
 
-/** The agent that was asked registered itself. */
+/** The recorded agent's own registration. */
 const agentOf = (meta: Record<string, string>) => ({
   Node: 'x',
   Address: '127.0.0.1',
@@ -48,20 +48,20 @@ const CONFIGURATIONS: Record<string, Partial<Zone>> = {
     nodeMetaTxt: false,
     soa: { refresh: 1, retry: 2, expire: 3, minimum: 4 },
   },
-  // The alternative domain lies within the domain.
+  // The alternative domain is a subdomain of the domain.
   uncompressed: { altDomain: 'sub.consul.', compress: false, enableTruncate: true, udpAnswerLimit: 20 },
-  // None of them answers.
+  // None of the recursors responds.
   recursors: { hasRecursors: true, enableTruncate: true, udpAnswerLimit: 0 },
-  // The default once more, asked for names that are new since 1.8.7.
+  // The default configuration, with names added after 1.8.7.
   newer: {},
 }
 
-/** The records that decide what else there is: where a limit cut them off, chance decided which are left. */
+/** Number of answers. If it equals a limit, the records that remain were chosen at random. */
 function countAnswers(bytes: Uint8Array | undefined): number {
   return bytes === undefined ? 0 : (decodeHeader(bytes)?.counts.answers ?? 0)
 }
 
-/** Byte for byte where neither order nor serial can differ, else of the same length: names are compressed alike. */
+/** Compares bytes if order and serial cannot differ, and otherwise the length, which shows equal compression. */
 function assertSameBytes(ours: Uint8Array | undefined, theirs: Uint8Array | undefined, line: string): void {
   assert.equal(ours?.length, theirs?.length, `length of ${line}`)
   if (ours === undefined || theirs === undefined) return
@@ -71,7 +71,7 @@ function assertSameBytes(ours: Uint8Array | undefined, theirs: Uint8Array | unde
   assert.deepEqual(Buffer.from(ours), Buffer.from(theirs), line)
 }
 
-suite("dns answers are the real Consul's", () => {
+suite("DNS responses match Consul's", () => {
   const explained = new Set<string>()
   for (const [version, agent] of Object.entries(AGENTS)) {
     for (const [name, settings] of Object.entries(CONFIGURATIONS)) {
@@ -99,16 +99,16 @@ suite("dns answers are the real Consul's", () => {
           }
           const comparable = withoutBetter(ours, expected)
           if (comparable.join() === expected.join()) continue
-          const why = explain(line, { configuration: name, version })
-          if (why === undefined) different.push({ line, ours: comparable, expected })
-          else explained.add(why)
+          const reason = explain(line, { configuration: name, version })
+          if (reason === undefined) different.push({ line, ours: comparable, expected })
+          else explained.add(reason)
         }
         assert.deepEqual(different, [])
       })
     }
   }
 
-  test('but for differences that are there, each with its reason', () => {
-    assert.deepEqual([...explained].sort(), DIFFERENCES.map(({ why }) => why).sort())
+  test('every documented difference still occurs', () => {
+    assert.deepEqual([...explained].sort(), DIFFERENCES.map(({ why: reason }) => reason).sort())
   })
 })

@@ -1,4 +1,4 @@
-/** The door itself: what the header decides, failures inside, recursors, and any bytes at all. */
+/** The DNS handler: header validation, internal errors, recursors, and arbitrary input. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -29,12 +29,12 @@ function question(name: string, type: number = TYPE.A, more: Partial<Message> = 
   })
 }
 
-function atOnce(reply: DnsReply): Message {
+function syncResponse(reply: DnsReply): Message {
   assert.ok(reply instanceof Uint8Array, 'answered at once')
   return decodeMessage(reply)
 }
 
-async function inTime(reply: DnsReply): Promise<Message> {
+async function asyncResponse(reply: DnsReply): Promise<Message> {
   const bytes = await reply
   assert.ok(bytes !== undefined)
   return decodeMessage(bytes)
@@ -42,12 +42,12 @@ async function inTime(reply: DnsReply): Promise<Message> {
 
 const options = (more: Partial<DnsOptions> = {}): DnsOptions => ({ zone: DEFAULT_ZONE, ...more })
 
-suite('the dns door', () => {
-  test('with replies at hand it answers at once, else in time, the same', async () => {
+suite('DNS handler', () => {
+  test('responds synchronously with peek and asynchronously with call, with the same result', async () => {
     const here = fakeBackend(CATALOG, 'peek')
     const there = fakeBackend(CATALOG, 'call')
     const bytes = question('web.service.consul.', TYPE.SRV)
-    const reply = atOnce(makeDns(here, options()).udp(bytes))
+    const reply = syncResponse(makeDns(here, options()).udp(bytes))
     assert.deepEqual(reply.answers, [
       {
         type: 'SRV',
@@ -61,11 +61,11 @@ suite('the dns door', () => {
     ])
     const pending = makeDns(there, options()).udp(bytes)
     assert.ok(pending instanceof Promise)
-    assert.deepEqual(await inTime(pending), reply)
+    assert.deepEqual(await asyncResponse(pending), reply)
     assert.deepEqual([here.asked, there.asked], [['Health.ServiceNodes'], ['Health.ServiceNodes']])
   })
 
-  test('operating failures, defects and unwritable answers are SERVFAIL', async () => {
+  test('RPC errors, bugs and unencodable answers are SERVFAIL', async () => {
     for (const style of ['peek', 'call'] as const) {
       for (const error of [new ConsulError('no-leader'), new TypeError('a defect')]) {
         const backend = fakeBackend(CATALOG, style)
@@ -74,7 +74,7 @@ suite('the dns door', () => {
         }
         backend.peek = style === 'peek' ? failing : () => undefined
         backend.call = async () => failing()
-        const reply = await inTime(makeDns(backend, options()).udp(question('web.service.consul.')))
+        const reply = await asyncResponse(makeDns(backend, options()).udp(question('web.service.consul.')))
         assert.equal(rcodeOf(reply.flags), RCODE.serverFailure)
         assert.equal(reply.id, 7)
         assert.equal(reply.questions[0]?.name, 'web.service.consul.')
@@ -82,12 +82,12 @@ suite('the dns door', () => {
     }
     const edns = { udpSize: 4096 }
     const unwritable = question('unwritable.service.consul.', TYPE.SRV, { edns })
-    const reply = atOnce(makeDns(fakeBackend(CATALOG), options()).tcp(unwritable))
+    const reply = syncResponse(makeDns(fakeBackend(CATALOG), options()).tcp(unwritable))
     assert.equal(rcodeOf(reply.flags), RCODE.serverFailure)
     assert.deepEqual(reply.edns, edns)
   })
 
-  test('of questions that wait there is a bound, and those beyond it are SERVFAIL at once', async () => {
+  test('limits pending queries, and fails the excess with SERVFAIL', async () => {
     const backend = fakeBackend(CATALOG, 'call')
     const { call } = backend
     let release = () => {}
@@ -101,18 +101,18 @@ suite('the dns door', () => {
     const dns = makeDns(backend, options())
     const bytes = question('web.service.consul.')
     const waiting = Array.from({ length: WAITING_MAX }, () => dns.udp(bytes))
-    assert.equal(rcodeOf(atOnce(dns.udp(bytes)).flags), RCODE.serverFailure)
+    assert.equal(rcodeOf(syncResponse(dns.udp(bytes)).flags), RCODE.serverFailure)
     release()
-    for (const reply of await Promise.all(waiting.map(inTime))) assert.equal(reply.answers.length, 1)
-    assert.equal((await inTime(dns.udp(bytes))).answers.length, 1)
+    for (const reply of await Promise.all(waiting.map(asyncResponse))) assert.equal(reply.answers.length, 1)
+    assert.equal((await asyncResponse(dns.udp(bytes))).answers.length, 1)
   })
 
   test('the serial number is the time in seconds', () => {
-    const [soa] = atOnce(makeDns(fakeBackend(CATALOG), options()).udp(question('consul.', TYPE.SOA))).answers
+    const [soa] = syncResponse(makeDns(fakeBackend(CATALOG), options()).udp(question('consul.', TYPE.SOA))).answers
     assert.ok(soa?.type === 'SOA' && soa.serial === 1_600_000_000)
   })
 
-  test('what is outside goes to the recursors as it came, and their answer comes back as it is', async () => {
+  test('forwards external queries and their responses unchanged', async () => {
     const forwarded: [Uint8Array, string][] = []
     const forward = async (bytes: Uint8Array, network: string) => {
       forwarded.push([bytes, network])
@@ -125,33 +125,33 @@ suite('the dns door', () => {
     assert.deepEqual(await dns.tcp(question('9.9.9.9.in-addr.arpa.', TYPE.PTR)), Uint8Array.of(1, 2, 3))
     assert.deepEqual(forwarded[0], [bytes, 'udp'])
     assert.equal(forwarded[1]?.[1], 'tcp')
-    atOnce(dns.udp(question('nope.node.consul.')))
+    syncResponse(dns.udp(question('nope.node.consul.')))
     assert.equal(forwarded.length, 2)
   })
 
-  test('what a recursor says beyond what the asker can take is cut by UDP, and whole by TCP', async () => {
+  test('truncates an oversized recursor response over UDP but not over TCP', async () => {
     const answers = Array.from({ length: 60 }, (_, address) => ({ type: 'A' as const, name: 'a.', ttl: 1, address }))
     const forward = async (bytes: Uint8Array) =>
       encodeMessage({ ...decodeMessage(bytes), flags: FLAG.response, answers })
     const dns = makeDns(fakeBackend(CATALOG), { zone: { ...DEFAULT_ZONE, hasRecursors: true }, forward })
-    const told = ({ id, flags, answers }: Message) => [id, (flags & FLAG.truncated) !== 0, answers.length]
+    const summarize = ({ id, flags, answers }: Message) => [id, (flags & FLAG.truncated) !== 0, answers.length]
     const [plain, large] = [question('a.'), question('a.', TYPE.A, { edns: { udpSize: 1232 } })]
-    assert.deepEqual(told(await inTime(dns.udp(plain))), [7, true, 0])
-    assert.deepEqual(told(await inTime(dns.udp(large))), [7, false, 60])
-    assert.deepEqual(told(await inTime(dns.tcp(plain))), [7, false, 60])
+    assert.deepEqual(summarize(await asyncResponse(dns.udp(plain))), [7, true, 0])
+    assert.deepEqual(summarize(await asyncResponse(dns.udp(large))), [7, false, 60])
+    assert.deepEqual(summarize(await asyncResponse(dns.tcp(plain))), [7, false, 60])
   })
 
-  test('when no recursor answers, the answer is SERVFAIL', async () => {
+  test('responds with SERVFAIL if no recursor responds', async () => {
     const zone = { ...DEFAULT_ZONE, hasRecursors: true }
     const silent = async () => undefined
     const broken = async () => {
       throw new Error('unreachable')
     }
     for (const forward of [undefined, silent, broken]) {
-      const reply = await inTime(makeDns(fakeBackend(CATALOG), { zone, forward }).udp(question('example.com.')))
+      const reply = await asyncResponse(makeDns(fakeBackend(CATALOG), { zone, forward }).udp(question('example.com.')))
       assert.equal(rcodeOf(reply.flags), RCODE.serverFailure)
       assert.ok((reply.flags & FLAG.recursionAvailable) !== 0)
-      const named = await inTime(
+      const named = await asyncResponse(
         makeDns(fakeBackend(CATALOG), { zone, forward }).udp(question('named.service.consul.')),
       )
       assert.deepEqual(
@@ -161,24 +161,26 @@ suite('the dns door', () => {
     }
   })
 
-  test('an alias that leads outside is completed by a recursor', async () => {
+  test('resolves an external CNAME target through a recursor', async () => {
     const forward = async (bytes: Uint8Array) => {
-      const asked = decodeMessage(bytes)
-      assert.deepEqual(asked.questions, [{ name: 'db.example.com.', type: TYPE.A, class: 1 }])
+      const query = decodeMessage(bytes)
+      assert.deepEqual(query.questions, [{ name: 'db.example.com.', type: TYPE.A, class: 1 }])
       const answers = [{ type: 'A' as const, name: 'db.example.com.', ttl: 60, address: 5 }]
-      return encodeMessage({ ...asked, flags: asked.flags | FLAG.response, answers })
+      return encodeMessage({ ...query, flags: query.flags | FLAG.response, answers })
     }
     const zone = { ...DEFAULT_ZONE, hasRecursors: true }
-    const reply = await inTime(makeDns(fakeBackend(CATALOG), { zone, forward }).udp(question('named.service.consul.')))
+    const reply = await asyncResponse(
+      makeDns(fakeBackend(CATALOG), { zone, forward }).udp(question('named.service.consul.')),
+    )
     assert.deepEqual(reply.answers, [
       { type: 'CNAME', name: 'named.service.consul.', ttl: 0, target: 'db.example.com.' },
       { type: 'A', name: 'db.example.com.', ttl: 0, address: 5 },
     ])
   })
 
-  test('any bytes are answered by a message that can be read, or not at all', async () => {
+  test('arbitrary bytes get a valid response or none', async () => {
     const catalog = fakeCatalog(readCatalog())
-    const doors = [makeDns(fakeBackend(catalog), options()), makeDns(fakeBackend(catalog, 'call'), options())]
+    const handlers = [makeDns(fakeBackend(catalog), options()), makeDns(fakeBackend(catalog, 'call'), options())]
     const questions = readQuestions()
     const mutated = fc
       .tuple(fc.nat(), fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 4 }), fc.nat())
@@ -189,7 +191,7 @@ suite('the dns door', () => {
       })
     await fc.assert(
       fc.asyncProperty(fc.oneof(fc.uint8Array({ maxLength: 64 }), mutated), fc.boolean(), async (bytes, tcp) => {
-        for (const dns of doors) {
+        for (const dns of handlers) {
           const reply = await (tcp ? dns.tcp(bytes) : dns.udp(bytes))
           if (reply === undefined) continue
           const read = decodeMessage(reply)
@@ -201,7 +203,7 @@ suite('the dns door', () => {
     )
   })
 
-  test('an answer to us is not answered, so two doors never talk to each other', () => {
+  test('ignores responses, so two servers cannot loop', () => {
     const dns = makeDns(fakeBackend(CATALOG), options())
     const reply = dns.udp(question('web.service.consul.'))
     assert.ok(reply instanceof Uint8Array)

@@ -1,7 +1,7 @@
 /**
- * The DNS door: bytes of a question in, bytes of the answer out. Decides what the header alone decides (what is no
- * question of ours to answer, what is malformed), runs the resolver with the agent's replies, and never fails: whatever
- * goes wrong inside is SERVFAIL outside. With replies at hand (`peek`) the answer comes at once, without a promise.
+ * The DNS handler: takes the bytes of a query and returns the bytes of the response. It rejects unsupported and
+ * malformed messages, runs the resolver against the agent's backend, and turns any internal error into SERVFAIL. If
+ * `peek` can serve all reads, it responds synchronously.
  */
 
 import type { Limit, ReportLimit } from '../base/limits.ts'
@@ -26,21 +26,23 @@ import { type Counts, DnsError, decodeHeader, decodeMessage, encodeMessage, meas
 import type { Backend, CachedMethod } from './backend.ts'
 
 export type Network = 'udp' | 'tcp'
-/** undefined: no answer at all, for what is not a question. */
+/** Undefined means no response, for messages that are not queries. */
 export type DnsReply = Uint8Array | undefined | Promise<Uint8Array | undefined>
 
 export interface Dns {
-  /** @param asker IP address of whoever asks, as text */
-  udp(message: Uint8Array, asker?: string): DnsReply
-  tcp(message: Uint8Array, asker?: string): DnsReply
+  /** @param clientIp the client's IP address */
+  udp(message: Uint8Array, clientIp?: string): DnsReply
+  tcp(message: Uint8Array, clientIp?: string): DnsReply
 }
 
 export interface DnsOptions {
-  /** Looked at with each question: another may be put in its place. */
+  /** Read on every query, so it can be replaced on reload. */
   zone: Zone
-  /** What is not at hand is asked of the agent's cache, and may be so many nanoseconds old; absent: of the servers. */
+  /**
+   * If set, reads that `peek` cannot serve go through the agent cache with this maximum age; otherwise to the servers.
+   */
   cache?: { MaxAge: Nanos } | undefined
-  /** Asks the recursors: their answer, or undefined when none has one. Without it they are all taken to be down. */
+  /** Forwards a query to the recursors; resolves to undefined if all fail. If absent, they are treated as down. */
   forward?: (message: Uint8Array, network: Network) => Promise<Uint8Array | undefined>
   reportLimit?: ReportLimit
 }
@@ -48,101 +50,107 @@ export interface DnsOptions {
 type Resolution = Generator<Ask, Answer, Answered>
 
 const OPCODE_QUERY = 0
-/** Answered like a query, as Consul does. */
+/** Handled like a query, as Consul does. */
 const OPCODE_NOTIFY = 4
 const OPCODE_MASK = 0x7800
 const TYPE_PTR = 12
-/** Of the flags in a message that is refused by its header, all stay but these. */
+/** Flags that are cleared when a message is rejected because of its header; the rest are echoed. */
 const CLEARED_ON_REFUSAL = FLAG.authoritative | FLAG.zero | 0xf
 
 /**
- * Questions that wait for the cluster at one time; more are SERVFAIL at once. While there is no leader each waits for
- * seconds, and UDP has no other limit: some kilobytes each must not become gigabytes.
+ * Maximum queries waiting for the servers; further ones get SERVFAIL. Without a leader each waits for seconds and holds
+ * some kilobytes, and UDP has no backpressure.
  */
 export const WAITING_MAX = 4096
 const WAITING: Limit = {
   name: 'dns_max_pending',
   message: 'failed DNS query: too many wait for the servers; check that the cluster has a leader',
 }
-/** From here on a reply counts as stale, in nanoseconds: five seconds without a word of the leader. */
+/** A reply counts as stale after five seconds without leader contact. */
 const STALE_NANOS_MIN = 5_000 * NANOS_PER_MS
 
-/** Counts beyond these are no honest question. Source: miekg/dns, its default acceptance. */
+/** Whether the section counts are acceptable for a query. Source: the default accept function of miekg/dns. */
 function plausible(counts: Counts): boolean {
   return counts.questions === 1 && counts.answers <= 1 && counts.authority <= 1 && counts.additional <= 2
 }
 
 export function makeDns(backend: Backend, options: DnsOptions): Dns {
-  const around = { random: backend.random, measure: measureMessage, unixTime: 0 }
+  const env = { random: backend.random, measure: measureMessage, unixTime: 0 }
   let waiting = 0
   const names = backend.measured.sample('dns.domain_query', { node: backend.self.nodeName })
   const staleReplies = backend.measured.counter('dns.stale_queries')
   const addresses = backend.measured.sample('dns.ptr_query', { node: backend.self.nodeName })
 
-  function handle(bytes: Uint8Array, network: Network, asker: string): DnsReply {
+  function handle(bytes: Uint8Array, network: Network, clientIp: string): DnsReply {
     const header = decodeHeader(bytes)
     if (header === undefined || (header.flags & FLAG.response) !== 0) return undefined
     const { id, flags } = header
     const opcode = opcodeOf(flags)
     if (opcode !== OPCODE_QUERY && opcode !== OPCODE_NOTIFY) {
-      return refusal(id, flags & ~CLEARED_ON_REFUSAL, RCODE.notImplemented, [])
+      return errorResponse(id, flags & ~CLEARED_ON_REFUSAL, RCODE.notImplemented, [])
     }
     const formatError = flags & ~CLEARED_ON_REFUSAL & ~OPCODE_MASK
-    if (!plausible(header.counts)) return refusal(id, formatError, RCODE.formatError, [])
-    let asked: Message
+    if (!plausible(header.counts)) return errorResponse(id, formatError, RCODE.formatError, [])
+    let request: Message
     try {
-      asked = decodeMessage(bytes)
+      request = decodeMessage(bytes)
     } catch (error) {
       if (!(error instanceof DnsError)) throw error
-      return refusal(id, formatError, RCODE.formatError, error.partial?.questions ?? [])
+      return errorResponse(id, formatError, RCODE.formatError, error.partial?.questions ?? [])
     }
-    if (asked.questions.length === 0) return refusal(id, replyFlags(flags), RCODE.refused, [])
-    return answer(asked, bytes, network, asker)
+    if (request.questions.length === 0) return errorResponse(id, replyFlags(flags), RCODE.refused, [])
+    return answer(request, bytes, network, clientIp)
   }
 
-  function answer(asked: Message, bytes: Uint8Array, network: Network, asker: string): DnsReply {
-    const { edns } = asked
+  function answer(request: Message, bytes: Uint8Array, network: Network, clientIp: string): DnsReply {
+    const { edns } = request
     const udpSize = Math.max(UDP_SIZE_DEFAULT, edns?.udpSize ?? 0)
-    const query: Query = { question: asked.questions[0]!, network, udpSize, ednsBytes: ednsBytes(edns), asker }
+    const query: Query = {
+      question: request.questions[0]!,
+      network,
+      udpSize,
+      ednsBytes: ednsBytes(edns),
+      asker: clientIp,
+    }
     if (edns?.subnet !== undefined) query.subnet = edns.subnet.address
-    around.unixTime = Math.floor(backend.date() / 1000)
-    const began = backend.now()
+    env.unixTime = Math.floor(backend.date() / 1000)
+    const startedAt = backend.now()
     const meter = query.question.type === TYPE_PTR ? addresses : names
-    const resolution = resolve(query, options.zone, around)
+    const resolution = resolve(query, options.zone, env)
     try {
       const found = run(resolution)
       if (found instanceof Promise) {
         return found.then(
           (later) => {
-            meter.add(backend.now() - began)
-            return finish(asked, later, bytes, network)
+            meter.add(backend.now() - startedAt)
+            return finish(request, later, bytes, network)
           },
-          (error: unknown) => internalError(asked, error),
+          (error: unknown) => internalError(request, error),
         )
       }
-      meter.add(backend.now() - began)
-      return finish(asked, found, bytes, network)
+      meter.add(backend.now() - startedAt)
+      return finish(request, found, bytes, network)
     } catch (error) {
-      return internalError(asked, error)
+      return internalError(request, error)
     }
   }
 
-  /** The resolver's answer: at once when every reply is at hand. */
+  /** Runs the resolver, synchronously as long as `peek` has every reply. */
   function run(resolution: Resolution): Answer | Promise<Answer> {
     let step = resolution.next()
     while (step.done !== true) {
-      const ask = step.value
+      const rpc = step.value
       let reply: Answered | undefined
       try {
-        reply = ask.method === 'Recurse' ? undefined : backend.peek(ask.method, ask.args)
+        reply = rpc.method === 'Recurse' ? undefined : backend.peek(rpc.method, rpc.args)
       } catch (error) {
         step = resolution.throw(error)
         continue
       }
       if (reply !== undefined) {
-        countStale(ask, reply)
+        countStale(rpc, reply)
         step = resolution.next(reply)
-      } else if (waiting < WAITING_MAX) return runLater(resolution, ask)
+      } else if (waiting < WAITING_MAX) return runLater(resolution, rpc)
       else {
         options.reportLimit?.(WAITING, { max: WAITING_MAX })
         step = resolution.throw(new ConsulError('rate-limited'))
@@ -151,9 +159,9 @@ export function makeDns(backend: Backend, options: DnsOptions): Dns {
     return step.value
   }
 
-  /** A server answered that has long not heard from the leader, and that was good enough. */
-  function countStale(ask: Ask, reply: Answered): void {
-    if (ask.method === 'Recurse' || typeof reply === 'string' || !('LastContact' in reply)) return
+  /** Counts replies that were stale but within `max_stale`. */
+  function countStale(rpc: Ask, reply: Answered): void {
+    if (rpc.method === 'Recurse' || typeof reply === 'string' || !('LastContact' in reply)) return
     const { LastContact } = reply
     if (LastContact > STALE_NANOS_MIN && LastContact <= options.zone.maxStaleMs * NANOS_PER_MS) staleReplies.add(1)
   }
@@ -161,47 +169,47 @@ export function makeDns(backend: Backend, options: DnsOptions): Dns {
   async function runLater(resolution: Resolution, first: Ask): Promise<Answer> {
     waiting += 1
     try {
-      return await askInTurn(resolution, first)
+      return await runAsync(resolution, first)
     } finally {
       waiting -= 1
     }
   }
 
-  async function askInTurn(resolution: Resolution, first: Ask): Promise<Answer> {
-    let ask = first
+  async function runAsync(resolution: Resolution, first: Ask): Promise<Answer> {
+    let rpc = first
     for (;;) {
       let reply: Answered | undefined
       let failure: unknown
       try {
-        reply = await fetchReply(ask)
-        countStale(ask, reply)
+        reply = await fetchReply(rpc)
+        countStale(rpc, reply)
       } catch (error) {
         failure = error
       }
       const step = reply === undefined ? resolution.throw(failure) : resolution.next(reply)
       if (step.done === true) return step.value
-      ask = step.value
+      rpc = step.value
     }
   }
 
-  async function fetchReply(ask: Ask): Promise<Answered> {
-    if (ask.method === 'Recurse') return recurse(ask.question, ask.otherwise)
+  async function fetchReply(rpc: Ask): Promise<Answered> {
+    if (rpc.method === 'Recurse') return recurse(rpc.question, rpc.otherwise)
     const { cache, zone } = options
-    // An answer that was too old is asked for anew: then the cache would give the same again.
-    const anew = zone.allowStale && ask.args.AllowStale !== true
-    if (cache === undefined || anew || !isCached(ask)) return backend.call(ask.method, ask.args)
-    return (await backend.cached(ask.method, { ...ask.args, ...cache })).reply
+    // Bypass the cache when retrying a result that was too stale, since it would return the same one.
+    const isRetry = zone.allowStale && rpc.args.AllowStale !== true
+    if (cache === undefined || isRetry || !isCached(rpc)) return backend.call(rpc.method, rpc.args)
+    return (await backend.cached(rpc.method, { ...rpc.args, ...cache })).reply
   }
 
   async function recurse(question: Question, otherwise: number | undefined): Promise<Resource[]> {
-    const found = await askOutside(question)
+    const found = await queryRecursors(question)
     if (found === undefined) return []
     if (otherwise === undefined || found.some((record) => typeNumber(record) === question.type)) return found
-    return (await askOutside({ ...question, type: otherwise })) ?? []
+    return (await queryRecursors({ ...question, type: otherwise })) ?? []
   }
 
-  /** undefined when no recursor answers, or there is no such name. */
-  async function askOutside(question: Question): Promise<Resource[] | undefined> {
+  /** Returns undefined if no recursor responds or the name does not exist. */
+  async function queryRecursors(question: Question): Promise<Resource[] | undefined> {
     const id = backend.random.int(0x10000)
     const flags = FLAG.recursionDesired
     const bytes = encodeMessage({ id, flags, questions: [question], answers: [], authority: [], additional: [] })
@@ -211,28 +219,28 @@ export function makeDns(backend: Backend, options: DnsOptions): Dns {
       const found = decodeMessage(reply)
       if (rcodeOf(found.flags) !== RCODE.success) return undefined
       if ((found.flags & FLAG.truncated) === 0) return found.answers
-      const whole = await options.forward?.(bytes, 'tcp')
-      return whole === undefined ? found.answers : decodeMessage(whole).answers
+      const full = await options.forward?.(bytes, 'tcp')
+      return full === undefined ? found.answers : decodeMessage(full).answers
     } catch (error) {
       backend.log.error('cname recurse failed for name', { name: question.name, error: String(error) })
       return undefined
     }
   }
 
-  function finish(asked: Message, found: Answer, bytes: Uint8Array, network: Network): DnsReply {
-    if (!found.forward || options.forward === undefined) return reply(asked, found)
+  function finish(request: Message, found: Answer, bytes: Uint8Array, network: Network): DnsReply {
+    if (!found.forward || options.forward === undefined) return reply(request, found)
     return options.forward(bytes, network).then(
-      (forwarded) => (forwarded === undefined ? reply(asked, found) : passedOn(forwarded, asked, network)),
+      (forwarded) => (forwarded === undefined ? reply(request, found) : fitForwarded(forwarded, request, network)),
       (error: unknown) => {
         backend.log.error('recurse failed', { error: String(error) })
-        return reply(asked, found)
+        return reply(request, found)
       },
     )
   }
 
-  /** Some recursors send more than the asker can take, who must then ask again by TCP. */
-  function passedOn(forwarded: Uint8Array, asked: Message, network: Network): Uint8Array {
-    const { questions, edns } = asked
+  /** Truncates a recursor's response if it exceeds the client's UDP size, so that the client retries over TCP. */
+  function fitForwarded(forwarded: Uint8Array, request: Message, network: Network): Uint8Array {
+    const { questions, edns } = request
     const size = Math.max(UDP_SIZE_DEFAULT, edns?.udpSize ?? 0)
     const header = decodeHeader(forwarded)
     if (network === 'tcp' || forwarded.length <= size || header === undefined) return forwarded
@@ -241,68 +249,75 @@ export function makeDns(backend: Backend, options: DnsOptions): Dns {
     return encodeMessage(edns === undefined ? cut : { ...cut, edns: replyEdns(edns) })
   }
 
-  function reply(asked: Message, found: Answer): Uint8Array {
+  function reply(request: Message, found: Answer): Uint8Array {
     const message: Message = {
-      id: asked.id,
-      flags: replyFlags(asked.flags) | found.flags,
-      questions: asked.questions,
+      id: request.id,
+      flags: replyFlags(request.flags) | found.flags,
+      questions: request.questions,
       answers: found.answers,
       authority: found.authority,
       additional: found.additional,
     }
     const local = found.local && rcodeOf(found.flags) === RCODE.success
-    if (found.edns && asked.edns !== undefined) message.edns = replyEdns(asked.edns, local)
+    if (found.edns && request.edns !== undefined) message.edns = replyEdns(request.edns, local)
     try {
       return encodeMessage(message, options.zone.compress)
     } catch (error) {
-      return internalError(asked, error)
+      return internalError(request, error)
     }
   }
 
-  function internalError(asked: Message, error: unknown): Uint8Array {
-    const [question] = asked.questions
-    backend.log.error('question not answered', { name: question?.name, type: question?.type, error: String(error) })
+  function internalError(request: Message, error: unknown): Uint8Array {
+    const [question] = request.questions
+    backend.log.error('failed to answer DNS query', {
+      name: question?.name,
+      type: question?.type,
+      error: String(error),
+    })
     const message: Message = {
-      id: asked.id,
-      flags: replyFlags(asked.flags) | FLAG.authoritative | RCODE.serverFailure,
-      questions: asked.questions,
+      id: request.id,
+      flags: replyFlags(request.flags) | FLAG.authoritative | RCODE.serverFailure,
+      questions: request.questions,
       answers: [],
       authority: [],
       additional: [],
     }
-    if (asked.edns !== undefined) message.edns = replyEdns(asked.edns)
+    if (request.edns !== undefined) message.edns = replyEdns(request.edns)
     return encodeMessage(message, options.zone.compress)
   }
 
   return {
-    udp: (message, asker = '') => handle(message, 'udp', asker),
-    tcp: (message, asker = '') => handle(message, 'tcp', asker),
+    udp: (message, clientIp = '') => handle(message, 'udp', clientIp),
+    tcp: (message, clientIp = '') => handle(message, 'tcp', clientIp),
   }
 }
 
-type CachedAsk = Extract<Ask, { method: CachedMethod }>
+type CachedRequest = Extract<Ask, { method: CachedMethod }>
 
-/** Reverse names are not looked up in the cache. */
-function isCached(ask: Ask): ask is CachedAsk {
-  const { method } = ask
+/** Reverse lookups do not use the cache. */
+function isCached(rpc: Ask): rpc is CachedRequest {
+  const { method } = rpc
   return method === 'Health.ServiceNodes' || method === 'Catalog.NodeServices' || method === 'PreparedQuery.Execute'
 }
 
-/** A query's wishes are repeated, as is any opcode. */
-function replyFlags(asked: number): number {
-  const wishes = opcodeOf(asked) === OPCODE_QUERY ? FLAG.recursionDesired | FLAG.checkingDisabled : 0
-  return FLAG.response | (asked & (OPCODE_MASK | wishes))
+/** Echoes the opcode, and for queries the RD and CD flags. */
+function replyFlags(requestFlags: number): number {
+  const echoed = opcodeOf(requestFlags) === OPCODE_QUERY ? FLAG.recursionDesired | FLAG.checkingDisabled : 0
+  return FLAG.response | (requestFlags & (OPCODE_MASK | echoed))
 }
 
-/** The asker's size is repeated. @param local the answer holds for the subnet that was named, not for every one */
-function replyEdns(asked: Edns, local = false): Edns {
-  const { udpSize } = asked
-  if (asked.subnet === undefined) return { udpSize }
-  const subnet: ClientSubnet = { ...asked.subnet, scopeNetmask: local ? asked.subnet.sourceNetmask : 0 }
+/**
+ * Echoes the client's UDP size and subnet.
+ * @param local the answer is valid only for the client's subnet
+ */
+function replyEdns(requestEdns: Edns, local = false): Edns {
+  const { udpSize } = requestEdns
+  if (requestEdns.subnet === undefined) return { udpSize }
+  const subnet: ClientSubnet = { ...requestEdns.subnet, scopeNetmask: local ? requestEdns.subnet.sourceNetmask : 0 }
   return { udpSize, subnet }
 }
 
-function refusal(id: number, flags: number, rcode: number, questions: Question[]): Uint8Array {
+function errorResponse(id: number, flags: number, rcode: number, questions: Question[]): Uint8Array {
   const message = { id, flags: flags | FLAG.response | rcode, questions, answers: [], authority: [], additional: [] }
   return encodeMessage(message)
 }

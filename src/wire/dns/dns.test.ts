@@ -1,4 +1,7 @@
-/** The DNS codec: what is written is read, what is broken is refused, and nothing makes it hang or throw otherwise. */
+/**
+ * The DNS codec: messages round-trip, malformed input is rejected, and no input hangs it or throws anything but
+ * DnsError.
+ */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -11,7 +14,7 @@ const fromHex = (text: string) => new Uint8Array(Buffer.from(text.replaceAll(' '
 
 const record = <T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }) => fc.record(model, { noNullPrototype: true })
 
-/** Text of a name with any bytes in its labels, as a reader would give it. */
+/** The escaped text of a label byte, as the decoder produces it. */
 const byteText = (byte: number): string => {
   const char = String.fromCharCode(byte)
   if ('.()"; @\\'.includes(char)) return `\\${char}`
@@ -67,7 +70,7 @@ const message: fc.Arbitrary<Message> = fc.record(
 )
 
 suite('dns codec', () => {
-  test('what is encoded is decoded, with and without compression, and measured right', () => {
+  test('round-trips with and without compression, and measures the exact size', () => {
     fc.assert(
       fc.property(message, fc.boolean(), (value, compress) => {
         const bytes = encodeMessage(value, compress)
@@ -79,7 +82,7 @@ suite('dns codec', () => {
     )
   })
 
-  test('a message cut anywhere is refused or read as less, never more', () => {
+  test('a truncated message is rejected or decodes to fewer records', () => {
     fc.assert(
       fc.property(message, (value) => {
         const bytes = encodeMessage(value)
@@ -97,7 +100,7 @@ suite('dns codec', () => {
     )
   })
 
-  test('random and mutated bytes end in a value or a DnsError', () => {
+  test('random and mutated bytes decode or throw DnsError', () => {
     const noise = fc.uint8Array({ maxLength: 80 })
     const mutated = fc
       .tuple(message, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 }))
@@ -115,14 +118,14 @@ suite('dns codec', () => {
           assert.ok(error instanceof DnsError)
           return
         }
-        // What could be read can be written. Pointers let a small message say much: then it may be too long.
+        // Anything decoded can be encoded again, unless expanding its pointers makes it too long.
         if (measureMessage(read, true) !== Number.POSITIVE_INFINITY) encodeMessage(read)
       }),
       { numRuns: 2000 },
     )
   })
 
-  test('names point to names: owners and targets, but the target of SRV stands in full', () => {
+  test('compresses owner and target names, except SRV targets', () => {
     const [question] = [{ name: 'web.service.consul.', type: 33, class: 1 }]
     const target = 'n1.node.dc1.consul.'
     const bytes = encodeMessage({
@@ -137,7 +140,7 @@ suite('dns codec', () => {
     assert.equal(hex(bytes), expected.replace(/\s/g, ''))
   })
 
-  test('a name is not compressed by another in a different letter case', () => {
+  test('compression is case-sensitive', () => {
     const question = { name: 'WEB.consul.', type: 1, class: 1 }
     const answers: Resource[] = [{ type: 'A', name: 'web.consul.', ttl: 0, address: 1 }]
     const read = decodeMessage(encodeMessage({ ...EMPTY, questions: [question], answers }))
@@ -145,7 +148,7 @@ suite('dns codec', () => {
     assert.equal(read.answers[0]?.name, 'web.consul.')
   })
 
-  test('names beyond the reach of a pointer are written out, and read back', () => {
+  test('names beyond the maximum pointer offset are written in full', () => {
     const answers: Resource[] = Array.from({ length: 900 }, (_, i) => {
       return { type: 'CNAME', name: `n${i}.consul.`, ttl: i, target: `t${i % 450}.example.` }
     })
@@ -155,7 +158,7 @@ suite('dns codec', () => {
     assert.deepEqual(decodeMessage(bytes), value)
   })
 
-  test('the first name may itself be beyond the reach of a pointer', () => {
+  test('the first name may be beyond the maximum pointer offset', () => {
     const texts = Array.from({ length: 70 }, () => 'x'.repeat(255))
     const answers: Resource[] = [{ type: 'TXT', name: '.', ttl: 0, texts }]
     for (let i = 0; i < 2; i++) answers.push({ type: 'A', name: 'late.', ttl: 0, address: i })
@@ -163,7 +166,7 @@ suite('dns codec', () => {
     assert.deepEqual(decodeMessage(encodeMessage(value)), value)
   })
 
-  const refused: Record<string, string> = {
+  const malformed: Record<string, string> = {
     'a pointer to itself': 'c00c 0001 0001',
     'a pointer forwards': 'c010 0001 0001 00',
     'a pointer into its own labels': '0161 c00c 0001 0001',
@@ -174,21 +177,21 @@ suite('dns codec', () => {
     'half a pointer': '0161 c0',
     'a name of 256 bytes': `${`3f${'61'.repeat(63)}`.repeat(3)}3e${'61'.repeat(62)} 00 0001 0001`,
   }
-  for (const [what, question] of Object.entries(refused)) {
-    test(`refused: ${what}`, () => {
+  for (const [what, question] of Object.entries(malformed)) {
+    test(`rejects ${what}`, () => {
       assert.throws(() => decodeMessage(fromHex(`0001 0000 0001 0000 0000 0000 ${question}`)), DnsError)
     })
   }
 
-  test('names and labels as long as they may be are read', () => {
+  test('accepts names and labels of maximum length', () => {
     const longest = `${`3f${'61'.repeat(63)}`.repeat(3)}3d${'61'.repeat(61)} 00`
     const read = decodeMessage(fromHex(`0001 0000 0001 0000 0000 0000 ${longest} 0001 0001`))
     assert.equal(read.questions[0]?.name.length, 254)
     assert.deepEqual(decodeMessage(encodeMessage(read)), read)
   })
 
-  test('a chain of pointers that only goes backwards is followed to its end, however long', () => {
-    // Record i is named by a label and a pointer to record i-1's name, whose length passes 255 in time.
+  test('follows a long chain of backward pointers', () => {
+    // The name of record i is one label plus a pointer to the name of record i-1.
     const answers: Resource[] = []
     let owner = '.'
     for (let i = 0; i < 100; i++) {
@@ -203,7 +206,7 @@ suite('dns codec', () => {
     )
   })
 
-  test('names that cannot be written are refused', () => {
+  test('rejects invalid names when encoding', () => {
     for (const bad of [
       '',
       'consul',
@@ -218,19 +221,19 @@ suite('dns codec', () => {
     }
   })
 
-  test('text beyond ASCII is written as UTF-8, and read as its bytes', () => {
+  test('non-ASCII names are encoded as UTF-8 and decoded as escaped bytes', () => {
     const read = decodeMessage(encodeMessage({ ...EMPTY, questions: [{ name: 'ü b.consul.', type: 1, class: 1 }] }))
     assert.equal(read.questions[0]?.name, '\\195\\188\\ b.consul.')
   })
 
-  test('a text longer than a character string is split', () => {
+  test('splits TXT strings longer than 255 bytes', () => {
     const long = 'x'.repeat(256)
     const answers: Resource[] = [{ type: 'TXT', name: 'a.', ttl: 0, texts: [long] }]
     const [record] = decodeMessage(encodeMessage({ ...EMPTY, answers })).answers
     assert.deepEqual(record, { type: 'TXT', name: 'a.', ttl: 0, texts: ['x'.repeat(255), 'x'] })
   })
 
-  test('names in the data of other types are written out, for their pointers would lead elsewhere in another message', () => {
+  test('decompresses names in the data of other record types, so that they are valid in another message', () => {
     const question = '01 78 00 000f 0001' // x., at 12
     const data = {
       15: ['000a 02 6d78 c00c', '000a 02 6d78 01 78 00'],
@@ -238,13 +241,13 @@ suite('dns codec', () => {
       17: ['c00c 01 62 c00c', '01 78 00 01 62 01 78 00'],
       10: ['c00c', 'c00c'],
     }
-    for (const [type, [pointing, whole]] of Object.entries(data)) {
-      const length = fromHex(pointing!).length.toString(16).padStart(4, '0')
+    for (const [type, [compressed, expanded]] of Object.entries(data)) {
+      const length = fromHex(compressed!).length.toString(16).padStart(4, '0')
       const head = `c00c ${Number(type).toString(16).padStart(4, '0')} 0001 00000005 ${length}`
-      const read = decodeMessage(fromHex(`0001 8000 0001 0001 0000 0000 ${question} ${head} ${pointing}`))
+      const read = decodeMessage(fromHex(`0001 8000 0001 0001 0000 0000 ${question} ${head} ${compressed}`))
       const [answer] = read.answers
       assert.ok(answer?.type === 'other')
-      assert.equal(hex(answer.data), whole!.replaceAll(' ', ''), `type ${type}`)
+      assert.equal(hex(answer.data), expanded!.replaceAll(' ', ''), `type ${type}`)
       const elsewhere = { ...EMPTY, questions: [{ name: 'other.service.consul.', type: 15, class: 1 }] }
       const bytes = encodeMessage({ ...elsewhere, answers: read.answers })
       assert.deepEqual(decodeMessage(bytes).answers, read.answers)
@@ -253,7 +256,7 @@ suite('dns codec', () => {
     assert.throws(() => decodeMessage(fromHex(`0001 8000 0001 0001 0000 0000 ${question} ${short}`)), DnsError)
   })
 
-  test('the client subnet is read, masked and written', () => {
+  test('decodes, masks and encodes the client subnet', () => {
     const opt = '00 0029 04d0 00000000 000b 0008 0007 0001 14 00 c0a8ff'
     const { edns } = decodeMessage(fromHex(`0001 0000 0000 0000 0000 0001 ${opt}`))
     assert.deepEqual(edns, {
@@ -264,7 +267,7 @@ suite('dns codec', () => {
     assert.equal(hex(bytes.subarray(12)), '00002904d000000000000b0008000700011400c0a8f0')
   })
 
-  test('messages over 65535 bytes are refused, and measured as endless', () => {
+  test('messages over 65535 bytes are rejected, and measure as Infinity', () => {
     const texts = Array.from({ length: 255 }, () => 'x'.repeat(255))
     const record: Resource = { type: 'TXT', name: '.', ttl: 0, texts }
     const value = { ...EMPTY, answers: [record] }
@@ -274,7 +277,7 @@ suite('dns codec', () => {
     assert.equal(measureMessage(tooLong, true), Number.POSITIVE_INFINITY)
   })
 
-  test('a broken message tells what could be read of it', () => {
+  test('the error for a malformed message carries the decoded part', () => {
     const bytes = fromHex('0007 0100 0001 0000 0000 0001 0161 00 0001 0001 00 0029 04d0')
     assert.throws(
       () => decodeMessage(bytes),

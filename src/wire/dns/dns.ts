@@ -1,7 +1,7 @@
 /**
- * DNS messages between bytes and values. Decoding distrusts its input and throws `DnsError` alone; encoding writes into
- * one buffer that is reused, and hands out a copy. What a message means is decided elsewhere (core/dns).
- * Read RFC 1035 section 4, RFC 3596 (AAAA), RFC 2782 (SRV), RFC 6891 (EDNS), RFC 7871 (client subnet).
+ * Encodes and decodes DNS messages. Decoding validates untrusted input and throws only `DnsError`. Encoding writes into
+ * a reused buffer and returns a copy. Message semantics are in core/dns. See RFC 1035 section 4, RFC 3596 (AAAA), RFC
+ * 2782 (SRV), RFC 6891 (EDNS), RFC 7871 (client subnet).
  */
 import {
   CLASS_IN,
@@ -32,7 +32,7 @@ const HEADER_BYTES = 12
 const OPTION_CLIENT_SUBNET = 8
 const CHARACTER_STRING_MAX = 255
 
-/** The four counts of a header, as claimed. */
+/** The four section counts declared in a header. */
 export interface Counts {
   questions: number
   answers: number
@@ -53,9 +53,9 @@ export function decodeHeader(bytes: Uint8Array): { id: number; flags: number; co
 }
 
 /**
- * Reads a whole message. A section may hold fewer records than the header claims if the message ends there, as other
- * servers (miekg/dns) read it; bytes behind the last record are ignored.
- * Throws `DnsError`; its `partial` carries what could be read.
+ * Decodes a message. As in miekg/dns, a section may have fewer records than declared if the message ends there, and
+ * trailing bytes are ignored.
+ * @throws DnsError, whose `partial` holds what was decoded
  */
 export function decodeMessage(bytes: Uint8Array): Message {
   const header = decodeHeader(bytes)
@@ -90,21 +90,21 @@ function readQuestions(reader: Reader, count: number, message: Message): void {
   const questions: Question[] = []
   for (let i = 0; i < count && reader.at < bytes.length; i++) {
     const name = readName(reader)
-    if (bytes.length - reader.at === 1) throw new DnsError('question ends within its type')
+    if (bytes.length - reader.at === 1) throw new DnsError('question is truncated in its type field')
     questions.push({ name, type: read16OrZero(reader), class: read16OrZero(reader) })
   }
-  // Only whole: a reply to a broken question does not repeat it.
+  // Assigned only when complete, so that the response to a malformed question does not echo it.
   message.questions = questions
 }
 
-/** A message that ends before the type, before the class or within it leaves them 0, as miekg/dns reads it. */
+/** As in miekg/dns, a type or class that is cut off by the end of the message reads as 0. */
 function read16OrZero(reader: Reader): number {
   const { bytes, at } = reader
   reader.at = Math.min(bytes.length, at + 2)
   return at + 2 <= bytes.length ? u16(bytes, at) : 0
 }
 
-/** @param section of `message`, to which records are added; an OPT record goes to the message */
+/** @param section the section of `message` to append to; an OPT record is stored in `message.edns` */
 function readSection(reader: Reader, count: number, section: Resource[], message: Message): void {
   for (let i = 0; i < count && reader.at < reader.bytes.length; i++) readRecord(reader, section, message)
 }
@@ -123,7 +123,7 @@ function readRecord(reader: Reader, section: Resource[], message: Message): void
   const end = reader.at + length
   if (type === TYPE.OPT && section === message.additional) message.edns = readEdns(reader, recordClass, end)
   else section.push(readData(reader, name, type, recordClass, ttl, end))
-  if (reader.at !== end) throw new DnsError(`record data of type ${type} does not end where it says`)
+  if (reader.at !== end) throw new DnsError(`record data of type ${type} does not match its declared length`)
 }
 
 function readData(reader: Reader, name: string, type: number, recordClass: number, ttl: number, end: number): Resource {
@@ -193,16 +193,16 @@ function readEdns(reader: Reader, udpSize: number, end: number): Edns {
     const from = reader.at + 4
     const to = from + u16(bytes, reader.at + 2)
     if (to > end) throw new DnsError('EDNS option runs past its record')
-    // The first counts.
+    // The first option wins.
     if (code === OPTION_CLIENT_SUBNET) edns.subnet ??= readSubnet(bytes, from, to)
     reader.at = to
   }
   return edns
 }
 
-/** Address bytes may be fewer than the family's (the rest is zero) or, as miekg/dns reads it, more (ignored). */
+/** Missing address bytes are zero, and extra ones are ignored, as in miekg/dns. */
 function readSubnet(bytes: Uint8Array, from: number, to: number): ClientSubnet {
-  if (to - from < 4) throw new DnsError('client subnet shorter than its head')
+  if (to - from < 4) throw new DnsError('client subnet option is too short')
   const family = u16(bytes, from)
   const sourceNetmask = bytes[from + 2]!
   const scopeNetmask = bytes[from + 3]!
@@ -219,7 +219,7 @@ function addressBytes(family: number): number | undefined {
 }
 
 function expectLength(reader: Reader, end: number, bytes: number): void {
-  if (end - reader.at !== bytes) throw new DnsError('address of a wrong length')
+  if (end - reader.at !== bytes) throw new DnsError('invalid address length')
   reader.at = end
 }
 
@@ -230,19 +230,19 @@ function need(reader: Reader, bytes: number, what: string): void {
 const u16 = (bytes: Uint8Array, at: number): number => (bytes[at]! << 8) | bytes[at + 1]!
 const u32 = (bytes: Uint8Array, at: number): number => ((u16(bytes, at) << 16) | u16(bytes, at + 2)) >>> 0
 
-// Encoding. One message is built at a time, and nothing is kept of it: the buffer and the names are reused.
-// Room is checked a little generously (a whole label at a time), hence the spare.
+// Encoding is synchronous, so the buffer and the compression table are reused across messages. Space checks
+// overestimate by up to a label, so the buffer has some slack.
 const BUFFER_BYTES = MESSAGE_BYTES_MAX + 1 + 512
 const writer: Writer = { bytes: new Uint8Array(BUFFER_BYTES), at: 0, limit: BUFFER_BYTES }
-const written = makeWrittenNames()
+const compressionTable = makeWrittenNames()
 
-/** Throws `DnsError` when a name or text cannot be written, or the message is longer than 65535 bytes. */
+/** @throws DnsError if a name or string cannot be encoded, or the message exceeds 65535 bytes */
 export function encodeMessage(message: Message, compress = true): Uint8Array {
   write(message, compress)
   return writer.bytes.slice(0, writer.at)
 }
 
-/** Bytes that `encodeMessage` would make, Infinity when too many: for those who must fit an answer to a size. */
+/** Returns the encoded size, or Infinity if the message is too long. Used to fit a response to a size limit. */
 export function measureMessage(message: Message, compress: boolean): number {
   try {
     write(message, compress)
@@ -254,7 +254,7 @@ export function measureMessage(message: Message, compress: boolean): number {
 }
 
 function write(message: Message, compress: boolean): void {
-  forgetNames(written, compress)
+  forgetNames(compressionTable, compress)
   const { questions, answers, authority, additional, edns } = message
   writer.at = 0
   put16(message.id)
@@ -265,7 +265,7 @@ function write(message: Message, compress: boolean): void {
   put16(additional.length + (edns === undefined ? 0 : 1))
   for (let i = 0; i < questions.length; i++) {
     const question = questions[i]!
-    writeName(writer, question.name, written, true)
+    writeName(writer, question.name, compressionTable, true)
     ensureRoom(writer, 4)
     put16(question.type)
     put16(question.class)
@@ -278,7 +278,7 @@ function write(message: Message, compress: boolean): void {
 }
 
 function writeRecord(record: Resource): void {
-  writeName(writer, record.name, written, true)
+  writeName(writer, record.name, compressionTable, true)
   ensureRoom(writer, 10)
   const other = record.type === 'other'
   put16(other ? record.typeNumber : TYPE[record.type])
@@ -304,21 +304,21 @@ function writeData(record: Resource): void {
     case 'CNAME':
     case 'NS':
     case 'PTR':
-      writeName(writer, record.target, written, true)
+      writeName(writer, record.target, compressionTable, true)
       break
     case 'SRV':
       ensureRoom(writer, 6)
       put16(record.priority)
       put16(record.weight)
       put16(record.port)
-      writeName(writer, record.target, written, false)
+      writeName(writer, record.target, compressionTable, false)
       break
     case 'TXT':
       writeTexts(record.texts)
       break
     case 'SOA':
-      writeName(writer, record.nameserver, written, true)
-      writeName(writer, record.mailbox, written, true)
+      writeName(writer, record.nameserver, compressionTable, true)
+      writeName(writer, record.mailbox, compressionTable, true)
       ensureRoom(writer, 20)
       put32(record.serial)
       put32(record.refresh)
@@ -332,7 +332,7 @@ function writeData(record: Resource): void {
   }
 }
 
-/** A text longer than a character string may be is split. */
+/** Splits strings longer than the 255-byte limit of a character string. */
 function writeTexts(texts: string[]): void {
   for (const text of texts) {
     let from = 0

@@ -1,30 +1,30 @@
 /**
- * Domain names between bytes and text (the text form: core/dns/message.ts). Reading trusts nothing: a pointer must go
- * backwards, a label holds 1 to 63 bytes, a name at most 255. Writing compresses against the names already written.
- * Read RFC 1035 sections 3.1, 4.1.4 and 5.1.
+ * Encodes and decodes domain names (for the text format see core/dns/message.ts). Decoding validates that pointers go
+ * backwards, labels have 1 to 63 bytes and names at most 255. Encoding compresses against the names already written.
+ * See RFC 1035 sections 3.1, 4.1.4 and 5.1.
  */
 import { bytesFromText } from '../../base/text.ts'
 import type { Message } from '../../core/dns/message.ts'
 
 const LABEL_BYTES_MAX = 63
-/** Length bytes and the root included. */
+/** Including length bytes and the root label. */
 const NAME_BYTES_MAX = 255
 /** A pointer has 14 bits. */
 const POINTER_MAX = 0x3fff
 
-/** A message that cannot be read, or a record that cannot be written. */
+/** A message cannot be decoded, or a record cannot be encoded. */
 export class DnsError extends Error {
   override name = 'DnsError'
-  /** What was read before the fault: header, and the questions if they were whole. undefined without a header. */
+  /** What was decoded before the error: the header, and the questions if complete. Undefined without a header. */
   partial: Message | undefined = undefined
 }
 
-/** A message that would be longer than any may be. */
+/** The message exceeds the maximum DNS message size. */
 export class MessageTooLong extends DnsError {
   override name = 'MessageTooLong'
 }
 
-/** Text of each byte within a label. Source of the set of escaped characters: miekg/dns, as Consul's names show. */
+/** Text of each byte in a label. The set of escaped characters is that of miekg/dns, which Consul uses. */
 const BYTE_TEXT: string[] = Array.from({ length: 256 }, (_, byte) => {
   const char = String.fromCharCode(byte)
   if ('.()"; @\\'.includes(char)) return `\\${char}`
@@ -36,13 +36,13 @@ export interface Reader {
   at: number
 }
 
-/** Reads the name at `reader.at` and moves behind it. */
+/** Reads the name at `reader.at` and advances past it. */
 export function readName(reader: Reader): string {
   const { bytes } = reader
   let at = reader.at
-  /** Where to go on, once the first pointer was followed. */
+  /** Offset to resume at, set when the first pointer is followed. */
   let after = -1
-  /** The start of the run of labels that is being read: a pointer must lead before it, so reading ends. */
+  /** Start of the current run of labels. Pointers must point before it, which guarantees termination. */
   let runStart = at
   let length = 1
   let text = ''
@@ -72,7 +72,7 @@ export function readName(reader: Reader): string {
   }
 }
 
-/** Where a message is built. Writing past `limit`, the room in `bytes`, is an error. */
+/** Output buffer of a message. Writing past `limit` is an error. */
 export interface Writer {
   bytes: Uint8Array
   at: number
@@ -83,22 +83,22 @@ export function ensureRoom(writer: Writer, bytes: number): void {
   if (writer.at + bytes > writer.limit) throw new MessageTooLong('message too long')
 }
 
-// The name that is being written, as it is without compression, and where its labels begin.
-const spelled = new Uint8Array(NAME_BYTES_MAX)
+// Scratch space: the uncompressed wire form of the name being written, and the offsets of its labels.
+const wireName = new Uint8Array(NAME_BYTES_MAX)
 const labelAt = new Uint8Array(NAME_BYTES_MAX)
 let labelCount = 0
-let spelledLength = 0
+let wireLength = 0
 
-/** Offsets that a pointer can hold, and so the most suffixes there can be, are fewer than twice the labels. */
+/** Hash table size. Pointers reach 0x4000 bytes and a label takes at least two, so it is at most half full. */
 const SLOTS = 0x4000
 
 /**
- * The names of one message, for compression: a hash table from each suffix of each name to where it stands. Slots of
- * earlier messages are known by their stamp, so that forgetting them costs nothing.
+ * Compression table of one message: a hash table from each name suffix to its offset. Slots are stamped per message, so
+ * resetting the table is free.
  */
 export interface WrittenNames {
   compress: boolean
-  /** The first name and its offset: most records repeat it. */
+  /** The first name and its offset, cached because most records repeat it. */
   first: string | undefined
   firstAt: number
   stamp: number
@@ -119,67 +119,67 @@ export function makeWrittenNames(): WrittenNames {
   }
 }
 
-/** Another message begins. */
-export function forgetNames(written: WrittenNames, compress: boolean): void {
-  written.compress = compress
-  written.first = undefined
-  written.stamp = (written.stamp + 1) >>> 0
-  if (written.stamp === 0) {
-    written.stamps.fill(0)
-    written.stamp = 1
+/** Resets the table for a new message. */
+export function forgetNames(table: WrittenNames, compress: boolean): void {
+  table.compress = compress
+  table.first = undefined
+  table.stamp = (table.stamp + 1) >>> 0
+  if (table.stamp === 0) {
+    table.stamps.fill(0)
+    table.stamp = 1
   }
 }
 
 /**
- * @param mayPoint false where a name must stand in full (RFC 2782: the target of SRV); later names may point into it
+ * @param mayPoint false if the name must not be compressed (RFC 2782: SRV targets); later names may still point into it
  */
-export function writeName(writer: Writer, name: string, written: WrittenNames, mayPoint: boolean): void {
-  if (mayPoint && name === written.first && written.compress) {
+export function writeName(writer: Writer, name: string, table: WrittenNames, mayPoint: boolean): void {
+  if (mayPoint && name === table.first && table.compress) {
     ensureRoom(writer, 2)
-    writePointer(writer, written.firstAt)
+    writePointer(writer, table.firstAt)
     return
   }
-  spell(name)
-  ensureRoom(writer, spelledLength)
+  encodeName(name)
+  ensureRoom(writer, wireLength)
   const begin = writer.at
-  if (!written.compress || labelCount === 0) {
-    append(writer, spelledLength)
+  if (!table.compress || labelCount === 0) {
+    append(writer, wireLength)
     return
   }
-  if (written.first === undefined && begin <= POINTER_MAX) {
-    written.first = name
-    written.firstAt = begin
+  if (table.first === undefined && begin <= POINTER_MAX) {
+    table.first = name
+    table.firstAt = begin
   }
   let found = -1
-  let kept = labelCount
-  // From the last label to the first: the longest suffix that stands already is found last.
+  let literalLabels = labelCount
+  // Go from the last label to the first, so that the last match is the longest known suffix.
   for (let hash = 0, i = labelCount - 1; i >= 0; i--) {
     const at = labelAt[i]!
-    const end = at + 1 + spelled[at]!
-    for (let j = at; j < end; j++) hash = Math.imul(hash ^ spelled[j]!, 0x01000193)
+    const end = at + 1 + wireName[at]!
+    for (let j = at; j < end; j++) hash = Math.imul(hash ^ wireName[j]!, 0x01000193)
     hash ^= hash >>> 15
-    const offset = findOrAdd(writer, written, hash, at, begin + at)
+    const offset = findOrAdd(writer, table, hash, at, begin + at)
     if (offset !== -1) {
       found = offset
-      kept = i
+      literalLabels = i
     }
   }
-  if (found === -1 || !mayPoint) append(writer, spelledLength)
+  if (found === -1 || !mayPoint) append(writer, wireLength)
   else {
-    append(writer, kept === 0 ? 0 : labelAt[kept]!)
+    append(writer, literalLabels === 0 ? 0 : labelAt[literalLabels]!)
     writePointer(writer, found)
   }
 }
 
 /**
- * Where the suffix of `spelled` from `at` stands already, or -1; then it is noted to stand at `offset`. A suffix whose
- * own suffix is to be a pointer is noted all the same, for that is where it will be read from.
+ * Returns the offset of the suffix of `wireName` that starts at `at`. If it is new, records it at `offset` and returns
+ * -1. A suffix that will itself end in a pointer is recorded too, since it can be read from there.
  */
-function findOrAdd(writer: Writer, written: WrittenNames, hash: number, at: number, offset: number): number {
-  const { stamps, hashes, offsets, stamp } = written
+function findOrAdd(writer: Writer, table: WrittenNames, hash: number, at: number, offset: number): number {
+  const { stamps, hashes, offsets, stamp } = table
   let slot = hash & (SLOTS - 1)
   while (stamps[slot] === stamp) {
-    if (hashes[slot] === hash && standsAt(writer.bytes, offsets[slot]!, at)) return offsets[slot]!
+    if (hashes[slot] === hash && matchesAt(writer.bytes, offsets[slot]!, at)) return offsets[slot]!
     slot = (slot + 1) & (SLOTS - 1)
   }
   if (offset <= POINTER_MAX) {
@@ -190,29 +190,29 @@ function findOrAdd(writer: Writer, written: WrittenNames, hash: number, at: numb
   return -1
 }
 
-/** True when the name at `offset`, followed through pointers, is the suffix of `spelled` from `at`. */
-function standsAt(bytes: Uint8Array, offset: number, at: number): boolean {
+/** Whether the name at `offset`, following pointers, equals the suffix of `wireName` from `at`. */
+function matchesAt(bytes: Uint8Array, offset: number, at: number): boolean {
   let from = offset
-  for (let i = at; i < spelledLength; ) {
+  for (let i = at; i < wireLength; ) {
     let head = bytes[from]!
     while (head >= 0xc0) {
       from = ((head & 0x3f) << 8) | bytes[from + 1]!
       head = bytes[from]!
     }
-    for (let left = head + 1; left > 0; left--) if (bytes[from++] !== spelled[i++]) return false
+    for (let left = head + 1; left > 0; left--) if (bytes[from++] !== wireName[i++]) return false
   }
   return true
 }
 
-/** A name as it stands in a message without compression. */
+/** The uncompressed wire form of a name. */
 export function nameBytes(name: string): Uint8Array {
-  spell(name)
-  return spelled.slice(0, spelledLength)
+  encodeName(name)
+  return wireName.slice(0, wireLength)
 }
 
 function append(writer: Writer, length: number): void {
   const { bytes, at } = writer
-  for (let i = 0; i < length; i++) bytes[at + i] = spelled[i]!
+  for (let i = 0; i < length; i++) bytes[at + i] = wireName[i]!
   writer.at = at + length
 }
 
@@ -221,8 +221,8 @@ function writePointer(writer: Writer, to: number): void {
   writer.bytes[writer.at++] = to & 0xff
 }
 
-/** Sets `spelled` and `labelAt` from the text of a name. */
-function spell(name: string): void {
+/** Encodes a name into `wireName` and `labelAt`. */
+function encodeName(name: string): void {
   labelCount = 0
   let lengthAt = 0
   let out = 1
@@ -232,22 +232,22 @@ function spell(name: string): void {
     for (let i = 0; i < name.length; i++) {
       const code = name.charCodeAt(i)
       if (code === 0x5c || code > 0x7e) {
-        spellUnusual(name)
+        encodeEscapedName(name)
         return
       }
       if (code === 0x2e) {
         endLabel(lengthAt, out)
         lengthAt = out
       } else if (out >= NAME_BYTES_MAX) throw new DnsError(`name longer than ${NAME_BYTES_MAX} bytes`)
-      else spelled[out] = code
+      else wireName[out] = code
       out += 1
     }
     if (lengthAt !== out - 1) throw new DnsError('name without its final dot')
     out -= 1
   }
   if (out >= NAME_BYTES_MAX) throw new DnsError(`name longer than ${NAME_BYTES_MAX} bytes`)
-  spelled[out] = 0
-  spelledLength = out + 1
+  wireName[out] = 0
+  wireLength = out + 1
 }
 
 function endLabel(lengthAt: number, end: number): void {
@@ -255,14 +255,14 @@ function endLabel(lengthAt: number, end: number): void {
   if (length === 0) throw new DnsError('empty label')
   if (length > LABEL_BYTES_MAX) throw new DnsError(`label longer than ${LABEL_BYTES_MAX} bytes`)
   if (lengthAt >= NAME_BYTES_MAX) throw new DnsError(`name longer than ${NAME_BYTES_MAX} bytes`)
-  spelled[lengthAt] = length
+  wireName[lengthAt] = length
   labelAt[labelCount++] = lengthAt
 }
 
 const isDigit = (byte: number | undefined): boolean => byte !== undefined && byte >= 0x30 && byte <= 0x39
 
-/** The same for names with escapes, or with text beyond ASCII (which the catalog may hold): as UTF-8. */
-function spellUnusual(name: string): void {
+/** Slow path for names with escapes or non-ASCII text, which the catalog may hold. Encodes them as UTF-8. */
+function encodeEscapedName(name: string): void {
   const raw = bytesFromText(name)
   labelCount = 0
   let lengthAt = 0
@@ -282,10 +282,10 @@ function spellUnusual(name: string): void {
       else throw new DnsError('name ends within an escape')
     }
     if (out >= NAME_BYTES_MAX) throw new DnsError(`name longer than ${NAME_BYTES_MAX} bytes`)
-    spelled[out++] = byte
+    wireName[out++] = byte
   }
   if (lengthAt !== out - 1) throw new DnsError('name without its final dot')
   if (lengthAt >= NAME_BYTES_MAX) throw new DnsError(`name longer than ${NAME_BYTES_MAX} bytes`)
-  spelled[lengthAt] = 0
-  spelledLength = lengthAt + 1
+  wireName[lengthAt] = 0
+  wireLength = lengthAt + 1
 }

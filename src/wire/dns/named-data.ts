@@ -1,14 +1,14 @@
 /**
- * The data of records whose type we do not otherwise know. In some of them stand names, which may point to earlier places
- * of their message: these are written out, so that the data means the same in another message.
- * Read RFC 1035 section 3.3 and RFC 3597 section 4, which lists the types whose names may be pointers.
+ * Reads the data of record types that are not otherwise parsed. Some contain names that may be compressed; these are
+ * expanded so that the data stays valid in another message. See RFC 1035 section 3.3, and RFC 3597 section 4 for the
+ * types whose names may be compressed.
  */
 import { DnsError, nameBytes, type Reader, readName } from './name.ts'
 
 /** A number of bytes, a character string, or a name. */
 type Part = number | 'text' | 'name'
 
-/** What data begins with, by the type's number; anything may follow. */
+/** Leading fields of the record data, by type number. Any remaining bytes are copied. */
 const PARTS = new Map<number, readonly Part[]>([
   [3, ['name']], // MD
   [4, ['name']], // MF
@@ -28,7 +28,7 @@ const PARTS = new Map<number, readonly Part[]>([
   [39, ['name']], // DNAME
 ])
 
-/** Reads the data from `reader.at` to `end`, and moves there. */
+/** Reads the data from `reader.at` to `end` and advances to `end`. */
 export function readNamedData(reader: Reader, typeNumber: number, end: number): Uint8Array {
   const { bytes } = reader
   const pieces: Uint8Array[] = []
@@ -37,7 +37,7 @@ export function readNamedData(reader: Reader, typeNumber: number, end: number): 
     pieces.push(bytes.subarray(reader.at, to))
     reader.at = to
   }
-  // Data may be absent, as in the conditions of dynamic updates.
+  // The data may be empty, as in the prerequisites of dynamic updates.
   for (const part of reader.at === end ? [] : (PARTS.get(typeNumber) ?? [])) {
     if (part === 'name') pieces.push(nameBytes(readName(reader)))
     else take(reader.at + (part === 'text' ? 1 + (bytes[reader.at] ?? 0) : part))
