@@ -1,14 +1,13 @@
 /**
- * Reads a file of BoltDB (go.etcd.io/bbolt), in which servers of Consul have their Raft log: the newest transaction that is
- * whole, bucket by bucket, in the order of the keys. It takes no lock and writes nothing.
+ * Read-only parser for BoltDB (go.etcd.io/bbolt), in which Consul servers store their Raft log. It iterates over a
+ * bucket of the newest complete transaction in key order, and takes no lock.
  *
- * Nothing in the file is trusted. Every page and record is held against the bounds of its surroundings, so a damaged file
- * ends in a `BoltFault`, not in a loop or a crash. Only the two first pages have checksums: what a record says is for the
- * reader's owner to check.
+ * The file is untrusted. Every page and record is bounds-checked, so corruption causes a `BoltError` rather than a loop
+ * or a crash. Only the two meta pages have checksums, so the caller must validate records.
  *
- * In the byte order of the machine that wrote it, little-endian for all that Consul is built for. A page begins with u64 its
- * number, u16 flags, u16 count of its records, u32 how many pages more it takes. The heads of the records follow, each of 16
- * bytes, and say where key and value are, counted from the head itself.
+ * Numbers are in the writer's byte order, which is little-endian on all of Consul's platforms. A page starts with u64
+ * page number, u16 flags, u16 element count and u32 overflow page count. The 16-byte elements follow, with key and
+ * value offsets relative to the element.
  */
 import { Buffer } from 'node:buffer'
 import { closeSync, openSync, readSync } from 'node:fs'
@@ -17,10 +16,10 @@ import { openPageFile, wholeAt } from '../disk/page-file.ts'
 const PAGE_HEADER_BYTES = 16
 const FLAGS_AT = 8
 const COUNT_AT = 10
-const MORE_AT = 12
+const OVERFLOW_AT = 12
 const PAGE = { branch: 1, leaf: 2, meta: 4 }
 
-/** Behind the header of the first two pages, which are written in turn: u32 each, then u64. */
+/** Field offsets in the two meta pages, which are written alternately. The first three fields are u32, the rest u64. */
 const META = { magic: 16, version: 20, pageSize: 24, root: 32, end: 56, txn: 64, sum: 72 }
 const META_BYTES = 80
 const MAGIC = 0xed0cdaed
@@ -28,14 +27,14 @@ const VERSION = 2
 const PAGE_BYTES_MIN = 1024
 const PAGE_BYTES_MAX = 1 << 25
 
-const HEAD_BYTES = 16
-/** A record that is a bucket: u64 its first page, u64 a counter, and where that page is 0, the page itself. */
+const ELEMENT_BYTES = 16
+/** Element flag for a bucket, whose value is u64 root page, u64 sequence and, if the root is 0, an inline page. */
 const IS_BUCKET = 1
 const BUCKET_BYTES = 16
 
-/** A log entry is on one page with its continuation, and none is larger. */
+/** Maximum size of a page with its overflow pages; no log entry is larger. */
 const RUN_BYTES_MAX = 1 << 29
-/** 2^64 records would fit. */
+/** Deep enough for any real tree. */
 const DEPTH_MAX = 32
 
 export class BoltFault extends Error {
@@ -48,12 +47,15 @@ export interface BoltRecord {
 }
 
 export interface BoltFile {
-  /** Values may share memory, and stay as they are. Nothing for a bucket that is not there. @throws BoltFault */
+  /**
+   * Yields nothing for a missing bucket. Values may share memory, but remain valid.
+   * @throws BoltError
+   */
   records(bucket: string): Generator<BoltRecord>
   close(): void
 }
 
-/** @throws BoltFault when it is no such file, or what the system says */
+/** @throws BoltError if the file is not valid BoltDB, or a system error */
 export function openBoltFile(path: string): BoltFile {
   const fd = openSync(path, 'r')
   try {
@@ -61,9 +63,9 @@ export function openBoltFile(path: string): BoltFile {
     const pages = makePages(fd, header)
     return {
       *records(name) {
-        const wanted = Buffer.from(name)
+        const bucketName = Buffer.from(name)
         for (const { key, value, isBucket } of walk(pages, pages.page(header.root))) {
-          if (isBucket && key.equals(wanted)) yield* walk(pages, firstPage(pages, value))
+          if (isBucket && key.equals(bucketName)) yield* walk(pages, firstPage(pages, value))
         }
       },
       close: () => closeSync(fd),
@@ -77,12 +79,12 @@ export function openBoltFile(path: string): BoltFile {
 interface Header {
   pageSize: number
   root: number
-  /** The number of the first page that was never used. */
+  /** The high water mark: the first page that has never been used. */
   end: number
   txn: number
 }
 
-/** A crash can tear the page that was written last: the other one then counts, with the transaction before. */
+/** A crash can tear the newer meta page. The other one, with the previous transaction, is then used. */
 function readHeader(fd: number): Header {
   const first = headerAt(fd, 0)
   let second = first && headerAt(fd, first.pageSize)
@@ -91,7 +93,7 @@ function readHeader(fd: number): Header {
     if (found?.pageSize === at) second = found
   }
   const newest = [first, second].filter((each) => each !== undefined).sort((a, b) => b.txn - a.txn)[0]
-  if (newest === undefined) throw new BoltFault('its first pages are damaged, or not those of a BoltDB file')
+  if (newest === undefined) throw new BoltFault('invalid meta pages: the file is damaged or not a BoltDB file')
   return newest
 }
 
@@ -112,84 +114,84 @@ function fnv1a(bytes: Uint8Array): bigint {
 }
 
 interface Pages {
-  /** With all that it takes more. */
+  /** Returns a page along with its overflow pages. */
   page(number: number): Buffer
 }
 
 function makePages(fd: number, { pageSize, end }: Header): Pages {
-  const file = openPageFile(fd, pageSize, () => new BoltFault('it is cut short'))
+  const file = openPageFile(fd, pageSize, () => new BoltFault('the file is truncated'))
 
   return {
     page(number) {
-      if (number < 2 || number >= end) throw new BoltFault(`it refers to page ${number}`)
+      if (number < 2 || number >= end) throw new BoltFault(`invalid reference to page ${number}`)
       const at = number * pageSize
-      if (at + pageSize > file.size) throw new BoltFault('it is cut short')
+      if (at + pageSize > file.size) throw new BoltFault('the file is truncated')
       const page = file.page(at)
-      if (wholeAt(page, 0) !== number) throw new BoltFault(`page ${number} is not what was written`)
-      const bytes = (1 + page.readUInt32LE(MORE_AT)) * pageSize
+      if (wholeAt(page, 0) !== number) throw new BoltFault(`page ${number} has a wrong page number`)
+      const bytes = (1 + page.readUInt32LE(OVERFLOW_AT)) * pageSize
       if (bytes === pageSize) return page
-      if (bytes > RUN_BYTES_MAX) throw senseless(page)
-      if (at + bytes > file.size) throw new BoltFault('it is cut short')
+      if (bytes > RUN_BYTES_MAX) throw corruptPage(page)
+      if (at + bytes > file.size) throw new BoltFault('the file is truncated')
       return file.read(at, bytes)
     },
   }
 }
 
-/** Of a bucket, which may be so small that it lies within its record. */
+/** Returns a bucket's root page, which is inline for a small bucket. */
 function firstPage(pages: Pages, bucket: Buffer): Buffer {
-  if (bucket.length < BUCKET_BYTES) throw new BoltFault('a bucket is cut short')
+  if (bucket.length < BUCKET_BYTES) throw new BoltFault('a bucket is truncated')
   const root = wholeAt(bucket, 0)
   if (root !== 0) return pages.page(root)
-  if (bucket.length < BUCKET_BYTES + PAGE_HEADER_BYTES) throw new BoltFault('a bucket is cut short')
+  if (bucket.length < BUCKET_BYTES + PAGE_HEADER_BYTES) throw new BoltFault('a bucket is truncated')
   return bucket.subarray(BUCKET_BYTES)
 }
 
-/** A page on the way down, and which of its records comes next. */
-interface Step {
+/** A page on the path from the root, and the index of its next element. */
+interface PathEntry {
   page: Buffer
   isLeaf: boolean
   next: number
   count: number
 }
 
-/** Each leaf has a record and each record a higher key than the one before, so this ends in any file. */
+/** Terminates on any input, because every leaf must be non-empty and keys must strictly increase. */
 function* walk(pages: Pages, root: Buffer): Generator<BoltRecord & { isBucket: boolean }> {
-  const path: Step[] = [enter(root, true)]
-  let before: Buffer | undefined
+  const path: PathEntry[] = [enter(root, true)]
+  let previousKey: Buffer | undefined
   for (let step = path.at(-1); step !== undefined; step = path.at(-1)) {
     const { page, isLeaf } = step
     if (step.next === step.count) {
       path.pop()
       continue
     }
-    const head = PAGE_HEADER_BYTES + HEAD_BYTES * step.next++
+    const element = PAGE_HEADER_BYTES + ELEMENT_BYTES * step.next++
     if (!isLeaf) {
-      if (path.length === DEPTH_MAX) throw new BoltFault('it has no end')
-      path.push(enter(pages.page(wholeAt(page, head + 8)), false))
+      if (path.length === DEPTH_MAX) throw new BoltFault('the tree is too deep')
+      path.push(enter(pages.page(wholeAt(page, element + 8)), false))
       continue
     }
-    const keyAt = head + page.readUInt32LE(head + 4)
-    const valueAt = keyAt + page.readUInt32LE(head + 8)
-    const end = valueAt + page.readUInt32LE(head + 12)
-    if (end > page.length) throw senseless(page)
+    const keyAt = element + page.readUInt32LE(element + 4)
+    const valueAt = keyAt + page.readUInt32LE(element + 8)
+    const end = valueAt + page.readUInt32LE(element + 12)
+    if (end > page.length) throw corruptPage(page)
     const key = page.subarray(keyAt, valueAt)
-    if (before !== undefined && Buffer.compare(key, before) <= 0) {
+    if (previousKey !== undefined && Buffer.compare(key, previousKey) <= 0) {
       throw new BoltFault(`page ${wholeAt(page, 0)} is out of order`)
     }
-    before = key
-    yield { key, value: page.subarray(valueAt, end), isBucket: page.readUInt32LE(head) === IS_BUCKET }
+    previousKey = key
+    yield { key, value: page.subarray(valueAt, end), isBucket: page.readUInt32LE(element) === IS_BUCKET }
   }
 }
 
-function enter(page: Buffer, isRoot: boolean): Step {
+function enter(page: Buffer, isRoot: boolean): PathEntry {
   const kind = page.readUInt16LE(FLAGS_AT)
   const count = page.readUInt16LE(COUNT_AT)
   const isLeaf = kind === PAGE.leaf
-  const fits = PAGE_HEADER_BYTES + HEAD_BYTES * count <= page.length
-  if (!(isLeaf || kind === PAGE.branch) || !fits || (count === 0 && !(isRoot && isLeaf))) throw senseless(page)
+  const fits = PAGE_HEADER_BYTES + ELEMENT_BYTES * count <= page.length
+  if (!(isLeaf || kind === PAGE.branch) || !fits || (count === 0 && !(isRoot && isLeaf))) throw corruptPage(page)
   return { page, isLeaf, next: 0, count }
 }
 
-function senseless(page: Buffer): BoltFault {
-  return new BoltFault(`page ${wholeAt(page, 0)} makes no sense`)
+function corruptPage(page: Buffer): BoltFault {
+  return new BoltFault(`page ${wholeAt(page, 0)} is corrupt`)
 }

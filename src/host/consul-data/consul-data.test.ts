@@ -32,8 +32,8 @@ function read() {
   }
 }
 
-suite('the raft log of a server of Consul', () => {
-  test('is read whole', () => {
+suite("a Consul server's BoltDB raft log", () => {
+  test('is read completely', () => {
     const { hardState, first, last, entries } = read()
     assert.deepEqual(hardState, { term: 2, votedTerm: 2, votedFor: '127.0.0.1:21300', floor: null })
     assert.deepEqual([first, last, entries.length], [STORED.first, STORED.last, STORED.last - STORED.first + 1])
@@ -42,7 +42,7 @@ suite('the raft log of a server of Consul', () => {
     assert.ok(Buffer.from(large.data).includes('x'.repeat(20_000)))
   })
 
-  test('a torn first page leaves the transaction before', () => {
+  test('falls back to the previous transaction after a torn meta page', () => {
     const { last } = read()
     const bytes = readFileSync(db)
     const txn = (at: number) => bytes.readUInt32LE(at + 64)
@@ -50,17 +50,17 @@ suite('the raft log of a server of Consul', () => {
     writeFileSync(db, bytes.fill(7, newest + 40, newest + 60))
     assert.ok([last, last - 1].includes(read().last))
     writeFileSync(db, bytes.fill(7, 0, 8192))
-    assert.throws(read, { fault: 'corrupt', message: new RegExp(`"${db}": its first pages are damaged`) })
+    assert.throws(read, { fault: 'corrupt', message: new RegExp(`"${db}": invalid meta pages`) })
   })
 
-  test('whatever is damaged, reading it ends, and names the file', () => {
+  test('terminates on any corruption, with errors that name the file', () => {
     const random = seededRandom(5)
     const good = readFileSync(db)
-    let refused = 0
+    let rejected = 0
     for (let round = 0; round < 200; round++) {
       const bad = Buffer.from(good)
       const at = 8192 + random.int(bad.length - 8192)
-      // A number in a page's header, or anything else.
+      // Corrupt a page header or a random offset.
       const where = round % 2 === 0 ? at - (at % 4096) + (at % 64) : at
       if (round % 5 === 0) bad.copy(bad, at - (at % 4096), 8192, 8192 + 4096)
       else bad.fill(random.int(256), where, where + 1 + random.int(8))
@@ -69,14 +69,14 @@ suite('the raft log of a server of Consul', () => {
         read()
       } catch (error) {
         assert.ok(error instanceof DiskError && error.message.includes(db), String(error))
-        refused++
+        rejected++
       }
     }
-    assert.ok(refused > 50, `${refused} were refused`)
+    assert.ok(rejected > 50, `${rejected} were rejected`)
   })
 })
 
-suite('the raft log of a server of Consul, in segments', () => {
+suite("a Consul server's raft-wal log", () => {
   const wal = join(folder, 'raft/wal')
   const tail = join(wal, '00000000000000000115-0000000000000002.wal')
   beforeEach(() => unpackConsulData(folder, 'wal-1.16.4'))
@@ -86,7 +86,7 @@ suite('the raft log of a server of Consul, in segments', () => {
     return { ...log, entries: [...log.entries()] }
   }
 
-  test('is read whole', () => {
+  test('is read completely', () => {
     const { hardState, first, last, entries } = readWal()
     assert.deepEqual(hardState, { term: 2, votedTerm: 2, votedFor: '127.0.0.1:21300', floor: null })
     assert.deepEqual([first, last, entries.length], [77, 149, 73])
@@ -94,7 +94,7 @@ suite('the raft log of a server of Consul, in segments', () => {
     assert.ok(Buffer.from(entries[0]!.data).includes('x'.repeat(20_000)))
   })
 
-  test('what was written last may be torn, anything else is damage', () => {
+  test('ignores a torn last write and rejects other damage', () => {
     const good = readFileSync(tail)
     const at = good.lastIndexOf('late9')
     writeFileSync(tail, Buffer.from(good).fill(0, at, at + 5))
@@ -106,7 +106,7 @@ suite('the raft log of a server of Consul, in segments', () => {
   })
 })
 
-suite('snapshots of a server of Consul', () => {
+suite("a Consul server's snapshots", () => {
   const drain = async () => {
     const data = await openConsulData(folder)
     const [snapshot] = await data.snapshots()
@@ -115,7 +115,7 @@ suite('snapshots of a server of Consul', () => {
     return { snapshot: snapshot!, bytes }
   }
 
-  test('are read, with their checksum', async () => {
+  test('are read and checksummed', async () => {
     const { snapshot, bytes } = await drain()
     assert.deepEqual([snapshot.meta.index, snapshot.size], [STORED.snapshot, bytes])
     const sum = new Crc64()
@@ -123,7 +123,7 @@ suite('snapshots of a server of Consul', () => {
     assert.equal(sum.sum().toString('hex'), '995dc9bbdf1939fa')
   })
 
-  test('that are damaged are named', async () => {
+  test('are named in the error when damaged', async () => {
     const state = join(folder, 'raft/snapshots', STORED.snapshotName, 'state.bin')
     writeSync(openSync(state, 'r+'), 'x', 1000)
     await assert.rejects(drain(), { fault: 'corrupt', message: new RegExp(`"${state}": checksum mismatch`) })
@@ -132,9 +132,9 @@ suite('snapshots of a server of Consul', () => {
   })
 })
 
-suite('the data directory of an agent of Consul', () => {
+suite("a Consul agent's data directory", () => {
   test('is not read while it is in use', { skip: process.platform !== 'linux' && 'only Linux tells' }, async () => {
-    // The lock goes with the last process that has the file open.
+    // The lock is released when the last process closes the file.
     const holder = spawn('flock', [db, 'sh', '-c', 'echo held; exec cat'], { stdio: ['pipe', 'pipe', 'ignore'] })
     try {
       await once(holder.stdout, 'data')
@@ -147,17 +147,17 @@ suite('the data directory of an agent of Consul', () => {
     assert.equal(await isLocked(db), false)
   })
 
-  test('has changed when an agent ran meanwhile', async () => {
+  test('detects that an agent modified it meanwhile', async () => {
     const data = await openConsulData(folder)
     await data.seeUnchanged()
     writeFileSync(join(folder, 'serf/local.snapshot'), 'alive: x 127.0.0.1:1\n', { flag: 'a' })
     await assert.rejects(data.seeUnchanged(), { fault: 'in-use' })
   })
 
-  test('is told from others', async () => {
-    await assert.rejects(openConsulData(join(root, 'none')), { message: /none": there is none/ })
-    await assert.rejects(openConsulData(root), { fault: 'foreign', message: /is not that of an agent/ })
+  test('is distinguished from other directories', async () => {
+    await assert.rejects(openConsulData(join(root, 'none')), { message: /none": no such directory/ })
+    await assert.rejects(openConsulData(root), { fault: 'foreign', message: /does not belong to an agent/ })
     writeFileSync(join(folder, 'proconsul.json'), '{"layout":3}')
-    await assert.rejects(openConsulData(folder), { fault: 'foreign', message: /is one of Proconsul already/ })
+    await assert.rejects(openConsulData(folder), { fault: 'foreign', message: /already belongs to Proconsul/ })
   })
 })

@@ -1,6 +1,6 @@
 /**
- * A data directory as a server of Consul 1.8.7 left it (testdata: files by name, in base64), with a snapshot of index 39 and
- * what came after it: keys, among them a large one, a lock, a configuration entry, tokens, and a service with a check.
+ * Test fixture: the data directory of a Consul 1.8.7 server (stored as base64 files by name). It has a snapshot at
+ * index 39 and later entries: keys, including a large one, a lock, a config entry, tokens, and a service with a check.
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -27,7 +27,7 @@ STORED.snapshotName = Object.keys(files)
   .find((name) => name.endsWith('/state.bin'))!
   .split('/')[2]!
 
-/** @param from the one told of above, or one of 1.16.4 with its log in two segments: entries 77 to 149, its snapshot of 136 */
+/** @param from the 1.8.7 fixture, or a 1.16.4 one with a two-segment WAL (entries 77 to 149) and a snapshot at 136 */
 export function unpackConsulData(folder: string, from: 'consul-1.8.7' | 'wal-1.16.4' = 'consul-1.8.7'): void {
   for (const [name, content] of Object.entries(from === 'consul-1.8.7' ? files : load(from))) {
     mkdirSync(dirname(join(folder, name)), { recursive: true })

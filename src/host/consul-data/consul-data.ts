@@ -1,4 +1,4 @@
-/** The data directory of an agent of HashiCorp Consul, to be read: nothing in it is changed. */
+/** Read-only access to the data directory of a HashiCorp Consul agent. */
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DiskError, diskError, hasCode } from '../disk/error.ts'
@@ -13,56 +13,56 @@ export type { ConsulSnapshot } from './snapshots.ts'
 
 const RAFT_DB = 'raft/raft.db'
 const RAFT_WAL = 'raft/wal/wal-meta.db'
-/** Whatever agent it is, it has one of these. */
-const SIGNS = ['node-id', 'serf', 'raft']
+/** Every agent's data directory has at least one of these. */
+const AGENT_FILES = ['node-id', 'serf', 'raft']
 /** These change while an agent runs. */
-const ALIVE = [RAFT_DB, RAFT_WAL, 'serf/local.snapshot', 'serf/remote.snapshot']
+const VOLATILE_FILES = [RAFT_DB, RAFT_WAL, 'serf/local.snapshot', 'serf/remote.snapshot']
 
 export interface ConsulData {
   owner: { uid: number; gid: number }
-  /** In the directory itself: files and folders. */
+  /** Top-level files and directories. */
   names: readonly string[]
-  /** @returns undefined when it is not there */
+  /** @returns undefined if the file does not exist */
   read(name: string): Promise<Buffer | undefined>
-  /** Files alone. */
+  /** Lists only files, not directories. */
   list(folder: string): Promise<string[]>
   snapshots(): Promise<ConsulSnapshot[]>
-  /** @returns undefined for an agent that never was a server */
+  /** @returns undefined if the agent was never a server */
   openLog(): Promise<ConsulLog | undefined>
-  /** @throws DiskError when an agent has used the directory since it was opened */
+  /** @throws DiskError if an agent has modified the directory since it was opened */
   seeUnchanged(): Promise<void>
 }
 
-/** @throws DiskError when it is none, or an agent uses it */
+/** @throws DiskError if it is not a Consul data directory or is in use */
 export async function openConsulData(path: string): Promise<ConsulData> {
   const what = `data directory "${path}"`
   const guarded = async <T>(run: () => Promise<T>): Promise<T> => {
     try {
       return await run()
     } catch (error) {
-      throw hasCode(error, 'ENOENT') ? new DiskError('io', `${what}: there is none`) : diskError(what, error)
+      throw hasCode(error, 'ENOENT') ? new DiskError('io', `${what}: no such directory`) : diskError(what, error)
     }
   }
   const names = await guarded(() => readdir(path))
-  if (names.includes(LAYOUT_FILE)) throw new DiskError('foreign', `${what} is one of Proconsul already`)
-  if (!SIGNS.some((name) => names.includes(name))) {
-    throw new DiskError('foreign', `${what} is not that of an agent: it has none of ${SIGNS.join(', ')}`)
+  if (names.includes(LAYOUT_FILE)) throw new DiskError('foreign', `${what} already belongs to Proconsul`)
+  if (!AGENT_FILES.some((name) => names.includes(name))) {
+    throw new DiskError('foreign', `${what} does not belong to an agent: it has none of ${AGENT_FILES.join(', ')}`)
   }
   const user = await guarded(() => userOf(path, [join(path, RAFT_DB), join(path, RAFT_WAL)]))
   if (user !== undefined) throw inUse(user)
   const { uid, gid } = await guarded(() => stat(path))
-  const before = await traces()
+  const before = await fingerprint()
 
   function inUse(how: string): DiskError {
     return new DiskError('in-use', `${what} is in use ${how}: stop the agent first`)
   }
 
-  async function traces(): Promise<string> {
-    const found = ALIVE.map((name) => stat(join(path, name)).catch(() => undefined))
+  async function fingerprint(): Promise<string> {
+    const found = VOLATILE_FILES.map((name) => stat(join(path, name)).catch(() => undefined))
     return (await Promise.all(found)).map((each) => `${each?.ino} ${each?.size} ${each?.mtimeMs}`).join()
   }
 
-  async function isThere(name: string): Promise<boolean> {
+  async function exists(name: string): Promise<boolean> {
     try {
       await stat(join(path, name))
       return true
@@ -94,12 +94,12 @@ export async function openConsulData(path: string): Promise<ConsulData> {
     },
     snapshots: () => listSnapshots(join(path, 'raft', 'snapshots')),
     async openLog() {
-      // Where both are, Consul goes by this one.
-      if (await isThere(RAFT_DB)) return openRaftDb(join(path, RAFT_DB))
-      return (await isThere(RAFT_WAL)) ? openRaftWal(join(path, 'raft', 'wal')) : undefined
+      // If both exist, Consul uses BoltDB.
+      if (await exists(RAFT_DB)) return openRaftDb(join(path, RAFT_DB))
+      return (await exists(RAFT_WAL)) ? openRaftWal(join(path, 'raft', 'wal')) : undefined
     },
     async seeUnchanged() {
-      if ((await traces()) !== before) throw inUse('by an agent, which has changed it meanwhile')
+      if ((await fingerprint()) !== before) throw inUse('by an agent, which has changed it meanwhile')
     },
   }
 }

@@ -1,17 +1,17 @@
 /**
- * CRC-64 of ECMA-182, as Go's hash/crc64 has it: the checksum of a snapshot of hashicorp/raft. Eight bytes at a time, each
- * looked up in a table of its own; a value is two halves of 32 bits.
+ * CRC-64/ECMA as in Go's hash/crc64, which hashicorp/raft uses for snapshots. Uses slicing-by-8, with each value held
+ * as two 32-bit halves.
  */
 const POLYNOMIAL = { high: 0xc96c5795, low: 0xd7870f42 }
-const AT_ONCE = 8
-const HIGH = new Int32Array(AT_ONCE * 256)
-const LOW = new Int32Array(AT_ONCE * 256)
+const SLICES = 8
+const HIGH = new Int32Array(SLICES * 256)
+const LOW = new Int32Array(SLICES * 256)
 
-let made = false
+let tablesReady = false
 
-/** Takes a millisecond, which only those who need it spend. */
+/** Built lazily, since it takes a millisecond. */
 function makeTables(): void {
-  made = true
+  tablesReady = true
   for (let byte = 0; byte < 256; byte++) {
     let high = 0
     let low = byte
@@ -26,7 +26,7 @@ function makeTables(): void {
     HIGH[byte] = high
     LOW[byte] = low
   }
-  for (let at = 256; at < AT_ONCE * 256; at++) {
+  for (let at = 256; at < SLICES * 256; at++) {
     const high = HIGH[at - 256]!
     const low = LOW[at - 256]!
     HIGH[at] = (high >>> 8) ^ HIGH[low & 0xff]!
@@ -39,14 +39,14 @@ export class Crc64 {
   #low = -1
 
   constructor() {
-    if (!made) makeTables()
+    if (!tablesReady) makeTables()
   }
 
   update(bytes: Uint8Array): void {
     let high = this.#high
     let low = this.#low
     let at = 0
-    for (const end = bytes.length - AT_ONCE; at <= end; at += AT_ONCE) {
+    for (const end = bytes.length - SLICES; at <= end; at += SLICES) {
       low ^= bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)
       high ^= bytes[at + 4]! | (bytes[at + 5]! << 8) | (bytes[at + 6]! << 16) | (bytes[at + 7]! << 24)
       const a = 1792 + (low & 0xff)
@@ -69,7 +69,7 @@ export class Crc64 {
     this.#low = low
   }
 
-  /** Big-endian, as Go's `Sum` gives it. */
+  /** Big-endian, like Go's `Sum`. */
   sum(): Buffer {
     const out = Buffer.alloc(8)
     out.writeUInt32BE(~this.#high >>> 0, 0)

@@ -1,52 +1,55 @@
 /**
- * Whether an agent of Consul still uses its data directory. It has no file of its own for that, but its files are open, and a
- * server locks the one with its log (flock(2)), which is seen from other containers too.
+ * Detects whether a Consul agent is using a data directory. Consul has no PID file there, so we look for open files,
+ * and for the flock(2) that a server holds on its log, which is also visible across containers.
  */
 import { execFile } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { realpath } from 'node:fs/promises'
 import { join, sep } from 'node:path'
 
-/** What `flock -n` ends with when somebody else has the lock. */
+/** Exit status of `flock -n` when the lock is held. */
 const LOCKED = 1
 
-/** @param locked files that a running server locks @returns who uses it, as the end of a sentence */
+/**
+ * @param locked files that a running server locks
+ * @returns a phrase that completes "is in use ...", or undefined
+ */
 export async function userOf(folder: string, locked: readonly string[]): Promise<string | undefined> {
-  const inside = (await realpath(folder)) + sep
-  const running = whoHasOpen(inside)
+  const prefix = (await realpath(folder)) + sep
+  const running = findProcessWithOpenFile(prefix)
   if (running !== undefined) return running
   for (const file of locked) if (await isLocked(file)) return `by an agent that holds the lock of "${file}"`
   return undefined
 }
 
-/** Linux tells it of the processes that this user may look into; other systems tell nothing here. */
-function whoHasOpen(inside: string): string | undefined {
-  const pids = without([], () => readdirSync('/proc')).filter((name) => /^\d+$/.test(name))
+/** Works only on Linux, and only for processes that this user may inspect. */
+function findProcessWithOpenFile(prefix: string): string | undefined {
+  const pids = orDefault([], () => readdirSync('/proc')).filter((name) => /^\d+$/.test(name))
   for (const pid of pids) {
     if (Number(pid) === process.pid) continue
     const folder = join('/proc', pid, 'fd')
-    for (const fd of without([], () => readdirSync(folder))) {
-      const file = without('', () => readlinkSync(join(folder, fd)))
-      if (!file.startsWith(inside)) continue
-      const name = without('', () => readFileSync(join('/proc', pid, 'comm'), 'utf8')).trim()
+    for (const fd of orDefault([], () => readdirSync(folder))) {
+      const file = orDefault('', () => readlinkSync(join(folder, fd)))
+      if (!file.startsWith(prefix)) continue
+      const name = orDefault('', () => readFileSync(join('/proc', pid, 'comm'), 'utf8')).trim()
       return `by process ${pid}${name === '' ? '' : ` (${name})`}, which has "${file}" open`
     }
   }
   return undefined
 }
 
-/** Processes end while they are looked at, or are another user's. */
-function without<T>(none: T, look: () => T): T {
+/** Ignores errors: a process may exit meanwhile or belong to another user. */
+function orDefault<T>(fallback: T, read: () => T): T {
   try {
-    return look()
+    return read()
   } catch {
-    return none
+    return fallback
   }
 }
 
-/** Node.js has no call for such locks; systems have a program for it, which opens the file for reading alone. */
+/** Node.js has no flock API, so this runs flock(1), which opens the file read-only. */
 export async function isLocked(file: string): Promise<boolean> {
-  // It would make a file that is not there.
+  // flock(1) would create a missing file.
   if (!existsSync(file)) return false
   return new Promise((resolve) => {
     execFile('flock', ['-n', '-s', file, 'true'], (error) => resolve(error !== null && error.code === LOCKED))

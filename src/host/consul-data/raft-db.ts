@@ -1,6 +1,6 @@
 /**
- * The Raft log of a server of Consul: `raft/raft.db`, a file of BoltDB. The bucket `logs` has the entries under their
- * indexes, `conf` the term and the vote. Source: hashicorp/raft-boltdb (bolt_store.go, util.go), hashicorp/raft (raft.go).
+ * Reads a Consul server's BoltDB Raft log, `raft/raft.db`. The bucket `logs` holds the entries by index, and `conf`
+ * holds the term and vote. Source: hashicorp/raft-boltdb (bolt_store.go, util.go), hashicorp/raft (raft.go).
  */
 import type { Index } from '../../base/units.ts'
 import type { Entry, HardState } from '../../core/raft/messages.ts'
@@ -11,17 +11,20 @@ import { BoltFault, type BoltFile, openBoltFile } from './bolt-file.ts'
 
 export interface ConsulLog {
   hardState: HardState
-  /** Entries from `first` to `last` are the log. Empty: `last` = `first` - 1. */
+  /** The log is the entries from `first` to `last`. If empty, `last` is `first` - 1. */
   first: Index
   last: Index
-  /** In order, none left out. @throws DiskError */
+  /**
+   * Yields all entries in order.
+   * @throws DiskError
+   */
   entries(): Generator<Entry>
   close(): void
 }
 
 const INDEX_BYTES = 8
 
-/** @throws DiskError that names the file and what is wrong with it */
+/** @throws DiskError that names the file and the problem */
 export function openRaftDb(path: string): ConsulLog {
   const file = readingOf(path, () => openBoltFile(path))
   try {
@@ -35,8 +38,7 @@ export function openRaftDb(path: string): ConsulLog {
 }
 
 /**
- * A server that was sent a snapshot keeps what it had before it: entries up to a gap, which mean nothing any more. Those behind
- * the last gap are the log.
+ * A server that installed a snapshot retains obsolete entries before a gap, so the log is the range after the last gap.
  */
 function extentOf(file: BoltFile): { first: Index; last: Index } {
   let first = 1
@@ -49,7 +51,7 @@ function extentOf(file: BoltFile): { first: Index; last: Index } {
   return { first, last }
 }
 
-/** @param order of the bytes of a number */
+/** @param order byte order of the stored integers */
 export function hardStateFrom(
   records: Iterable<{ key: Buffer; value: Buffer }>,
   order: 'big' | 'little' = 'big',
@@ -70,7 +72,7 @@ export function hardStateFrom(
 
 function numberOf(bytes: Buffer): number {
   const number = bytes.length === INDEX_BYTES ? Number(bytes.readBigUInt64BE()) : Number.NaN
-  if (!Number.isSafeInteger(number)) throw new BoltFault(`a number has ${bytes.length} bytes, or is too large`)
+  if (!Number.isSafeInteger(number)) throw new BoltFault(`invalid ${bytes.length}-byte integer`)
   return number
 }
 
@@ -82,7 +84,7 @@ function* readEntries(file: BoltFile, first: Index, last: Index, path: string): 
     const { key, value } = found.value
     if (numberOf(key) < first) continue
     const entry = readingOf(path, () => decodeStoredEntry(value))
-    if (entry.index !== next) throw corrupt(path, `where entry ${next} belongs is entry ${entry.index}`)
+    if (entry.index !== next) throw corrupt(path, `expected entry ${next}, found entry ${entry.index}`)
     yield entry
     next += 1
   }

@@ -1,10 +1,10 @@
 /**
- * The Raft log of a server of Consul with `raft_logstore { backend = "wal" }`: `raft/wal`, a folder of segments, and beside them
- * `wal-meta.db`, a file of BoltDB that names those which count, and has the term and the vote.
+ * Reads the Raft log of a Consul server with `raft_logstore { backend = "wal" }`. `raft/wal` holds the segments and
+ * `wal-meta.db`, a BoltDB file with the segment list, the term and the vote.
  *
- * A segment has 32 bytes of header, then frames, each at a multiple of 8 bytes: u8 kind, 3 bytes 0, u32 length of what follows.
- * A frame that commits has the checksum (CRC-32C) of all since the last such frame there instead, and nothing follows.
- * Source: hashicorp/raft-wal (segment/format.go, segment/writer.go, codec.go, metadb/metadb.go).
+ * A segment has a 32-byte header followed by 8-byte-aligned frames: u8 kind, 3 zero bytes, u32 payload length. A commit
+ * frame has no payload, and its length field holds the CRC-32C of everything since the previous commit. Source:
+ * hashicorp/raft-wal (segment/format.go, segment/writer.go, codec.go, metadb/metadb.go).
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -18,22 +18,25 @@ const HEADER_BYTES = 32
 const MAGIC = 0x58eb6b0d
 const FRAME_BYTES = 8
 const KIND = { entry: 1, index: 2, commit: 3 }
-/** The one codec that Consul uses. */
+/** The only codec that Consul uses. */
 const CODEC = 1
 const TYPE_NAMES = Object.keys(ENTRY_TYPES) as EntryType[]
 const NO_DATA = new Uint8Array()
 
 interface Segment {
   ID: number
-  /** Of the first entry in the file. */
+  /** Index of the first entry in the file. */
   BaseIndex: number
-  /** What of it still counts. The last is 0 in the segment that is written to. */
+  /** The valid range of entries. `MaxIndex` is 0 for the active segment. */
   MinIndex: number
   MaxIndex: number
   Codec: number
 }
 
-/** @param folder `raft/wal` @throws DiskError that names the file and what is wrong with it */
+/**
+ * @param folder `raft/wal`
+ * @throws DiskError that names the file and the problem
+ */
 export function openRaftWal(folder: string): ConsulLog {
   const path = join(folder, META)
   const meta = readingOf(path, () => openBoltFile(path))
@@ -63,7 +66,7 @@ function segmentsIn(meta: BoltFile): Segment[] {
     for (const each of Segments ?? []) {
       const numbers = [each.ID, each.BaseIndex, each.MinIndex, each.MaxIndex]
       if (!numbers.every(Number.isSafeInteger) || each.Codec !== CODEC)
-        throw new BoltFault('it names a segment of another kind')
+        throw new BoltFault('unsupported segment metadata')
     }
     return Segments ?? []
   }
@@ -80,7 +83,7 @@ function* readAll(folder: string, segments: readonly Segment[], first: Index, la
       const frame = frames[next - segment.BaseIndex]
       if (frame === undefined) throw corrupt(path, `entry ${next} is missing`)
       const entry = readingOf(path, () => decodeEntry(frame))
-      if (entry.index !== next) throw corrupt(path, `where entry ${next} belongs is entry ${entry.index}`)
+      if (entry.index !== next) throw corrupt(path, `expected entry ${next}, found entry ${entry.index}`)
       yield entry
     }
   }
@@ -91,7 +94,7 @@ function pathOf(folder: string, { BaseIndex, ID }: Segment): string {
   return join(folder, `${String(BaseIndex).padStart(20, '0')}-${ID.toString(16).padStart(16, '0')}.wal`)
 }
 
-/** @returns the bytes of the entries that were committed */
+/** @returns the encoded entries that are followed by a valid commit frame */
 function framesOf(folder: string, segment: Segment, isTail: boolean): Buffer[] {
   const path = pathOf(folder, segment)
   const bytes = readingOf(path, () => readFileSync(path))
@@ -104,7 +107,7 @@ function framesOf(folder: string, segment: Segment, isTail: boolean): Buffer[] {
     const number = bytes.readUInt32LE(at + 4)
     if (kind === KIND.commit) {
       if (crc32c(bytes.subarray(batchAt, at)) !== number) torn ??= at
-      // What was written last may be incomplete, and was never acknowledged; anything before that is damage.
+      // Only the last write may be torn, since it was never acknowledged. An earlier mismatch is corruption.
       else if (torn !== undefined) throw corrupt(path, `the checksum at ${torn} does not match`)
       else committed = frames.length
       at += FRAME_BYTES
@@ -119,32 +122,32 @@ function framesOf(folder: string, segment: Segment, isTail: boolean): Buffer[] {
   if (!isTail && torn !== undefined) throw corrupt(path, `the checksum at ${torn} does not match`)
   const isSegment = bytes.length >= HEADER_BYTES && bytes.readUInt32LE(0) === MAGIC
   if (committed > 0 && !(isSegment && Number(bytes.readBigUInt64LE(8)) === segment.BaseIndex))
-    throw corrupt(path, 'its header is not what was written')
+    throw corrupt(path, 'invalid segment header')
   return frames.slice(0, committed)
 }
 
-/** Index, term, type, data and extensions; when it was appended follows. Numbers have seven bits a byte. */
+/** Index, term, type, data and extensions, with integers as varints. The append time that follows is ignored. */
 function decodeEntry(bytes: Buffer): Entry {
   let at = 0
   const number = (): number => {
     let value = 0
     for (let scale = 1; ; scale *= 128) {
       const byte = bytes[at++]
-      if (byte === undefined || scale > 2 ** 49) throw new BoltFault('an entry makes no sense')
+      if (byte === undefined || scale > 2 ** 49) throw new BoltFault('malformed entry')
       value += (byte & 127) * scale
       if (byte < 128) return value
     }
   }
   const data = (): Uint8Array | null => {
     const length = number()
-    if (at + length > bytes.length) throw new BoltFault('an entry makes no sense')
+    if (at + length > bytes.length) throw new BoltFault('malformed entry')
     at += length
     return length === 0 ? null : bytes.subarray(at - length, at)
   }
   const index = number()
   const term = number()
   const type = TYPE_NAMES[number()]
-  if (type === undefined) throw new BoltFault('an entry is of an unknown type')
+  if (type === undefined) throw new BoltFault('unknown entry type')
   return { index, term, type, data: data() ?? NO_DATA, extensions: data() }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Snapshots of the state as servers of Consul have them on disk: a folder each, with `meta.json` and `state.bin`, whose
- * checksum the former has. Source: hashicorp/raft (file_snapshot.go).
+ * Reads a Consul server's snapshots: one directory each, with `state.bin` and a `meta.json` that holds its checksum.
+ * Source: hashicorp/raft (file_snapshot.go).
  */
 import { createReadStream } from 'node:fs'
 import { readdir, readFile, stat } from 'node:fs/promises'
@@ -19,16 +19,16 @@ export interface ConsulSnapshot {
   /** `term-index-milliseconds` */
   name: string
   meta: SnapshotMeta
-  /** Of the state. */
+  /** Size of the state. */
   size: number
-  /** The state's bytes. Throws a DiskError at their end when they are not what was written. */
+  /** Streams the state, and throws a DiskError at the end if the checksum does not match. */
   state(): AsyncGenerator<Uint8Array>
 }
 
 /**
- * The newest first, as a server takes them.
+ * Lists snapshots newest first, the order in which Consul tries them.
  * @param folder `raft/snapshots`
- * @throws DiskError for one whose `meta.json` cannot be read
+ * @throws DiskError if a `meta.json` cannot be read
  */
 export async function listSnapshots(folder: string): Promise<ConsulSnapshot[]> {
   const found = await readdir(folder, { withFileTypes: true }).catch((error: unknown) => {
@@ -48,8 +48,8 @@ async function readSnapshot(path: string, name: string): Promise<ConsulSnapshot>
     const { index, term, configuration, configurationIndex, size } = decodeMeta(bytes)
     const { CRC } = JSON.parse(bytes.toString()) as { CRC?: unknown }
     const file = join(path, 'state.bin')
-    const lies = await stat(file)
-    if (lies.size !== size) throw new Error(`state.bin has ${lies.size} bytes, not ${size}`)
+    const stats = await stat(file)
+    if (stats.size !== size) throw new Error(`state.bin has ${stats.size} bytes, not ${size}`)
     return {
       ...{ path, name, size },
       meta: { index, term, configuration, configurationIndex },
@@ -60,13 +60,13 @@ async function readSnapshot(path: string, name: string): Promise<ConsulSnapshot>
   }
 }
 
-async function* checked(file: string, wanted: string): AsyncGenerator<Uint8Array> {
+async function* checked(file: string, expected: string): AsyncGenerator<Uint8Array> {
   const sum = new Crc64()
   for await (const chunk of createReadStream(file, { highWaterMark: READ_BYTES })) {
     sum.update(chunk)
     yield chunk
   }
-  if (sum.sum().toString('base64') !== wanted) {
+  if (sum.sum().toString('base64') !== expected) {
     throw new DiskError('corrupt', `snapshot file "${file}": checksum mismatch`)
   }
 }

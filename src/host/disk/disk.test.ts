@@ -46,7 +46,7 @@ suite('a data directory', () => {
     const without = () => {
       throw Object.assign(new Error('database is locked'), { errcode: 5 })
     }
-    await assert.rejects(lockDirectory(folder, without), { fault: 'io', message: /its file system has no locks/ })
+    await assert.rejects(lockDirectory(folder, without), { fault: 'io', message: /does not support locks/ })
     const lock = await lockDirectory(folder)
     await assert.rejects(lockDirectory(folder), { fault: 'in-use' })
     lock.release()
@@ -278,7 +278,7 @@ suite('snapshots', () => {
       await snapshots.save('2-10-4', bytes('theirs'), chunks('c'), true)
       assert(names().includes('2-10-4') && !names().includes('3-50-2'), names().join())
       go()
-      await assert.rejects(late, /another state took the place of this one/)
+      await assert.rejects(late, /superseded by another snapshot/)
       assert.deepEqual(names(), ['2-10-4'])
       assert.deepEqual(await readNewest(snapshots), ['theirs', 'c'])
       await snapshots.save('4-12-5', bytes('next'), chunks('d'))

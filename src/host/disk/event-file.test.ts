@@ -6,37 +6,37 @@ import { after, before, suite, test } from 'node:test'
 import type { EventFile, EventFileOptions } from '../host.ts'
 import { openEventFile } from './event-file.ts'
 
-suite('a file of events', () => {
+suite('an event file', () => {
   let folder = ''
   let now = 1_700_000_000_000
-  const told: string[] = []
+  const reports: string[] = []
   before(() => {
     folder = mkdtempSync(join(tmpdir(), 'proconsul-events-'))
   })
   after(() => rmSync(folder, { recursive: true, force: true }))
 
   function open(path: string, options: Partial<EventFileOptions> = {}): Promise<EventFile> {
-    told.length = 0
+    reports.length = 0
     return openEventFile({
       ...{ path, mode: 0o600, rotateBytes: 0, rotateMs: 0, maxFiles: 0 },
       clock: () => now,
-      failed: (why) => told.push(why),
-      recovered: (lost) => told.push(`${lost} lost`),
+      failed: (error) => reports.push(error),
+      recovered: (lost) => reports.push(`${lost} lost`),
       ...options,
     })
   }
 
-  /** Writes it, and waits until it has gone to the disk. */
+  /** Writes the lines and flushes them. */
   async function write(file: EventFile, ...lines: string[]): Promise<void> {
     for (const line of lines) file.write(line)
     await file.flush()
   }
 
-  test('that can be nowhere is refused, and soon', { timeout: 10_000 }, () =>
+  test('fails promptly at a path that cannot be created', { timeout: 10_000 }, () =>
     assert.rejects(open('/proc/new/events.json'), { code: /^E(NOENT|ACCES|ROFS)$/ }),
   )
 
-  test('is the owner’s alone, and each start adds to it', async () => {
+  test('is readable only by its owner, and is appended to after a restart', async () => {
     const path = join(folder, 'new/plain.json')
     for (const line of ['one', 'two']) {
       const file = await open(path)
@@ -47,7 +47,7 @@ suite('a file of events', () => {
     assert.equal(statSync(path).mode & 0o777, 0o600)
   })
 
-  test('begins anew when somebody has taken it away, and when it is told to', async () => {
+  test('is recreated after being moved, and on reopen', async () => {
     const path = join(folder, 'moved.json')
     const file = await open(path)
     await write(file, 'one')
@@ -64,7 +64,7 @@ suite('a file of events', () => {
     )
   })
 
-  test('is followed by another once it is full or old, and the oldest go', async () => {
+  test('rotates by size and age, and prunes the oldest files', async () => {
     const own = join(folder, 'rotated')
     const file = await open(join(own, 'audit.json'), { rotateBytes: 5, rotateMs: 1000, maxFiles: 2 })
     await write(file, 'first')
@@ -82,12 +82,12 @@ suite('a file of events', () => {
     )
   })
 
-  test('tells once that a disk is full, and how much was lost when it is not any more', async () => {
+  test('reports a full disk only once', async () => {
     const file = await open('/dev/full')
     await write(file, 'one')
     await write(file, 'two')
-    assert.equal(told.length, 1)
-    assert.match(told[0]!, /no space left/i)
+    assert.equal(reports.length, 1)
+    assert.match(reports[0]!, /no space left/i)
     await file.close()
   })
 })

@@ -1,7 +1,6 @@
 /**
- * A file to which lines are added and never waited for: they gather in memory, and what has gathered is written at once. With
- * a limit of size or age there are several, named after the moment at which each begins; without one, somebody else may
- * take the file away, and a new one begins.
+ * An append-only file of lines, written asynchronously in batches. With a size or age limit, the file is rotated and
+ * each file is named by its start time. Without one, an external tool may move the file away, and a new one is created.
  */
 import { constants } from 'node:fs'
 import { type FileHandle, open, readdir, rm, stat } from 'node:fs/promises'
@@ -10,50 +9,50 @@ import { messageOf } from '../../base/message-of.ts'
 import type { EventFile, EventFileOptions } from '../host.ts'
 import { makeFolders } from './folders.ts'
 
-/** Lines that wait for a slow disk; more are lost. */
-const WAITING_BYTES_MAX = 16 << 20
-/** How often it is looked whether the file is still where it was. */
-const LOOK_MS = 1000
+/** Maximum bytes buffered for a slow disk. Further lines are dropped. */
+const BUFFERED_BYTES_MAX = 16 << 20
+/** Interval between checks of whether the file has been moved or deleted. */
+const MOVE_CHECK_MS = 1000
 const FOLDER_MODE = 0o700
 
-interface Open {
+interface OpenFile {
   file: FileHandle
   path: string
   since: number
   bytes: number
-  /** Nobody can take away what is no file, such as /dev/stdout. */
+  /** False for special files such as /dev/stdout, which are never moved. */
   plain: boolean
 }
 
 /** @throws Error when the file cannot be opened */
 export async function openEventFile(options: EventFileOptions): Promise<EventFile> {
   const { path, mode, rotateBytes, rotateMs, maxFiles, clock, failed, recovered } = options
-  const ending = extname(path)
-  const stem = basename(path, ending)
+  const extension = extname(path)
+  const stem = basename(path, extension)
   const folder = dirname(path)
   const rotates = rotateBytes > 0 || rotateMs > 0
   let waiting: string[] = []
   let waitingBytes = 0
   let writing: Promise<void> | undefined
   let lost = 0
-  /** Part of a line stands at the end. */
+  /** The file ends with a partial line. */
   let torn = false
-  let looked = clock()
+  let checkedAt = clock()
   let lastName = 0n
-  let current: Open | undefined = await begin()
+  let current: OpenFile | undefined = await openNext()
 
-  async function begin(): Promise<Open> {
+  async function openNext(): Promise<OpenFile> {
     await makeFolders(folder, FOLDER_MODE)
     const now = clock()
-    const name = rotates ? join(folder, `${stem}-${nameOf(now)}${ending}`) : path
+    const name = rotates ? join(folder, `${stem}-${nameOf(now)}${extension}`) : path
     const file = await open(name, constants.O_APPEND | constants.O_CREAT | constants.O_WRONLY, mode)
     const found = await file.stat()
-    // Whatever the process takes away from new files.
+    // Apply the mode regardless of the umask.
     if (found.isFile() && found.size === 0) await file.chmod(mode)
     return { file, path: name, since: now, bytes: found.size, plain: found.isFile() }
   }
 
-  /** Nanoseconds, so that each is later than the one before. */
+  /** Returns a strictly increasing timestamp in nanoseconds. */
   function nameOf(now: number): bigint {
     const nanos = BigInt(Math.round(now * 1000)) * 1000n
     lastName = nanos > lastName ? nanos : lastName + 1n
@@ -64,37 +63,37 @@ export async function openEventFile(options: EventFileOptions): Promise<EventFil
     if (maxFiles === 0) return
     const own = (name: string) =>
       name.startsWith(`${stem}-`) &&
-      name.endsWith(ending) &&
-      /^\d+$/.test(name.slice(stem.length + 1, -ending.length || undefined))
+      name.endsWith(extension) &&
+      /^\d+$/.test(name.slice(stem.length + 1, -extension.length || undefined))
     const old = (await readdir(folder)).filter((name) => own(name) && join(folder, name) !== current?.path).sort()
     const stale = maxFiles < 0 ? old : old.slice(0, Math.max(0, old.length - maxFiles))
     for (const name of stale) await rm(join(folder, name), { force: true })
   }
 
-  async function renew(): Promise<void> {
+  async function rotate(): Promise<void> {
     const last = current
-    current = await begin()
+    current = await openNext()
     torn = false
     await last?.file.close().catch(() => {})
     if (rotates) await prune().catch(() => {})
   }
 
-  /** The file to write to now. */
-  async function takeFile(): Promise<Open> {
-    if (current === undefined || (await isGone(current))) await renew()
-    // What cannot be followed by another goes on.
-    else if (isOver(current)) await renew().catch(() => {})
+  /** Returns the file to write to, reopening or rotating it if needed. */
+  async function currentFile(): Promise<OpenFile> {
+    if (current === undefined || (await wasMoved(current))) await rotate()
+    // If rotation fails, keep writing to the current file.
+    else if (isDueForRotation(current)) await rotate().catch(() => {})
     return current!
   }
 
-  function isOver({ since, bytes }: Open): boolean {
+  function isDueForRotation({ since, bytes }: OpenFile): boolean {
     return (rotateBytes > 0 && bytes >= rotateBytes) || (rotateMs > 0 && clock() - since >= rotateMs)
   }
 
-  async function isGone({ path: name, plain, file }: Open): Promise<boolean> {
+  async function wasMoved({ path: name, plain, file }: OpenFile): Promise<boolean> {
     const now = clock()
-    if (!plain || now - looked < LOOK_MS) return false
-    looked = now
+    if (!plain || now - checkedAt < MOVE_CHECK_MS) return false
+    checkedAt = now
     const [here, ours] = await Promise.all([stat(name).catch(() => undefined), file.stat()])
     return here === undefined || here.ino !== ours.ino || here.dev !== ours.dev
   }
@@ -105,7 +104,7 @@ export async function openEventFile(options: EventFileOptions): Promise<EventFil
       waiting = []
       waitingBytes = 0
       try {
-        const at = await takeFile()
+        const at = await currentFile()
         const bytes = Buffer.from(`${torn ? '\n' : ''}${lines.join('\n')}\n`)
         for (let done = 0; done < bytes.length; ) {
           const { bytesWritten } = await at.file.write(bytes, done)
@@ -137,14 +136,14 @@ export async function openEventFile(options: EventFileOptions): Promise<EventFil
   return {
     flush,
     write(line) {
-      if (waitingBytes > WAITING_BYTES_MAX) {
-        if (lost === 0) failed('it is written too slowly')
+      if (waitingBytes > BUFFERED_BYTES_MAX) {
+        if (lost === 0) failed('the write buffer is full because the disk is too slow')
         lost += 1
         return
       }
       waiting.push(line)
       waitingBytes += line.length
-      // What else comes in this turn goes with it.
+      // Batch the lines written during this tick.
       if (waiting.length === 1 && writing === undefined) setImmediate(start)
     },
     async reopen() {

@@ -1,4 +1,4 @@
-/** Small files, whole: written so that after a crash there is the old content or the new, never something between. */
+/** Atomic writes of small files: after a crash, a file has either its old or its new content. */
 import { constants } from 'node:fs'
 import { appendFile, type FileHandle, open, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
@@ -6,7 +6,7 @@ import { assert } from '../../base/assert.ts'
 import { diskError, hasCode } from './error.ts'
 import { makeFolders } from './folders.ts'
 
-/** Files under this ending are unfinished and belong to nobody. */
+/** Suffix of temporary files, which are ignored and may be deleted. */
 export const UNFINISHED = '.tmp'
 
 const FILE_MODE = 0o600
@@ -15,25 +15,25 @@ const FOLDER_MODE = 0o700
 export interface Files {
   read(name: string): Promise<Uint8Array | undefined>
   write(name: string, bytes: Uint8Array): Promise<void>
-  /** Writes anew what is there, if it is there and `change` returns something else. */
+  /** Rewrites the file with the result of `change`, unless the file is missing or the result is undefined. */
   change(name: string, change: (bytes: Uint8Array) => Uint8Array | undefined): Promise<void>
   append(name: string, bytes: Uint8Array): Promise<void>
   remove(name: string): Promise<void>
   list(folder: string): Promise<string[]>
-  /** Resolves when no write is under way. */
+  /** Resolves when all pending writes have finished. */
   settled(): Promise<void>
 }
 
 export function openFiles(root: string): Files {
-  /** The last change of each name that is under way: changes of one name are made one after the other. */
-  const under = new Map<string, Promise<void>>()
+  /** The last pending operation for each file. Operations on one file are serialized. */
+  const pendingByName = new Map<string, Promise<void>>()
 
-  function inTurn(name: string, run: () => Promise<void>): Promise<void> {
-    const turn = (under.get(name) ?? Promise.resolve()).then(run, run).finally(() => {
-      if (under.get(name) === turn) under.delete(name)
+  function serialize(name: string, run: () => Promise<void>): Promise<void> {
+    const operation = (pendingByName.get(name) ?? Promise.resolve()).then(run, run).finally(() => {
+      if (pendingByName.get(name) === operation) pendingByName.delete(name)
     })
-    under.set(name, turn)
-    return turn
+    pendingByName.set(name, operation)
+    return operation
   }
 
   function pathOf(name: string): string {
@@ -67,17 +67,17 @@ export function openFiles(root: string): Files {
 
   return {
     read,
-    write: (name, bytes) => inTurn(name, () => write(name, bytes)),
+    write: (name, bytes) => serialize(name, () => write(name, bytes)),
 
     change: (name, change) =>
-      inTurn(name, async () => {
+      serialize(name, async () => {
         const before = await read(name)
         const after = before && change(before)
         if (after !== undefined) await write(name, after)
       }),
 
     append: (name, bytes) =>
-      inTurn(name, async () => {
+      serialize(name, async () => {
         const path = pathOf(name)
         try {
           await makeFoldersDurably(dirname(path), FOLDER_MODE)
@@ -88,7 +88,7 @@ export function openFiles(root: string): Files {
       }),
 
     remove: (name) =>
-      inTurn(name, async () => {
+      serialize(name, async () => {
         const path = pathOf(name)
         try {
           await rm(path, { force: true })
@@ -113,12 +113,15 @@ export function openFiles(root: string): Files {
     },
 
     async settled() {
-      await Promise.allSettled(under.values())
+      await Promise.allSettled(pendingByName.values())
     },
   }
 }
 
-/** Replaces the file, or makes it; on failure the old one stays and nothing else is left. */
+/**
+ * Writes a temporary file, fsyncs it and renames it into place. On failure the old file is unchanged and the temporary
+ * file is removed.
+ */
 export async function writeFileDurably(path: string, bytes: Uint8Array): Promise<void> {
   const unfinished = path + UNFINISHED
   try {
@@ -139,15 +142,15 @@ export async function makeFoldersDurably(path: string, mode: number): Promise<vo
   const first = await makeFolders(path, mode)
   if (first === undefined) return
   const existing = dirname(resolve(first))
-  for (let made = resolve(path); made.length > existing.length; made = dirname(made)) {
-    await syncFolder(dirname(made)).catch((error: unknown) => {
+  for (let created = resolve(path); created.length > existing.length; created = dirname(created)) {
+    await syncFolder(dirname(created)).catch((error: unknown) => {
       // A parent that may be written but not read cannot be opened.
       if (!hasCode(error, 'EACCES')) throw error
     })
   }
 }
 
-/** Opens a new file (an old one is emptied), readable for the owner alone. */
+/** Creates or truncates a file, readable only by its owner, and closes it after `use`. */
 export async function withFile<T>(path: string, use: (file: FileHandle) => Promise<T>): Promise<T> {
   const file = await open(path, constants.O_CREAT | constants.O_TRUNC | constants.O_WRONLY, FILE_MODE)
   try {
@@ -157,7 +160,7 @@ export async function withFile<T>(path: string, use: (file: FileHandle) => Promi
   }
 }
 
-/** Makes names that were added to a folder, or taken out of it, durable. Windows has no such thing. */
+/** Fsyncs a directory, making its added and removed entries durable. A no-op on Windows, which does not support it. */
 export async function syncFolder(path: string): Promise<void> {
   if (process.platform === 'win32') return
   const folder = await open(path, constants.O_RDONLY)

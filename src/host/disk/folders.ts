@@ -1,27 +1,27 @@
 /**
- * Makes folders with those above them. Node's own way (`recursive`) tries for ever, and past any signal, in places like
- * /proc, where making one fails as if the folder above were missing.
+ * Recursive mkdir. Node's `recursive` option loops forever, ignoring signals, in places like /proc, where mkdir fails
+ * with ENOENT although the parent exists.
  */
 import { mkdir, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { hasCode } from './error.ts'
 
-/** @returns the uppermost that was made; undefined when all were there */
+/** @returns the topmost directory created, or undefined if all existed */
 export async function makeFolders(path: string, mode = 0o777): Promise<string | undefined> {
   try {
     await mkdir(path, { mode })
     return path
   } catch (error) {
-    // A drive that is read-only, or another's, says so before it looks.
+    // Some file systems report a read-only or permission error even if the directory exists.
     if (await isFolder(path)) return undefined
-    const above = dirname(resolve(path))
-    if (!hasCode(error, 'ENOENT') || above === resolve(path)) throw error
-    const made = await makeFolders(above, mode)
-    await mkdir(path, { mode }).catch(async (again: unknown) => {
-      // Somebody may have been faster.
-      if (!(await isFolder(path))) throw again
+    const parent = dirname(resolve(path))
+    if (!hasCode(error, 'ENOENT') || parent === resolve(path)) throw error
+    const created = await makeFolders(parent, mode)
+    await mkdir(path, { mode }).catch(async (retryError: unknown) => {
+      // Another caller may have created it first.
+      if (!(await isFolder(path))) throw retryError
     })
-    return made ?? path
+    return created ?? path
   }
 }
 

@@ -16,7 +16,7 @@ import { openDisk } from './disk.ts'
 let root: string
 let data: string
 let disk: Disk
-/** By inode, as of the last fsync: the path, and a file's content or a directory's names with their inodes. */
+/** State at the last fsync, by inode: the path, and a file's content or a directory's entries. */
 let synced: Map<number, { path: string; content: Buffer | Map<string, number> }>
 
 /** 0 for a file that another operation has just renamed. */

@@ -1,6 +1,6 @@
 /**
- * `proconsul.json`: the number of a data directory's layout, and the keys of what is encrypted there. The number is the
- * lowest version that can read the directory: 1 while it holds small files alone, as those of client agents do.
+ * Reads and writes `proconsul.json`, which holds the data directory's layout version and encrypted data keys. The
+ * version is the lowest that can read the directory: it stays 1 while there are only small files, as on client agents.
  */
 import { join } from 'node:path'
 import type { KeptKeys } from '../encryption/data-keys.ts'
@@ -8,7 +8,7 @@ import { DiskError } from './error.ts'
 import { openFiles, writeFileDurably } from './files.ts'
 
 export const LAYOUT_FILE = 'proconsul.json'
-/** Raised when an older Proconsul could not read the directory any more. The last number before it is 1. */
+/** Incremented when older versions can no longer read the directory. The previous value in this file was 1. */
 export const LAYOUT = 3
 export const LAYOUT_OF_FILES = 1
 
@@ -17,11 +17,14 @@ export interface Layout {
   encryption?: KeptKeys | undefined
 }
 
-/** @returns undefined for a new directory @throws DiskError */
+/**
+ * @returns undefined for a new directory
+ * @throws DiskError
+ */
 export async function readLayout(folder: string): Promise<Layout | undefined> {
   const bytes = await openFiles(folder).read(LAYOUT_FILE)
   if (bytes === undefined) return undefined
-  const found = parsed(bytes)
+  const found = parseLayout(bytes)
   if (found === undefined) {
     throw new DiskError('corrupt', `data directory "${folder}": ${LAYOUT_FILE} is unreadable`)
   }
@@ -36,7 +39,7 @@ export async function writeLayout(folder: string, layout: Layout): Promise<void>
   await writeFileDurably(join(folder, LAYOUT_FILE), Buffer.from(`${JSON.stringify(layout)}\n`))
 }
 
-function parsed(bytes: Uint8Array): Layout | undefined {
+function parseLayout(bytes: Uint8Array): Layout | undefined {
   try {
     const { layout, encryption } = JSON.parse(Buffer.from(bytes).toString()) as Partial<Layout>
     if (typeof layout !== 'number') return undefined

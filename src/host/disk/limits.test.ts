@@ -55,7 +55,7 @@ suite('a data directory at a resource limit', { skip }, () => {
     rmSync(folder, { recursive: true, force: true })
   })
 
-  test('makes no segment of a short write', async () => {
+  test('leaves no segment behind after a short write', async () => {
     const before = readdirSync(folder)
     await limited('fsize', 1990 << 10, async () => {
       const created = openLogFiles(folder).create('1.log', Buffer.from('header'), Buffer.from('pattern!'), 2 << 20)
@@ -64,7 +64,7 @@ suite('a data directory at a resource limit', { skip }, () => {
     assert.deepEqual(readdirSync(folder), before)
   })
 
-  test('refuses writes that need a new segment without descriptors, and takes them afterwards', async () => {
+  test('rejects writes that need a new segment while out of descriptors, and accepts them afterwards', async () => {
     // Reopened, so that no allocation is in progress.
     await (await disk.openLog()).close()
     const log = await disk.openLog()

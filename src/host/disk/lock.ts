@@ -1,8 +1,8 @@
 /**
- * One agent to a data directory. The lock is the kernel's, so that it goes with its process however that ends, also
- * across containers that share a volume but not their process numbers. Node has no call for file locks, but its SQLite
- * takes exactly such a lock when an exclusive transaction begins: we begin one on an empty file and write nothing.
- * Nobody else may open that file in this process: closing it again would end the lock (fcntl(2), POSIX).
+ * Exclusive lock on a data directory. It is a kernel file lock, so it is released however the process exits, and it
+ * works across containers that share a volume but not a PID namespace. Node has no file locking API, so we start an
+ * exclusive SQLite transaction on an empty file, which takes such a lock. Nothing else in this process may open that
+ * file, because closing any descriptor of it releases the lock (fcntl(2), POSIX).
  */
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -10,7 +10,7 @@ import { DiskError, diskError } from './error.ts'
 import { UNFINISHED } from './files.ts'
 
 const LOCK_FILE = 'proconsul.lock'
-/** Who holds the lock, for people; it decides nothing. */
+/** Holds the PID of the lock's owner, for messages only. */
 const HOLDER_FILE = 'proconsul.pid'
 const SQLITE_BUSY = 5
 
@@ -18,25 +18,25 @@ export interface DirectoryLock {
   release(): void
 }
 
-/** Opens a file, and holds the kernel's lock on it until it is closed. Throws what SQLite says of it. */
+/** Opens and locks a file until it is closed. Throws SQLite's errors. */
 export type Locker = (path: string) => { close(): void }
 
 /**
- * @param lock stands in for SQLite's in tests of file systems that are not here
- * @throws DiskError `in-use` when another agent holds the directory
+ * @param lock replaces SQLite's locker, to simulate other file systems in tests
+ * @throws DiskError `in-use` if another agent holds the directory
  */
 export async function lockDirectory(folder: string, lock?: Locker): Promise<DirectoryLock> {
   const what = `data directory "${folder}"`
-  const take = lock ?? (await sqliteLocker(what))
+  const acquire = lock ?? (await sqliteLocker(what))
   const holder = join(folder, HOLDER_FILE)
   let held: ReturnType<Locker>
   try {
-    held = take(join(folder, LOCK_FILE))
+    held = acquire(join(folder, LOCK_FILE))
   } catch (error) {
-    if (!isBusy(error)) throw diskError(what, await reason(folder, error))
-    if (await refusesLocks(folder, take)) {
+    if (!isBusy(error)) throw diskError(what, await diagnose(folder, error))
+    if (await lacksLockSupport(folder, acquire)) {
       const why =
-        'its file system has no locks, and two agents could spoil it: mount it with locks, or take a local disk'
+        'its file system does not support locks, so two agents could corrupt it: mount it with locking enabled, or use a local disk'
       throw new DiskError('io', `${what}: ${why}`, { cause: error })
     }
     const pid = await readFile(holder, 'utf8').catch(() => '')
@@ -49,11 +49,13 @@ export async function lockDirectory(folder: string, lock?: Locker): Promise<Dire
 
 const isBusy = (error: unknown) => (error as { errcode?: unknown }).errcode === SQLITE_BUSY
 
-/** SQLite says "busy" for a system that gives no locks, too. Then a file that nobody else knows is as busy. */
-async function refusesLocks(folder: string, take: Locker): Promise<boolean> {
+/**
+ * SQLite also reports "busy" on a file system without locks. Detect that by locking a file that no other process uses.
+ */
+async function lacksLockSupport(folder: string, acquire: Locker): Promise<boolean> {
   const probe = join(folder, `proconsul.probe-${process.pid}${UNFINISHED}`)
   try {
-    take(probe).close()
+    acquire(probe).close()
     return false
   } catch (error) {
     return isBusy(error)
@@ -76,7 +78,7 @@ async function sqliteLocker(what: string): Promise<Locker> {
   }
 }
 
-/** Programs that embed an agent bring their own Node.js, and older ones have no SQLite. */
+/** A program that embeds an agent may run on an older Node.js without SQLite. */
 async function sqlite(what: string): Promise<typeof import('node:sqlite')> {
   try {
     return await import('node:sqlite')
@@ -86,8 +88,8 @@ async function sqlite(what: string): Promise<typeof import('node:sqlite')> {
   }
 }
 
-/** SQLite only says that it could not open its file; making another tells why. */
-async function reason(folder: string, error: unknown): Promise<unknown> {
+/** SQLite's open error has no cause, so try to create a file to get the system error. */
+async function diagnose(folder: string, error: unknown): Promise<unknown> {
   const probe = join(folder, `proconsul.probe${UNFINISHED}`)
   try {
     await writeFile(probe, '')

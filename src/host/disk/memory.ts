@@ -1,4 +1,4 @@
-/** The disk of dev mode: it accepts everything and keeps nothing but the small files, for as long as the agent runs. */
+/** The disk of dev mode. It keeps small files in memory and discards the log and snapshots. */
 import { NO_HARD_STATE } from '../../core/raft/messages.ts'
 import type { Disk } from '../host.ts'
 

@@ -1,6 +1,6 @@
 /**
- * A data directory that is filled from elsewhere before an agent first starts on it. What is written counts once `finish`
- * resolves: until then a server refuses the directory, since it misses its log.
+ * Creates a data directory from imported data, before an agent first starts on it. It becomes usable when `finish`
+ * resolves; until then a server rejects it because the log is missing.
  */
 import { lchown, readdir, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -15,8 +15,8 @@ import { lockDirectory } from './lock.ts'
 import { openSnapshotDisk } from './snapshots.ts'
 
 const FOLDER_MODE = 0o755
-/** Every new file system has it. */
-const OF_NOBODY = 'lost+found'
+/** Ignored, because every new file system has it. */
+const LOST_AND_FOUND = 'lost+found'
 
 export interface Owner {
   uid: number
@@ -25,39 +25,39 @@ export interface Owner {
 
 export interface NewData {
   files: Pick<Files, 'write'>
-  /** For a server. */
+  /** Only for a server. */
   openSnapshots(): Promise<SnapshotDisk>
-  /** Once, after the snapshot. */
-  writeLog(whole: WholeLog): Promise<void>
+  /** Call once, after writing the snapshot. */
+  writeLog(source: WholeLog): Promise<void>
   finish(): Promise<void>
-  /** Leaves the directory as it was found. */
+  /** Removes everything that was written. */
   discard(): Promise<void>
 }
 
 /**
- * @param owner of the files, where this process may give them away and the directory is not there yet
- * @throws DiskError when there is something already
+ * @param owner owner of the files, if this process runs as root and creates the directory
+ * @throws DiskError if the directory is not empty
  */
 export async function makeData(path: string, owner: Owner, log: Log): Promise<NewData> {
   const what = `data directory "${path}"`
   const raft = join(path, 'raft')
   const found = await namesIn(path, what)
   if (found !== undefined && found.length > 0) {
-    const some = found.length > 3 ? `${found.slice(0, 3).join(', ')} and more` : found.join(', ')
-    throw new DiskError('foreign', `${what} is not empty: it holds ${some}`)
+    const examples = found.length > 3 ? `${found.slice(0, 3).join(', ')} and more` : found.join(', ')
+    throw new DiskError('foreign', `${what} is not empty: it holds ${examples}`)
   }
-  const made = await makeFolders(path, FOLDER_MODE).catch((error: unknown) => {
+  const created = await makeFolders(path, FOLDER_MODE).catch((error: unknown) => {
     throw diskError(what, error)
   })
   const files = openFiles(path)
-  const belongs = made === undefined ? await stat(path) : owner
+  const newOwner = created === undefined ? await stat(path) : owner
   const lock = await lockDirectory(path).catch(async (error: unknown) => {
-    if (made !== undefined) await rm(made, { recursive: true, force: true })
+    if (created !== undefined) await rm(created, { recursive: true, force: true })
     throw error
   })
   let hasLog = false
 
-  /** Folders, and the mark by which a server knows that its log is missing. */
+  /** Creates the directory and the marker file, by which a server detects a missing log. */
   async function prepareRaft(): Promise<void> {
     await makeFolders(raft, FOLDER_MODE)
     await writeFileDurably(join(raft, BEGUN), new Uint8Array())
@@ -71,15 +71,15 @@ export async function makeData(path: string, owner: Owner, log: Log): Promise<Ne
       await makeFolders(folder, FOLDER_MODE)
       return openSnapshotDisk(folder, log)
     },
-    async writeLog(whole) {
+    async writeLog(source) {
       await prepareRaft()
-      await writeRaftLog(join(raft, LOG) + UNFINISHED, whole, log)
+      await writeRaftLog(join(raft, LOG) + UNFINISHED, source, log)
       hasLog = true
     },
     async finish() {
       try {
         await writeLayout(path, { layout: hasLog ? LAYOUT : LAYOUT_OF_FILES })
-        if (process.getuid?.() === 0) await giveTo(made ?? path, belongs)
+        if (process.getuid?.() === 0) await chownRecursive(created ?? path, newOwner)
         if (hasLog) {
           await rename(join(raft, LOG) + UNFINISHED, join(raft, LOG))
           await syncFolder(raft)
@@ -92,24 +92,25 @@ export async function makeData(path: string, owner: Owner, log: Log): Promise<Ne
     },
     async discard() {
       lock.release()
-      if (made !== undefined) await rm(made, { recursive: true, force: true })
+      if (created !== undefined) await rm(created, { recursive: true, force: true })
       else for (const name of (await namesIn(path, what)) ?? []) await rm(join(path, name), { recursive: true })
     },
   }
 }
 
-/** @returns undefined when it is not there */
+/** @returns undefined if the directory does not exist */
 async function namesIn(path: string, what: string): Promise<string[] | undefined> {
   try {
-    return (await readdir(path)).filter((name) => name !== OF_NOBODY).sort()
+    return (await readdir(path)).filter((name) => name !== LOST_AND_FOUND).sort()
   } catch (error) {
     if (hasCode(error, 'ENOENT')) return undefined
     throw diskError(what, error)
   }
 }
 
-async function giveTo(path: string, { uid, gid }: Owner): Promise<void> {
+async function chownRecursive(path: string, { uid, gid }: Owner): Promise<void> {
   await lchown(path, uid, gid)
   if (!(await stat(path)).isDirectory()) return
-  for (const name of await readdir(path)) if (name !== OF_NOBODY) await giveTo(join(path, name), { uid, gid })
+  for (const name of await readdir(path))
+    if (name !== LOST_AND_FOUND) await chownRecursive(join(path, name), { uid, gid })
 }

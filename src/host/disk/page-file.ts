@@ -1,34 +1,34 @@
 /**
- * Files of embedded databases, which are made of pages of one size: read in blocks of several, of which the latest are kept. What a
- * page says is for the reader of that kind of file (consul-data/bolt-file.ts, old-log/lmdb-file.ts).
+ * Cached page reader for embedded database files, used by consul-data/bolt-file.ts and old-log/lmdb-file.ts. It reads
+ * blocks of several pages and caches the most recent ones.
  */
 import { Buffer } from 'node:buffer'
 import { fstatSync, readSync } from 'node:fs'
 
-/** Read at once; pages that were written one after the other often lie so, too. */
+/** Read size. Pages written consecutively are often adjacent in the file. */
 const BLOCK_BYTES = 1 << 18
-const BLOCKS_KEPT = 32
+const CACHED_BLOCKS_MAX = 32
 
 export interface PageFile {
-  /** Of the whole file. */
+  /** Size of the file. */
   size: number
-  /** The page that begins there, which lies within the file. */
+  /** Returns the page at this offset, which must be within the file. */
   page(at: number): Buffer
-  /** Any part of the file, which is not kept. */
+  /** Reads any range, bypassing the cache. */
   read(at: number, length: number): Buffer
 }
 
-/** @param cutShort makes what is thrown where the file ends before its time */
-export function openPageFile(fd: number, pageSize: number, cutShort: () => Error): PageFile {
+/** @param truncatedError creates the error for an unexpected end of file */
+export function openPageFile(fd: number, pageSize: number, truncatedError: () => Error): PageFile {
   const { size } = fstatSync(fd)
   const blocks = new Map<number, Buffer>()
   const blockBytes = Math.max(BLOCK_BYTES, pageSize)
 
   function block(at: number): Buffer {
-    const known = blocks.get(at)
-    if (known !== undefined) return known
+    const cached = blocks.get(at)
+    if (cached !== undefined) return cached
     const oldest = blocks.keys().next()
-    if (blocks.size >= BLOCKS_KEPT && !oldest.done) blocks.delete(oldest.value)
+    if (blocks.size >= CACHED_BLOCKS_MAX && !oldest.done) blocks.delete(oldest.value)
     const found = read(at, Math.min(blockBytes, size - at))
     blocks.set(at, found)
     return found
@@ -39,7 +39,7 @@ export function openPageFile(fd: number, pageSize: number, cutShort: () => Error
     let done = 0
     while (done < length) {
       const got = readSync(fd, bytes, done, length - done, at + done)
-      if (got === 0) throw cutShort()
+      if (got === 0) throw truncatedError()
       done += got
     }
     return bytes
@@ -55,7 +55,7 @@ export function openPageFile(fd: number, pageSize: number, cutShort: () => Error
   }
 }
 
-/** Beyond 2^53 it is not exact, and too large for anything that is looked for in such files. */
+/** Reads a little-endian u64. Values above 2^53 are inexact, but no valid value is that large. */
 export function wholeAt(bytes: Buffer, at: number): number {
   return bytes.readUInt32LE(at) + bytes.readUInt32LE(at + 4) * 2 ** 32
 }

@@ -1,4 +1,4 @@
-/** The log of an older version, and one that is to be encrypted or not any more, whatever moment the process ends in. */
+/** Upgrading, encrypting and decrypting the Raft log, with a crash at every possible point. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import fs, { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -31,7 +31,7 @@ function oldDirectory(): string {
   return folder
 }
 
-/** A snapshot and a registered service, beside the log. */
+/** Adds a snapshot and a registered service. */
 async function addOthers(folder: string, encryption: DiskEncryption): Promise<void> {
   const disk = await openDisk(folder, silentLog, encryption)
   async function* state() {
@@ -66,24 +66,27 @@ async function contentOf(folder: string, encryption?: DiskEncryption) {
   }
 }
 
-/** Files are written under names that do not count yet, so the moments between names tell most: all others take minutes. */
+/**
+ * By default, crash only at directory operations, since writes go to temporary names. Crashing at every write takes
+ * minutes.
+ */
 const EVERY_WRITE = process.env.PROCONSUL_LONG_TESTS !== undefined
 
 /**
- * Runs it as if the process ended with that request to change a name, or a file: it and all later ones come to nothing.
- * @returns whether there were so many
+ * Simulates a crash at the given file system operation: it and all later ones fail.
+ * @returns whether `run` performed that many operations
  */
-async function endingAt(number: number, run: () => Promise<unknown>): Promise<boolean> {
+async function crashingAt(number: number, run: () => Promise<unknown>): Promise<boolean> {
   let count = 0
   const undo: (() => void)[] = []
-  const hasEnded = (counts: boolean) => {
+  const hasCrashed = (counts: boolean) => {
     if (counts) count += 1
     return count >= number
   }
   const patch = <K extends string>(on: Record<K, (...args: never[]) => unknown>, name: K, counts: boolean) => {
     const real = on[name]
     on[name] = function (this: unknown, ...args: never[]) {
-      if (hasEnded(counts)) throw new Error('the process has ended')
+      if (hasCrashed(counts)) throw new Error('simulated crash')
       return Reflect.apply(real, this, args)
     }
     undo.push(() => {
@@ -98,7 +101,7 @@ async function endingAt(number: number, run: () => Promise<unknown>): Promise<bo
   const { write } = fs
   fs.write = ((fd: number, ...args: unknown[]) => {
     const done = args.at(-1) as (error: Error) => void
-    if (hasEnded(EVERY_WRITE)) return void setImmediate(done, new Error('the process has ended'))
+    if (hasCrashed(EVERY_WRITE)) return void setImmediate(done, new Error('simulated crash'))
     return Reflect.apply(write, fs, [fd, ...args])
   }) as typeof fs.write
   undo.push(() => {
@@ -115,7 +118,7 @@ async function endingAt(number: number, run: () => Promise<unknown>): Promise<bo
 }
 
 suite('the raft log of an older version', () => {
-  test('is upgraded, and what it was in is gone', async () => {
+  test('is upgraded, and the old file is removed', async () => {
     const folder = oldDirectory()
     const { first, last, hardState } = await contentOf(folder)
     assert.deepEqual({ first, last, hardState }, { first: old.first, last: old.last, hardState: old.hardState })
@@ -126,36 +129,36 @@ suite('the raft log of an older version', () => {
     assert.deepEqual(JSON.parse(readFileSync(join(folder, 'proconsul.json'), 'utf8')), { layout: 3 })
   })
 
-  test('that is damaged is refused, and stays', async () => {
+  test('is rejected and left in place if damaged', async () => {
     const folder = oldDirectory()
     const path = join(folder, 'raft', 'log.mdb')
     writeFileSync(path, readFileSync(path).subarray(0, 100_000))
-    const refused = { fault: 'corrupt', message: /log\.mdb": .*Copy the data directory to a safe place first/ }
-    await assert.rejects(contentOf(folder), refused)
-    await assert.rejects(contentOf(folder), refused)
+    const expectedError = { fault: 'corrupt', message: /log\.mdb": .*Copy the data directory to a safe place first/ }
+    await assert.rejects(contentOf(folder), expectedError)
+    await assert.rejects(contentOf(folder), expectedError)
     assert.equal(readFileSync(join(folder, 'proconsul.json'), 'utf8'), '{"layout":1}\n')
   })
 
-  const moves: [what: string, from: DiskEncryption | undefined, to: DiskEncryption | undefined][] = [
-    ['upgrade', undefined, undefined],
-    ['upgrade with encryption', undefined, ON],
-    ['start that encrypts', OFF, ON],
-    ['start that decrypts', ON, OFF],
+  const conversions: [what: string, from: DiskEncryption | undefined, to: DiskEncryption | undefined][] = [
+    ['an upgrade', undefined, undefined],
+    ['an upgrade with encryption', undefined, ON],
+    ['a start that encrypts', OFF, ON],
+    ['a start that decrypts', ON, OFF],
   ]
-  for (const [what, from, to] of moves) {
-    test(`is whole whatever moment of an ${what} the process ends in`.replace('an start', 'a start'), async () => {
+  for (const [what, from, to] of conversions) {
+    test(`survives a crash at any point of ${what}`, async () => {
       const expected = await contentOf(oldDirectory())
       let number = 1
       for (; ; number++) {
         const folder = oldDirectory()
         if (from !== undefined) await addOthers(folder, from)
-        const ended = await endingAt(number, () => contentOf(folder, to))
+        const crashed = await crashingAt(number, () => contentOf(folder, to))
         assert.deepEqual(await contentOf(folder, to), expected, `request ${number}`)
         if (from !== undefined)
           assert.deepEqual(await othersOf(folder, to), ['meta', 'web', 'state'], `request ${number}`)
         assert.ok(!existsSync(join(folder, 'raft', 'log.mdb')))
         rmSync(folder, { recursive: true })
-        if (!ended) break
+        if (!crashed) break
       }
       assert.ok(number > 4, `${number} requests`)
     })

@@ -1,7 +1,7 @@
 /**
- * Snapshots of the state on disk: a folder each, with `meta`, `state.bin`, and their SHA-256 sums in the form that
- * `sha256sum -c` reads. A folder gets its name when all of it is durable, so what has a name is whole, unless the disk
- * decayed since: the sums are checked before a snapshot is used. They are of the files as they lie there, encrypted or not.
+ * Stores state snapshots, one directory each, with `meta`, `state.bin` and their SHA-256 sums in `sha256sum -c` format.
+ * A directory is renamed into place only once it is durable, so every named snapshot was complete when written. The
+ * sums cover the stored bytes, encrypted or not, and are verified before use.
  */
 
 import { createHash } from 'node:crypto'
@@ -26,26 +26,29 @@ import { syncFolder, UNFINISHED, withFile } from './files.ts'
 const META = 'meta'
 const STATE = 'state.bin'
 const SUMS = 'SHA256SUMS'
-/** The newest, and one to fall back to when it turns out broken. */
-const KEPT = 2
-/** Of a folder whose name is about to be another's. */
-const ASIDE = `.old${UNFINISHED}`
+/** The newest snapshot, and one fallback in case it is corrupt. */
+const RETAINED = 2
+/** Suffix of a snapshot directory that is being replaced by one of the same name. */
+const REPLACED_SUFFIX = `.old${UNFINISHED}`
 const READ_BYTES = 1024 * 1024
 const FOLDER_MODE = 0o755
 
 interface Received extends ReceivedState {
-  /** As `keep`, and all others are gone when it resolves. */
+  /** Like `keep`, and also removes all other snapshots. */
   keepAlone(name: string, meta: Uint8Array): Promise<void>
 }
 
 const NOT_SEALED: Sealing = { vault: undefined, on: false }
 
 export interface OpenedSnapshots extends SnapshotDisk {
-  /** Writes those anew that are encrypted and should not be, or the other way round. @returns whether all are right now */
+  /**
+   * Rewrites the snapshots that do not match the encryption setting.
+   * @returns whether all match now
+   */
   refresh(): Promise<boolean>
 }
 
-/** @param folder exists, and holds nothing but snapshots */
+/** @param folder an existing directory that contains only snapshots */
 export async function openSnapshotDisk(
   folder: string,
   log: Log,
@@ -55,10 +58,10 @@ export async function openSnapshotDisk(
   let receptions = 0
   /** Unfinished folders that could not be removed, as happens without a free descriptor. The next snapshot tries again. */
   const leftovers = new Set<string>()
-  /** How often one snapshot was kept alone. */
-  let swept = 0
-  /** The last of those that get their names, one after the other. */
-  let naming: Promise<unknown> = Promise.resolve()
+  /** Incremented by `keepAlone`, which invalidates the snapshots in progress. */
+  let generation = 0
+  /** Serializes the operations that rename or remove snapshots. */
+  let lastFinalize: Promise<unknown> = Promise.resolve()
 
   return {
     async open() {
@@ -76,15 +79,15 @@ export async function openSnapshotDisk(
     },
 
     async save(name, meta, state, alone = false) {
-      const began = swept
+      const startGeneration = generation
       const received = await receive(name, state).catch(async (error: unknown) => {
-        if (error instanceof DiskError && error.fault === 'full') await makeRoom(folder, log)
+        if (error instanceof DiskError && error.fault === 'full') await removeFallbacks(folder, log)
         throw error
       })
-      await inTurn(async () => {
-        if (began !== swept) {
+      await serialize(async () => {
+        if (startGeneration !== generation) {
           await received.discard()
-          throw new DiskError('closed', `snapshot "${join(folder, name)}": another state took the place of this one`)
+          throw new DiskError('closed', `snapshot "${join(folder, name)}": superseded by another snapshot`)
         }
         if (alone) await received.keepAlone(name, meta)
         else await received.keep(name, meta)
@@ -93,7 +96,7 @@ export async function openSnapshotDisk(
 
     receive: (state) => receive(`received-${++receptions}`, state),
 
-    removeFallback: (name) => inTurn(() => makeRoom(folder, log, name)),
+    removeFallback: (name) => serialize(() => removeFallbacks(folder, log, name)),
 
     async refresh() {
       let settled = true
@@ -105,32 +108,35 @@ export async function openSnapshotDisk(
           await (await receive(name, state)).keep(name, meta)
         } catch (error) {
           settled = false
-          log.warn('cannot write a snapshot anew: it stays as it is', { path, error: messageOf(error) })
+          log.warn('failed to change the encryption of a snapshot, leaving it unchanged', {
+            path,
+            error: messageOf(error),
+          })
         }
       }
       return settled
     },
   }
 
-  /** @param bytes of the file with the state */
+  /** @param bytes size of the state file */
   async function read(path: string, bytes: number): Promise<StoredSnapshot> {
     const meta = new Uint8Array(await readFile(join(path, META)))
     const state = readChunks(join(path, STATE))
     if (!isSealed(meta)) return { meta, state, size: bytes }
     const { vault } = sealing
-    if (vault === undefined) throw new Error('it is encrypted, and the keys in proconsul.json are gone')
+    if (vault === undefined) throw new Error('it is encrypted, but proconsul.json has no data keys')
     const id = streamIdOf(await headOf(join(path, STATE)))
     return {
-      meta: vault.open(meta.subarray(MAGIC.length), placeOfMeta(id)),
+      meta: vault.open(meta.subarray(MAGIC.length), metaAad(id)),
       state: openStream(vault, state),
       size: openedBytes(bytes),
     }
   }
 
-  function inTurn(run: () => Promise<void>): Promise<void> {
-    const turn = naming.then(run)
-    naming = turn.catch(() => {})
-    return turn
+  function serialize(run: () => Promise<void>): Promise<void> {
+    const operation = lastFinalize.then(run)
+    lastFinalize = operation.catch(() => {})
+    return operation
   }
 
   async function removeLeftover(path: string): Promise<void> {
@@ -138,11 +144,11 @@ export async function openSnapshotDisk(
     await rm(path, { recursive: true, force: true }).catch(() => leftovers.add(path))
   }
 
-  async function receive(as: string, state: AsyncIterable<Uint8Array>): Promise<Received> {
-    const unfinished = join(folder, as) + UNFINISHED
+  async function receive(tempName: string, state: AsyncIterable<Uint8Array>): Promise<Received> {
+    const unfinished = join(folder, tempName) + UNFINISHED
     const discard = () => removeLeftover(unfinished)
     for (const path of [...leftovers]) await removeLeftover(path)
-    /** Whatever fails, nothing is left lying about. */
+    /** Removes the temporary directory on any failure. */
     const guarded = async <T>(path: string, run: () => Promise<T>): Promise<T> => {
       try {
         return await run()
@@ -153,17 +159,17 @@ export async function openSnapshotDisk(
     }
     const vault = sealing.on ? sealing.vault : undefined
     const id = newStreamId()
-    const stateSum = await guarded(join(folder, as), async () => {
+    const stateSum = await guarded(join(folder, tempName), async () => {
       await rm(unfinished, { recursive: true, force: true })
       await mkdir(unfinished, { mode: FOLDER_MODE })
       return writeSummed(join(unfinished, STATE), vault === undefined ? state : sealStream(vault, id, state))
     })
-    let kept: string | undefined
-    async function give(name: string, meta: Uint8Array): Promise<void> {
+    let finalPath: string | undefined
+    async function finalize(name: string, meta: Uint8Array): Promise<void> {
       const path = join(folder, name)
-      kept = path
+      finalPath = path
       await guarded(path, async () => {
-        const sealed = vault && Buffer.concat([MAGIC, vault.seal(meta, placeOfMeta(id))])
+        const sealed = vault && Buffer.concat([MAGIC, vault.seal(meta, metaAad(id))])
         const metaSum = await writeSummed(join(unfinished, META), [sealed ?? meta])
         const sums = `${metaSum}  ${META}\n${stateSum}  ${STATE}\n`
         await writeSummed(join(unfinished, SUMS), [Buffer.from(sums)])
@@ -173,28 +179,28 @@ export async function openSnapshotDisk(
     }
     return {
       async keep(name, meta) {
-        await give(name, meta)
-        // The snapshot is durable, whatever becomes of the old ones.
+        await finalize(name, meta)
+        // The new snapshot is already durable, so a failure here is only logged.
         await removeOld(folder).catch((error: unknown) => {
           log.warn('failed to remove an old snapshot', { path: folder, error: messageOf(error) })
         })
       },
       async keepAlone(name, meta) {
-        await give(name, meta)
+        await finalize(name, meta)
         await guarded(join(folder, name), () => removeOthers(folder, name))
-        swept++
+        generation++
       },
       async discard() {
         await discard()
-        if (kept === undefined) return
-        await rm(kept, { recursive: true, force: true })
+        if (finalPath === undefined) return
+        await rm(finalPath, { recursive: true, force: true })
         await syncFolder(folder)
       },
     }
   }
 }
 
-/** Newest first. Names are numbers joined by dashes, term and index foremost, as Consul's are. */
+/** Newest first. As in Consul, names are dash-separated numbers that start with term and index. */
 async function snapshotNames(folder: string): Promise<string[]> {
   const found = await readdir(folder, { withFileTypes: true })
   return found
@@ -203,7 +209,7 @@ async function snapshotNames(folder: string): Promise<string[]> {
     .sort((a, b) => -compareNames(a, b))
 }
 
-/** The index of the last entry, if the name is like Consul's. */
+/** The snapshot's last index, parsed from its name. */
 function indexOf(name: string): number {
   return Number(name.split('-')[1] ?? 0)
 }
@@ -219,8 +225,8 @@ function compareNames(a: string, b: string): number {
 }
 
 /**
- * @returns the length of the state
- * @throws when a file is missing or is not what was written
+ * @returns the size of the state file
+ * @throws if a file is missing or fails its checksum
  */
 async function verify(path: string): Promise<number> {
   const lines = (await readFile(join(path, SUMS), 'utf8')).split('\n')
@@ -240,8 +246,8 @@ async function verify(path: string): Promise<number> {
   }
 }
 
-/** The state and what is said of it belong together. */
-const placeOfMeta = (id: Uint8Array) => Buffer.concat([Buffer.from('meta'), id])
+/** Binds the encrypted metadata to its state stream. */
+const metaAad = (id: Uint8Array) => Buffer.concat([Buffer.from('meta'), id])
 
 async function headOf(path: string): Promise<Uint8Array> {
   const file = await open(path)
@@ -253,12 +259,15 @@ async function headOf(path: string): Promise<Uint8Array> {
   }
 }
 
-/** Opens the file when it is first asked for a chunk: whoever asks for none leaves nothing open. */
+/** Opens the file lazily, so that an unused iterator leaks no descriptor. */
 async function* readChunks(path: string): AsyncGenerator<Uint8Array> {
   yield* createReadStream(path, { highWaterMark: READ_BYTES })
 }
 
-/** @returns the SHA-256 of what was written, in hex, once it is durable */
+/**
+ * Writes and fsyncs a file.
+ * @returns its SHA-256 in hex
+ */
 async function writeSummed(path: string, chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): Promise<string> {
   const sum = createHash('sha256')
   await withFile(path, async (file) => {
@@ -271,9 +280,12 @@ async function writeSummed(path: string, chunks: Iterable<Uint8Array> | AsyncIte
   return sum.digest('hex')
 }
 
-/** Gives the finished folder its name. One of that name is moved aside first; after a crash in between it has it again. */
+/**
+ * Renames the finished directory into place. An existing one is moved aside first, and restored after a crash in
+ * between.
+ */
 async function replace(finished: string, path: string): Promise<void> {
-  const aside = path + ASIDE
+  const aside = path + REPLACED_SUFFIX
   try {
     await rename(path, aside)
   } catch (error) {
@@ -284,29 +296,35 @@ async function replace(finished: string, path: string): Promise<void> {
   await rm(aside, { recursive: true, force: true })
 }
 
-/** One from beyond the newest is of a history that lost, and must not stand in for it when it breaks. */
+/**
+ * Also removes any snapshot with a higher index than the newest: it is from a diverged history and must not become a
+ * fallback.
+ */
 async function removeOld(folder: string): Promise<void> {
   const [newest, ...others] = await snapshotNames(folder)
   for (const [at, name] of others.entries()) {
-    if (at < KEPT - 1 && !(indexOf(name) > indexOf(newest!))) continue
+    if (at < RETAINED - 1 && !(indexOf(name) > indexOf(newest!))) continue
     await rm(join(folder, name), { recursive: true, force: true })
   }
 }
 
-/** For the next try: one that is known to be whole is enough when the disk is full. */
-async function makeRoom(folder: string, log: Log, onlyIfNewest?: string): Promise<void> {
+/** Frees space on a full disk by removing all but the newest snapshot, if that one verifies. */
+async function removeFallbacks(folder: string, log: Log, onlyIfNewest?: string): Promise<void> {
   const [newest, ...others] = await snapshotNames(folder)
   if (newest === undefined || others.length === 0 || newest !== (onlyIfNewest ?? newest)) return
   try {
     await verify(join(folder, newest))
     for (const name of others) await rm(join(folder, name), { recursive: true, force: true })
-    log.warn('removed the older snapshot to make room for the next', { path: folder })
+    log.warn('removed the older snapshot to free space for the next', { path: folder })
   } catch (error) {
     log.warn('keeping the older snapshot', { path: folder, error: messageOf(error) })
   }
 }
 
-/** The newest last: until it is gone a restart finds it, as before. @throws when one of them stays */
+/**
+ * Removes the newest last, so that a crash midway does not expose an older snapshot.
+ * @throws if one cannot be removed
+ */
 async function removeOthers(folder: string, name: string): Promise<void> {
   for (const other of (await snapshotNames(folder)).reverse())
     if (other !== name) await rm(join(folder, other), { recursive: true, force: true })
@@ -317,7 +335,7 @@ async function removeUnfinished(folder: string): Promise<void> {
   const names = await readdir(folder)
   for (const name of names.filter((each) => each.endsWith(UNFINISHED))) {
     const path = join(folder, name)
-    const replaced = name.endsWith(ASIDE) ? name.slice(0, -ASIDE.length) : undefined
+    const replaced = name.endsWith(REPLACED_SUFFIX) ? name.slice(0, -REPLACED_SUFFIX.length) : undefined
     if (replaced === undefined || names.includes(replaced)) await rm(path, { recursive: true, force: true })
     else await rename(path, join(folder, replaced))
   }

@@ -1,40 +1,40 @@
 /**
- * The data keys of a data directory, as `proconsul.json` keeps them: sealed by the operator's key. So another key of the
- * operator's costs one small file, however much was written under the one before.
+ * Envelope encryption: `proconsul.json` stores the data keys, encrypted with the operator's master key. Rotating the
+ * master key therefore rewrites only that small file.
  */
 import { Buffer } from 'node:buffer'
 import { DiskError } from '../disk/error.ts'
 import type { MasterKey } from './key-file.ts'
 import { SECRET_BYTES, Vault } from './vault.ts'
 
-const PLACE = Buffer.from('data keys')
+const AAD = Buffer.from('data keys')
 
 export interface KeptKeys {
-  /** The id of the key that sealed them. */
+  /** ID of the master key. */
   key: string
-  /** All data keys, one behind the other, in base64. */
+  /** The concatenated data keys, encrypted and base64-encoded. */
   sealed: string
 }
 
 export function lockKeys(secrets: readonly Uint8Array[], master: MasterKey): KeptKeys {
-  const sealed = new Vault([master.secret]).seal(Buffer.concat(secrets), PLACE)
+  const sealed = new Vault([master.secret]).seal(Buffer.concat(secrets), AAD)
   return { key: master.id, sealed: Buffer.from(sealed).toString('base64') }
 }
 
 /**
- * @param what names the directory
- * @param keyFile where the keys are from; "" for nowhere
- * @throws DiskError when none of the keys is the right one
+ * @param what names the directory in errors
+ * @param keyFile path of the key file, or "" if none is configured
+ * @throws DiskError if the required master key is not among `masterKeys`
  */
-export function unlockKeys(kept: KeptKeys, masters: readonly MasterKey[], what: string, keyFile: string): Vault {
-  const master = masters.find(({ id }) => id === kept.key)
+export function unlockKeys(wrapped: KeptKeys, masterKeys: readonly MasterKey[], what: string, keyFile: string): Vault {
+  const master = masterKeys.find(({ id }) => id === wrapped.key)
   if (master === undefined) {
-    const held = masters.map(({ id }) => id).join(', ')
+    const held = masterKeys.map(({ id }) => id).join(', ')
     const where = keyFile === '' ? 'proconsul.encryption.key_file is not set' : `"${keyFile}" holds ${held}`
-    throw new DiskError('permission', `${what} is encrypted with the key ${kept.key}, and ${where}`)
+    throw new DiskError('permission', `${what} is encrypted with the key ${wrapped.key}, and ${where}`)
   }
   try {
-    const all = new Vault([master.secret]).open(Buffer.from(kept.sealed, 'base64'), PLACE)
+    const all = new Vault([master.secret]).open(Buffer.from(wrapped.sealed, 'base64'), AAD)
     const count = all.length / SECRET_BYTES
     return new Vault(Array.from({ length: count }, (_, n) => all.slice(n * SECRET_BYTES, (n + 1) * SECRET_BYTES)))
   } catch (error) {

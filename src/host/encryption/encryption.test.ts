@@ -12,7 +12,7 @@ import { masterKey, readKeyFile } from './key-file.ts'
 import { newStreamId, openedBytes, openStream, sealStream } from './sealed-stream.ts'
 import { OVERHEAD, SECRET_BYTES, Vault } from './vault.ts'
 
-const newVault = () => new Vault([randomBytes(SECRET_BYTES)])
+const newCipher = () => new Vault([randomBytes(SECRET_BYTES)])
 const keyText = (n: number) => Buffer.alloc(32, n).toString('base64')
 const idOf = (n: number) => masterKey(Buffer.alloc(32, n)).id
 const text = (value: Uint8Array | undefined) => value && Buffer.from(value).toString()
@@ -34,51 +34,51 @@ beforeEach(() => {
 })
 afterEach(() => rmSync(folder, { recursive: true, force: true }))
 
-suite('a vault', () => {
-  test('uses no nonce twice with a key, even within one millisecond', (t) => {
+suite('the data cipher', () => {
+  test('never reuses a nonce, even within one millisecond', (t) => {
     t.mock.timers.enable({ apis: ['Date'], now: 1_700_000_000_000 })
-    const vault = newVault()
+    const cipher = newCipher()
     // The same key and nonce would give the same bytes.
     const sealed = Array.from({ length: 1000 }, () =>
-      Buffer.from(vault.seal(bytes('same'), bytes('here'))).toString('hex'),
+      Buffer.from(cipher.seal(bytes('same'), bytes('here'))).toString('hex'),
     )
     assert.equal(new Set(sealed).size, 1000)
   })
 
-  test('opens what it sealed, in its place alone, also with later data keys', () => {
-    const vault = newVault()
-    const place = bytes('here')
-    const sealed = vault.seal(bytes('secret'), place)
+  test('decrypts only with the same associated data, also after a data key is added', () => {
+    const cipher = newCipher()
+    const aad = bytes('here')
+    const sealed = cipher.seal(bytes('secret'), aad)
     assert.equal(sealed.length, 6 + OVERHEAD)
-    assert.equal(text(vault.open(sealed, place)), 'secret')
-    assert.throws(() => vault.open(sealed, bytes('there')), /it is not what was encrypted there/)
-    assert.throws(() => newVault().open(sealed, place), /it is not what was encrypted there/)
-    vault.add(randomBytes(SECRET_BYTES))
-    assert.equal(vault.isCurrent(sealed), false)
-    const next = vault.seal(bytes('next'), place)
-    assert.equal(vault.isCurrent(next), true)
-    const again = new Vault(vault.secrets)
+    assert.equal(text(cipher.open(sealed, aad)), 'secret')
+    assert.throws(() => cipher.open(sealed, bytes('there')), /wrong key or corrupt data/)
+    assert.throws(() => newCipher().open(sealed, aad), /wrong key or corrupt data/)
+    cipher.add(randomBytes(SECRET_BYTES))
+    assert.equal(cipher.isCurrent(sealed), false)
+    const next = cipher.seal(bytes('next'), aad)
+    assert.equal(cipher.isCurrent(next), true)
+    const again = new Vault(cipher.secrets)
     assert.deepEqual(
-      [sealed, next].map((each) => text(again.open(each, place))),
+      [sealed, next].map((each) => text(again.open(each, aad))),
       ['secret', 'next'],
     )
   })
 
-  test('seals the same twice as something else, and finds out any change', () => {
-    const vault = newVault()
-    const sealed = vault.seal(bytes('secret'), bytes(''))
-    assert.notDeepEqual(vault.seal(bytes('secret'), bytes('')), sealed)
+  test('gives different ciphertexts for the same input, and detects any change', () => {
+    const cipher = newCipher()
+    const sealed = cipher.seal(bytes('secret'), bytes(''))
+    assert.notDeepEqual(cipher.seal(bytes('secret'), bytes('')), sealed)
     for (let at = 0; at < sealed.length; at++) {
       const changed = Uint8Array.from(sealed)
       changed[at]! ^= 1
-      assert.throws(() => vault.open(changed, bytes('')), /^Error: it is not/)
-      assert.throws(() => vault.open(sealed.subarray(0, at), bytes('')), /^Error: it is not/)
+      assert.throws(() => cipher.open(changed, bytes('')), /^Error: decryption failed/)
+      assert.throws(() => cipher.open(sealed.subarray(0, at), bytes('')), /^Error: decryption failed/)
     }
   })
 })
 
-test('a stream is the same again, whatever its length and its pieces', async () => {
-  const vault = newVault()
+test('a stream round-trips at any length and chunk size, and detects truncation', async () => {
+  const cipher = newCipher()
   const around = fc.constantFrom(0, 1, 2 ** 18 - 1, 2 ** 18, 2 ** 18 + 1, 2 ** 19, 600_000)
   await fc.assert(
     fc.asyncProperty(around, fc.integer({ min: 1, max: 300_000 }), async (length, piece) => {
@@ -86,18 +86,18 @@ test('a stream is the same again, whatever its length and its pieces', async () 
       const pieces = function* (all: Buffer) {
         for (let at = 0; at < all.length; at += piece) yield all.subarray(at, at + piece)
       }
-      const sealed = await collected(sealStream(vault, newStreamId(), pieces(plain)))
+      const sealed = await collected(sealStream(cipher, newStreamId(), pieces(plain)))
       assert.equal(openedBytes(sealed.length), length)
-      assert.ok(plain.equals(await collected(openStream(vault, pieces(sealed)))))
+      assert.ok(plain.equals(await collected(openStream(cipher, pieces(sealed)))))
       const cut = sealed.subarray(0, sealed.length - (length > 2 ** 18 ? (length % 2 ** 18 || 2 ** 18) + OVERHEAD : 1))
-      await assert.rejects(collected(openStream(vault, pieces(cut))), /it is not/)
+      await assert.rejects(collected(openStream(cipher, pieces(cut))), /decryption failed/)
     }),
     { numRuns: 20 },
   )
 })
 
 suite('a key file', () => {
-  test('is read as people save it', async () => {
+  test('is read in common encodings and line endings', async () => {
     const lines = `# made in 2026\r\n${keyText(1)}\r\n\r\n  ${keyText(2)}\r\n`
     const forms = [
       Buffer.from(lines),
@@ -114,14 +114,14 @@ suite('a key file', () => {
     }
   })
 
-  test('that cannot be used is refused with the reason, before anything is made', async () => {
-    const refusals: [string | undefined, RegExp][] = [
-      [undefined, /there is no such file$/],
-      ['', /it holds no key/],
-      [`${keyText(1)}\nhunter2\n`, /line 2 is no key: 32 bytes in base64/],
-      [Buffer.alloc(16).toString('base64'), /line 1 is no key/],
+  test('that is invalid is rejected with the reason, before anything is created', async () => {
+    const cases: [string | undefined, RegExp][] = [
+      [undefined, /no such file$/],
+      ['', /contains no key/],
+      [`${keyText(1)}\nhunter2\n`, /line 2 is not a valid key: expected 32 bytes in base64/],
+      [Buffer.alloc(16).toString('base64'), /line 1 is not a valid key/],
     ]
-    for (const [content, message] of refusals) {
+    for (const [content, message] of cases) {
       if (content !== undefined) writeFileSync(keyFile, content)
       await assert.rejects(openDisk(path, silentLog, { keyFile, enabled: true }), (error: Error) => {
         assert.match(error.message, message)
@@ -170,33 +170,33 @@ suite('an encrypted data directory', () => {
     assert.deepEqual([text(found.meta), text(state), found.size], [`meta ${SECRET}`, SECRET, SECRET.length])
   }
 
-  /** Files in which the secret can be read. */
-  function open(): string[] {
+  /** Files that contain the secret in plaintext. */
+  function plaintextFiles(): string[] {
     return readdirSync(path, { recursive: true, encoding: 'utf8' })
       .filter((name) => statSync(join(path, name)).isFile() && readFileSync(join(path, name)).includes(SECRET))
       .sort()
   }
 
-  test('has no secret that can be read, and all is there again', async () => {
+  test('contains no plaintext secret, and reads back completely', async () => {
     writeFileSync(keyFile, keyText(1))
     await withDisk(ON(), fill)
-    assert.deepEqual(open(), [])
+    assert.deepEqual(plaintextFiles(), [])
     assert.equal(readFileSync(join(path, 'node-id'), 'utf8'), 'id')
     await withDisk(ON(), check)
   })
 
-  test('may have been a plain one, and become one again', async () => {
+  test('can be converted from and to a plaintext one', async () => {
     writeFileSync(keyFile, keyText(1))
     await withDisk(undefined, fill)
-    assert.equal(open().length, 8)
+    assert.equal(plaintextFiles().length, 8)
     await withDisk(ON(), check)
-    assert.deepEqual(open(), [])
+    assert.deepEqual(plaintextFiles(), [])
     await withDisk({ keyFile, enabled: false }, check)
-    assert.equal(open().length, 8)
+    assert.equal(plaintextFiles().length, 8)
     await withDisk(undefined, check)
   })
 
-  test('is refused without its key, and stays as it is', async () => {
+  test('is rejected unchanged without its key', async () => {
     writeFileSync(keyFile, keyText(1))
     await withDisk(ON(), fill)
     const snapshot = () =>
@@ -217,11 +217,11 @@ suite('an encrypted data directory', () => {
     assert.deepEqual(snapshot(), before)
   })
 
-  test('takes up another key while it is open, and then needs no other', async () => {
-    const said: unknown[] = []
+  test('rotates to a new key while open, and then needs no other', async () => {
+    const logged: unknown[] = []
     const log = makeLog(
       '',
-      ({ fields }) => said.push(fields),
+      ({ fields }) => logged.push(fields),
       () => 'info',
     )
     writeFileSync(keyFile, keyText(1))
@@ -229,24 +229,24 @@ suite('an encrypted data directory', () => {
     await fill(disk)
     const before = readFileSync(join(path, 'services', 'a'))
     writeFileSync(keyFile, 'no key')
-    await assert.rejects(disk.changeKeys!(ON()), /line 1 is no key/)
+    await assert.rejects(disk.changeKeys!(ON()), /line 1 is not a valid key/)
     writeFileSync(keyFile, `${keyText(2)}\n${keyText(1)}\n`)
     await disk.changeKeys!(ON())
     await disk.changeKeys!(ON())
     assert.notDeepEqual(readFileSync(join(path, 'services', 'a')), before)
     await disk.close()
-    assert.deepEqual(said, [{ key: idOf(1) }, { key: idOf(2), before: idOf(1) }])
+    assert.deepEqual(logged, [{ key: idOf(1) }, { key: idOf(2), before: idOf(1) }])
     writeFileSync(keyFile, keyText(2))
     await withDisk(ON(), check)
-    // Also with a start.
+    // Rotation also works at startup.
     writeFileSync(keyFile, `${keyText(3)}\n${keyText(2)}\n`)
     await withDisk(ON(), check)
     writeFileSync(keyFile, keyText(3))
     await withDisk(ON(), check)
-    assert.deepEqual(open(), [])
+    assert.deepEqual(plaintextFiles(), [])
   })
 
-  test('finds out files that changed places', async () => {
+  test('detects a renamed file', async () => {
     writeFileSync(keyFile, keyText(1))
     await withDisk(ON(), fill)
     renameSync(join(path, 'services', 'a'), join(path, 'services', 'b'))

@@ -1,6 +1,6 @@
 /**
- * Encryption at rest, as it is set for a data directory. A start brings all that lies there to what is set, also after
- * another start that did not get through; other keys are taken up while the agent runs.
+ * Manages encryption at rest for a data directory. At startup it converts the stored data to the configured setting,
+ * resuming any interrupted conversion. Keys can be rotated while the agent runs.
  */
 import { randomBytes } from 'node:crypto'
 import type { Log } from '../../base/log.ts'
@@ -13,14 +13,14 @@ import { type SealedFiles, type Sealing, sealFiles } from './sealed-files.ts'
 import { SECRET_BYTES, Vault } from './vault.ts'
 
 export interface EncryptionParts {
-  /** Of the data directory. */
+  /** Path of the data directory. */
   path: string
   wanted: DiskEncryption
-  /** From the key file; none when there is none. */
+  /** The keys from the key file; empty if none is configured. */
   masters: readonly MasterKey[]
   layout: Layout
   save(change: Partial<Layout>): Promise<void>
-  /** As they lie there. */
+  /** Raw file access, without encryption. */
   files: Files
   log: Log
 }
@@ -28,26 +28,32 @@ export interface EncryptionParts {
 export interface Encryption {
   files: SealedFiles
   sealing: Sealing
-  /** To be called when the rest of the directory was brought to what is set. @param all whether that is true of all of it */
+  /**
+   * Call after converting the rest of the directory.
+   * @param all whether all of it was converted
+   */
   settled(all: boolean): Promise<void>
-  /** Reads the key file again. @throws DiskError when it cannot be used; nothing changes then */
+  /**
+   * Reloads the key file.
+   * @throws DiskError if it is unusable, in which case nothing changes
+   */
   changeKeys(wanted: DiskEncryption): Promise<void>
 }
 
-/** @throws DiskError without the right key, and then nothing was changed */
-export async function openEncryption(parts: EncryptionParts): Promise<Encryption> {
-  const { path, wanted, masters, layout, save, log } = parts
+/** @throws DiskError if the required key is missing, without changing anything */
+export async function openEncryption(deps: EncryptionParts): Promise<Encryption> {
+  const { path, wanted, masters, layout, save, log } = deps
   const on = wanted.keyFile !== '' && wanted.enabled
   const before = layout.encryption
-  const vault = before && unlockKeys(before, masters, `data directory "${path}"`, wanted.keyFile)
-  const sealing: Sealing = { vault, on }
-  const files = sealFiles(parts.files, sealing, log)
-  if (on) await take(masters[0]!)
-  // Without a vault nothing was ever encrypted, and nothing is to be.
+  const cipher = before && unlockKeys(before, masters, `data directory "${path}"`, wanted.keyFile)
+  const sealing: Sealing = { vault: cipher, on }
+  const files = sealFiles(deps.files, sealing, log)
+  if (on) await useMasterKey(masters[0]!)
+  // Without a cipher, nothing is encrypted and nothing needs to be.
   const filesSettled = sealing.vault === undefined || (await files.refresh())
 
-  /** With another key of the operator's comes another data key. It is kept before anything is sealed with it. */
-  async function take(master: MasterKey): Promise<void> {
+  /** A new master key also adds a new data key, which is persisted before it is used. */
+  async function useMasterKey(master: MasterKey): Promise<void> {
     const used = layout.encryption?.key
     if (used === master.id) return
     const secret = randomBytes(SECRET_BYTES)
@@ -55,7 +61,7 @@ export async function openEncryption(parts: EncryptionParts): Promise<Encryption
     await save({ layout: LAYOUT, encryption: lockKeys(secrets, master) })
     if (sealing.vault === undefined) sealing.vault = new Vault(secrets)
     else sealing.vault.add(secret)
-    log.info('the data directory is encrypted with this key from now on, and needs no other', {
+    log.info('the data directory is now encrypted with this key and needs no other', {
       key: master.id,
       ...(used !== undefined && { before: used }),
     })
@@ -71,15 +77,15 @@ export async function openEncryption(parts: EncryptionParts): Promise<Encryption
         return
       }
       await save({ encryption: undefined })
-      log.info('the data directory is not encrypted any more, and needs no key', { before: before?.key })
+      log.info('the data directory is no longer encrypted and needs no key', { before: before?.key })
     },
-    async changeKeys(fresh) {
-      if (on !== (fresh.keyFile !== '' && fresh.enabled)) {
-        log.warn('encryption of the data directory is turned on or off by a restart')
+    async changeKeys(reloaded) {
+      if (on !== (reloaded.keyFile !== '' && reloaded.enabled)) {
+        log.warn('enabling or disabling encryption of the data directory requires a restart')
       }
-      if (!on || fresh.keyFile === '' || !fresh.enabled) return
-      const [master] = await readKeyFile(fresh.keyFile)
-      await take(master!)
+      if (!on || reloaded.keyFile === '' || !reloaded.enabled) return
+      const [master] = await readKeyFile(reloaded.keyFile)
+      await useMasterKey(master!)
       await files.refresh()
     },
   }

@@ -1,6 +1,6 @@
 /**
- * The file with the keys of encryption at rest: each 32 bytes in base64, as `consul keygen` prints them, on a line of its
- * own. The first one counts; the others still open what they sealed. Lines that begin with # say something to people.
+ * Reads the master keys for encryption at rest. Each line holds 32 bytes in base64, as printed by `consul keygen`. The
+ * first key encrypts, and the others are only used to decrypt. Lines starting with # are comments.
  */
 import { hkdfSync } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
@@ -8,18 +8,18 @@ import { textOfFile } from '../../base/file-text.ts'
 import { DiskError, diskError } from '../disk/error.ts'
 
 const KEY = /^[A-Za-z0-9+/]{43}=$/
-/** Thousands of keys would fit. */
+/** Enough for thousands of keys. */
 const FILE_BYTES_MAX = 1 << 20
 
 export interface MasterKey {
-  /** Tells it from others, and nothing about it. */
+  /** A fingerprint that identifies the key without revealing it. */
   id: string
   secret: Uint8Array
 }
 
 /**
- * @returns at least one
- * @throws DiskError that names the file, and no key
+ * @returns at least one key
+ * @throws DiskError, whose message names the file but never contains a key
  */
 export async function readKeyFile(path: string): Promise<MasterKey[]> {
   const what = `encryption key file "${path}"`
@@ -27,9 +27,9 @@ export async function readKeyFile(path: string): Promise<MasterKey[]> {
   try {
     bytes = await readFile(path)
   } catch (error) {
-    throw diskError(what, (error as { code?: unknown }).code === 'ENOENT' ? new Error('there is no such file') : error)
+    throw diskError(what, (error as { code?: unknown }).code === 'ENOENT' ? new Error('no such file') : error)
   }
-  if (bytes.length > FILE_BYTES_MAX) throw new DiskError('io', `${what}: it has ${bytes.length} bytes`)
+  if (bytes.length > FILE_BYTES_MAX) throw new DiskError('io', `${what}: too large (${bytes.length} bytes)`)
   const keys: MasterKey[] = []
   for (const [at, line] of textOfFile(bytes)
     .split(/\r\n|\r|\n/)
@@ -37,12 +37,12 @@ export async function readKeyFile(path: string): Promise<MasterKey[]> {
     const text = line.trim()
     if (text === '' || text.startsWith('#')) continue
     if (!KEY.test(text)) {
-      const expected = '32 bytes in base64, as "consul keygen" prints them'
-      throw new DiskError('io', `${what}: line ${at + 1} is no key: ${expected}, are expected`)
+      const expected = '32 bytes in base64, as printed by "consul keygen"'
+      throw new DiskError('io', `${what}: line ${at + 1} is not a valid key: expected ${expected}`)
     }
     keys.push(masterKey(Buffer.from(text, 'base64')))
   }
-  if (keys.length === 0) throw new DiskError('io', `${what}: it holds no key. "consul keygen" makes one`)
+  if (keys.length === 0) throw new DiskError('io', `${what}: contains no key. Generate one with "consul keygen"`)
   return keys
 }
 

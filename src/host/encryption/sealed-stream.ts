@@ -1,7 +1,7 @@
 /**
- * A long file, encrypted in frames that can be read one after the other. Behind `MAGIC` it begins with 16 random bytes, its
- * id. Each frame is bound to the id, to its number, and to whether it is the last: none can be left out, moved, or taken from
- * another file.
+ * Streaming encryption of a large file in frames. The file starts with `MAGIC` and a random 16-byte ID. Each frame's
+ * associated data is that ID, the frame number and a last-frame flag, so frames cannot be dropped, reordered or taken
+ * from another file.
  */
 import { Buffer } from 'node:buffer'
 import { randomBytes } from 'node:crypto'
@@ -10,7 +10,7 @@ import { OVERHEAD, type Vault } from './vault.ts'
 
 const ID_BYTES = 16
 export const STREAM_HEAD_BYTES = MAGIC.length + ID_BYTES
-/** Of what a frame holds: all but the last are full. Encrypting one takes less than a millisecond. */
+/** Plaintext size of every frame but the last. Encrypting one takes less than a millisecond. */
 const FRAME_BYTES = 1 << 18
 
 type Chunks = Iterable<Uint8Array> | AsyncIterable<Uint8Array>
@@ -18,17 +18,21 @@ type Chunks = Iterable<Uint8Array> | AsyncIterable<Uint8Array>
 export const newStreamId = (): Uint8Array => randomBytes(ID_BYTES)
 export const streamIdOf = (head: Uint8Array): Uint8Array => head.slice(MAGIC.length, STREAM_HEAD_BYTES)
 
-export async function* sealStream(vault: Vault, id: Uint8Array, chunks: Chunks): AsyncGenerator<Uint8Array> {
+export async function* sealStream(cipher: Vault, id: Uint8Array, chunks: Chunks): AsyncGenerator<Uint8Array> {
   yield Buffer.concat([MAGIC, id])
   let frame = 0
-  for await (const { bytes, last } of cut(chunks, FRAME_BYTES)) yield vault.seal(bytes, placeOf(id, frame++, last))
+  for await (const { bytes, last } of rechunk(chunks, FRAME_BYTES))
+    yield cipher.seal(bytes, frameAad(id, frame++, last))
 }
 
-/** @param sealed all of the file @throws Error when it is not what was written */
-export async function* openStream(vault: Vault, sealed: Chunks): AsyncGenerator<Uint8Array> {
+/**
+ * @param sealed the whole file
+ * @throws Error if authentication fails
+ */
+export async function* openStream(cipher: Vault, sealed: Chunks): AsyncGenerator<Uint8Array> {
   let id: Uint8Array | undefined
   let frame = 0
-  async function* behindHead(): AsyncGenerator<Uint8Array> {
+  async function* afterHeader(): AsyncGenerator<Uint8Array> {
     let head = Buffer.alloc(0)
     for await (const chunk of sealed) {
       if (id !== undefined) {
@@ -41,19 +45,19 @@ export async function* openStream(vault: Vault, sealed: Chunks): AsyncGenerator<
       yield head.subarray(STREAM_HEAD_BYTES)
     }
   }
-  for await (const { bytes, last } of cut(behindHead(), FRAME_BYTES + OVERHEAD)) {
-    yield vault.open(bytes, placeOf(id ?? new Uint8Array(), frame++, last))
+  for await (const { bytes, last } of rechunk(afterHeader(), FRAME_BYTES + OVERHEAD)) {
+    yield cipher.open(bytes, frameAad(id ?? new Uint8Array(), frame++, last))
   }
 }
 
-/** How long the content of an encrypted file is. */
+/** Returns the plaintext size of an encrypted file. */
 export function openedBytes(fileBytes: number): number {
   const frames = fileBytes - STREAM_HEAD_BYTES
   return frames - Math.ceil(frames / (FRAME_BYTES + OVERHEAD)) * OVERHEAD
 }
 
-/** @returns pieces of that length; the last may be shorter, and is there also when there is nothing to cut */
-async function* cut(chunks: Chunks, length: number): AsyncGenerator<{ bytes: Uint8Array; last: boolean }> {
+/** Yields chunks of exactly `length` bytes, except the last. Empty input yields one empty chunk. */
+async function* rechunk(chunks: Chunks, length: number): AsyncGenerator<{ bytes: Uint8Array; last: boolean }> {
   let waiting: Uint8Array[] = []
   let bytes = 0
   for await (const chunk of chunks) {
@@ -62,7 +66,7 @@ async function* cut(chunks: Chunks, length: number): AsyncGenerator<{ bytes: Uin
     if (bytes <= length) continue
     const all = Buffer.concat(waiting)
     let at = 0
-    // A full one may be the last: that is known once more comes.
+    // Hold back a full chunk until more data shows that it is not the last.
     for (; all.length - at > length; at += length) yield { bytes: all.subarray(at, at + length), last: false }
     waiting = [all.subarray(at)]
     bytes = all.length - at
@@ -70,10 +74,10 @@ async function* cut(chunks: Chunks, length: number): AsyncGenerator<{ bytes: Uin
   yield { bytes: Buffer.concat(waiting), last: true }
 }
 
-function placeOf(id: Uint8Array, frame: number, last: boolean): Uint8Array {
-  const place = Buffer.alloc(ID_BYTES + 9)
-  place.set(id)
-  place.writeDoubleLE(frame, ID_BYTES)
-  place[ID_BYTES + 8] = last ? 1 : 0
-  return place
+function frameAad(id: Uint8Array, frame: number, last: boolean): Uint8Array {
+  const aad = Buffer.alloc(ID_BYTES + 9)
+  aad.set(id)
+  aad.writeDoubleLE(frame, ID_BYTES)
+  aad[ID_BYTES + 8] = last ? 1 : 0
+  return aad
 }

@@ -397,6 +397,6 @@ suite('a damaged raft log', () => {
     for (const name of segments()) truncateSync(join(folder, name), 0)
     await assert.rejects(open(), { fault: 'corrupt' })
     for (const name of segments()) rmSync(join(folder, name))
-    await assert.rejects(open({ begun: true }), { fault: 'corrupt', message: /it is gone or empty/ })
+    await assert.rejects(open({ begun: true }), { fault: 'corrupt', message: /missing or empty/ })
   })
 })
