@@ -1,4 +1,4 @@
-/** Oversized and pathological request bodies, over HTTP/1.1 and HTTP/2: a clear refusal, and no side effect. */
+/** Oversized and pathological request bodies, over HTTP/1.1 and HTTP/2, get a clear error and have no side effects. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { type ClientHttp2Session, connect } from 'node:http2'
@@ -22,7 +22,7 @@ interface Response {
   body: string
 }
 
-/** @param body a number announces that length and sends nothing; an array is sent without Content-Length */
+/** @param body a number sends that Content-Length and no body; an array is sent without Content-Length */
 type Send = (method: string, path: string, body?: string | number | string[]) => Promise<Response>
 
 suite('request bodies', { timeout: 180_000 }, () => {
@@ -98,7 +98,7 @@ suite('request bodies', { timeout: 180_000 }, () => {
   })
 
   for (const [protocol, send] of Object.entries({ 'HTTP/1.1': http1, 'HTTP/2': http2 })) {
-    test(`${protocol}: every endpoint refuses an announced length over its limit before the body is sent`, async () => {
+    test(`${protocol}: every endpoint rejects an oversized Content-Length before the body is sent`, async () => {
       for (const { pattern, methods } of ROUTES) {
         const path = pattern.endsWith('/') ? `${pattern}x` : pattern
         for (const method of methods.length === 0 ? ['PUT'] : methods) {
@@ -118,7 +118,7 @@ suite('request bodies', { timeout: 180_000 }, () => {
       })
     })
 
-    test(`${protocol}: an oversized body of unknown length is not taken for an empty one`, async () => {
+    test(`${protocol}: an oversized body of unknown length is not treated as empty`, async () => {
       for (const path of ['/v1/event/fire/deploy', '/v1/acl/bootstrap']) {
         const body = ['x'.repeat(bodyBytesMax()('PUT', path)), 'x']
         assert.equal((await send('PUT', path, body)).status, 413, path)
@@ -135,7 +135,7 @@ suite('request bodies', { timeout: 180_000 }, () => {
     })
   }
 
-  test('refusals are counted and logged', async () => {
+  test('rejected bodies are counted and logged', async () => {
     await http2('POST', '/v1/acl/login', 8_000_000)
     await until('the warning', async () => /\[WARN\].*limit=http_\w*body/.test(agent.output()))
     await until('the counter', async () =>

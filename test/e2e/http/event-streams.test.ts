@@ -1,6 +1,6 @@
 /**
- * Every read that can block, of an agent that runs, followed as a stream of events: what is there, nothing again for those
- * who have it already, and the next state once something has changed.
+ * Follows every blocking endpoint of a running agent as server-sent events: the current state first, no repeat for a
+ * client that already has it, and the new state after a change.
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
@@ -8,14 +8,14 @@ import { operationsOf } from '../../../src/serve/http/framework/endpoint.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
 import { type AgentProcess, settled, startAgentProcess } from '../../support/process.ts'
 
-/** What stands in the place of a path's end. */
-const ENDS: Record<string, string> = {
+/** Values for path parameters. */
+const PATH_PARAMETERS: Record<string, string> = {
   kind: 'service-defaults/es-web',
   state: 'any',
   key: 'es/key',
   gateway: 'es-gate',
 }
-const PATH_ENDS: Record<string, string> = {
+const PARAMETERS_BY_PATTERN: Record<string, string> = {
   '/v1/agent/service/': 'es-own',
   '/v1/session/node/': 'x',
   '/v1/session/info/': '{session}',
@@ -27,22 +27,15 @@ const QUERIES: Record<string, string> = {
   '/v1/connect/intentions/match': '?by=source&name=es-a',
   '/v1/internal/ui/service-topology/': '?kind=',
 }
-/** Of answers with an index that does not tell of a change. */
+/** Endpoints whose index does not reflect changes. */
 const NO_CHANGE = [
   ...['/v1/query/', '/v1/operator/raft/configuration'],
   // There are no peers.
   ...['/v1/peerings', '/v1/internal/ui/exported-services'],
 ]
-const WITHOUT_ANSWER = [
-  '/v1/agent/monitor',
-  '/v1/snapshot',
-  '/v1/agent/connect/ca',
-  '/v1/connect/ca',
-  '/v1/acl',
-  '/debug',
-]
+const SKIPPED = ['/v1/agent/monitor', '/v1/snapshot', '/v1/agent/connect/ca', '/v1/connect/ca', '/v1/acl', '/debug']
 
-suite('streams of events of every read that can block', () => {
+suite('event streams of all blocking endpoints', () => {
   let agent: AgentProcess
   const names: Record<string, string> = {}
 
@@ -67,37 +60,37 @@ suite('streams of events of every read that can block', () => {
   after(() => agent?.kill())
 
   const url = (pattern: string, rest = '') => {
-    const end = PATH_ENDS[pattern] ?? ENDS[rest] ?? (rest === '' ? '' : `es-${rest}`)
+    const end = PARAMETERS_BY_PATTERN[pattern] ?? PATH_PARAMETERS[rest] ?? (rest === '' ? '' : `es-${rest}`)
     const filled = end.replace(/\{(\w+)\}/, (_, name: string) => names[name]!)
     return `http://127.0.0.1:${agent.ports.http}${pattern}${filled}${QUERIES[pattern] ?? ''}`
   }
   const reads = ROUTES.flatMap(operationsOf)
     .filter(({ method, subpath }) => method === 'GET' && subpath === '')
-    .filter(({ pattern }) => !WITHOUT_ANSWER.some((each) => pattern.startsWith(each)))
+    .filter(({ pattern }) => !SKIPPED.some((each) => pattern.startsWith(each)))
     .map(({ pattern, pathParameter, operation }) => ({ pattern, rest: pathParameter, blocks: operation.blocking }))
   const followed = reads.filter(({ pattern, blocks }) => blocks && !NO_CHANGE.includes(pattern))
 
-  test('those that tell an index or a hash are followed, and no others', async () => {
+  test('exactly the endpoints that return an index or a hash are declared as blocking', async () => {
     for (const { pattern, rest, blocks } of reads) {
       if (NO_CHANGE.includes(pattern)) continue
       const { status, headers, body } = await fetch(url(pattern, rest))
       await body?.cancel()
       if (status === 501) continue
-      const tells = headers.has('X-Consul-Index') || headers.has('X-Consul-ContentHash')
-      assert.equal(tells, blocks === true, `${pattern}: ${status}`)
+      const hasIndex = headers.has('X-Consul-Index') || headers.has('X-Consul-ContentHash')
+      assert.equal(hasIndex, blocks === true, `${pattern}: ${status}`)
     }
   })
 
-  /** The events of a stream; ends when the reader leaves. */
+  /** Opens a stream and reads its events until `close` is called. */
   async function open(pattern: string, rest: string | undefined, last?: string) {
-    const leave = new AbortController()
+    const close = new AbortController()
     const headers = { Accept: 'text/event-stream', ...(last === undefined ? {} : { 'Last-Event-ID': last }) }
-    const response = await fetch(url(pattern, rest), { headers, signal: leave.signal })
+    const response = await fetch(url(pattern, rest), { headers, signal: close.signal })
     assert.equal(response.headers.get('Content-Type'), 'text/event-stream', pattern)
     const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader()
     let text = ''
     return {
-      leave: () => leave.abort(),
+      close: () => close.abort(),
       async next(): Promise<{ id: string; data: string }> {
         for (;;) {
           const end = text.indexOf('\n\n')
@@ -116,7 +109,7 @@ suite('streams of events of every read that can block', () => {
     }
   }
 
-  test('each tells what is there; who has it waits for the next', async () => {
+  test('each sends the current state; a resumed stream waits for the next change', async () => {
     const streams = await Promise.all(
       followed.map(async ({ pattern, rest }) => {
         const fresh = await open(pattern, rest)
@@ -130,25 +123,25 @@ suite('streams of events of every read that can block', () => {
     await change()
     for (const { pattern, fresh, again, first, next } of streams) {
       assert.notEqual((await next).id, first.id, pattern)
-      // An index may pass before what it stands for has changed.
+      // The index may advance before the data changes.
       let latest = first
       while (latest.data === first.data) {
         const event = await fresh.next()
         assert.notEqual(event.id, latest.id, pattern)
         latest = event
       }
-      fresh.leave()
-      again.leave()
+      fresh.close()
+      again.close()
     }
   })
 
-  /** Something that each of the reads shows. */
+  /** Changes the result of every endpoint. */
   async function change(): Promise<void> {
     const proxy = { Service: 'es-proxy', Kind: 'connect-proxy', Port: 3 }
     const service = { Service: 'es-service', Port: 1 }
     const Check = { CheckID: 'es', Name: 'es', Status: 'passing', ServiceID: 'es-service' }
     const node = { Node: 'es-node', Address: '10.0.0.2' }
-    // Before the service: once that is there, `catalog/connect` tells of its index alone, in Consul too.
+    // Before the service: once that exists, `catalog/connect` reports only the service's index, as in Consul.
     await put('/v1/catalog/register', {
       ...node,
       Service: { ...proxy, Proxy: { DestinationServiceName: 'es-service' } },

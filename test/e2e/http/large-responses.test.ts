@@ -1,6 +1,6 @@
 /**
- * Answers too large for one turn of the event loop, through a real listener: made chunk by chunk as the client takes
- * them, others being answered in between, and no further than the client goes.
+ * Responses that are too large for one event loop tick, through a real listener. They are generated in chunks with
+ * backpressure, other requests are served in between, and generation stops when the client disconnects.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -16,26 +16,26 @@ import { kvJson } from '../../../src/wire/json/rows.ts'
 import { aRequest, makeDoor, wholeBody } from '../../support/http-api.ts'
 
 const KEYS = 20_000
-/** Values that cannot be compressed. */
+/** Incompressible values. */
 const random = seededRandom(3)
 const ENTRIES = Array.from({ length: KEYS }, (_, i) =>
   sampleEntry(`k/${i}<&>`, { Value: random.bytes(1024), ModifyIndex: i + 1 }),
 )
 const META = { Index: KEYS, LastContact: 0, KnownLeader: true }
 
-function makeLargeDoor(dev: boolean) {
-  const door = makeDoor({ dev })
-  door.answers.set('KVS.List', () => ({ ...META, Entries: ENTRIES }))
-  door.answers.set('KVS.ListKeys', () => ({ ...META, Keys: ENTRIES.map(({ Key }) => Key) }))
-  return door
+function makeLargeApi(dev: boolean) {
+  const api = makeDoor({ dev })
+  api.answers.set('KVS.List', () => ({ ...META, Entries: ENTRIES }))
+  api.answers.set('KVS.ListKeys', () => ({ ...META, Keys: ENTRIES.map(({ Key }) => Key) }))
+  return api
 }
 
-/** @param watch is told of each chunk that is asked for, and of the end */
-function watched(body: BodyChunks, watch: { made: number; ended(): void }): BodyChunks {
+/** @param watch counts the chunks that are pulled, and is notified of the end */
+function watched(body: BodyChunks, watch: { pulled: number; ended(): void }): BodyChunks {
   return (async function* () {
     try {
       for await (const chunk of body) {
-        watch.made += 1
+        watch.pulled += 1
         yield Buffer.from(chunk)
       }
     } finally {
@@ -53,7 +53,7 @@ async function listening(handle: HttpHandler, use: (port: number) => Promise<voi
   }
 }
 
-async function ask(port: number, path: string): Promise<IncomingMessage> {
+async function getResponse(port: number, path: string): Promise<IncomingMessage> {
   const [response] = (await once(get({ host: '127.0.0.1', port, path, agent: false }), 'response')) as [IncomingMessage]
   return response
 }
@@ -64,21 +64,21 @@ async function readAll(response: IncomingMessage): Promise<string> {
   return Buffer.concat(chunks).toString()
 }
 
-suite('a large answer', () => {
+suite('a large response', () => {
   for (const dev of [false, true]) {
-    test(`says what one made at once would say, ${dev ? 'laid out' : 'compact'}`, async () => {
-      const door = makeLargeDoor(dev)
+    test(`equals the unchunked encoding, ${dev ? 'pretty-printed' : 'compact'}`, async () => {
+      const api = makeLargeApi(dev)
       const depth = dev ? 0 : -1
       const end = dev ? '\n' : ''
-      const recurse = await door.ask('GET', '/v1/kv/k/?recurse')
+      const recurse = await api.ask('GET', '/v1/kv/k/?recurse')
       const within = dev ? 1 : -1
       const entries = ENTRIES.map((entry) => kvJson(entry, within))
       assert.ok(recurse.text === jsonArray(entries, depth) + end)
       assert.equal(JSON.parse(recurse.text).length, KEYS)
-      const keys = await door.ask('GET', '/v1/kv/k/?keys')
+      const keys = await api.ask('GET', '/v1/kv/k/?keys')
       const texts = ENTRIES.map(({ Key }) => jsonText(Key))
       assert.ok(keys.text === jsonArray(texts, depth) + end)
-      const compressed = await door.ask('GET', '/v1/kv/k/?keys', { headers: { 'Accept-Encoding': 'gzip' } })
+      const compressed = await api.ask('GET', '/v1/kv/k/?keys', { headers: { 'Accept-Encoding': 'gzip' } })
       assert.ok(gunzipSync(compressed.body as Uint8Array).toString() === keys.text)
       assert.deepEqual(
         compressed.headers.filter((text) => text !== 'gzip' && text !== 'Content-Encoding'),
@@ -87,28 +87,28 @@ suite('a large answer', () => {
     })
   }
 
-  test('lets others be answered before all of it is made, and comes whole', async () => {
-    const door = makeLargeDoor(false)
-    const watch = { made: 0, ended: () => {} }
+  test('does not block other requests, and arrives complete', async () => {
+    const api = makeLargeApi(false)
+    const watch = { pulled: 0, ended: () => {} }
     let chunks = 0
     await listening(
       async (request) => {
-        const response = await door.handle(request)
+        const response = await api.handle(request)
         if (typeof response.body !== 'object' || response.body instanceof Uint8Array) return response
         return { ...response, body: watched(response.body, watch) }
       },
       async (port) => {
-        const large = await ask(port, '/v1/kv/k/?recurse')
+        const large = await getResponse(port, '/v1/kv/k/?recurse')
         assert.equal(large.headers['transfer-encoding'], 'chunked')
         assert.equal(large.headers['x-consul-index'], String(KEYS))
-        // Nothing of it is read yet, so the server stands still with it as soon as the sockets are full.
-        const small = await ask(port, '/v1/status/leader')
+        // Nothing is read yet, so the server pauses this response once the socket buffers are full.
+        const small = await getResponse(port, '/v1/status/leader')
         assert.equal(small.statusCode, 200)
         await readAll(small)
-        const madeBefore = watch.made
+        const pulledBefore = watch.pulled
         const text = await readAll(large)
-        chunks = watch.made
-        assert.ok(madeBefore < chunks, `${madeBefore} of ${chunks} chunks`)
+        chunks = watch.pulled
+        assert.ok(pulledBefore < chunks, `${pulledBefore} of ${chunks} chunks`)
         assert.ok(
           text ===
             jsonArray(
@@ -123,13 +123,13 @@ suite('a large answer', () => {
 
   for (const headers of [{}, { 'Accept-Encoding': 'gzip' }] as Record<string, string>[]) {
     const how = 'Accept-Encoding' in headers ? 'compressed' : 'plain'
-    test(`ends where the client goes away, ${how}`, async () => {
-      const door = makeLargeDoor(false)
+    test(`stops when the client disconnects, ${how}`, async () => {
+      const api = makeLargeApi(false)
       const ended = Promise.withResolvers<void>()
-      const watch = { made: 0, ended: () => ended.resolve() }
+      const watch = { pulled: 0, ended: () => ended.resolve() }
       await listening(
         async (request) => {
-          const response = await door.handle(request)
+          const response = await api.handle(request)
           return { ...response, body: watched(response.body as BodyChunks, watch) }
         },
         async (port) => {
@@ -141,14 +141,14 @@ suite('a large answer', () => {
           await ended.promise
         },
       )
-      const whole = { made: 0, ended: () => {} }
-      const { body } = await door.handle(aRequest('GET', '/v1/kv/k/?recurse'))
-      await wholeBody({ status: 200, headers: [], body: watched(body as BodyChunks, whole) })
-      assert.ok(watch.made < whole.made, `${watch.made} of ${whole.made} chunks`)
+      const complete = { pulled: 0, ended: () => {} }
+      const { body } = await api.handle(aRequest('GET', '/v1/kv/k/?recurse'))
+      await wholeBody({ status: 200, headers: [], body: watched(body as BodyChunks, complete) })
+      assert.ok(watch.pulled < complete.pulled, `${watch.pulled} of ${complete.pulled} chunks`)
     })
   }
 
-  test('that cannot be finished is cut off, not ended', async () => {
+  test('is aborted, not terminated normally, if generating it fails', async () => {
     await listening(
       () => ({
         status: 200,
@@ -159,7 +159,7 @@ suite('a large answer', () => {
         })(),
       }),
       async (port) => {
-        await assert.rejects(ask(port, '/').then(readAll), { code: 'ECONNRESET' })
+        await assert.rejects(getResponse(port, '/').then(readAll), { code: 'ECONNRESET' })
       },
     )
   })

@@ -1,6 +1,6 @@
 /**
- * What the web UI asks of the server that keeps the metrics, by way of a real agent, with a small server in its place. Where
- * REAL_CONSUL_1_16 names the real Consul, its agent must behave the same.
+ * The web UI's metrics proxy on a real agent, with a test server as the metrics backend. If REAL_CONSUL_1_16 is set,
+ * the suite runs against Consul too.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -17,28 +17,28 @@ const PROXY = '/v1/internal/ui/metrics-proxy'
 const real = process.env.REAL_CONSUL_1_16
 
 for (const command of [undefined, real]) {
-  const who = command === undefined ? 'ours' : 'the real one'
-  if (command === undefined || real !== undefined) suite(`the metrics proxy of ${who}`, () => behaves(command))
+  const who = command === undefined ? 'Proconsul' : 'Consul'
+  if (command === undefined || real !== undefined) suite(`the metrics proxy of ${who}`, () => defineTests(command))
 }
 
-function behaves(command: string | undefined): void {
+function defineTests(command: string | undefined): void {
   let agent: AgentProcess
   let folder = ''
   let port = 0
-  const asked: IncomingMessage[] = []
+  const requests: IncomingMessage[] = []
   const backend = createServer((request, response) => {
-    asked.push(request)
+    requests.push(request)
     if (request.url!.includes('moved')) response.writeHead(302, { Location: 'http://127.0.0.1:1/elsewhere' })
-    else response.writeHead(request.url!.includes('bad') ? 422 : 200, { 'Set-Cookie': 'a=1', 'X-Told': 'yes' })
+    else response.writeHead(request.url!.includes('bad') ? 422 : 200, { 'Set-Cookie': 'a=1', 'X-Backend': 'yes' })
     response.end(`you asked for ${request.url}`)
   })
 
   const configure = (uiConfig: object) =>
     writeFileSync(join(folder, 'ui.json'), JSON.stringify({ ui_config: { enabled: true, ...uiConfig } }))
   const reload = async () => assert.equal((await agent.http('PUT', '/v1/agent/reload', undefined, MANAGER)).status, 200)
-  const ask = (path: string, headers = {}) =>
+  const get = (path: string, headers = {}) =>
     agent.http('GET', `${PROXY}${path}`, undefined, { ...MANAGER, ...headers })
-  const statusOf = async (path: string) => (await ask(path)).status
+  const statusOf = async (path: string) => (await get(path)).status
   const MANAGER = { 'X-Consul-Token': MANAGEMENT }
 
   before(async () => {
@@ -66,47 +66,47 @@ function behaves(command: string | undefined): void {
     rmSync(folder, { recursive: true, force: true })
   })
 
-  test('passes queries on with headers of its own, and nothing of the token', async () => {
-    const { status, body, headers } = await ask('/api/v1/query?query=up%7Ba%3D%22%2F%22%7D&time=1', {
+  test('forwards queries with the configured headers and without the token', async () => {
+    const { status, body, headers } = await get('/api/v1/query?query=up%7Ba%3D%22%2F%22%7D&time=1', {
       ...{ Authorization: 'Bearer of-the-user', Cookie: 'c=1', 'X-Org': 'theirs', Accept: 'a/b' },
     })
     assert.equal(status, 200)
     assert.equal(body, 'you asked for /api/v1/query?query=up%7Ba%3D%22%2F%22%7D&time=1')
     assert.deepEqual(headers['set-cookie'], ['a=1'])
-    assert.equal(headers['x-told'], 'yes')
-    const { headers: got } = asked.at(-1)!
+    assert.equal(headers['x-backend'], 'yes')
+    const { headers: got } = requests.at(-1)!
     const { authorization, cookie, accept, 'x-forwarded-for': from, 'x-org': org } = got
     assert.deepEqual(
       [authorization, cookie, accept, from, org],
       ['Bearer of-the-agent', 'c=1', 'a/b', '127.0.0.1', 'ours'],
     )
     assert.equal(got['x-consul-token'], undefined)
-    assert.equal((await ask('/api/v1/query?bad')).status, 422)
-    const moved = await ask('/api/v1/query?moved')
+    assert.equal((await get('/api/v1/query?bad')).status, 422)
+    const moved = await get('/api/v1/query?moved')
     assert.deepEqual([moved.status, moved.headers.location], [302, 'http://127.0.0.1:1/elsewhere'])
   })
 
-  test('lets nobody out of the listed paths, however they are written', async () => {
-    const before = asked.length
+  test('enforces the path allowlist, however the path is encoded', async () => {
+    const before = requests.length
     const paths = ['/api/v1/status/config', '/api/v1/query/../status/config', '/api/v1/query/%2e%2e/status/config']
     paths.push('/api%2fv1%2Fstatus%2fconfig', '/%2e%2e/%2e%2e/x', '//api/v1/query', '/', '')
     for (const path of paths) {
       const status = await statusOf(path)
-      // Led to the path that is meant, as by Go's server, or refused.
+      // Either redirected to the cleaned path, as by Go's server, or rejected.
       assert.ok([301, 307, 400, 403].includes(status), `${path}: ${status}`)
     }
-    assert.equal(asked.length, before)
+    assert.equal(requests.length, before)
     assert.equal(await statusOf('/api/v1%2Fquery'), 200)
     assert.equal((await agent.http('POST', `${PROXY}/api/v1/query`, 'x', MANAGER)).status, 405)
   })
 
-  test('answers whoever may read all nodes and services, by a header alone', async () => {
+  test('requires read access to all nodes and services, with the token in a header', async () => {
     const rules = ['node_prefix "" { policy = "read" }', 'service_prefix "" { policy = "read" }']
     const tokenFor = async (name: string, Rules: string) => {
       const policy = { Name: name, Rules }
       assert.equal((await agent.http('PUT', '/v1/acl/policy', JSON.stringify(policy), MANAGER)).status, 200)
-      const made = await agent.http('PUT', '/v1/acl/token', JSON.stringify({ Policies: [{ Name: name }] }), MANAGER)
-      return (JSON.parse(made.body) as { SecretID: string }).SecretID
+      const created = await agent.http('PUT', '/v1/acl/token', JSON.stringify({ Policies: [{ Name: name }] }), MANAGER)
+      return (JSON.parse(created.body) as { SecretID: string }).SecretID
     }
     const statusFor = async (headers: Record<string, string>, end = '') =>
       (await agent.http('GET', `${PROXY}/api/v1/query${end}`, undefined, headers)).status
@@ -118,12 +118,12 @@ function behaves(command: string | undefined): void {
     assert.equal(await statusFor({}, `?token=${both}`), 403)
   })
 
-  test('takes up a changed configuration', async () => {
+  test('applies a reloaded configuration', async () => {
     configure({
       metrics_proxy: { base_url: `http://127.0.0.1:${port}/some/prefix`, path_allowlist: ['/some/prefix/ok'] },
     })
     await reload()
-    assert.equal((await ask('/ok')).body, 'you asked for /some/prefix/ok')
+    assert.equal((await get('/ok')).body, 'you asked for /some/prefix/ok')
     assert.equal(await statusOf('/api/v1/query'), 403)
     configure({ metrics_proxy: { base_url: 'http://127.0.0.1:1' } })
     await reload()
@@ -131,6 +131,6 @@ function behaves(command: string | undefined): void {
     configure({})
     await reload()
     assert.equal(await statusOf('/anything'), 404)
-    assert.match((await ask('/anything')).body, /^Metrics proxy is not enabled/)
+    assert.match((await get('/anything')).body, /^Metrics proxy is not enabled/)
   })
 }

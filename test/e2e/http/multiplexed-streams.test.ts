@@ -1,16 +1,16 @@
-/** Several reads of an agent that runs, followed in one stream: what can block, and what cannot. */
+/** Follows several endpoints of a running agent in one stream, both blocking and non-blocking ones. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { connect } from '../../../src/client/index.ts'
 import { type AgentProcess, settled, startAgentProcess } from '../../support/process.ts'
 
-interface Told {
+interface StreamEvent {
   Url: string
   Kind: string
   Body: unknown
 }
 
-suite('several reads in one stream', () => {
+suite('multiplexed event streams', () => {
   let agent: AgentProcess
   before(async () => {
     agent = await startAgentProcess(['-dev', '-node=x'])
@@ -20,10 +20,10 @@ suite('several reads in one stream', () => {
 
   async function follow(urls: string[], last = '') {
     const query = urls.map((url) => `url=${encodeURIComponent(url)}`).join('&')
-    const gone = new AbortController()
+    const controller = new AbortController()
     const response = await fetch(`http://127.0.0.1:${agent.ports.http}/v1/follow?${query}`, {
       headers: last === '' ? {} : { 'Last-Event-ID': last },
-      signal: gone.signal,
+      signal: controller.signal,
     })
     assert.equal(response.headers.get('content-type'), 'text/event-stream')
     const chunks = response.body!.pipeThrough(new TextDecoderStream())[Symbol.asyncIterator]()
@@ -31,8 +31,8 @@ suite('several reads in one stream', () => {
     let id = ''
     return {
       id: () => id,
-      leave: () => gone.abort(),
-      async next(): Promise<Told> {
+      close: () => controller.abort(),
+      async next(): Promise<StreamEvent> {
         for (;;) {
           const end = text.indexOf('\n\n')
           if (end < 0) {
@@ -52,11 +52,11 @@ suite('several reads in one stream', () => {
     }
   }
 
-  test('tells what there is, each change, and goes on where a client was', async () => {
+  test('sends the current state and each change, and resumes from the last event ID', async () => {
     const urls = ['/v1/health/service/web?passing', '/v1/kv/many/colour', '/v1/agent/members', '/v1/nothing']
     const stream = await follow(urls)
     const first = [await stream.next(), await stream.next(), await stream.next(), await stream.next()]
-    const by = new Map(first.map((told) => [told.Url, told]))
+    const by = new Map(first.map((event) => [event.Url, event]))
     assert.deepEqual(by.get(urls[0]!), { Url: urls[0], Kind: 'value', Body: [] })
     assert.equal(by.get(urls[1]!)!.Kind, 'not-found')
     assert.equal((by.get(urls[2]!)!.Body as { Name: string }[])[0]!.Name, 'x')
@@ -67,16 +67,16 @@ suite('several reads in one stream', () => {
     assert.deepEqual([changed.Url, changed.Kind], [urls[1], 'value'])
     const [{ Value }] = changed.Body as [{ Value: string }]
     assert.equal(Buffer.from(Value, 'base64').toString(), 'line\n\nid: 7')
-    stream.leave()
+    stream.close()
 
     await agent.http('PUT', '/v1/agent/service/register', '{"Name": "web"}')
     const again = await follow(urls.slice(0, 2), stream.id().split(',').slice(0, 2).join(','))
     const missed = await again.next()
     assert.deepEqual([missed.Url, (missed.Body as unknown[]).length], [urls[0], 1])
-    again.leave()
+    again.close()
   })
 
-  test('tells what changes all the time twice a second, and in the end the latest', async () => {
+  test('sends a constantly changing value at most twice a second, ending with the latest', async () => {
     const stream = await follow(['/v1/kv/busy'])
     await stream.next()
     const began = performance.now()
@@ -87,12 +87,12 @@ suite('several reads in one stream', () => {
       const [{ Value }] = (await stream.next()).Body as [{ Value: string }]
       value = Buffer.from(Value, 'base64').toString()
     }
-    stream.leave()
+    stream.close()
     const seconds = (performance.now() - began) / 1000
     assert.ok(events <= 2 * seconds + 1, `${events} events in ${seconds} s, of ${writes} writes`)
   })
 
-  test('says of what is too large for an event that it is, and goes on with the rest', async () => {
+  test('reports a result that is too large for an event, and continues with the others', async () => {
     for (let n = 0; n < 7; n++) await agent.http('PUT', `/v1/kv/large/${n}`, 'x'.repeat(500_000))
     const urls = ['/v1/kv/large/?recurse', '/v1/kv/beside']
     const stream = await follow(urls)
@@ -103,10 +103,10 @@ suite('several reads in one stream', () => {
     ])
     await agent.http('PUT', '/v1/kv/beside', 'here')
     assert.equal((await stream.next()).Kind, 'value')
-    stream.leave()
+    stream.close()
   })
 
-  test('the typed client follows them, and goes on from a mark', async () => {
+  test('the typed client follows them and resumes from a mark', async () => {
     const consul = connect({ address: `http://127.0.0.1:${agent.ports.http}` })
     const urls = ['/v1/kv/typed', '/v1/status/leader']
     const found: string[] = []
@@ -136,7 +136,7 @@ suite('several reads in one stream', () => {
     for (const url of urls.slice(2)) assert.equal((bodies.get(url) as { Name: string }[])[0]!.Name, 'x')
   })
 
-  test('refuses what is no read, and too many', async () => {
+  test('rejects invalid URLs and too many URLs', async () => {
     for (const query of [
       '',
       '?url=http://127.0.0.1/',

@@ -1,4 +1,4 @@
-/** Inputs that are too slow to send through an agent in a test, given to the parsers directly. */
+/** Inputs that would be too slow to send through an agent, passed to the parsers directly. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseHcl } from '../../../src/base/hcl/hcl.ts'
@@ -6,7 +6,7 @@ import { parseRules } from '../../../src/core/acl/rules.ts'
 import { readRequest } from '../../../src/host/x509/request.ts'
 import { repeated } from '../../../src/model/meta-rules.ts'
 
-test('a 5 MB junk CSR is refused by its length', async () => {
+test('a 5 MB junk CSR is rejected by its length', async () => {
   const junk = `-----BEGIN CERTIFICATE REQUEST-----\n${'A'.repeat(5 << 20)}\n-----END CERTIFICATE REQUEST-----\n`
   await assert.rejects(readRequest(junk), /the CSR is longer than 131072 characters/)
 })
@@ -16,7 +16,7 @@ test('HCL with millions of comments or stray slashes does not overflow the stack
   assert.throws(() => parseHcl('/ '.repeat(20_000)), /At 1:39999: expected '\/' for comment/)
 })
 
-test('a block with more rules than a call takes arguments is read whole', () => {
+test('a block with more rules than a function call can take arguments is parsed completely', () => {
   assert.equal(parseRules(`key {${'"a" { policy = "read" }'.repeat(140_000)}}`).length, 140_000)
 })
 

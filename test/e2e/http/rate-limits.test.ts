@@ -1,9 +1,9 @@
-/** `limits.request_limits` for those who ask a server directly, as a user sees it. */
+/** `limits.request_limits` for HTTP clients of a server. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startTestAgent } from '../../support/checked-agent.ts'
 
-test('a server refuses too many requests by HTTP, and answers of itself all the same', async (t) => {
+test('a server rate-limits HTTP requests, but not its agent and operator endpoints', async (t) => {
   const request_limits = { mode: 'enforcing', read_rate: 1, write_rate: 1 }
   const agent = await startTestAgent({ config: { limits: { request_limits } } })
   t.after(() => agent.stop())

@@ -10,7 +10,7 @@ function aborted(signal: AbortSignal): Promise<unknown> {
   })
 }
 
-/** @param command the agent to test against; Proconsul unless given */
+/** @param command the agent binary to test against; defaults to Proconsul */
 export function clientSuite(name: string, { command, skip }: { command?: string; skip?: string | false } = {}): void {
   suite(`the typed client on ${name}`, { skip }, () => {
     let agent: AgentProcess
@@ -21,7 +21,7 @@ export function clientSuite(name: string, { command, skip }: { command?: string;
     })
     after(() => agent?.kill())
 
-    test('a lock is held by one at a time, and passes on when it is released', async () => {
+    test('a lock has one holder at a time, and passes to a waiter on release', async () => {
       const first = await consul.lock('lock/a', { value: 'first' })
       assert.equal(await consul.lock('lock/a', { tryMs: 0 }), null)
       const { value } = await consul.kv.get('lock/a')
@@ -36,35 +36,35 @@ export function clientSuite(name: string, { command, skip }: { command?: string;
       assert.equal((await consul.session.info(first!.session)).value, null)
     })
 
-    test('a lock is lost with its session, and when somebody takes it away', async () => {
+    test('a lock is lost when its session is destroyed or its key is deleted', async () => {
       const first = await consul.lock('lock/b')
       const lost = aborted(first!.lost)
       await consul.session.destroy(first!.session)
       await lost
       await first!.release().catch(() => {})
       const second = await consul.lock('lock/c')
-      const gone = aborted(second!.lost)
+      const aborting = aborted(second!.lost)
       await consul.kv.delete('lock/c')
-      await gone
+      await aborting
       await second!.release()
     })
 
-    test('a key that is used for something else is no lock', async () => {
+    test('a key that is used for something else cannot be locked', async () => {
       await consul.kv.put('lock/d', 'x', { flags: 7n })
       await assert.rejects(consul.lock('lock/d'), LockConflict)
       assert.equal((await consul.session.list()).value.length, 0)
     })
 
-    test('an asker can go while it waits', async () => {
+    test('waiting for a lock can be aborted', async () => {
       const held = await consul.lock('lock/e')
-      const gone = new AbortController()
-      const waiting = assert.rejects(consul.lock('lock/e', { signal: gone.signal }))
-      gone.abort()
+      const aborting = new AbortController()
+      const waiting = assert.rejects(consul.lock('lock/e', { signal: aborting.signal }))
+      aborting.abort()
       await waiting
       await held!.release()
     })
 
-    test('a semaphore has so many places', async () => {
+    test('a semaphore limits the number of holders', async () => {
       const one = await consul.semaphore('sem', 2)
       const two = await consul.semaphore('sem', 2)
       assert.equal(await consul.semaphore('sem', 2, { tryMs: 0 }), null)
@@ -76,7 +76,7 @@ export function clientSuite(name: string, { command, skip }: { command?: string;
       assert.deepEqual((await consul.kv.keys('sem/')).value, ['sem/.lock'])
     })
 
-    test('a service reports for itself until it is stopped', async () => {
+    test('an announced service reports its health until it is stopped', async () => {
       let health: 'passing' | 'critical' = 'passing'
       const announced = await consul.announce({ Name: 'web', Port: 80 }, { ttl: '10s', check: () => health })
       const states: (string | undefined)[] = []
@@ -94,7 +94,7 @@ export function clientSuite(name: string, { command, skip }: { command?: string;
       assert.deepEqual(await consul.agent.services(), {})
     })
 
-    test('the agent tells of itself, its machine, its measurements, its log and the health of its services', async () => {
+    test('the agent API: services, health, host, metrics and monitor', async () => {
       await consul.agent.registerService({ Name: 'own', Check: { TTL: '1h', Status: 'passing' } })
       assert.equal((await consul.agent.health({ id: 'own' })).status, 'passing')
       const { ContentHash: hash } = (await consul.agent.service('own'))!
@@ -109,15 +109,15 @@ export function clientSuite(name: string, { command, skip }: { command?: string;
       assert.equal((await consul.agent.health({ name: 'own' })).status, '')
       assert.ok('Memory' in (await consul.agent.host()))
       assert.ok(Array.isArray((await consul.agent.metrics()).Samples))
-      const enough = new AbortController()
+      const controller = new AbortController()
       const lines: string[] = []
       await assert.rejects(async () => {
         const noise = setInterval(() => void consul.agent.self().catch(() => {}), 20)
         try {
-          const log = await consul.agent.monitor({ level: 'debug' }, { signal: enough.signal })
+          const log = await consul.agent.monitor({ level: 'debug' }, { signal: controller.signal })
           for await (const bytes of log) {
             lines.push(new TextDecoder().decode(bytes))
-            if (/\/v1\/agent\/self/.test(lines.join(''))) enough.abort()
+            if (/\/v1\/agent\/self/.test(lines.join(''))) controller.abort()
           }
         } finally {
           clearInterval(noise)
@@ -126,24 +126,24 @@ export function clientSuite(name: string, { command, skip }: { command?: string;
       assert.match(lines.join(''), /\[DEBUG\] agent\.http: Request finished/)
     })
 
-    test('a transaction happens as a whole or not at all', async () => {
-      const done = await consul.txn([
+    test('a transaction is atomic', async () => {
+      const committed = await consul.txn([
         { KV: { Verb: 'set', Key: 'txn/a', Value: 'é' } },
         { KV: { Verb: 'get', Key: 'txn/a' } },
       ])
-      assert.equal(done.committed, true)
-      assert.equal(done.results.length, 2)
-      const undone = await consul.txn([
+      assert.equal(committed.committed, true)
+      assert.equal(committed.results.length, 2)
+      const rolledBack = await consul.txn([
         { KV: { Verb: 'delete', Key: 'txn/a' } },
         { KV: { Verb: 'check-not-exists', Key: 'txn/a' } },
         { KV: { Verb: 'cas', Key: 'txn/a', Index: 1, Value: 'x' } },
       ])
-      assert.equal(undone.committed, false)
-      assert.equal(undone.errors[0]?.OpIndex, 2)
+      assert.equal(rolledBack.committed, false)
+      assert.equal(rolledBack.errors[0]?.OpIndex, 2)
       assert.equal(new TextDecoder().decode((await consul.kv.get('txn/a')).value?.Value), 'é')
     })
 
-    test('a prepared query is kept, asked, explained and deleted', async () => {
+    test('a prepared query is created, executed, updated and deleted', async () => {
       const id = await consul.query.create({ Name: 'q', Service: { Service: 'consul', OnlyPassing: true } })
       assert.equal((await consul.query.get(id))?.Name, 'q')
       assert.equal((await consul.query.execute('q', { limit: 1 }))?.Nodes[0]?.Node.Node, 'x')

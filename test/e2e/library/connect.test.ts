@@ -1,4 +1,4 @@
-/** Programs that take part in the mesh themselves: who may connect does, and knows who answers. */
+/** Native mesh integration: authorized services can connect, and each side knows its peer. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
@@ -31,13 +31,13 @@ suite('the service mesh', { timeout: 120_000 }, () => {
     await (await agent).stop()
   })
 
-  test('connects services by their names', async () => {
+  test('connects services by name', async () => {
     const socket = await web.connect('db')
     assert.equal(socket.peerService, 'db')
     assert.equal(await text(socket), 'db to web')
   })
 
-  test('lets in only whom intentions allow, from the moment they say so', async () => {
+  test('enforces intentions as soon as they change', async () => {
     await consul.intention.upsert('web', 'db', { Action: 'deny' })
     errors.length = 0
     const refused = await web.connect('db')
@@ -47,7 +47,7 @@ suite('the service mesh', { timeout: 120_000 }, () => {
     assert.equal(await text(await web.connect('db')), 'db to web')
   })
 
-  test('goes on with a new root, and with connections that stand', async () => {
+  test('keeps open connections and accepts new ones after a root rotation', async () => {
     const echo = db.createServer((socket) => socket.pipe(socket)).listen(0, '127.0.0.1')
     await once(echo, 'listening')
     const { port } = echo.address() as AddressInfo
@@ -56,11 +56,11 @@ suite('the service mesh', { timeout: 120_000 }, () => {
     await consul.agent.deregisterService('e')
     await consul.agent.registerService({ Name: 'db', ID: 'e', Port: port, Connect: { Native: true } })
     await consul.agent.deregisterService('db')
-    const standing = await web.connect('db')
+    const established = await web.connect('db')
     const { Config } = await consul.connect.configuration()
     await consul.connect.setConfiguration({ Provider: 'consul', Config: { ...Config, PrivateKeyBits: 384 } })
-    standing.end('still here')
-    assert.equal(await text(standing), 'still here')
+    established.end('still here')
+    assert.equal(await text(established), 'still here')
     for (let i = 0; i < 5; i++) {
       const socket = await web.connect('db')
       socket.end('and new ones')
@@ -69,7 +69,7 @@ suite('the service mesh', { timeout: 120_000 }, () => {
     echo.close()
   })
 
-  test('says so where nobody answers', async () => {
+  test('reports a service without reachable instances', async () => {
     await assert.rejects(web.connect('nobody'), /no healthy instances of "nobody" found/)
     await consul.agent.registerService({ Name: 'gone', Port: 1, Address: '127.0.0.1', Connect: { Native: true } })
     await assert.rejects(web.connect('gone'), /^Error: cannot connect to "gone": connect ECONNREFUSED/)

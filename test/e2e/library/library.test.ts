@@ -1,6 +1,6 @@
 /**
- * The package as a library, by its own name and faces: agents in this process, the throw-away one for tests, and the typed
- * client. A program that stopped what it started must end by itself.
+ * The package as a library, imported through its public entry points: in-process agents, the test agent and the typed
+ * client. A program that stops its agents must exit on its own.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -42,12 +42,12 @@ describe('startAgent', () => {
           nodes.map(({ Node, Datacenter }) => [Node, Datacenter]),
           [[agent.nodeName, `dc-${agent.nodeName}`]],
         )
-        const [own] = (await askDns(agent.dns!.port, `${agent.nodeName}.node.consul`)).answers ?? []
-        assert.equal(own?.type, 'A')
+        const [record] = (await askDns(agent.dns!.port, `${agent.nodeName}.node.consul`)).answers ?? []
+        assert.equal(record?.type, 'A')
         const other = names.find((name) => name !== agent.nodeName)
         assert.deepEqual((await askDns(agent.dns!.port, `${other}.node.consul`)).answers, [])
       }
-      // One that stops leaves the others alone.
+      // Stopping one does not affect the others.
       await agents[0]!.stop()
       assert.equal(await connect({ address: agents[1]!.http }).status.leader().then(Boolean), true)
       await assert.rejects(fetch(`${agents[0]!.http}/v1/status/leader`))
@@ -56,17 +56,17 @@ describe('startAgent', () => {
     }
   })
 
-  test('hands the log to its owner, and prints nothing', async () => {
+  test('passes log records to the caller, and prints nothing', async () => {
     const records: LogRecord[] = []
     const agent = await startAgent({ config: { ports: FREE_PORTS }, log: (record) => records.push(record) })
     await agent.ready
     await agent.stop()
-    const told = records.map(({ name, message }) => `${name}: ${message}`)
-    assert.ok(told.includes('agent.server: cluster leadership acquired'))
-    assert.equal(told.at(-1), 'agent: shutdown complete')
+    const logged = records.map(({ name, message }) => `${name}: ${message}`)
+    assert.ok(logged.includes('agent.server: cluster leadership acquired'))
+    assert.equal(logged.at(-1), 'agent: shutdown complete')
   })
 
-  test('keeps its state where a data directory is given', async () => {
+  test('persists its state if a data directory is configured', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-library-'))
     const config = { data_dir: folder, server: true, bootstrap: true, bind_addr: '127.0.0.1', ports: FREE_PORTS }
     try {
@@ -86,7 +86,7 @@ describe('startAgent', () => {
     }
   })
 
-  test('answers method calls without a socket', async () => {
+  test('serves RPC calls without a listener', async () => {
     const agent = await startAgent({ config: { ports: { ...FREE_PORTS, http: -1, dns: -1 } } })
     try {
       assert.deepEqual([agent.http, agent.dns], ['', undefined])
@@ -101,7 +101,7 @@ describe('startAgent', () => {
     }
   })
 
-  test("takes what Consul's own test server configures, and names a root certificate", async () => {
+  test("accepts the configuration of Consul's own test server, and has a CA root", async () => {
     const cluster_id = '11111111-2222-3333-4444-555555555555'
     const mesh = { peering: { enabled: true }, connect: { enabled: true, ca_config: { cluster_id } } }
     const agent = await startAgent({ config: { ports: { ...FREE_PORTS, https: 8501 }, ...mesh } })
@@ -119,7 +119,7 @@ describe('startAgent', () => {
     }
   })
 
-  test('refuses what cannot work, and leaves nothing open', async () => {
+  test('rejects an invalid configuration or a used port, and leaves nothing open', async () => {
     await assert.rejects(startAgent({ config: { node_name: 7 } }), ConfigError)
     await assert.rejects(startAgent({ dev: true, args: ['-no-such-flag'] }), ConfigError)
     const first = await startAgent({ config: { ports: FREE_PORTS } })
@@ -132,7 +132,7 @@ describe('startAgent', () => {
     }
   })
 
-  test('may be stopped at once, twice, and without waiting for it to be ready', async () => {
+  test('can be stopped immediately, twice, and before it is ready', async () => {
     const agent = await startAgent({ config: { ports: FREE_PORTS } })
     await Promise.all([agent.stop(), agent.stop()])
     await agent.ended
@@ -145,7 +145,7 @@ describe('startTestAgent', () => {
   const agents: Agent[] = []
   after(() => Promise.all(agents.map((agent) => agent.stop())))
 
-  test('answers the first request of the typed client', async () => {
+  test("serves the typed client's first request", async () => {
     const agent = await startTestAgent({ config: { node_name: 'tested' } })
     agents.push(agent)
     const consul = connect({ address: agent.http })
@@ -164,13 +164,13 @@ describe('startTestAgent', () => {
     assert.deepEqual(statuses, ['critical', 'passing'])
   })
 
-  test('keeps the settings of its caller, and finds ports for several at a time', async () => {
-    const more = await Promise.all(
+  test("keeps the caller's settings, and finds free ports for concurrent agents", async () => {
+    const extra = await Promise.all(
       ['a', 'b', 'c'].map((name) => startTestAgent({ config: { node_name: name, ports: { dns: -1 } } })),
     )
-    agents.push(...more)
+    agents.push(...extra)
     assert.deepEqual(
-      more.map(({ nodeName, dns }) => [nodeName, dns]),
+      extra.map(({ nodeName, dns }) => [nodeName, dns]),
       [
         ['a', undefined],
         ['b', undefined],
@@ -187,11 +187,11 @@ describe('a program that uses the library', () => {
       cwd: ROOT,
     })
 
-  test('ends by itself once it has stopped its agent', async () => {
+  test('exits on its own after stopping its agent', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-library-'))
     const durable = { data_dir: folder, server: true, bootstrap: true, bind_addr: '127.0.0.1', ports: FREE_PORTS }
     try {
-      const [dev, kept] = await Promise.all([
+      const [dev, persistent] = await Promise.all([
         run(`
           import { startTestAgent } from 'proconsul/testing'
           import { connect } from 'proconsul/api'
@@ -202,7 +202,7 @@ describe('a program that uses the library', () => {
           await consul.session.create({ TTL: '1h' })
           await agent.leave()
           await agent.stop()
-          // Who waits for a change is told, and holds nobody up.
+          // A pending blocking query fails and does not keep the process alive.
           if ((await waiting) === 500) console.log('stopped')
         `),
         run(`
@@ -213,13 +213,13 @@ describe('a program that uses the library', () => {
           console.log('stopped')
         `),
       ])
-      for (const result of [dev, kept]) assert.deepEqual(result, { code: 0, stdout: 'stopped\n', stderr: '' })
+      for (const result of [dev, persistent]) assert.deepEqual(result, { code: 0, stdout: 'stopped\n', stderr: '' })
     } finally {
       rmSync(folder, { recursive: true, force: true })
     }
   })
 
-  test('ends by itself when its agent could not start', async () => {
+  test('exits on its own if its agent failed to start', async () => {
     const { code, stdout } = await run(`
       import { startAgent } from 'proconsul'
       import { createServer } from 'node:net'

@@ -1,7 +1,7 @@
 /**
- * Data directories as each format has them (testdata/data-layout-*.json.br: files by name, in base64) open whole. They hold
- * a snapshot and log entries behind it; from format 2 on also a service that was registered with the agent. Formats 1 and 2
- * have the state's rows in a file of their own, which goes.
+ * Data directories of every format (testdata/data-layout-*.json.br: base64 files by name) open without data loss. Each
+ * has a snapshot and later log entries, and from format 2 on a service registered with the agent. Formats 1 and 2 keep
+ * the state in a separate file, which is removed.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -18,20 +18,20 @@ function unpack(format: string, folder: string): void {
     mkdirSync(dirname(join(folder, name)), { recursive: true })
     const bytes = Buffer.from(content, 'base64')
     const isReport = name.startsWith('checks/state/') && bytes[0] === '{'.charCodeAt(0)
-    writeFileSync(join(folder, name), isReport ? inTime(bytes) : bytes)
+    writeFileSync(join(folder, name), isReport ? withFreshExpiry(bytes) : bytes)
   }
 }
 
-/** The last report of a TTL check counts for a while only: here it came in just now. */
-function inTime(report: Buffer): string {
+/** The persisted status of a TTL check expires, so give it a fresh expiry. */
+function withFreshExpiry(report: Buffer): string {
   return JSON.stringify({ ...JSON.parse(report.toString()), Expires: Math.floor(Date.now() / 1000) + 3600 })
 }
 
-/** Of the directory that is encrypted. */
+/** The key of the encrypted directory. */
 const KEY = Buffer.alloc(32, 3).toString('base64')
 
 for (const format of ['1', '2', '3', '3-encrypted']) {
-  test(`entries, intentions and all else of format ${format} are there again`, async () => {
+  test(`format ${format} opens with its keys, config entries and intentions`, async () => {
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-stored-'))
     unpack(format, folder)
     const keyFile = join(folder, 'key')
@@ -50,10 +50,10 @@ for (const format of ['1', '2', '3', '3-encrypted']) {
       assert.deepEqual([defaults.Protocol, defaults.Meta, defaults.TransparentProxy], ['http', { a: 'b' }, {}])
       const { Chain } = await get('/v1/discovery-chain/web')
       assert.equal(Chain.StartNode, 'router:web.default.default')
-      const behind = await get('/v1/catalog/gateway-services/in')
+      const gatewayServices = await get('/v1/catalog/gateway-services/in')
       assert.deepEqual(
-        behind.map(({ Service }: { Service: { Name: string } }) => Service.Name),
-        // There the gateway leads to "*": to what is in the mesh, and nothing is.
+        gatewayServices.map(({ Service }: { Service: { Name: string } }) => Service.Name),
+        // In format 1 the gateway routes to "*", meaning all mesh services, and there are none.
         format === '1' ? [] : ['web'],
       )
       assert.equal((await get('/v1/config/ingress-gateway/in')).Listeners.length, 1)
@@ -62,7 +62,7 @@ for (const format of ['1', '2', '3', '3-encrypted']) {
         intentions.map(({ SourceName, DestinationName }: Record<string, string>) => [SourceName, DestinationName]),
         [['api', 'web'], ...(format === '1' ? [] : [['web', 'cache']]), ['web', 'db'], ['*', 'web']],
       )
-      // By their names and IDs, and changed by both.
+      // Intentions can be read and changed both by name and by ID.
       const { ID, Meta } = await get('/v1/connect/intentions/exact?source=api&destination=web')
       assert.deepEqual([ID, Meta], [intentions[0].ID, { k: 'v' }])
       const path = '/v1/connect/intentions/exact?source=api&destination=web'

@@ -1,4 +1,4 @@
-/** A server whose data directory is encrypted: killed, with another key, and as a plain snapshot. */
+/** A server with an encrypted data directory: crash recovery, key rotation and plaintext snapshots. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -11,7 +11,7 @@ import { CONSUL, startAgentProcess } from '../../support/process.ts'
 const key = (n: number) => Buffer.alloc(32, n).toString('base64')
 const SECRET = 'a value that is easily found'
 
-test('a server with an encrypted data directory comes back whole, takes up another key, and saves plain snapshots', async (t) => {
+test('a server with an encrypted data directory recovers, rotates its key and saves plaintext snapshots', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-encrypted-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const [keyFile, data] = [join(folder, 'keys'), join(folder, 'data')]

@@ -1,4 +1,7 @@
-/** `consul migrate data`: a server of ours goes on where one of Consul 1.8.7 stopped, whose directory stays as it was. */
+/**
+ * `consul migrate data`: a Proconsul server continues from the data of a Consul 1.8.7 server, whose directory stays
+ * unchanged.
+ */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -31,7 +34,7 @@ function unpacked(name: string): string {
 
 const migrate = (...args: string[]) => runCommand(['migrate', 'data', ...args])
 
-test('a configuration is looked at where no agent answers, and that is said', async () => {
+test('migrate check inspects the configuration and reports an unreachable agent', async () => {
   const file = join(root, 'agent.hcl')
   writeFileSync(file, 'server = true\nlicense_path = "/x"')
   const { http } = await freePorts()
@@ -41,8 +44,8 @@ test('a configuration is looked at where no agent answers, and that is said', as
   assert.match(stdout, /datacenter +.*connection refused/)
 })
 
-suite('the data directory of a server of Consul', () => {
-  test('becomes one of ours, with all that was in it', async () => {
+suite("a Consul server's data directory", () => {
+  test('is migrated with all its data', async () => {
     const old = unpacked('old')
     const fresh = join(root, 'fresh')
     const before = filesOf(old)
@@ -68,7 +71,7 @@ suite('the data directory of a server of Consul', () => {
       const { Config } = await get('/v1/agent/self')
       assert.equal(Config.NodeID, STORED.nodeId)
       assert.deepEqual((await get('/v1/kv/?keys')).length, 39 + 10 + 2)
-      // From the snapshot, from the log, and too large for one page of the log.
+      // One value from the snapshot, one from the log, and one larger than a page of the log.
       assert.deepEqual([await value('k/7'), await value('late/9')], ['v7', 'late9'])
       assert.equal(await value('large'), 'x'.repeat(20_000))
       const [lock] = await get('/v1/kv/lock')
@@ -77,7 +80,7 @@ suite('the data directory of a server of Consul', () => {
       assert.equal((await get('/v1/config/service-defaults/web')).Protocol, 'http')
       assert.equal((await get('/v1/acl/token/self')).Description, 'Master Token')
       assert.deepEqual(Object.keys(await get('/v1/agent/services')), ['web-1'])
-      // Its file had another name there, and goes all the same.
+      // Consul named its file differently, but it is removed anyway.
       assert.equal((await agent.http('PUT', '/v1/agent/service/deregister/web-1')).status, 200)
       assert.deepEqual(
         readdirSync(join(fresh, 'services')).filter((name) => name !== 'configs'),
@@ -90,7 +93,7 @@ suite('the data directory of a server of Consul', () => {
     }
   })
 
-  test('is refused by agents of ours, which name the command', async () => {
+  test('is rejected by Proconsul agents, which name the migration command', async () => {
     const folder = unpacked('server')
     const before = filesOf(folder)
     for (const args of [['-server', '-bootstrap'], []]) {
@@ -101,7 +104,7 @@ suite('the data directory of a server of Consul', () => {
     }
   })
 
-  test('is taken by client agents as it is, or by the command, if it was one of theirs', async () => {
+  test('of a client agent works both unchanged and migrated', async () => {
     const client = unpacked('client')
     rmSync(join(client, 'raft'), { recursive: true })
     const fresh = join(root, 'client-of-ours')
@@ -126,7 +129,7 @@ suite('the data directory of a server of Consul', () => {
     }
   })
 
-  test('leaves nothing behind where it cannot be taken over', async () => {
+  test('leaves nothing behind if the migration fails', async () => {
     const old = unpacked('broken')
     const fresh = join(root, 'not-yet/there')
     const empty = join(root, 'empty')
@@ -148,10 +151,10 @@ suite('the data directory of a server of Consul', () => {
       [[join(root, 'nowhere'), fresh], /nowhere": there is none/],
       [[old], /takes two arguments/],
     ]
-    for (const [args, says] of others) {
+    for (const [args, message] of others) {
       const { code, stderr } = await migrate(...args)
       assert.equal(code, 1)
-      assert.match(stderr, says)
+      assert.match(stderr, message)
     }
     assert.equal(readFileSync(join(empty, 'notes'), 'utf8'), 'mine')
   })

@@ -1,4 +1,4 @@
-/** A snapshot of a later version of Consul, taken over by an agent: what is not known is told, kept and given back. */
+/** Restoring a snapshot from a newer Consul version: unknown data is reported, preserved and written back. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -26,7 +26,7 @@ async function laterArchive(): Promise<string> {
   return file
 }
 
-test('what a later version wrote is told before it is restored, listed, saved again and deleted', async () => {
+test('data from a newer version is reported before the restore, and can be listed, saved again and deleted', async () => {
   const file = await laterArchive()
   const agent = await startAgentProcess(['-dev', '-log-level=warn'])
   try {
@@ -36,9 +36,9 @@ test('what a later version wrote is told before it is restored, listed, saved ag
       assert.equal(code, 0, `${args.join(' ')}: ${stderr}`)
       return { stdout, stderr }
     }
-    const told =
+    const report =
       /ignored by this version:\n Type +What +Count\n.* Register +LaterField +\d+\n.* ConfigEntry +kind rate-limit +1\n.* Unknown\(51\) +all of it +2\n/s
-    assert.match((await cli('snapshot', 'inspect', file)).stdout, told)
+    assert.match((await cli('snapshot', 'inspect', file)).stdout, report)
 
     const { stdout, stderr } = await cli('snapshot', 'restore', file)
     assert.equal(stdout, 'Restored snapshot\n')
@@ -54,11 +54,11 @@ test('what a later version wrote is told before it is restored, listed, saved ag
 
     const again = join(folder, 'again.snap')
     await cli('snapshot', 'save', again)
-    assert.match((await cli('snapshot', 'inspect', again)).stdout, told)
+    assert.match((await cli('snapshot', 'inspect', again)).stdout, report)
 
     await cli('config', 'delete', '-kind', LATER_KIND, '-name', 'all')
-    const gone = await agent.http('DELETE', `/v1/config/${LATER_KIND}/all`)
-    assert.deepEqual([gone.status, gone.body.trim()], [400, `invalid config entry kind: ${LATER_KIND}`])
+    const deleted = await agent.http('DELETE', `/v1/config/${LATER_KIND}/all`)
+    assert.deepEqual([deleted.status, deleted.body.trim()], [400, `invalid config entry kind: ${LATER_KIND}`])
   } finally {
     await agent.kill()
   }

@@ -12,7 +12,7 @@ import { MANAGEMENT, type SecuredAgent, secured } from '../../support/secured.ts
 const headers = { 'X-Consul-Token': MANAGEMENT }
 const LEAF = 'agent/connect/ca/leaf/web'
 
-/** What each path shows in the snapshot, and not after the changes that follow it. */
+/** For each path, a predicate that holds for the snapshot's state but not after the later changes. */
 const RESTORED: Record<string, (body: string) => boolean> = {
   'kv/color?raw': (body) => body === 'old',
   'kv/color?raw&stale': (body) => body === 'old',
@@ -165,7 +165,7 @@ suite('after a restore', { timeout: 240_000 }, () => {
       await until('the connection is denied', async () => !(await authorized(reader().agent)))
     })
 
-    test(`${role}: DNS and prepared queries leave their cached results`, async () => {
+    test(`${role}: DNS and prepared queries drop their cached results`, async () => {
       const { agent } = reader()
       for (const name of ['web.service.consul', 'q.query.consul'])
         await until(name, () => resolves(agent, name, '10.0.0.1'))
@@ -181,7 +181,7 @@ suite('after a restore', { timeout: 240_000 }, () => {
       )
     })
 
-    test(`${role}: a token that the snapshot lacks is refused`, async () => {
+    test(`${role}: a token that is not in the snapshot is rejected`, async () => {
       await until(
         '403',
         async () => (await reader().agent.ask('GET', '/v1/agent/self', undefined, lateToken)).status === 403,

@@ -1,6 +1,7 @@
 /**
- * Commands that a real Consul 1.16.4 applied: our state after them says the same as its snapshot, record for record, and so
- * does our snapshot of that snapshot. test/interop/log/differential.test.ts goes on with other commands where the real one is there.
+ * Replays commands that Consul 1.16.4 applied. Our resulting state must equal its snapshot record for record, and so
+ * must our re-encoding of that snapshot. test/interop/log/differential.test.ts does the same with other commands
+ * against a live Consul.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
@@ -15,12 +16,12 @@ suite('a log that Consul 1.16.4 applied', () => {
   for (const [n, { log, state }] of readRecorded().entries()) {
     const theirs = Buffer.from(state, 'base64')
 
-    test(`leads to the same state (${n + 1})`, () => {
+    test(`produces the same state (${n + 1})`, () => {
       const entries = log.map(([index, bytes]) => ({ index, bytes: Buffer.from(bytes, 'base64') }))
       assert.deepEqual(differences(applyBytes(entries).state, theirs), [])
     })
 
-    test(`leads to a snapshot that is read and told again (${n + 1})`, () => {
+    test(`has a snapshot that round-trips (${n + 1})`, () => {
       const store = makeStore(memoryRows())
       store.restore(1, (txn) => {
         const reader = new StateReader(txn)

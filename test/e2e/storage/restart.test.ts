@@ -1,6 +1,6 @@
 /**
- * What outlives a restart of `consul agent -server -bootstrap -data-dir=DIR`, whichever way it ended; and what is told to
- * whoever starts it on a directory that cannot serve: in use, foreign, read-only, broken, full.
+ * What survives a restart of `consul agent -server -bootstrap -data-dir=DIR`, however it exited, and the errors for a
+ * data directory that is in use, foreign or damaged.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
@@ -42,8 +42,8 @@ async function start(dataDir: string, settings?: Record<string, unknown>): Promi
   return agent
 }
 
-/** Starts one that is to fail. @returns what it printed */
-async function refused(dataDir: string): Promise<string> {
+/** Starts an agent that is expected to fail. @returns its output */
+async function startFailing(dataDir: string): Promise<string> {
   const agent = await startAgentProcess(args(dataDir), { ports: await freePorts(), wait: false })
   running.push(agent)
   assert.equal(await agent.exited, 1)
@@ -52,9 +52,9 @@ async function refused(dataDir: string): Promise<string> {
 
 async function put(agent: AgentProcess, path: string, body: unknown = ''): Promise<string> {
   const text = typeof body === 'string' ? body : JSON.stringify(body)
-  const answer = await agent.http('PUT', path, text)
-  assert.equal(answer.status, 200, `${path}: ${answer.body}`)
-  return answer.body.trim()
+  const response = await agent.http('PUT', path, text)
+  assert.equal(response.status, 200, `${path}: ${response.body}`)
+  return response.body.trim()
 }
 
 async function get(agent: AgentProcess, path: string) {
@@ -81,7 +81,7 @@ interface Seen {
   index: number
 }
 
-async function look(agent: AgentProcess): Promise<Map<string, Seen>> {
+async function readAll(agent: AgentProcess): Promise<Map<string, Seen>> {
   const seen = new Map<string, Seen>()
   for (const path of READS) {
     const { status, body, headers } = await agent.http('GET', path)
@@ -90,8 +90,8 @@ async function look(agent: AgentProcess): Promise<Map<string, Seen>> {
   return seen
 }
 
-/** The same content, and no index lower than before: a blocking query of an old client goes on. */
-function assertKept(before: Map<string, Seen>, after: Map<string, Seen>): void {
+/** Asserts the same content and no lower index, so that existing blocking queries keep working. */
+function assertPreserved(before: Map<string, Seen>, after: Map<string, Seen>): void {
   for (const [path, { status, body, index }] of before) {
     const now = after.get(path)!
     assert.deepEqual([path, now.status, now.body], [path, status, body])
@@ -99,7 +99,7 @@ function assertKept(before: Map<string, Seen>, after: Map<string, Seen>): void {
   }
 }
 
-/** Fills every part of the state that is to last. @returns the session's id */
+/** Fills every persistent part of the state. @returns the session ID */
 async function fill(agent: AgentProcess): Promise<string> {
   for (let n = 0; n < 20; n++) await put(agent, `/v1/kv/app/${n}?flags=${n}`, `value ${n}`)
   await put(agent, '/v1/kv/gone/a', 'x')
@@ -115,7 +115,7 @@ async function fill(agent: AgentProcess): Promise<string> {
   return ID
 }
 
-/** Resolves once the catalog has what the agent knows of its own check. */
+/** Resolves once the service's check has this status in the catalog. */
 async function synced(agent: AgentProcess, service: string, status: string): Promise<void> {
   for (let index = 0; ; ) {
     const { body, headers } = await agent.http('GET', `/v1/health/checks/${service}?index=${index}&wait=10s`)
@@ -125,39 +125,39 @@ async function synced(agent: AgentProcess, service: string, status: string): Pro
 }
 
 describe('a durable server', () => {
-  test('has its identity and all its state again, after SIGTERM and after SIGKILL', async () => {
+  test('keeps its node ID and state after SIGTERM and after SIGKILL', async () => {
     const dataDir = folder()
     let agent = await start(dataDir)
     const { Config } = await get(agent, '/v1/agent/self')
     const session = await fill(agent)
-    let seen = await look(agent)
+    let seen = await readAll(agent)
     for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
       assert.equal(await agent.kill(signal), signal === 'SIGTERM' ? 1 : 'SIGKILL')
       agent = await start(dataDir)
       assert.equal((await get(agent, '/v1/agent/self')).Config.NodeID, Config.NodeID)
-      const now = await look(agent)
-      assertKept(seen, now)
+      const now = await readAll(agent)
+      assertPreserved(seen, now)
       seen = now
       const { web } = await get(agent, '/v1/agent/services')
       assert.deepEqual([web.Service, web.Port], ['web', 80])
       const check = (await get(agent, '/v1/agent/checks'))['service:web']
       assert.deepEqual([check.Status, check.Output], ['passing', 'all is well'])
-      // The lock is still held: nobody else takes it, its holder may.
+      // The lock is still held: only its holder can acquire it.
       const other = JSON.parse(await put(agent, '/v1/session/create')).ID
       assert.equal(await put(agent, `/v1/kv/lock?acquire=${other}`, 'stolen'), 'false')
       assert.equal(await put(agent, `/v1/session/destroy/${other}`), 'true')
       assert.equal(await put(agent, `/v1/kv/lock?acquire=${session}`, 'mine'), 'true')
-      // The check can still be told how things are.
+      // The TTL check still accepts updates.
       await put(agent, '/v1/agent/check/fail/service:web')
       await synced(agent, 'web', 'critical')
       await put(agent, '/v1/agent/check/pass/service:web?note=all+is+well')
       await synced(agent, 'web', 'passing')
-      seen = await look(agent)
+      seen = await readAll(agent)
     }
     assert.equal(await agent.kill('SIGTERM'), 1)
   })
 
-  test('what was deregistered stays so', async () => {
+  test('keeps deregistrations and deletions', async () => {
     const dataDir = folder()
     let agent = await start(dataDir)
     await fill(agent)
@@ -167,7 +167,7 @@ describe('a durable server', () => {
     await agent.kill('SIGKILL')
     agent = await start(dataDir)
     assert.deepEqual(Object.keys(await get(agent, '/v1/agent/services')), [])
-    // The agent may have been killed before it had told the catalog: then it does so now.
+    // If the agent was killed before it synced the catalog, it does so now.
     for (let index = 0; (await get(agent, '/v1/catalog/service/web')).length > 0; ) {
       const { headers } = await agent.http('GET', `/v1/catalog/service/web?index=${index}&wait=10s`)
       index = Number(headers['x-consul-index'])
@@ -182,7 +182,7 @@ describe('a durable server', () => {
     const NEVER = { raft_snapshot_threshold: 1_000_000 }
     const snapshots = (dataDir: string) => join(dataDir, 'raft', 'snapshots')
 
-    /** With two snapshots on disk, and later writes in the log alone. */
+    /** Leaves two snapshots on disk, and later writes only in the log. */
     async function filled(dataDir: string): Promise<Map<string, Seen>> {
       const agent = await start(dataDir, OFTEN)
       await fill(agent)
@@ -192,97 +192,100 @@ describe('a durable server', () => {
       await agent.kill('SIGTERM')
       const second = await start(dataDir, NEVER)
       for (let n = 0; n < 5; n++) await put(second, `/v1/kv/tail/${n}`, 'after the snapshots')
-      const seen = await look(second)
+      const seen = await readAll(second)
       await second.kill('SIGKILL')
       return seen
     }
 
-    test('and starts again from the newest and the log behind it', async () => {
+    test('and restarts from the newest snapshot and the log after it', async () => {
       const dataDir = folder()
       const seen = await filled(dataDir)
       const agent = await start(dataDir, NEVER)
       await agent.printed(/restored from snapshot: id=\S+ index=\d+/)
-      assertKept(seen, await look(agent))
+      assertPreserved(seen, await readAll(agent))
       const info = await get(agent, '/v1/agent/self')
       assert.ok(Number(info.Stats.raft.last_snapshot_index) > 0)
       await agent.kill()
     })
 
-    test('and from the one before it when the newest is broken', async () => {
+    test('and falls back to the previous snapshot if the newest is damaged', async () => {
       const dataDir = folder()
       const seen = await filled(dataDir)
       const [newest] = newestFirst(snapshots(dataDir))
       truncateSync(join(snapshots(dataDir), newest!, 'state.bin'), 10)
       const agent = await start(dataDir, NEVER)
       await agent.printed(new RegExp(`skipping a snapshot that cannot be used: path=\\S*${newest}`))
-      assertKept(seen, await look(agent))
+      assertPreserved(seen, await readAll(agent))
       await agent.kill()
     })
 
-    test('and refuses to start with a hole in its past when both are broken', async () => {
+    test('and refuses to start with a gap in its history if both are damaged', async () => {
       const dataDir = folder()
       await filled(dataDir)
       for (const name of newestFirst(snapshots(dataDir))) rmSync(join(snapshots(dataDir), name, 'meta'))
-      const told = await refused(dataDir)
-      assert.match(told, /incomplete: no snapshot can be used, and the raft log begins with entry \d+\. Copy the data/)
+      const output = await startFailing(dataDir)
+      assert.match(
+        output,
+        /incomplete: no snapshot can be used, and the raft log begins with entry \d+\. Copy the data/,
+      )
     })
 
-    /** But for one that the end of an agent left half written. */
+    /** Excludes a snapshot that was left half-written when the agent exited. */
     function newestFirst(path: string): string[] {
       const index = (name: string) => Number(name.split('-')[1])
-      const whole = readdirSync(path).filter((name) => !name.includes('.'))
-      return whole.sort((a, b) => index(b) - index(a))
+      const complete = readdirSync(path).filter((name) => !name.includes('.'))
+      return complete.sort((a, b) => index(b) - index(a))
     }
   })
 })
 
-describe('a data directory is refused', () => {
+describe('a data directory is rejected', () => {
   test('while another process uses it', async () => {
     const dataDir = folder()
     const agent = await start(dataDir)
     assert.match(
-      await refused(dataDir),
+      await startFailing(dataDir),
       new RegExp(`data directory "${dataDir}" is in use by process ${agent.child.pid}`),
     )
     await put(agent, '/v1/kv/still', 'served')
     await agent.kill()
   })
 
-  test('when it is of HashiCorp Consul', async () => {
+  test('when it belongs to HashiCorp Consul', async () => {
     const dataDir = folder()
     mkdirSync(join(dataDir, 'raft'), { recursive: true })
     writeFileSync(join(dataDir, 'raft', 'raft.db'), 'bolt')
-    assert.match(await refused(dataDir), /belongs to a HashiCorp Consul server/)
+    assert.match(await startFailing(dataDir), /belongs to a HashiCorp Consul server/)
     assert.deepEqual([readdirSync(dataDir), readdirSync(join(dataDir, 'raft'))], [['raft'], ['raft.db']])
   })
 
   test('when it is a file', async () => {
     const dataDir = folder()
     writeFileSync(dataDir, '')
-    assert.match(await refused(dataDir), new RegExp(`data_dir "${dataDir}" is not a directory`))
+    assert.match(await startFailing(dataDir), new RegExp(`data_dir "${dataDir}" is not a directory`))
   })
 
   test('when its newest written segment is missing', async () => {
     const dataDir = folder()
     const agent = await start(dataDir)
-    // The fifth does not fit into the first segment.
+    // The fifth value does not fit into the first segment.
     for (let n = 0; n < 5; n++) await put(agent, `/v1/kv/n${n}`, 'x'.repeat(500_000))
     await agent.kill('SIGKILL')
     rmSync(join(dataDir, 'raft', 'log', '0000000002.log'))
     assert.match(
-      await refused(dataDir),
+      await startFailing(dataDir),
       /0000000002\.log": the segment is missing\. Entries from \d+ on are lost.*Copy the data/,
     )
   })
 
-  test('when the end of its log is not what was written', async () => {
+  test('when the end of its log is corrupt', async () => {
     const dataDir = folder()
     const agent = await start(dataDir)
     for (let n = 0; n < 10; n++) await put(agent, `/v1/kv/n${n}`, `distinctive ${n}`)
     await agent.kill('SIGKILL')
     const path = damageLog(join(dataDir, 'raft', 'log'), 'distinctive 9')
-    assert.match(await refused(dataDir), new RegExp(`raft log "${path}", at byte \\d+: checksum mismatch`))
-    // Its operator may want to go on with the rest.
+    assert.match(await startFailing(dataDir), new RegExp(`raft log "${path}", at byte \\d+: checksum mismatch`))
+    // With peers.json, the operator can continue with the intact part.
     const id = readFileSync(join(dataDir, 'node-id'), 'utf8').trim()
     const peers = [{ id, address: `127.0.0.1:${ports.server}` }]
     writeFileSync(join(dataDir, 'raft', 'peers.json'), JSON.stringify(peers))

@@ -1,4 +1,4 @@
-/** Snapshots of a running cluster: saved under writes, restored everywhere at once, refused without a trace. */
+/** Snapshots of a running cluster: saved during writes, restored on all servers, and rejected without side effects. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { gzipSync } from 'node:zlib'
@@ -10,18 +10,18 @@ const Datacenter = 'dc1'
 const TRIES = 10
 
 async function save(member: Member, AllowStale = false): Promise<{ index: number; archive: Buffer }> {
-  const asked = { Datacenter, Token: '', AllowStale, Op: 'save' as const }
-  const { meta, archive } = await member.running!.backend.snapshot(asked, noArchive())
+  const request = { Datacenter, Token: '', AllowStale, Op: 'save' as const }
+  const { meta, archive } = await member.running!.backend.snapshot(request, noArchive())
   const chunks: Uint8Array[] = []
   for await (const chunk of archive) chunks.push(chunk)
   return { index: meta.Index, archive: Buffer.concat(chunks) }
 }
 
 async function restore(member: Member, archive: Uint8Array): Promise<void> {
-  async function* given() {
+  async function* chunksOf() {
     for (let at = 0; at < archive.length; at += 5000) yield archive.subarray(at, at + 5000)
   }
-  await member.running!.backend.snapshot({ Datacenter, Token: '', AllowStale: false, Op: 'restore' }, given())
+  await member.running!.backend.snapshot({ Datacenter, Token: '', AllowStale: false, Op: 'restore' }, chunksOf())
 }
 
 const put = (member: Member, key: string, value: string) =>
@@ -41,12 +41,12 @@ for (const disk of [true, false]) {
   suite(`three servers ${disk ? 'on disk' : 'in memory'}`, { timeout: 180_000 }, () => {
     let cluster: Cluster
     before(async () => {
-      // Whatever holds up all three at once, as large states do, must not be longer than a lease.
+      // A pause that affects all three at once, as a large state causes, must not outlast the leader lease.
       cluster = await startCluster(3, { disk, settings: { performance: { raft_multiplier: 4 } } })
     })
     after(() => cluster.stop())
 
-    test('a snapshot taken of any server is restored through any, and all have it', async () => {
+    test('a snapshot saved from any server can be restored through any, and reaches all', async () => {
       const leader = await cluster.leader()
       for (const [n, member] of cluster.members.entries()) {
         await put(leader, 'kept', `round ${n}`)
@@ -64,14 +64,14 @@ for (const disk of [true, false]) {
       }
     })
 
-    test('a large damaged archive is refused through a follower too', async () => {
+    test('a large corrupt archive is rejected through a follower too', async () => {
       const leader = await cluster.leader()
       const follower = cluster.members.find((member) => member !== leader)!
       await put(follower, 'knows-the-leader', 'x')
       await assert.rejects(restore(follower, Buffer.alloc(40 << 20, 1)), /failed to read snapshot|decompress/)
     })
 
-    test('what waits is answered, though the index fell', async () => {
+    test('blocking queries return although the index has decreased', async () => {
       const leader = await cluster.leader()
       const { archive } = await save(leader)
       for (let n = 0; n < 20; n++) await put(leader, `more/${n}`, 'x')
@@ -81,7 +81,7 @@ for (const disk of [true, false]) {
       assert.ok((await waiting).Index < Index + 100)
     })
 
-    test('writes go on while it is taken, and each is in it whole or not at all', async () => {
+    test('writes continue during a save, and the snapshot is consistent', async () => {
       const leader = await cluster.leader()
       const value = 'v'.repeat(2000)
       await Promise.all(Array.from({ length: 500 }, (_, n) => put(leader, `big/${n}`, value)))
@@ -94,7 +94,7 @@ for (const disk of [true, false]) {
         }
       })()
       const saved: { archive: Buffer; low: number; high: number }[] = []
-      // If no write came through meanwhile, this would not end.
+      // This loop would never end if saving blocked the writes.
       while (saved.length < 5 || written <= 5) {
         const low = written
         const { archive } = await save(leader)
@@ -109,11 +109,11 @@ for (const disk of [true, false]) {
       }
     })
 
-    test('a stale one needs no leader, and a restore does', async () => {
+    test('a stale save needs no leader, but a restore does', async () => {
       const [one, ...others] = cluster.members as [Member, ...Member[]]
       const { archive } = await save(one)
       await Promise.all(others.map((other) => other.stop()))
-      await cluster.until('nobody leads', () => one.running!.backend.self.stats().consul!.leader_addr === '')
+      await cluster.until('there is no leader', () => one.running!.backend.self.stats().consul!.leader_addr === '')
       assert.ok((await save(one, true)).archive.length > 100)
       await assert.rejects(save(one), { message: 'No cluster leader' })
       await assert.rejects(restore(one, archive), { message: 'No cluster leader' })
@@ -124,82 +124,84 @@ for (const disk of [true, false]) {
   })
 }
 
-test('a leader that falls in the middle of a restore takes back the state of those who went on', {
+test('a leader that fails during a restore adopts the state of the servers that continued', {
   timeout: 180_000,
 }, async () => {
-  // A lease long enough to restore in, with the others gone.
+  // The lease must be long enough for a restore while the others are stopped.
   const cluster = await startCluster(3, { settings: { performance: { raft_multiplier: 3 } } })
   try {
-    const { fallen, others, restoring } = await fallWithin(cluster)
-    await fallen.stop()
+    const { oldLeader, others, restoring } = await interruptRestore(cluster)
+    await oldLeader.stop()
     assert.equal(await restoring, 'failed')
     await Promise.all(others.map((member) => member.start()))
     const leader = await cluster.leader()
-    // The first of these is at the place where the snapshot ends in the other's log.
+    // The first of these has the index at which the snapshot ends in the old leader's log.
     for (let n = 0; n < 5; n++) await put(leader, `later/${n}`, 'x')
-    await fallen.start()
+    await oldLeader.start()
     await cluster.until('it has what the others have', async () => {
-      return (await get(fallen, 'key').catch(() => undefined)) === 'after it' && (await get(fallen, 'later/4')) === 'x'
+      return (
+        (await get(oldLeader, 'key').catch(() => undefined)) === 'after it' && (await get(oldLeader, 'later/4')) === 'x'
+      )
     })
-    assert.ok(fallen.log.some(({ message }) => message.startsWith('local state has diverged from the leader')))
-    // Its own word counts again: alone with one of the others it makes a majority.
+    assert.ok(oldLeader.log.some(({ message }) => message.startsWith('local state has diverged from the leader')))
+    // It counts toward the quorum again: with just one of the others it forms a majority.
     await others.find((member) => member !== leader)!.stop()
     await put(leader, 'with it', 'x')
-    await cluster.until('it has that too', async () => (await get(fallen, 'with it')) === 'x')
-    await fallen.stop()
-    await fallen.start()
+    await cluster.until('it has that too', async () => (await get(oldLeader, 'with it')) === 'x')
+    await oldLeader.stop()
+    await oldLeader.start()
     await cluster.until('also after a restart', async () => {
-      return (await get(fallen, 'with it').catch(() => undefined)) === 'x'
+      return (await get(oldLeader, 'with it').catch(() => undefined)) === 'x'
     })
-    assert.equal(await get(fallen, 'key'), 'after it')
-    assert.equal(await get(fallen, 'later/0'), 'x')
+    assert.equal(await get(oldLeader, 'key'), 'after it')
+    assert.equal(await get(oldLeader, 'later/0'), 'x')
   } finally {
     await cluster.stop()
   }
 })
 
-/** One whose state is that of a snapshot, while the others, who do not have it, are stopped. */
-async function fallWithin(
+/** Leaves a leader with a restored snapshot while the other servers, which lack it, are stopped. */
+async function interruptRestore(
   cluster: Cluster,
-): Promise<{ fallen: Member; others: Member[]; restoring: Promise<'done' | 'failed'> }> {
+): Promise<{ oldLeader: Member; others: Member[]; restoring: Promise<'done' | 'failed'> }> {
   for (let tries = 1; ; tries++) {
-    const fallen = await cluster.leader()
-    await put(fallen, 'key', 'in the snapshot')
-    const { archive } = await save(fallen)
-    await put(fallen, 'key', 'after it')
-    const others = cluster.members.filter((member) => member !== fallen)
+    const oldLeader = await cluster.leader()
+    await put(oldLeader, 'key', 'in the snapshot')
+    const { archive } = await save(oldLeader)
+    await put(oldLeader, 'key', 'after it')
+    const others = cluster.members.filter((member) => member !== oldLeader)
     await Promise.all(others.map((member) => member.stop()))
-    let over = false
-    const restoring = restore(fallen, archive)
+    let settled = false
+    const restoring = restore(oldLeader, archive)
       .then(
         () => 'done' as const,
         () => 'failed' as const,
       )
       .finally(() => {
-        over = true
+        settled = true
       })
-    const isRestored = () => fallen.log.some(({ message }) => message === 'restored user snapshot')
-    await cluster.until('its state is the one of the snapshot', () => isRestored() || over)
-    if (isRestored()) return { fallen, others, restoring }
-    // On a busy machine its lease may be over before it has come to that.
-    assert.ok(tries < TRIES, 'it lost its office each time')
+    const isRestored = () => oldLeader.log.some(({ message }) => message === 'restored user snapshot')
+    await cluster.until('its state is the one of the snapshot', () => isRestored() || settled)
+    if (isRestored()) return { oldLeader, others, restoring }
+    // On a busy machine the lease can expire before the restore gets that far.
+    assert.ok(tries < TRIES, 'it lost leadership every time')
     await Promise.all(others.map((member) => member.start()))
   }
 }
 
-test('what is no archive changes nothing, and leaves nothing behind', { timeout: 180_000 }, async () => {
+test('an invalid archive changes nothing and leaves nothing behind', { timeout: 180_000 }, async () => {
   const cluster = await startCluster(1)
   try {
     const leader = await cluster.leader()
     await put(leader, 'kept', 'x')
     const { archive } = await save(leader)
-    const asked = [
+    const invalidArchives = [
       Buffer.from('nonsense'),
       archive.subarray(0, archive.length - 20),
       Buffer.concat([archive, archive]),
       gzipSync(Buffer.alloc(32 << 20)),
     ]
-    for (const bytes of asked) await assert.rejects(restore(leader, bytes), /snapshot/)
+    for (const bytes of invalidArchives) await assert.rejects(restore(leader, bytes), /snapshot/)
     const both = await Promise.allSettled([restore(leader, archive), restore(leader, archive)])
     assert.deepEqual(both.map(({ status }) => status).sort(), ['fulfilled', 'rejected'])
     assert.equal(await get(leader, 'kept'), 'x')
@@ -207,7 +209,7 @@ test('what is no archive changes nothing, and leaves nothing behind', { timeout:
     assert.equal(await get(leader, 'kept'), 'y')
     await leader.stop()
     await leader.start()
-    // What is read without asking the leader is as old as what was applied by then.
+    // A stale read sees only what has been applied so far.
     await cluster.until('the log is applied again', async () => (await get(leader, 'kept')) === 'y')
   } finally {
     await cluster.stop()

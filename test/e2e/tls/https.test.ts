@@ -1,6 +1,6 @@
 /**
- * One agent that speaks TLS, as a process: HTTPS with both versions of HTTP and client certificates, what plain clients and
- * those that hang are told, certificates that are renewed while it runs, and the servers' port when it refuses what is plain.
+ * One agent process with TLS: HTTPS over both HTTP versions, client certificates, plaintext and stalled clients,
+ * certificate reloads, and an RPC port that rejects plaintext.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -20,16 +20,16 @@ import { type AgentProcess, freePorts, runCommand, startAgentProcess } from '../
 
 const HOST = '127.0.0.1'
 
-suite('an agent that speaks TLS', { timeout: 120_000 }, () => {
+suite('an agent with TLS', { timeout: 120_000 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-tls-'))
   let authority: Authority
-  let own: Pair
+  let serverCert: Pair
   let agent: AgentProcess
   let https = 0
   before(async () => {
     authority = await makeAuthority()
-    own = await authority.issue(serverNames())
-    const { ca, cert, key } = writeAll(folder, { ca: authority.cert, cert: own.cert, key: own.key })
+    serverCert = await authority.issue(serverNames())
+    const { ca, cert, key } = writeAll(folder, { ca: authority.cert, cert: serverCert.cert, key: serverCert.key })
     https = (await freePorts()).http
     const settings = {
       data_dir: folder,
@@ -53,10 +53,10 @@ suite('an agent that speaks TLS', { timeout: 120_000 }, () => {
     rmSync(folder, { recursive: true })
   })
 
-  const trusting = (more: object = {}) => ({ host: HOST, port: https, ca: authority.cert, ...more })
+  const trusting = (extra: object = {}) => ({ host: HOST, port: https, ca: authority.cert, ...extra })
 
-  /** Over HTTP/1.1, on a connection of its own. */
-  function ask(method: string, path: string, body?: Uint8Array): Promise<{ status: number; body: string }> {
+  /** Sends a request over HTTP/1.1 on a new connection. */
+  function http1(method: string, path: string, body?: Uint8Array): Promise<{ status: number; body: string }> {
     return new Promise((done, fail) => {
       const call = request({ ...trusting(), method, path, agent: false }, (response) => {
         text(response).then((body) => done({ status: response.statusCode!, body }), fail)
@@ -65,7 +65,7 @@ suite('an agent that speaks TLS', { timeout: 120_000 }, () => {
     })
   }
 
-  test('answers over HTTP/2 and HTTP/1.1 alike', async () => {
+  test('serves HTTP/2 and HTTP/1.1', async () => {
     const big = Buffer.alloc(500_000, 'x')
     const session = connectHttp2(`https://${HOST}:${https}`, { ca: authority.cert })
     const call = async (method: string, path: string, body?: Uint8Array) => {
@@ -75,18 +75,18 @@ suite('an agent that speaks TLS', { timeout: 120_000 }, () => {
         status = Number(headers[':status'])
       })
       stream.end(body)
-      const answer = await text(stream)
-      return { status, body: answer }
+      const response = await text(stream)
+      return { status, body: response }
     }
     try {
       assert.deepEqual(await call('PUT', '/v1/kv/a', big), { status: 200, body: 'true\n' })
-      assert.equal((await ask('GET', '/v1/kv/a?raw')).body, String(big))
-      assert.deepEqual(await ask('PUT', '/v1/kv/b', Buffer.from('b')), { status: 200, body: 'true\n' })
-      const answers = await Promise.all(Array.from({ length: 100 }, () => call('GET', '/v1/kv/b?raw')))
-      assert.ok(answers.every(({ status, body }) => status === 200 && body === 'b'))
+      assert.equal((await http1('GET', '/v1/kv/a?raw')).body, String(big))
+      assert.deepEqual(await http1('PUT', '/v1/kv/b', Buffer.from('b')), { status: 200, body: 'true\n' })
+      const responses = await Promise.all(Array.from({ length: 100 }, () => call('GET', '/v1/kv/b?raw')))
+      assert.ok(responses.every(({ status, body }) => status === 200 && body === 'b'))
       assert.equal((await call('PUT', '/v1/kv/c', Buffer.alloc(600_000))).status, 413)
       assert.equal((await call('GET', '/v1/kv/c')).status, 404)
-      // A query that waits holds up none of the others on the connection.
+      // A blocking query does not hold up other streams on the connection.
       const { ModifyIndex } = (JSON.parse((await call('GET', '/v1/kv/b')).body) as [{ ModifyIndex: number }])[0]
       const waiting = call('GET', `/v1/kv/b?raw&index=${ModifyIndex}`)
       await call('PUT', '/v1/kv/b', Buffer.from('changed'))
@@ -96,36 +96,38 @@ suite('an agent that speaks TLS', { timeout: 120_000 }, () => {
     }
   })
 
-  test('answers on a unix socket, too', async () => {
+  test('serves HTTPS on a Unix socket', async () => {
     const plain = connect(join(folder, 'https.sock'))
     const socket = connectTls({ socket: plain, ca: authority.cert, servername: 'localhost' })
     socket.write('GET /v1/status/leader HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n')
     assert.match(await text(socket), /^HTTP\/1\.1 200 OK[\s\S]*"127\.0\.0\.1:\d+"/)
   })
 
-  test('tells plain clients what they meet, and closes those that hang', async () => {
-    const heard = async (port: number, said: string) => {
+  test('responds to plaintext clients with a 400, and closes stalled connections', async () => {
+    const exchange = async (port: number, payload: string) => {
       const socket = connect(port, HOST).on('error', () => {})
-      socket.write(said)
+      socket.write(payload)
       return text(socket).catch(() => '')
     }
     assert.match(
-      await heard(https, 'GET /v1/status/leader HTTP/1.1\r\nHost: a\r\n\r\n'),
+      await exchange(https, 'GET /v1/status/leader HTTP/1.1\r\nHost: a\r\n\r\n'),
       /^HTTP\/1\.0 400 .*HTTPS server\.\n$/s,
     )
     const hanging = await Promise.all([
-      heard(https, ''),
-      heard(https, '\x16\x03\x01'),
-      heard(agent.ports.server, '\x03\x16\x03\x01'),
+      exchange(https, ''),
+      exchange(https, '\x16\x03\x01'),
+      exchange(agent.ports.server, '\x03\x16\x03\x01'),
       // A complete handshake without a request times out too.
       text(connectTls(trusting()).on('error', () => {})),
     ])
     assert.deepEqual(hanging, ['', '', '', ''])
-    assert.equal((await ask('GET', '/v1/status/leader')).status, 200)
+    assert.equal((await http1('GET', '/v1/status/leader')).status, 200)
   })
 
-  /** What the servers' port says to a ping, after these bytes; '' when it hangs up. */
-  async function pinged(first: number[], tls?: ConnectionOptions): Promise<string> {
+  /**
+   * Sends these bytes and then a ping to the RPC port. @returns the response; '' if the server closes the connection
+   */
+  async function sendPing(first: number[], tls?: ConnectionOptions): Promise<string> {
     const plain = connect(agent.ports.server, HOST).on('error', () => {})
     let socket: Socket = plain
     if (tls !== undefined) {
@@ -145,29 +147,29 @@ suite('an agent that speaks TLS', { timeout: 120_000 }, () => {
     })
   }
 
-  test('lets onto the port of the servers whom the authority has certified, by either way into TLS', async () => {
+  test('the RPC port accepts certificates from its CA, with both the TLS byte and native TLS', async () => {
     const { cert, key } = await authority.issue({ names: ['client.dc1.consul'] })
-    assert.equal(await pinged([]), '')
+    assert.equal(await sendPing([]), '')
     assert.match(agent.output(), /Non-TLS connection attempted with VerifyIncoming set/)
-    assert.match(await pinged([3], { cert, key }), /Status\.Ping/)
-    assert.match(await pinged([], { cert, key, ALPNProtocols: ['consul/rpc-single'] }), /Status\.Ping/)
-    assert.equal(await pinged([3], {}), '')
-    const stranger = await (await makeAuthority()).issue()
-    assert.equal(await pinged([3], stranger), '')
+    assert.match(await sendPing([3], { cert, key }), /Status\.Ping/)
+    assert.match(await sendPing([], { cert, key, ALPNProtocols: ['consul/rpc-single'] }), /Status\.Ping/)
+    assert.equal(await sendPing([3], {}), '')
+    const untrusted = await (await makeAuthority()).issue()
+    assert.equal(await sendPing([3], untrusted), '')
     await agent.printed(/TLS handshake failed: protocol=RPC conn=.*peer did not return a certificate/)
     await agent.printed(/TLS handshake failed: protocol=RPC conn=.*unknown authority.* subject=somebody issuer=/)
   })
 
-  test('logs why an HTTPS client gave up', async () => {
+  test('logs why an HTTPS handshake failed', async () => {
     const socket = connectTls(trusting({ ALPNProtocols: ['unknown'] }))
     await assert.rejects(text(socket))
     await agent.printed(/TLS handshake failed: protocol=HTTPS conn=.*from=127\.0\.0\.1.*no application protocol/)
   })
 
-  test('shows its certificate to what it checks, and trusts its own authorities', async () => {
+  test("checks present the agent's certificate and trust its CAs", async () => {
     const checked = await authority.issue({ names: ['checked.example'], uses: ['server'] })
-    const server = createServer({ ...checked, ca: authority.cert, requestCert: true }, (call, answer) => {
-      answer.end((call.socket as TLSSocket).getPeerX509Certificate()?.serialNumber ?? 'nobody')
+    const server = createServer({ ...checked, ca: authority.cert, requestCert: true }, (call, response) => {
+      response.end((call.socket as TLSSocket).getPeerX509Certificate()?.serialNumber ?? 'nobody')
     })
     await new Promise<void>((done) => server.listen(0, HOST, done))
     const { port } = server.address() as AddressInfo
@@ -182,19 +184,19 @@ suite('an agent that speaks TLS', { timeout: 120_000 }, () => {
         return checks.tls!.Output
       }
       while ((await output()) === '') await new Promise((done) => setTimeout(done, 20))
-      assert.match(await output(), new RegExp(`200 OK Output: ${new X509Certificate(own.cert).serialNumber}$`))
+      assert.match(await output(), new RegExp(`200 OK Output: ${new X509Certificate(serverCert.cert).serialNumber}$`))
     } finally {
       server.close()
     }
   })
 
-  test('tells a certificate of openssl and curl, where they are', async (t) => {
+  test('works with curl and openssl, if installed', async (t) => {
     const run = promisify(execFile)
     const ca = join(folder, 'ca.pem')
     const { stdout } = await run('curl', ['-sS', '--cacert', ca, `https://${HOST}:${https}/v1/status/leader`]).catch(
       (error: NodeJS.ErrnoException) => {
         if (error.code !== 'ENOENT') throw error
-        t.skip('there is no curl')
+        t.skip('curl is not installed')
         return { stdout: '' }
       },
     )
@@ -206,7 +208,7 @@ suite('an agent that speaks TLS', { timeout: 120_000 }, () => {
     assert.match((await shown).stdout, /ALPN protocol: h2[\s\S]*Verify(?: return code|cation): (?:0 )?\(?[oO][kK]/)
   })
 
-  test('takes up a renewed certificate at a reload, for new connections alone, and none that is broken', async () => {
+  test('a reload applies a renewed certificate to new connections only, and rejects an invalid one', async () => {
     const serial = async () => {
       const socket = connectTls(trusting())
       await new Promise((done, fail) => socket.once('secureConnect', done).once('error', fail))

@@ -1,4 +1,4 @@
-/** A running datacenter is brought to TLS and back, server by server, and nobody who writes notices. */
+/** A running datacenter is switched to TLS and back, one server at a time, without failing any write. */
 import { test } from 'node:test'
 import { switchOver } from '../../support/tls-switch.ts'
 
