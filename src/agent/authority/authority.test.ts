@@ -251,7 +251,7 @@ suite('the CA manager', { timeout: 60_000 }, () => {
       assert.rejects(ca.configure({ ...CONFIGURATION, ...overrides }), { message })
     await refused({ Provider: 'nope' }, /^could not initialize provider: unknown CA provider "nope"$/)
     await refused({ Config: { LeafCertTTL: '30m' } }, /^error configuring provider: leaf cert TTL must be greater/)
-    await refused({ Config: { LeafCertTTL: ['72h'] } }, /'LeafCertTTL' is no duration: \["72h"\]$/)
+    await refused({ Config: { LeafCertTTL: ['72h'] } }, /'LeafCertTTL' is not a duration: \["72h"\]$/)
     await refused({ Config: { SkipValidate: 'perhaps' } }, /cannot parse 'SkipValidate' as true or false$/)
     await refused({ Config: { PrivateKey: 'x' } }, /^failed to parse the private key as PEM$/)
     await refused({ State: { a: 'b' } }, /^CA Provider State is read-only$/)
