@@ -102,11 +102,11 @@ export async function startAgentOn(
       await tokens.configure(config.acl)
     }
     const reloads = makeReloads(host.log, introduction?.reread ?? options.reread)
-    const { onReload } = reloads
-    onReload(hideSecrets)
+    const { onReload, onReread } = reloads
+    onReread(hideSecrets)
     // These run first, because they can still reject the reload.
     onReload((fresh) => disk.changeKeys?.(fresh.encryption))
-    onReload((fresh) => tls.take({ ...fresh, ports: config.ports }))
+    onReread((fresh) => tls.take({ ...fresh, ports: config.ports }))
     if (introduction?.certified === undefined) {
       onReload((fresh) => expiry.watch(fresh.tls.internalRpc.terms.cert))
     }
@@ -119,7 +119,7 @@ export async function startAgentOn(
     const dns = await openDns(config, host, backend, ends, onReload)
     const http = await openHttp(config, host, backend, tls, ends, onReload)
     onReload((fresh) => telemetry.reload(fresh.telemetry))
-    if (options.reloaded !== undefined) onReload(options.reloaded)
+    if (options.reloaded !== undefined) onReread(options.reloaded)
     node.opened()
     await node.joinAtStart()
     let ready: Promise<void> | undefined

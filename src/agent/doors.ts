@@ -151,7 +151,7 @@ export async function openDns(
   await recursors.take(config.dns)
   const options: DnsOptions = { ...dnsOptionsOf(config, backend), forward: recursors.forward, reportLimit }
   onReload(async (fresh) => {
-    Object.assign(options, dnsOptionsOf({ ...fresh, datacenter: config.datacenter }, backend))
+    Object.assign(options, dnsOptionsOf({ ...config, ...fresh }, backend))
     await recursors.take(fresh.dns).catch((error: unknown) => {
       host.log.error('failed to reload DNS recursors, keeping the previous ones', { error: messageOf(error) })
     })

@@ -119,7 +119,7 @@ export async function runCommon(deps: CommonParts): Promise<Common> {
   }
 
   let reloadedConfig = config
-  deps.reloads.onReload((fresh) => {
+  deps.reloads.onReread((fresh) => {
     reloadedConfig = { ...fresh, ports: config.ports }
   })
   const facts = (): Facts => ({

@@ -42,11 +42,9 @@ export interface AclConfig {
   tokens: Record<TokenKind, string>
 }
 
-const TTL_MS: Millis = 30_000
-
 export function buildAcl(read: Reader, problems: string[]): AclConfig {
-  const ttl = (name: string) => (read.said(`acl.${name}`) ? read.duration(`acl.${name}`) / NANOS_PER_MS : TTL_MS)
-  const enabled = read.flag('acl.enabled') ?? false
+  const ttl = (name: string) => read.duration(`acl.${name}`) / NANOS_PER_MS
+  const enabled = read.isEnabled('acl.enabled')
   const one = <T extends string>(key: string, what: string, known: readonly T[]): T => {
     const text = read.text(key) ?? ''
     const found = known.find((each) => each === text)
@@ -63,10 +61,10 @@ export function buildAcl(read: Reader, problems: string[]): AclConfig {
     tokenTtl: ttl('token_ttl'),
     policyTtl: ttl('policy_ttl'),
     roleTtl: ttl('role_ttl'),
-    keyListPolicy: read.flag('acl.enable_key_list_policy') ?? false,
-    ...(read.flag('proconsul.envoy_overrides_need_mesh_write') === false && { envoyOverridesUnrestricted: true }),
-    tokenReplication: read.flag('acl.enable_token_replication') ?? false,
-    tokenPersistence: read.flag('acl.enable_token_persistence') ?? false,
+    keyListPolicy: read.isEnabled('acl.enable_key_list_policy'),
+    ...(!read.isEnabled('proconsul.envoy_overrides_need_mesh_write') && { envoyOverridesUnrestricted: true }),
+    tokenReplication: read.isEnabled('acl.enable_token_replication'),
+    tokenPersistence: read.isEnabled('acl.enable_token_persistence'),
     initialManagement: secret('initial_management'),
     tokens: Object.fromEntries(TOKEN_KINDS.map((kind) => [kind, secret(kind)])) as Record<TokenKind, string>,
   }

@@ -54,7 +54,7 @@ const LOCAL: readonly AskedName[] = [
 
 export function buildAutomatic(read: Reader, settings: Settings): AutomaticConfig {
   return {
-    signs: read.flag('auto_encrypt.allow_tls') ?? false,
+    signs: read.isEnabled('auto_encrypt.allow_tls'),
     authorization: read.flag('auto_config.authorization.enabled') ? authorization(read, settings) : undefined,
     client: read.flag('auto_config.enabled')
       ? {

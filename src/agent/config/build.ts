@@ -20,6 +20,7 @@ import { buildDns } from './dns.ts'
 import { ConfigError } from './error.ts'
 import { type ConfigDisk, nodeConfigDisk } from './files.ts'
 import { buildGossip, isCidr } from './gossip.ts'
+import { KEYS } from './keys.ts'
 import { buildPortRanges, buildPorts } from './ports.ts'
 import { makeReader, type Reader } from './reader.ts'
 import { UNREAD_DURATIONS } from './rules.ts'
@@ -69,19 +70,19 @@ function buildConfig(
   sources: ConfigSources & { disk: ConfigDisk },
   { problems, certificateProblems, warnings }: Pick<Validation, 'problems' | 'certificateProblems' | 'warnings'>,
 ): RuntimeConfig {
-  const read = makeReader(settings, problems)
+  const read = makeReader(settings, problems, { fallbacks: true })
   const reader = makeAddressReader(sources.interfaces, problems)
   const definitions = buildDefinitions(settings, problems)
   const ranges = buildPortRanges(read, problems)
   const dns = buildDns(settings, read, reader, problems)
-  const server = read.flag('server') ?? false
+  const server = read.isEnabled('server')
   const ports = buildPorts(read, server, problems)
   const cluster = clusterAddresses(read, reader, sources.interfaces, problems)
   const multiplier = read.whole('performance.raft_multiplier')
   if (multiplier < 1 || multiplier > 10) {
     throw new ConfigError(`performance.raft_multiplier cannot be ${multiplier}. Must be between 1 and 10`)
   }
-  let bootstrap = read.flag('bootstrap') ?? false
+  let bootstrap = read.isEnabled('bootstrap')
   let bootstrapExpect = read.whole('bootstrap_expect')
   if (bootstrapExpect === 1) {
     bootstrap = true
@@ -109,14 +110,14 @@ function buildConfig(
     bootstrapExpect,
     nodeName,
     nodeId: (read.text('node_id') ?? '').toLowerCase(),
-    disableRemoteExec: read.flag('disable_remote_exec') ?? true,
-    disableHostNodeId: read.flag('disable_host_node_id') ?? true,
+    disableRemoteExec: read.isEnabled('disable_remote_exec'),
+    disableHostNodeId: read.isEnabled('disable_host_node_id'),
     nodeMeta: read.map('node_meta'),
     datacenter,
     dataDir: dev ? '' : (read.text('data_dir') ?? ''),
     encryption: {
       keyFile: read.text('proconsul.encryption.key_file') ?? '',
-      enabled: read.flag('proconsul.encryption.enabled') ?? true,
+      enabled: read.isEnabled('proconsul.encryption.enabled'),
     },
     memoryLimitMb: read.whole('proconsul.memory_limit_mb'),
     ...cluster,
@@ -140,7 +141,7 @@ function buildConfig(
       dev,
     ),
     logLevel: readLevel(read.text('log_level') ?? ''),
-    logJson: read.flag('log_json') ?? false,
+    logJson: read.isEnabled('log_json'),
     logFile: {
       path: read.text('log_file') ?? '',
       rotateBytes: read.whole('log_rotate_bytes'),
@@ -154,13 +155,13 @@ function buildConfig(
     raftSnapshotInterval: ms('raft_snapshot_interval'),
     raftTrailingLogs: unlimitedBelowZero(read.whole('raft_trailing_logs')),
     autopilot: {
-      CleanupDeadServers: read.flag('autopilot.cleanup_dead_servers') ?? false,
+      CleanupDeadServers: read.isEnabled('autopilot.cleanup_dead_servers'),
       LastContactThreshold: read.duration('autopilot.last_contact_threshold'),
       MaxTrailingLogs: read.whole('autopilot.max_trailing_logs'),
       MinQuorum: read.whole('autopilot.min_quorum'),
       ServerStabilizationTime: read.duration('autopilot.server_stabilization_time'),
       RedundancyZoneTag: read.text('autopilot.redundancy_zone_tag') ?? '',
-      DisableUpgradeMigration: read.flag('autopilot.disable_upgrade_migration') ?? false,
+      DisableUpgradeMigration: read.isEnabled('autopilot.disable_upgrade_migration'),
       UpgradeVersionTag: read.text('autopilot.upgrade_version_tag') ?? '',
     },
     kvMaxValueSize: read.whole('limits.kv_max_value_size'),
@@ -173,9 +174,9 @@ function buildConfig(
     rpcHandshakeTimeout: ms('limits.rpc_handshake_timeout'),
     rpcClientTimeout: ms('limits.rpc_client_timeout'),
     streaming: read.flag('rpc.enable_streaming') ?? server,
-    streamingBackend: read.flag('use_streaming_backend') ?? true,
+    streamingBackend: read.isEnabled('use_streaming_backend'),
     serverRejoinAgeMax: atLeast('server_rejoin_age_max', REJOIN_AGE_LEAST, read, problems) / NANOS_PER_MS,
-    autoReload: read.flag('auto_reload_config') ?? false,
+    autoReload: read.isEnabled('auto_reload_config'),
     sessionTtlMin: read.duration('session_ttl_min'),
     leaveOnTerminate: read.flag('leave_on_terminate') ?? !server,
     skipLeaveOnInterrupt: read.flag('skip_leave_on_interrupt') ?? server,
@@ -186,9 +187,9 @@ function buildConfig(
       blockEndpoints: read.list('http_config.block_endpoints'),
       allowWriteFrom: read.list('http_config.allow_write_http_from').flatMap((text) => readCidr(text, problems)),
       discoveryMaxStale: read.duration('discovery_max_stale'),
-      useCache: read.flag('http_config.use_cache') ?? true,
-      printableOnly: !(read.flag('disable_http_unprintable_char_filter') ?? false),
-      debug: read.flag('enable_debug') ?? dev,
+      useCache: read.isEnabled('http_config.use_cache'),
+      printableOnly: !read.isEnabled('disable_http_unprintable_char_filter'),
+      debug: read.isEnabled('enable_debug'),
       maxHeaderBytes: read.whole('http_config.max_header_bytes') || MAX_HEADER_BYTES,
       socket: {
         user: read.text('unix_sockets.user') ?? '',
@@ -197,29 +198,29 @@ function buildConfig(
       },
     },
     ui: buildUi(read, settings),
-    translateWanAddrs: read.flag('translate_wan_addrs') ?? false,
+    translateWanAddrs: read.isEnabled('translate_wan_addrs'),
     pidFile: read.text('pid_file') ?? '',
-    enableScriptChecks: read.flag('enable_script_checks') ?? false,
-    enableLocalScriptChecks: read.flag('enable_local_script_checks') ?? read.flag('enable_script_checks') ?? false,
+    enableScriptChecks: read.isEnabled('enable_script_checks'),
+    enableLocalScriptChecks: read.flag('enable_local_script_checks') ?? read.isEnabled('enable_script_checks'),
     sidecarPorts: ranges.sidecar,
     primaryDatacenter: (read.text('primary_datacenter') || read.text('datacenter') || '').toLowerCase(),
     bootstrapEntries: entries,
     acl: buildAcl(read, problems),
     audit: buildAudit(settings, problems, warnings),
     automatic: buildAutomatic(read, settings),
-    connect: buildConnect(settings, problems),
+    connect: buildConnect(settings, read, problems),
     tls: buildTls({
       ...{ settings, read, disk: sources.disk, nodeName, server, handshakeMs, warnings },
       problems: certificateProblems,
       serverName: `server.${datacenter}.${dns.domain.replace(/\.$/, '')}`,
     }),
-    centralConfig: read.flag('enable_central_service_config') ?? false,
+    centralConfig: read.isEnabled('enable_central_service_config'),
     watches: (settings.watches ?? []) as Settings[],
     ...definitions,
     checkOutputMaxSize: read.whole('check_output_max_size'),
     checkUpdateInterval: ms('check_update_interval'),
     telemetry: buildTelemetry(read, warnings),
-    discardCheckOutput: read.flag('discard_check_output') ?? false,
+    discardCheckOutput: read.isEnabled('discard_check_output'),
     syncInterval: SYNC_INTERVAL_MS,
     rpcHoldTimeout: ms('performance.rpc_hold_timeout'),
     leaveDrainTime: ms('performance.leave_drain_time'),
@@ -243,8 +244,8 @@ function readRate(perSecond: number): number {
   return perSecond < 0 ? Number.POSITIVE_INFINITY : perSecond
 }
 
-/** Go's own, for whoever says nothing. */
-const MAX_HEADER_BYTES = 1 << 20
+/** An explicit 0 selects the default too. */
+const MAX_HEADER_BYTES = Number(KEYS.get('http_config.max_header_bytes')!.fallback)
 const REJOIN_AGE_LEAST = 6 * 3600 * NANOS_PER_SECOND
 
 function atLeast(key: string, least: Nanos, read: Reader, problems: string[]): Nanos {

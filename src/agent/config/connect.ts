@@ -6,6 +6,7 @@
 import { isAbsolute } from 'node:path'
 import { uuidFault } from '../../base/uuid.ts'
 import { type Setting, type Settings, settingAt } from './decode.ts'
+import type { Reader } from './reader.ts'
 
 export interface ConnectConfig {
   enabled: boolean
@@ -18,9 +19,6 @@ export interface ConnectConfig {
   /** The directories from which a CA configuration that is set through the API may read files. */
   vaultCredentialDirs: readonly string[]
 }
-
-/** Where Kubernetes, Docker and Podman mount secrets. */
-const SECRET_MOUNTS = ['/run/secrets', '/var/run/secrets']
 
 const API_NAMES = new Map(
   `PrivateKey RootCert IntermediateCertTTL Address Token RootPKIPath RootPKINamespace IntermediatePKIPath
@@ -36,7 +34,7 @@ function fileName(apiName: string): string {
 }
 
 /** What is wrong goes to `problems`. */
-export function buildConnect(settings: Settings, problems: string[]): ConnectConfig {
+export function buildConnect(settings: Settings, read: Reader, problems: string[]): ConnectConfig {
   const given = (settings.connect ?? {}) as Settings
   // Both live on its authority.
   const isNeeded = ['auto_encrypt.allow_tls', 'auto_config.enabled'].some((key) => settingAt(settings, key) === true)
@@ -46,7 +44,7 @@ export function buildConnect(settings: Settings, problems: string[]): ConnectCon
   else if (clusterId !== '' && uuidFault(clusterId) !== undefined) {
     problems.push('connect.ca_config: cluster_id must be a UUID')
   }
-  const vaultCredentialDirs = (settingAt(settings, 'proconsul.vault_credential_dirs') ?? SECRET_MOUNTS) as string[]
+  const vaultCredentialDirs = read.list('proconsul.vault_credential_dirs')
   if (!vaultCredentialDirs.every(isAbsolute)) problems.push('proconsul.vault_credential_dirs: paths must be absolute')
   return {
     enabled: given.enabled === true || isNeeded,

@@ -12,7 +12,6 @@ import type { DnsConfig } from './runtime.ts'
 export function buildDns(settings: Settings, read: Reader, reader: AddressReader, problems: string[]): DnsConfig {
   const seconds = (nanos: Nanos) => Math.floor(nanos / NANOS_PER_SECOND)
   const serviceTtls = settingAt(settings, 'dns_config.service_ttl') as Record<string, string> | undefined
-  const soa = (name: string, value: number) => Number(settingAt(settings, `dns_config.soa.${name}`) ?? value)
   return {
     domain: canonicalDomain(read.text('domain') ?? ''),
     altDomain: canonicalDomain(read.text('alt_domain') ?? ''),
@@ -23,23 +22,23 @@ export function buildDns(settings: Settings, read: Reader, reader: AddressReader
         seconds(readDuration(`dns_config.service_ttl[${quoteGo(name)}]`, text, problems)),
       ]),
     ),
-    onlyPassing: read.flag('dns_config.only_passing') ?? false,
+    onlyPassing: read.isEnabled('dns_config.only_passing'),
     aRecordLimit: read.whole('dns_config.a_record_limit'),
     udpAnswerLimit: read.whole('dns_config.udp_answer_limit'),
-    enableTruncate: read.flag('dns_config.enable_truncate') ?? false,
-    disableCompression: read.flag('dns_config.disable_compression') ?? false,
+    enableTruncate: read.isEnabled('dns_config.enable_truncate'),
+    disableCompression: read.isEnabled('dns_config.disable_compression'),
     soa: {
-      refresh: soa('refresh', 3600),
-      retry: soa('retry', 600),
-      expire: soa('expire', 86400),
-      minttl: soa('min_ttl', 0),
+      refresh: read.whole('dns_config.soa.refresh'),
+      retry: read.whole('dns_config.soa.retry'),
+      expire: read.whole('dns_config.soa.expire'),
+      minttl: read.whole('dns_config.soa.min_ttl'),
     },
-    nodeMetaTxt: read.flag('dns_config.enable_additional_node_meta_txt') ?? true,
+    nodeMetaTxt: read.isEnabled('dns_config.enable_additional_node_meta_txt'),
     recursorTimeout:
       readDuration('recursor_timeout', read.text('dns_config.recursor_timeout') ?? '', problems) / NANOS_PER_MS,
-    allowStale: read.flag('dns_config.allow_stale') ?? true,
+    allowStale: read.isEnabled('dns_config.allow_stale'),
     maxStale: read.duration('dns_config.max_stale') / NANOS_PER_MS,
-    useCache: read.flag('dns_config.use_cache') ?? false,
+    useCache: read.isEnabled('dns_config.use_cache'),
     cacheMaxAge: read.duration('dns_config.cache_max_age'),
     recursorStrategy: readStrategy(read, problems),
     recursors: [...new Set(read.list('recursors').flatMap((text) => readRecursor(text, reader)))],

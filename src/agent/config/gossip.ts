@@ -13,7 +13,7 @@ import type { GossipConfig, JoinConfig, PoolConfig } from './runtime.ts'
 export interface GossipReader {
   text(key: string): string | undefined
   whole(key: string): number
-  flag(key: string): boolean | undefined
+  isEnabled(key: string): boolean
   list(key: string): string[]
   /** Nanoseconds; 0 when it is not set. */
   duration(key: string): number
@@ -35,12 +35,12 @@ export function buildGossip(read: GossipReader, bindAddr: string, dev: boolean):
     lan: pool('lan', LAN),
     wan: pool('wan', WAN),
     key: readKey(read.text('encrypt') ?? ''),
-    verifyIncoming: read.flag('encrypt_verify_incoming') ?? true,
-    verifyOutgoing: read.flag('encrypt_verify_outgoing') ?? true,
-    keyringFile: !(read.flag('disable_keyring_file') ?? dev),
-    coordinates: !(read.flag('disable_coordinates') ?? false),
+    verifyIncoming: read.isEnabled('encrypt_verify_incoming'),
+    verifyOutgoing: read.isEnabled('encrypt_verify_outgoing'),
+    keyringFile: !read.isEnabled('disable_keyring_file'),
+    coordinates: !read.isEnabled('disable_coordinates'),
     advertisedReconnectMs: read.duration('advertise_reconnect_timeout') / NANOS_PER_MS,
-    rejoinAfterLeave: read.flag('rejoin_after_leave') ?? false,
+    rejoinAfterLeave: read.isEnabled('rejoin_after_leave'),
   }
 }
 

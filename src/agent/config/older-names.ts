@@ -3,43 +3,10 @@
  * source that says both means the newer. Source: agent/config/deprecated.go.
  */
 import { type Decoded, mergeSettings, type Setting, type Settings, settingAt, settingOf } from './decode.ts'
+import { RENAMED_KEYS } from './keys.ts'
 
-/** By their older names. Of two that mean the same key in one file, the first here counts. */
-export const RENAMED: ReadonlyMap<string, string> = new Map(
-  `
-  acl.tokens.agent_master      acl.tokens.agent_recovery
-  acl.tokens.master            acl.tokens.initial_management
-  acl_agent_master_token       acl.tokens.agent_recovery
-  acl_agent_token              acl.tokens.agent
-  acl_datacenter               primary_datacenter
-  acl_default_policy           acl.default_policy
-  acl_down_policy              acl.down_policy
-  acl_enable_key_list_policy   acl.enable_key_list_policy
-  acl_master_token             acl.tokens.initial_management
-  acl_replication_token        acl.tokens.replication
-  acl_token                    acl.tokens.default
-  acl_ttl                      acl.token_ttl
-  ca_file                      tls.defaults.ca_file
-  ca_path                      tls.defaults.ca_path
-  cert_file                    tls.defaults.cert_file
-  enable_acl_replication       acl.enable_token_replication
-  key_file                     tls.defaults.key_file
-  raft_boltdb.nofreelistsync   raft_logstore.boltdb.no_freelist_sync
-  tls_cipher_suites            tls.defaults.tls_cipher_suites
-  tls_min_version              tls.defaults.tls_min_version
-  ui                           ui_config.enabled
-  ui_content_path              ui_config.content_path
-  ui_dir                       ui_config.dir
-  verify_incoming              tls.defaults.verify_incoming
-  verify_incoming_https        tls.https.verify_incoming
-  verify_incoming_rpc          tls.internal_rpc.verify_incoming
-  verify_outgoing              tls.defaults.verify_outgoing
-  verify_server_hostname       tls.internal_rpc.verify_server_hostname
-  `
-    .trim()
-    .split('\n')
-    .map((line) => line.trim().split(/\s+/) as [string, string]),
-)
+/** New names by deprecated name. If a file sets two names of the same key, the first one here wins. */
+export const RENAMED: ReadonlyMap<string, string> = new Map(RENAMED_KEYS.map((key) => [key.name, key.renamedTo]))
 
 /** What an older name says besides, whatever the file says of it. */
 const IMPLIED: Record<string, Settings> = {

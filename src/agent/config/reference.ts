@@ -1,136 +1,91 @@
 /**
- * The reference of all keys, for the papers, out of the tables that the agent itself works by: keys.ts, defaults.ts and
- * flags.ts. `node scripts/configuration-reference.ts` writes it into docs/configuration.md, and a test holds the two
- * against each other.
+ * The key reference in docs/configuration.md, from the key declarations and the flags.
+ * `node scripts/configuration-reference.ts` writes it; a test fails if it is stale.
  */
-import { settingAt } from './decode.ts'
-import { DEFAULTS, DEV_DEFAULTS } from './defaults.ts'
 import { AGENT_FLAGS } from './flags.ts'
-import { CONFIG_SHAPE } from './keys.ts'
-import { RENAMED } from './older-names.ts'
+import type { ConfigKey, DefaultValue, Inactive } from './keys/key.ts'
+import { CONFIG_SHAPE, KEYS, RENAMED_KEYS } from './keys.ts'
 import type { Shape } from './shapes.ts'
-import { ENTERPRISE_KEYS, FIXED_KEYS, unbuiltPart } from './support.ts'
 
-export interface KeyRow {
-  key: string
-  type: string
-  /** As a file would write it; "" for none. */
-  initial: string
-  /** The same with -dev, where it differs. */
-  dev: string
-  /** Flags that say the same. */
-  flags: string[]
-}
+type Row = readonly string[]
 
-const FLAGS = Map.groupBy(
-  AGENT_FLAGS.filter(({ key }) => key !== null),
-  ({ key }) => key,
-)
-
-/** In the order of their names; those that only Consul's own tests may set are left out. */
-export function keyRows(): KeyRow[] {
-  return rowsOf(CONFIG_SHAPE, '').sort((a, b) => (a.key < b.key ? -1 : 1))
-}
-
-function rowsOf(shape: Shape, path: string): KeyRow[] {
-  if (typeof shape === 'object' && shape.kind === 'struct' && !isDefinition(path)) {
-    return [...shape.fields].flatMap(([name, of]) => rowsOf(of, path === '' ? name : `${path}.${name}`))
-  }
-  if (FIXED_KEYS.has(path)) return []
-  const newer = RENAMED.get(path)
-  const initial = written(settingAt(DEFAULTS, path))
-  const dev = settingAt(DEV_DEFAULTS, path)
+/** @returns Markdown sections with one table each */
+export function referenceText(): string {
+  const keys = [...KEYS.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
+  const active = keys
+    .filter(({ inactive }) => inactive === undefined)
+    .map((key) => [code(key.name), key.type, defaultOf(key), key.reload ? 'yes' : '', describe(key)])
+  const inactive = keys.flatMap((key) =>
+    key.inactive === undefined ? [] : [[code(key.name), key.type, statusOf(key.inactive), describe(key)]],
+  )
+  const renamed = RENAMED_KEYS.map(({ name, renamedTo, note }) => [code(name), code(renamedTo), note])
   return [
-    {
-      key: path,
-      type: newer === undefined ? `${typeOf(shape)}${standing(path)}` : `older name of \`${newer}\``,
-      initial,
-      dev: dev === undefined ? '' : written(dev),
-      flags: (FLAGS.get(path as never) ?? []).map(({ name }) => `-${name}`),
-    },
-  ]
+    section('Keys of a file', ['key', 'type', 'default', 'reloadable', 'description'], active),
+    section('Deprecated names', ['key', 'replaced by', 'note'], renamed),
+    section('Inactive keys', ['key', 'type', 'status', 'purpose in Consul'], inactive),
+    section('Keys of a service', ['key', 'type'], definitionRows(CONFIG_SHAPE.fields.get('service')!, '')),
+    section('Keys of a check', ['key', 'type'], definitionRows(CONFIG_SHAPE.fields.get('check')!, '')),
+  ].join('\n')
 }
 
-/** What becomes of it here, unless it does what Consul says. */
-function standing(path: string): string {
-  if (ENTERPRISE_KEYS.has(path)) return ', Enterprise only'
-  if (path === 'proconsul.state_engine') return ', no effect any more'
-  return unbuiltPart(path) === undefined ? '' : ', no effect yet'
+function section(title: string, header: Row, rows: readonly Row[]): string {
+  const line = (cells: Row) => `| ${cells.join(' | ')} |\n`
+  return `### ${title}\n\n${line(header)}|${'---|'.repeat(header.length)}\n${rows.map(line).join('')}`
 }
 
-/** Services and checks have a table of their own. */
-function isDefinition(path: string): boolean {
-  return path === 'service' || path === 'check'
+function code(text: string): string {
+  return `\`${text}\``
 }
 
-/** The keys of a service's or a check's definition, with their types. */
-function definitionRows(of: 'service' | 'check'): { key: string; type: string }[] {
-  const shape = CONFIG_SHAPE.fields.get(of)
-  return shape === undefined ? [] : fieldsOf(shape, '')
+function describe({ name, description }: ConfigKey): string {
+  const flags = AGENT_FLAGS.filter(({ key }) => key === name).map((flag) => code(`-${flag.name}`))
+  return flags.length === 0 ? description : `${description} Flag: ${flags.join(', ')}.`
 }
 
-function fieldsOf(shape: Shape, path: string): { key: string; type: string }[] {
-  if (typeof shape !== 'object' || shape.kind !== 'struct') return [{ key: path, type: typeOf(shape) }]
+const ZERO_VALUES: Record<string, DefaultValue> = { boolean: false, integer: 0, duration: '0s' }
+
+function defaultOf(key: ConfigKey): string {
+  const format = (value: DefaultValue | undefined) => (value === undefined ? '' : code(JSON.stringify(value)))
+  const regular = key.defaultText ?? format(key.default ?? key.fallback ?? ZERO_VALUES[key.type])
+  return key.devDefault === undefined ? regular : `${regular}; ${format(key.devDefault)} with \`-dev\``
+}
+
+const STATUSES = {
+  enterprise: 'Enterprise only',
+  internal: 'internal to Consul',
+  ignored: 'ignored',
+  rejected: 'rejected',
+}
+
+function statusOf(inactive: Inactive): string {
+  return typeof inactive === 'string' ? STATUSES[inactive] : 'not implemented'
+}
+
+/** The fields of a service or check definition. Nested definitions are not expanded. */
+function definitionRows(shape: Shape, path: string): Row[] {
+  if (typeof shape !== 'object' || shape.kind !== 'struct') return [[code(path), typeOf(shape)]]
   return [...shape.fields]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
     .flatMap(([name, inner]) => {
       const at = path === '' ? name : `${path}.${name}`
-      const whole = name === 'check' || name === 'sidecar_service'
-      return whole ? [{ key: at, type: name === 'check' ? 'check' : 'service' }] : fieldsOf(inner, at)
+      if (name === 'check' || name === 'sidecar_service') return [[code(at), name === 'check' ? 'check' : 'service']]
+      return definitionRows(inner, at)
     })
-    .sort((a, b) => (a.key < b.key ? -1 : 1))
 }
 
 const TYPES: Record<Extract<Shape, string>, string> = {
-  string: 'text',
-  bool: 'true or false',
-  int: 'whole number',
-  uint: 'whole number',
-  uint32: 'whole number',
-  uint64: 'whole number',
+  string: 'string',
+  bool: 'boolean',
+  int: 'integer',
+  uint: 'unsigned integer',
+  uint32: 'unsigned integer',
+  uint64: 'unsigned integer',
   float: 'number',
   object: 'object',
 }
 
 function typeOf(shape: Shape): string {
-  if (typeof shape === 'string') {
-    return TYPES[shape]
-  }
+  if (typeof shape === 'string') return TYPES[shape]
   if (shape.kind === 'struct') return 'object'
-  if (shape.kind === 'map') return shape.of === 'string' ? 'texts by name' : 'objects by name'
-  return typeof shape.of === 'string' && shape.of !== 'object' ? 'list of texts' : 'list of objects'
-}
-
-function written(setting: ReturnType<typeof settingAt>): string {
-  return setting === undefined || typeof setting === 'object' ? '' : JSON.stringify(setting)
-}
-
-/** Everything as tables in Markdown. */
-export function referenceText(): string {
-  const code = (text: string) => (text === '' ? '' : `\`${text}\``)
-  const rows = keyRows().map(({ key, type, initial, dev, flags }) => {
-    const value = dev === '' ? code(initial) : `${code(initial) || 'none'}; ${code(dev)} with \`-dev\``
-    return `| ${code(key)} | ${type} | ${value} | ${flags.map(code).join(', ')} |`
-  })
-  const definitions = (of: 'service' | 'check') =>
-    definitionRows(of)
-      .map(({ key, type }) => `| ${code(key)} | ${type} |`)
-      .join('\n')
-  return `### Keys of a file
-
-| key | type | default | flag |
-|---|---|---|---|
-${rows.join('\n')}
-
-### Keys of a service
-
-| key | type |
-|---|---|
-${definitions('service')}
-
-### Keys of a check
-
-| key | type |
-|---|---|
-${definitions('check')}
-`
+  return `${shape.kind} of ${typeOf(shape.of).replace(/^\w+/, '$&s')}`
 }

@@ -1,43 +1,55 @@
 /**
- * Taking up a changed configuration while the agent runs: read it all again, and hand it to every part that can change.
- * A configuration that cannot be read, or whose definitions are refused, changes nothing; parts after the first must not
- * refuse. What each part takes up is its own to say. Source: agent/agent.go (ReloadConfig).
+ * Configuration reload: reads the configuration again and passes its reloadable part to each registered handler. Nothing
+ * changes if the configuration is invalid. Handlers that can reject it must be registered first. Source: agent/agent.go
+ * (ReloadConfig).
  */
 import type { Log } from '../../base/log.ts'
 import { ConsulError } from '../../model/errors.ts'
+import { KEYS, type ReloadableField } from './keys.ts'
 import type { RuntimeConfig } from './runtime.ts'
 
-type Take = (fresh: RuntimeConfig) => void | Promise<void>
+/** The fields that a key declares with `reload`. A handler that reads any other field does not compile. */
+export type ReloadableConfig = Pick<RuntimeConfig, ReloadableField>
+
+type Handler<Config> = (reloaded: Config) => void | Promise<void>
 type Reread = () => RuntimeConfig | Promise<RuntimeConfig>
-export type OnReload = (take: Take) => void
+export type OnReload = (handler: Handler<ReloadableConfig>) => void
 
 export interface Reloads {
-  /** In this order they are given what was read. */
+  /** Handlers run in registration order. */
   onReload: OnReload
+  /** Like `onReload`, with the whole configuration, including the changes that take effect only after a restart. */
+  onReread(handler: Handler<RuntimeConfig>): void
   /** One at a time; a later wish waits. Rejects with what is wrong. */
   reload(): Promise<void>
 }
 
 /** @param reread throws what is wrong with the configuration; absent where it cannot be read again */
 export function makeReloads(log: Log, reread: Reread | undefined): Reloads {
-  const takers: Take[] = []
+  const handlers: Handler<RuntimeConfig>[] = []
   let last: Promise<void> = Promise.resolve()
 
   async function reload(): Promise<void> {
     if (reread === undefined)
       throw new ConsulError('refused', 'this agent has no configuration that it could read again')
     const fresh = await readAgain(reread)
-    for (const take of takers) await take(fresh)
+    for (const handler of handlers) await handler(fresh)
     log.debug('configuration reloaded', { services: fresh.services.length, checks: fresh.checks.length })
   }
 
   return {
-    onReload: (take) => takers.push(take),
+    onReload: (handler) => handlers.push((config) => handler(reloadablePart(config))),
+    onReread: (handler) => handlers.push(handler),
     reload() {
       last = last.then(reload, reload)
       return last
     },
   }
+}
+
+function reloadablePart(config: RuntimeConfig): ReloadableConfig {
+  const fields = [...KEYS.values()].flatMap(({ reload }) => reload ?? [])
+  return Object.fromEntries(fields.map((field) => [field, config[field]])) as ReloadableConfig
 }
 
 async function readAgain(reread: Reread): Promise<RuntimeConfig> {

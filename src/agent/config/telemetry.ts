@@ -28,7 +28,7 @@ export interface TelemetryConfig {
 
 interface Reader {
   text(key: string): string | undefined
-  flag(key: string): boolean | undefined
+  isEnabled(key: string): boolean
   list(key: string): string[]
   duration(key: string): Nanos
 }
@@ -42,7 +42,7 @@ export function buildTelemetry(read: Reader, warnings: string[]): TelemetryConfi
     else if (rule.startsWith('-')) block.push(rule.slice(1))
     else warnings.push(`Filter rule must begin with either '+' or '-': ${quoteGo(rule)}`)
   }
-  const prefix = read.text('telemetry.metrics_prefix') ?? 'consul'
+  const prefix = read.text('telemetry.metrics_prefix') ?? ''
   // As many figures as there are methods: for whoever asks for them.
   const perMethod = `${prefix}.rpc.server.call`
   if (!allow.includes(perMethod) && !block.includes(perMethod)) block.push(perMethod)
@@ -55,17 +55,17 @@ export function buildTelemetry(read: Reader, warnings: string[]): TelemetryConfi
   return {
     prefix,
     // Numbers that nobody takes away need not say from where they are.
-    disableHostname: (read.flag('telemetry.disable_hostname') ?? false) || !(isSent || prometheusRetention > 0),
+    disableHostname: read.isEnabled('telemetry.disable_hostname') || !(isSent || prometheusRetention > 0),
     allow,
     block,
-    filterDefault: read.flag('telemetry.filter_default') ?? true,
+    filterDefault: read.isEnabled('telemetry.filter_default'),
     prometheusRetention,
     statsdAddress,
     statsiteAddress,
     dogstatsdAddress,
     otlpEndpoint,
     dogstatsdTags: read.list('telemetry.dogstatsd_tags'),
-    retryFailedConnection: read.flag('telemetry.retry_failed_connection') ?? true,
-    hostMetrics: read.flag('telemetry.enable_host_metrics') ?? false,
+    retryFailedConnection: read.isEnabled('telemetry.retry_failed_connection'),
+    hostMetrics: read.isEnabled('telemetry.enable_host_metrics'),
   }
 }

@@ -10,7 +10,7 @@ const NAME = /^[a-z0-9_-]+$/
 export function buildUi(read: Reader, settings: Settings): UiConfig {
   const folder = read.text('ui_config.dir') ?? ''
   return {
-    enabled: (read.flag('ui_config.enabled') ?? false) || folder !== '',
+    enabled: read.isEnabled('ui_config.enabled') || folder !== '',
     folder,
     contentPath: servedPath(read.text('ui_config.content_path') ?? ''),
     dashboards: read.map('ui_config.dashboard_url_templates'),

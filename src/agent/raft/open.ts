@@ -15,7 +15,7 @@ import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import type { Disk, Host } from '../../host/host.ts'
 import { decodeConfiguration, decodePeers, encodeConfiguration } from '../../wire/raft/log.ts'
-import type { Reloads } from '../config/reload.ts'
+import type { ReloadableConfig, Reloads } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { isAtLeast, watchMemory } from '../telemetry/memory.ts'
 import { restoreMeter } from '../telemetry/raft-meters.ts'
@@ -157,7 +157,7 @@ async function removeOldRows(disk: Disk): Promise<void> {
   await Promise.all(files.filter((name) => OLD_ROWS.test(name)).map((name) => disk.removeFile(`raft/${name}`)))
 }
 
-function snapshotSettingsOf(config: RuntimeConfig): SnapshotSettings {
+function snapshotSettingsOf(config: ReloadableConfig): SnapshotSettings {
   const { raftSnapshotInterval, raftSnapshotThreshold, raftTrailingLogs } = config
   return { raftSnapshotInterval, raftSnapshotThreshold, raftTrailingLogs }
 }

@@ -20,6 +20,7 @@ import type { Caller } from '../../model/rpc.ts'
 import type { Self } from '../../serve/backend.ts'
 import { accessorOf, type FindRights } from '../acl/rights.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
+import type { ReloadableConfig } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { nodeHealth } from './alias.ts'
 import { followCentral } from './central.ts'
@@ -44,7 +45,7 @@ export interface RunningLocal {
    * Applies the services, checks and node metadata of a reloaded configuration.
    * @throws Error if they are invalid, in which case nothing changes
    */
-  reload(config: RuntimeConfig): Promise<void>
+  reload(config: ReloadableConfig): Promise<void>
   /** Starts anti-entropy sync with the catalog. */
   start(): void
   /** The node metadata that is synced to the catalog. */
@@ -232,7 +233,7 @@ export async function runLocal(deps: LocalParts): Promise<RunningLocal> {
     return { ...registration, defaults: await central.ask(service.ID || service.Service, question) }
   }
 
-  const load = async (newConfig: RuntimeConfig) => {
+  const load = async (newConfig: ReloadableConfig) => {
     const others = core.services().map(({ service }) => service)
     return submit({ kind: 'load', definitions: localDefinitions(newConfig, others) })
   }

@@ -3,9 +3,8 @@
  * another type, or a strange one, as JSON or HCL, in one file or two. The same seed makes the same ones.
  */
 
-import { CONFIG_SHAPE } from '../../../src/agent/config/keys.ts'
+import { CONFIG_SHAPE, KEYS } from '../../../src/agent/config/keys.ts'
 import type { Shape, StructShape } from '../../../src/agent/config/shapes.ts'
-import { FIXED_KEYS } from '../../../src/agent/config/support.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import type { ConfigCase } from './cases.ts'
 
@@ -58,7 +57,7 @@ export function generateCases(count: number, seed: number): ConfigCase[] {
   function section(shape: StructShape, path: string, depth: number): { [key: string]: Value } {
     const at = (name: string) => (path === '' ? name : `${path}.${name}`)
     const names = [...shape.fields.keys()].filter((name) => {
-      return !FIXED_KEYS.has(at(name)) && !(path === '' && LEFT_OUT.has(name)) && depth < 4
+      return KEYS.get(at(name))?.inactive !== 'internal' && !(path === '' && LEFT_OUT.has(name)) && depth < 4
     })
     const out: { [key: string]: Value } = {}
     const many = 1 + random.int(3)

@@ -1,0 +1,35 @@
+/** Configuration keys: top-level names that Consul has replaced or retired. */
+import { boolean, duration, renamed } from './key.ts'
+
+export const DEPRECATED_KEYS = [
+  renamed('acl_agent_master_token', 'acl.tokens.agent_recovery'),
+  renamed('acl_agent_token', 'acl.tokens.agent'),
+  renamed('acl_datacenter', 'primary_datacenter', 'Also enables ACLs.'),
+  renamed('acl_default_policy', 'acl.default_policy'),
+  renamed('acl_down_policy', 'acl.down_policy'),
+  renamed('acl_enable_key_list_policy', 'acl.enable_key_list_policy'),
+  renamed('acl_master_token', 'acl.tokens.initial_management'),
+  renamed('acl_replication_token', 'acl.tokens.replication', 'Also enables token replication.'),
+  renamed('acl_token', 'acl.tokens.default'),
+  renamed('acl_ttl', 'acl.token_ttl'),
+  renamed('ca_file', 'tls.defaults.ca_file'),
+  renamed('ca_path', 'tls.defaults.ca_path'),
+  renamed('cert_file', 'tls.defaults.cert_file'),
+  renamed('enable_acl_replication', 'acl.enable_token_replication'),
+  renamed('key_file', 'tls.defaults.key_file'),
+  renamed('raft_boltdb.nofreelistsync', 'raft_logstore.boltdb.no_freelist_sync'),
+  renamed('tls_cipher_suites', 'tls.defaults.tls_cipher_suites'),
+  renamed('tls_min_version', 'tls.defaults.tls_min_version', 'Also accepts `tls10` to `tls13`.'),
+  renamed('ui', 'ui_config.enabled'),
+  renamed('ui_content_path', 'ui_config.content_path'),
+  renamed('ui_dir', 'ui_config.dir'),
+  renamed('verify_incoming', 'tls.defaults.verify_incoming', 'Does not apply to gRPC.'),
+  renamed('verify_incoming_https', 'tls.https.verify_incoming'),
+  renamed('verify_incoming_rpc', 'tls.internal_rpc.verify_incoming'),
+  renamed('verify_outgoing', 'tls.defaults.verify_outgoing'),
+  renamed('verify_server_hostname', 'tls.internal_rpc.verify_server_hostname'),
+  duration('acl_disabled_ttl', 'Interval at which old clients rechecked whether the servers had ACLs enabled.', {
+    inactive: 'ignored',
+  }),
+  boolean('tls_prefer_server_cipher_suites', "Preferred the server's order of cipher suites.", { inactive: 'ignored' }),
+]

@@ -1,0 +1,96 @@
+/** Configuration keys: the node's identity, process, logs, local services and checks, and our own `proconsul` block. */
+import { CHECK, SERVICE } from '../definition-keys.ts'
+import { boolean, duration, integer, objectList, ofType, string, stringList, stringMap } from './key.ts'
+
+export const NODE_KEYS = [
+  string('datacenter', "Name of the agent's datacenter.", { default: 'dc1' }),
+  string(
+    'primary_datacenter',
+    'Datacenter that is authoritative for ACLs, config entries, intentions and the root CA.',
+    { defaultText: '`datacenter`' },
+  ),
+  string('node_name', 'Name of this node; must be unique in the datacenter.', { defaultText: 'the host name' }),
+  string('node_id', 'UUID of this node.', { defaultText: 'generated, and stored in `data_dir`' }),
+  boolean('disable_host_node_id', 'Generates a random node ID instead of deriving it from the host.', {
+    default: true,
+  }),
+  stringMap('node_meta', 'Metadata of this node in the catalog, up to 64 pairs.', { reload: 'nodeMeta' }),
+  string('data_dir', 'Directory for persistent state. Required except with `-dev`, which ignores it.'),
+  string('pid_file', 'File to which the process ID is written.'),
+  boolean('auto_reload_config', 'Reloads the configuration when one of its files or certificates changes.'),
+  boolean('leave_on_terminate', 'Leaves the cluster gracefully on SIGTERM.', {
+    defaultText: '`true` on clients, `false` on servers',
+  }),
+  boolean('skip_leave_on_interrupt', 'Stops on SIGINT without leaving the cluster.', {
+    defaultText: '`false` on clients, `true` on servers',
+  }),
+  boolean('disable_remote_exec', 'Ignores `consul exec` requests.', { default: true }),
+  string('log_level', 'Minimum log level: `trace`, `debug`, `info`, `warn` or `error`.', {
+    default: 'INFO',
+    devDefault: 'DEBUG',
+    reload: 'logLevel',
+  }),
+  boolean('log_json', 'Writes one JSON object per log line.'),
+  string('log_file', 'Also writes the log to this file, or to `consul.log` in this directory if it ends in `/`.'),
+  integer('log_rotate_bytes', 'Size at which the log file is rotated; 0 disables rotation by size.'),
+  duration('log_rotate_duration', 'Age at which the log file is rotated.', { defaultText: '`"24h"`' }),
+  integer('log_rotate_max_files', 'Number of rotated log files to keep; 0 keeps all, a negative number none.'),
+  boolean('enable_syslog', 'Also sends the log to syslog.'),
+  string('syslog_facility', 'Syslog facility used with `enable_syslog`.', { default: 'LOCAL0' }),
+  ofType('service', SERVICE)('service', 'A [service definition](#keys-of-a-service); added to `services`.', {
+    reload: 'services',
+  }),
+  ofType('list of services', { kind: 'list', of: SERVICE })(
+    'services',
+    '[Service definitions](#keys-of-a-service) to register with this agent.',
+    { reload: 'services' },
+  ),
+  ofType('check', CHECK)('check', 'A [check definition](#keys-of-a-check); added to `checks`.', { reload: 'checks' }),
+  ofType('list of checks', { kind: 'list', of: CHECK })(
+    'checks',
+    '[Check definitions](#keys-of-a-check) to register with this agent.',
+    { reload: 'checks' },
+  ),
+  objectList('watches', '[Watches](#watches) that this agent runs.', { reload: 'watches' }),
+  boolean('enable_script_checks', 'Allows checks that run programs, including those registered over HTTP.'),
+  boolean('enable_local_script_checks', 'Allows checks that run programs in configuration files.', {
+    defaultText: '`enable_script_checks`',
+    reload: 'enableLocalScriptChecks',
+  }),
+  integer('check_output_max_size', 'Maximum bytes of output stored per check.', { default: 4096 }),
+  duration(
+    'check_update_interval',
+    "Delay before a check's new output is synced to the catalog if its status is unchanged.",
+    { default: '5m' },
+  ),
+  boolean('discard_check_output', 'Drops the output of checks instead of storing it.', {
+    reload: 'discardCheckOutput',
+  }),
+  string(
+    'proconsul.encryption.key_file',
+    'File with the keys for [encryption at rest](operations.md#encryption-at-rest). A reload can rotate them.',
+    { reload: 'encryption' },
+  ),
+  boolean('proconsul.encryption.enabled', 'With `key_file`: `false` decrypts the data directory at the next start.', {
+    fallback: true,
+  }),
+  stringList(
+    'proconsul.vault_credential_dirs',
+    'Directories from which a CA configuration set over HTTP may read Vault credentials.',
+    { fallback: ['/run/secrets', '/var/run/secrets'] },
+  ),
+  string('proconsul.otlp_endpoint', 'URL of an OpenTelemetry collector that receives metrics over OTLP/HTTP.'),
+  string('proconsul.state_engine', 'Selected the state store of earlier versions. The state is always in memory.', {
+    inactive: 'ignored',
+  }),
+  integer(
+    'proconsul.memory_limit_mb',
+    'Memory limit for live data, in MiB; 0 derives it from the host and the cgroup.',
+    { reload: 'memoryLimitMb' },
+  ),
+  boolean(
+    'proconsul.envoy_overrides_need_mesh_write',
+    'Requires `mesh:write` to set Envoy overrides; `false` accepts `service:write` alone.',
+    { fallback: true },
+  ),
+]

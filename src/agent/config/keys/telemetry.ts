@@ -1,0 +1,58 @@
+/** Configuration keys: metrics and their sinks. */
+import { boolean, duration, MISSING, string, stringList } from './key.ts'
+
+export const TELEMETRY_KEYS = [
+  stringList('telemetry.dogstatsd_tags', 'Tags added to every metric sent to DogStatsD, as `name:value`.'),
+  stringList(
+    'telemetry.prefix_filter',
+    'Metric name prefixes to allow (`+`) or block (`-`); the longest match decides.',
+    { reload: 'telemetry' },
+  ),
+  string('telemetry.circonus_api_app', 'Application name for the Circonus API token.', { inactive: MISSING.CIRCONUS }),
+  string('telemetry.circonus_api_token', 'Circonus API token.', { inactive: MISSING.CIRCONUS }),
+  string('telemetry.circonus_api_url', 'Base URL of the Circonus API.', { inactive: MISSING.CIRCONUS }),
+  string('telemetry.circonus_broker_id', 'Circonus broker for a new check.', { inactive: MISSING.CIRCONUS }),
+  string('telemetry.circonus_broker_select_tag', 'Tag by which a Circonus broker is selected.', {
+    inactive: MISSING.CIRCONUS,
+  }),
+  string('telemetry.circonus_check_display_name', 'Display name of a new Circonus check.', {
+    inactive: MISSING.CIRCONUS,
+  }),
+  string('telemetry.circonus_check_force_metric_activation', 'Reactivates metrics that are inactive in Circonus.', {
+    inactive: MISSING.CIRCONUS,
+  }),
+  string('telemetry.circonus_check_id', 'ID of an existing Circonus check.', { inactive: MISSING.CIRCONUS }),
+  string('telemetry.circonus_check_instance_id', "Identifies this agent's metrics in Circonus.", {
+    inactive: MISSING.CIRCONUS,
+  }),
+  string('telemetry.circonus_check_search_tag', 'Tag by which the Circonus check is found.', {
+    inactive: MISSING.CIRCONUS,
+  }),
+  string('telemetry.circonus_check_tags', 'Tags of a new Circonus check.', { inactive: MISSING.CIRCONUS }),
+  duration('telemetry.circonus_submission_interval', 'Interval between submissions to Circonus.', {
+    inactive: MISSING.CIRCONUS,
+  }),
+  string('telemetry.circonus_submission_url', 'Submission URL of an existing Circonus check.', {
+    inactive: MISSING.CIRCONUS,
+  }),
+  string('telemetry.dogstatsd_addr', '`host:port` of a DogStatsD server.'),
+  string('telemetry.metrics_prefix', 'Prefix of all metric names.', { default: 'consul', reload: 'telemetry' }),
+  duration(
+    'telemetry.prometheus_retention_time',
+    'Any value above 0 enables the Prometheus format of `/v1/agent/metrics`.',
+    { default: '0s' },
+  ),
+  string('telemetry.statsd_address', '`host:port` of a statsd server (UDP).'),
+  string('telemetry.statsite_address', '`host:port` of a statsite server (TCP).'),
+  boolean('telemetry.disable_hostname', 'Omits the host name from the names of gauges.', { reload: 'telemetry' }),
+  boolean('telemetry.enable_host_metrics', "Also reports the host's CPU, memory and disk usage."),
+  boolean('telemetry.filter_default', 'Allows metrics that no rule of `prefix_filter` matches.', {
+    default: true,
+    reload: 'telemetry',
+  }),
+  boolean(
+    'telemetry.retry_failed_connection',
+    'Starts even if the name of a metrics sink does not resolve, and keeps retrying.',
+    { default: true },
+  ),
+]
