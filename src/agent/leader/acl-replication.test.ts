@@ -1,4 +1,4 @@
-/** How a secondary datacenter's leader takes over what the primary has: only by a token that may see it, and it tells how far it is. */
+/** Tests ACL replication in a secondary datacenter: the replication token, the writes and the status. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
@@ -21,8 +21,8 @@ const token = (AccessorID: string, SecretID = `secret-of-${AccessorID}`): AclTok
   ...{ ExpirationTTL: 0, CreateTime: timeOf(0), Hash: Buffer.from(AccessorID), CreateIndex: 1, ModifyIndex: 1 },
 })
 
-/** A primary whose lists are told when the test says so. */
-function stage() {
+/** A fake primary whose blocking list queries the test resolves. */
+function setup() {
   const store = makeStore(memoryRows())
   const primary = { policies: [policy('a', '1'), policy('b', '1')], tokens: [token('t')], secrets: true }
   const lists = new Map<string, (reply: object) => void>()
@@ -30,7 +30,7 @@ function stage() {
   const secret = { replication: '' }
   let changed = (_kind: 'replication') => {}
   let index = 0
-  const answers: Record<string, (args: never) => object> = {
+  const handlers: Record<string, (args: never) => object> = {
     'ACL.PolicyBatchRead': ({ PolicyIDs }: { PolicyIDs: string[] }) => ({
       Policies: primary.policies.filter(({ ID }) => PolicyIDs.includes(ID)),
     }),
@@ -52,8 +52,8 @@ function stage() {
     caller: {
       call(method: string, args: never) {
         asked.push(`${method} ${(args as { Token: string }).Token}`)
-        const answer = answers[method]
-        if (answer !== undefined) return Promise.resolve(answer(args))
+        const handler = handlers[method]
+        if (handler !== undefined) return Promise.resolve(handler(args))
         return new Promise((done) => lists.set(method, done as never))
       },
     } as never,
@@ -77,7 +77,7 @@ function stage() {
     async tell(Index: number) {
       lists.get('ACL.PolicyList')?.({ Index, Policies: primary.policies })
       lists.get('ACL.TokenList')?.({ Index, Tokens: primary.tokens })
-      for (let turn = 0; turn < 5; turn++) await new Promise<void>((done) => setImmediate(done))
+      for (let tick = 0; tick < 5; tick++) await new Promise<void>((done) => setImmediate(done))
     },
     policies: () =>
       store.read((txn) => [...txn.prefix('acl-policies', '')]).map((row) => `${row.ID}${row.Description}`),
@@ -87,9 +87,9 @@ function stage() {
 
 const LISTS = ['ACL.PolicyList', 'ACL.RoleList', 'ACL.TokenList']
 
-suite('access control of the primary datacenter', () => {
-  test('is asked for once there is a token, and by each later one', () => {
-    const { duty, asked, give } = stage()
+suite('ACL replication', () => {
+  test('starts once there is a token, and restarts when it changes', () => {
+    const { duty, asked, give } = setup()
     duty.start()
     assert.deepEqual(asked(), [])
     const { Enabled, Running, ReplicationType, SourceDatacenter } = duty.status()
@@ -107,8 +107,8 @@ suite('access control of the primary datacenter', () => {
     assert.equal(duty.status().Running, false)
   })
 
-  test('comes, changes and goes as it does there', async () => {
-    const { duty, primary, give, tell, policies, tokens } = stage()
+  test('replicates creations, updates and deletions', async () => {
+    const { duty, primary, give, tell, policies, tokens } = setup()
     duty.start()
     give('x')
     await tell(7)
@@ -122,8 +122,8 @@ suite('access control of the primary datacenter', () => {
     duty.stop()
   })
 
-  test('stays out as far as the token does not show secrets, and the status says why', async () => {
-    const { duty, primary, give, tell, policies, tokens } = stage()
+  test('skips tokens whose secrets are redacted, and reports that in the status', async () => {
+    const { duty, primary, give, tell, policies, tokens } = setup()
     primary.secrets = false
     duty.start()
     give('x')

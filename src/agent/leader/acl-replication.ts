@@ -1,7 +1,7 @@
 /**
- * Keeps a secondary datacenter's policies, roles and (where that is wanted) tokens those of the primary one, while this
- * server leads: reads what there is whenever it changes, fetches what differs by its hash, and writes it here in batches.
- * Source: Consul's agent/consul/acl_replication.go.
+ * Replicates ACL policies, roles and optionally tokens from the primary datacenter while this server leads a secondary.
+ * It watches the primary's lists, fetches the rows whose hash differs, and writes them in batches. Source: Consul's
+ * agent/consul/acl_replication.go.
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -22,7 +22,7 @@ import type { Replica } from '../raft/replica.ts'
 import { keepReading, type Reading } from '../rpc/keep-reading.ts'
 import type { Duty } from './leadership.ts'
 
-/** Rows in one command. */
+/** Maximum number of rows per command. */
 const BATCH = 256
 
 export interface AclReplicationParts {
@@ -44,11 +44,11 @@ interface Listed {
   hash: Uint8Array | null
 }
 
-/** How one kind of rows is read there, found here, and written. */
+/** How one type of row is listed in the primary, listed locally and written. */
 interface Kind<Row> {
-  /** Its figures tell how far it is. */
+  /** Values of its replication gauges. */
   progress: { status: number; index: number }
-  /** Of one, and of several. */
+  /** Singular and plural, for messages. */
   noun: string
   nouns: string
   index: 'ReplicatedIndex' | 'ReplicatedRoleIndex' | 'ReplicatedTokenIndex'
@@ -59,20 +59,20 @@ interface Kind<Row> {
   remove(ids: string[]): Command
 }
 
-export function aclReplicationDuty(parts: AclReplicationParts): AclReplicationDuty {
-  const { config, host, store, caller, replica, tokens, log } = parts
+export function aclReplicationDuty(deps: AclReplicationParts): AclReplicationDuty {
+  const { config, host, store, caller, replica, tokens, log } = deps
   const { acl, datacenter, primaryDatacenter: Datacenter } = config
   const enabled = acl.enabled && datacenter !== Datacenter
-  let readings: Reading[] = []
+  let watches: Reading[] = []
   let status: AclReplicationStatus = {
     ...{ Enabled: enabled, Running: false, SourceDatacenter: enabled ? Datacenter : '', ReplicationType: '' },
     ...{ ReplicatedIndex: 0, ReplicatedRoleIndex: 0, ReplicatedTokenIndex: 0 },
     ...{ LastSuccess: ZERO_TIME, LastError: ZERO_TIME, LastErrorMessage: '' },
   }
-  const asked = () => ({ Datacenter, Token: tokens.get('replication'), AllowStale: true })
+  const baseRequest = () => ({ Datacenter, Token: tokens.get('replication'), AllowStale: true })
   const now = () => timeOf(Math.round(host.date() / 1000) * 1000)
 
-  function measured(name: string): Kind<never>['progress'] {
+  function progressGauges(name: string): Kind<never>['progress'] {
     const progress = { status: 0, index: 0 }
     if (enabled) {
       host.metrics.gauge(`leader.replication.${name}.status`, () => progress.status)
@@ -82,46 +82,47 @@ export function aclReplicationDuty(parts: AclReplicationParts): AclReplicationDu
   }
 
   const policies: Kind<AclPolicy> = {
-    progress: measured('acl-policies'),
+    progress: progressGauges('acl-policies'),
     noun: 'policy',
     nouns: 'policies',
     index: 'ReplicatedIndex',
     async list(options, signal) {
-      const { Index, Policies } = await caller.call('ACL.PolicyList', { ...asked(), ...options }, { signal })
+      const { Index, Policies } = await caller.call('ACL.PolicyList', { ...baseRequest(), ...options }, { signal })
       return { Index, rows: (Policies ?? []).map(({ ID, Hash }) => ({ id: ID, hash: Hash })) }
     },
     *here(txn) {
       for (const { ID, Hash } of txn.prefix('acl-policies', '')) yield { id: ID, hash: Hash }
     },
-    fetch: async (PolicyIDs) => (await caller.call('ACL.PolicyBatchRead', { ...asked(), PolicyIDs })).Policies ?? [],
+    fetch: async (PolicyIDs) =>
+      (await caller.call('ACL.PolicyBatchRead', { ...baseRequest(), PolicyIDs })).Policies ?? [],
     set: (Policies) => ({ type: 'ACLPolicySet', body: { Policies } }),
     remove: (PolicyIDs) => ({ type: 'ACLPolicyDelete', body: { PolicyIDs } }),
   }
 
   const roles: Kind<AclRole> = {
-    progress: measured('acl-roles'),
+    progress: progressGauges('acl-roles'),
     noun: 'role',
     nouns: 'roles',
     index: 'ReplicatedRoleIndex',
     async list(options, signal) {
-      const { Index, Roles } = await caller.call('ACL.RoleList', { ...asked(), ...options }, { signal })
+      const { Index, Roles } = await caller.call('ACL.RoleList', { ...baseRequest(), ...options }, { signal })
       return { Index, rows: (Roles ?? []).map(({ ID, Hash }) => ({ id: ID, hash: Hash })) }
     },
     *here(txn) {
       for (const { ID, Hash } of txn.prefix('acl-roles', '')) yield { id: ID, hash: Hash }
     },
-    fetch: async (RoleIDs) => (await caller.call('ACL.RoleBatchRead', { ...asked(), RoleIDs })).Roles ?? [],
+    fetch: async (RoleIDs) => (await caller.call('ACL.RoleBatchRead', { ...baseRequest(), RoleIDs })).Roles ?? [],
     set: (Roles) => ({ type: 'ACLRoleSet', body: { Roles, AllowMissingLinks: true } }),
     remove: (RoleIDs) => ({ type: 'ACLRoleDelete', body: { RoleIDs } }),
   }
 
   const globalTokens: Kind<AclToken> = {
-    progress: measured('acl-tokens'),
+    progress: progressGauges('acl-tokens'),
     noun: 'token',
     nouns: 'tokens',
     index: 'ReplicatedTokenIndex',
     async list(options, signal) {
-      const wanted = { ...asked(), ...options, IncludeLocal: false, IncludeGlobal: true }
+      const wanted = { ...baseRequest(), ...options, IncludeLocal: false, IncludeGlobal: true }
       const { Index, Tokens } = await caller.call('ACL.TokenList', wanted, { signal })
       return { Index, rows: (Tokens ?? []).map(({ AccessorID, Hash }) => ({ id: AccessorID, hash: Hash })) }
     },
@@ -131,9 +132,9 @@ export function aclReplicationDuty(parts: AclReplicationParts): AclReplicationDu
       }
     },
     async fetch(AccessorIDs) {
-      const { Tokens } = await caller.call('ACL.TokenBatchRead', { ...asked(), AccessorIDs })
+      const { Tokens } = await caller.call('ACL.TokenBatchRead', { ...baseRequest(), AccessorIDs })
       if (Tokens?.some(({ SecretID }) => SecretID === HIDDEN)) {
-        throw new Error('secrets are hidden - replication token in use does not grant acl:write')
+        throw new Error('secrets are redacted - replication token in use does not grant acl:write')
       }
       return Tokens ?? []
     },
@@ -149,31 +150,31 @@ export function aclReplicationDuty(parts: AclReplicationParts): AclReplicationDu
     if (result.kind === 'failed') throw new ConsulError('refused', result.message)
   }
 
-  async function follow<Row>(kind: Kind<Row>, there: readonly Listed[]): Promise<void> {
+  async function sync<Row>(kind: Kind<Row>, remote: readonly Listed[]): Promise<void> {
     const here = new Map(store.read((txn) => [...kind.here(txn)]).map(({ id, hash }) => [id, hash]))
-    const gone = new Set(here.keys())
+    const removed = new Set(here.keys())
     const changed: string[] = []
-    for (const { id, hash } of there) {
-      gone.delete(id)
+    for (const { id, hash } of remote) {
+      removed.delete(id)
       if (!here.has(id) || !sameBytes(here.get(id)!, hash)) changed.push(id)
     }
-    for (const ids of batches([...gone])) await write(kind.remove(ids))
+    for (const ids of batches([...removed])) await write(kind.remove(ids))
     for (const ids of batches(changed)) {
-      const rows = await kind.fetch(ids).catch(failing(`failed to retrieve ACL ${kind.noun} updates`))
+      const rows = await kind.fetch(ids).catch(wrapError(`failed to retrieve ACL ${kind.noun} updates`))
       await write(kind.set(rows))
     }
-    if (gone.size + changed.length > 0) {
-      log.debug(`replicated ACL ${kind.nouns}`, { updates: changed.length, deletions: gone.size })
+    if (removed.size + changed.length > 0) {
+      log.debug(`replicated ACL ${kind.nouns}`, { updates: changed.length, deletions: removed.size })
     }
   }
 
-  function keep<Row>(kind: Kind<Row>): Reading {
+  function watch<Row>(kind: Kind<Row>): Reading {
     return keepReading({
       host,
       read: (options, signal) =>
-        kind.list(options, signal).catch(failing(`failed to retrieve remote ACL ${kind.nouns}`)),
+        kind.list(options, signal).catch(wrapError(`failed to retrieve remote ACL ${kind.nouns}`)),
       async tell({ Index, rows }) {
-        await follow(kind, rows)
+        await sync(kind, rows)
         status = { ...status, [kind.index]: Index, LastSuccess: now() }
         Object.assign(kind.progress, { status: 1, index: Index })
       },
@@ -186,15 +187,15 @@ export function aclReplicationDuty(parts: AclReplicationParts): AclReplicationDu
     })
   }
 
-  /** Whoever shows no token learns nothing there: until there is one, nobody is asked. */
-  function begin(): void {
-    for (const reading of readings) reading.stop()
-    const able = status.Running && tokens.get('replication') !== ''
-    readings = able ? [keep(policies), keep(roles), ...(acl.tokenReplication ? [keep(globalTokens)] : [])] : []
+  /** Restarts replication. It does not run without a replication token, since the primary would return nothing. */
+  function restart(): void {
+    for (const each of watches) each.stop()
+    const canRun = status.Running && tokens.get('replication') !== ''
+    watches = canRun ? [watch(policies), watch(roles), ...(acl.tokenReplication ? [watch(globalTokens)] : [])] : []
   }
 
   tokens.onChange((kind) => {
-    if (kind === 'replication') begin()
+    if (kind === 'replication') restart()
   })
 
   return {
@@ -202,17 +203,17 @@ export function aclReplicationDuty(parts: AclReplicationParts): AclReplicationDu
     start() {
       if (!enabled) return
       status = { ...status, Running: true, ReplicationType: acl.tokenReplication ? 'tokens' : 'policies' }
-      begin()
+      restart()
     },
     stop() {
       status = { ...status, Running: false }
-      begin()
+      restart()
     },
   }
 }
 
-/** Says at what it failed, as `/v1/acl/replication` tells it. */
-function failing(what: string): (error: unknown) => never {
+/** Wraps an error with context, as `/v1/acl/replication` reports it. */
+function wrapError(what: string): (error: unknown) => never {
   return (cause) => {
     throw new Error(`${what}: ${messageOf(cause)}`, { cause })
   }

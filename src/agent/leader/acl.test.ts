@@ -1,4 +1,4 @@
-/** What a leader of a secured datacenter writes before it answers, and when a server comes that is older, or goes. */
+/** Tests what a leader writes to initialize ACLs, and how it adapts as older servers join and leave. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
@@ -10,7 +10,7 @@ import { aclFounding } from './acl.ts'
 
 const SECRET = '11111111-1111-1111-1111-111111111111'
 
-function stage(datacenter = 'dc1') {
+function setup(datacenter = 'dc1') {
   const store = makeStore(memoryRows())
   const written: string[] = []
   const cluster = { older: undefined as string | undefined, newer: true }
@@ -41,30 +41,30 @@ function stage(datacenter = 'dc1') {
   return { founding, written: () => written.splice(0), cluster, rules, settle }
 }
 
-suite('the beginnings of a secured datacenter', () => {
-  test('are written once, and a token of the server’s own at each election', async () => {
-    const { founding, written } = stage()
+suite('ACL initialization', () => {
+  test('runs once, but replaces the server token at each election', async () => {
+    const { founding, written } = setup()
     await founding.prepare()
     assert.deepEqual(written(), ['ACLPolicySet', 'ACLPolicySet', 'ACLBootstrap', 'ACLTokenSet', 'SystemMetadata'])
     await founding.prepare()
     assert.deepEqual(written(), ['SystemMetadata'])
   })
 
-  test('hold nothing that an old server could not read where no server needs it', async () => {
-    const { founding, written, cluster } = stage()
+  test('writes no server token unless a Consul server needs it', async () => {
+    const { founding, written, cluster } = setup()
     cluster.newer = false
     await founding.prepare()
     assert.deepEqual(written(), ['ACLPolicySet', 'ACLPolicySet', 'ACLBootstrap', 'ACLTokenSet'])
   })
 
-  test('are the primary’s in a secondary one', async () => {
-    const { founding, written } = stage('dc2')
+  test('writes only the server token in a secondary datacenter', async () => {
+    const { founding, written } = setup('dc2')
     await founding.prepare()
     assert.deepEqual(written(), ['SystemMetadata'])
   })
 
-  test('are such as the oldest server can read, for as long as it is there', async () => {
-    const { founding, written, cluster, rules, settle } = stage()
+  test('writes only what the oldest server can read, while it is a member', async () => {
+    const { founding, written, cluster, rules, settle } = setup()
     cluster.older = 'an-old-one'
     await founding.prepare()
     assert.ok(!written().includes('SystemMetadata'))

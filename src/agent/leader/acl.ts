@@ -1,6 +1,6 @@
 /**
- * What a leader of the primary datacenter makes sure of before it answers: that the built-in policies are there, the token of
- * whoever shows none, and the first management token where the configuration has one. Source: Consul's agent/consul/leader.go.
+ * Initializes ACLs on the primary datacenter's leader before it serves requests: the built-in policies, the anonymous
+ * token and the configured initial management token. Source: Consul's agent/consul/leader.go.
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -29,20 +29,20 @@ export interface AclFoundingParts {
   store: Store
   replica: Pick<Replica, 'propose'>
   olderServer(): string | undefined
-  /** Servers of Consul's own are there that show themselves a token of the leader's making. */
+  /** Whether there are Consul servers that need the leader to create a server management token. */
   newerServer(): boolean
   log: Log
 }
 
 export interface AclFounding extends Duty {
-  /** To be done whenever this server has come to lead. @throws ConsulError when it cannot be written */
+  /** Call whenever this server becomes leader. @throws ConsulError if a write fails */
   prepare(): Promise<void>
-  /** To be called when a server has come or gone: which rules are written depends on the oldest. */
+  /** Call when a server joins or leaves: the rules to write depend on the oldest version. */
   look(): void
 }
 
-export function aclFounding(parts: AclFoundingParts): AclFounding {
-  const { config, host, store, replica, olderServer, newerServer, log } = parts
+export function aclFounding(deps: AclFoundingParts): AclFounding {
+  const { config, host, store, replica, olderServer, newerServer, log } = deps
   const { acl, datacenter, primaryDatacenter } = config
 
   async function write(command: Command, what: string): Promise<void> {
@@ -51,7 +51,10 @@ export function aclFounding(parts: AclFoundingParts): AclFounding {
     log.info(`Created ACL ${what}`)
   }
 
-  /** Their names and descriptions are the users' to change. Servers of 1.8 know other rules for the first of them. */
+  /**
+   * Keeps names and descriptions, which users may change. Consul 1.8 servers need different rules for
+   * global-management.
+   */
   async function writePolicies(): Promise<void> {
     const older = olderServer() !== undefined
     for (const builtin of BUILTIN_POLICIES) {
@@ -68,21 +71,21 @@ export function aclFounding(parts: AclFoundingParts): AclFounding {
     }
   }
 
-  function token(given: Pick<AclToken, 'AccessorID' | 'SecretID' | 'Description' | 'Policies'>): AclToken {
-    const whole: AclToken = {
-      ...given,
+  function token(fields: Pick<AclToken, 'AccessorID' | 'SecretID' | 'Description' | 'Policies'>): AclToken {
+    const unhashed: AclToken = {
+      ...fields,
       ...{ Roles: null, ServiceIdentities: null, NodeIdentities: null, Type: '', Rules: '', Local: false },
       ...{ AuthMethod: '', ExpirationTime: null, ExpirationTTL: 0, CreateTime: timeOf(host.date()), Hash: null },
       ...{ CreateIndex: 0, ModifyIndex: 0 },
     }
-    return { ...whole, Hash: tokenHash(whole) }
+    return { ...unhashed, Hash: tokenHash(unhashed) }
   }
 
-  const isThere = (secret: string) => store.read((txn) => tokenBySecret(txn, secret)) !== undefined
+  const exists = (secret: string) => store.read((txn) => tokenBySecret(txn, secret)) !== undefined
   const options = { CAS: false, AllowMissingLinks: false, ProhibitUnprivileged: false, FromReplication: false }
 
   async function writeManagementToken(secret: string): Promise<void> {
-    if (secret === '' || isThere(secret)) return
+    if (secret === '' || exists(secret)) return
     if (uuidFault(secret) !== undefined) log.warn('Configuring a non-UUID management token is deprecated')
     const Token = token({
       ...{ AccessorID: uuid(host.random), SecretID: secret, Description: 'Initial Management Token' },
@@ -96,15 +99,15 @@ export function aclFounding(parts: AclFoundingParts): AclFounding {
   }
 
   async function writeAnonymousToken(): Promise<void> {
-    if (isThere('anonymous')) return
+    if (exists('anonymous')) return
     const anonymous = { AccessorID: ANONYMOUS_TOKEN_ID, SecretID: 'anonymous', Description: 'Anonymous Token' }
     const Tokens = [token({ ...anonymous, Policies: null })]
     await write({ type: 'ACLTokenSet', body: { ...options, Tokens } }, 'anonymous token')
   }
 
   /**
-   * For servers of Consul's own, whose leaders write another at each election. Ours do without: those before 1.9 would end at
-   * the command, and at the row in a snapshot.
+   * Consul's servers need this token, and their leaders replace it at each election. Proconsul does not, and skips it
+   * if it can: servers before 1.9 would crash on the command and on the row in a snapshot.
    */
   async function writeServerToken(): Promise<void> {
     if (olderServer() !== undefined || !newerServer()) return
@@ -113,17 +116,17 @@ export function aclFounding(parts: AclFoundingParts): AclFounding {
   }
 
   async function adapt(): Promise<void> {
-    if (founds) await writePolicies()
+    if (isAclPrimary) await writePolicies()
     if (store.read((txn) => txn.get('system-metadata', exactKey(SERVER_TOKEN))) === undefined) await writeServerToken()
   }
 
-  const founds = acl.enabled && datacenter === primaryDatacenter
+  const isAclPrimary = acl.enabled && datacenter === primaryDatacenter
   let leading = false
-  let turn: Promise<void> = Promise.resolve()
+  let queue: Promise<void> = Promise.resolve()
 
   return {
     async prepare() {
-      if (founds) {
+      if (isAclPrimary) {
         log.info('initializing acls')
         await writePolicies()
         await writeManagementToken(acl.initialManagement)
@@ -134,8 +137,8 @@ export function aclFounding(parts: AclFoundingParts): AclFounding {
     },
     look() {
       if (!leading || !acl.enabled) return
-      turn = turn.then(adapt).catch((error: unknown) => {
-        log.error('failed to write what access control begins with', { error: messageOf(error) })
+      queue = queue.then(adapt).catch((error: unknown) => {
+        log.error('failed to update the built-in ACL policies or the server token', { error: messageOf(error) })
       })
     },
     start() {

@@ -33,7 +33,7 @@ export async function handOverOnDiskError(
   ).catch(() => undefined)
   if (to === undefined) return
   log.warn('transferring leadership because the raft log cannot be written', { to, error })
-  await replica.transfer(to).catch((why: unknown) => {
-    log.error('failed to transfer leadership, will retry', { to, error: messageOf(why) })
+  await replica.transfer(to).catch((cause: unknown) => {
+    log.error('failed to transfer leadership, will retry', { to, error: messageOf(cause) })
   })
 }

@@ -1,7 +1,7 @@
 /**
- * Keeps Raft's servers in line with the LAN's while this server leads: newcomers and leavers at each event and now and
- * then over all, health every two seconds, promotions and the removal of dead servers every ten. What is to be done is
- * decided in core/leader/autopilot.ts; this file asks the servers and carries it out, one change at a time.
+ * Runs autopilot while this server leads. It reconciles Raft peers with LAN members on each event and periodically,
+ * checks health every 2 s, and promotes and removes servers every 10 s. The decisions are in core/leader/autopilot.ts;
+ * this file queries the servers and applies one change at a time.
  */
 
 import { formatGoDuration } from '../../base/go-duration.ts'
@@ -34,18 +34,18 @@ import type { Pool } from '../rpc/pool.ts'
 import { handOverOnDiskError } from './autopilot-handover.ts'
 import type { Duty } from './leadership.ts'
 
-/** Consul's rhythms. */
+/** Consul's intervals. */
 const HEALTH_MS: Millis = 2_000
-const TEND_MS: Millis = 10_000
+const PROMOTE_MS: Millis = 10_000
 /** How often the leader checks its own disk. */
 const DISK_MS: Millis = 1_000
-/** Events may be missed: all members are looked at again so often. */
+/** Interval of the full reconciliation, which covers missed events. */
 const RECONCILE_MS: Millis = 60_000
-/** Older servers do not tell how they are. */
+/** Servers with an older Raft protocol do not report their stats. */
 const RAFT_VERSION_FOR_HEALTH = 3
 /**
- * Servers that are asked for their peers before a cluster begins: so often, with a pause after each time that doubles
- * (Consul: `maybeBootstrap` of agent/consul/server_serf.go).
+ * Attempts and initial backoff when asking a server for its peers before bootstrapping (Consul: `maybeBootstrap` of
+ * agent/consul/server_serf.go).
  */
 const PEERS_TRIES = 6
 const PEERS_PAUSE_MS: Millis = 1_000
@@ -64,37 +64,39 @@ export interface AutopilotParts {
 
 export interface Autopilot extends Duty {
   onMember(event: MemberEvent, member: SerfMember): void
-  /** As last found, while this server leads. @throws ConsulError when some server is too old to tell */
+  /**
+   * Returns the latest health check while this server leads. @throws ConsulError if a server's Raft protocol is too old
+   */
   health(): OperatorHealthReply
 }
 
-export function makeAutopilot(parts: AutopilotParts): Autopilot {
-  const { config, nodeId, host, store, replica, pool } = parts
-  const log = parts.log.named('autopilot')
+export function makeAutopilot(deps: AutopilotParts): Autopilot {
+  const { config, nodeId, host, store, replica, pool } = deps
+  const log = deps.log.named('autopilot')
   let leading = false
   let timers: Cancel[] = []
-  let assessed: ClusterHealth | null = null
+  let lastHealth: ClusterHealth | null = null
   let handingOver = false
-  /** Changes go one after the other, each judged by what the one before has left. */
+  /** Serializes changes, so that each is planned from the result of the previous one. */
   let queue: Promise<void> = Promise.resolve()
 
   const identify = (member: SerfMember) => serverOf(member, config.datacenter)
-  const servers = (): ServerIdentity[] => parts.members().flatMap((member) => identify(member) ?? [])
+  const servers = (): ServerIdentity[] => deps.members().flatMap((member) => identify(member) ?? [])
   const peers = () => replica.status().configuration.servers
   const settings = () => store.read((txn) => txn.get('autopilot', 'config'))
 
-  function inTurn(run: () => Promise<void>): void {
+  function enqueue(run: () => Promise<void>): void {
     queue = queue.then(async () => {
       if (!leading) return
       try {
         await run()
       } catch (error) {
-        log.error('failed to change the servers of the cluster', { error: messageOf(error) })
+        log.error('failed to change the Raft configuration', { error: messageOf(error) })
       }
     })
   }
 
-  async function carryOut(changes: readonly PeerChange[], message: string, name: string): Promise<void> {
+  async function applyChanges(changes: readonly PeerChange[], message: string, name: string): Promise<void> {
     for (const change of changes) {
       if (change.kind === 're-address') {
         for (const moved of change.servers) log.info('server has a new address', moved)
@@ -113,24 +115,24 @@ export function makeAutopilot(parts: AutopilotParts): Autopilot {
   function reconcile(member: SerfMember, event?: MemberEvent): void {
     const server = identify(member)
     if (server === undefined) return
-    inTurn(async () => {
+    enqueue(async () => {
       if (event === 'reap' || member.status === 'left') {
-        await carryOut(leaving(server, peers(), nodeId), '', server.name)
+        await applyChanges(leaving(server, peers(), nodeId), '', server.name)
       } else if (member.status === 'alive') {
         const { changes, fault } = joining(server, servers(), peers(), nodeId)
         if (fault !== undefined) log.error(fault)
-        await carryOut(changes, 'adding server to the cluster', server.name)
-        // Whoever came may be in the place of one that is gone.
+        await applyChanges(changes, 'adding server to the cluster', server.name)
+        // The new server may replace a dead one.
         if (changes.length > 0) await prune()
       }
     })
   }
 
   function reconcileAll(): void {
-    for (const member of parts.members()) reconcile(member)
+    for (const member of deps.members()) reconcile(member)
   }
 
-  /** @returns undefined when it does not answer in time */
+  /** @returns undefined if the server does not respond in time */
   async function statsOf(id: string, address: string): Promise<ServerStats | undefined> {
     if (id === nodeId) {
       const { lastIndex, lastTerm } = replica.status()
@@ -142,32 +144,32 @@ export function makeAutopilot(parts: AutopilotParts): Autopilot {
     })
   }
 
-  async function examine(wanted: AutopilotConfig): Promise<void> {
+  async function checkHealth(autopilotConfig: AutopilotConfig): Promise<void> {
     if (lowestRaftVersion(servers()) < RAFT_VERSION_FOR_HEALTH) return
     const { lastIndex, lastTerm } = replica.status()
-    const examined = await Promise.all(
+    const samples = await Promise.all(
       peers().map(async (peer): Promise<Examined> => {
-        const member = parts.members().find((each) => each.status !== 'left' && identify(each)?.id === peer.id)
+        const member = deps.members().find((each) => each.status !== 'left' && identify(each)?.id === peer.id)
         const identity = member && identify(member)
         const stats = identity?.alive ? await statsOf(peer.id, peer.address) : undefined
         return { peer, member, identity, stats }
       }),
     )
     if (!leading) return
-    assessed = assess({
-      servers: examined,
+    lastHealth = assess({
+      servers: samples,
       leader: replica.role().leader?.address ?? '',
-      standard: { lastIndex, lastTerm, config: wanted },
-      before: assessed,
+      standard: { lastIndex, lastTerm, config: autopilotConfig },
+      before: lastHealth,
       now: host.now(),
       date: host.date(),
     })
   }
 
-  function tend(wanted: AutopilotConfig): void {
-    inTurn(async () => {
-      await carryOut(
-        promotions(peers(), assessed?.health ?? new Map(), host.now(), wanted),
+  function promoteAndPrune(autopilotConfig: AutopilotConfig): void {
+    enqueue(async () => {
+      await applyChanges(
+        promotions(peers(), lastHealth?.health ?? new Map(), host.now(), autopilotConfig),
         'promoting server to voter',
         '',
       )
@@ -175,23 +177,23 @@ export function makeAutopilot(parts: AutopilotParts): Autopilot {
     })
   }
 
-  /** Dead servers go, as far as the rest stay safe. */
+  /** Removes dead servers, as far as that is safe for the quorum. */
   async function prune(): Promise<void> {
-    const wanted = settings()
-    if (wanted === undefined) return
+    const autopilotConfig = settings()
+    if (autopilotConfig === undefined) return
     const failed = new Set(
-      parts
+      deps
         .members()
         .filter(({ status }) => status === 'failed')
         .map(({ name }) => name),
     )
-    const { forceLeave, changes, fault } = cleanup(servers(), failed, peers(), nodeId, wanted)
+    const { forceLeave, changes, fault } = cleanup(servers(), failed, peers(), nodeId, autopilotConfig)
     if (fault !== undefined) log.debug('failed to remove dead servers', { error: fault })
     for (const name of forceLeave) {
       log.info('attempting removal of failed server node', { name })
-      await parts.forceLeave(name)
+      await deps.forceLeave(name)
     }
-    await carryOut(changes, '', '')
+    await applyChanges(changes, '', '')
   }
 
   function every(ms: Millis, run: () => void): void {
@@ -209,12 +211,15 @@ export function makeAutopilot(parts: AutopilotParts): Autopilot {
   return {
     start() {
       leading = true
-      assessed = null
+      lastHealth = null
       reconcileAll()
       every(RECONCILE_MS, reconcileAll)
       every(HEALTH_MS, () => {
-        const wanted = settings()
-        if (wanted !== undefined) examine(wanted).catch((error) => log.error('health', { error: messageOf(error) }))
+        const autopilotConfig = settings()
+        if (autopilotConfig !== undefined)
+          checkHealth(autopilotConfig).catch((error) =>
+            log.error('failed to check server health', { error: messageOf(error) }),
+          )
       })
       every(DISK_MS, () => {
         if (handingOver) return
@@ -223,9 +228,9 @@ export function makeAutopilot(parts: AutopilotParts): Autopilot {
           handingOver = false
         })
       })
-      every(TEND_MS, () => {
-        const wanted = settings()
-        if (wanted !== undefined) tend(wanted)
+      every(PROMOTE_MS, () => {
+        const autopilotConfig = settings()
+        if (autopilotConfig !== undefined) promoteAndPrune(autopilotConfig)
       })
     },
     stop() {
@@ -240,12 +245,12 @@ export function makeAutopilot(parts: AutopilotParts): Autopilot {
       if (lowestRaftVersion(servers()) < RAFT_VERSION_FOR_HEALTH) {
         throw new ConsulError('refused', 'all servers must have raft_protocol set to 3 or higher to use this endpoint')
       }
-      return assessed?.reply ?? { Healthy: false, FailureTolerance: 0, Servers: null }
+      return lastHealth?.reply ?? { Healthy: false, FailureTolerance: 0, Servers: null }
     },
   }
 }
 
-/** As Go prints one. */
+/** Formats a member as Go prints it. */
 function describeMember(member: SerfMember | undefined): string {
   if (member === undefined) return ''
   const { name, addr, port, tags, status, vsn } = member
@@ -256,7 +261,7 @@ function describeMember(member: SerfMember | undefined): string {
 }
 
 export interface Founding {
-  /** Call it whenever members come or change. */
+  /** Attempts to bootstrap. Call whenever members join or change. */
   look(): void
   stop(): void
 }
@@ -266,23 +271,22 @@ export interface FoundingParts extends Omit<AutopilotParts, 'forceLeave' | 'stor
 }
 
 /**
- * Begins a cluster once as many servers as expected have met and none of them is in one already (`bootstrap_expect`).
- * Each does so by itself; as the first entry is the same for all, it does not matter who is first. A server that does
- * not answer is asked again a few times, and then taken to be in none: it may be gone for good, and those who are there
- * must not wait for it.
+ * Implements `bootstrap_expect`: bootstraps the cluster once the expected number of servers has joined and none of them
+ * has peers. Each server does so independently, which is safe because the first entry is identical. A server that does
+ * not respond after several retries is assumed to have no peers, since it may be gone for good.
  */
 export function makeFounding({ config, nodeId, host, replica, pool, members, log }: FoundingParts): Founding {
-  let over = config.bootstrapExpect < 2
-  let asking = false
+  let finished = config.bootstrapExpect < 2
+  let attempting = false
   const pauses = new Set<() => void>()
-  const begun = () => replica.status().lastIndex > 0
+  const hasRaftData = () => replica.status().lastIndex > 0
 
-  /** @returns whether that server is in a cluster; one that never answers is not */
+  /** @returns whether the server has Raft peers; false if it never responds */
   async function inCluster({ name, address }: ServerIdentity): Promise<boolean> {
-    for (let tries = 0; tries < PEERS_TRIES && !over; tries++) {
+    for (let tries = 0; tries < PEERS_TRIES && !finished; tries++) {
       try {
-        const ask = { Datacenter: config.datacenter }
-        const peers = await pool.call(address, 'Status.Peers', ask, { timeoutMs: HEALTH_MS })
+        const request = { Datacenter: config.datacenter }
+        const peers = await pool.call(address, 'Status.Peers', request, { timeoutMs: HEALTH_MS })
         return peers.length > 0
       } catch (error) {
         const pauseMs = PEERS_PAUSE_MS * 2 ** tries
@@ -310,14 +314,14 @@ export function makeFounding({ config, nodeId, host, replica, pool, members, log
   }
 
   function stop(): void {
-    over = true
+    finished = true
     for (const end of pauses) end()
   }
 
   async function attempt(): Promise<void> {
-    if (begun()) {
+    if (hasRaftData()) {
       log.info('Raft data found, disabling bootstrap mode')
-      over = true
+      finished = true
       return
     }
     const all = members().flatMap((member) => serverOf(member, config.datacenter) ?? [])
@@ -330,14 +334,14 @@ export function makeFounding({ config, nodeId, host, replica, pool, members, log
     const others = all.filter(({ id }) => id !== nodeId)
     await Promise.all(
       others.map(async (server) => {
-        if (!(await inCluster(server)) || over) return
+        if (!(await inCluster(server)) || finished) return
         log.info('Existing Raft peers reported by server, disabling bootstrap mode', { server: server.name })
         stop()
       }),
     )
-    if (over) return
-    over = true
-    if (begun()) return
+    if (finished) return
+    finished = true
+    if (hasRaftData()) return
     log.info('Found expected number of peers, attempting bootstrap', {
       peers: found.map(({ address }) => address).join(','),
     })
@@ -346,10 +350,10 @@ export function makeFounding({ config, nodeId, host, replica, pool, members, log
 
   return {
     look() {
-      if (over || asking) return
-      asking = true
+      if (finished || attempting) return
+      attempting = true
       attempt().finally(() => {
-        asking = false
+        attempting = false
       })
     },
     stop,

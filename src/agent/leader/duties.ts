@@ -1,6 +1,6 @@
 /**
- * The timers of whoever leads: sessions that run out, tombstones that have served, coordinates that are written together.
- * What they decide is in core/leader; here they are driven and their commands proposed.
+ * Drives the leader's timers for session expiry, tombstone GC and coordinate batches, and proposes their commands. The
+ * decisions are in core/leader.
  */
 import { COORDINATE_ROUND_DEV_MS, makeCoordinateBatches } from '../../core/leader/coordinates.ts'
 import { makeSessionTimers } from '../../core/leader/sessions.ts'
@@ -16,9 +16,9 @@ import { dutyMeters } from '../telemetry/meters.ts'
 import type { Duty } from './leadership.ts'
 
 export interface LeaderTimers extends Duty {
-  /** Begins a session's time anew. */
+  /** Restarts a session's TTL. */
   renew(session: Session): void
-  /** Writes the coordinate by and by, while this server leads. */
+  /** Queues a coordinate for the next batch, while this server leads. */
   gather(coordinate: NodeCoordinate): void
 }
 
@@ -26,25 +26,25 @@ export function leaderDuties(config: RuntimeConfig, host: Host, store: Store, re
   const meters = dutyMeters(host.metrics, () => timers.active())
   const timers = makeSessionTimers(config.datacenter)
   const sessions = drive(timers, host, ({ id, command }) => {
-    const began = host.now()
+    const startedAt = host.now()
     replica
       .propose(command)
       .catch(() => sessions.tell({ kind: 'failed', id }))
-      .finally(() => meters.sessionEnded.add(host.now() - began))
+      .finally(() => meters.sessionEnded.add(host.now() - startedAt))
   })
   const tombstones = drive(makeTombstoneClock(config.datacenter), host, ({ command }) => {
-    // A reap that fails is made up for by the next leader, which starts from its last index.
-    const began = host.now()
+    // If a reap fails, the next leader covers it, since it starts from its last index.
+    const startedAt = host.now()
     replica
       .propose(command)
       .catch(() => {})
-      .finally(() => meters.tombstonesReaped.add(host.now() - began))
+      .finally(() => meters.tombstonesReaped.add(host.now() - startedAt))
   })
   const coordinates = drive(
     makeCoordinateBatches(config.dev ? COORDINATE_ROUND_DEV_MS : undefined),
     host,
     ({ command }) => {
-      // Whoever sent them will send others.
+      // Errors are ignored: agents keep sending updates.
       replica.propose(command).catch(() => {})
     },
   )

@@ -1,4 +1,4 @@
-/** Deletes tokens as soon as they have expired, while this server leads. Source: Consul's agent/consul/acl_token_exp.go. */
+/** Deletes expired ACL tokens while this server leads. Source: Consul's agent/consul/acl_token_exp.go. */
 import { Deadlines } from '../../base/deadlines.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -10,7 +10,7 @@ import { msOf } from '../../model/time.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Duty } from './leadership.ts'
 
-/** Those that expire within so long go together. */
+/** Tokens that expire within this interval are deleted together. */
 const ROUND_MS: Millis = 1_000
 const BATCH = 4_096
 
@@ -18,7 +18,7 @@ export interface ExpiredTokensParts {
   host: Pick<Host, 'now' | 'wake' | 'date'>
   store: Store
   replica: Pick<Replica, 'propose'>
-  /** Which tokens are this datacenter's to delete. */
+  /** Whether this datacenter is responsible for deleting the token. */
   mayDelete(token: AclToken): boolean
   log: Log
 }
@@ -30,23 +30,23 @@ export function expiredTokensDuty({
   mayDelete,
   log,
 }: ExpiredTokensParts): Duty & { end(): void } {
-  /** By accessor id. */
+  /** Expiry times by accessor ID. */
   const deadlines = new Deadlines<string>()
   let leading = false
   let next: Cancel | undefined
-  let going = false
+  let deleting = false
 
-  function note(token: AclToken): void {
+  function track(token: AclToken): void {
     const { ExpirationTime: expires } = token
     if (expires === null || !mayDelete(token)) return
     deadlines.set(token.AccessorID, host.now() + Math.max(msOf(expires) - host.date(), 0))
   }
 
-  const unlisten = store.onCommit(({ changes }) => {
+  const unsubscribe = store.onCommit(({ changes }) => {
     if (!leading) return
     for (const { table, before, after } of changes) {
       if (table !== 'acl-tokens') continue
-      if (after !== undefined) note(after as AclToken)
+      if (after !== undefined) track(after as AclToken)
       else if (before !== undefined) deadlines.delete((before as AclToken).AccessorID)
     }
     arm()
@@ -55,7 +55,7 @@ export function expiredTokensDuty({
   function arm(): void {
     next?.()
     const at = deadlines.next()
-    if (!leading || going || at === null) return
+    if (!leading || deleting || at === null) return
     next = host.wake(at + ROUND_MS, () => void remove())
   }
 
@@ -66,7 +66,7 @@ export function expiredTokensDuty({
       TokenIDs.push(id)
       if (TokenIDs.length === BATCH) break
     }
-    going = true
+    deleting = true
     try {
       if (TokenIDs.length > 0) {
         log.info('deleting expired ACL tokens', { amount: TokenIDs.length })
@@ -76,7 +76,7 @@ export function expiredTokensDuty({
       log.error('error reaping expired ACL tokens', { error: messageOf(error) })
       for (const id of TokenIDs) deadlines.set(id, now)
     }
-    going = false
+    deleting = false
     arm()
   }
 
@@ -84,13 +84,13 @@ export function expiredTokensDuty({
     start() {
       leading = true
       deadlines.clear()
-      for (const token of store.read((txn) => [...txn.prefix('acl-tokens', '')])) note(token)
+      for (const token of store.read((txn) => [...txn.prefix('acl-tokens', '')])) track(token)
       arm()
     },
     stop() {
       leading = false
       next?.()
     },
-    end: unlisten,
+    end: unsubscribe,
   }
 }

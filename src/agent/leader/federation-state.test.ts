@@ -1,4 +1,4 @@
-/** How datacenters tell each other of their mesh gateways, over two states of which one is the primary's. */
+/** Tests publishing, replicating and pruning federation states in a primary and a secondary datacenter. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeLog } from '../../base/log.ts'
@@ -12,7 +12,7 @@ import type { CheckServiceNode } from '../../model/health-methods.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { federationDuty } from './federation-state.ts'
 
-const told = (Datacenter: string, ModifyIndex: number, seconds = 1): FederationState => ({
+const stateOf = (Datacenter: string, ModifyIndex: number, seconds = 1): FederationState => ({
   ...{ Datacenter, MeshGateways: null, UpdatedAt: { seconds, nanos: 0, offsetMin: null, offsetSec: 0 } },
   ...{ PrimaryModifyIndex: ModifyIndex, CreateIndex: ModifyIndex, ModifyIndex },
 })
@@ -24,13 +24,13 @@ const gateway = (Address: string, ModifyIndex = 1) =>
     Checks: [],
   }) as unknown as CheckServiceNode
 
-function stage(datacenter: string) {
+function setup(datacenter: string) {
   const store = makeStore(memoryRows())
-  /** Calls that wait, by method. */
+  /** Pending calls by method. */
   const waiting = new Map<string, ((reply: object) => void)[]>()
   const applied: FederationState[] = []
   const proposed: string[] = []
-  /** What is to be done later. */
+  /** Scheduled timers. */
   const later: (() => void)[] = []
   let index = 0
   const duty = federationDuty({
@@ -79,8 +79,8 @@ function stage(datacenter: string) {
 }
 
 suite('federation states', () => {
-  test('a primary writes its own gateways once, and again when they change', async () => {
-    const { duty, proposed, states, answer } = stage('dc1')
+  test('the primary writes its gateways once, and again when they change', async () => {
+    const { duty, proposed, states, answer } = setup('dc1')
     duty.start()
     await answer('Internal.ServiceDump', { Nodes: null })
     assert.deepEqual(proposed, ['upsert dc1'])
@@ -95,15 +95,15 @@ suite('federation states', () => {
     duty.stop()
   })
 
-  test('a secondary tells the primary of its own once, and takes over what is there', async () => {
-    const { duty, applied, proposed, states, answer } = stage('dc2')
+  test("a secondary publishes its gateways once and replicates the primary's states", async () => {
+    const { duty, applied, proposed, states, answer } = setup('dc2')
     duty.start()
     await answer('Internal.ServiceDump', { Nodes: [gateway('10.0.0.1')] })
     await answer('FederationState.Get', { State: null })
     assert.equal(applied.length, 1)
     assert.deepEqual(proposed, [])
-    const own = { ...told('dc2', 8), MeshGateways: applied[0]!.MeshGateways }
-    const all = [told('dc1', 7), own, told('dc3', 9)]
+    const own = { ...stateOf('dc2', 8), MeshGateways: applied[0]!.MeshGateways }
+    const all = [stateOf('dc1', 7), own, stateOf('dc3', 9)]
     await answer('FederationState.List', { States: all })
     assert.deepEqual(proposed.splice(0), ['upsert dc1', 'upsert dc2', 'upsert dc3'])
     assert.deepEqual(
@@ -113,15 +113,15 @@ suite('federation states', () => {
     await answer('FederationState.Get', { State: states()[1] })
     await answer('FederationState.List', { States: all })
     assert.deepEqual([applied.length, proposed], [1, []])
-    // The primary began anew: the same index says something else.
-    await answer('FederationState.List', { States: [told('dc1', 7, 2), own] })
+    // The primary was rebuilt: the same index now has different content.
+    await answer('FederationState.List', { States: [stateOf('dc1', 7, 2), own] })
     assert.deepEqual(proposed, ['delete dc3', 'upsert dc1'])
     duty.stop()
   })
 
-  test('the primary forgets datacenters that have gone', async () => {
-    const { duty, later, states, answer, write } = stage('dc1')
-    for (const datacenter of ['dc1', 'dc2', 'dc3']) write(told(datacenter, 1))
+  test('the primary prunes datacenters that have left', async () => {
+    const { duty, later, states, answer, write } = setup('dc1')
+    for (const datacenter of ['dc1', 'dc2', 'dc3']) write(stateOf(datacenter, 1))
     duty.start()
     later.shift()!()
     await answer('Catalog.ListDatacenters', ['dc1', 'dc3'])

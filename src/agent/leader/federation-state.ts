@@ -1,7 +1,7 @@
 /**
- * While this server leads, the other datacenters hear of the mesh gateways of this one: they are written in the primary
- * datacenter, from which all others take over what is there (core/leader/federation-state.ts). The primary forgets
- * datacenters that have gone from the WAN.
+ * Publishes this datacenter's mesh gateways while this server leads. They are written in the primary datacenter, from
+ * which all others replicate them (core/leader/federation-state.ts). The primary prunes datacenters that have left the
+ * WAN.
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -20,7 +20,7 @@ import { timeOf } from '../../model/time.ts'
 import { keepReading, type Reading } from '../rpc/keep-reading.ts'
 import type { Duty } from './leadership.ts'
 
-/** How often datacenters are looked for that have gone. */
+/** Interval of pruning stale datacenters. */
 const PRUNE_MS: Millis = 3_600_000
 
 export interface FederationParts {
@@ -29,24 +29,24 @@ export interface FederationParts {
   store: Pick<Store, 'read'>
   caller: Pick<Caller, 'call'>
   propose(command: Command): Promise<{ result: Result }>
-  /** By which the primary is asked. */
+  /** The token for requests to the primary. */
   token(): string
-  /** The agent's own, which may see all that is here. */
+  /** The agent's internal token, which can read everything locally. */
   own: string
   log: Log
 }
 
 export interface FederationDuty extends Duty {
-  /** The primary is to be asked by another token. */
+  /** Restarts replication after the token has changed. */
   again(): void
 }
 
-export function federationDuty(parts: FederationParts): FederationDuty {
-  const { config, host, store, caller, token, own: Token, log } = parts
+export function federationDuty(deps: FederationParts): FederationDuty {
+  const { config, host, store, caller, token, own: Token, log } = deps
   const { datacenter, primaryDatacenter } = config
   const isPrimary = datacenter === primaryDatacenter
   const progress = { status: 0, index: 0 }
-  let readings: Reading[] = []
+  let watches: Reading[] = []
   let cancelPruning: Cancel = () => {}
   if (!isPrimary) {
     host.metrics.gauge('leader.replication.federation-state.status', () => progress.status)
@@ -55,27 +55,29 @@ export function federationDuty(parts: FederationParts): FederationDuty {
 
   async function write(commands: readonly Command[]): Promise<void> {
     for (const command of commands) {
-      const { result } = await parts.propose(command)
+      const { result } = await deps.propose(command)
       if (result.kind === 'failed') throw new ConsulError('refused', result.message)
     }
   }
 
-  /** Those of this datacenter, as they were last seen; undefined until they have been. */
+  /** The local mesh gateways as last read; undefined until then. */
   let gateways: readonly CheckServiceNode[] | undefined
-  /** What the primary was last told, and what stood here then: it comes back from there in its own time. */
+  /**
+   * The gateways last sent to the primary and the local index at that time. Prevents resending while replication lags.
+   */
   let sent: { gateways: readonly CheckServiceNode[]; index: number } | undefined
-  let turn: Promise<unknown> = Promise.resolve()
-  function tellGateways(): Promise<void> {
-    const mine = turn.then(tellNow)
-    turn = mine.catch(() => {})
-    return mine
+  let queue: Promise<unknown> = Promise.resolve()
+  function publishGateways(): Promise<void> {
+    const result = queue.then(publishNow)
+    queue = result.catch(() => {})
+    return result
   }
 
-  async function tellNow(): Promise<void> {
+  async function publishNow(): Promise<void> {
     if (gateways === undefined) return
-    const told = store.read((txn) => federationState(txn, datacenter)).State
-    if (told !== null && sameGateways(told.MeshGateways ?? [], gateways)) return
-    const now = { gateways, index: told?.ModifyIndex ?? 0 }
+    const published = store.read((txn) => federationState(txn, datacenter)).State
+    if (published !== null && sameGateways(published.MeshGateways ?? [], gateways)) return
+    const now = { gateways, index: published?.ModifyIndex ?? 0 }
     if (sent?.gateways === gateways && sent.index === now.index) return
     const State: FederationState = {
       ...{ Datacenter: datacenter, MeshGateways: gateways.length === 0 ? null : [...gateways] },
@@ -85,21 +87,21 @@ export function federationDuty(parts: FederationParts): FederationDuty {
     if (isPrimary) await write([{ type: 'FederationState', body: request }])
     else await caller.call('FederationState.Apply', { ...request, Token: token() })
     sent = now
-    lastFault = ''
+    lastError = ''
     log.debug('federation state anti-entropy synced')
   }
 
-  /** Where a token lacks the right, the same goes wrong again and again, and is no news. */
-  let lastFault = ''
-  function untold(error: unknown): void {
+  /** Repeats of the last error, such as a denied token, are logged at debug level. */
+  let lastError = ''
+  function onPublishError(error: unknown): void {
     if (isGoingDown(error)) return
-    const fault = messageOf(error)
-    const say = fault === lastFault ? log.debug : log.warn
-    say('other datacenters are not told of the mesh gateways here yet', { error: fault })
-    lastFault = fault
+    const message = messageOf(error)
+    const write_ = message === lastError ? log.debug : log.warn
+    write_('failed to publish the mesh gateways of this datacenter, will retry', { error: message })
+    lastError = message
   }
 
-  const followGateways = () =>
+  const watchGateways = () =>
     keepReading({
       host,
       read: (blocking, signal) => {
@@ -112,22 +114,22 @@ export function federationDuty(parts: FederationParts): FederationDuty {
       },
       async tell({ Nodes }) {
         gateways = Nodes ?? []
-        await tellGateways()
+        await publishGateways()
       },
-      failed: untold,
+      failed: onPublishError,
     })
 
-  /** What is told here may be changed or deleted by others. */
-  const followOwn = () =>
+  /** Watches this datacenter's own state, since others may change or delete it. */
+  const watchOwnState = () =>
     keepReading({
       host,
       read: (blocking, signal) =>
         caller.call('FederationState.Get', { ...blocking, Datacenter: datacenter, Token }, { signal }),
-      tell: tellGateways,
-      failed: untold,
+      tell: publishGateways,
+      failed: onPublishError,
     })
 
-  const followPrimary = () =>
+  const watchPrimary = () =>
     keepReading({
       host,
       read: (blocking: QueryOptions, signal) =>
@@ -142,10 +144,10 @@ export function federationDuty(parts: FederationParts): FederationDuty {
       },
     })
 
-  function pruneLater(): void {
+  function schedulePrune(): void {
     cancelPruning = host.wake(host.now() + PRUNE_MS, () => {
       prune().catch((error: unknown) => log.error('error pruning stale federation states', { error: messageOf(error) }))
-      pruneLater()
+      schedulePrune()
     })
   }
 
@@ -158,19 +160,19 @@ export function federationDuty(parts: FederationParts): FederationDuty {
 
   const duty: FederationDuty = {
     start() {
-      readings = [followGateways(), followOwn()]
-      if (isPrimary) pruneLater()
-      else readings.push(followPrimary())
+      watches = [watchGateways(), watchOwnState()]
+      if (isPrimary) schedulePrune()
+      else watches.push(watchPrimary())
     },
     stop() {
-      for (const reading of readings) reading.stop()
-      readings = []
+      for (const watch of watches) watch.stop()
+      watches = []
       gateways = undefined
       sent = undefined
       cancelPruning()
     },
     again() {
-      if (readings.length === 0) return
+      if (watches.length === 0) return
       duty.stop()
       duty.start()
     },

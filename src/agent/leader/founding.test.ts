@@ -1,4 +1,4 @@
-/** When a cluster begins by itself (`bootstrap_expect`): whom the servers ask first, and what they do with silence. */
+/** Tests `bootstrap_expect`: the peer checks before bootstrapping, and unresponsive servers. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { Log } from '../../base/log.ts'
@@ -13,14 +13,14 @@ function memberOf(n: number, status: SerfMember['status'] = 'alive'): SerfMember
   return { name: `s${n}`, addr: `10.0.0.${n}`, port: 8301, tags, status } as unknown as SerfMember
 }
 
-/** A server that expects three, a clock to turn, and peers that answer as the test says. */
-class Meeting {
+/** A server that expects three, with a manual clock and scripted peers. */
+class Harness {
   now = 0
   lastIndex = 0
   members = [memberOf(1), memberOf(2), memberOf(3)]
   readonly begun: Configuration[] = []
   readonly lines: string[] = []
-  /** What each address answers; an error for those that are not in it. */
+  /** The `Status.Peers` reply of each address. Calls to other addresses fail. */
   readonly peers = new Map<string, string[]>()
   readonly asked: string[] = []
   private timers: { at: number; run: () => void }[] = []
@@ -54,12 +54,12 @@ class Meeting {
   } as unknown as Parameters<typeof makeFounding>[0])
 
   private log(): Log {
-    const say = (message: string, fields?: Record<string, unknown>) =>
+    const record = (message: string, fields?: Record<string, unknown>) =>
       void this.lines.push(`${message} ${String(fields?.retry_interval ?? fields?.server ?? '')}`.trim())
-    return { info: say, error: say, warn: say, debug: say } as unknown as Log
+    return { info: record, error: record, warn: record, debug: record } as unknown as Log
   }
 
-  /** Turns the clock to each timer in turn, for so long. */
+  /** Advances the clock by `ms`, running each timer at its time. */
   async wait(ms: number): Promise<void> {
     const until = this.now + ms
     await settled()
@@ -81,88 +81,88 @@ class Meeting {
 
 const ADDRESSES = ['10.0.0.1:8300', '10.0.0.2:8300', '10.0.0.3:8300']
 
-suite('the founding of a cluster', () => {
-  test('begins at once when the others say that they are in none', async () => {
-    const meeting = new Meeting()
-    for (const address of ADDRESSES) meeting.peers.set(address, [])
-    meeting.founding.look()
-    await meeting.wait(0)
-    assert.deepEqual(meeting.asked, ADDRESSES.slice(1), 'nobody asks himself')
+suite('bootstrap_expect', () => {
+  test('bootstraps immediately if the other servers have no peers', async () => {
+    const harness = new Harness()
+    for (const address of ADDRESSES) harness.peers.set(address, [])
+    harness.founding.look()
+    await harness.wait(0)
+    assert.deepEqual(harness.asked, ADDRESSES.slice(1), 'a server must not query itself')
     assert.deepEqual(
-      meeting.begun.map(({ servers }) => servers.map(({ address }) => address)),
+      harness.begun.map(({ servers }) => servers.map(({ address }) => address)),
       [ADDRESSES],
     )
-    meeting.founding.look()
-    await meeting.wait(100_000)
-    assert.equal(meeting.begun.length, 1)
+    harness.founding.look()
+    await harness.wait(100_000)
+    assert.equal(harness.begun.length, 1)
   })
 
-  test('waits until all that are expected have met', async () => {
-    const meeting = new Meeting()
-    meeting.members.pop()
-    meeting.founding.look()
-    await meeting.wait(100_000)
-    assert.deepEqual([meeting.asked, meeting.begun], [[], []])
-    meeting.members.push(memberOf(3))
-    for (const address of ADDRESSES) meeting.peers.set(address, [])
-    meeting.founding.look()
-    await meeting.wait(0)
-    assert.equal(meeting.begun.length, 1)
+  test('waits until the expected number of servers has joined', async () => {
+    const harness = new Harness()
+    harness.members.pop()
+    harness.founding.look()
+    await harness.wait(100_000)
+    assert.deepEqual([harness.asked, harness.begun], [[], []])
+    harness.members.push(memberOf(3))
+    for (const address of ADDRESSES) harness.peers.set(address, [])
+    harness.founding.look()
+    await harness.wait(0)
+    assert.equal(harness.begun.length, 1)
   })
 
-  test('asks a silent server six times, with pauses that double, and then begins with it all the same', async () => {
-    const meeting = new Meeting()
-    meeting.members[2] = memberOf(3, 'failed')
-    meeting.peers.set(ADDRESSES[1]!, [])
-    meeting.founding.look()
-    await meeting.wait(62_999)
+  test('retries an unresponsive server six times with backoff, then bootstraps with it anyway', async () => {
+    const harness = new Harness()
+    harness.members[2] = memberOf(3, 'failed')
+    harness.peers.set(ADDRESSES[1]!, [])
+    harness.founding.look()
+    await harness.wait(62_999)
     assert.deepEqual(
-      meeting.lines,
+      harness.lines,
       [1, 2, 4, 8, 16, 32].map((s) => `Failed to confirm peer status for server (will retry). ${s}s`),
     )
-    assert.equal(meeting.begun.length, 0)
+    assert.equal(harness.begun.length, 0)
     assert.equal(
-      meeting.asked.filter((address) => address === ADDRESSES[1]).length,
+      harness.asked.filter((address) => address === ADDRESSES[1]).length,
       1,
-      'who answered is not asked again',
+      'a server that responded is not queried again',
     )
-    await meeting.wait(1)
+    await harness.wait(1)
     assert.deepEqual(
-      meeting.begun[0]?.servers.map(({ address }) => address),
+      harness.begun[0]?.servers.map(({ address }) => address),
       ADDRESSES,
     )
   })
 
-  test('stays out of it when a server has a cluster already, also one that says so late', async () => {
-    const meeting = new Meeting()
-    meeting.peers.set(ADDRESSES[1]!, [])
-    meeting.founding.look()
-    await meeting.wait(2_500)
-    meeting.peers.set(ADDRESSES[2]!, ['10.0.0.9:8300'])
-    await meeting.wait(200_000)
-    assert.equal(meeting.lines.at(-1), 'Existing Raft peers reported by server, disabling bootstrap mode s3')
-    assert.equal(meeting.begun.length, 0)
-    assert(meeting.idle)
+  test('does not bootstrap if a server reports peers, even on a retry', async () => {
+    const harness = new Harness()
+    harness.peers.set(ADDRESSES[1]!, [])
+    harness.founding.look()
+    await harness.wait(2_500)
+    harness.peers.set(ADDRESSES[2]!, ['10.0.0.9:8300'])
+    await harness.wait(200_000)
+    assert.equal(harness.lines.at(-1), 'Existing Raft peers reported by server, disabling bootstrap mode s3')
+    assert.equal(harness.begun.length, 0)
+    assert(harness.idle)
   })
 
-  test('begins nothing when entries of a leader came while it waited', async () => {
-    const meeting = new Meeting()
-    meeting.peers.set(ADDRESSES[1]!, [])
-    meeting.founding.look()
-    await meeting.wait(2_500)
-    meeting.lastIndex = 7
-    await meeting.wait(200_000)
-    assert.equal(meeting.begun.length, 0)
+  test("does not bootstrap if a leader's entries arrived while waiting", async () => {
+    const harness = new Harness()
+    harness.peers.set(ADDRESSES[1]!, [])
+    harness.founding.look()
+    await harness.wait(2_500)
+    harness.lastIndex = 7
+    await harness.wait(200_000)
+    assert.equal(harness.begun.length, 0)
   })
 
-  test('a server that stops leaves no timer behind', async () => {
-    const meeting = new Meeting()
-    meeting.founding.look()
-    await meeting.wait(10)
-    assert(!meeting.idle)
-    meeting.founding.stop()
-    await meeting.wait(200_000)
-    assert(meeting.idle)
-    assert.equal(meeting.begun.length, 0)
+  test('stopping cancels all timers', async () => {
+    const harness = new Harness()
+    harness.founding.look()
+    await harness.wait(10)
+    assert(!harness.idle)
+    harness.founding.stop()
+    await harness.wait(200_000)
+    assert(harness.idle)
+    assert.equal(harness.begun.length, 0)
   })
 })

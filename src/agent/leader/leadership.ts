@@ -1,6 +1,6 @@
 /**
- * What a server does when it comes to lead: settle what earlier terms left, make sure the cluster's own rows exist, and
- * run the leader's timers (sessions, tombstones). What to write is decided in core/leader; this file only carries it out.
+ * Establishes and revokes leadership. A new leader waits for a Raft barrier, writes the rows that the cluster requires,
+ * and starts the leader's duties. The decisions on what to write are in core/leader.
  */
 
 import type { Log } from '../../base/log.ts'
@@ -16,7 +16,7 @@ import type { Dispatch } from '../dispatch/dispatch.ts'
 import type { Replica, RoleChange } from '../raft/replica.ts'
 import { leadershipMeters } from '../telemetry/meters.ts'
 
-/** Consul's. */
+/** Consul's values. */
 const TRANSFER_TRIES = 3
 const RETRY_MS: Millis = 5_000
 
@@ -33,32 +33,35 @@ export interface LeadershipParts {
   store: Store
   dispatch: Dispatch
   duties: Duty[]
-  /** Write what must be there before anybody is answered, one after the other. */
+  /** Writes that run in order before the leader serves requests. */
   prepare: (() => Promise<void>)[]
-  /** Brings the catalog in line with the members that are known now. */
+  /** Reconciles the catalog with the current members. */
   reconcile(): Promise<void>
-  /** As methods are told of it (core/methods/table.ts). */
+  /** See `olderServer` in core/methods/table.ts. */
   olderServer(): string | undefined
-  /** The name of the server that leads, by its id, for the log. */
+  /** Returns a server's name by its ID, for the log. */
   nameOf(id: string): string
   log: Log
 }
 
 export interface Leadership {
-  /** Another state took the place of the one that this leader began with: begins anew. */
+  /** Establishes leadership again after the state was restored from a snapshot. */
   reassert(): Promise<void>
-  /** Entries that the configuration names from now on: a leader writes those that the cluster has not. */
+  /** Sets the configured bootstrap entries. A leader writes those that do not exist yet. */
   takeEntries(entries: readonly ConfigEntry[]): Promise<void>
 }
 
-export function takeLeadership(parts: LeadershipParts): Leadership {
-  const { host, config, replica, store, dispatch, duties, log } = parts
+export function takeLeadership(deps: LeadershipParts): Leadership {
+  const { host, config, replica, store, dispatch, duties, log } = deps
   const meters = leadershipMeters(host.metrics)
   let leadingTerm = 0
   let announced = ''
   let entries: readonly ConfigEntry[] = config.bootstrapEntries
-  /** Each beginning makes those before it void: it may have been overtaken while it waited. */
-  let beginnings = 0
+  /**
+   * Incremented by each attempt to establish or revoke leadership, so that an earlier one notices that it was
+   * superseded.
+   */
+  let generation = 0
   let cancelRetry: Cancel = () => {}
 
   replica.onRole((change) => {
@@ -71,7 +74,7 @@ export function takeLeadership(parts: LeadershipParts): Leadership {
     } else if (!change.leading && leadingTerm !== 0) {
       leadingTerm = 0
       cancelRetry()
-      rest()
+      revoke()
       log.info('cluster leadership lost')
     }
   })
@@ -79,24 +82,24 @@ export function takeLeadership(parts: LeadershipParts): Leadership {
   function announce({ leader }: RoleChange): void {
     if (leader === null || leader.id === announced) return
     announced = leader.id
-    log.info('New leader elected', { payload: parts.nameOf(leader.id) })
+    log.info('New leader elected', { payload: deps.nameOf(leader.id) })
   }
 
-  /** Nothing is done in the leader's name any more. */
-  function rest(): void {
-    beginnings += 1
+  /** Stops all leader activity. */
+  function revoke(): void {
+    generation += 1
     dispatch.setReady(false)
     for (const duty of duties) duty.stop()
   }
 
-  /** A leader that cannot begin its work makes room for another; where there is none it tries again. */
+  /** Establishes leadership. On failure, transfers it to another server or, if that fails too, retries. */
   async function begin(term: number): Promise<void> {
     try {
       await establish(term)
     } catch (error) {
       if (leadingTerm !== term) return
       log.error('failed to establish leadership', { error: messageOf(error) })
-      rest()
+      revoke()
       if (!(await handOver()) && leadingTerm === term) {
         cancelRetry = host.wake(host.now() + RETRY_MS, () => {
           if (leadingTerm === term) void begin(term)
@@ -123,34 +126,34 @@ export function takeLeadership(parts: LeadershipParts): Leadership {
   }
 
   async function establish(term: number): Promise<void> {
-    const beginning = ++beginnings
-    const began = host.now()
+    const ownGeneration = ++generation
+    const startedAt = host.now()
     meters.barriers.add(1)
     await replica.barrier()
-    meters.barrier.add(host.now() - began)
-    if (beginnings !== beginning) return
-    for (const prepare of parts.prepare) await prepare()
+    meters.barrier.add(host.now() - startedAt)
+    if (generation !== ownGeneration) return
+    for (const prepare of deps.prepare) await prepare()
     await writeEntries()
     if (store.read((txn) => txn.get('autopilot', 'config')) === undefined) {
       const Config = { ...config.autopilot, CreateIndex: 0, ModifyIndex: 0 }
       await replica.propose({ type: 'Autopilot', body: { Config, CAS: false } })
     }
-    if (beginnings !== beginning || leadingTerm !== term) return
+    if (generation !== ownGeneration || leadingTerm !== term) return
     for (const duty of duties) duty.start()
     dispatch.setReady(true)
     reconcile().catch((error: unknown) => log.error('failed to reconcile', { error: messageOf(error) }))
   }
 
-  /** The configured entries, where the cluster has none of that kind and name: later it is theirs who change them. */
+  /** Writes the configured bootstrap entries that do not exist yet. Existing ones are never overwritten. */
   async function writeEntries(): Promise<void> {
     const { datacenter: Datacenter, primaryDatacenter } = config
     if (primaryDatacenter !== '' && primaryDatacenter !== Datacenter) return
     for (const entry of entries) {
       if (store.read((txn) => standingEntry(txn, entry.Kind, entry.Name)) !== undefined) continue
-      const older = FIRST_KINDS.includes(entry.Kind) ? undefined : parts.olderServer()
+      const older = FIRST_KINDS.includes(entry.Kind) ? undefined : deps.olderServer()
       if (older !== undefined) {
-        const what = { kind: entry.Kind, name: entry.Name, server: older }
-        log.warn('a configured entry is not written while there is a server that would end at it', what)
+        const fields = { kind: entry.Kind, name: entry.Name, server: older }
+        log.warn('skipping bootstrap config entry: an older server does not support its kind', fields)
         continue
       }
       const Entry = { ...entry, ModifyIndex: 0 }
@@ -168,23 +171,23 @@ export function takeLeadership(parts: LeadershipParts): Leadership {
   }
 
   async function reconcile(): Promise<void> {
-    const began = host.now()
-    await parts.reconcile()
-    meters.reconcile.add(host.now() - began)
+    const startedAt = host.now()
+    await deps.reconcile()
+    meters.reconcile.add(host.now() - startedAt)
   }
 
   return {
     async reassert() {
       const term = leadingTerm
       if (term === 0) throw new ConsulError('not-leader')
-      rest()
+      revoke()
       await establish(term)
     },
     async takeEntries(fresh) {
       entries = fresh
       if (leadingTerm === 0) return
       await writeEntries().catch((error: unknown) => {
-        log.error('failed to write the configured entries', { error: messageOf(error) })
+        log.error('failed to write the bootstrap config entries', { error: messageOf(error) })
       })
     },
   }

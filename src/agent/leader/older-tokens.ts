@@ -1,6 +1,6 @@
 /**
- * Tokens of the system of access control that Consul had before 1.4, and knew until 1.10. They stay, and grant nothing: their
- * rules are written in another language. Each gets an id by which it can be named, as leaders of Consul 1.8 give them one.
+ * Handles tokens of the legacy ACL system (before Consul 1.4, supported until 1.10). They are kept but grant nothing,
+ * since their rules use another syntax. Each gets an accessor ID, as Consul 1.8 leaders assign one.
  */
 import type { Log } from '../../base/log.ts'
 import { type Random, uuid } from '../../base/random.ts'
@@ -8,9 +8,9 @@ import type { Store } from '../../core/store/store.ts'
 import type { AclToken } from '../../model/acl.ts'
 import type { Replica } from '../raft/replica.ts'
 
-/** In one command. */
+/** Maximum number of tokens per command. */
 const BATCH = 128
-/** So many are named in the log. */
+/** Maximum number of accessor IDs in the warning. */
 const NAMED_MAX = 5
 
 export interface OlderTokensParts {
@@ -21,19 +21,19 @@ export interface OlderTokensParts {
 }
 
 export async function settleOlderTokens({ random, store, replica, log }: OlderTokensParts): Promise<void> {
-  const older = store.read((txn) => [...txn.prefix('acl-tokens', '')]).filter(({ Type }) => Type !== '')
-  const nameless = older.filter(({ AccessorID }) => AccessorID === '')
-  const named = nameless.map((token) => ({ ...token, AccessorID: uuid(random) }))
+  const legacy = store.read((txn) => [...txn.prefix('acl-tokens', '')]).filter(({ Type }) => Type !== '')
+  const withoutAccessor = legacy.filter(({ AccessorID }) => AccessorID === '')
+  const upgraded = withoutAccessor.map((token) => ({ ...token, AccessorID: uuid(random) }))
   const options = { CAS: true, AllowMissingLinks: true, ProhibitUnprivileged: false, FromReplication: false }
-  for (let at = 0; at < named.length; at += BATCH) {
-    await replica.propose({ type: 'ACLTokenSet', body: { ...options, Tokens: named.slice(at, at + BATCH) } })
+  for (let at = 0; at < upgraded.length; at += BATCH) {
+    await replica.propose({ type: 'ACLTokenSet', body: { ...options, Tokens: upgraded.slice(at, at + BATCH) } })
   }
-  const idle = [...older.filter(({ AccessorID }) => AccessorID !== ''), ...named].filter(grantsNothing)
-  if (idle.length === 0) return
-  const shown = idle.slice(0, NAMED_MAX).map(({ AccessorID }) => AccessorID)
+  const unprivileged = [...legacy.filter(({ AccessorID }) => AccessorID !== ''), ...upgraded].filter(grantsNothing)
+  if (unprivileged.length === 0) return
+  const shown = unprivileged.slice(0, NAMED_MAX).map(({ AccessorID }) => AccessorID)
   log.warn(
-    'tokens of the ACL system before Consul 1.4 grant nothing any more: give each a policy or a role by "consul acl token update", or delete it',
-    { tokens: idle.length, accessors: shown.join(', ') + (idle.length > NAMED_MAX ? ', ...' : '') },
+    'legacy ACL tokens (from before Consul 1.4) grant no permissions: attach a policy or role to each with "consul acl token update", or delete it',
+    { tokens: unprivileged.length, accessors: shown.join(', ') + (unprivileged.length > NAMED_MAX ? ', ...' : '') },
   )
 }
 

@@ -1,7 +1,4 @@
-/**
- * The leader's part of a server, built from its duties: it listens who leads, and works while that is this server. The
- * members of the LAN are brought to whoever must hear of them.
- */
+/** Assembles a server's leader duties, runs them while it leads, and forwards LAN member events to them. */
 import { type Ends, stop } from '../../base/ends.ts'
 import type { Log } from '../../base/log.ts'
 import { hasNewerServer, knowIntentionEntries, olderServer, olderServerLately } from '../../core/gossip/older-server.ts'
@@ -34,34 +31,34 @@ export interface LeaderParts {
   host: Host
   raft: Pick<RaftState, 'id' | 'store' | 'replica'>
   pools: Pools
-  /** The agent's own. */
+  /** The agent's tokens. */
   tokens: AgentTokens
   certifier: Certifier
   dispatch: Dispatch
-  /** The secret of a token that only this agent knows, which may do all. */
+  /** The secret of the agent's internal management token. */
   own: string
-  /** Calls other servers. */
+  /** The RPC connection pool to other servers. */
   pool: Pool
   onReload: OnReload
-  /** Called whenever this server has come to lead. */
+  /** Called whenever this server becomes leader. */
   onLead(): void
   log: Log
   ends: Ends
 }
 
-export function openLeader(parts: LeaderParts): Leader {
-  const { config, host, raft, pools, tokens, certifier, dispatch, own, pool, onReload, onLead, log, ends } = parts
+export function openLeader(deps: LeaderParts): Leader {
+  const { config, host, raft, pools, tokens, certifier, dispatch, own, pool, onReload, onLead, log, ends } = deps
   const { id, store, replica } = raft
   const members = () => pools.lanMembers()
   const common = { config, host, store, log, olderServer: () => olderServer(members()) }
   const timers = ends.adopt(leaderDuties(config, host, store, replica), stop)
   const catalog = ends.adopt(reconcileDuty({ ...common, members, propose: replica.propose }), stop)
-  const primarys = { ...common, caller: dispatch, propose: replica.propose, token: () => tokens.get('replication') }
+  const fromPrimary = { ...common, caller: dispatch, propose: replica.propose, token: () => tokens.get('replication') }
   const replication = ends.adopt(
-    replicationDuty({ ...primarys, onAllInEntries: () => upgrade.look(), log: log.named('replication') }),
+    replicationDuty({ ...fromPrimary, onAllInEntries: () => upgrade.look(), log: log.named('replication') }),
     stop,
   )
-  const federation = ends.adopt(federationDuty({ ...primarys, own, log: log.named('replication') }), stop)
+  const federation = ends.adopt(federationDuty({ ...fromPrimary, own, log: log.named('replication') }), stop)
   tokens.onChange((kind) => {
     if (kind !== 'replication') return
     replication.again()
@@ -69,14 +66,15 @@ export function openLeader(parts: LeaderParts): Leader {
   })
   const acl = { ...common, caller: dispatch, replica, tokens, log: log.named('acl') }
   const aclReplication = ends.adopt(aclReplicationDuty(acl), stop)
-  const rights = aclFounding({ ...acl, newerServer: () => hasNewerServer(members()) })
+  const aclInit = aclFounding({ ...acl, newerServer: () => hasNewerServer(members()) })
   const isPrimary = config.datacenter === config.primaryDatacenter
   const wanMembers = () => pools.wan?.serf.members() ?? []
   const upgrade = ends.adopt(
     makeUpgrade({
       ...{ ...common, propose: replica.propose, inTurn: dispatch.inTurn, log: log.named('connect') },
       waitsFor() {
-        // Where others replicate from here, what is said by gossip to be in entries must be there.
+        // With other datacenters, do not wait for servers that left: secondaries expect intentions in entries once the
+        // gossip tags announce support.
         const isAlone = wanMembers().every(({ tags }) => tags.dc === config.datacenter)
         return isAlone ? olderServerLately(members()) : olderServer(members())
       },
@@ -102,17 +100,17 @@ export function openLeader(parts: LeaderParts): Leader {
   const servers = { ...common, nodeId: id, replica, pool, members }
   const forceLeave = (name: string) => pools.self.forceLeave(name, false)
   const autopilot = ends.adopt(makeAutopilot({ ...servers, forceLeave }), stop)
-  const founding = ends.adopt(makeFounding(servers), stop)
+  const expectBootstrap = ends.adopt(makeFounding(servers), stop)
   pools.onMember('lan', (event, member) => {
     catalog.onMember(event, member)
     autopilot.onMember(event, member)
-    founding.look()
-    rights.look()
+    expectBootstrap.look()
+    aclInit.look()
     upgrade.look()
   })
-  founding.look()
+  expectBootstrap.look()
   const { reassert, takeEntries } = takeLeadership({
-    ...{ ...common, replica, dispatch, reconcile: catalog.all, prepare: [rights.prepare, upgrade.prepare] },
+    ...{ ...common, replica, dispatch, reconcile: catalog.all, prepare: [aclInit.prepare, upgrade.prepare] },
     duties: [
       ...[
         timers,
@@ -120,7 +118,7 @@ export function openLeader(parts: LeaderParts): Leader {
         autopilot,
         replication,
         federation,
-        rights,
+        aclInit,
         aclReplication,
         expired,
         peerings,

@@ -10,7 +10,7 @@ import { endedPeeringsDuty } from './peerings.ts'
 
 const NODES = 150
 
-test('a peering that was deleted goes with all that it brought; one that the other cluster ended stays without it', async () => {
+test('a deleted peering is removed with its imported data, and a terminated one loses only the data', async () => {
   const store = makeStore(memoryRows())
   const [row] = samplePeeringRows().peerings
   const [bundle] = samplePeeringRows()['peering-trust-bundles']
@@ -27,7 +27,7 @@ test('a peering that was deleted goes with all that it brought; one that the oth
   for (const PeerName of ['West', 'East']) {
     for (let n = 0; n < NODES; n++) apply({ type: 'Register', body: { Node: `n${n}`, Address, PeerName } })
   }
-  /** What waits for its time. */
+  /** The pending timer. */
   let due: (() => void) | undefined
   const host = {
     now: () => 0,
@@ -58,7 +58,7 @@ test('a peering that was deleted goes with all that it brought; one that the oth
       await new Promise((done) => setImmediate(done))
     }
   }
-  const left = () =>
+  const remaining = () =>
     store.read((txn) => ({
       here: [...txn.prefix('nodes', '')].length,
       west: [...catalogOf(txn, 'west').prefix('nodes', '')].length,
@@ -67,11 +67,11 @@ test('a peering that was deleted goes with all that it brought; one that the oth
     }))
   duty.start()
   await settle()
-  assert.deepEqual(left(), { here: 1, west: NODES, east: 0, peerings: ['East', 'West'] })
+  assert.deepEqual(remaining(), { here: 1, west: NODES, east: 0, peerings: ['East', 'West'] })
   const Peering = { ...row!, DeletedAt: { Seconds: 1, Nanos: 0 }, State: 5 }
   apply({ type: 'PeeringWrite', body: { Peering, SecretsRequest: null } })
   await settle()
-  assert.deepEqual(left(), { here: 1, west: 0, east: 0, peerings: ['East'] })
+  assert.deepEqual(remaining(), { here: 1, west: 0, east: 0, peerings: ['East'] })
   assert.deepEqual(proposed.slice(-2), ['PeeringTrustBundleDelete', 'PeeringDelete'])
   duty.stop()
   duty.end()

@@ -1,6 +1,6 @@
 /**
- * Removes what a peering brought once it has ended, while this server leads, and then the peering itself if it was an
- * operator here who ended it. Source: Consul's agent/consul/leader_peering.go, from `runPeeringDeletions` on.
+ * Cleans up after ended peerings while this server leads: deletes the imported data and then, if it was deleted
+ * locally, the peering itself. Source: Consul's agent/consul/leader_peering.go, from `runPeeringDeletions` on.
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -16,12 +16,12 @@ import type { TxnOp } from '../../model/txn.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Duty } from './leadership.ts'
 
-/** Nodes that go at once, with all that is on them: few enough that nobody waits for it. */
+/** Nodes deleted per command; few enough not to delay other writes. */
 const BATCH = 64
-/** Between two commands: nobody is in a hurry. */
+/** Pause between commands, to limit the load. */
 const PAUSE_MS: Millis = 100
 const RETRY_MS: Millis = 5_000
-const NOTHING: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
+const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
 export interface EndedPeeringsParts {
   host: Pick<Host, 'now' | 'wake'>
@@ -34,7 +34,7 @@ export function endedPeeringsDuty({ host, store, replica, log }: EndedPeeringsPa
   let leading = false
   let next: Cancel | undefined
 
-  function later(waitMs: Millis): void {
+  function schedule(waitMs: Millis): void {
     next?.()
     next = leading ? host.wake(host.now() + waitMs, () => void work()) : undefined
   }
@@ -45,32 +45,32 @@ export function endedPeeringsDuty({ host, store, replica, log }: EndedPeeringsPa
     if (command === undefined) return
     try {
       await replica.propose(command)
-      later(PAUSE_MS)
+      schedule(PAUSE_MS)
     } catch (error) {
-      log.error('failed to remove what an ended peering left', { error: messageOf(error) })
-      later(RETRY_MS)
+      log.error('failed to clean up after an ended peering, will retry', { error: messageOf(error) })
+      schedule(RETRY_MS)
     }
   }
 
-  const unlisten = store.onCommit(({ changes }) => {
-    if (leading && next === undefined && changes.some(({ table }) => table === 'peerings')) later(PAUSE_MS)
+  const unsubscribe = store.onCommit(({ changes }) => {
+    if (leading && next === undefined && changes.some(({ table }) => table === 'peerings')) schedule(PAUSE_MS)
   })
 
   return {
     start() {
       leading = true
-      later(0)
+      schedule(0)
     },
     stop() {
       leading = false
       next?.()
       next = undefined
     },
-    end: unlisten,
+    end: unsubscribe,
   }
 }
 
-/** What is to be removed next, of whichever peering. */
+/** Returns the next cleanup command of any peering. */
 function nextCommand(store: Store): Command | undefined {
   return store.read((txn) => {
     for (const peering of txn.prefix('peerings', '')) {
@@ -78,13 +78,13 @@ function nextCommand(store: Store): Command | undefined {
       const { Name, Partition, State } = peering
       const Ops: TxnOp[] = []
       for (const node of catalogOf(txn, Name).prefix('nodes', '')) {
-        Ops.push({ ...NOTHING, Node: { Verb: 'delete', Node: node } })
+        Ops.push({ ...NO_OP, Node: { Verb: 'delete', Node: node } })
         if (Ops.length === BATCH) break
       }
       if (Ops.length > 0) return { type: 'Txn', body: { Ops } }
       const body = { Name, Partition }
       if (txn.get('peering-trust-bundles', fold(Name)) !== undefined) return { type: 'PeeringTrustBundleDelete', body }
-      // One that the other cluster ended stays, so that operators learn of it.
+      // A peering terminated by the peer is kept, so that operators can see it.
       if (State !== TERMINATED) return { type: 'PeeringDelete', body }
     }
     return undefined

@@ -1,6 +1,6 @@
 /**
- * Keeps the catalog in line with the LAN's members while this server leads: at each event, and now and then over all of
- * them, as events may be missed. What must be written is decided in core/leader/reconcile.ts.
+ * Reconciles the catalog with the LAN's members while this server leads: on each event, and periodically in case events
+ * were missed. The decisions are in core/leader/reconcile.ts.
  */
 
 import type { Log } from '../../base/log.ts'
@@ -34,23 +34,23 @@ export interface ReconcileParts {
 }
 
 export interface CatalogDuty extends Duty {
-  /** Brings the catalog in line with all members as they are now. Rejects when a write fails. */
+  /** Reconciles all current members. Rejects if a write fails. */
   all(): Promise<void>
   onMember(event: MemberEvent, member: SerfMember): void
 }
 
-/** Nobody writes a node so often that it could be overtaken again and again; the next round would make up for it. */
+/** Maximum attempts after lost CAS races. They rarely repeat, and the next round would catch up. */
 const TRIES = 3
 
 export function reconcileDuty({ config, host, store, members, propose, log }: ReconcileParts): CatalogDuty {
-  const took = host.metrics.sample('leader.reconcileMember')
+  const duration = host.metrics.sample('leader.reconcileMember')
   let leading = false
   let next: Cancel | undefined
 
-  /** Looks right before it writes: what was read earlier may have been written anew by the node's own agent. */
-  async function settle(look: (txn: ReadTxn) => Reconciliation | undefined): Promise<void> {
+  /** Reads immediately before each write, since the node's own agent may have written in between. */
+  async function writeWithRetry(decide: (txn: ReadTxn) => Reconciliation | undefined): Promise<void> {
     for (let tries = 0; tries < TRIES; tries++) {
-      const found = store.read(look)
+      const found = store.read(decide)
       if (found === undefined) return
       log[found.level](found.message, found.fields)
       if (found.command === undefined) return
@@ -59,15 +59,15 @@ export function reconcileDuty({ config, host, store, members, propose, log }: Re
     }
   }
 
-  /** Reads the members anew for each attempt, as they may have changed during an earlier write. */
-  async function settleNode(name: string, event?: MemberEvent): Promise<void> {
-    const began = host.now()
+  /** Reads the members again for each attempt, as they may have changed during an earlier write. */
+  async function reconcileName(name: string, event?: MemberEvent): Promise<void> {
+    const startedAt = host.now()
     const key = nodeKey(name)
-    await settle((txn) => {
+    await writeWithRetry((txn) => {
       const named = members().filter((member) => nodeKey(member.name) === key)
       return reconcileNode(txn, name, named.map(gossipMember), config, event === 'join' ? name : undefined)
     })
-    took.add(host.now() - began)
+    duration.add(host.now() - startedAt)
   }
 
   async function all(): Promise<void> {
@@ -78,22 +78,22 @@ export function reconcileDuty({ config, host, store, members, propose, log }: Re
     }
     for (const named of byNode.values()) {
       const { name } = named[0]!
-      // Most nodes need nothing, and settleNode scans all members.
-      if (store.read((txn) => reconcileNode(txn, name, named, config)) !== undefined) await settleNode(name)
+      // Most nodes need no write, so check first: `reconcileName` scans all members.
+      if (store.read((txn) => reconcileNode(txn, name, named, config)) !== undefined) await reconcileName(name)
     }
     const known = new Set(members().map(({ name }) => name))
     const unknown = store.read((txn) => unknownMembers(txn, known))
-    for (const name of unknown) await settleNode(name)
+    for (const name of unknown) await reconcileName(name)
   }
 
-  /** What fails is made up for by the next round. */
-  function orSay(work: Promise<void>): void {
+  /** Logs a failure; the next round retries. */
+  function logOnError(work: Promise<void>): void {
     work.catch((error: unknown) => log.error('failed to reconcile member', { error: messageOf(error) }))
   }
 
   function arm(): void {
     next = host.wake(host.now() + EVERY_MS, () => {
-      orSay(all())
+      logOnError(all())
       arm()
     })
   }
@@ -110,7 +110,7 @@ export function reconcileDuty({ config, host, store, members, propose, log }: Re
     },
     onMember(event, member) {
       if (!leading) return
-      orSay(settleNode(member.name, event))
+      logOnError(reconcileName(member.name, event))
     },
   }
 }

@@ -1,4 +1,4 @@
-/** What a secondary datacenter does with entries that its token does not show. */
+/** Tests config entry replication with filtered results, restores and token changes. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type LogRecord, makeLog } from '../../base/log.ts'
@@ -12,7 +12,7 @@ import { replicationDuty } from './replication.ts'
 
 const entry = (Name: string) => ({ Kind: 'service-defaults', Name, Protocol: 'http' }) as unknown as ConfigEntry
 
-function stage() {
+function setup() {
   const store = makeStore(memoryRows())
   const records: LogRecord[] = []
   const asked: { args: Record<string, unknown>; answer(reply: object): void }[] = []
@@ -49,8 +49,8 @@ function stage() {
     state,
     records,
     asked,
-    async answer(names: string[], more: object = {}) {
-      asked.shift()!.answer({ Index: 5, Entries: names.map(entry), ...more })
+    async answer(names: string[], overrides: object = {}) {
+      asked.shift()!.answer({ Index: 5, Entries: names.map(entry), ...overrides })
       await settle()
     },
     entries: () => store.read((txn) => [...txn.prefix('config-entries', '')]),
@@ -58,22 +58,22 @@ function stage() {
   }
 }
 
-suite('entries of the primary datacenter', () => {
-  test('come and go as the token shows them, but do not go for want of rights', async () => {
-    const { duty, records, answer, names } = stage()
+suite('config entry replication', () => {
+  test('applies additions and deletions, but deletes nothing when results are filtered by ACLs', async () => {
+    const { duty, records, answer, names } = setup()
     duty.start()
     await answer(['a', 'b'])
     assert.deepEqual(names(), ['a', 'b'])
     await answer(['c'], { ResultsFilteredByACLs: true })
     assert.deepEqual(names(), ['a', 'b', 'c'])
-    assert.match(records[0]!.message, /does not show all config entries/)
+    assert.match(records[0]!.message, /cannot read all config entries/)
     await answer(['c'])
     assert.deepEqual(names(), ['c'])
     duty.stop()
   })
 
-  test('follow a restore in the primary, also when a later write has raised the index again', async () => {
-    const { duty, answer, entries } = stage()
+  test('detects a restore in the primary, even if a later write raised the index again', async () => {
+    const { duty, answer, entries } = setup()
     const web = (Protocol: string, ModifyIndex: number) => ({ ...entry('web'), Protocol, ModifyIndex })
     duty.start()
     await answer([], { Index: 9, Entries: [web('grpc', 9)] })
@@ -82,8 +82,8 @@ suite('entries of the primary datacenter', () => {
     duty.stop()
   })
 
-  test('are asked for anew by another token', () => {
-    const { duty, state, asked } = stage()
+  test('restarts with a new token', () => {
+    const { duty, state, asked } = setup()
     duty.again()
     assert.equal(asked.length, 0)
     duty.start()

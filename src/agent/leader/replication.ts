@@ -1,6 +1,6 @@
 /**
- * Keeps a secondary datacenter's configuration entries and intentions those of the primary one, while this server leads:
- * reads them there whenever they change, and proposes here what differs (core/leader/replication.ts).
+ * Replicates config entries and intentions from the primary datacenter while this server leads a secondary. It watches
+ * them there and proposes the differences (core/leader/replication.ts).
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -24,35 +24,35 @@ export interface ReplicationParts {
   store: Pick<Store, 'read'>
   caller: Pick<Caller, 'call'>
   propose(command: Command): Promise<{ result: Result }>
-  /** By which the primary is asked. */
+  /** The token for requests to the primary. */
   token(): string
-  /** As methods are told of it (core/methods/table.ts). */
+  /** See `olderServer` in core/methods/table.ts. */
   olderServer(): string | undefined
-  /** All intentions of the primary are in entries, and those are here. */
+  /** Called when all of the primary's intentions are in config entries and those have been replicated. */
   onAllInEntries(): void
   log: Log
 }
 
-/** What is exported is each cluster's own. */
+/** exported-services entries are not replicated. */
 const KINDS: readonly string[] = CONFIG_KINDS.filter((kind) => kind !== 'exported-services')
 
 export interface ReplicationDuty extends Duty {
-  /** The token is another one, which may see more: what waits by the former one is given up. */
+  /** Restarts the blocking queries after the token has changed, since it may see more. */
   again(): void
 }
 
 export interface ConfigReplicationDuty extends ReplicationDuty {
-  /** As last seen: the primary has no intention that is a row of its own. */
+  /** Whether the primary had no legacy intention rows when last read. */
   allInEntries(): boolean
 }
 
-/** Nothing to do in the primary datacenter itself. */
-export function replicationDuty(parts: ReplicationParts): ConfigReplicationDuty {
-  const { config, host, store, caller, propose, token, olderServer, log } = parts
+/** Does nothing in the primary datacenter. */
+export function replicationDuty(deps: ReplicationParts): ConfigReplicationDuty {
+  const { config, host, store, caller, propose, token, olderServer, log } = deps
   const { datacenter, primaryDatacenter: Datacenter } = config
-  let readings: Reading[] = []
+  let watches: Reading[] = []
   const entries = { status: 0, index: 0 }
-  /** Up to which of the primary's indexes all entries are here; 0 where that is not sure. */
+  /** The primary's index up to which all entries are replicated; 0 if unknown. */
   let since = 0
   /** The primary's entries as of `since`. */
   let replicated = new Set<string>()
@@ -63,13 +63,13 @@ export function replicationDuty(parts: ReplicationParts): ConfigReplicationDuty 
   }
 
   /**
-   * One after another: each may build on those before.
-   * @param partial the token does not show all that there is: what is missing may be there
+   * Proposes the commands in order, since each may depend on earlier ones.
+   * @param partial whether ACLs filtered the primary's results, in which case nothing is deleted
    */
   async function write(what: string, partial: boolean, find: (txn: ReadTxn) => Command[]): Promise<void> {
     const all = store.read(find)
     const commands = partial ? all.filter((command) => !deletes(command)) : all
-    if (partial) log.warn(`the replication token does not show all ${what}: none are deleted here`)
+    if (partial) log.warn(`the replication token cannot read all ${what}; skipping deletions`)
     for (const command of commands) {
       const { result } = await propose(command)
       if (result.kind === 'failed') throw new ConsulError('refused', result.message)
@@ -83,9 +83,9 @@ export function replicationDuty(parts: ReplicationParts): ConfigReplicationDuty 
     if (Index < since || primary.some((entry) => entry.ModifyIndex <= since && !replicated.has(versionOf(entry))))
       since = 0
     const kinds = olderServer() === undefined ? KINDS : FIRST_KINDS
-    const ofThese = (entries: readonly ConfigEntry[]) => entries.filter(({ Kind }) => kinds.includes(Kind))
+    const ofKinds = (entries: readonly ConfigEntry[]) => entries.filter(({ Kind }) => kinds.includes(Kind))
     return write('config entries', ResultsFilteredByACLs === true, (txn) =>
-      configReplication(ofThese(configEntries(txn, '').Entries), ofThese(primary), datacenter, since),
+      configReplication(ofKinds(configEntries(txn, '').Entries), ofKinds(primary), datacenter, since),
     )
   }
 
@@ -102,7 +102,7 @@ export function replicationDuty(parts: ReplicationParts): ConfigReplicationDuty 
   const duty: ConfigReplicationDuty = {
     start() {
       if (Datacenter === datacenter) return
-      readings = [
+      watches = [
         keepReading({
           host,
           read: readEntries,
@@ -110,7 +110,7 @@ export function replicationDuty(parts: ReplicationParts): ConfigReplicationDuty 
             await writeEntries(reply)
             entries.status = 1
             entries.index = reply.Index
-            // What is not shown, or not wanted for now, may change meanwhile.
+            // Entries that were filtered or skipped may need replicating later, so do not advance.
             since = reply.ResultsFilteredByACLs || olderServer() !== undefined ? 0 : reply.Index
             replicated = new Set(reply.Entries.map(versionOf))
           },
@@ -125,27 +125,27 @@ export function replicationDuty(parts: ReplicationParts): ConfigReplicationDuty 
           read: (blocking, signal) =>
             caller.call('Intention.List', { ...blocking, Datacenter, Token: token(), Legacy: true }, { signal }),
           async tell({ Intentions, ResultsFilteredByACLs }) {
-            // One that moved into an entry must not be missing until the entry comes.
+            // Replicate entries first, so that an intention migrated into one is never missing.
             await writeEntries(await readEntries({}))
             await write('intentions', ResultsFilteredByACLs === true, (txn) =>
               intentionReplication(intentions(txn, true).Intentions, Intentions ?? [], datacenter),
             )
             allInEntries = (Intentions ?? []).length === 0 && ResultsFilteredByACLs !== true
-            if (allInEntries) parts.onAllInEntries()
+            if (allInEntries) deps.onAllInEntries()
           },
           failed: failed('intentions'),
         }),
       ]
     },
     stop() {
-      for (const reading of readings) reading.stop()
-      readings = []
+      for (const watch of watches) watch.stop()
+      watches = []
       since = 0
       allInEntries = false
     },
     allInEntries: () => allInEntries,
     again() {
-      if (readings.length === 0) return
+      if (watches.length === 0) return
       duty.stop()
       duty.start()
     },

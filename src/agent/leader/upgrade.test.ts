@@ -1,4 +1,4 @@
-/** When a leader gives services addresses and moves intentions, and that none is lost on the way. */
+/** Tests when the leader enables virtual IPs and migrates intentions, and that no intention is lost. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { aRegistration, aService, makeCluster } from '../../../test/support/cluster.ts'
@@ -8,12 +8,12 @@ import type { Command } from '../../model/command.ts'
 import { type Intention, NO_INTENTION } from '../../model/intention.ts'
 import { makeUpgrade } from './upgrade.ts'
 
-function stage({ primary = true, enabled = true } = {}) {
+function setup({ primary = true, enabled = true } = {}) {
   const cluster = makeCluster()
   const { store, apply, call } = cluster
   const world = { older: undefined as string | undefined, primaryMigrated: false }
   const written: string[] = []
-  /** Writes of others, let in between two turns. */
+  /** Concurrent writes, run between the serialized batches. */
   const others: (() => void)[] = []
   const upgrade = makeUpgrade({
     config: { datacenter: 'dc1', primaryDatacenter: primary ? 'dc1' : 'dc0', connect: { enabled } },
@@ -31,14 +31,14 @@ function stage({ primary = true, enabled = true } = {}) {
     primaryMigrated: () => world.primaryMigrated,
     log: silentLog,
   })
-  const row = (SourceName: string, DestinationName: string, more: Partial<Intention> = {}) =>
+  const row = (SourceName: string, DestinationName: string, overrides: Partial<Intention> = {}) =>
     call('Intention.Apply', {
       Op: 'create',
-      Intention: { ...NO_INTENTION, SourceName, DestinationName, SourceType: 'consul', Action: 'allow', ...more },
+      Intention: { ...NO_INTENTION, SourceName, DestinationName, SourceType: 'consul', Action: 'allow', ...overrides },
     }) as string
   return {
     ...{ ...cluster, upgrade, world, others, row, written: () => written.splice(0) },
-    /** Names, and whether each stands in an entry. */
+    /** Lists the intentions, marking legacy rows. */
     all: () =>
       store.read((txn) =>
         intentions(txn)
@@ -49,14 +49,14 @@ function stage({ primary = true, enabled = true } = {}) {
           .sort(),
       ),
     async settle() {
-      for (let turn = 0; turn < 20; turn++) await new Promise<void>((done) => setImmediate(done))
+      for (let tick = 0; tick < 20; tick++) await new Promise<void>((done) => setImmediate(done))
     },
   }
 }
 
-suite('a state that is brought up to Consul 1.16', () => {
-  test('says in a new datacenter at once what holds from then on, and says it once', async () => {
-    const { upgrade, written, settle } = stage()
+suite('the state upgrade to Consul 1.16', () => {
+  test('completes immediately in a new datacenter, and only once', async () => {
+    const { upgrade, written, settle } = setup()
     await upgrade.prepare()
     assert.deepEqual(written(), ['SystemMetadata', 'SystemMetadata', 'Intention'])
     upgrade.start()
@@ -65,8 +65,8 @@ suite('a state that is brought up to Consul 1.16', () => {
     assert.deepEqual(written(), [])
   })
 
-  test('keeps each intention with its ID, also those that are written meanwhile', async () => {
-    const { upgrade, others, row, all, settle, store } = stage()
+  test('keeps every intention and its ID, including those written meanwhile', async () => {
+    const { upgrade, others, row, all, settle, store } = setup()
     const ids = Array.from({ length: 100 }, (_, n) => row('api', `db-${n}`))
     row('web', 'db-0', { Description: 'why', Meta: { by: 'me' } })
     row('*', '*', { Action: 'deny' })
@@ -90,8 +90,8 @@ suite('a state that is brought up to Consul 1.16', () => {
     assert.deepEqual([web.Description, web.Meta], ['why', { by: 'me' }])
   })
 
-  test('waits as long as an older server needs the log', async () => {
-    const { upgrade, world, row, all, written, settle } = stage()
+  test('waits while there is an older server', async () => {
+    const { upgrade, world, row, all, written, settle } = setup()
     world.older = 'old'
     row('api', 'db')
     await upgrade.prepare()
@@ -104,8 +104,8 @@ suite('a state that is brought up to Consul 1.16', () => {
     assert.deepEqual([all(), written()], [['api>db'], ['SystemMetadata', 'SystemMetadata', 'ConfigEntry', 'Intention']])
   })
 
-  test('has addresses for what was in the mesh before', async () => {
-    const { call, upgrade, settle, store } = stage()
+  test('assigns virtual IPs to existing mesh instances', async () => {
+    const { call, upgrade, settle, store } = setup()
     const proxy = { ...aService({}).Proxy, DestinationServiceName: 'web' }
     for (const Service of [
       aService({ ID: 'web', Service: 'web', Port: 80 }),
@@ -120,8 +120,8 @@ suite('a state that is brought up to Consul 1.16', () => {
     assert.deepEqual(tagged, [{ 'consul-virtual': { Address: '240.0.0.1', Port: 81 } }, null])
   })
 
-  test('follows the primary in a secondary datacenter', async () => {
-    const { upgrade, world, written, settle } = stage({ primary: false })
+  test("waits for the primary's migration in a secondary datacenter", async () => {
+    const { upgrade, world, written, settle } = setup({ primary: false })
     await upgrade.prepare()
     upgrade.start()
     await settle()
@@ -132,8 +132,8 @@ suite('a state that is brought up to Consul 1.16', () => {
     assert.deepEqual(written(), ['Intention'])
   })
 
-  test('stays as it is where the mesh is turned off', async () => {
-    const { upgrade, written, settle } = stage({ enabled: false })
+  test('does nothing if Connect is disabled', async () => {
+    const { upgrade, written, settle } = setup({ enabled: false })
     await upgrade.prepare()
     upgrade.start()
     await settle()

@@ -1,6 +1,6 @@
 /**
- * Brings the state up to Consul 1.16 while this server leads, as soon as no older server needs the log: services get virtual
- * addresses, and intentions move into configuration entries. What must be written is decided in core/leader/upgrade.ts.
+ * Upgrades the state to that of Consul 1.16 while this server leads, once no older server needs the log: services get
+ * virtual IPs, and intentions are migrated to config entries. The commands come from core/leader/upgrade.ts.
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -22,7 +22,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Duty } from './leadership.ts'
 
 const RETRY_MS: Millis = 5_000
-/** Proposed together, so that they share a write to disk. */
+/** Number of commands proposed together, so that they share a disk write. */
 const BATCH = 64
 
 export interface UpgradeParts {
@@ -32,38 +32,40 @@ export interface UpgradeParts {
   host: Pick<Host, 'now' | 'wake' | 'soon'>
   store: Pick<Store, 'read' | 'snapshot'>
   propose(command: Command): Promise<{ result: Result }>
-  /** Runs between the writes of intentions (agent/dispatch/dispatch.ts). */
+  /** Runs a function serialized with intention writes (agent/dispatch/dispatch.ts). */
   inTurn<T>(run: () => Promise<T>): Promise<T>
-  /** A server for whose sake nothing may be written yet that it could not read. */
+  /** Returns the name of an older server that blocks the upgrade, if any. */
   waitsFor(): string | undefined
-  /** In a secondary datacenter: the primary one has moved its intentions, and they have come here. */
+  /** In a secondary datacenter: whether the primary has migrated its intentions and they have been replicated. */
   primaryMigrated(): boolean
   log: Log
 }
 
 export interface Upgrade extends Duty {
-  /** What takes but a moment, before this server answers as the leader: entries that are written then count on it. */
+  /**
+   * Makes the quick changes before this server serves as leader, since the first config entry writes depend on them.
+   */
   prepare(): Promise<void>
-  /** To be called when a server has come or gone, or the primary datacenter may have moved its intentions. */
+  /** Call when a server joins or leaves, or when the primary may have migrated its intentions. */
   look(): void
 }
 
-/** Does nothing where the mesh is turned off. */
-export function makeUpgrade(parts: UpgradeParts): Upgrade {
-  const { config, host, store, propose, inTurn, waitsFor, primaryMigrated, log } = parts
+/** Does nothing if Connect is disabled. */
+export function makeUpgrade(deps: UpgradeParts): Upgrade {
+  const { config, host, store, propose, inTurn, waitsFor, primaryMigrated, log } = deps
   const { connect, datacenter, primaryDatacenter } = config
   const isPrimary = datacenter === primaryDatacenter
   let leading = false
-  let turn: Promise<void> = Promise.resolve()
+  let queue: Promise<void> = Promise.resolve()
   let cancelRetry: Cancel = () => {}
-  /** A look is due, and need not be asked for again. */
-  let looks = false
-  /** Whoever was in the mesh before there were addresses has one. */
-  let hasAddresses = false
-  /** Of whom the log has told. */
-  let told: string | undefined
+  /** Whether a run is already queued. */
+  let queued = false
+  /** Whether existing mesh instances have been given virtual IPs. */
+  let backfilled = false
+  /** The blocking server that was last logged. */
+  let loggedServer: string | undefined
 
-  /** One after the other where the order counts: log entries have the order in which they are proposed. */
+  /** Proposes in batches. The log keeps the order of proposals. */
   async function write(commands: readonly Command[]): Promise<void> {
     for (let at = 0; at < commands.length; at += BATCH) {
       for (const { result } of await Promise.all(commands.slice(at, at + BATCH).map(propose))) {
@@ -74,10 +76,13 @@ export function makeUpgrade(parts: UpgradeParts): Upgrade {
 
   function mustWait(): boolean {
     const server = waitsFor()
-    if (server !== undefined && server !== told) {
-      log.info('virtual addresses, and intentions in config entries alone, wait for an older server', { server })
+    if (server !== undefined && server !== loggedServer) {
+      log.info(
+        'postponing virtual IPs and the migration of intentions to config entries until an older server is upgraded',
+        { server },
+      )
     }
-    told = server
+    loggedServer = server
     return server !== undefined
   }
 
@@ -90,8 +95,8 @@ export function makeUpgrade(parts: UpgradeParts): Upgrade {
     await write(commands)
   }
 
-  /** Each batch between two writes of intentions, so that none is lost, and none waits for long. */
-  async function moveIntentions(): Promise<void> {
+  /** Each batch is serialized with intention writes, so that none is lost or delayed for long. */
+  async function migrateIntentions(): Promise<void> {
     while (!store.read(isMigrated)) {
       const destinations = store.read(rowDestinations)
       for (let at = 0; at < destinations.length; at += BATCH) {
@@ -103,10 +108,10 @@ export function makeUpgrade(parts: UpgradeParts): Upgrade {
         if (store.read(isMoved)) await write([migrationEnd(datacenter)])
       })
     }
-    log.info('intentions are kept in config entries from now on')
+    log.info('migrated intentions to config entries')
   }
 
-  async function giveAddresses(): Promise<void> {
+  async function backfillVirtualIps(): Promise<void> {
     const { rows } = store.snapshot()
     let found: Command[]
     try {
@@ -124,23 +129,23 @@ export function makeUpgrade(parts: UpgradeParts): Upgrade {
   }
 
   async function upgrade(): Promise<void> {
-    looks = false
+    queued = false
     if (!leading || mustWait()) return
     await prepare()
-    if (!hasAddresses) await giveAddresses()
-    hasAddresses = true
+    if (!backfilled) await backfillVirtualIps()
+    backfilled = true
     if (store.read(isMigrated)) return
-    if (isPrimary) await moveIntentions()
+    if (isPrimary) await migrateIntentions()
     else if (primaryMigrated()) await write([migrationEnd(datacenter)])
   }
 
   function look(): void {
-    if (!leading || !connect.enabled || looks) return
-    if (hasAddresses && store.read(isMigrated)) return
-    looks = true
-    turn = turn.then(upgrade).catch((error: unknown) => {
+    if (!leading || !connect.enabled || queued) return
+    if (backfilled && store.read(isMigrated)) return
+    queued = true
+    queue = queue.then(upgrade).catch((error: unknown) => {
       if (!leading) return
-      log.error('failed to bring the state up to date, will retry', { error: messageOf(error) })
+      log.error('failed to upgrade the state, will retry', { error: messageOf(error) })
       cancelRetry()
       cancelRetry = host.wake(host.now() + RETRY_MS, look)
     })
@@ -151,7 +156,7 @@ export function makeUpgrade(parts: UpgradeParts): Upgrade {
     look,
     start() {
       leading = true
-      hasAddresses = false
+      backfilled = false
       look()
     },
     stop() {

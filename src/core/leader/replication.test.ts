@@ -1,4 +1,4 @@
-/** What another datacenter's entries and intentions make a secondary write. */
+/** Tests the commands that replicate config entries and intentions to a secondary datacenter. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type ConfigEntry, completeEntry } from '../../model/config-entries/config-entry.ts'
@@ -14,12 +14,12 @@ function proxies(Config: Record<string, unknown>): ConfigEntry {
 }
 
 function intention(ID: string, Action: string, ModifyIndex = 1): Intention {
-  const ends = { SourceNS: 'default', SourceName: 'a', DestinationNS: 'default', DestinationName: 'b' }
-  return { ...NO_INTENTION, ...ends, ID, Action, Precedence: 9, Hash: Uint8Array.of(1), CreateIndex: 1, ModifyIndex }
+  const names = { SourceNS: 'default', SourceName: 'a', DestinationNS: 'default', DestinationName: 'b' }
+  return { ...NO_INTENTION, ...names, ID, Action, Precedence: 9, Hash: Uint8Array.of(1), CreateIndex: 1, ModifyIndex }
 }
 
 suite('replication', () => {
-  test('entries: what is gone goes first, what differs follows, what is the same stays', () => {
+  test('deletes removed entries first, upserts changed ones and skips equal ones', () => {
     const own = [defaults('same', 'http', 3), defaults('other', 'http', 4), defaults('gone', 'tcp', 5)]
     const primary = [defaults('same', 'http', 90), defaults('other', 'grpc', 91), defaults('new', 'http2', 92)]
     const commands = configReplication(own, primary, 'dc2')
@@ -33,7 +33,7 @@ suite('replication', () => {
     )
   })
 
-  test('what was here already is not compared again, nor what has the same hash', () => {
+  test('skips entries up to the replicated index and those with the same hash', () => {
     const differing = (index: number) =>
       configReplication([defaults('a', 'http', 3)], [defaults('a', 'tcp', index)], 'dc2', 50)
     assert.deepEqual([differing(50).length, differing(51).length], [0, 1])
@@ -43,7 +43,7 @@ suite('replication', () => {
     assert.deepEqual([changes(5n, 5n), changes(5n, 6n), changes(0n, 0n)], [0, 1, 1])
   })
 
-  test('what became of a route comes too, in place of what stood here', () => {
+  test("replicates a route's status with a CAS on the local index", () => {
     const route = (Status: string, ModifyIndex: number) => {
       const Conditions = [{ Type: 'Accepted', Status }]
       return completeEntry({ Kind: 'tcp-route', Name: 'r', ModifyIndex, Status: { Conditions } })
@@ -53,13 +53,13 @@ suite('replication', () => {
     assert.deepEqual(configReplication([route('True', 8)], [route('True', 90)], 'dc2'), [])
   })
 
-  test('settings are the same in whatever order, and large numbers count', () => {
+  test('ignores key order and compares bigints', () => {
     const number = (n: bigint) => proxies({ n })
     assert.deepEqual(configReplication([proxies({ a: 1, b: 2 })], [proxies({ b: 2, a: 1 })], 'dc2'), [])
     assert.equal(configReplication([number(1n)], [number(2n)], 'dc2').length, 1)
   })
 
-  test('intentions are known by their ids', () => {
+  test('matches intentions by ID', () => {
     const own = [intention('1', 'allow'), intention('2', 'allow'), intention('3', 'allow')]
     const primary = [intention('1', 'allow', 70), intention('2', 'deny'), intention('4', 'allow')]
     assert.deepEqual(

@@ -1,8 +1,7 @@
 /**
- * When sessions with a time to live end: the leader's timers, as a pure core. It proposes the destruction of what was
- * not renewed for twice its TTL; the rows go when that command is applied. A server that comes to lead grants every
- * session its whole time anew, as it cannot know the renewals that its predecessor saw: a session may live longer than
- * promised, never shorter. Source: Consul's agent/consul/session_ttl.go.
+ * The leader's session TTL timers, as a pure core. It proposes to destroy a session that was not renewed for twice its
+ * TTL. A new leader restarts every timer, since it cannot know the renewals that its predecessor saw, so a session may
+ * outlive its TTL but never expires early. Source: Consul's agent/consul/session_ttl.go.
  */
 import type { Core, Tick } from '../../base/core.ts'
 import { Deadlines } from '../../base/deadlines.ts'
@@ -12,20 +11,19 @@ import type { Command } from '../../model/command.ts'
 import { NO_SESSION, type Session } from '../../model/session.ts'
 import type { Change } from '../store/store.ts'
 
-/** Grace for what gets lost between a client's renewal and the leader. */
+/** Grace factor for renewals that are delayed or lost on their way to the leader. */
 const TTL_MULTIPLIER = 2
-/** After a proposal that failed: 10 s, 20 s, ... then the session is left to the next leader. */
+/** Backoff after a failed proposal: 10 s, 20 s, ... After the last attempt the session is left to the next leader. */
 const RETRY_BASE_MS: Millis = 10_000
 const ATTEMPTS_MAX = 6
 
 export type SessionTimersInput =
-  /** This server leads from now on; the sessions are those in its state, all of earlier terms applied. */
+  /** This server became leader. `sessions` is its state with all earlier terms applied. */
   | { kind: 'lead'; sessions: Iterable<Session> }
   | { kind: 'follow' }
   | { kind: 'commit'; changes: readonly Change[] }
-  /** The session's owner is alive. */
   | { kind: 'renew'; session: Session }
-  /** The proposal to destroy this session did not get into the log. */
+  /** The proposal to destroy this session failed. */
   | { kind: 'failed'; id: string }
 
 export interface SessionExpiry {
@@ -35,13 +33,13 @@ export interface SessionExpiry {
 }
 
 export interface SessionTimers extends Core<SessionTimersInput, SessionExpiry> {
-  /** How many sessions will end unless they are renewed. */
+  /** Number of sessions with a running TTL timer. */
   active(): number
 }
 
 export function makeSessionTimers(datacenter: string): SessionTimers {
   const deadlines = new Deadlines<string>()
-  /** Attempts made to destroy sessions whose time is up. */
+  /** Attempts so far to destroy each expired session. */
   const attempts = new Map<string, number>()
   let out: SessionExpiry[] = []
   let leading = false
@@ -67,14 +65,14 @@ export function makeSessionTimers(datacenter: string): SessionTimers {
   function expire(now: Instant): void {
     for (let id = deadlines.takeDue(now); id !== undefined; id = deadlines.takeDue(now)) {
       attempts.set(id, (attempts.get(id) ?? 0) + 1)
-      out.push({ kind: 'propose', id, command: destruction(id, datacenter) })
+      out.push({ kind: 'propose', id, command: destroyCommand(id, datacenter) })
     }
   }
 
   function retry(now: Instant, id: string): void {
-    const made = attempts.get(id)
-    if (made === undefined) return
-    if (made < ATTEMPTS_MAX) deadlines.set(id, now + RETRY_BASE_MS * 2 ** (made - 1))
+    const attemptCount = attempts.get(id)
+    if (attemptCount === undefined) return
+    if (attemptCount < ATTEMPTS_MAX) deadlines.set(id, now + RETRY_BASE_MS * 2 ** (attemptCount - 1))
     else attempts.delete(id)
   }
 
@@ -120,7 +118,7 @@ export function makeSessionTimers(datacenter: string): SessionTimers {
   }
 }
 
-function destruction(id: string, datacenter: string): Command {
+function destroyCommand(id: string, datacenter: string): Command {
   const Session = { ...NO_SESSION, ID: id }
   return { type: 'Session', body: { Op: 'destroy', Session, Datacenter: datacenter, Token: '' } }
 }

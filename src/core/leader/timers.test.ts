@@ -1,4 +1,4 @@
-/** The leader's clocks: sessions, tombstones, lock delays. Time is a number here and passes when told to. */
+/** Tests the leader's timers for sessions, tombstones and lock delays with a manual clock. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { anEntry, aRegistration, aSession, makeCluster, type TestCluster } from '../../../test/support/cluster.ts'
@@ -22,7 +22,7 @@ function createSession(cluster: TestCluster, fields: Partial<Session>): Session 
 }
 
 suite('session timers', () => {
-  /** A leading core that hears the commits of a cluster. */
+  /** Returns timers in the leader state, subscribed to a cluster's commits. */
   function leading() {
     const cluster = clusterWithNode()
     const timers = makeSessionTimers('dc1')
@@ -32,7 +32,7 @@ suite('session timers', () => {
     return { cluster, timers, clock }
   }
 
-  test('a session ends twice its TTL after it was created, and its row by the command', () => {
+  test('a session expires after twice its TTL, and the proposed command destroys it', () => {
     const { cluster, timers, clock } = leading()
     const session = createSession(cluster, { TTL: '10s' })
     assert.equal(timers.wakeAt(), 20_000)
@@ -47,13 +47,13 @@ suite('session timers', () => {
     assert.deepEqual(timers.take(), [])
   })
 
-  test('no TTL, no timer', () => {
+  test('a session without a TTL has no timer', () => {
     const { cluster, timers } = leading()
     for (const TTL of ['', '0s', '0']) createSession(cluster, { TTL })
     assert.equal(timers.wakeAt(), null)
   })
 
-  test('a renewal sets the timer back, an end takes it away', () => {
+  test('renewing resets the timer, and destroying cancels it', () => {
     const { cluster, timers } = leading()
     const session = createSession(cluster, { TTL: '10s' })
     timers.step(15_000, { kind: 'renew', session })
@@ -63,7 +63,7 @@ suite('session timers', () => {
     assert.equal(timers.wakeAt(), null)
   })
 
-  test('a new leader grants every session its whole time', () => {
+  test("a new leader restarts every session's timer", () => {
     const timers = makeSessionTimers('dc1')
     const sessions = [aSession({ ID: 'x', TTL: '10s' }), aSession({ ID: 'y', TTL: '1m' }), aSession({ ID: 'z' })]
     timers.step(1_000_000, { kind: 'lead', sessions })
@@ -75,7 +75,7 @@ suite('session timers', () => {
     )
   })
 
-  test('who does not lead has no timers', () => {
+  test('a follower has no timers', () => {
     const { cluster, timers } = leading()
     createSession(cluster, { TTL: '10s' })
     timers.step(1, { kind: 'follow' })
@@ -84,7 +84,7 @@ suite('session timers', () => {
     assert.deepEqual([timers.take(), timers.wakeAt()], [[], null])
   })
 
-  test('a failed proposal is tried again after 10, 20, 40 s..., six times in all', () => {
+  test('a failed proposal is retried with exponential backoff, six attempts in all', () => {
     const timers = makeSessionTimers('dc1')
     timers.step(0, { kind: 'lead', sessions: [aSession({ ID: 'x', TTL: '10s' })] })
     const waits: number[] = []
@@ -99,12 +99,12 @@ suite('session timers', () => {
   })
 })
 
-suite('tombstone clock', () => {
-  const stone = { table: 'tombstones' as const, key: 'k', after: { Key: 'k', Index: 1 } }
+suite('tombstone GC', () => {
+  const tombstone = { table: 'tombstones' as const, key: 'k', after: { Key: 'k', Index: 1 } }
   const reaps = (clock: ReturnType<typeof makeTombstoneClock>) =>
     clock.take().map(({ command }) => command.type === 'Tombstone' && command.body.ReapIndex)
 
-  test('a delete is reaped a quarter of an hour later, at the end of its bin', () => {
+  test('a tombstone is reaped after 15 minutes, at the end of its bin', () => {
     const cluster = makeCluster()
     const clock = makeTombstoneClock('dc1')
     clock.step(0, { kind: 'lead', lastIndex: 0 })
@@ -123,7 +123,7 @@ suite('tombstone clock', () => {
     assert.equal(clock.wakeAt(), null)
   })
 
-  test('the deletes of half a minute make one command, with the highest index', () => {
+  test('the deletes of one bin produce one command with the highest index', () => {
     const clock = makeTombstoneClock('dc1')
     clock.step(0, { kind: 'lead', lastIndex: 0 })
     for (const [at, index] of [
@@ -131,7 +131,7 @@ suite('tombstone clock', () => {
       [29_999, 9],
       [30_000, 12],
     ] as const) {
-      clock.step(at, { kind: 'commit', index, changes: [stone] })
+      clock.step(at, { kind: 'commit', index, changes: [tombstone] })
     }
     clock.step(TOMBSTONE_TTL_MS + 30_000, TICK)
     assert.deepEqual(reaps(clock), [9])
@@ -139,14 +139,14 @@ suite('tombstone clock', () => {
     assert.deepEqual(reaps(clock), [12])
   })
 
-  test('a new leader answers for the deletes of the old; a follower for none', () => {
+  test("a new leader reaps its predecessor's tombstones, and a follower reaps none", () => {
     const clock = makeTombstoneClock('dc1')
     clock.step(0, { kind: 'lead', lastIndex: 41 })
     clock.step(TOMBSTONE_TTL_MS + TOMBSTONE_BIN_MS, TICK)
     assert.deepEqual(reaps(clock), [41])
     clock.step(0, { kind: 'lead', lastIndex: 50 })
     clock.step(1, { kind: 'follow' })
-    clock.step(2, { kind: 'commit', index: 51, changes: [stone] })
+    clock.step(2, { kind: 'commit', index: 51, changes: [tombstone] })
     clock.step(TOMBSTONE_TTL_MS * 2, TICK)
     assert.deepEqual([reaps(clock), clock.wakeAt()], [[], null])
   })
@@ -168,7 +168,7 @@ suite('lock delays', () => {
   }
 
   for (const behavior of ['release', 'delete']) {
-    test(`a key rests after its session ended (${behavior})`, () => {
+    test(`a key is delayed after its session is destroyed (${behavior})`, () => {
       const delays = endSession(15, behavior)
       assert.equal(delays.delayed(15_499, 'k'), true)
       assert.equal(delays.delayed(15_500, 'k'), false)
@@ -179,13 +179,13 @@ suite('lock delays', () => {
     })
   }
 
-  test('never for longer than a minute, and not at all without a delay', () => {
+  test('the delay is capped at a minute, and zero disables it', () => {
     const long = endSession(3600, 'release')
     assert.deepEqual([long.delayed(499 + MAX_MS, 'k'), long.delayed(500 + MAX_MS, 'k')], [true, false])
     assert.equal(endSession(0, 'release').wakeAt(), null)
   })
 
-  test('a key that its holder gave back does not rest', () => {
+  test('an explicit unlock causes no delay', () => {
     const cluster = clusterWithNode()
     const delays = makeLockDelays()
     cluster.store.onCommit(({ changes }) => delays.step(0, { kind: 'commit', changes }))
@@ -197,7 +197,7 @@ suite('lock delays', () => {
     assert.equal(delays.delayed(0, 'k'), false)
   })
 
-  test('a restored state starts without delays', () => {
+  test('a restore clears all delays', () => {
     const delays = endSession(15, 'release')
     delays.step(600, { kind: 'restored' })
     assert.equal(delays.delayed(600, 'k'), false)

@@ -1,7 +1,7 @@
 /**
- * What came into the state of a datacenter after Consul 1.8: virtual addresses of services, and intentions that are kept in
- * configuration entries alone. A leader brings both about once every server knows them; an older one could not read the log
- * any more. Source: Consul's agent/consul/leader_connect.go and leader_intentions.go.
+ * Builds the commands that upgrade a datacenter's state from Consul 1.8: enabling virtual IPs, and migrating intentions
+ * to config entries. The leader runs them once every server supports both, since an older one could no longer read the
+ * log. Source: Consul's agent/consul/leader_connect.go and leader_intentions.go.
  */
 import type { Command } from '../../model/command.ts'
 import type { ServiceIntentions } from '../../model/config-entries/config-entry.ts'
@@ -17,7 +17,7 @@ import { systemMetadata } from '../store/system-metadata.ts'
 
 const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
-/** What makes every server give addresses from then on, as far as that is not said yet. */
+/** Returns the commands that set the virtual IP feature flags that are not set yet. */
 export function addressSwitches(txn: ReadTxn, Datacenter: string): Command[] {
   return [VIRTUAL_IPS, GATEWAY_VIRTUAL_IPS]
     .filter((Key) => !systemMetadata(txn, Key))
@@ -27,7 +27,7 @@ export function addressSwitches(txn: ReadTxn, Datacenter: string): Command[] {
     })
 }
 
-/** Instances of the mesh that are older than the addresses, written once more as they are: unless they change meanwhile. */
+/** Returns CAS commands that rewrite the mesh instances that predate virtual IPs, so that they get one. */
 export function* addressless(txn: ReadTxn, Datacenter: string): Slices<Command[]> {
   const slice = new SliceCounter()
   const found: Command[] = []
@@ -41,12 +41,12 @@ export function* addressless(txn: ReadTxn, Datacenter: string): Slices<Command[]
   return found
 }
 
-/** Whether no intention can be a row of its own any more. */
+/** Whether the migration to config entries is complete, so that legacy intention rows are no longer allowed. */
 export function isMigrated(txn: ReadTxn): boolean {
   return systemMetadata(txn, INTENTION_FORMAT) === CONFIG_ENTRIES
 }
 
-/** The services that intentions in rows of their own are for. */
+/** Returns the destinations of the legacy intentions. */
 export function rowDestinations(txn: ReadTxn): string[] {
   const names = new Map<string, string>()
   for (const { DestinationName: name, fromEntry } of txn.prefix('intentions', '')) {
@@ -55,7 +55,10 @@ export function rowDestinations(txn: ReadTxn): string[] {
   return [...names.values()]
 }
 
-/** Moves the intentions for these services into their entries, with their IDs. Nothing for those that have an entry. */
+/**
+ * Returns the commands that move these destinations' legacy intentions into entries, with their IDs. Destinations that
+ * have an entry are skipped.
+ */
 export function intentionMoves(txn: ReadTxn, destinations: readonly string[], Datacenter: string): Command[] {
   return destinations.flatMap((name): Command | [] => {
     const Entry = movedIntentions(txn, name)
@@ -68,12 +71,14 @@ function movedIntentions(txn: ReadTxn, destination: string): ServiceIntentions |
   return storedIntentions(txn, destination) === undefined ? serviceIntentions(txn, destination) : undefined
 }
 
-/** Whether nothing is left to move, though there may be rows. */
+/** Whether nothing is left to migrate, although unusable rows may remain. */
 export function isMoved(txn: ReadTxn): boolean {
   return rowDestinations(txn).every((name) => movedIntentions(txn, name) === undefined)
 }
 
-/** Says that none is left, and deletes those that mean nothing: of namespaces that there are not. */
+/**
+ * Returns the command that completes the migration and deletes the remaining rows, which name nonexistent namespaces.
+ */
 export function migrationEnd(Datacenter: string): Command {
   return { type: 'Intention', body: { Datacenter, Op: 'delete-all', Intention: null } }
 }
