@@ -96,8 +96,8 @@ export function federationDuty(deps: FederationParts): FederationDuty {
   function onPublishError(error: unknown): void {
     if (isGoingDown(error)) return
     const message = messageOf(error)
-    const write_ = message === lastError ? log.debug : log.warn
-    write_('failed to publish the mesh gateways of this datacenter, will retry', { error: message })
+    const logAt = message === lastError ? log.debug : log.warn
+    logAt('failed to publish the mesh gateways of this datacenter, will retry', { error: message })
     lastError = message
   }
 
