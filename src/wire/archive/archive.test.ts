@@ -4,7 +4,7 @@ import { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import { suite, test } from 'node:test'
 import { gunzipSync, gzipSync } from 'node:zlib'
-import { noVectors, vectorFile } from '../testdata/vectors.ts'
+import { vectorFile } from '../testdata/vectors.ts'
 import { readArchive, writeArchive } from './archive.ts'
 import { SnapshotError } from './snapshot.ts'
 import { TAR_END, type TarPart, TarReader, tarHeader, tarPadding } from './tar.ts'
@@ -85,7 +85,7 @@ suite('what was written is read', () => {
     assert.ok(tar.subarray(-1024).every((byte) => byte === 0) && tar.subarray(-1536, -1024).some((byte) => byte !== 0))
   })
 
-  test('archives of the real one', { skip: noVectors }, async () => {
+  test('archives of the real one', async () => {
     for (const [name, index] of [
       ['a', 250],
       ['b', undefined],

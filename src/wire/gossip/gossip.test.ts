@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import type { PacketMessage, StreamMessage } from '../../core/gossip/messages.ts'
-import { noVectors, says, type Vector, vectorFile, vectors } from '../testdata/vectors.ts'
+import { says, type Vector, vectorFile, vectors } from '../testdata/vectors.ts'
 import { NONCE_BYTES, seal, unseal } from './crypto.ts'
 import { decodePacket, encodeMessage, encodePacket } from './gossip.ts'
 import { decodeCoordinate, decodeFilter, decodeSerf, decodeTags, encodeFilter, encodeSerf, encodeTags } from './serf.ts'
@@ -108,7 +108,7 @@ function packetAgrees(bytes: Uint8Array, vector: Vector): void {
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
 const keyOf = (vector: Vector) => new Uint8Array(Buffer.from(String(vector.key), 'base64'))
 
-suite('gossip packets captured from Consul', { skip: noVectors }, () => {
+suite('gossip packets captured from Consul', () => {
   for (const group of ['memberlist', 'serf']) {
     for (const vector of vectors(group)) {
       if (vector.transport !== 'udp' || vector.decoded === undefined) continue
@@ -131,7 +131,7 @@ suite('gossip packets captured from Consul', { skip: noVectors }, () => {
   }
 })
 
-suite('gossip streams captured from Consul', { skip: noVectors }, () => {
+suite('gossip streams captured from Consul', () => {
   for (const vector of vectors('memberlist')) {
     if (vector.transport !== 'tcp') continue
     for (const side of ['client', 'server'] as const) {

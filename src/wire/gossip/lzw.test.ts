@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { Reader } from '../msgpack/msgpack.ts'
-import { noVectors, vectorFile } from '../testdata/vectors.ts'
+import { vectorFile } from '../testdata/vectors.ts'
 import { compressLzw, decompressLzw, LzwError } from './lzw.ts'
 
 /** A sequence that fills the code table several times. */
@@ -17,7 +17,7 @@ function pseudoRandom(length: number): Uint8Array {
 }
 
 suite('lzw', () => {
-  test("a large message matches Go's output byte for byte", { skip: noVectors }, () => {
+  test("a large message matches Go's output byte for byte", () => {
     const r = new Reader(vectorFile('memberlist', 'lzw-large.bin'), 1)
     assert.equal(r.mapHeader(), 2)
     assert.equal(r.text(), 'Algo')

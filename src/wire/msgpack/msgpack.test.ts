@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { untyped } from '../schema.ts'
-import { noVectors, says, vectorFile, vectors } from '../testdata/vectors.ts'
+import { says, vectorFile, vectors } from '../testdata/vectors.ts'
 import { DEPTH_MAX, encodeWith, MsgpackError, Reader, Writer } from './msgpack.ts'
 
 const hexOf = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
@@ -490,7 +490,7 @@ suite('hostile input', () => {
   })
 })
 
-suite('golden bytes of go-msgpack', { skip: noVectors }, () => {
+suite('golden bytes of go-msgpack', () => {
   const supported = vectors('msgpack').filter(({ name }) => !name.startsWith('ext_'))
   const file = (name: string) => vectorFile('msgpack', `${name}.bin`)
 

@@ -7,7 +7,7 @@ import { decodeJson, untypedMap } from '../json/decode.ts'
 import { JSON_DEPTH_MAX } from '../json/json.ts'
 import { MsgpackError } from '../msgpack/msgpack.ts'
 import { emptyEntry } from '../structs/config-entry.ts'
-import { noVectors, says, type Vector, vectorFile, vectors } from '../testdata/vectors.ts'
+import { says, type Vector, vectorFile, vectors } from '../testdata/vectors.ts'
 import { decodeCommand, encodeCommand } from './command.ts'
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
@@ -133,7 +133,7 @@ suite('log commands', () => {
   const captured = vectors('fsm').filter(
     (v): v is Vector & { file: string } => typeof v.file === 'string' && typeof v.typeByte === 'number',
   )
-  test('every captured log entry decodes to the expected value', { skip: noVectors }, () => {
+  test('every captured log entry decodes to the expected value', () => {
     assert.ok(captured.length > 50)
     for (const vector of captured) {
       const data = vectorFile('fsm', vector.file)
@@ -144,7 +144,7 @@ suite('log commands', () => {
     }
   })
 
-  test('every captured log entry re-encodes to the same bytes', { skip: noVectors }, () => {
+  test('every captured log entry re-encodes to the same bytes', () => {
     for (const vector of captured) {
       const data = vectorFile('fsm', vector.file)
       assert.equal(hex(encodeCommand(decodeCommand(data))), hex(data), vector.name)

@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { ENTRY_TYPES, type Entry, type EntryType, type Suffrage } from '../../core/raft/messages.ts'
 import { MsgpackError } from '../msgpack/msgpack.ts'
-import { noVectors, vectorFile } from '../testdata/vectors.ts'
+import { vectorFile } from '../testdata/vectors.ts'
 import {
   CorruptEntry,
   decodeConfiguration,
@@ -107,7 +107,7 @@ suite('Raft configurations', () => {
     )
   })
 
-  test("match hashicorp/raft's encoding", { skip: noVectors }, () => {
+  test("match hashicorp/raft's encoding", () => {
     const golden = vectorFile('raft', 'lib-configuration.bin')
     const configuration = decodeConfiguration(golden)
     assert.ok(configuration.servers.length > 0)

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import type { RaftReply, RaftRequest } from '../../core/raft/messages.ts'
 import { encodeWith, MsgpackError, type Writer } from '../msgpack/msgpack.ts'
-import { noVectors, vectorFile, vectors } from '../testdata/vectors.ts'
+import { vectorFile, vectors } from '../testdata/vectors.ts'
 import {
   encodeRefusal,
   encodeReply,
@@ -43,7 +43,7 @@ function readResponses(bytes: Uint8Array, type: RaftRequest['type']): RaftAnswer
   return found
 }
 
-test('captured messages decode to the recorded values and re-encode to the same bytes', { skip: noVectors }, () => {
+test('captured messages decode to the recorded values and re-encode to the same bytes', () => {
   assert.ok(captured.length > 8)
   for (const { name, made, request, response, requestDecoded, responseDecoded } of captured) {
     const bytes = vectorFile('raft', request)
@@ -77,7 +77,7 @@ test('captured messages decode to the recorded values and re-encode to the same 
   }
 })
 
-test('messages encoded by hashicorp/raft round-trip', { skip: noVectors }, () => {
+test('messages encoded by hashicorp/raft round-trip', () => {
   for (const file of ['lib-requestvote-transfer-req.bin', 'lib-timeoutnow-req.bin', 'lib-heartbeat-req.bin']) {
     const bytes = vectorFile('raft', file)
     // Some vectors lack the leading type byte.

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import type { Method } from '../../model/rpc.ts'
 import { MsgpackError } from '../msgpack/msgpack.ts'
-import { noVectors, says, vectorFile, vectors } from '../testdata/vectors.ts'
+import { says, vectorFile, vectors } from '../testdata/vectors.ts'
 import { isService, METHOD_CODECS, methodCodec } from './methods.ts'
 import { AnswerReader, CallReader, encodeAnswer, encodeCall, encodeErrorAnswer, unknownMethod } from './rpc.ts'
 
@@ -174,7 +174,7 @@ test('arbitrary bytes throw only MsgpackError', () => {
   )
 })
 
-test('corrupted Consul requests throw only MsgpackError', { skip: noVectors }, () => {
+test('corrupted Consul requests throw only MsgpackError', () => {
   const files = supported.map((vector) => vectorFile('rpc', vector.request))
   fc.assert(
     fc.property(

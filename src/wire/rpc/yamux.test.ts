@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { noVectors, vectorFile, vectors } from '../testdata/vectors.ts'
+import { vectorFile, vectors } from '../testdata/vectors.ts'
 import { UNACCEPTED_MAX, WINDOW_BYTES, Yamux, YamuxError, type YamuxEvent } from './yamux.ts'
 import { type Flags, type FrameType, FrameWriter } from './yamux-frame.ts'
 
@@ -166,7 +166,7 @@ test('no streams are opened after GoAway', () => {
   assert.equal(text(settle(a, b).b), 'still')
 })
 
-test('decodes both sides of a recorded Consul session', { skip: noVectors }, () => {
+test('decodes both sides of a recorded Consul session', () => {
   const [session] = vectors('yamux').filter(({ name }) => name === 'session')
   const fromClient = vectorFile('yamux', String(session!.client)).subarray(1)
   const fromServer = vectorFile('yamux', String(session!.server))

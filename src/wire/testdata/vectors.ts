@@ -1,26 +1,39 @@
 /**
- * The golden vectors of the protocol reference, read where that lies beside the repository, and the JSON form in which
- * it writes down decoded values. Tests that need them skip when they are absent.
+ * Golden vectors: bytes captured from Consul 1.8.7 agents or written by its libraries, with their decoded values.
+ * README.md in this folder describes the files.
  */
-import { existsSync, readFileSync } from 'node:fs'
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { brotliDecompressSync } from 'node:zlib'
 import { textFromBytes } from '../../base/text.ts'
-
-const ROOT = new URL('../../../../shared/protocol/vectors/', import.meta.url)
-
-/** For node:test's `skip` option: false, or the reason. */
-export const noVectors: string | false = existsSync(ROOT) ? false : '../shared/protocol/vectors is not here'
 
 export type Vector = Record<string, unknown> & { name: string }
 
-export function vectors(group: string): Vector[] {
-  return noVectors ? [] : JSON.parse(readFileSync(new URL(`${group}/vectors.json`, ROOT), 'utf8'))
+interface Group {
+  vectors: Vector[]
+  /** Base64 contents by file name. */
+  files: Record<string, string>
 }
+
+const groups = new Map<string, Group>()
+
+function load(name: string): Group {
+  if (!groups.has(name)) {
+    const json = brotliDecompressSync(readFileSync(new URL(`${name}.json.br`, import.meta.url)))
+    groups.set(name, JSON.parse(json.toString()))
+  }
+  return groups.get(name)!
+}
+
+export const vectors = (group: string): Vector[] => load(group).vectors
 
 export function vectorFile(group: string, file: string): Uint8Array {
-  return new Uint8Array(readFileSync(new URL(`${group}/${file}`, ROOT)))
+  const base64 = load(group).files[file]
+  assert.ok(base64 !== undefined, `no file ${file} in the ${group} vectors`)
+  return new Uint8Array(Buffer.from(base64, 'base64'))
 }
 
-/** True when a decoded value says what the vector's JSON says, by the JSON's own conventions (vectors in README.md). */
+/** Whether a decoded value equals the JSON of a vector, in the notation of README.md. */
 export function says(value: unknown, json: unknown): boolean {
   if (value instanceof Uint8Array) return says(textFromBytes(value), json) || saysHex(value, json)
   if (typeof value === 'bigint') return saysInt(value, json)

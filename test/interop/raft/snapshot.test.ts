@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
-import { noVectors, vectorFile } from '../../../src/wire/testdata/vectors.ts'
+import { vectorFile } from '../../../src/wire/testdata/vectors.ts'
 import { meaningOf } from '../../support/normalize-json.ts'
 import {
   type AgentProcess,
@@ -139,7 +139,7 @@ suite('archives go both ways', { skip, timeout: 400_000 }, () => {
     })
   }
 
-  test('records that we have no use for are kept for those who have', { skip: noVectors }, async () => {
+  test('records that we have no use for are kept for those who have', async () => {
     const archive = join(folder, 'vector.snap')
     writeFileSync(archive, vectorFile('snapshot', 'snapshot-a.tgz'))
     await cli(CONSUL, theirs, 'snapshot', 'restore', archive)
