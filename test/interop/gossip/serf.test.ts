@@ -223,7 +223,8 @@ suite('one pool with Serf itself', { skip: SERF === undefined && needs('serf') }
           (said) => told.includes(said),
         )
       })
-      assert.match(await first.ask('rtt', 'a', 'second'), /rtt: [\d.]+ ms/)
+      // Serf has a member's coordinate only after it has probed that member.
+      await eventually('the coordinates', async () => /rtt: [\d.]+ ms/.test(await first.ask('rtt', 'a', 'second')))
 
       await a.pool.setTags({ flavour: 'changed' })
       await eventually('the new tag to arrive', async () => (await first.ask('members')).includes('flavour=changed'))
@@ -254,8 +255,10 @@ suite('one pool with Serf itself', { skip: SERF === undefined && needs('serf') }
       await second.kill('SIGKILL')
       await eventually('us to see it leave', () => a.pool.serf.member('second')?.status === 'left')
       if (!sealed) {
-        await Promise.all([b.stop(), first.kill('SIGKILL')])
+        // The witness joins first: Serf never learns of a member that is already suspect.
         const witness = await theirs('witness', [...flags, `-join=${a.address}`])
+        await eventually('the witness to see b', async () => (await statuses(witness)).b === 'alive')
+        await Promise.all([b.stop(), first.kill('SIGKILL')])
         await eventually('them to see our death', async () => (await statuses(witness)).b === 'failed')
         await witness.ask('force-leave', 'b')
         await eventually('us to hear that it is given up', () => a.pool.serf.member('b')?.status === 'left')
