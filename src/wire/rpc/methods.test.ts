@@ -39,9 +39,7 @@ function sharedWith(read: unknown, expected: unknown): unknown {
   return Object.fromEntries(known.map(([name, value]) => [name, sharedWith((read as never)[name], value)]))
 }
 
-test('recorded Consul requests and responses decode to the expected values and re-encode identically', {
-  skip: noVectors,
-}, () => {
+test('recorded Consul requests and responses decode to the expected values and re-encode identically', () => {
   assert.ok(supported.length > 40, `only ${supported.length} exchanges are of methods that we have`)
   let rewritten = 0
   for (const vector of supported) {
