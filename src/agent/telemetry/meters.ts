@@ -194,7 +194,7 @@ export interface CacheMeters {
   hit(method: CachedMethod): void
   /** @param blocking the request waits for a newer value than the cached one */
   missed(method: CachedMethod, blocking: boolean): void
-  fetched(method: CachedMethod, successLabels: boolean): void
+  fetched(method: CachedMethod, succeeded: boolean): void
   /** Counts entries evicted because they were unused. */
   expired: Instrument
 }

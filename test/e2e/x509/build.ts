@@ -14,7 +14,7 @@ export const DAY_MS = 86_400_000
 export const hex = (text: string) => Buffer.from(text, 'hex')
 export const oid = (text: string) => der(OBJECT_ID, hex(text))
 
-/** Type and an arbitrary label: the same name is the same key. Ed25519 keys are the same in every run. */
+/** A key type and an arbitrary label. The same name yields the same key, and Ed25519 keys are the same in every run. */
 export type KeyName =
   `${'ed25519' | 'P-224' | 'P-256' | 'P-384' | 'secp256k1' | 'rsa512' | 'rsa1024' | 'rsa2048'} ${string}`
 
@@ -43,7 +43,7 @@ export interface Entity {
 }
 
 export interface Spec extends Entity {
-  /** Itself if absent. */
+  /** Self-signed if absent. */
   issuer?: Entity
   /** Validity in days from now. */
   days?: readonly [from: number, until: number]

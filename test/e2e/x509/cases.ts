@@ -1,4 +1,4 @@
-/** Chains to verify: named ones with the verdict they must have, and seeded random ones. */
+/** Certificate chains to verify: named ones with their expected verdicts, and seeded random ones. */
 import type { Usage } from '../../../src/host/x509/path.ts'
 import type { KeyName, Spec } from './build.ts'
 
@@ -54,7 +54,7 @@ export const ACCEPTED: Record<string, Case> = {
   'names within constraints': varied({}, { permitted: ['dns:consul', 'dns:localhost', 'ip:7f000000ff000000'] }),
 }
 
-/** With a part of the expected error. */
+/** Chains to reject, each with a pattern for the expected error. */
 export const REFUSED: Record<string, [Case, RegExp]> = {
   'another root of the same name': [{ chain: [LEAF, MIDDLE, ROOT], anchors: [OTHER_ROOT] }, /unknown authority/],
   'a missing intermediate': [{ chain: [LEAF], anchors: [ROOT] }, /unknown authority/],
@@ -112,7 +112,7 @@ const RARE_KEYS: KeyName[] = ['P-224 a', 'P-384 a', 'secp256k1 a', 'rsa512 a', '
 export function randomCase(random: () => number, mutate: boolean): Case {
   const pick = <T>(list: readonly T[]) => list[Math.floor(random() * list.length)]!
   const some = <T>(list: readonly T[]) => [...new Set(Array.from({ length: pick([1, 1, 2, 3]) }, () => pick(list)))]
-  // One theme per case is frequent, so that its rules meet each other without the chain failing for another reason.
+  // Each case favors one theme, so that its rules interact without the chain failing for an unrelated reason.
   const theme = pick(['structure', 'names', 'constraints', 'policies', 'usages', 'algorithms'])
   const maybe = <T>(of: string, chance: number, make: () => T) =>
     random() < (of === theme ? chance : chance / 20) ? make() : undefined
@@ -165,16 +165,16 @@ export function randomCase(random: () => number, mutate: boolean): Case {
   if (mutate) pick(path).mutation = [random(), pick([1, 2, 4, 8, 16, 32, 64, 128, 255])]
   const [leaf, ...issuers] = path as [Spec, ...Spec[]]
 
-  // Namesakes with another key, reissues with other fields, and cross-signatures, which can form loops.
-  const decoys = issuers.flatMap((real, at): Spec[] => {
+  // Decoys: the same name with another key, reissues with other fields, and cross-signatures, which can form loops.
+  const decoys = issuers.flatMap((original, at): Spec[] => {
     if (random() > (theme === 'structure' ? 0.6 : 0.15)) return []
-    const { name, key } = real
+    const { name, key } = original
     const signer = pick(issuers)
     return [
       pick([
-        { ...real, key: 'ed25519 decoy' },
-        { ...spec(at, undefined, false), name, key, issuer: real.issuer },
-        { ...real, pssSalt: undefined, issuer: { name: signer.name, key: signer.key } },
+        { ...original, key: 'ed25519 decoy' },
+        { ...spec(at, undefined, false), name, key, issuer: original.issuer },
+        { ...original, pssSalt: undefined, issuer: { name: signer.name, key: signer.key } },
       ] as const),
     ]
   })

@@ -1,4 +1,4 @@
-/** Servers and the mesh with certificates as organizations issue them. */
+/** Tests servers and the service mesh with certificate chains like those that organizations issue. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -41,7 +41,7 @@ test('servers with auto_encrypt, an intermediate in ca_file and an unordered cha
   })
   const first = await quorum.leader()
   for (const server of quorum.servers) {
-    // From then on the server also trusts the mesh.
+    // Once it has the roots, the server also trusts the mesh CA.
     const hasRoots = async () => (await server.ask('GET', '/v1/connect/ca/roots?stale')).body.includes('CERTIFICATE')
     await quorum.until('the roots of the mesh', hasRoots)
   }
@@ -49,7 +49,7 @@ test('servers with auto_encrypt, an intermediate in ca_file and an unordered cha
   assert.notEqual(await quorum.leader(), first)
 })
 
-test('the mesh works under an intermediate as its root, and refuses certificates of other CAs', async (t) => {
+test('the mesh works with an intermediate as its root, and rejects certificates of other CAs', async (t) => {
   const pem = (spec: typeof LEAF) => toPem([build(spec, Date.now())])
   const config = { private_key: keyPem(MIDDLE.key), root_cert: pem({ ...MIDDLE, keyIds: true }) }
   const agent = await startTestAgent({ config: { connect: { enabled: true, ca_config: config } } })

@@ -1,4 +1,7 @@
-/** Every kind of connection reaches the same verdict on the same chain, in real handshakes with peers that verify nothing. */
+/**
+ * Tests that every kind of connection reaches the same verdict on the same chain, in real handshakes with peers that
+ * verify nothing.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -26,8 +29,8 @@ const folder = mkdtempSync(join(tmpdir(), 'proconsul-handshakes-'))
 after(() => rmSync(folder, { recursive: true }))
 
 function pemsOf({ chain, anchors }: Case) {
-  const made = new Map([...chain, ...anchors].map((spec) => [spec, build(spec, NOW)]))
-  const pem = (specs: Spec[]) => toPem(specs.map((spec) => made.get(spec)!))
+  const built = new Map([...chain, ...anchors].map((spec) => [spec, build(spec, NOW)]))
+  const pem = (specs: Spec[]) => toPem(specs.map((spec) => built.get(spec)!))
   return { ca: pem(anchors), cert: pem(chain), key: keyPem(chain[0]!.key) }
 }
 
@@ -36,7 +39,7 @@ const OWN = pemsOf({
   anchors: [{ name: 'mesh', key: 'P-256 mesh', ca: true }],
 })
 
-/** A server that verifies everything, and also trusts the mesh, as with auto_encrypt. */
+/** A server that verifies everything and also trusts the mesh CA, as with auto_encrypt. */
 async function agentTls(ca: string, failed?: Parameters<typeof openTls>[1]): Promise<AgentTls> {
   const use = { terms: { ...OWN, ca: [ca], minVersion: 'TLSv1.2', ciphers: [] }, verifyIncoming: true }
   const config = {
@@ -121,12 +124,12 @@ for (const [name, each] of Object.entries(ACCEPTED)) {
 }
 
 for (const [name, [each, reason]] of Object.entries(REFUSED)) {
-  test(`refuses ${name}`, async (t) => {
+  test(`rejects ${name}`, async (t) => {
     for (const [kind, verdict] of Object.entries(await verdicts(t, pemsOf(each)))) assert.match(verdict, reason, kind)
   })
 }
 
-/** Connects to the HTTPS server. @returns the session, and whether it was resumed or why it was refused */
+/** Connects to the HTTPS server. @returns the session, and whether it was resumed or why it was rejected */
 async function visit(t: TestContext, tls: AgentTls, options: object): Promise<{ session: Buffer; outcome: string }> {
   const [client, server] = await socketPair(t)
   const socket = connectTls({ socket: client, ...LAX, ...options }).on('error', () => {})
@@ -149,7 +152,7 @@ for (const maxVersion of ['TLSv1.2', 'TLSv1.3']) {
     const { session, outcome } = await visit(t, tls, { cert, key, maxVersion })
     assert.equal(outcome, 'new')
     assert.equal((await visit(t, tls, { session, maxVersion })).outcome, 'resumed')
-    // What is remembered for resumption does not complete the chain of a new session.
+    // Intermediates cached for resumption must not complete the chain of a new session.
     const alone = pemsOf({ chain: [LEAF], anchors: [] })
     assert.match((await visit(t, tls, { cert: alone.cert, key, maxVersion })).outcome, /unknown authority/)
     t.mock.method(Date, 'now', () => NOW + 7_200_000)
@@ -157,7 +160,7 @@ for (const maxVersion of ['TLSv1.2', 'TLSv1.3']) {
   })
 }
 
-test('clients of more intermediates than are remembered fall back to a full handshake', async (t) => {
+test('clients fall back to a full handshake when the intermediate cache is full', async (t) => {
   const tls = await agentTls(pemsOf({ chain: [LEAF], anchors: [ROOT] }).ca)
   const outcomes = new Set<string>()
   for (let count = 0; count < 34; count++) {
@@ -173,7 +176,7 @@ for (const [refuser, expected] of [
   ['client', { to: /unknown authority/, from: /may not trust this agent's certificate/ }],
   ['server', { to: /may have rejected this agent's certificate/, from: /unknown authority/ }],
 ] as const) {
-  test(`both sides report a handshake that the ${refuser} refuses`, { timeout: 60_000 }, async (t) => {
+  test(`both sides report a handshake that the ${refuser} rejects`, { timeout: 60_000 }, async (t) => {
     const reports = { to: Promise.withResolvers<string>(), from: Promise.withResolvers<string>() }
     const side = (name: string) =>
       agentTls(name === refuser ? OWN.ca : OWN.cert, (_, direction, peer, error) => {

@@ -21,13 +21,13 @@ const SEED = Number(process.env.X509_SEED ?? 1)
 const COUNT = Number(process.env.X509_COUNT ?? 1500)
 const RECORDED = join(import.meta.dirname, 'recorded.json')
 
-/** Go lets such an address escape the excluded IPv4 ranges. */
+/** Go does not apply excluded IPv4 ranges to such an address. */
 const STRICTER = /IPv4-mapped address/
 
 export function built({ chain, anchors, usage = 'server', name }: Case) {
-  // One signature per certificate: the same one in chain and anchors must be the same bytes.
-  const made = new Map([...chain, ...anchors].map((spec) => [spec, build(spec, NOW)]))
-  const bytes = (specs: Spec[]) => specs.map((spec) => made.get(spec)!)
+  // Sign each certificate once, so that it has the same bytes in the chain and among the anchors.
+  const signed = new Map([...chain, ...anchors].map((spec) => [spec, build(spec, NOW)]))
+  const bytes = (specs: Spec[]) => specs.map((spec) => signed.get(spec)!)
   return { chain: bytes(chain), anchors: bytes(anchors), usage, name, now: NOW }
 }
 
@@ -117,7 +117,7 @@ export function verdictTests(oracle: Oracle): void {
     assert.ok(accepted > COUNT / 4 && accepted < (COUNT * 3) / 4)
   })
 
-  test('no correctly signed certificate with a corrupt byte is accepted that Go refuses', (t) => {
+  test('no correctly signed certificate with a corrupt byte is accepted if Go rejects it', (t) => {
     const verdicts = compare('mutated', randomCases(true), oracle)
     const laxer = verdicts.filter(({ ours, go }) => ours === 'ok' && go !== 'ok')
     assert.equal(

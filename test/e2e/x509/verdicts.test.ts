@@ -1,4 +1,7 @@
-/** Chain verification: the recorded verdicts of Go's crypto/x509, the cache of verdicts, and the limits of path building. */
+/**
+ * Tests chain verification against the recorded verdicts of Go's crypto/x509, the verdict cache, and the limits of path
+ * building.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { makeTrustStore } from '../../../src/host/x509/trust-store.ts'
@@ -9,9 +12,9 @@ import { type Built, built, NOW, ourVerdict, verdictTests } from './verdicts.sui
 verdictTests('recorded')
 
 test('a cached verdict is bound to usage, name, chain and the validity of each certificate', () => {
-  const lasting = { days: [-1, 9] } as const
-  const chain = [{ ...LEAF, ...lasting, usages: ['server'] as const }, MIDDLE]
-  const request = built({ chain, anchors: [{ ...ROOT, ...lasting }] })
+  const longLived = { days: [-1, 9] } as const
+  const chain = [{ ...LEAF, ...longLived, usages: ['server'] as const }, MIDDLE]
+  const request = built({ chain, anchors: [{ ...ROOT, ...longLived }] })
   const store = makeTrustStore([toPem(request.anchors)])
   const verdict = (changes: Partial<Built>) => {
     assert.equal(ourVerdict(request, store), 'ok')
@@ -25,11 +28,11 @@ test('a cached verdict is bound to usage, name, chain and the validity of each c
 })
 
 test('path building is bounded', () => {
-  const namesakes = (count: number, issuer: Spec) =>
+  const sameNameCas = (count: number, issuer: Spec) =>
     Array.from({ length: count }, (_, at): Spec => ({ ...MIDDLE, key: `ed25519 ${at}`, issuer }))
   const verdict = (others: Spec[]) => ourVerdict(built({ chain: [LEAF, ...others], anchors: [ROOT] }))
   // 40! orders of CAs that name each other, and 40 that each need a signature check.
-  assert.match(verdict(namesakes(40, MIDDLE)), /limit reached/)
-  assert.match(verdict(namesakes(40, { ...ROOT, key: 'ed25519 forger' })), /limit reached/)
-  assert.match(verdict(namesakes(64, ROOT)), /more than 64 certificates/)
+  assert.match(verdict(sameNameCas(40, MIDDLE)), /limit reached/)
+  assert.match(verdict(sameNameCas(40, { ...ROOT, key: 'ed25519 forger' })), /limit reached/)
+  assert.match(verdict(sameNameCas(64, ROOT)), /more than 64 certificates/)
 })

@@ -1,6 +1,6 @@
 /**
- * Who waits for changes is told when the token loses its rights: at servers and client agents, for whatever is waited for.
- * And what a client agent does while no server is there to say what a token may do.
+ * Tests that blocking queries on all kinds of endpoints return when their token loses its permissions, on servers and
+ * client agents. Also tests the down policy of a client agent without servers.
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
@@ -11,12 +11,12 @@ interface Token {
   SecretID: string
 }
 
-/** Of a wait that must not be sat out. */
+/** Long enough that a query which runs until its timeout fails the test. */
 const WAIT = 'wait=100s'
 const SOON_MS = 20_000
 
-/** What is waited for, by a token that may read it. */
-const WAITS = [
+/** The endpoints to block on, all readable by the test token. */
+const BLOCKING_PATHS = [
   '/v1/kv/a',
   '/v1/kv/?recurse',
   '/v1/catalog/nodes',
@@ -39,82 +39,84 @@ for (const [serverKind, kind] of [
   ['1.8.7', 'ours'],
 ] as const) {
   const skip = missing(serverKind, kind)
-  suite(`who waits at a server of ${serverKind}, or at a client agent of ${kind}`, { skip, timeout: 200_000 }, () => {
-    let all: Secured
+  suite(`blocking queries with server ${serverKind} and client agent ${kind}`, { skip, timeout: 200_000 }, () => {
+    let cluster: Secured
     let server: SecuredAgent
     let client: SecuredAgent
 
     before(async () => {
-      all = secured()
-      server = await all.start({ kind: serverKind, name: 'server', server: true })
-      await all.until('the server leads', async () => {
+      cluster = secured()
+      server = await cluster.start({ kind: serverKind, name: 'server', server: true })
+      await cluster.until('the server leads', async () => {
         return (
           (await server.ask('GET', '/v1/acl/tokens')).status === 200 &&
           (await server.ask('PUT', '/v1/kv/a', 'x')).status === 200
         )
       })
-      client = await all.start({ kind, name: 'client', lan: [server], acl: { token_ttl: '1s', policy_ttl: '1s' } })
+      client = await cluster.start({ kind, name: 'client', lan: [server], acl: { token_ttl: '1s', policy_ttl: '1s' } })
       await server.must('PUT', '/v1/agent/service/register', { Name: 'web' })
-      await all.until('its node is in the catalog', async () => {
+      await cluster.until('its node is in the catalog', async () => {
         return (await server.ask('PUT', '/v1/session/create', { TTL: '600s' })).status === 200
       })
       await server.must('POST', '/v1/query', { Name: 'q', Service: { Service: 'web' } })
       await server.must('PUT', '/v1/config', { Kind: 'service-defaults', Name: 'web', Protocol: 'http' })
       await server.must('POST', '/v1/connect/intentions', { SourceName: 'a', DestinationName: 'web', Action: 'deny' })
-      await all.until('the client answers', async () =>
+      await cluster.until('the client answers', async () =>
         (await client.ask('GET', '/v1/catalog/node/client')).body.includes('consul-network-segment'),
       )
     })
-    after(() => all?.stop())
+    after(() => cluster?.stop())
 
     async function makeToken(Name: string): Promise<Token> {
       await server.must('PUT', '/v1/acl/policy', { Name, Rules: RULES })
       return server.must('PUT', '/v1/acl/token', { Policies: [{ Name }] })
     }
 
-    /** Begins to wait for a change of each. @returns what they are answered, and how soon after `turn` */
-    async function waits(token: string, turn: () => Promise<unknown>) {
-      let turned = Number.POSITIVE_INFINITY
-      // Servers of Consul's own let everybody wait.
-      const asked = (serverKind === 'ours' ? [server, client] : [client]).flatMap((at) =>
-        WAITS.map((path) => ({ at, path })),
+    /**
+     * Starts a blocking query on each endpoint, runs `revoke`, and checks that they return soon. @returns the responses
+     */
+    async function blockAndRevoke(token: string, revoke: () => Promise<unknown>) {
+      let revokedAt = Number.POSITIVE_INFINITY
+      // Consul servers do not interrupt blocking queries, so only Proconsul servers are queried directly.
+      const targets = (serverKind === 'ours' ? [server, client] : [client]).flatMap((at) =>
+        BLOCKING_PATHS.map((path) => ({ at, path })),
       )
       const waiting = await Promise.all(
-        asked.map(async ({ at, path }) => {
+        targets.map(async ({ at, path }) => {
           const join = path.includes('?') ? '&' : '?'
           const first = await at.ask('GET', path, undefined, token)
           assert.equal(first.status, 200, `${at.name} ${path}: ${first.body}`)
           const index = first.headers['x-consul-index']
-          const answer = at.ask('GET', `${path}${join}index=${index}&${WAIT}`, undefined, token)
-          return { what: `${at.name} ${path}`, first, answer: answer.then((later) => ({ later, at: Date.now() })) }
+          const response = at.ask('GET', `${path}${join}index=${index}&${WAIT}`, undefined, token)
+          return { what: `${at.name} ${path}`, first, answer: response.then((later) => ({ later, at: Date.now() })) }
         }),
       )
-      // Until all of them are there: what comes after is asked on other connections.
+      // Give the queries time to arrive, since the next request uses another connection.
       await new Promise((done) => setTimeout(done, 500))
-      await turn()
-      turned = Date.now()
+      await revoke()
+      revokedAt = Date.now()
       return Promise.all(
-        waiting.map(async ({ what, first, answer }) => {
-          const { later, at } = await answer
-          assert.ok(at - turned < SOON_MS, `${what}: after ${at - turned} ms`)
+        waiting.map(async ({ what, first, answer: response }) => {
+          const { later, at } = await response
+          assert.ok(at - revokedAt < SOON_MS, `${what}: after ${at - revokedAt} ms`)
           return { what, first, later }
         }),
       )
     }
 
-    test('hears that the token is gone', async () => {
+    test('fail when the token is deleted', async () => {
       const { SecretID, AccessorID } = await makeToken('gone')
-      const told = await waits(SecretID, () => server.must('DELETE', `/v1/acl/token/${AccessorID}`))
-      for (const { what, later } of told) assert.notEqual(later.status, 200, `${what}: ${later.body}`)
+      const results = await blockAndRevoke(SecretID, () => server.must('DELETE', `/v1/acl/token/${AccessorID}`))
+      for (const { what, later } of results) assert.notEqual(later.status, 200, `${what}: ${later.body}`)
     })
 
-    test('is shown only what the token may still see', async () => {
+    test('return only what the token may still read after a policy change', async () => {
       const { SecretID } = await makeToken('less')
       const { ID } = await server.must<{ ID: string }>('GET', '/v1/acl/policy/name/less')
-      const told = await waits(SecretID, () =>
+      const results = await blockAndRevoke(SecretID, () =>
         server.must('PUT', `/v1/acl/policy/${ID}`, { ID, Name: 'less', Rules: '' }),
       )
-      for (const { what, first, later } of told) {
+      for (const { what, first, later } of results) {
         assert.notEqual(first.body.trim(), '[]', what)
         if (later.status === 200) assert.match(later.body, /^(\[\]|\{\}|null)\s*$/, what)
         else assert.ok([403, 404].includes(later.status), `${what}: ${later.status} ${later.body}`)
@@ -123,7 +125,7 @@ for (const [serverKind, kind] of [
   })
 }
 
-/** What is answered to a token that was known before, and to another, while no server is there. */
+/** Expected status for a cached and for an unknown token while no server is reachable. */
 const DOWN: { policy: string; known: number; unknown: number }[] = [
   { policy: 'allow', known: 200, unknown: 200 },
   { policy: 'deny', known: 403, unknown: 403 },
@@ -132,33 +134,33 @@ const DOWN: { policy: string; known: number; unknown: number }[] = [
 ]
 
 for (const kind of ['ours', '1.16.4'] as const) {
-  suite(`a client agent of ${kind} without servers`, { skip: missing(kind), timeout: 200_000 }, () => {
-    const all = secured()
-    after(() => all.stop())
+  suite(`a ${kind} client agent without servers`, { skip: missing(kind), timeout: 200_000 }, () => {
+    const cluster = secured()
+    after(() => cluster.stop())
 
-    test('goes by its down policy', async () => {
-      const server = await all.start({ kind: 'ours', name: 'server', server: true })
-      await all.until('the server leads', async () => (await server.ask('PUT', '/v1/kv/a', 'x')).status === 200)
+    test('applies its down policy', async () => {
+      const server = await cluster.start({ kind: 'ours', name: 'server', server: true })
+      await cluster.until('the server leads', async () => (await server.ask('PUT', '/v1/kv/a', 'x')).status === 200)
       await server.must('PUT', '/v1/acl/policy', { Name: 'see', Rules: 'agent_prefix "" { policy = "read" }' })
       const { SecretID } = await server.must<Token>('PUT', '/v1/acl/token', { Policies: [{ Name: 'see' }] })
       const clients = await Promise.all(
         DOWN.map(({ policy }) =>
-          all.start({
+          cluster.start({
             ...{ kind, name: policy, lan: [server], settings: { performance: { rpc_hold_timeout: '1s' } } },
             acl: { down_policy: policy, token_ttl: '1s', policy_ttl: '1s' },
           }),
         ),
       )
-      const see = async (at: SecuredAgent, token: string) =>
+      const statusAt = async (at: SecuredAgent, token: string) =>
         (await at.ask('GET', '/v1/agent/self', undefined, token)).status
       for (const client of clients)
-        await all.until(`${client.name} knows the token`, async () => (await see(client, SecretID)) === 200)
+        await cluster.until(`${client.name} knows the token`, async () => (await statusAt(client, SecretID)) === 200)
       await server.agent.kill()
       await new Promise((done) => setTimeout(done, 1_500))
       for (const [n, { policy, known, unknown }] of DOWN.entries()) {
         for (let time = 0; time < 2; time++) {
-          assert.equal(await see(clients[n]!, SecretID), known, `${policy}, a token that was known`)
-          assert.equal(await see(clients[n]!, 'another'), unknown, `${policy}, another`)
+          assert.equal(await statusAt(clients[n]!, SecretID), known, `${policy}, a token that was known`)
+          assert.equal(await statusAt(clients[n]!, 'another'), unknown, `${policy}, another`)
         }
       }
     })

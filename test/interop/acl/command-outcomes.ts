@@ -1,6 +1,6 @@
 /**
- * Runs the table of commands.ts, whose lines name what earlier ones have made. What the real command prints is recorded
- * in testdata/acl-cli-1.16.4.json.gz:
+ * Runs the command lines of commands.ts, which refer to objects created by earlier lines. Consul's output is recorded
+ * in testdata/acl-cli-1.16.4.json.gz by:
  *
  *     node test/interop/acl/command-outcomes.ts /path/to/consul-1.16.4
  */
@@ -21,31 +21,31 @@ const PATHS: Record<string, string> = {
   rule: '/v1/acl/binding-rules?authmethod=',
 }
 
-/** The line as it is run against the agent. */
+/** Replaces the placeholders in a command line with IDs from the agent. */
 export async function filled(row: CliCommand, agent: AgentProcess): Promise<CliCommand> {
   const args = await Promise.all(
     row.args.map(async (word) => {
-      const [whole, kind, name, length] = /<(\w+) (\S+?)(?: (\d+))?>/.exec(word) ?? []
-      if (whole === undefined) return word
+      const [placeholder, kind, name, length] = /<(\w+) (\S+?)(?: (\d+))?>/.exec(word) ?? []
+      if (placeholder === undefined) return word
       const { body } = await agent.http('GET', PATHS[kind!]! + name, undefined, { 'X-Consul-Token': SECRET })
       const id = /"ID": ?"([^"]+)"/.exec(body)?.[1] ?? 'none'
-      return word.replace(whole, id.slice(0, length === undefined ? undefined : Number(length)))
+      return word.replace(placeholder, id.slice(0, length === undefined ? undefined : Number(length)))
     }),
   )
   return { ...row, args }
 }
 
-/** What is compared of an outcome. */
+/** Normalizes an outcome for comparison. */
 export function aclSeen(row: CliCommand, outcome: Outcome, agent: AgentProcess): Outcome {
   const { stdout, stderr, code } = seen(row, outcome, agent)
-  const hide = (text: string) =>
+  const mask = (text: string) =>
     text
       .replace(/\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)? \+0000 UTC/g, '<moment>')
       .replace(/(?<=Hash: +)\w+|(?<="Hash": ")[^"]+/g, '<hash>')
-      // The real one keeps the services of a token or role in a map of Go.
+      // Consul keeps the service identities of a token or role in a Go map, whose order is random.
       .replace(/(?:^ +\S+ \(Datacenters: .*\)\n)+/gm, (services) => services.split('\n').sort().join('\n'))
       .replace(/(?<=(?:Create|Modify|reset) [Ii]ndex: *)\d+/g, '<index>')
-  return { code, stdout: hide(stdout), stderr: hide(stderr) }
+  return { code, stdout: mask(stdout), stderr: mask(stderr) }
 }
 
 if (process.argv[1] === import.meta.filename) {

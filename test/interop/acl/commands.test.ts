@@ -1,7 +1,7 @@
 /**
- * `consul acl …`, line by line as in the table of commands.ts: what ours prints against our agent, and how it ends, is
- * what was recorded of the real Consul 1.16.4 (command-outcomes.ts). Where REAL_CONSUL_1_16 names that, each is also run
- * against the other's agent.
+ * Runs the `consul acl` command lines of commands.ts and compares output and exit codes with those recorded from Consul
+ * 1.16.4 (command-outcomes.ts). If REAL_CONSUL_1_16 is set, each CLI also runs against the other implementation's
+ * agent.
  */
 
 import assert from 'node:assert/strict'
@@ -18,19 +18,19 @@ import { ACL_COMMANDS } from './commands.ts'
 
 const real = process.env.REAL_CONSUL_1_16
 
-/** Where our words differ, and why. */
+/** Known differences in wording, with their reasons. */
 const EXPLAINED: readonly [line: RegExp, why: string][] = [
-  [/ -id=(zzz|aaaaaaaa\S*) ?|-merge-/, 'that a flag is an older one is said in other words, and always'],
-  [/ -self -expanded|-append-\S+=\S+$/, 'flags that exclude each other are told in other words'],
-  [/ -(policy|role)-id=zzz$/, 'an id that is none is named'],
-  [/^acl \S+ delete -id=(9999|global)/, 'why something cannot be deleted is said'],
-  [/ -expanded/, 'what the defaults of an agent mean is said in other words'],
-  [/-type=none/, 'methods for OpenID Connect are there, those of a cloud are not'],
-  [/^acl binding-rule \w+ -id=zzz$/, 'that there is none is said as of all things'],
-  [/^acl set-agent-token x$/, 'the same refusal, less loud'],
+  [/ -id=(zzz|aaaaaaaa\S*) ?|-merge-/, 'deprecation warnings are worded differently and always printed'],
+  [/ -self -expanded|-append-\S+=\S+$/, 'errors for mutually exclusive flags are worded differently'],
+  [/ -(policy|role)-id=zzz$/, 'the error names the invalid ID'],
+  [/^acl \S+ delete -id=(9999|global)/, 'the error says why the object cannot be deleted'],
+  [/ -expanded/, 'the agent’s default policies are explained differently'],
+  [/-type=none/, 'the oidc type is supported and aws-iam is not'],
+  [/^acl binding-rule \w+ -id=zzz$/, 'the not-found error has the same form as for other objects'],
+  [/^acl set-agent-token x$/, 'the same error with less output'],
 ]
 
-async function runHere({ args, input, env }: CliCommand, agent: AgentProcess): Promise<Outcome> {
+async function runInProcess({ args, input, env }: CliCommand, agent: AgentProcess): Promise<Outcome> {
   const { code, out, err } = await run(args, {
     stdin: input,
     env: { CONSUL_HTTP_ADDR: `127.0.0.1:${agent.ports.http}`, ...env },
@@ -49,15 +49,15 @@ function assertSame(different: string[]): void {
   assert.equal(different.length, 0, `${different.length} differ:\n${different.join('\n')}`)
 }
 
-suite('the commands of access control', () => {
-  test(`${ACL_COMMANDS.length} command lines, each as recorded`, async () => {
+suite('consul acl commands', () => {
+  test(`${ACL_COMMANDS.length} command lines match the recording`, async () => {
     const recorded: Outcome[] = JSON.parse(gunzipSync(readFileSync(ACL_RECORDED)).toString())
-    assert.equal(recorded.length, ACL_COMMANDS.length, 'the table has changed: record it anew')
+    assert.equal(recorded.length, ACL_COMMANDS.length, 'the table has changed: record it again')
     const agent = await startAgentProcess(ACL_AGENT)
     try {
       const different: string[] = []
       for (const [at, row] of ACL_COMMANDS.entries()) {
-        const ours = aclSeen(row, await runHere(await filled(row, agent), agent), agent)
+        const ours = aclSeen(row, await runInProcess(await filled(row, agent), agent), agent)
         different.push(...difference(row, ours, recorded[at]!))
       }
       assertSame(different)
@@ -67,13 +67,13 @@ suite('the commands of access control', () => {
   })
 
   const skip = NO_CONSUL_1_16
-  test('each against the other’s agent', { skip }, async () => {
+  test('each CLI works against the other’s agent', { skip }, async () => {
     const ours = await startAgentProcess(ACL_AGENT)
     const theirs = await startAgentProcess([...ACL_AGENT, '-hcl=ports { grpc_tls = -1 }'], { command: real })
     try {
       const different: string[] = []
       for (const row of ACL_COMMANDS) {
-        const one = aclSeen(row, await runHere(await filled(row, theirs), theirs), theirs)
+        const one = aclSeen(row, await runInProcess(await filled(row, theirs), theirs), theirs)
         const other = aclSeen(row, await outcomeOf(real!, await filled(row, ours), ours), ours)
         different.push(...difference(row, one, other))
       }

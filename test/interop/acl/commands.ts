@@ -1,7 +1,7 @@
 /**
- * Command lines of `consul acl` in the order in which they are run, by a table of their own: for an agent with access
- * control, that nobody has bootstrapped. `<policy NAME>`, `<role NAME>` and `<rule METHOD>` stand for ids that the agent
- * made, and `<policy NAME 8>` for the first 8 characters of one.
+ * The `consul acl` command lines to compare, in execution order, for an agent with ACLs enabled and not yet
+ * bootstrapped. `<policy NAME>`, `<role NAME>` and `<rule METHOD>` are placeholders for generated IDs, and `<policy
+ * NAME 8>` for the first 8 characters of one.
  */
 import type { CliCommand } from '../cli/commands.ts'
 import { JWT_CONFIG, SECRET } from '../http/requests/acl.ts'
@@ -10,7 +10,7 @@ const WEB = 'aaaaaaaa-0000-4000-8000-000000000001'
 const TWIN = 'aaaaaaaa-0000-4000-8000-000000000002'
 const NONE = '99999999-0000-4000-8000-000000000000'
 
-/** Words are parted by spaces; what an apostrophe opens is one word. */
+/** Arguments are separated by spaces. Single quotes group an argument. */
 const LINES = `
 acl bootstrap a b
 acl bootstrap /no/such/file
@@ -241,21 +241,21 @@ const INPUTS: readonly [line: RegExp, input: string][] = [
   [/replication -$/, SECRET],
 ]
 
-/** Whose help is our own. */
+/** Lines that print usage text, which differs from Consul's. */
 const HELP =
   /^(acl|acl [\w-]+|acl [\w-]+ create|acl (binding-rule create -method|auth-method create -type)=\w+|.*<rule people> -no-merge|.*-expires-ttl=x)$/
-/** Whose words are each one's own. */
-const OWN_WORDS = /-config=\{$|-rules='key \{'$/
+/** Lines whose error text comes from a parser and differs between the implementations. */
+const PARSER_ERRORS = /-config=\{$|-rules='key \{'$/
 
 export const ACL_COMMANDS: readonly CliCommand[] = LINES.trim()
   .split('\n')
   .map((line) => ({
-    args: wordsOf(line),
-    input: INPUTS.find(([asked]) => asked.test(line))?.[1],
+    args: splitArgs(line),
+    input: INPUTS.find(([pattern]) => pattern.test(line))?.[1],
     env: { CONSUL_HTTP_TOKEN: SECRET },
-    compare: HELP.test(line) ? 'first-line' : OWN_WORDS.test(line) ? 'outcome' : 'all',
+    compare: HELP.test(line) ? 'first-line' : PARSER_ERRORS.test(line) ? 'outcome' : 'all',
   }))
 
-function wordsOf(line: string): string[] {
+function splitArgs(line: string): string[] {
   return line.match(/(?:<[^>]*>|'[^']*'|[^\s'])+/g)!.map((word) => word.replace(/'([^']*)'/g, '$1'))
 }

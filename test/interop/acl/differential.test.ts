@@ -1,7 +1,7 @@
 /**
- * Tokens, policies, roles, auth methods and binding rules, side by side with the real Consul 1.16.4, as in
- * differential.test.ts: against answers that were recorded, or against the binary that REAL_CONSUL_1_16 names. INTEROP_SEED
- * then asks other random requests, and INTEROP_RECORD=acl,random-acl records anew.
+ * Differential test of tokens, policies, roles, auth methods and binding rules against Consul 1.16.4: against recorded
+ * responses, or against the binary in REAL_CONSUL_1_16. With the binary, INTEROP_SEED selects other random requests,
+ * and INTEROP_RECORD=acl,random-acl records again.
  */
 
 import assert from 'node:assert/strict'
@@ -18,13 +18,13 @@ import { ACL_AGENT } from './command-outcomes.ts'
 import { ACL_EXPLAINED } from './known-differences.ts'
 
 const real = process.env.REAL_CONSUL_1_16
-const wanted = process.env.INTEROP_RECORD?.split(',') ?? []
+const tablesToRecord = process.env.INTEROP_RECORD?.split(',') ?? []
 const RANDOM_REQUESTS = 600
 
 const OUR_ID = '-node-id=77777777-7777-4777-8777-777777777777'
 const REAL_ID = '-node-id=99999999-9999-4999-8999-999999999999'
 
-suite('access control side by side with the real Consul', () => {
+suite('ACL API compared with Consul', () => {
   const described = new DescribedAnswers()
 
   for (const [table, requests, isRecorded] of [
@@ -32,15 +32,15 @@ suite('access control side by side with the real Consul', () => {
     ['random-acl', randomAclRequests(SEED, RANDOM_REQUESTS), SEED === 1],
   ] as const) {
     const skip = !isRecorded && NO_CONSUL_1_16
-    test(`${table}: ${requests.length} requests are answered alike`, { skip }, async () => {
+    test(`${table}: ${requests.length} requests get the same responses`, { skip }, async () => {
       const found = await compare(table, requests, described)
       assert.equal(found.length, 0, `${found.length} differ:\n${found.join('\n')}`)
     })
   }
 
-  test('every answer is as it is described to be', () => {
-    const faults = described.faults()
-    assert.equal(faults.length, 0, `${faults.length} faults:\n${faults.join('\n')}`)
+  test('every response matches the OpenAPI description', () => {
+    const problems = described.faults()
+    assert.equal(problems.length, 0, `${problems.length} faults:\n${problems.join('\n')}`)
   })
 })
 
@@ -54,13 +54,13 @@ async function compare(table: string, requests: readonly Request[], described: D
     const theirs = live ?? Recording.of(table)
     assert.ok(theirs, `${table} was never recorded`)
     const both = new SideBySide(ours!, theirs, ACL_EXPLAINED)
-    both.heard = (who, asked, answer) => {
-      if (who === 'ours') described.hear(asked, answer)
+    both.heard = (side, request, response) => {
+      if (side === 'ours') described.hear(request, response)
     }
     await both.begin()
     const found = await both.differences(requests)
     both.close()
-    if (wanted.includes(table)) both.record(table, requests)
+    if (tablesToRecord.includes(table)) both.record(table, requests)
     return found
   } finally {
     for (const start of await Promise.allSettled(starts)) if (start.status === 'fulfilled') await start.value.kill()

@@ -1,45 +1,45 @@
-/** Where ours answers otherwise than the real one about tokens, policies, roles and the rest, and why. */
+/** Known differences from Consul in the responses of the ACL API, with their reasons. */
 import type { Explained } from '../harness/known-differences.ts'
 
 export const ACL_EXPLAINED: readonly Explained[] = [
   {
     request: /^PUT \/v1\/acl\/[^?]*\/\//,
-    reason: 'a write is taken as it is asked for, where the real one redirects it and it is lost',
+    reason: 'Proconsul performs the write, while Consul redirects it and it is lost',
     holds: (ours, theirs) => theirs.status === 301 && ours.status !== 301,
   },
   {
     request: /^(GET|PUT) \/v1\/acl\/(list|info|rules|create|update|destroy|clone)/,
-    reason: 'what is gone is said to be so',
+    reason: 'Proconsul explains that the legacy endpoint was removed',
     holds: (ours, theirs) => ours.status === 404 && theirs.status === 404,
   },
   {
     request: /^PUT /,
-    reason: 'of a wrong type, the real one spells out nameless types of its decoder',
+    reason: 'for a wrong type, Consul prints the anonymous types of its decoder',
     holds: (ours, theirs) => ours.status === 400 && theirs.status === 400 && theirs.body.includes('Alias'),
   },
   {
     request: /^PUT /,
-    reason: 'of a field that is not known, ours tells which one may have been meant',
+    reason: 'for an unknown field, Proconsul suggests a similar one',
     holds: (ours, theirs) => theirs.status === 400 && ours.body.toString().startsWith(theirs.body.toString()),
   },
   {
     request: /^PUT \/v1\/acl\/token/,
-    reason: 'why a time cannot be read is said in other words',
+    reason: 'the error for an invalid time is worded differently',
     holds: (ours, theirs) => ours.status === 400 && theirs.status === 400 && theirs.body.includes('parsing time'),
   },
   {
     request: /^PUT \/v1\/acl\/(token|role)/,
-    reason: 'that an id can be nobody’s is said in other words',
+    reason: 'the error for a malformed ID is worded differently',
     holds: (ours, theirs) => ours.status === 500 && theirs.status === 500 && theirs.body.includes('index error: UUID'),
   },
   {
     request: /^PUT \/v1\/acl\/policy/,
-    reason: 'what is wrong with a rule is told in words, where the real one prints a value of Go',
+    reason: 'Proconsul describes an invalid rule, while Consul prints a Go value',
     holds: (ours, theirs) => ours.status === 500 && theirs.status === 500 && theirs.body.includes('&acl.'),
   },
   {
     request: /^PUT \/v1\/acl\/policy/,
-    reason: 'where a text ends too early, the real one counts the end as a character',
+    reason: 'at an unexpected EOF, Consul counts the EOF as a character',
     holds: (ours, theirs) => ours.status === 500 && /At \d+:\d+: .*got: EOF/.test(theirs.body.toString()),
   },
 ]

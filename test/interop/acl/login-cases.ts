@@ -1,12 +1,13 @@
 /**
- * Requests about auth methods, binding rules and logins by signed tokens, in an order in which each finds what those before it
- * have made. Keys are given, so that the real Consul and ours can be asked the same at different times.
+ * Requests for auth methods, binding rules and JWT logins, ordered so that later ones use what earlier ones created.
+ * The keys are a parameter, so that Consul and Proconsul can be sent the same requests at different times. The case
+ * names are the keys of the recording.
  */
 
 import { createPrivateKey } from 'node:crypto'
 import { SignJWT } from 'jose'
 
-/** PEM, by name: private keys, and a certificate. */
+/** Private keys and a certificate, in PEM. */
 export interface Keys {
   ec: string
   rsa: string
@@ -18,38 +19,38 @@ export interface Keys {
 export interface LoginCase {
   name: string
   method: string
-  /** `{name}` stands for the id or secret that was kept under that name, in the body too. */
+  /** `{name}` here and in the body is replaced by the ID or secret saved under that name. */
   path: string
   body?: object
-  /** Whose token is shown: one that was kept, any text, or null for none. Absent: one that may do everything. */
+  /** The request's token: a saved name, a literal secret, or null for none. If absent, the management token. */
   token?: string | null
-  /** Under which the answer's id or secret is known from now on. */
+  /** Saves the response's ID or secret under this name. */
   keep?: string
 }
 
-/** Seconds since 1970: long ago, and far away. */
+/** Unix times in the past and in the far future. */
 const BEFORE = 1_700_000_000
 const LATER = 4_102_444_800
 
-const hole = (name: string) => `\x24{${name}}`
+const interpolation = (name: string) => `\x24{${name}}`
 
 export async function loginCases(keys: Keys, publicKeys: Omit<Keys, 'certificate' | 'other'>): Promise<LoginCase[]> {
   const cases: LoginCase[] = []
-  const ask = (name: string, method: string, path: string, body?: object, more: Partial<LoginCase> = {}) =>
-    cases.push({ name, method, path, ...(body !== undefined && { body }), ...more })
-  const known = [publicKeys.ec]
+  const addCase = (name: string, method: string, path: string, body?: object, extra: Partial<LoginCase> = {}) =>
+    cases.push({ name, method, path, ...(body !== undefined && { body }), ...extra })
+  const validKeys = [publicKeys.ec]
 
-  // Auth methods that are refused. What is good in them is repeated, so that one thing alone is wrong.
-  const method = (name: string, body: object) => ask(`method: ${name}`, 'PUT', '/v1/acl/auth-method', body)
-  const jwt = (Config: object, more: object = {}) => ({ Name: 'bad', Type: 'jwt', Config, ...more })
-  const withKey = (Config: object) => jwt({ JWTValidationPubKeys: known, ...Config })
+  // Invalid auth methods. Each differs from a valid one in a single respect.
+  const method = (name: string, body: object) => addCase(`method: ${name}`, 'PUT', '/v1/acl/auth-method', body)
+  const jwt = (Config: object, extra: object = {}) => ({ Name: 'bad', Type: 'jwt', Config, ...extra })
+  const withKey = (Config: object) => jwt({ JWTValidationPubKeys: validKeys, ...Config })
   method('nothing', {})
   method('an odd name', { Name: 'a b', Type: 'jwt' })
   method('no configuration', { Name: 'bad', Type: 'jwt' })
   method('an empty configuration', jwt({}))
-  method('tokens that live too short', jwt({ JWTValidationPubKeys: known }, { MaxTokenTTL: '1s' }))
-  method('an odd locality', jwt({ JWTValidationPubKeys: known }, { TokenLocality: 'here' }))
-  method('snake_case', jwt({ jwt_validation_pub_keys: known }))
+  method('tokens that live too short', jwt({ JWTValidationPubKeys: validKeys }, { MaxTokenTTL: '1s' }))
+  method('an odd locality', jwt({ JWTValidationPubKeys: validKeys }, { TokenLocality: 'here' }))
+  method('snake_case', jwt({ jwt_validation_pub_keys: validKeys }))
   method('unknown names', withKey({ zeta: 1, alpha: 2 }))
   for (const [name, value] of Object.entries({
     JWTValidationPubKeys: [3, { a: 1 }, [3, true], null, ['nonsense']],
@@ -86,9 +87,14 @@ export async function loginCases(keys: Keys, publicKeys: Omit<Keys, 'certificate
     method(`a cluster with ${key} ${value}`, kubernetes({ ...cluster, [key]: value }))
   }
 
-  // Those that are taken.
-  method('names in other letters', { Name: 'letters', Type: 'jwt', Config: { jwtvalidationpubkeys: known } })
-  const loose = { JWTValidationPubKeys: known[0], BoundIssuer: 3.5, ClockSkewLeeway: '10', ClaimMappings: [{ a: 1 }] }
+  // Valid auth methods.
+  method('names in other letters', { Name: 'letters', Type: 'jwt', Config: { jwtvalidationpubkeys: validKeys } })
+  const loose = {
+    JWTValidationPubKeys: validKeys[0],
+    BoundIssuer: 3.5,
+    ClockSkewLeeway: '10',
+    ClaimMappings: [{ a: 1 }],
+  }
   method('loose types', { Name: 'loose', Type: 'jwt', MaxTokenTTL: '5000h', Config: loose })
   method('a cluster', { Name: 'cluster', Type: 'kubernetes', Config: cluster })
   const good = {
@@ -102,11 +108,11 @@ export async function loginCases(keys: Keys, publicKeys: Omit<Keys, 'certificate
   }
   method('a good one', good)
   method('another type', { ...good, Type: 'kubernetes' })
-  ask('read a method', 'GET', '/v1/acl/auth-method/good')
+  addCase('read a method', 'GET', '/v1/acl/auth-method/good')
 
   // Binding rules.
-  const rule = (name: string, body: object, more: Partial<LoginCase> = {}) =>
-    ask(`rule: ${name}`, 'PUT', '/v1/acl/binding-rule', body, more)
+  const rule = (name: string, body: object, extra: Partial<LoginCase> = {}) =>
+    addCase(`rule: ${name}`, 'PUT', '/v1/acl/binding-rule', body, extra)
   const bound = (BindName: string, BindType = 'service') => ({ AuthMethod: 'good', BindType, BindName })
   rule('nothing', {})
   rule('an unknown method', { AuthMethod: 'nobody' })
@@ -118,31 +124,31 @@ export async function loginCases(keys: Keys, publicKeys: Omit<Keys, 'certificate
   rule('a role in large letters', bound('UPPER_x-1', 'role'))
   rule('a node in large letters', bound('UPPER', 'node'))
   rule('one to change', bound('y'), { keep: 'rule' })
-  ask('change a rule', 'PUT', '/v1/acl/binding-rule/{rule}', { BindType: 'node', BindName: 'z' })
-  ask('give it to another method', 'PUT', '/v1/acl/binding-rule/{rule}', { ...bound('z'), AuthMethod: 'cluster' })
-  ask('change one that has no id', 'PUT', '/v1/acl/binding-rule/x', bound('x'))
-  ask('change nothing', 'PUT', '/v1/acl/binding-rule/11111111-1111-1111-1111-111111111119', bound('x'))
-  ask('delete a method', 'DELETE', '/v1/acl/auth-method/good')
-  ask('delete it again', 'DELETE', '/v1/acl/auth-method/good')
+  addCase('change a rule', 'PUT', '/v1/acl/binding-rule/{rule}', { BindType: 'node', BindName: 'z' })
+  addCase('give it to another method', 'PUT', '/v1/acl/binding-rule/{rule}', { ...bound('z'), AuthMethod: 'cluster' })
+  addCase('change one that has no id', 'PUT', '/v1/acl/binding-rule/x', bound('x'))
+  addCase('change nothing', 'PUT', '/v1/acl/binding-rule/11111111-1111-1111-1111-111111111119', bound('x'))
+  addCase('delete a method', 'DELETE', '/v1/acl/auth-method/good')
+  addCase('delete it again', 'DELETE', '/v1/acl/auth-method/good')
   method('the good one again', good)
-  ask('its rules are gone', 'GET', '/v1/acl/binding-rules?authmethod=good')
+  addCase('its rules are gone', 'GET', '/v1/acl/binding-rules?authmethod=good')
 
   // Logins.
-  const login = (name: string, body: object, more: Partial<LoginCase> = {}) =>
-    ask(`login: ${name}`, 'POST', '/v1/acl/login', body, { token: null, ...more })
-  const withToken = (BearerToken: string, more: object = {}) => ({ AuthMethod: 'good', BearerToken, ...more })
-  const says = async (name: string, more: object, options: Partial<LoginCase> = {}) =>
-    login(name, withToken(await signed(more)), options)
-  await says('no rules', {})
+  const login = (name: string, body: object, extra: Partial<LoginCase> = {}) =>
+    addCase(`login: ${name}`, 'POST', '/v1/acl/login', body, { token: null, ...extra })
+  const withToken = (BearerToken: string, extra: object = {}) => ({ AuthMethod: 'good', BearerToken, ...extra })
+  const loginWithClaims = async (name: string, extra: object, options: Partial<LoginCase> = {}) =>
+    login(name, withToken(await signed(extra)), options)
+  await loginWithClaims('no rules', {})
   const Selector =
     'value.name==Web and "a" in list.groups and "one" in list.list and value.flag==true and value.deep==x'
-  rule('for logins', { ...bound(`${hole('value.name')}-${hole('value.num')}`), Selector })
+  rule('for logins', { ...bound(`${interpolation('value.name')}-${interpolation('value.num')}`), Selector })
   login('nothing', {})
   login('an unknown method', { AuthMethod: 'nobody', BearerToken: 'x' })
   for (const token of ['', 'x', 'a.b.c', 'e30.e30.e30']) login(`token "${token}"`, withToken(token))
-  login('not signed', withToken(`${encoded({ alg: 'none' })}.${encoded(SAID)}.`))
+  login('not signed', withToken(`${encoded({ alg: 'none' })}.${encoded(CLAIMS)}.`))
   login('signed by another', withToken(await signed({}, keys.other)))
-  for (const [name, more] of Object.entries({
+  for (const [name, extra] of Object.entries({
     expired: { exp: BEFORE + 100 },
     'not yet': { nbf: LATER - 10 },
     'issued later': { nbf: BEFORE, iat: LATER - 10 },
@@ -160,9 +166,9 @@ export async function loginCases(keys: Keys, publicKeys: Omit<Keys, 'certificate
     'a map in a list': { groups: ['a', { a: 1 }] },
     'nobody that a rule is for': { name: 'x' },
   })) {
-    await says(name, more)
+    await loginWithClaims(name, extra)
   }
-  await says('good', {}, { keep: 'web' })
+  await loginWithClaims('good', {}, { keep: 'web' })
   login('by RSA', withToken(await signed({}, keys.rsa, 'RS256')))
   login('by RSA-PSS', withToken(await signed({}, keys.rsa, 'PS512')))
   login('by Ed25519', withToken(await signed({}, keys.ed, 'EdDSA')))
@@ -172,19 +178,21 @@ export async function loginCases(keys: Keys, publicKeys: Omit<Keys, 'certificate
   login('with meta', withToken(await signed({}), { Meta: { b: '<x>', a: 'y "q"' } }))
   login('an unknown field', withToken('x', { Odd: 1 }))
   login('odd meta', withToken('x', { Meta: { a: 1 } }))
-  ask('who it is', 'GET', '/v1/acl/token/self', undefined, { token: 'web' })
+  addCase('who it is', 'GET', '/v1/acl/token/self', undefined, { token: 'web' })
   for (const token of [null, '22222222-2222-2222-2222-222222222222', undefined, 'web', 'web', 'anonymous']) {
-    ask(`logout ${token}`, 'POST', '/v1/acl/logout', undefined, token === undefined ? {} : { token })
+    addCase(`logout ${token}`, 'POST', '/v1/acl/logout', undefined, token === undefined ? {} : { token })
   }
-  rule('a name that nobody foresees', bound(`${hole('value.num')}${hole('value.deep')}`), { keep: 'odd' })
-  await says('an impossible name', { deep: { in: 'a b', list: 'one' } })
-  ask('delete a rule', 'DELETE', '/v1/acl/binding-rule/{odd}')
-  rule('a role', { ...bound(`r-${hole('value.name')}`, 'role'), Selector: 'value.name==Db' })
-  await says('a role that there is not', { name: 'Db' })
-  ask('make the role', 'PUT', '/v1/acl/role', { Name: 'r-db' })
-  await says('a role', { name: 'Db' })
-  rule('a node', { ...bound(`n-${hole('value.name')}`, 'node'), Selector: 'value.name==N' })
-  await says('a node', { name: 'N' })
+  rule('a name that nobody foresees', bound(`${interpolation('value.num')}${interpolation('value.deep')}`), {
+    keep: 'odd',
+  })
+  await loginWithClaims('an impossible name', { deep: { in: 'a b', list: 'one' } })
+  addCase('delete a rule', 'DELETE', '/v1/acl/binding-rule/{odd}')
+  rule('a role', { ...bound(`r-${interpolation('value.name')}`, 'role'), Selector: 'value.name==Db' })
+  await loginWithClaims('a role that there is not', { name: 'Db' })
+  addCase('make the role', 'PUT', '/v1/acl/role', { Name: 'r-db' })
+  await loginWithClaims('a role', { name: 'Db' })
+  rule('a node', { ...bound(`n-${interpolation('value.name')}`, 'node'), Selector: 'value.name==N' })
+  await loginWithClaims('a node', { name: 'N' })
   login('to a cluster that is not there', { AuthMethod: 'cluster', BearerToken: cluster.ServiceAccountJWT })
   method('global tokens', { ...good, Name: 'global', TokenLocality: 'global', MaxTokenTTL: undefined })
   rule('global tokens', { ...bound('x'), AuthMethod: 'global' })
@@ -193,18 +201,18 @@ export async function loginCases(keys: Keys, publicKeys: Omit<Keys, 'certificate
   for (const [i, Selector] of MISSING_CLAIM_SELECTORS.entries()) {
     const AuthMethod = `missing-${i}`
     method(`for ${Selector}`, { ...good, Name: AuthMethod })
-    rule(`for ${Selector}`, { ...bound(`x${hole('value.name')}`), AuthMethod, Selector })
+    rule(`for ${Selector}`, { ...bound(`x${interpolation('value.name')}`), AuthMethod, Selector })
     const BearerToken = await signed({ name: undefined, groups: undefined })
     login(`without the claim of ${Selector}`, { AuthMethod, BearerToken })
   }
   return cases
 
-  function signed(more: object, key = keys.ec, alg = 'ES256'): Promise<string> {
-    return new SignJWT({ ...SAID, ...more }).setProtectedHeader({ alg }).sign(createPrivateKey(key))
+  function signed(extra: object, key = keys.ec, alg = 'ES256'): Promise<string> {
+    return new SignJWT({ ...CLAIMS, ...extra }).setProtectedHeader({ alg }).sign(createPrivateKey(key))
   }
 }
 
-const SAID = {
+const CLAIMS = {
   ...{ iss: 'me', aud: 'consul', sub: 's', exp: LATER, iat: BEFORE },
   ...{ name: 'Web', groups: ['a', 'b'], num: 42, flag: true, deep: { in: 'x', list: 'one' } },
 }
@@ -231,7 +239,7 @@ const SELECTORS = [
   'value.name == 3 and',
 ]
 
-/** In these `@{` stands for a dollar sign and a brace. */
+/** `@{` is replaced with a dollar sign and a brace. */
 const NAMES = [
   ...[
     '@{value.name}',

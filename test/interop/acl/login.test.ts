@@ -1,6 +1,6 @@
 /**
- * Auth methods, binding rules and logins by signed tokens: ours against what Consul 1.16.4 has answered to the same requests
- * (testdata/logins-1.16.4.json). It is recorded anew by
+ * Compares auth methods, binding rules and JWT logins with the recorded responses of Consul 1.16.4
+ * (testdata/logins-1.16.4.json). To record again:
  *
  *     node --conditions=proconsul-source test/interop/acl/login.test.ts /path/to/consul-1.16.4
  */
@@ -19,29 +19,30 @@ const ACL = `acl { enabled = true default_policy = "deny" tokens { initial_manag
 
 interface Recorded {
   keys: Keys
-  /** By the names of the cases. */
+  /** By case name. */
   answers: Record<string, string>
 }
 
-/** @returns status and body of each answer, without what is of chance or of the moment */
-async function answersOf(keys: Keys, args: string[], command?: string): Promise<Record<string, string>> {
+/** @returns the status and body of each response, with random and time-dependent values masked */
+async function responsesOf(keys: Keys, args: string[], command?: string): Promise<Record<string, string>> {
   const publicOf = (pem: string) => createPublicKey(pem).export({ type: 'spki', format: 'pem' }).toString()
-  const open = { ec: publicOf(keys.ec), rsa: publicOf(keys.rsa), ed: publicOf(keys.ed) }
+  const publicKeys = { ec: publicOf(keys.ec), rsa: publicOf(keys.rsa), ed: publicOf(keys.ed) }
   const agent = await startAgentProcess(['-dev', `-hcl=${ACL}`, ...args], {
     token: ROOT_TOKEN,
     ...(command !== undefined && { command }),
   })
   const answers: Record<string, string> = {}
-  const kept = new Map<string, string>()
-  const filled = (text: string) => text.replace(/\{(\w+)\}/g, (whole, name: string) => kept.get(name) ?? whole)
+  const saved = new Map<string, string>()
+  const substitute = (text: string) =>
+    text.replace(/\{(\w+)\}/g, (placeholder, name: string) => saved.get(name) ?? placeholder)
   try {
-    for (const { name, method, path, body, token = ROOT_TOKEN, keep } of await loginCases(keys, open)) {
-      const shown: Record<string, string> = token === null ? {} : { 'X-Consul-Token': kept.get(token) ?? token }
-      const text = body === undefined ? undefined : filled(JSON.stringify(body))
-      const answer = await agent.http(method, filled(path), text, shown)
-      if (keep !== undefined) kept.set(keep, /"(?:SecretID|ID)": ?"([^"]*)"/.exec(answer.body)![1]!)
-      const place = name in answers ? `${name} again` : name
-      answers[place] = `${answer.status} ${answer.body
+    for (const { name, method, path, body, token = ROOT_TOKEN, keep } of await loginCases(keys, publicKeys)) {
+      const headers: Record<string, string> = token === null ? {} : { 'X-Consul-Token': saved.get(token) ?? token }
+      const text = body === undefined ? undefined : substitute(JSON.stringify(body))
+      const response = await agent.http(method, substitute(path), text, headers)
+      if (keep !== undefined) saved.set(keep, /"(?:SecretID|ID)": ?"([^"]*)"/.exec(response.body)![1]!)
+      const key = name in answers ? `${name} again` : name
+      answers[key] = `${response.status} ${response.body
         .replace(/\b[0-9a-f]{8}-(?:[0-9a-f]{4}-){3}[0-9a-f]{12}\b/g, 'ID')
         .replace(/-----BEGIN [^"]*/g, 'PEM')
         .replace(/\beyJ[\w.-]*/g, 'TOKEN')
@@ -80,12 +81,12 @@ async function newKeys(): Promise<Keys> {
 const [, , real] = process.argv
 if (real !== undefined && existsSync(real)) {
   const keys = await newKeys()
-  const answers = await answersOf(keys, ['-grpc-tls-port=-1', '-bind=127.0.0.1'], real)
+  const answers = await responsesOf(keys, ['-grpc-tls-port=-1', '-bind=127.0.0.1'], real)
   writeFileSync(RECORDED, `${JSON.stringify({ keys, answers } satisfies Recorded, null, 1)}\n`)
 } else {
-  suite('logins, as Consul answers them', { timeout: 120_000 }, async () => {
+  suite('logins match Consul', { timeout: 120_000 }, async () => {
     const { keys, answers } = JSON.parse(readFileSync(RECORDED, 'utf8')) as Recorded
-    const ours = await answersOf(keys, [])
+    const ours = await responsesOf(keys, [])
     for (const [name, expected] of Object.entries(answers)) test(name, () => assert.equal(ours[name], expected))
   })
 }

@@ -1,6 +1,6 @@
 /**
- * What an agent brings into the catalog of a secured datacenter, ours beside the real Consul 1.16.4: each service and check
- * by the token that whoever registered it has shown, or else by the agent's own.
+ * Compares anti-entropy under ACLs with Consul 1.16.4. Each service and check is synced with the token of the request
+ * that registered it, or else with the agent's token.
  */
 
 import assert from 'node:assert/strict'
@@ -14,7 +14,7 @@ import { startSecured } from './secured-agents.ts'
 const real = process.env.REAL_CONSUL_1_16
 const skip = NO_CONSUL_1_16
 const SETTLE_MS = 20_000
-/** For what is not to happen. */
+/** Time to wait for changes that must not happen. */
 const LATER_MS = 1_000
 
 const RULES: Record<string, string> = {
@@ -26,7 +26,7 @@ const secretOf = (name: string) => `55555555-5555-4555-8555-00000000000${Object.
 
 const accessorOf = (name: string) => secretOf(name).replaceAll('5', '7')
 
-/** By a token that may do everything. One that is named in the body counts for nothing. */
+/** Registered with the management token. A token in the body is ignored. */
 const REGISTERED = [
   { Name: 'mine', ID: 'by-its-own', Token: secretOf('mine'), Check: { TTL: '1h' } },
   { Name: 'mine', ID: 'by-the-agent', Check: { TTL: '1h' } },
@@ -41,42 +41,42 @@ async function inCatalog(agent: AgentProcess): Promise<string[]> {
 }
 
 async function run(agent: AgentProcess): Promise<unknown[]> {
-  const told: unknown[] = []
-  const ask = async (method: string, path: string, body?: unknown, token = MANAGEMENT) => {
-    const answer = await agent.http(method, path, body === undefined ? body : JSON.stringify(body), {
+  const transcript: unknown[] = []
+  const send = async (method: string, path: string, body?: unknown, token = MANAGEMENT) => {
+    const response = await agent.http(method, path, body === undefined ? body : JSON.stringify(body), {
       'X-Consul-Token': token,
     })
-    told.push([method, path, answer.status, answer.status === 200 ? '' : answer.body])
+    transcript.push([method, path, response.status, response.status === 200 ? '' : response.body])
   }
   for (const [Name, Rules] of Object.entries(RULES)) {
-    await ask('PUT', '/v1/acl/policy', { Name, Rules })
-    await ask('PUT', '/v1/acl/token', { AccessorID: accessorOf(Name), SecretID: secretOf(Name), Policies: [{ Name }] })
+    await send('PUT', '/v1/acl/policy', { Name, Rules })
+    await send('PUT', '/v1/acl/token', { AccessorID: accessorOf(Name), SecretID: secretOf(Name), Policies: [{ Name }] })
   }
-  for (const each of REGISTERED) await ask('PUT', '/v1/agent/service/register', each)
-  // By the token of the request, where the body names none.
-  await ask('PUT', '/v1/agent/service/register', { Name: 'mine', ID: 'by-the-asker' }, secretOf('mine'))
-  await ask('PUT', '/v1/agent/check/register', { Name: 'of the node', TTL: '1h' }, secretOf('node'))
-  await ask('PUT', '/v1/agent/check/register', { Name: 'not allowed', TTL: '1h' }, secretOf('mine'))
-  const wanted = ['by-the-asker', 'consul', ...REGISTERED.map(({ ID }) => ID)].sort()
+  for (const each of REGISTERED) await send('PUT', '/v1/agent/service/register', each)
+  // These use the request's token and have none in the body.
+  await send('PUT', '/v1/agent/service/register', { Name: 'mine', ID: 'by-the-asker' }, secretOf('mine'))
+  await send('PUT', '/v1/agent/check/register', { Name: 'of the node', TTL: '1h' }, secretOf('node'))
+  await send('PUT', '/v1/agent/check/register', { Name: 'not allowed', TTL: '1h' }, secretOf('mine'))
+  const expected = ['by-the-asker', 'consul', ...REGISTERED.map(({ ID }) => ID)].sort()
   const until = Date.now() + SETTLE_MS
-  while ((await inCatalog(agent)).join() !== wanted.join() && Date.now() < until) await delay(50)
-  told.push(await inCatalog(agent))
-  // Taken away by whom it belongs to, and by one who may not.
-  await ask('PUT', '/v1/agent/service/deregister/by-its-own', undefined, secretOf('reads'))
-  await ask('PUT', '/v1/agent/service/deregister/by-its-own', undefined, secretOf('mine'))
+  while ((await inCatalog(agent)).join() !== expected.join() && Date.now() < until) await delay(50)
+  transcript.push(await inCatalog(agent))
+  // Deregistration by a read-only token, then by the owner's.
+  await send('PUT', '/v1/agent/service/deregister/by-its-own', undefined, secretOf('reads'))
+  await send('PUT', '/v1/agent/service/deregister/by-its-own', undefined, secretOf('mine'))
   while ((await inCatalog(agent)).includes('by-its-own') && Date.now() < until) await delay(50)
-  told.push(await inCatalog(agent))
-  // The token that it came by is gone when it shall go.
-  await ask('DELETE', `/v1/acl/token/${accessorOf('mine')}`)
-  await ask('PUT', '/v1/agent/service/deregister/by-the-asker')
-  await ask('PUT', '/v1/agent/service/deregister/by-the-agent')
+  transcript.push(await inCatalog(agent))
+  // Deregistration after the registering token was deleted.
+  await send('DELETE', `/v1/acl/token/${accessorOf('mine')}`)
+  await send('PUT', '/v1/agent/service/deregister/by-the-asker')
+  await send('PUT', '/v1/agent/service/deregister/by-the-agent')
   while ((await inCatalog(agent)).includes('by-the-agent') && Date.now() < until) await delay(50)
   await delay(LATER_MS)
-  told.push(await inCatalog(agent))
-  return told
+  transcript.push(await inCatalog(agent))
+  return transcript
 }
 
-test('services and checks reach the catalog by their tokens', { skip }, async () => {
+test('services and checks are synced with their registration tokens', { skip }, async () => {
   const agents = await startSecured('deny', real)
   try {
     const [ours, theirs] = await Promise.all(agents.map(run))

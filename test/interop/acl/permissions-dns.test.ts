@@ -1,8 +1,8 @@
 /**
- * What DNS tells in a secured datacenter, ours beside the real Consul 1.16.4: whoever asks shows no token, so that the agent's
- * own counts. It is given one generated token after the other, and asked the same each time.
+ * Compares DNS under ACLs with Consul 1.16.4. DNS queries carry no token, so the agent's default token applies. The
+ * test sets each generated token as the default in turn and repeats the same queries.
  *
- * Recorded and compared as permissions.test.ts says.
+ * See permissions.test.ts for recording.
  */
 
 import assert from 'node:assert/strict'
@@ -34,18 +34,18 @@ const QUESTIONS = [
   parseQuestion('9.0.0.10.in-addr.arpa. PTR'),
 ]
 
-/** What there is, or that there is nothing: who speaks for that, and with what besides, is compared elsewhere. */
-function told(answer: Uint8Array | undefined, port: number): string {
-  const lines = describeAnswer(answer, false).filter((line) => /^(answers|id|no answer|unreadable)/.test(line))
+/** Summarizes the header and answer section. The authority and additional sections are compared in other tests. */
+function summarize(response: Uint8Array | undefined, port: number): string {
+  const lines = describeAnswer(response, false).filter((line) => /^(answers|id|no answer|unreadable)/.test(line))
   return lines.join(', ').replaceAll(` ${port} `, ' <server> ')
 }
 
-suite('DNS by the rights of the agent', () => {
-  for (const otherwise of ['allow', 'deny'] as const) {
-    const path = join(import.meta.dirname, '../testdata/consul-1.16.4', `permissions-dns-${otherwise}.json.br`)
+suite("DNS with the agent's default token", () => {
+  for (const defaultPolicy of ['allow', 'deny'] as const) {
+    const path = join(import.meta.dirname, '../testdata/consul-1.16.4', `permissions-dns-${defaultPolicy}.json.br`)
     const skip = !existsSync(path) && NO_CONSUL_1_16
-    test(`answers alike where the default is to ${otherwise}`, { skip }, async () => {
-      const agents = await startSecured(otherwise, real)
+    test(`matches Consul with the default policy ${defaultPolicy}`, { skip }, async () => {
+      const agents = await startSecured(defaultPolicy, real)
       try {
         const [ours, live] = await Promise.all(
           agents.map(async (agent) => {
@@ -57,8 +57,8 @@ suite('DNS by the rights of the agent', () => {
               const headers = { 'X-Consul-Token': MANAGEMENT }
               await side.ask(put('/v1/agent/token/default', { Token: token }, { headers }))
               for (const question of QUESTIONS) {
-                const answer = await askOver(`127.0.0.1:${agent.ports.dns}`, question)
-                answers.push(`${question.line} by ${token}: ${told(answer, agent.ports.server)}`)
+                const response = await askOver(`127.0.0.1:${agent.ports.dns}`, question)
+                answers.push(`${question.line} by ${token}: ${summarize(response, agent.ports.server)}`)
               }
             }
             side.close()
@@ -67,8 +67,8 @@ suite('DNS by the rights of the agent', () => {
         )
         const theirs = live ?? (JSON.parse(brotliDecompressSync(readFileSync(path)).toString()) as string[])
         if (records) writeFileSync(path, brotliCompressSync(JSON.stringify(theirs)))
-        const different = ours!.flatMap((answer, i) =>
-          answer === theirs[i] ? [] : [`${answer}\n-- theirs\n${theirs[i]}`],
+        const different = ours!.flatMap((response, i) =>
+          response === theirs[i] ? [] : [`${response}\n-- theirs\n${theirs[i]}`],
         )
         assert.equal(different.length, 0, `${different.length} of ${ours!.length} differ:\n${different.join('\n')}`)
       } finally {

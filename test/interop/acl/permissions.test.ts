@@ -1,9 +1,9 @@
 /**
- * What tokens may see and do, ours beside the real Consul 1.16.4: a datacenter with generated policies is asked thousands
- * of things by generated tokens, once where rules that say nothing allow, and once where they deny.
+ * Differential test of permissions against Consul 1.16.4: sends thousands of requests with generated tokens and
+ * policies, once with the default policy allow and once with deny.
  *
- * REAL_CONSUL_1_16 names the real one's binary; without it, ours is held against answers that were recorded. Record them
- * anew when the requests change:
+ * REAL_CONSUL_1_16 names Consul's binary; without it, recorded responses are used. Record them again when the requests
+ * change:
  *
  *     REAL_CONSUL_1_16=/path/to/consul INTEROP_RECORD=permissions node --conditions=proconsul-source --test test/interop/acl/permissions.test.ts
  */
@@ -22,13 +22,13 @@ import { startSecured } from './secured-agents.ts'
 
 const real = process.env.REAL_CONSUL_1_16
 const records = process.env.INTEROP_RECORD === 'permissions'
-/** INTEROP_SEED asks other random requests, INTEROP_COUNT another number of them. */
+/** INTEROP_SEED selects other random requests, and INTEROP_COUNT their number. */
 const SEED = Number(process.env.INTEROP_SEED ?? 1)
 const COUNT = Number(process.env.INTEROP_COUNT ?? 3000)
 
-test('every endpoint is asked for, with rights and without', () => {
+test('every endpoint is requested with a non-management token', () => {
   const router = makeRouter(ROUTES)
-  const asked = new Set(
+  const requested = new Set(
     randomPermissions(1, 3000)
       .filter(({ headers }) => headers?.['X-Consul-Token'] !== MANAGEMENT)
       .map(({ method, url }) => `${method} ${router.find(url.split('?')[0]!)?.pattern}`),
@@ -36,19 +36,21 @@ test('every endpoint is asked for, with rights and without', () => {
   const all = ROUTES.flatMap(({ pattern, endpoint }) =>
     Object.keys(endpoint.methods).map((method) => `${method} ${pattern}`),
   )
-  const missing = all.filter((title) => !asked.has(title) && !NOT_THERE.test(title))
+  const missing = all.filter((title) => !requested.has(title) && !NOT_THERE.test(title))
   assert.deepEqual(missing.sort(), Object.keys(NOT_ASKED).sort())
 })
 
-suite('permissions side by side with the real Consul', () => {
+suite('permissions compared with Consul', () => {
   const used = new Set<Explained>()
-  for (const otherwise of ['allow', 'deny'] as const) {
-    const table = `permissions-${otherwise}`
+  for (const defaultPolicy of ['allow', 'deny'] as const) {
+    const table = `permissions-${defaultPolicy}`
     const requests = randomPermissions(SEED, COUNT)
     const isRecorded = Recording.exists(table) && SEED === 1
     const skip = !isRecorded && NO_CONSUL_1_16
-    test(`${requests.length} requests are answered alike where the default is to ${otherwise}`, { skip }, async () => {
-      const agents = await startSecured(otherwise, real)
+    test(`${requests.length} requests get the same responses with the default policy ${defaultPolicy}`, {
+      skip,
+    }, async () => {
+      const agents = await startSecured(defaultPolicy, real)
       try {
         const [ours, live] = agents
         const both = new SideBySide(ours!, live ?? Recording.of(table)!, EXPLAINED_PERMISSIONS, 'server', MANAGEMENT)
@@ -64,13 +66,13 @@ suite('permissions side by side with the real Consul', () => {
     })
   }
 
-  const whole = SEED === 1 && COUNT >= 3000 && (real !== undefined || Recording.exists('permissions-deny'))
-  test('every explanation explains something', {
-    skip: NO_CONSUL_1_16 || (!whole && 'only some tables are compared'),
+  const isFullRun = SEED === 1 && COUNT >= 3000 && (real !== undefined || Recording.exists('permissions-deny'))
+  test('every known difference still occurs', {
+    skip: NO_CONSUL_1_16 || (!isFullRun && 'only some tables are compared'),
   }, () => {
-    const idle = OWN_EXPLANATIONS.filter((each) => !used.has(each))
+    const unused = OWN_EXPLANATIONS.filter((each) => !used.has(each))
     assert.deepEqual(
-      idle.map(({ reason }) => reason),
+      unused.map(({ reason }) => reason),
       [],
     )
   })
