@@ -1,6 +1,6 @@
 /**
- * Figures of Envoy proxies from Prometheus, under the names that Envoy gives them and with the labels that Consul has it add. One
- * query brings all figures of a kind: each result says by a label which it is.
+ * Prometheus metrics provider for Envoy proxies, using Envoy's metric names and the labels that Consul configures. One
+ * query fetches all stats of a kind; a label identifies each result.
  */
 import { en } from '../texts/en.ts'
 import type { MetricsProvider, Series, Stat, StatsByName } from './provider.ts'
@@ -8,7 +8,7 @@ import type { MetricsProvider, Series, Stat, StatsByName } from './provider.ts'
 const PERIOD_S = 15 * 60
 const STEP_S = 15
 const WINDOW = '[15m]'
-/** Of the last two points that there are. */
+/** Range for `irate`, which uses only the last two samples. */
 const LATEST = '[10m]'
 const { short } = en.figures
 const HTTP = new Set(['http', 'http2', 'grpc'])
@@ -19,9 +19,9 @@ interface Result {
   values: [time: number, value: string][]
 }
 
-/** Which figures there are, and how each is written. */
-type Figure = 'RPS' | 'ER' | 'P50' | 'P99' | 'CR' | 'RX' | 'TX' | 'NR'
-const FIGURES: Record<Figure, (value: number) => string> = {
+/** The supported stats and their formatters. */
+type StatName = 'RPS' | 'ER' | 'P50' | 'P99' | 'CR' | 'RX' | 'TX' | 'NR'
+const FORMATTERS: Record<StatName, (value: number) => string> = {
   RPS: (value) => `${short(value)}/s`,
   ER: (value) => `${short(value * 100)}%`,
   P50: duration,
@@ -32,19 +32,19 @@ const FIGURES: Record<Figure, (value: number) => string> = {
   NR: (value) => `${short(value)}/s`,
 }
 
-/** What is measured of requests and of connections, and where. */
+/** Metric name prefixes and label selector of a query. */
 interface Source {
   requests: string
   connections: string
-  /** Of connections that led nowhere. */
+  /** Suffix of the failed connections metric. */
   failed: string
   selector: string
-  /** By which service at the other end; "" for all together. */
+  /** Label prefix of the peer service to group by; "" for no grouping. */
   by: '' | 'consul_upstream' | 'consul_source'
 }
 
 export const prometheus: MetricsProvider & { fetch(path: string): Promise<Response> } = {
-  fetch: () => Promise.reject(new Error('not begun')),
+  fetch: () => Promise.reject(new Error('not initialized')),
 
   init({ metrics_proxy_enabled, fetch }) {
     if (!metrics_proxy_enabled) throw new Error('the metrics provider "prometheus" needs ui_config.metrics_proxy')
@@ -64,7 +64,8 @@ export const prometheus: MetricsProvider & { fetch(path: string): Promise<Respon
       return seriesOf(found, '/s', ['Successes', 'Errors'], labelOf)
     }
     const selector = `${own},envoy_tcp_prefix="public_listener"`
-    const rate = (way: string) => `8 * sum(irate(envoy_tcp_downstream_cx_${way}_bytes_total{${selector}}${LATEST}))`
+    const rate = (direction: string) =>
+      `8 * sum(irate(envoy_tcp_downstream_cx_${direction}_bytes_total{${selector}}${LATEST}))`
     const found = await query(this.fetch, named({ Inbound: rate('rx'), Outbound: rate('tx') }), range)
     return seriesOf(found, 'b/s', ['Inbound', 'Outbound'], ({ figure = '' }) => figure)
   },
@@ -87,7 +88,7 @@ export const prometheus: MetricsProvider & { fetch(path: string): Promise<Respon
     return { stats: statsOf(await query(this.fetch, named(all)), nameBy(by)) }
   },
 
-  /** As their own proxies tell it. */
+  /** Measured by the downstream services' proxies. */
   async downstreamRecentSummaryStats(service, datacenter, namespace) {
     const by = 'consul_source'
     const source: Source = {
@@ -117,7 +118,7 @@ function groupOf(by: Source['by']): string[] {
   return by === '' ? [] : ['service', 'namespace', 'datacenter'].map((part) => `${by}_${part}`)
 }
 
-function ofRequests({ requests, selector, by }: Source): Partial<Record<Figure, string>> {
+function ofRequests({ requests, selector, by }: Source): Partial<Record<StatName, string>> {
   const group = groupOf(by)
   const sum = (rate: string, more: string[] = []) => `sum by (${[...more, ...group].join(',')}) (${rate})`
   const rate = (what: string, more = '') => `rate(${requests}_${what}{${selector}${more}}${WINDOW})`
@@ -126,19 +127,19 @@ function ofRequests({ requests, selector, by }: Source): Partial<Record<Figure, 
   const all = sum(rate('xx'))
   return {
     RPS: sum(rate('completed')),
-    // Without an error there is no such series.
+    // The error series is absent if there were no errors.
     ER: `(${errors} or ${all} * 0) / ${all}`,
     P50: quantile(0.5),
     P99: quantile(0.99),
   }
 }
 
-function ofConnections({ connections, failed, selector, by }: Source): Partial<Record<Figure, string>> {
+function ofConnections({ connections, failed, selector, by }: Source): Partial<Record<StatName, string>> {
   const sum = (what: string) => `sum by (${groupOf(by).join(',')}) (rate(${connections}_${what}{${selector}}${WINDOW}))`
   return { CR: sum('total'), RX: `8 * ${sum('rx_bytes_total')}`, TX: `8 * ${sum('tx_bytes_total')}`, NR: sum(failed) }
 }
 
-/** One query for several: the label `figure` tells the results apart. */
+/** Combines several queries into one, marking each result with the label `figure`. */
 function named(all: Record<string, string>): string {
   return Object.entries(all)
     .map(([name, promql]) => `label_replace(${promql}, "figure", "${name}", "", "")`)
@@ -161,14 +162,14 @@ function nameBy(by: string): (metric: Record<string, string>) => string {
   return (metric) => ['service', 'namespace', 'datacenter'].map((part) => metric[`${by}_${part}`] ?? '').join('.')
 }
 
-/** In the order of the figures. What had no traffic is no number, and left out. */
+/** Returns stats in the order of FORMATTERS. Those without traffic are NaN and are omitted. */
 function statsOf(found: readonly Result[], nameOf: (metric: Record<string, string>) => string): StatsByName {
   const all: StatsByName = {}
-  for (const figure of Object.keys(FIGURES) as Figure[]) {
+  for (const figure of Object.keys(FORMATTERS) as StatName[]) {
     for (const { metric, value } of found) {
       const number = Number(value[1])
       if (metric.figure !== figure || !Number.isFinite(number)) continue
-      const stat: Stat = { label: figure, desc: '', value: FIGURES[figure](number) }
+      const stat: Stat = { label: figure, desc: '', value: FORMATTERS[figure](number) }
       const name = nameOf(metric)
       all[name] = [...(all[name] ?? []), stat]
     }

@@ -1,46 +1,46 @@
 /**
- * Where the figures of proxies come from. Consul's UI lets operators bring scripts that call
- * `window.consul.registerMetricsProvider(name, provider)`; the same scripts work here. Nothing is loaded before a page has use for it.
+ * Metrics providers for proxies. Like Consul's UI, this supports operator scripts that call
+ * `window.consul.registerMetricsProvider(name, provider)`. Providers are loaded on first use.
  */
 import { kept } from '../session.ts'
 import { API_ROOT, settings, UI_ROOT } from '../settings.ts'
 
 export interface Stat {
-  /** A few letters. */
+  /** A short abbreviation. */
   label: string
-  /** May hold HTML, of which the text alone counts. */
+  /** May contain HTML, of which only the text is shown. */
   desc: string
   value: string | number
 }
 
-/** Values over time. Each point has one for every label but `Total`, which stands for their sum. */
+/** A time series. Each point has a value for every label except `Total`, which is their sum. */
 export interface Series {
   unitSuffix: string
-  /** What each is. */
+  /** Description of each label. */
   labels: Record<string, string>
   /** `time` is in milliseconds. */
   data: readonly Readonly<Record<string, number>>[]
 }
 
-/** By neighbour: `api.default.dc1`. */
+/** Keyed by upstream or downstream service: `api.default.dc1`. */
 export type StatsByName = Record<string, Stat[]>
 
 interface ProviderOptions extends Record<string, unknown> {
   metrics_proxy_enabled: boolean
-  /** As the browser's own, below the metrics proxy and with the token of who looks. */
+  /** Like `fetch`, but through the metrics proxy and with the user's token. */
   fetch(path: string, init?: RequestInit): Promise<Response>
 }
 
 export interface MetricsProvider {
-  /** Throws when it cannot work so. */
+  /** Throws if the options are unusable. */
   init(options: ProviderOptions): void
-  serviceRecentSummarySeries(...about: [...About, protocol: string, options: object]): Promise<Series>
-  serviceRecentSummaryStats(...about: [...About, protocol: string, options: object]): Promise<{ stats: Stat[] }>
-  upstreamRecentSummaryStats(...about: [...About, options: object]): Promise<{ stats: StatsByName }>
-  downstreamRecentSummaryStats(...about: [...About, options: object]): Promise<{ stats: StatsByName }>
+  serviceRecentSummarySeries(...about: [...ServiceRef, protocol: string, options: object]): Promise<Series>
+  serviceRecentSummaryStats(...about: [...ServiceRef, protocol: string, options: object]): Promise<{ stats: Stat[] }>
+  upstreamRecentSummaryStats(...about: [...ServiceRef, options: object]): Promise<{ stats: StatsByName }>
+  downstreamRecentSummaryStats(...about: [...ServiceRef, options: object]): Promise<{ stats: StatsByName }>
 }
 
-type About = [service: string, datacenter: string, namespace: string]
+type ServiceRef = [service: string, datacenter: string, namespace: string]
 
 const METHODS = [
   ...(['init', 'serviceRecentSummarySeries', 'serviceRecentSummaryStats'] as const),
@@ -58,7 +58,7 @@ let opened: Promise<MetricsProvider> | undefined
 
 export const hasMetrics: boolean = settings.metrics.provider !== ''
 
-/** Rejects when there is none of that name, or it cannot work. */
+/** Rejects if the configured provider is not registered or fails to initialize. */
 export function metricsProvider(): Promise<MetricsProvider> {
   opened ??= open()
   return opened
@@ -67,12 +67,12 @@ export function metricsProvider(): Promise<MetricsProvider> {
 async function open(): Promise<MetricsProvider> {
   const { provider: name, proxy, options } = settings.metrics
   window.consul = { registerMetricsProvider: register }
-  if (settings.metricsScript !== '') await run(new URL(settings.metricsScript, UI_ROOT).href)
+  if (settings.metricsScript !== '') await loadScript(new URL(settings.metricsScript, UI_ROOT).href)
   const found =
     registered.get(name) ?? (name === 'prometheus' ? (await import('./prometheus.ts')).prometheus : undefined)
   if (found === undefined) throw new Error(`no metrics provider "${name}" is registered`)
   const provider = Object.create(found) as MetricsProvider
-  provider.init({ ...options, metrics_proxy_enabled: proxy, fetch: ask })
+  provider.init({ ...options, metrics_proxy_enabled: proxy, fetch: proxyFetch })
   return provider
 }
 
@@ -82,15 +82,15 @@ function register(name: string, provider: MetricsProvider): void {
   registered.set(name, provider)
 }
 
-function run(src: string): Promise<void> {
+function loadScript(src: string): Promise<void> {
   return new Promise((done, fail) => {
     const script = Object.assign(document.createElement('script'), { src, onload: () => done() })
-    script.onerror = () => fail(new Error('the files of metrics providers cannot be loaded'))
+    script.onerror = () => fail(new Error('failed to load the metrics provider scripts'))
     document.head.append(script)
   })
 }
 
-function ask(path: string, init: RequestInit = {}): Promise<Response> {
+function proxyFetch(path: string, init: RequestInit = {}): Promise<Response> {
   const headers = new Headers(init.headers)
   if (kept('token') !== '' && !headers.has('X-Consul-Token')) headers.set('X-Consul-Token', kept('token'))
   return fetch(`${API_ROOT}/v1/internal/ui/metrics-proxy${path}`, { ...init, headers })

@@ -1,4 +1,4 @@
-/** The figures of a service and of its neighbours, asked for again and again while somebody looks. */
+/** Polls the metrics of a service and of its upstreams and downstreams while the page is visible. */
 import { useEffect, useState } from 'preact/hooks'
 import { reasonOf } from '../agent.ts'
 import { useKept } from '../session.ts'
@@ -12,10 +12,10 @@ export interface Figures {
 }
 
 const POLL_MS = 10_000
-/** There is one alone. */
+/** The only namespace. */
 const NAMESPACE = 'default'
 
-/** @param protocol undefined while it is not known */
+/** @param protocol undefined until it is known */
 export function useFigures(
   service: string,
   datacenter: string,
@@ -28,18 +28,18 @@ export function useFigures(
     if (!hasMetrics || protocol === undefined) return
     let timer: ReturnType<typeof setTimeout> | undefined
     let current = true
-    const look = async () => {
+    const poll = async () => {
       try {
         if (!document.hidden) {
-          const figures = await askAll(service, datacenter, protocol)
+          const figures = await fetchMetrics(service, datacenter, protocol)
           if (current) setFound({ figures })
         }
       } catch (error) {
         if (current) setFound((before) => ({ ...before, failure: reasonOf(error) }))
       }
-      if (current) timer = setTimeout(look, POLL_MS)
+      if (current) timer = setTimeout(poll, POLL_MS)
     }
-    void look()
+    void poll()
     return () => {
       current = false
       clearTimeout(timer)
@@ -48,7 +48,7 @@ export function useFigures(
   return found
 }
 
-async function askAll(service: string, datacenter: string, protocol: string): Promise<Figures> {
+async function fetchMetrics(service: string, datacenter: string, protocol: string): Promise<Figures> {
   const provider = await metricsProvider()
   const [series, { stats }, upstreams, downstreams] = await Promise.all([
     provider.serviceRecentSummarySeries(service, datacenter, NAMESPACE, protocol, {}),

@@ -1,4 +1,4 @@
-/** Access control: tokens, policies, roles and auth methods. Policies have an editor for their rules, the others one for JSON. */
+/** ACL pages: tokens, policies, roles and auth methods. Policies have a rules editor, and the others a JSON editor. */
 import type { ComponentChildren } from 'preact'
 import type { AclPolicy, AclRole, AclToken } from '../../src/api/index.ts'
 import { agentOf } from '../agent.ts'
@@ -12,8 +12,8 @@ import { go, linkTo, type Place } from '../router.ts'
 import { settings } from '../settings.ts'
 import { useTexts } from '../texts/index.ts'
 
-const SORTS = ['tokens', 'policies', 'roles', 'auth-methods'] as const
-type Sort = (typeof SORTS)[number]
+const TABS = ['tokens', 'policies', 'roles', 'auth-methods'] as const
+type Tab = (typeof TABS)[number]
 
 interface Listed {
   id: string
@@ -22,14 +22,14 @@ interface Listed {
 }
 
 interface Kind {
-  /** Of the API: the list, and one of them. */
+  /** API paths of the list and of a single item. */
   list: string
   one: string
   listed(row: never): Listed
   template: object
 }
 
-const KINDS: Readonly<Record<Sort, Kind>> = {
+const KINDS: Readonly<Record<Tab, Kind>> = {
   tokens: {
     list: '/v1/acl/tokens',
     one: '/v1/acl/token/',
@@ -75,7 +75,7 @@ const KINDS: Readonly<Record<Sort, Kind>> = {
 export default function Acl({ place }: { place: Place }) {
   const texts = useTexts()
   const [, given, id] = place.path
-  const sort = SORTS.find((each) => each === given) ?? 'tokens'
+  const sort = TABS.find((each) => each === given) ?? 'tokens'
   const mayRead = useMay(place.datacenter, 'acl', 'read')
   const mayWrite = useMay(place.datacenter, 'acl', 'write')
   if (!settings.acl) return <Frame place={place}>{<p class="quiet">{texts.acl.off}</p>}</Frame>
@@ -91,14 +91,14 @@ export default function Acl({ place }: { place: Place }) {
   )
 }
 
-function Frame({ place, sort, children }: { place: Place; sort?: Sort; children: ComponentChildren }) {
+function Frame({ place, sort, children }: { place: Place; sort?: Tab; children: ComponentChildren }) {
   const texts = useTexts()
   return (
     <>
       <h1>{texts.nav.acl}</h1>
       {sort === undefined ? null : (
         <nav class="tools" aria-label={texts.nav.acl}>
-          {SORTS.map((each) => (
+          {TABS.map((each) => (
             <a
               key={each}
               href={linkTo(place.datacenter, ['acls', each])}
@@ -114,11 +114,11 @@ function Frame({ place, sort, children }: { place: Place; sort?: Sort; children:
   )
 }
 
-function List({ place, sort, mayWrite }: { place: Place; sort: Sort; mayWrite: boolean }) {
+function List({ place, sort, mayWrite }: { place: Place; sort: Tab; mayWrite: boolean }) {
   const texts = useTexts()
   const { list, listed } = KINDS[sort]
   const live = useLive<never[]>(`${list}?dc=${encodeURIComponent(place.datacenter)}`)
-  const wanted = (place.query.get('filter') ?? '').toLowerCase()
+  const filter = (place.query.get('filter') ?? '').toLowerCase()
   return (
     <>
       <div class="tools">
@@ -133,7 +133,7 @@ function List({ place, sort, mayWrite }: { place: Place; sort: Sort; mayWrite: b
         {(rows) => {
           const found = rows
             .map(listed)
-            .filter(({ id, title, quiet }) => `${id} ${title} ${quiet}`.toLowerCase().includes(wanted))
+            .filter(({ id, title, quiet }) => `${id} ${title} ${quiet}`.toLowerCase().includes(filter))
           if (found.length === 0)
             return <p class="quiet">{rows.length === 0 ? texts.common.nothing : texts.common.noMatch}</p>
           return (
@@ -151,24 +151,24 @@ function List({ place, sort, mayWrite }: { place: Place; sort: Sort; mayWrite: b
   )
 }
 
-function One({ place, sort, id, mayWrite }: { place: Place; sort: Sort; id: string; mayWrite: boolean }) {
+function One({ place, sort, id, mayWrite }: { place: Place; sort: Tab; id: string; mayWrite: boolean }) {
   const { one, template } = KINDS[sort]
   const isNew = id === 'new'
   const live = useLive<object>(
     isNew ? undefined : `${one}${encodeURIComponent(id)}?dc=${encodeURIComponent(place.datacenter)}`,
   )
-  const things = thingsOf(place.datacenter, sort)
+  const api = apiFor(place.datacenter, sort)
   const list = linkTo(place.datacenter, ['acls', sort])
   const save = async (next: object) => {
     if (!isNew) {
-      await things.update(id, next as never)
+      await api.update(id, next as never)
       return
     }
-    const made = KINDS[sort].listed((await things.create(next as never)) as never)
-    go(linkTo(place.datacenter, ['acls', sort, made.id]), { saved: true })
+    const created = KINDS[sort].listed((await api.create(next as never)) as never)
+    go(linkTo(place.datacenter, ['acls', sort, created.id]), { saved: true })
   }
   const remove = async () => {
-    await things.delete(id)
+    await api.delete(id)
     go(list, { saved: true })
   }
   const form = (value: object) =>
@@ -180,11 +180,11 @@ function One({ place, sort, id, mayWrite }: { place: Place; sort: Sort; id: stri
   return isNew ? form(template) : <Shown live={live}>{form}</Shown>
 }
 
-function thingsOf(datacenter: string, sort: Sort) {
+function apiFor(datacenter: string, sort: Tab) {
   const { tokens, policies, roles, authMethods } = agentOf(datacenter).acl
   return { tokens, policies, roles, 'auth-methods': authMethods }[sort] as {
-    create(wish: never): Promise<unknown>
-    update(id: string, wish: never): Promise<unknown>
+    create(request: never): Promise<unknown>
+    update(id: string, request: never): Promise<unknown>
     delete(id: string): Promise<void>
   }
 }

@@ -1,4 +1,4 @@
-/** The servers, how they fare, all members, and what this agent measures. */
+/** Cluster page: the servers and their health, all members, and this agent's metrics. */
 import type { AgentMember, RaftServer } from '../../src/api/index.ts'
 import type { AutopilotState } from '../../src/api/operator.ts'
 import { agentOf } from '../agent.ts'
@@ -11,7 +11,7 @@ import { Shown } from '../parts/shown.tsx'
 import { linkTo, type Place } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 
-/** Serf's numbers. */
+/** Serf member statuses. */
 const ALIVE = 1
 const LEFT = 3
 

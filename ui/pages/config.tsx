@@ -1,4 +1,4 @@
-/** Configuration entries: what the servers keep for all services and proxies. */
+/** Config entry pages. */
 import type { ConfigEntry } from '../../src/api/index.ts'
 import { CONFIG_KINDS } from '../../src/model/config-entries/config-entry.ts'
 import { agentOf } from '../agent.ts'
@@ -19,7 +19,7 @@ export default function Config({ place }: { place: Place }) {
 
 function Entries({ place }: { place: Place }) {
   const texts = useTexts()
-  const wanted = (place.query.get('filter') ?? '').toLowerCase()
+  const filter = (place.query.get('filter') ?? '').toLowerCase()
   return (
     <>
       <h1>{texts.nav.config}</h1>
@@ -30,18 +30,18 @@ function Entries({ place }: { place: Place }) {
         </a>
       </div>
       {CONFIG_KINDS.map((kind) => (
-        <Kind key={kind} place={place} kind={kind} wanted={wanted} />
+        <Kind key={kind} place={place} kind={kind} wanted={filter} />
       ))}
     </>
   )
 }
 
-/** Kinds of which there is nothing take no room. */
-function Kind({ place, kind, wanted }: { place: Place; kind: string; wanted: string }) {
+/** Renders nothing for a kind without entries. */
+function Kind({ place, kind, wanted: filter }: { place: Place; kind: string; wanted: string }) {
   const { value = [], failure } = useLive<ConfigEntry[]>(
     `/v1/config/${kind}?dc=${encodeURIComponent(place.datacenter)}`,
   )
-  const found = value.filter(({ Name }) => `${kind} ${Name}`.toLowerCase().includes(wanted))
+  const found = value.filter(({ Name }) => `${kind} ${Name}`.toLowerCase().includes(filter))
   if (failure !== undefined) return <p class="notice critical">{`${kind}: ${failure}`}</p>
   if (found.length === 0) return null
   return (

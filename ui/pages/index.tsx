@@ -1,4 +1,4 @@
-/** Which page an address leads to. Pages that are not seen first are loaded when they are needed. */
+/** Maps URLs to pages. All but the landing page are loaded on demand. */
 import type { ComponentType } from 'preact'
 import type { Place } from '../router.ts'
 import type { Texts } from '../texts/en.ts'
@@ -7,14 +7,17 @@ import { Services } from './services.tsx'
 export type Page = ComponentType<{ place: Place }>
 
 interface Section {
-  /** The first part of its addresses. */
+  /** First path segment after the datacenter. */
   path: string
   text: keyof Texts['nav']
-  /** @param rest of the path, behind the first part. @returns undefined where there is no such page */
+  /**
+   * @param rest the remaining path segments
+   * @returns undefined if there is no such page
+   */
   page(rest: readonly string[]): Page | Promise<Page> | undefined
 }
 
-/** Loaded once, and from then on there at once. */
+/** Loads a page once, and returns it synchronously afterwards. */
 function lazy(load: () => Promise<{ default: Page }>): () => Page | Promise<Page> {
   let page: Page | undefined
   let loading: Promise<Page> | undefined
@@ -41,7 +44,7 @@ const config = lazy(() => import('./config.tsx'))
 const acl = lazy(() => import('./acl.tsx'))
 const cluster = lazy(() => import('./cluster.tsx'))
 
-/** In the order of the menu. */
+/** In menu order. */
 export const SECTIONS: readonly Section[] = [
   { path: 'services', text: 'services', page: (rest) => (rest.length === 0 ? Services : service()) },
   { path: 'nodes', text: 'nodes', page: (rest) => (rest.length === 0 ? nodes() : node()) },

@@ -1,4 +1,4 @@
-/** Who may connect to whom within the service mesh. */
+/** Intentions page: which mesh services may connect to each other. */
 import { useState } from 'preact/hooks'
 import type { Intention } from '../../src/api/index.ts'
 import { agentOf } from '../agent.ts'
@@ -16,7 +16,7 @@ export default function Intentions({ place }: { place: Place }) {
   const texts = useTexts()
   const live = useLive<Intention[]>(`/v1/connect/intentions?dc=${encodeURIComponent(place.datacenter)}`)
   const mayWrite = useMay(place.datacenter, 'intention', 'write', '*')
-  const wanted = (place.query.get('filter') ?? '').toLowerCase()
+  const filter = (place.query.get('filter') ?? '').toLowerCase()
   return (
     <>
       <h1>{texts.nav.intentions}</h1>
@@ -27,10 +27,10 @@ export default function Intentions({ place }: { place: Place }) {
       <Shown live={live}>
         {(intentions) => {
           const found = intentions.filter(({ SourceName, DestinationName }) =>
-            `${SourceName} ${DestinationName}`.toLowerCase().includes(wanted),
+            `${SourceName} ${DestinationName}`.toLowerCase().includes(filter),
           )
           if (found.length === 0)
-            return <p class="quiet">{wanted === '' ? texts.common.nothing : texts.common.noMatch}</p>
+            return <p class="quiet">{filter === '' ? texts.common.nothing : texts.common.noMatch}</p>
           return (
             <div class="scrolls">
               <table>
@@ -107,17 +107,17 @@ function NewIntention({ place }: { place: Place }) {
   const [source, setSource] = useState('')
   const [destination, setDestination] = useState('')
   const [action, setAction] = useState<Action>('allow')
-  const acting = useActing()
+  const submit = useActing()
   const services = useLive<Record<string, string[]>>(`/v1/catalog/services?dc=${encodeURIComponent(place.datacenter)}`)
   return (
     <form
       class="tools"
       onSubmit={(event) => {
         event.preventDefault()
-        void acting
+        void submit
           .run(() => agentOf(place.datacenter).intention.upsert(source, destination, { Action: action }))
-          .then((worked) => {
-            if (!worked) return
+          .then((ok) => {
+            if (!ok) return
             setSource('')
             setDestination('')
           })
@@ -150,10 +150,10 @@ function NewIntention({ place }: { place: Place }) {
         value={destination}
         onInput={(event) => setDestination(event.currentTarget.value)}
       />
-      <button type="submit" class="primary" disabled={source === '' || destination === '' || acting.busy}>
+      <button type="submit" class="primary" disabled={source === '' || destination === '' || submit.busy}>
         {texts.common.create}
       </button>
-      <Failure acting={acting} />
+      <Failure acting={submit} />
     </form>
   )
 }

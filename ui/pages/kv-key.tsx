@@ -1,4 +1,4 @@
-/** One key: read, and edited in kv-edit.tsx. */
+/** Shows one key. The editor is in kv-edit.tsx. */
 import { useRef } from 'preact/hooks'
 import type { Session } from '../../src/api/index.ts'
 import { agentOf } from '../agent.ts'

@@ -1,4 +1,4 @@
-/** The key/value store: a folder at a time, or what a search finds below it; and one key at a time. */
+/** KV browser: a folder listing, search results within a folder, or a single key. */
 import { useState } from 'preact/hooks'
 import { agentOf } from '../agent.ts'
 import { useLive } from '../live.ts'
@@ -30,24 +30,24 @@ export default function Kv({ place }: { place: Place }) {
 
 function Folder({ place, prefix }: { place: Place; prefix: string }) {
   const texts = useTexts()
-  const wanted = place.query.get('filter') ?? ''
+  const filter = place.query.get('filter') ?? ''
   const mayWrite = useMay(place.datacenter, 'key', 'write', prefix)
   const undo = useUndo()
   const path = prefix.split('/').map(encodeURIComponent).join('/')
   const live = useLive<string[]>(
-    wanted === '' ? `/v1/kv/${path}?keys&separator=/&dc=${encodeURIComponent(place.datacenter)}` : undefined,
+    filter === '' ? `/v1/kv/${path}?keys&separator=/&dc=${encodeURIComponent(place.datacenter)}` : undefined,
   )
   const keys = live.missing ? { ...live, missing: false, value: [] } : live
   return (
     <>
       <Crumbs place={place} of={prefix} />
       <div class="tools">
-        <Search value={wanted} help={texts.kv.searchHelp} />
+        <Search value={filter} help={texts.kv.searchHelp} />
         {mayWrite ? <NewKey place={place} prefix={prefix} /> : null}
       </div>
       <Undo undo={undo} />
-      {wanted !== '' ? (
-        <Found place={place} prefix={prefix} wanted={wanted} />
+      {filter !== '' ? (
+        <Found place={place} prefix={prefix} wanted={filter} />
       ) : (
         <Shown live={keys}>
           {(all) =>
@@ -74,15 +74,15 @@ function Folder({ place, prefix }: { place: Place; prefix: string }) {
 function NewKey({ place, prefix }: { place: Place; prefix: string }) {
   const texts = useTexts()
   const [name, setName] = useState('')
-  const acting = useActing()
+  const action = useActing()
   return (
     <form
       class="tools"
       onSubmit={(event) => {
         event.preventDefault()
         const key = prefix + name
-        void acting.run(async () => {
-          // A name that ends in a slash makes a folder; whatever is there already stays.
+        void action.run(async () => {
+          // A trailing slash creates a folder, without overwriting an existing one.
           if (key.endsWith('/')) await agentOf(place.datacenter).kv.put(key, '', { cas: 0 })
           setName('')
           go(linkToKey(place.datacenter, key, { edit: key.endsWith('/') ? undefined : '1' }))
@@ -95,10 +95,10 @@ function NewKey({ place, prefix }: { place: Place; prefix: string }) {
         value={name}
         onInput={(event) => setName(event.currentTarget.value)}
       />
-      <button type="submit" class="primary" disabled={name === '' || acting.busy}>
+      <button type="submit" class="primary" disabled={name === '' || action.busy}>
         {texts.common.create}
       </button>
-      <Failure acting={acting} />
+      <Failure acting={action} />
     </form>
   )
 }

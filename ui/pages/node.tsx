@@ -1,4 +1,4 @@
-/** One node: its checks, services and sessions, and how far the others are from it. */
+/** Node page: its checks, services and sessions, and round-trip times to other nodes. */
 import type { CoordinateEntry, Session, UiNode } from '../../src/api/index.ts'
 import { agentOf } from '../agent.ts'
 import { neighboursOf } from '../distances.ts'

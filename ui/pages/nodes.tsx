@@ -1,4 +1,4 @@
-/** All nodes of a datacenter: how they fare, and which of them are servers. */
+/** Lists the nodes of a datacenter with their health and server role. */
 import type { RaftServer, UiNode } from '../../src/api/index.ts'
 import { useLive } from '../live.ts'
 import { countsOf } from '../parts/checks.tsx'
@@ -17,7 +17,7 @@ export default function Nodes({ place }: { place: Place }) {
   const live = useLive<UiNode[]>(`/v1/internal/ui/nodes?dc=${dc}`)
   const raft = useLive<{ Servers: RaftServer[] }>(`/v1/operator/raft/configuration?dc=${dc}`)
   const servers = new Map((raft.value?.Servers ?? []).map((server) => [server.Node, server]))
-  const wanted = (place.query.get('filter') ?? '').toLowerCase()
+  const filter = (place.query.get('filter') ?? '').toLowerCase()
   const status = place.query.get('status') ?? ''
   return (
     <>
@@ -34,7 +34,7 @@ export default function Nodes({ place }: { place: Place }) {
       <Shown live={live}>
         {(nodes) => {
           const found = nodes
-            .filter(({ Node, Address }) => Node.toLowerCase().includes(wanted) || Address.includes(wanted))
+            .filter(({ Node, Address }) => Node.toLowerCase().includes(filter) || Address.includes(filter))
             .filter(({ Checks }) => status === '' || worst(countsOf(Checks)) === status)
           return (
             <>

@@ -1,4 +1,4 @@
-/** Prepared queries: made, edited, and tried. */
+/** Prepared query pages: create, edit and execute. */
 import { useState } from 'preact/hooks'
 import type { PreparedQuery, QueryResult } from '../../src/api/index.ts'
 import { agentOf } from '../agent.ts'
@@ -60,7 +60,7 @@ export default function Queries({ place }: { place: Place }) {
                   <a href={list}>← {texts.nav.queries}</a>
                 </p>
                 <h2>{query.Name || query.ID}</h2>
-                <Trial place={place} id={query.ID!} />
+                <ExecuteQuery place={place} id={query.ID!} />
                 <Document
                   key={id}
                   label={query.Name || texts.nav.queries}
@@ -92,8 +92,8 @@ export default function Queries({ place }: { place: Place }) {
   )
 }
 
-/** What it answers now. */
-function Trial({ place, id }: { place: Place; id: string }) {
+/** Executes the query and shows the result. */
+function ExecuteQuery({ place, id }: { place: Place; id: string }) {
   const texts = useTexts()
   const [result, setResult] = useState<QueryResult | null>()
   return (

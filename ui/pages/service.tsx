@@ -1,4 +1,4 @@
-/** One service: its instances, and what is known of each. */
+/** Service page: its instances and their details. */
 import type { CheckServiceNode, TopologyKind } from '../../src/api/index.ts'
 import { useLive } from '../live.ts'
 import { countsOf } from '../parts/checks.tsx'
@@ -14,16 +14,16 @@ import { settings } from '../settings.ts'
 import { useTexts } from '../texts/index.ts'
 
 const ROW_PX = 56
-/** The servers' own service, which the mesh leaves alone. */
+/** The servers' own service, which is never part of the mesh. */
 const CONSUL = 'consul'
 
 /** `services/NAME`, `services/NAME/instances`, and `services/NAME/instances/NODE/ID` as in Consul's UI. */
 export default function Service({ place }: { place: Place }) {
   const [, name = '', , node, id] = place.path
-  const end = `${encodeURIComponent(name)}?dc=${encodeURIComponent(place.datacenter)}`
-  const live = useLive<CheckServiceNode[]>(`/v1/health/service/${end}`)
-  /** What takes connections of the mesh for it. */
-  const { value: proxies } = useLive<CheckServiceNode[]>(`/v1/health/connect/${end}`)
+  const pathSuffix = `${encodeURIComponent(name)}?dc=${encodeURIComponent(place.datacenter)}`
+  const live = useLive<CheckServiceNode[]>(`/v1/health/service/${pathSuffix}`)
+  /** The service's mesh endpoints. */
+  const { value: proxies } = useLive<CheckServiceNode[]>(`/v1/health/connect/${pathSuffix}`)
   return (
     <Shown live={live}>
       {(instances) => {
@@ -44,10 +44,10 @@ interface InstancesProps {
 
 function Instances({ place, name, instances, proxies }: InstancesProps) {
   const texts = useTexts()
-  const wanted = (place.query.get('filter') ?? '').toLowerCase()
+  const filter = (place.query.get('filter') ?? '').toLowerCase()
   const found = instances.filter(({ Node, Service }) =>
     [Service.ID, Node.Node, addressOf({ Node, Service }), ...(Service.Tags ?? [])].some((text) =>
-      text.toLowerCase().includes(wanted),
+      text.toLowerCase().includes(filter),
     ),
   )
   const kind = instances[0]?.Service.Kind ?? ''
@@ -80,12 +80,12 @@ function Instances({ place, name, instances, proxies }: InstancesProps) {
   )
 }
 
-/** Links to other systems that know this service too (`ui_config.dashboard_url_templates`). */
+/** Links to external dashboards for this service (`ui_config.dashboard_url_templates`). */
 function Dashboards({ place, name }: { place: Place; name: string }) {
   const texts = useTexts()
   const links = Object.entries(settings.dashboards)
   if (links.length === 0) return null
-  const known: Record<string, string> = {
+  const variables: Record<string, string> = {
     'Service.Name': name,
     'Service.Namespace': 'default',
     'Service.Partition': 'default',
@@ -96,7 +96,7 @@ function Dashboards({ place, name }: { place: Place; name: string }) {
       {texts.services.dashboards}:{' '}
       {links.map(([title, template]) => {
         const url = template.replace(/\{\{\s*([\w.]+)\s*\}\}/g, (_, key: string) =>
-          encodeURIComponent(known[key] ?? ''),
+          encodeURIComponent(variables[key] ?? ''),
         )
         return (
           <a key={title} href={url} target="_blank" rel="noreferrer">

@@ -1,4 +1,4 @@
-/** All services of a datacenter, with their health at a glance. */
+/** Lists the services of a datacenter with a health summary. */
 import type { UiService } from '../../src/api/index.ts'
 import { useLive } from '../live.ts'
 import { HEALTHS, type HealthCounts, HealthOf, worst } from '../parts/health.tsx'
@@ -13,13 +13,13 @@ const ROW_PX = 56
 export function Services({ place }: { place: Place }) {
   const texts = useTexts()
   const live = useLive<UiService[]>(`/v1/internal/ui/services?dc=${encodeURIComponent(place.datacenter)}`)
-  const wanted = place.query.get('filter') ?? ''
+  const filter = place.query.get('filter') ?? ''
   const status = place.query.get('status') ?? ''
   return (
     <>
       <h1>{texts.services.title}</h1>
       <div class="tools">
-        <Search value={wanted} help={texts.services.searchHelp} />
+        <Search value={filter} help={texts.services.searchHelp} />
         <Choice
           name="status"
           value={status}
@@ -29,10 +29,10 @@ export function Services({ place }: { place: Place }) {
       </div>
       <Shown live={live}>
         {(all) => {
-          // How proxies fare shows at the services that they stand for. Whoever looks for one finds it.
-          const services = wanted === '' ? all.filter(({ Kind }) => Kind !== 'connect-proxy') : all
+          // Hide proxies unless searching, since their health is included in that of their services.
+          const services = filter === '' ? all.filter(({ Kind }) => Kind !== 'connect-proxy') : all
           const found = services.filter(
-            (each) => matches(each, wanted) && (status === '' || worst(countsOf(each)) === status),
+            (each) => matches(each, filter) && (status === '' || worst(countsOf(each)) === status),
           )
           if (services.length === 0) return <p class="quiet">{texts.common.nothing}</p>
           return (
@@ -74,7 +74,7 @@ function countsOf({ ChecksPassing, ChecksWarning, ChecksCritical }: UiService): 
   return { passing: ChecksPassing, warning: ChecksWarning, critical: ChecksCritical }
 }
 
-function matches({ Name, Tags, Nodes }: UiService, wanted: string): boolean {
-  const text = wanted.toLowerCase()
+function matches({ Name, Tags, Nodes }: UiService, filter: string): boolean {
+  const text = filter.toLowerCase()
   return [Name, ...(Tags ?? []), ...(Nodes ?? [])].some((each) => each.toLowerCase().includes(text))
 }

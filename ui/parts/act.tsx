@@ -1,4 +1,4 @@
-/** Buttons that change something at the agent: they wait for its answer, and say what it said when it refuses. */
+/** Buttons that perform a write: they are disabled while the request runs, and show its error if it fails. */
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import { reasonOf } from '../agent.ts'
@@ -6,7 +6,7 @@ import { reasonOf } from '../agent.ts'
 export interface Acting {
   busy: boolean
   failure: string | undefined
-  /** @returns whether it worked */
+  /** @returns whether the action succeeded */
   run(act: () => Promise<unknown>): Promise<boolean>
 }
 
@@ -32,16 +32,16 @@ export function useActing(): Acting {
   }
 }
 
-export function Failure({ acting }: { acting: Acting }) {
-  return acting.failure === undefined ? null : (
+export function Failure({ acting: action }: { acting: Acting }) {
+  return action.failure === undefined ? null : (
     <p class="notice critical" role="alert">
-      {acting.failure}
+      {action.failure}
     </p>
   )
 }
 
-interface ActProps {
-  /** Asked first, where it cannot be undone. */
+interface ActionButtonProps {
+  /** Confirmation prompt, for actions that cannot be undone. */
   question?: string
   act(): Promise<unknown>
   kind?: 'primary' | 'danger'
@@ -49,21 +49,21 @@ interface ActProps {
   children: ComponentChildren
 }
 
-export function Act({ question, act, kind, disabled, children }: ActProps) {
-  const acting = useActing()
+export function Act({ question, act, kind, disabled, children }: ActionButtonProps) {
+  const action = useActing()
   return (
     <>
       <button
         type="button"
         class={kind}
-        disabled={acting.busy || disabled}
+        disabled={action.busy || disabled}
         onClick={() => {
-          if (question === undefined || confirm(question)) void acting.run(act)
+          if (question === undefined || confirm(question)) void action.run(act)
         }}
       >
         {children}
       </button>
-      <Failure acting={acting} />
+      <Failure acting={action} />
     </>
   )
 }

@@ -1,4 +1,4 @@
-/** A few figures of the agent that serves this page, over the last minutes. Each look adds a point. */
+/** Charts of a few of the serving agent's metrics over the last minutes. Each metrics interval adds a point. */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { AgentMetrics } from '../../src/api/agent.ts'
 import { useLive } from '../live.ts'
@@ -9,13 +9,13 @@ const WIDTH = 240
 const HEIGHT = 60
 const MIB = 1 << 20
 
-interface Figures {
+interface Point {
   requests: number
   latency: number
   memory: number
 }
 
-function figuresOf({ Samples, Gauges }: AgentMetrics): Figures {
+function pointOf({ Samples, Gauges }: AgentMetrics): Point {
   const http = Samples.filter(({ Name }) => Name.endsWith('.api.http'))
   const count = http.reduce((sum, { Count }) => sum + Count, 0)
   const total = http.reduce((sum, { Sum }) => sum + Sum, 0)
@@ -27,11 +27,11 @@ export function Charts() {
   const texts = useTexts()
   const { value: metrics } = useLive<AgentMetrics>('/v1/agent/metrics')
   const last = useRef('')
-  const [points, setPoints] = useState<Figures[]>([])
+  const [points, setPoints] = useState<Point[]>([])
   useEffect(() => {
     if (metrics === undefined || metrics.Timestamp === last.current) return
     last.current = metrics.Timestamp
-    setPoints((before) => [...before, figuresOf(metrics)].slice(-POINTS_MAX))
+    setPoints((before) => [...before, pointOf(metrics)].slice(-POINTS_MAX))
   }, [metrics])
   if (points.length === 0) return null
   return (
@@ -47,19 +47,19 @@ export function Charts() {
 }
 
 function Chart({ label, values, unit }: { label: string; values: readonly number[]; unit: string }) {
-  const most = Math.max(...values, Number.MIN_VALUE)
+  const max = Math.max(...values, Number.MIN_VALUE)
   const now = values.at(-1) ?? 0
-  const told = `${now < 10 ? now.toFixed(2) : Math.round(now)} ${unit}`.trim()
+  const valueText = `${now < 10 ? now.toFixed(2) : Math.round(now)} ${unit}`.trim()
   const x = (at: number) => WIDTH - (values.length - 1 - at) * (WIDTH / (POINTS_MAX - 1))
   const line = values.map(
-    (value, at) => `${x(at).toFixed(1)},${(HEIGHT - 4 - (value / most) * (HEIGHT - 8)).toFixed(1)}`,
+    (value, at) => `${x(at).toFixed(1)},${(HEIGHT - 4 - (value / max) * (HEIGHT - 8)).toFixed(1)}`,
   )
   return (
     <figure>
       <figcaption>
-        {label}: <strong>{told}</strong>
+        {label}: <strong>{valueText}</strong>
       </figcaption>
-      <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} role="img" aria-label={`${label}: ${told}`}>
+      <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} role="img" aria-label={`${label}: ${valueText}`}>
         <title>{label}</title>
         <polyline points={line.join(' ')} />
       </svg>

@@ -1,4 +1,4 @@
-/** Health checks with what they said last. */
+/** Health checks with their latest output. */
 import type { HealthCheck } from '../../src/model/health.ts'
 import { useTexts } from '../texts/index.ts'
 import { HEALTHS, type Health, type HealthCounts, HealthMark } from './health.tsx'
@@ -12,7 +12,7 @@ export function countsOf(checks: readonly Pick<HealthCheck, 'Status'>[]): Health
   return { passing: count('passing'), warning: count('warning'), critical: count('critical') }
 }
 
-/** The worst first. */
+/** Lists checks, worst status first. */
 export function Checks({ checks }: { checks: readonly HealthCheck[] }) {
   const texts = useTexts()
   if (checks.length === 0) return <p class="quiet">{texts.health.none}</p>

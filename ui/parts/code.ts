@@ -1,6 +1,7 @@
 /**
- * The editor itself: CodeMirror, loaded when something is first edited. It lives in a shadow tree, where its styles are constructed
- * sheets: the page's policy lets no others in. Colours are those of the page, light and dark. Tab leaves the field, as in any other.
+ * The CodeMirror editor, loaded on first use. It lives in a shadow root so that its styles are constructed style
+ * sheets, because the page's content security policy blocks inline styles. It uses the page's light or dark colours.
+ * Tab moves the focus, as in other fields.
  */
 import { defaultKeymap, history, historyKeymap } from '@codemirror/commands'
 import { json } from '@codemirror/lang-json'
@@ -19,7 +20,7 @@ export interface CodeOptions {
 }
 
 export interface Code {
-  /** What stands there already is left alone, with its cursor. */
+  /** Sets the text. If it is unchanged, the cursor stays where it is. */
   show(text: string): void
   set(options: CodeOptions): void
   destroy(): void
@@ -27,7 +28,7 @@ export interface Code {
 
 interface HclState {
   inComment: boolean
-  /** The word that ends a text of several lines. */
+  /** Terminator of the current heredoc. */
   end: string | undefined
 }
 
@@ -60,7 +61,7 @@ const hcl: StreamParser<HclState> = {
   },
 }
 
-/** Made once: another instance would read the whole text anew. */
+/** Created once, because a new instance would parse the whole text again. */
 const LANGUAGES: Record<Language, Extension> = {
   text: [],
   json: json(),

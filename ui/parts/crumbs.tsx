@@ -1,4 +1,4 @@
-/** The way to a key, each folder a link. */
+/** Breadcrumbs of a key, with a link for each folder. */
 import { linkToKey } from '../pages/kv-links.ts'
 import { linkTo, type Place } from '../router.ts'
 import { useTexts } from '../texts/index.ts'

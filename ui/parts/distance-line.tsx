@@ -1,4 +1,4 @@
-/** The other nodes as dots on a line, by their round-trip times: where most are, and who is far off. */
+/** Plots the other nodes on a line by round-trip time, to show the distribution and outliers. */
 import type { Neighbour } from '../distances.ts'
 import { useTexts } from '../texts/index.ts'
 
@@ -14,7 +14,7 @@ export function DistanceLine({ neighbours }: { neighbours: readonly Neighbour[] 
   const median = neighbours[Math.floor(neighbours.length / 2)]
   if (nearest === undefined || farthest === undefined || median === undefined) return null
   const x = (ms: number) => MARGIN + (ms / (farthest.ms || 1)) * (WIDTH - 2 * MARGIN)
-  const told = (ms: number) => `${ms.toFixed(ms < 10 ? 2 : 0)} ms`
+  const formatMs = (ms: number) => `${ms.toFixed(ms < 10 ? 2 : 0)} ms`
   return (
     <figure>
       <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} class="distances" role="img" aria-label={texts.nodes.distances}>
@@ -22,15 +22,15 @@ export function DistanceLine({ neighbours }: { neighbours: readonly Neighbour[] 
         <line x1={MARGIN} x2={WIDTH - MARGIN} y1={LINE_Y} y2={LINE_Y} />
         {neighbours.map(({ node, ms }) => (
           <circle key={node} cx={x(ms)} cy={LINE_Y} r="5">
-            <title>{`${node}: ${told(ms)}`}</title>
+            <title>{`${node}: ${formatMs(ms)}`}</title>
           </circle>
         ))}
       </svg>
       <figcaption class="quiet">
         {texts.nodes.distanceSummary(
-          `${nearest.node} (${told(nearest.ms)})`,
-          told(median.ms),
-          `${farthest.node} (${told(farthest.ms)})`,
+          `${nearest.node} (${formatMs(nearest.ms)})`,
+          formatMs(median.ms),
+          `${farthest.node} (${formatMs(farthest.ms)})`,
         )}
       </figcaption>
     </figure>

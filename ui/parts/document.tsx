@@ -1,4 +1,4 @@
-/** Something that the agent keeps as JSON, edited as such: every field that Consul knows can be written. */
+/** A JSON editor for API objects, which makes every field editable. */
 import { useState } from 'preact/hooks'
 import { useUnsaved } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
@@ -8,39 +8,39 @@ import { Editor } from './editor.tsx'
 
 interface DocumentProps {
   label: string
-  /** As it is stored now; what a template says of a new one. */
+  /** The stored value, or a template for a new object. */
   value: object
   mayWrite: boolean
   save(value: never): Promise<unknown>
-  /** Absent for what is new. */
+  /** Absent for a new object. */
   remove?: () => Promise<unknown>
-  /** Fields that the agent sets itself. */
+  /** Additional server-managed fields to hide. */
   hide?: readonly string[]
 }
 
-const OWN_FIELDS = ['CreateIndex', 'ModifyIndex', 'Hash', 'Partition', 'Namespace']
+const SERVER_FIELDS = ['CreateIndex', 'ModifyIndex', 'Hash', 'Partition', 'Namespace']
 
 export function Document({ label, value, mayWrite, save, remove, hide = [] }: DocumentProps) {
   const texts = useTexts()
   const stored = JSON.stringify(
-    Object.fromEntries(Object.entries(value).filter(([name]) => !OWN_FIELDS.includes(name) && !hide.includes(name))),
+    Object.fromEntries(Object.entries(value).filter(([name]) => !SERVER_FIELDS.includes(name) && !hide.includes(name))),
     null,
     2,
   )
-  /** Undefined until something is typed: what is stored may change meanwhile. */
+  /** Undefined until the user types, so that the editor follows changes of the stored value. */
   const [typed, setTyped] = useState<string>()
   const [saved, setSaved] = useState(false)
-  const acting = useActing()
+  const action = useActing()
   const text = typed ?? stored
   useUnsaved(typed !== undefined && typed !== stored ? texts.common.unsaved : undefined)
   return (
     <form
       onSubmit={(event) => {
         event.preventDefault()
-        void acting
+        void action
           .run(() => save(JSON.parse(text) as never))
-          .then((worked) => {
-            if (!worked) return
+          .then((ok) => {
+            if (!ok) return
             setTyped(undefined)
             setSaved(true)
           })
@@ -58,7 +58,7 @@ export function Document({ label, value, mayWrite, save, remove, hide = [] }: Do
       />
       {mayWrite ? (
         <div class="tools">
-          <button type="submit" class="primary" disabled={acting.busy || faultOf('json', text) !== undefined}>
+          <button type="submit" class="primary" disabled={action.busy || faultOf('json', text) !== undefined}>
             {texts.common.save}
           </button>
           {remove === undefined ? null : (
@@ -71,7 +71,7 @@ export function Document({ label, value, mayWrite, save, remove, hide = [] }: Do
           </span>
         </div>
       ) : null}
-      <Failure acting={acting} />
+      <Failure acting={action} />
     </form>
   )
 }

@@ -1,4 +1,4 @@
-/** Hands a text to the browser as a file. */
+/** Makes the browser download data as a file. */
 export function download(name: string, text: string | Uint8Array<ArrayBuffer>): void {
   const url = URL.createObjectURL(new Blob([text]))
   const link = document.createElement('a')

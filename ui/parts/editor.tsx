@@ -1,4 +1,4 @@
-/** A field for longer text, coloured by its language; its fault, if the language has one, is told below it. */
+/** A text editor with syntax highlighting, which shows syntax errors below it. */
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { useTexts } from '../texts/index.ts'
 import { faultOf, type Language } from '../values.ts'
@@ -14,20 +14,20 @@ interface EditorProps {
 
 const LINES_MIN = 8
 const LINES_MAX = 32
-/** After the last key that was pressed. */
+/** Debounce delay of the syntax check. */
 const CHECK_AFTER_MS = 200
 
 export function Editor({ label, text, language, readOnly = false, onText }: EditorProps) {
   const texts = useTexts()
-  const fault = useFault(language, text)
+  const error = useSyntaxError(language, text)
   const lines = text.split('\n').length
   return (
     <div class="editor">
-      <Field {...{ label, text, language, readOnly, onText, isFaulty: fault !== undefined }} />
-      <p class={fault === undefined ? 'quiet' : 'warning'} aria-live="polite">
-        {fault === undefined
+      <Field {...{ label, text, language, readOnly, onText, isFaulty: error !== undefined }} />
+      <p class={error === undefined ? 'quiet' : 'warning'} aria-live="polite">
+        {error === undefined
           ? `${language === 'text' ? '' : `${language.toUpperCase()} · `}${texts.common.lines(lines)}`
-          : fault}
+          : error}
       </p>
     </div>
   )
@@ -42,24 +42,24 @@ function Field(props: Required<EditorProps> & { isFaulty: boolean }) {
   latest.current = props
   const [state, setState] = useState<'loading' | 'there' | 'unloadable'>('loading')
   useEffect(() => {
-    let isLeft = false
+    let unmounted = false
     import('./code.ts').then(
       ({ openCode }) => {
-        if (isLeft) return
+        if (unmounted) return
         code.current = openCode(host.current!, latest.current.text, latest.current, (next) => {
           if (next !== latest.current.text) latest.current.onText(next)
         })
         setState('there')
       },
-      // A plain field does too.
+      // Fall back to a plain text area.
       () => setState('unloadable'),
     )
     return () => {
-      isLeft = true
+      unmounted = true
       code.current?.destroy()
     }
   }, [])
-  // Before another key can be pressed: what is typed is newer than what was told.
+  // A layout effect runs before the next keystroke, so a stale prop cannot overwrite newer input.
   useLayoutEffect(() => code.current?.show(text), [text])
   useEffect(() => code.current?.set({ label, language, readOnly, isFaulty }), [label, language, readOnly, isFaulty])
   if (state === 'unloadable')
@@ -84,19 +84,19 @@ function Field(props: Required<EditorProps> & { isFaulty: boolean }) {
   )
 }
 
-/** JSON is checked at once, since it is saved only without a fault; for the others a parser is loaded. */
-function useFault(language: Language, text: string): string | undefined {
+/** JSON is checked synchronously because saving depends on it. YAML and HCL load a parser on demand. */
+function useSyntaxError(language: Language, text: string): string | undefined {
   const [found, setFound] = useState<string>()
   const isOther = language === 'yaml' || language === 'hcl'
   useEffect(() => {
     if (!isOther) return
-    let isLeft = false
+    let unmounted = false
     const timer = setTimeout(async () => {
-      const faults = await import('../faults.ts').catch(() => undefined)
-      if (!isLeft) setFound(language === 'yaml' ? faults?.yamlFault(text) : faults?.hclFault(text))
+      const parsers = await import('../faults.ts').catch(() => undefined)
+      if (!unmounted) setFound(language === 'yaml' ? parsers?.yamlFault(text) : parsers?.hclFault(text))
     }, CHECK_AFTER_MS)
     return () => {
-      isLeft = true
+      unmounted = true
       clearTimeout(timer)
     }
   }, [language, text])

@@ -1,12 +1,12 @@
-/** Figures of proxies: a few numbers, and how they went over the last minutes. */
+/** Proxy metrics: summary stats, and a chart of the last minutes. */
 import type { Series, Stat } from '../metrics/provider.ts'
 import { useTexts } from '../texts/index.ts'
 
 const WIDTH = 320
 const HEIGHT = 72
-/** More are not of use at a glance. */
+/** Maximum number of stats shown. */
 const STATS_MAX = 4
-/** What goes wrong stands out. */
+/** Labels of error series, which are highlighted. */
 const IS_BAD = /error|fail/i
 
 export function Stats({ stats }: { stats: readonly Stat[] }) {
@@ -26,12 +26,12 @@ export function Stats({ stats }: { stats: readonly Stat[] }) {
   )
 }
 
-/** Scripts of operators write descriptions in HTML. */
+/** Custom providers write descriptions in HTML. */
 function textOf(html: string): string {
   return new DOMParser().parseFromString(html, 'text/html').body.textContent ?? ''
 }
 
-/** Areas on top of each other, the first at the bottom. */
+/** A stacked area chart, with the first series at the bottom. */
 export function SeriesChart({ series }: { series: Series }) {
   const texts = useTexts()
   const labels = Object.keys(series.labels).filter((label) => label !== 'Total')
@@ -39,16 +39,16 @@ export function SeriesChart({ series }: { series: Series }) {
   const first = data[0]?.time ?? 0
   const span = Math.max((data.at(-1)?.time ?? 0) - first, 1)
   const heights = data.map((point) => labels.map((_, at) => sum(labels.slice(0, at + 1).map((each) => point[each]))))
-  const most = Math.max(...heights.flat(), Number.MIN_VALUE)
+  const max = Math.max(...heights.flat(), Number.MIN_VALUE)
   const x = (at: number) => (((data[at]!.time! - first) / span) * WIDTH).toFixed(1)
-  const y = (value: number) => (HEIGHT - (value / most) * (HEIGHT - 4)).toFixed(1)
+  const y = (value: number) => (HEIGHT - (value / max) * (HEIGHT - 4)).toFixed(1)
   const edge = (layer: number) => heights.map((own, at) => `${x(at)},${y(layer < 0 ? 0 : own[layer]!)}`)
   const now = (label: string) => `${texts.figures.short(data.at(-1)?.[label] ?? 0)}${unitSuffix}`
   const nameOf = (label: string) => (texts.figures.series as Record<string, string | undefined>)[label] ?? label
-  const told = labels.map((label) => `${nameOf(label)} ${now(label)}`).join(', ')
+  const summary = labels.map((label) => `${nameOf(label)} ${now(label)}`).join(', ')
   return (
     <figure class="series">
-      <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} role="img" aria-label={`${texts.figures.period}: ${told}`}>
+      <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} role="img" aria-label={`${texts.figures.period}: ${summary}`}>
         <title>{texts.figures.period}</title>
         {labels.map((label, layer) => (
           <polygon

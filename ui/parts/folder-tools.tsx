@@ -1,4 +1,4 @@
-/** What can be done with a whole folder of keys. */
+/** Actions on a whole KV folder: export, import, rename, copy and delete. */
 import { useState } from 'preact/hooks'
 import { agentOf } from '../agent.ts'
 import { linkToKey } from '../pages/kv-links.ts'
@@ -54,25 +54,25 @@ export function FolderTools({ place, prefix, mayWrite, undo }: FolderToolsProps)
 
 function Import({ place }: { place: Place }) {
   const texts = useTexts()
-  const acting = useActing()
+  const action = useActing()
   return (
     <label class="button">
       {texts.kv.import}
       <input
         type="file"
         accept=".json,application/json"
-        disabled={acting.busy}
+        disabled={action.busy}
         onChange={(event) => {
           const file = event.currentTarget.files?.[0]
           event.currentTarget.value = ''
           if (file === undefined) return
-          void acting.run(async () => {
+          void action.run(async () => {
             const keys = readExported(await file.text())
             if (confirm(texts.kv.importQuestion(keys.length))) await writeKeys(agentOf(place.datacenter), keys, true)
           })
         }}
       />
-      <Failure acting={acting} />
+      <Failure acting={action} />
     </label>
   )
 }
@@ -86,7 +86,7 @@ function Move({ place, prefix }: { place: Place; prefix: string }) {
     if (present.length > 0) throw new Error(texts.kv.present(present.slice(0, 5).join(', ')))
     go(linkToKey(place.datacenter, target))
   }
-  // A folder within itself would be copied for ever.
+  // A folder cannot be moved or copied into itself.
   const disabled = to === '' || target.startsWith(prefix)
   return (
     <>

@@ -1,11 +1,11 @@
-/** How something fares: by a word, a shape and a colour, so that none of them alone has to tell it. */
+/** Health status indicators. Each has a label, a shape and a colour, so that it does not rely on any one of them. */
 import { useTexts } from '../texts/index.ts'
 
 export type Health = 'critical' | 'warning' | 'passing' | 'none'
 
 const MARKS: Record<Health, string> = { critical: '✕', warning: '!', passing: '✓', none: '–' }
 
-/** The worst first. */
+/** Worst first. */
 export const HEALTHS: readonly Health[] = ['critical', 'warning', 'passing', 'none']
 
 export function worst(counts: HealthCounts): Health {
@@ -20,7 +20,7 @@ export interface HealthCounts {
   critical: number
 }
 
-/** How all of something's checks fare: the worst as a mark, and the numbers for whoever asks. */
+/** Summarizes a set of checks: the worst status as an icon, with the counts in its tooltip. */
 export function HealthOf({ counts }: { counts: HealthCounts }) {
   const texts = useTexts()
   const parts = (['critical', 'warning', 'passing'] as const).filter((state) => counts[state] > 0)

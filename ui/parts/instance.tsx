@@ -1,4 +1,4 @@
-/** One instance of a service: where it is, how it fares, and the proxy beside it. */
+/** A service instance: its address, health and sidecar proxy. */
 import type { CheckServiceNode } from '../../src/api/index.ts'
 import type { HealthCheck } from '../../src/model/health.ts'
 import { linkTo, type Place } from '../router.ts'
@@ -81,7 +81,7 @@ function proxyOf(
   )
 }
 
-/** Who calls an instance by its proxy needs both. */
+/** The checks of an instance and its proxy, both of which must pass for mesh traffic. */
 export function checksWithProxy(instance: CheckServiceNode, proxies: readonly CheckServiceNode[]): HealthCheck[] {
   const more = proxyOf(instance, proxies)?.Checks.filter(({ ServiceID }) => ServiceID !== '') ?? []
   return [...instance.Checks, ...more]

@@ -1,6 +1,6 @@
 /**
- * Edits a key's value. It is saved only if nobody else has saved since it was read; what a colleague has written meanwhile is
- * shown beside one's own. After saving, editing goes on.
+ * Edits a key's value. Saving uses check-and-set, and a conflicting concurrent write is shown next to the user's text.
+ * The editor stays open after saving.
  */
 import { useState } from 'preact/hooks'
 import { agentOf } from '../agent.ts'
@@ -11,9 +11,9 @@ import { bytesOf, languageOf, shownOf, toBase64 } from '../values.ts'
 import { Failure, useActing } from './act.tsx'
 import { Editor } from './editor.tsx'
 
-/** As JSON has it. */
+/** A KV entry as the API returns it. */
 export interface Entry {
-  /** In base 64. */
+  /** Base64-encoded. */
   Value: string | null
   ModifyIndex: number
   LockIndex: number
@@ -21,42 +21,43 @@ export interface Entry {
   Flags: number
 }
 
-export function KvEdit({ place, name, entry: told }: { place: Place; name: string; entry: Entry }) {
+export function KvEdit({ place, name, entry: streamed }: { place: Place; name: string; entry: Entry }) {
   const texts = useTexts()
-  /** What one's own text builds on. */
-  const [base, setBase] = useState(told)
-  /** What the page still hears of is from before the last saving, up to this index. */
+  /** The version that the user's edits are based on. */
+  const [base, setBase] = useState(streamed)
+  /** The streamed entry predates the last save while it has this index. */
   const [outdated, setOutdated] = useState(-1)
-  const entry = told.ModifyIndex === outdated ? base : told
+  const entry = streamed.ModifyIndex === outdated ? base : streamed
   const shown = shownOf(bytesOf({ text: base.Value ?? '', binary: true }))
   const [text, setText] = useState(shown.text)
   const [saved, setSaved] = useState(false)
-  const acting = useActing()
+  const action = useActing()
   const isChanged = text !== shown.text
-  const isOvertaken = entry.ModifyIndex !== base.ModifyIndex && entry.Value !== base.Value
+  const hasConflict = entry.ModifyIndex !== base.ModifyIndex && entry.Value !== base.Value
   useUnsaved(isChanged ? texts.common.unsaved : undefined)
 
-  // Another version without a conflict, such as one's own that was just saved.
-  if (entry.ModifyIndex !== base.ModifyIndex && !isOvertaken) setBase(entry)
-  else if (isOvertaken && !isChanged) {
+  // Adopt a new version that does not conflict, such as the one just saved.
+  if (entry.ModifyIndex !== base.ModifyIndex && !hasConflict) setBase(entry)
+  else if (hasConflict && !isChanged) {
     setBase(entry)
     setText(shownOf(bytesOf({ text: entry.Value ?? '', binary: true })).text)
   }
 
   const save = () =>
-    acting.run(async () => {
+    action.run(async () => {
       const value = bytesOf({ text, binary: shown.binary })
       const isWritten = await agentOf(place.datacenter).kv.put(name, value, {
         cas: base.ModifyIndex,
         flags: BigInt(base.Flags),
       })
       if (!isWritten) throw new Error(texts.kv.overtaken)
-      const mine = toBase64(value)
-      // To go on from it, its index must be known before the stream tells it; unless somebody has saved again since.
+      const savedValue = toBase64(value)
+      // Read the new index now, so that editing can continue before the stream delivers it, unless someone else has
+      // written since.
       const now = (await agentOf(place.datacenter).kv.get(name)).value
-      const isMine = now !== null && toBase64(now.Value) === mine
-      if (isMine) setOutdated(told.ModifyIndex)
-      setBase({ ...base, Value: mine, ModifyIndex: isMine ? now.ModifyIndex : base.ModifyIndex })
+      const isCurrent = now !== null && toBase64(now.Value) === savedValue
+      if (isCurrent) setOutdated(streamed.ModifyIndex)
+      setBase({ ...base, Value: savedValue, ModifyIndex: isCurrent ? now.ModifyIndex : base.ModifyIndex })
       setSaved(true)
     })
 
@@ -72,7 +73,7 @@ export function KvEdit({ place, name, entry: told }: { place: Place; name: strin
         if (isChanged) void save()
       }}
     >
-      {isOvertaken && isChanged ? (
+      {hasConflict && isChanged ? (
         <section class="notice warning">
           <p role="alert">{texts.kv.overtaken}</p>
           <pre>{shownOf(bytesOf({ text: entry.Value ?? '', binary: true })).text}</pre>
@@ -101,7 +102,7 @@ export function KvEdit({ place, name, entry: told }: { place: Place; name: strin
         }}
       />
       <div class="tools">
-        <button type="submit" class="primary" disabled={acting.busy || !(isChanged || base.ModifyIndex === 0)}>
+        <button type="submit" class="primary" disabled={action.busy || !(isChanged || base.ModifyIndex === 0)}>
           {texts.common.save}
         </button>
         <button type="button" onClick={() => go(linkToKey(place.datacenter, name))}>
@@ -111,7 +112,7 @@ export function KvEdit({ place, name, entry: told }: { place: Place; name: strin
           {saved && !isChanged ? texts.kv.saved : ''}
         </span>
       </div>
-      <Failure acting={acting} />
+      <Failure acting={action} />
     </form>
   )
 }

@@ -1,4 +1,4 @@
-/** Keys below a folder whose name or value holds a text. They are read once for a search: a tree can be large. */
+/** Searches the keys and values under a folder. The tree may be large, so it is fetched once instead of streamed. */
 import { useEffect, useState } from 'preact/hooks'
 import type { KVPair } from '../../src/api/index.ts'
 import { agentOf, reasonOf } from '../agent.ts'
@@ -12,7 +12,7 @@ import { Rows } from './rows.tsx'
 const ROW_PX = 44
 const EXCERPT_CHARS = 60
 
-export function Found({ place, prefix, wanted }: { place: Place; prefix: string; wanted: string }) {
+export function Found({ place, prefix, wanted: filter }: { place: Place; prefix: string; wanted: string }) {
   const texts = useTexts()
   const [pairs, setPairs] = useState<KVPair[]>()
   const [failure, setFailure] = useState<string>()
@@ -28,7 +28,7 @@ export function Found({ place, prefix, wanted }: { place: Place; prefix: string;
   }, [place.datacenter, prefix])
   if (failure !== undefined) return <p class="notice critical">{failure}</p>
   if (pairs === undefined) return <p class="quiet">{texts.common.loading}</p>
-  const text = wanted.toLowerCase()
+  const text = filter.toLowerCase()
   const found = pairs.flatMap((pair) => {
     const excerpt = excerptOf(pair, text)
     return excerpt === undefined && !pair.Key.slice(prefix.length).toLowerCase().includes(text)
@@ -52,7 +52,7 @@ export function Found({ place, prefix, wanted }: { place: Place; prefix: string;
   )
 }
 
-/** What stands around the text in the value. */
+/** The part of the value around the match. */
 function excerptOf({ Value }: KVPair, text: string): string | undefined {
   const { text: value, binary } = shownOf(Value)
   const at = binary ? -1 : value.toLowerCase().indexOf(text)

@@ -1,12 +1,12 @@
-/** Names and values, such as metadata. */
+/** A list of name-value pairs, such as metadata. */
 import type { ComponentChildren } from 'preact'
 
 export function Pairs({ pairs }: { pairs: readonly (readonly [string, ComponentChildren])[] }) {
-  const told = pairs.filter(([, value]) => value !== undefined && value !== null && value !== '')
-  if (told.length === 0) return null
+  const visible = pairs.filter(([, value]) => value !== undefined && value !== null && value !== '')
+  if (visible.length === 0) return null
   return (
     <dl class="pairs">
-      {told.map(([name, value]) => (
+      {visible.map(([name, value]) => (
         <div key={name}>
           <dt>{name}</dt>
           <dd>{value}</dd>

@@ -1,4 +1,4 @@
-/** A policy: its name, and its rules as they are written everywhere. */
+/** Form for an ACL policy: name, description and HCL rules. */
 import { useState } from 'preact/hooks'
 import type { AclPolicy } from '../../src/api/index.ts'
 import { useUnsaved } from '../router.ts'
@@ -16,7 +16,7 @@ interface PolicyFormProps {
 export function PolicyForm({ value, mayWrite, save, remove }: PolicyFormProps) {
   const texts = useTexts()
   const [draft, setDraft] = useState<Partial<AclPolicy>>({})
-  const acting = useActing()
+  const action = useActing()
   const { Name, Description, Rules } = { ...value, ...draft }
   const isChanged = Name !== value.Name || Description !== value.Description || Rules !== value.Rules
   useUnsaved(isChanged ? texts.common.unsaved : undefined)
@@ -35,7 +35,7 @@ export function PolicyForm({ value, mayWrite, save, remove }: PolicyFormProps) {
       onSubmit={(event) => {
         event.preventDefault()
         const { Datacenters } = value
-        void acting.run(() => save({ Name, Description, Rules, Datacenters })).then((worked) => worked && setDraft({}))
+        void action.run(() => save({ Name, Description, Rules, Datacenters })).then((ok) => ok && setDraft({}))
       }}
     >
       {field('Name', texts.common.name, Name)}
@@ -53,7 +53,7 @@ export function PolicyForm({ value, mayWrite, save, remove }: PolicyFormProps) {
       </details>
       {mayWrite ? (
         <div class="tools">
-          <button type="submit" class="primary" disabled={!isChanged || acting.busy}>
+          <button type="submit" class="primary" disabled={!isChanged || action.busy}>
             {texts.common.save}
           </button>
           {remove === undefined ? null : (
@@ -63,7 +63,7 @@ export function PolicyForm({ value, mayWrite, save, remove }: PolicyFormProps) {
           )}
         </div>
       ) : null}
-      <Failure acting={acting} />
+      <Failure acting={action} />
     </form>
   )
 }

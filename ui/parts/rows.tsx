@@ -1,16 +1,18 @@
-/** A long list, of which only what is seen is in the page: ten thousand rows scroll like ten. All rows have one height. */
+/**
+ * A virtualized list: only the visible rows are rendered, so long lists scroll smoothly. All rows have the same height.
+ */
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 
-/** Beyond both ends of the screen, so that a quick finger sees no gap. */
+/** Extra rows rendered above and below the viewport, so that fast scrolling shows no gap. */
 const SPARE_ROWS = 12
 
 interface RowsProps<T> {
   items: readonly T[]
-  /** In pixels; the style sheet gives rows the same. */
+  /** Row height in pixels; must match the style sheet. */
   height: number
   keyOf(item: T): string
-  /** What the list is, for those who hear it. */
+  /** Accessible name of the list. */
   label: string
   children(item: T): ComponentChildren
 }
@@ -19,21 +21,21 @@ export function Rows<T>({ items, height, keyOf, label, children }: RowsProps<T>)
   const list = useRef<HTMLUListElement>(null)
   const [range, setRange] = useState({ from: 0, to: 60 })
   useEffect(() => {
-    const look = () => {
+    const update = () => {
       const top = list.current?.getBoundingClientRect().top ?? 0
       const from = Math.max(0, Math.floor(-top / height) - SPARE_ROWS)
       const to = Math.ceil((innerHeight - top) / height) + SPARE_ROWS
       setRange((before) => (before.from === from && before.to === to ? before : { from, to }))
     }
-    look()
-    addEventListener('scroll', look, { passive: true })
-    addEventListener('resize', look)
-    // What stands above the list may come later.
-    const page = new ResizeObserver(look)
+    update()
+    addEventListener('scroll', update, { passive: true })
+    addEventListener('resize', update)
+    // Content above the list may load later and move it.
+    const page = new ResizeObserver(update)
     page.observe(document.body)
     return () => {
-      removeEventListener('scroll', look)
-      removeEventListener('resize', look)
+      removeEventListener('scroll', update)
+      removeEventListener('resize', update)
       page.disconnect()
     }
   }, [height, items.length])

@@ -1,4 +1,4 @@
-/** A field whose text is a part of the page's address, so that a colleague who gets that sees the same. */
+/** Search and filter controls whose values are stored in the URL, so that views can be shared. */
 import { go } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 
@@ -16,7 +16,7 @@ export function Search({ value, help, name = 'filter' }: { value: string; help: 
   )
 }
 
-/** Not a step of the history: "back" leads to the page before. */
+/** Replaces the history entry, so that "back" returns to the previous page. */
 export function setQuery(name: string, value: string): void {
   const url = new URL(location.href)
   if (value === '') url.searchParams.delete(name)

@@ -1,4 +1,4 @@
-/** Who looks, in which language and which colours. */
+/** Menu for login, language and theme. */
 import { useState } from 'preact/hooks'
 import { keep, type Theme, useKept } from '../session.ts'
 import { settings } from '../settings.ts'

@@ -1,25 +1,25 @@
-/** A read on the page: its value, or why there is none. */
+/** Renders a live read: its value, or a loading, not-found or error state. */
 import type { ComponentChildren } from 'preact'
 import { useRef } from 'preact/hooks'
 import type { Live } from '../live.ts'
 import { hasUnsaved } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 
-interface ShownProps<T> {
+interface LiveValueProps<T> {
   live: Live<T>
   children(value: T): ComponentChildren
 }
 
-export function Shown<T>({ live, children }: ShownProps<T>) {
+export function Shown<T>({ live, children }: LiveValueProps<T>) {
   const texts = useTexts()
   const failure = live.failure !== undefined && (
     <p class="notice critical" role="alert">
       {texts.common.failed} {live.failure}
     </p>
   )
-  const kept = useRef<T | undefined>(undefined)
-  if (live.value !== undefined || !hasUnsaved()) kept.current = live.value
-  if (kept.current !== undefined) {
+  const lastValue = useRef<T | undefined>(undefined)
+  if (live.value !== undefined || !hasUnsaved()) lastValue.current = live.value
+  if (lastValue.current !== undefined) {
     return (
       <>
         {failure}
@@ -32,7 +32,7 @@ export function Shown<T>({ live, children }: ShownProps<T>) {
             </button>
           </p>
         )}
-        {children(kept.current)}
+        {children(lastValue.current)}
       </>
     )
   }

@@ -1,4 +1,4 @@
-/** Who calls a service in the mesh, and whom it calls: how they fare, whether they may, and how much goes between them. */
+/** Mesh topology of a service: its downstreams and upstreams, with their health, intentions and traffic. */
 import { useState } from 'preact/hooks'
 import type { ServiceTopology, TopologyEnd, TopologyKind } from '../../src/api/index.ts'
 import { agentOf } from '../agent.ts'
@@ -13,8 +13,8 @@ import { SeriesChart, Stats } from './figures.tsx'
 import { HealthOf } from './health.tsx'
 import { Shown } from './shown.tsx'
 
-/** Where all may call all, there can be thousands. */
-const ENDS_SHOWN = 12
+/** Number of services shown initially. With a default allow policy there can be thousands. */
+const NEIGHBOURS_SHOWN = 12
 
 interface Props {
   place: Place
@@ -36,15 +36,15 @@ export function Topology({ place, name, kind }: Props) {
         {({ Protocol, TransparentProxy, Upstreams, Downstreams, FilteredByACLs }) => (
           <>
             <div class="mesh">
-              <Ends place={place} name={name} ends={Downstreams} isCaller stats={figures?.downstreams} />
+              <Neighbours place={place} name={name} ends={Downstreams} isCaller stats={figures?.downstreams} />
               <div class="self">
                 <h3>{name}</h3>
                 <p class="quiet">
                   {[Protocol, TransparentProxy ? texts.topology.transparent : ''].filter(Boolean).join(' · ')}
                 </p>
-                {hasMetrics ? <OwnFigures figures={figures} failure={failure} /> : null}
+                {hasMetrics ? <OwnMetrics figures={figures} failure={failure} /> : null}
               </div>
-              <Ends place={place} name={name} ends={Upstreams} stats={figures?.upstreams} />
+              <Neighbours place={place} name={name} ends={Upstreams} stats={figures?.upstreams} />
             </div>
             {FilteredByACLs ? <p class="quiet">{texts.topology.filtered}</p> : null}
           </>
@@ -54,7 +54,7 @@ export function Topology({ place, name, kind }: Props) {
   )
 }
 
-function OwnFigures({ figures, failure }: { figures: Figures | undefined; failure: string | undefined }) {
+function OwnMetrics({ figures, failure }: { figures: Figures | undefined; failure: string | undefined }) {
   const texts = useTexts()
   return (
     <>
@@ -75,7 +75,7 @@ function OwnFigures({ figures, failure }: { figures: Figures | undefined; failur
   )
 }
 
-interface EndsProps {
+interface NeighboursProps {
   place: Place
   name: string
   ends: readonly TopologyEnd[]
@@ -83,10 +83,10 @@ interface EndsProps {
   stats: StatsByName | undefined
 }
 
-function Ends({ place, name, ends, isCaller = false, stats }: EndsProps) {
+function Neighbours({ place, name, ends, isCaller = false, stats }: NeighboursProps) {
   const texts = useTexts()
   const [showsAll, showAll] = useState(false)
-  const shown = showsAll ? ends : ends.slice(0, ENDS_SHOWN)
+  const shown = showsAll ? ends : ends.slice(0, NEIGHBOURS_SHOWN)
   return (
     <div class={isCaller ? 'callers' : 'called'}>
       <h3>{isCaller ? texts.topology.callers : texts.topology.called}</h3>
@@ -94,7 +94,7 @@ function Ends({ place, name, ends, isCaller = false, stats }: EndsProps) {
       <ul class="plain">
         {shown.map((end) => (
           <li key={`${end.Name} ${end.Source}`}>
-            <End place={place} name={name} end={end} isCaller={isCaller} stats={statsFor(end, place, stats)} />
+            <Neighbour place={place} name={name} end={end} isCaller={isCaller} stats={statsFor(end, place, stats)} />
           </li>
         ))}
       </ul>
@@ -111,7 +111,7 @@ function statsFor({ Name, Datacenter }: TopologyEnd, place: Place, stats: StatsB
   return stats?.[`${Name}.default.${Datacenter || place.datacenter}`] ?? stats?.[Name] ?? []
 }
 
-interface EndProps {
+interface NeighbourProps {
   place: Place
   name: string
   end: TopologyEnd
@@ -119,11 +119,11 @@ interface EndProps {
   stats: readonly Stat[]
 }
 
-function End({ place, name, end, isCaller, stats }: EndProps) {
+function Neighbour({ place, name, end, isCaller, stats }: NeighbourProps) {
   const texts = useTexts()
   const [source, destination] = isCaller ? [end.Name, name] : [name, end.Name]
   const counts = { passing: end.ChecksPassing, warning: end.ChecksWarning, critical: end.ChecksCritical }
-  const why = texts.topology.sources[end.Source as keyof typeof texts.topology.sources]
+  const sourceText = texts.topology.sources[end.Source as keyof typeof texts.topology.sources]
   return (
     <>
       <a class="end" href={linkTo(end.Datacenter || place.datacenter, ['services', end.Name])}>
@@ -133,7 +133,7 @@ function End({ place, name, end, isCaller, stats }: EndProps) {
       </a>
       <p>
         <Decision place={place} source={source} destination={destination} intention={end.Intention} />
-        {why === undefined ? null : <span class="quiet"> {why}</span>}
+        {sourceText === undefined ? null : <span class="quiet"> {sourceText}</span>}
       </p>
       {stats.length === 0 ? null : <Stats stats={stats} />}
     </>
@@ -159,13 +159,13 @@ function Decision({ place, source, destination, intention }: DecisionProps) {
       <a class="critical" href={linkTo(place.datacenter, ['intentions'], { filter: destination })}>
         ✕ {texts.topology.denied}
       </a>{' '}
-      {/* Whoever denied just this call meant it. */}
-      {intention.HasExact ? null : <AllowIt place={place} source={source} destination={destination} />}
+      {/* An exact deny intention is deliberate, so do not offer to override it. */}
+      {intention.HasExact ? null : <AllowButton place={place} source={source} destination={destination} />}
     </>
   )
 }
 
-function AllowIt({ place, source, destination }: Omit<DecisionProps, 'intention'>) {
+function AllowButton({ place, source, destination }: Omit<DecisionProps, 'intention'>) {
   const texts = useTexts()
   if (!useMay(place.datacenter, 'intention', 'write', destination)) return null
   const allow = () => agentOf(place.datacenter).intention.upsert(source, destination, { Action: 'allow' })

@@ -1,4 +1,4 @@
-/** The last deletion on this page can be taken back, as long as nobody has written the keys anew. */
+/** Undo for the last deletion on this page. Keys that were recreated in the meantime are not overwritten. */
 import { useState } from 'preact/hooks'
 import { agentOf } from '../agent.ts'
 import { useTexts } from '../texts/index.ts'

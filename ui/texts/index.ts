@@ -1,4 +1,4 @@
-/** Texts in the language that was chosen, or else the first of the browser's that there is. */
+/** Selects the UI strings: the chosen language, or else the browser's first supported one. */
 import { kept, useKept } from '../session.ts'
 import { en, type Texts } from './en.ts'
 import { zhCN } from './zh-CN.ts'
@@ -7,8 +7,8 @@ export const LANGUAGES: Readonly<Record<string, Texts>> = { en, 'zh-CN': zhCN }
 
 export function languageNow(chosen = kept('language')): string {
   if (chosen in LANGUAGES) return chosen
-  for (const wanted of navigator.languages) {
-    const found = Object.keys(LANGUAGES).find((name) => name.split('-')[0] === wanted.split('-')[0])
+  for (const preferred of navigator.languages) {
+    const found = Object.keys(LANGUAGES).find((name) => name.split('-')[0] === preferred.split('-')[0])
     if (found !== undefined) return found
   }
   return 'en'

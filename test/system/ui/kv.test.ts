@@ -113,7 +113,7 @@ suite('the pages of keys and values', { skip, timeout: 180_000 }, () => {
     await page.getByText('1 of 2').waitFor()
     await page.getByRole('searchbox').fill('')
     await page.getByText('This folder').click()
-    await page.getByLabel('New place of this folder').fill('new')
+    await page.getByLabel('New path of this folder').fill('new')
     await page.getByRole('button', { name: 'Rename' }).click()
     await page.waitForURL(/kv\/new\/$/)
     await page.getByRole('link', { name: 'one' }).waitFor()

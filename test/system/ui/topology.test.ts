@@ -131,7 +131,7 @@ suite('the page of a service in the mesh', { skip, timeout: 240_000 }, () => {
     assert.equal(made.status, 200)
     const page = await openAs(SecretID, 'services/web')
     await page.locator('.called').getByText('✕ Denied').waitFor()
-    await page.getByText('There are more, which your token may not see.').waitFor()
+    await page.getByText('Some services are hidden by ACLs.').waitFor()
     // Metrics tell of all services.
     await page.getByText(/could not be read: Permission denied/).waitFor()
     assert.equal(await page.getByRole('button', { name: /^Allow/ }).count(), 0)
