@@ -1,12 +1,12 @@
 /**
- * A secured datacenter by chance, from a seed: policies, tokens that have some of them, a small world of names that the
- * rules speak of, and requests for all of it, each by one of the tokens. What a token may see or do must be the same in
- * both agents, and what it is told when it may not.
+ * Generates a random secured datacenter from a seed: policies, tokens, a small set of resources that the rules refer
+ * to, and requests for them, each with one of the tokens. Both agents must agree on what each token may see or do, and
+ * on the error when it may not.
  */
 import { type Random, seededRandom } from '../../../src/base/random.ts'
 import { ask, put, type Request } from '../harness/request-table.ts'
 
-/** Of the token that may do everything, in the configuration of both agents. */
+/** The management token in the configuration of both agents. */
 export const MANAGEMENT = '11111111-1111-4111-8111-111111111111'
 const ANONYMOUS_ID = '00000000-0000-0000-0000-000000000002'
 
@@ -16,74 +16,77 @@ const SERVICES = ['api', 'api-db', 'web', 'web-proxy', 'gate', 'door']
 const EVENTS = ['ev-a', 'ev-b', 'other']
 const QUERIES = ['q-a', 'q-b', 'qq']
 const CHECKS = ['c-node', 'c-api', 'c-web']
-const OWN = ['own-a', 'own-b']
+const AGENT_SERVICES = ['own-a', 'own-b']
 const KINDS = ['service-defaults', 'service-resolver', 'service-intentions', 'ingress-gateway', 'terminating-gateway']
 const LEVELS = ['read', 'write', 'deny'] as const
 
-const WHOLE = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const
-/** Whose names rules speak of. */
+const GLOBAL_RESOURCES = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const
+/** The names that rules refer to, by resource. */
 const NAMED: Record<string, readonly string[]> = {
   agent: NODES,
   event: EVENTS,
   key: KEYS,
   node: NODES,
   query: QUERIES,
-  service: [...SERVICES, ...OWN],
+  service: [...SERVICES, ...AGENT_SERVICES],
   session: NODES,
 }
 
 const TOKENS = 16
 
-/** Endpoints that are not asked for here, and why. */
+/** Endpoints that are not covered here, and why. */
 export const NOT_ASKED: Record<string, string> = {
   ...Object.fromEntries(
-    ['PUT /v1/acl/bootstrap', 'POST /v1/acl/login', 'POST /v1/acl/logout'].map((title) => [title, 'ask for no rights']),
+    ['PUT /v1/acl/bootstrap', 'POST /v1/acl/login', 'POST /v1/acl/logout'].map((title) => [
+      title,
+      'need no permissions',
+    ]),
   ),
-  'PUT /v1/agent/leave': 'ends the agent',
-  'PUT /v1/agent/reload': 'takes services and checks away for a moment',
-  'GET /v1/agent/metrics/stream': 'goes on until the asker leaves',
+  'PUT /v1/agent/leave': 'stops the agent',
+  'PUT /v1/agent/reload': 'briefly removes services and checks',
+  'GET /v1/agent/metrics/stream': 'streams until the client disconnects',
   ...Object.fromEntries(
     ['state/', 'states', 'states/mesh-gateways'].map((path) => [
       `GET /v1/internal/federation-${path}`,
-      'secured.test.ts asks with rights and without',
+      'covered by secured.test.ts, with and without permissions',
     ]),
   ),
-  'GET /debug/pprof/profile': 'takes its time',
-  'GET /debug/pprof/trace': 'takes its time',
-  'POST /debug/pprof/symbol': 'is of Go',
+  'GET /debug/pprof/profile': 'too slow',
+  'GET /debug/pprof/trace': 'too slow',
+  'POST /debug/pprof/symbol': 'specific to Go',
 }
-/** Proconsul's own, what is not built yet, and the ACLs of before. */
+/** Endpoints that are Proconsul-only, not implemented yet, or part of the legacy ACL system. */
 export const NOT_THERE =
   /^\w+ \/v1\/(openapi\.json|follow|acl\/(oidc|explain|create|update|destroy|info|clone|list|rules)|internal\/(ui\/metrics-proxy|service-virtual-ip)|peering\/(token|establish))|^PUT \/v1\/connect\/ca/
 
-/** Under which names ids are remembered. */
+/** The names under which generated IDs are saved. */
 const sessionOf = (node: string) => `s_${node.replace('-', '_')}`
 const idOf = (query: string) => query.replace('-', '_')
 
 const accessorOf = (i: number) => `22222222-2222-4222-8222-${String(i).padStart(12, '0')}`
 const secretOf = (i: number) => `33333333-3333-4333-8333-${String(i).padStart(12, '0')}`
 
-/** Of the generated tokens. */
+/** The secrets of the generated tokens. */
 export const SECRETS: readonly string[] = Array.from({ length: TOKENS }, (_, i) => secretOf(i))
 
-/** Requests of a token that may do everything. */
+/** Adds the management token to a request. */
 function asManager(request: Request): Request {
   return { ...request, headers: { ...request.headers, 'X-Consul-Token': MANAGEMENT } }
 }
 
-/** @param count requests beyond those that make the world */
+/** @param count number of requests in addition to the setup requests */
 export function randomPermissions(seed: number, count: number): Request[] {
   const random = seededRandom(seed)
   const chance = new Chance(random)
   const requests = [...tokens(chance), ...world()].map(asManager)
-  const doors = new Doors(chance)
+  const generator = new RequestGenerator(chance)
   const total = requests.length + count
   const own = Math.floor(requests.length + count * 0.75)
-  while (requests.length < own) requests.push(...doors.ofCluster().map((each) => chance.shown(each)))
-  // The agent's own services reach the catalog by and by: from then on only the agent is asked.
-  requests.push(...OWN.map((name) => asManager(put('/v1/agent/service/register', ownService(name)))))
+  while (requests.length < own) requests.push(...generator.clusterRequests().map((each) => chance.withToken(each)))
+  // Agent services sync to the catalog asynchronously, so from here on only agent endpoints are queried.
+  requests.push(...AGENT_SERVICES.map((name) => asManager(put('/v1/agent/service/register', agentService(name)))))
   requests.push(asManager(put('/v1/agent/check/register', { Name: 'own-check', CheckID: 'own-check', TTL: '1h' })))
-  while (requests.length < total) requests.push(...doors.ofAgent().map((each) => chance.shown(each)))
+  while (requests.length < total) requests.push(...generator.agentRequests().map((each) => chance.withToken(each)))
   return requests.map((each) => ({ ...each, loose: true as const }))
 }
 
@@ -106,8 +109,8 @@ class Chance {
     return items.filter(() => this.is(share))
   }
 
-  /** The request, with a token in one of the places where there may be one, or in two, unless it has one already. */
-  shown(request: Request): Request {
+  /** Adds a token to the request in one or two of the supported places, unless it already has one. */
+  withToken(request: Request): Request {
     if (request.headers?.['X-Consul-Token'] !== undefined) return request
     const secret = this.is(0.08)
       ? this.one([MANAGEMENT, MANAGEMENT, 'none', '44444444-4444-4444-8444-444444444444', 'deny', 'anonymous', '\xe9'])
@@ -130,7 +133,7 @@ class Chance {
   }
 
   rules(): string {
-    const lines = this.some(WHOLE, 0.25).map((resource) => `${resource} = "${this.one(LEVELS)}"`)
+    const lines = this.some(GLOBAL_RESOURCES, 0.25).map((resource) => `${resource} = "${this.one(LEVELS)}"`)
     for (const [resource, names] of Object.entries(NAMED)) {
       for (const name of ['', ...names.map((each) => each.slice(0, 1 + this.random.int(each.length)))]) {
         if (!this.is(name === '' ? 0.25 : 0.15)) continue
@@ -149,13 +152,13 @@ class Chance {
 }
 
 /**
- * No two tokens share a policy, a role or an identity: where a token's policies speak of the same name, the real one writes
- * what they come to into one of them, and from then on others who have that one have it too.
+ * No two tokens share a policy, role or identity. When a token's policies have rules for the same name, Consul writes
+ * the merged rule into one of the policies, which then affects every other token with that policy.
  */
 function tokens(chance: Chance): Request[] {
   const requests: Request[] = []
   const policy = (Name: string) => {
-    // Half are broad, so that something can be seen of what a narrow one hides.
+    // Half of the policies are broad, so that the effect of narrow rules is visible.
     const broad = chance.is(0.5) ? `\n${broadRules(chance)}` : ''
     requests.push(put('/v1/acl/policy', { Name, Rules: `${chance.rules()}${broad}` }))
     return { Name }
@@ -191,9 +194,9 @@ function broadRules(chance: Chance): string {
     .join('\n')
 }
 
-const ownService = (Name: string, ID = Name) => ({ Name, ID, Port: 7, Check: { TTL: '1h', CheckID: `${ID}-check` } })
+const agentService = (Name: string, ID = Name) => ({ Name, ID, Port: 7, Check: { TTL: '1h', CheckID: `${ID}-check` } })
 
-/** What there is to be seen. */
+/** The requests that create the resources. */
 function world(): Request[] {
   const proxy = { DestinationServiceName: 'web', DestinationServiceID: 'web' }
   const services = [
@@ -226,10 +229,10 @@ function world(): Request[] {
     { Kind: 'service-intentions', Name: '*', Sources: [{ Name: 'gate', Action: 'deny' }] },
     { Kind: 'exported-services', Name: 'default', Services: [{ Name: 'web', Consumers: [{ Peer: 'p' }] }] },
   ]
-  const query = (Name: string, Service: string, more: object = {}, saveId = idOf(Name)) =>
-    ask('POST', '/v1/query', { body: JSON.stringify({ Name, Service: { Service }, ...more }), saveId })
+  const query = (Name: string, Service: string, extra: object = {}, saveId = idOf(Name)) =>
+    ask('POST', '/v1/query', { body: JSON.stringify({ Name, Service: { Service }, ...extra }), saveId })
   return [
-    // The authority of a new datacenter takes its time.
+    // The CA of a new datacenter takes a while to initialize.
     ask('GET', '/v1/connect/ca/roots', { settles: true }),
     put('/v1/catalog/register', { Node: 'n-ab', Address: '10.0.0.9', Check: nodeCheck }),
     ...instances,
@@ -248,15 +251,15 @@ function world(): Request[] {
   ]
 }
 
-/** Of whoever wants to connect; in another cluster's name, since each of the two has one of its own. */
+/** The client's SPIFFE ID prefix. It uses a foreign trust domain, since each agent has its own. */
 const SPIFFE = 'spiffe://11111111-2222-3333-4444-555555555555.consul/ns/default/dc/dc1/svc'
 
-/** Of nodes that are not there: nothing comes of it by and by. */
+/** Sent only for nonexistent nodes, so that it has no delayed effect. */
 const Coord = { Vec: Array(8).fill(0), Error: 1, Adjustment: 0, Height: 1e-5 }
 
-class Doors {
+class RequestGenerator {
   readonly #chance: Chance
-  readonly #turns = new Map<string, number>()
+  readonly #counters = new Map<string, number>()
 
   constructor(chance: Chance) {
     this.#chance = chance
@@ -272,14 +275,14 @@ class Doors {
     return [ask('GET', query === '' ? path : `${path}${path.includes('?') ? '&' : '?'}${query}`)]
   }
 
-  /** So that each comes up. */
-  #inTurn<T>(name: string, items: readonly T[]): T {
-    const turn = this.#turns.get(name) ?? 0
-    this.#turns.set(name, turn + 1)
+  /** Round robin, so that every item is used. */
+  #roundRobin<T>(name: string, items: readonly T[]): T {
+    const turn = this.#counters.get(name) ?? 0
+    this.#counters.set(name, turn + 1)
     return items[turn % items.length]!
   }
 
-  ofCluster(): Request[] {
+  clusterRequests(): Request[] {
     const one = <T>(items: readonly T[]) => this.#one(items)
     const [key, node, service, query] = [one(KEYS), one(NODES), one(SERVICES), one(QUERIES)]
     const kind = one(KINDS)
@@ -374,9 +377,9 @@ class Doors {
     ])()
   }
 
-  ofAgent(): Request[] {
+  agentRequests(): Request[] {
     const one = <T>(items: readonly T[]) => this.#one(items)
-    const own = one([...OWN, 'none'])
+    const own = one([...AGENT_SERVICES, 'none'])
     const check = one(['own-check', 'own-a-check', 'own-b-check', 'none'])
     return one<() => Request[]>([
       () =>
@@ -395,13 +398,13 @@ class Doors {
           `/v1/agent/health/service/id/${own}`,
           `/v1/agent/health/service/name/${own}`,
         ]),
-      () => [put('/v1/agent/service/register', ownService(one([...OWN, 'own-a', 'api'])))],
-      () => [put('/v1/agent/service/register', ownService(one(OWN), one(OWN)))],
+      () => [put('/v1/agent/service/register', agentService(one([...AGENT_SERVICES, 'own-a', 'api'])))],
+      () => [put('/v1/agent/service/register', agentService(one(AGENT_SERVICES), one(AGENT_SERVICES)))],
       () => [put(`/v1/agent/service/deregister/${one(['none', 'api', own])}`)],
       () => [
         put('/v1/agent/check/register', {
           ...{ Name: 'c', CheckID: one(['own-check', 'other', 'own-a-check']), TTL: '1h' },
-          ServiceID: this.#chance.is(0.5) ? one([...OWN, 'none']) : undefined,
+          ServiceID: this.#chance.is(0.5) ? one([...AGENT_SERVICES, 'none']) : undefined,
         }),
       ],
       () => [put(`/v1/agent/check/deregister/${one(['other', 'none'])}`)],
@@ -577,7 +580,7 @@ class Doors {
         (path) => `/v1/${path}`,
       ),
     ]
-    return this.#inTurn('operator', [
+    return this.#roundRobin('operator', [
       ...gets.map((path) => [ask('GET', path)]),
       [ask('DELETE', '/v1/operator/raft/peer?id=none')],
       [asManager(ask('GET', '/v1/snapshot'))],
@@ -590,17 +593,17 @@ class Doors {
     ])
   }
 
-  /** Who manages tokens, and who may look at them. What is made is taken away again. */
+  /** ACL management requests. Everything that is created is deleted again. */
   #acl(): Request[] {
     const i = this.#chance.random.int(TOKENS)
     const kinds = ['policies', 'roles', 'tokens', 'binding-rules', 'auth-methods', 'replication', 'token/self']
     const named = ['policy/name/global-management', `policy/name/p-${i}-b`, 'role/name/none', 'auth-method/none']
-    const one = (path: string, more: object) => [
-      put(`/v1/acl/${path}`, { Name: 'by-token', ...more }, { saveId: 'made' }),
+    const one = (path: string, extra: object) => [
+      put(`/v1/acl/${path}`, { Name: 'by-token', ...extra }, { saveId: 'made' }),
       ask('DELETE', `/v1/acl/${path}/{made}`),
       asManager(ask('DELETE', `/v1/acl/${path}/{made}`)),
     ]
-    return this.#inTurn('acl', [
+    return this.#roundRobin('acl', [
       ...[
         ...kinds,
         ...named,
@@ -626,11 +629,11 @@ class Doors {
   }
 
   #authorize(): Request[] {
-    const questions = [...WHOLE, ...Object.keys(NAMED), 'intention'].map((Resource) => ({
+    const checks = [...GLOBAL_RESOURCES, ...Object.keys(NAMED), 'intention'].map((Resource) => ({
       Resource,
       Access: this.#one(['read', 'write']),
       Segment: this.#one(NAMED[Resource] ?? ['', ...SERVICES]),
     }))
-    return [ask('POST', '/v1/internal/acl/authorize', { body: JSON.stringify(questions) })]
+    return [ask('POST', '/v1/internal/acl/authorize', { body: JSON.stringify(checks) })]
   }
 }

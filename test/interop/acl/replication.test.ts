@@ -1,6 +1,6 @@
 /**
- * Two secured datacenters, the primary real and the secondary ours, and the other way round: what the primary has comes to
- * the secondary, and what is written in the secondary goes where it belongs.
+ * ACL replication between two secured datacenters, with Consul as the primary and Proconsul as the secondary and the
+ * reverse. The primary's data is replicated, and writes to the secondary are routed to the right datacenter.
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
@@ -20,17 +20,17 @@ interface Token {
   Local: boolean
 }
 
-/** What a secondary's token for replication must allow. */
+/** The permissions that a replication token needs. */
 const REPLICATION = 'acl = "write" operator = "read" service_prefix "" { policy = "read" intentions = "read" }'
 const KEYS = 'key_prefix "" { policy = "write" }'
 
 for (const [primaryKind, secondaryKind] of PAIRS) {
   const skip = missing(primaryKind, secondaryKind)
-  suite(`a secured primary of ${primaryKind}, a secondary of ${secondaryKind}`, { skip, timeout: 200_000 }, () => {
+  suite(`a secured ${primaryKind} primary with a ${secondaryKind} secondary`, { skip, timeout: 200_000 }, () => {
     let all: Secured
     let primary: SecuredAgent
     let secondary: SecuredAgent
-    /** Keeps no tokens. */
+    /** Has no token replication. */
     let third: SecuredAgent
 
     const start = (kind: Kind, datacenter: string, wan: SecuredAgent[], acl: Record<string, unknown>) =>
@@ -49,8 +49,8 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
     })
     after(() => all?.stop())
 
-    test('without a token for replication the secondary asks the primary; with one it takes over what is there', async () => {
-      await all.until('the primary’s token counts', async () => (await write(secondary, MANAGEMENT)) === 200)
+    test('the secondary resolves tokens through the primary, and replicates once it has a replication token', async () => {
+      await all.until('the primary’s token works', async () => (await write(secondary, MANAGEMENT)) === 200)
       const { ID } = await primary.must<{ ID: string }>('PUT', '/v1/acl/policy', { Name: 'take', Rules: REPLICATION })
       const { SecretID: Token } = await primary.must<Token>('PUT', '/v1/acl/token', { Policies: [{ ID }] })
       await all.until('the replication token is taken', async () => {
@@ -67,7 +67,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       assert.deepEqual([Enabled, Running, SourceDatacenter, ReplicationType], [true, true, 'first', 'tokens'])
     })
 
-    test('policies, roles and global tokens are the primary’s, wherever they are written', async () => {
+    test('policies, roles and global tokens are stored in the primary, wherever they are written', async () => {
       for (const [n, at] of [primary, secondary].entries()) {
         const policy = await at.must<{ ID: string }>('PUT', '/v1/acl/policy', { Name: `keys-${n}`, Rules: KEYS })
         await primary.must('GET', `/v1/acl/policy/${policy.ID}`)
@@ -84,7 +84,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
         assert.equal(token.Local, false)
         assert.equal(await write(primary, token.SecretID), 200)
         await all.until(
-          'the token counts in the secondary',
+          'the token works in the secondary',
           async () => (await write(secondary, token.SecretID)) === 200,
         )
         const changed = { ...token, Description: 'changed', Roles: [{ ID: role.ID }] }
@@ -99,13 +99,13 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
         )
         await at.must('DELETE', `/v1/acl/policy/${policy.ID}`)
         await all.until(
-          'its rights are gone in the secondary',
+          'its permissions are gone in the secondary',
           async () => (await write(secondary, clone.SecretID)) === 403,
         )
       }
     })
 
-    test('configuration entries come by the same token', async () => {
+    test('config entries are replicated with the same token', async () => {
       for (const Kind of ['service-defaults', 'proxy-defaults']) {
         const Name = Kind === 'proxy-defaults' ? 'global' : 'web'
         await primary.must('PUT', '/v1/config', {
@@ -114,34 +114,34 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
           ...(Name === 'web' ? { Protocol: 'http' } : { Config: { a: 1 } }),
         })
         const path = `/v1/config/${Kind}/${Name}`
-        // Real servers go on waiting by the token that they had before: the first change that they hear of is the next.
+        // Consul's blocking query keeps using the previous token, so it needs another change to wake up.
         const next = { Kind: 'service-defaults', Name: `next-${Name}` }
         if (secondaryKind !== 'ours') await primary.must('PUT', '/v1/config', next)
-        await all.until(`${path} comes`, async () => (await secondary.ask('GET', path)).status === 200)
+        await all.until(`${path} is replicated`, async () => (await secondary.ask('GET', path)).status === 200)
       }
     })
 
-    test('local tokens stay where they are made', async () => {
+    test('local tokens stay in their datacenter', async () => {
       const { ID } = await primary.must<{ ID: string }>('PUT', '/v1/acl/policy', { Name: 'local-keys', Rules: KEYS })
       await all.until(
         'the policy is in the secondary',
         async () => (await secondary.ask('GET', `/v1/acl/policy/${ID}`)).status === 200,
       )
-      const wish = { Local: true, Policies: [{ ID }] }
-      const there = await secondary.must<Token>('PUT', '/v1/acl/token', wish)
-      assert.equal(there.Local, true)
-      assert.equal(await write(secondary, there.SecretID), 200)
-      assert.equal(await write(primary, there.SecretID), 403)
-      const here = await primary.must<Token>('PUT', '/v1/acl/token', wish)
-      assert.equal(await write(primary, here.SecretID), 200)
-      assert.equal(await write(secondary, here.SecretID), 403)
-      await secondary.must('DELETE', `/v1/acl/token/${there.AccessorID}`)
-      assert.equal(await write(secondary, there.SecretID), 403)
+      const body = { Local: true, Policies: [{ ID }] }
+      const secondaryToken = await secondary.must<Token>('PUT', '/v1/acl/token', body)
+      assert.equal(secondaryToken.Local, true)
+      assert.equal(await write(secondary, secondaryToken.SecretID), 200)
+      assert.equal(await write(primary, secondaryToken.SecretID), 403)
+      const primaryToken = await primary.must<Token>('PUT', '/v1/acl/token', body)
+      assert.equal(await write(primary, primaryToken.SecretID), 200)
+      assert.equal(await write(secondary, primaryToken.SecretID), 403)
+      await secondary.must('DELETE', `/v1/acl/token/${secondaryToken.AccessorID}`)
+      assert.equal(await write(secondary, secondaryToken.SecretID), 403)
     })
 
-    test('a datacenter that keeps no tokens makes none, and asks the primary of each', async () => {
+    test('a datacenter without token replication has no local tokens, and resolves tokens through the primary', async () => {
       third = await start(secondaryKind, 'third', [primary], { tokens: { replication: MANAGEMENT } })
-      await all.until('the primary’s token counts', async () => (await write(third, MANAGEMENT)) === 200)
+      await all.until('the primary’s token works', async () => (await write(third, MANAGEMENT)) === 200)
       const refused = await third.ask('PUT', '/v1/acl/token', { Local: true })
       assert.deepEqual([refused.status, /Local tokens are disabled/.test(refused.body)], [500, true], refused.body)
       const methods = await third.ask('GET', '/v1/acl/auth-methods')
@@ -149,20 +149,20 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       assert.match(methods.body, /Token replication is required for auth methods to function/)
       const { ID } = await third.must<{ ID: string }>('PUT', '/v1/acl/policy', { Name: 'third', Rules: KEYS })
       const { AccessorID, SecretID } = await third.must<Token>('PUT', '/v1/acl/token', { Policies: [{ ID }] })
-      await all.until('the token counts', async () => (await write(third, SecretID)) === 200)
+      await all.until('the token works', async () => (await write(third, SecretID)) === 200)
       await third.must('DELETE', `/v1/acl/token/${AccessorID}`)
       await all.until('the token is gone', async () => (await write(third, SecretID)) === 403)
     })
 
-    test('what the primary told goes on counting when it is gone', async () => {
+    test('cached tokens keep working when the primary is down', async () => {
       const { SecretID } = await primary.must<Token>('PUT', '/v1/acl/token', { Policies: [{ Name: 'third' }] })
       for (const at of [secondary, third]) {
-        await all.until(`the token counts, ${at.name}`, async () => (await write(at, SecretID)) === 200)
+        await all.until(`the token works, ${at.name}`, async () => (await write(at, SecretID)) === 200)
       }
       await primary.agent.kill()
       for (const at of [secondary, third]) {
         assert.equal(await write(at, SecretID), 200, at.name)
-        // Servers of 1.8.7 that keep no tokens let everybody in then.
+        // Consul 1.8.7 servers without token replication then accept any token.
         if (at.kind !== '1.8.7') assert.equal(await write(at, 'nobody-knows-it'), 403, at.name)
       }
       assert.equal((await secondary.ask('PUT', '/v1/acl/policy', { Name: 'late', Rules: KEYS })).status, 500)

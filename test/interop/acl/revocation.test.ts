@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { after, suite, test } from 'node:test'
 import { missing, secured } from '../../support/secured.ts'
 
-suite('revocation under servers of Consul', { skip: missing('1.8.7'), timeout: 120_000 }, () => {
+suite('revocation with Consul servers', { skip: missing('1.8.7'), timeout: 120_000 }, () => {
   const all = secured()
   after(() => all.stop())
 
-  test('takes the TTL, and neither side logs the missing RPC', async () => {
+  test('takes effect after the TTL, and neither side logs the missing RPC', async () => {
     const server = await all.start({ kind: '1.8.7', name: 'server', server: true })
     const client = await all.start({ kind: 'ours', name: 'client', lan: [server], acl: { token_ttl: '1s' } })
     await all.until('ACLs work', async () => (await client.ask('GET', '/v1/acl/tokens')).status === 200)

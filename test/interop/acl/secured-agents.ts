@@ -1,4 +1,4 @@
-/** Agents of a secured datacenter, ours and the real one if there is one here, with the same management token. */
+/** Starts secured agents with the same management token: Proconsul, and Consul if its binary is available. */
 import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 import { MANAGEMENT } from './random-permissions.ts'
 
@@ -6,11 +6,11 @@ const ARGS = ['-dev', '-node=x', '-log-level=err']
 const OUR_ID = '-node-id=77777777-7777-4777-8777-777777777777'
 const REAL_ID = '-node-id=99999999-9999-4999-8999-999999999999'
 
-/** @param otherwise what is done where no rule speaks; where that is to deny, lists of keys need a right of their own */
-export async function startSecured(otherwise: 'allow' | 'deny', real: string | undefined): Promise<AgentProcess[]> {
+/** @param defaultPolicy with "deny", listing keys also requires the `list` permission */
+export async function startSecured(defaultPolicy: 'allow' | 'deny', real: string | undefined): Promise<AgentProcess[]> {
   const tokens = `tokens { initial_management = "${MANAGEMENT}" agent = "${MANAGEMENT}" }`
-  const lists = `enable_key_list_policy = ${otherwise === 'deny'}`
-  const args = [...ARGS, `-hcl=acl { enabled = true default_policy = "${otherwise}" ${lists} ${tokens} }`]
+  const lists = `enable_key_list_policy = ${defaultPolicy === 'deny'}`
+  const args = [...ARGS, `-hcl=acl { enabled = true default_policy = "${defaultPolicy}" ${lists} ${tokens} }`]
   const starts = [startAgentProcess([...args, OUR_ID], { token: MANAGEMENT })]
   if (real !== undefined) {
     const theirs = [...args, REAL_ID, '-hcl=ports { grpc_tls = -1 }']
@@ -19,15 +19,15 @@ export async function startSecured(otherwise: 'allow' | 'deny', real: string | u
   const settled = await Promise.allSettled(starts)
   const agents = settled.flatMap((start) => (start.status === 'fulfilled' ? [start.value] : []))
   if (agents.length === starts.length) {
-    await Promise.all(agents.map(judged))
+    await Promise.all(agents.map(waitForAutopilot))
     return agents
   }
   await Promise.all(agents.map((agent) => agent.kill()))
   throw new Error('an agent did not start', { cause: settled.find(({ status }) => status === 'rejected') })
 }
 
-/** Resolves once the leader has looked at its servers: until then it does not tell how they are. */
-async function judged(agent: AgentProcess): Promise<void> {
+/** Resolves once autopilot has evaluated the servers; until then it reports no state. */
+async function waitForAutopilot(agent: AgentProcess): Promise<void> {
   const headers = { 'X-Consul-Token': MANAGEMENT }
   while ((await agent.http('GET', '/v1/operator/autopilot/state', undefined, headers)).status !== 200) {
     await new Promise((done) => setTimeout(done, 50))

@@ -1,5 +1,6 @@
 /**
- * Snapshots of secured datacenters, exchanged both ways: whoever had a right has it afterwards, at the other kind of server.
+ * Snapshots of secured datacenters, exchanged in both directions between Consul and Proconsul, preserve all
+ * permissions.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -21,16 +22,16 @@ interface Token {
 }
 
 for (const [from, to] of PAIRS) {
-  suite(`a secured state of ${from}, restored by ${to}`, { skip: missing(from, to), timeout: 200_000 }, () => {
+  suite(`a secured ${from} snapshot restored by ${to}`, { skip: missing(from, to), timeout: 200_000 }, () => {
     const all = secured()
     after(() => all.stop())
 
     async function begin(kind: Kind, name: string): Promise<SecuredAgent> {
-      // With the mesh on, a state has addresses of services in it, which 1.8 cannot read.
+      // With Connect enabled, the state contains virtual IPs, which 1.8 cannot read.
       const settings = to === '1.8.7' ? { connect: { enabled: false } } : {}
       const server = await all.start({ kind, name, server: true, settings })
       await all.until(
-        `${name} takes the first token`,
+        `${name} accepts the management token`,
         async () => (await server.ask('GET', '/v1/acl/tokens')).status === 200,
       )
       return server
@@ -42,7 +43,7 @@ for (const [from, to] of PAIRS) {
       assert.equal(code, 0, stderr)
     }
 
-    test('keeps tokens, policies, roles, and what they allow', async () => {
+    test('preserves tokens, policies, roles and their permissions', async () => {
       const [first, second] = await Promise.all([begin(from, 'first'), begin(to, 'second')])
       const policy = await first.must<{ ID: string }>('PUT', '/v1/acl/policy', {
         Name: 'keys',
@@ -53,7 +54,7 @@ for (const [from, to] of PAIRS) {
         Policies: [{ ID: policy.ID }],
         ServiceIdentities: [{ ServiceName: 'web' }],
       })
-      const make = (wish: object) => first.must<Token>('PUT', '/v1/acl/token', wish)
+      const make = (body: object) => first.must<Token>('PUT', '/v1/acl/token', body)
       const tokens = [
         await make({ Description: 'by policy', Policies: [{ ID: policy.ID }] }),
         await make({ Description: 'by role, local', Roles: [{ ID: role.ID }], Local: true }),
@@ -73,8 +74,8 @@ for (const [from, to] of PAIRS) {
       await snapshot('restore', second)
       await all.until('the state is there', async () => (await second.ask('GET', '/v1/kv/a/1')).status === 200)
       for (const { AccessorID, SecretID } of tokens) {
-        const shown = (at: SecuredAgent) => at.must<Record<string, unknown>>('GET', `/v1/acl/token/${AccessorID}`)
-        const [before, now] = [await shown(first), await shown(second)]
+        const readToken = (at: SecuredAgent) => at.must<Record<string, unknown>>('GET', `/v1/acl/token/${AccessorID}`)
+        const [before, now] = [await readToken(first), await readToken(second)]
         for (const name of [
           'Description',
           'Policies',
@@ -97,26 +98,26 @@ for (const [from, to] of PAIRS) {
         await second.agent.printed(/tokens of the ACL system before Consul 1.4 grant nothing any more/)
         assert.ok(!second.agent.output().includes(legacy.ID))
       }
-      const made = await second.must<Token>('PUT', '/v1/acl/token', { Roles: [{ Name: 'role' }] })
-      assert.equal((await second.ask('PUT', '/v1/kv/a/1', 'x', made.SecretID)).status, 200)
+      const created = await second.must<Token>('PUT', '/v1/acl/token', { Roles: [{ Name: 'role' }] })
+      assert.equal((await second.ask('PUT', '/v1/kv/a/1', 'x', created.SecretID)).status, 200)
     })
   })
 }
 
-suite('tokens that a client agent has kept', { skip: missing('1.16.4') }, () => {
+suite('persisted agent tokens', { skip: missing('1.16.4') }, () => {
   const all = secured()
   after(() => all.stop())
 
-  test('are in the same file for both kinds', async () => {
+  test('use the same file in Consul and Proconsul', async () => {
     const server = await all.start({ kind: 'ours', name: 'server', server: true })
     const acl = { enable_token_persistence: true, tokens: { agent_master: 'recovery' } }
     const kinds: Kind[] = ['1.16.4', 'ours', '1.16.4']
     for (const [n, kind] of kinds.entries()) {
       const client = await all.start({ kind, name: 'kept', lan: [server], home: 'kept', acl })
-      const see = async (token: string) => (await client.ask('GET', '/v1/agent/self', undefined, token)).status
-      // What was kept counts more than what the configuration says.
+      const statusFor = async (token: string) => (await client.ask('GET', '/v1/agent/self', undefined, token)).status
+      // A persisted token takes precedence over the configuration.
       const known = n === 0 ? 'recovery' : `kept-${n - 1}`
-      await all.until(`the recovery token counts, ${kind}`, async () => (await see(known)) === 200)
+      await all.until(`the recovery token works, ${kind}`, async () => (await statusFor(known)) === 200)
       await client.must('PUT', '/v1/agent/token/agent_recovery', { Token: `kept-${n}` }, known)
       const file = JSON.parse(readFileSync(join(all.folder, 'kept/acl-tokens.json'), 'utf8'))
       assert.deepEqual(file, { agent_recovery: `kept-${n}` })

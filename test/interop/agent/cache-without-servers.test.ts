@@ -1,6 +1,6 @@
 /**
- * What the cache of a client agent answers once its servers are gone, ours against the real one: what is still told, as
- * hit or miss, and in which words the rest fails. How old an answer is differs by a moment, so only that it grows counts.
+ * Compares the client agent cache of Proconsul and Consul once the servers are down: what is still served, as hit or
+ * miss, and the errors for the rest. Exact ages differ, so they are compared only as old or new.
  */
 
 import assert from 'node:assert/strict'
@@ -15,27 +15,27 @@ import { NO_CONSUL } from '../../support/real-consul.ts'
 const real = realConsul()
 const skip = NO_CONSUL
 
-const LOOK_MS = 100
+const POLL_MS = 100
 const WAIT_MS = 120_000
-/** Soon enough found out, but not by a moment's silence on a busy machine. */
+/** Detects failures quickly, but tolerates short pauses on a busy machine. */
 const GOSSIP = '-hcl=gossip_lan { probe_interval = "500ms" probe_timeout = "300ms" suspicion_mult = 8 }'
 
-/** Kept fresh by a query in the background. */
+/** Refreshed by a background blocking query. */
 const REFRESHED = ['health/service/cc-web', 'catalog/services', 'catalog/service/cc-web', 'discovery-chain/cc-web']
-/** Asked for anew when too old. */
-const ASKED_ANEW = ['catalog/datacenters', 'query/cc-query/execute']
-const NEVER_ASKED = ['health/service/never', 'catalog/service/never', 'query/never/execute', 'discovery-chain/never']
+/** Fetched again when too old. */
+const ON_DEMAND = ['catalog/datacenters', 'query/cc-query/execute']
+const UNCACHED = ['health/service/never', 'catalog/service/never', 'query/never/execute', 'discovery-chain/never']
 const NO_SERVERS = 'No known Consul servers'
 
-interface Seen {
+interface Observation {
   status: number
   cache: string | undefined
-  /** "old" above a second. */
+  /** "old" means more than a second. */
   age: string | undefined
   text: string
 }
 
-async function look({ http }: AgentProcess, path: string, control = ''): Promise<Seen> {
+async function observe({ http }: AgentProcess, path: string, control = ''): Promise<Observation> {
   const { status, headers, body } = await http('GET', `/v1/${path}`, undefined, { 'Cache-Control': control })
   const age = headers.age === undefined ? undefined : Number(headers.age) > 1 ? 'old' : 'new'
   const cache = headers['x-cache'] as string | undefined
@@ -43,12 +43,12 @@ async function look({ http }: AgentProcess, path: string, control = ''): Promise
 }
 
 async function until(what: string, holds: () => Promise<boolean>): Promise<void> {
-  for (const end = Date.now() + WAIT_MS; !(await holds()); await delay(LOOK_MS)) {
-    if (Date.now() > end) throw new Error(`waited in vain: ${what}`)
+  for (const end = Date.now() + WAIT_MS; !(await holds()); await delay(POLL_MS)) {
+    if (Date.now() > end) throw new Error(`timed out waiting until ${what}`)
   }
 }
 
-suite('a client agent’s cache without servers, beside the real one’s', { skip, timeout: 400_000 }, () => {
+suite('a client agent’s cache without servers, compared with Consul', { skip, timeout: 400_000 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-cache-'))
   const servers: AgentProcess[] = []
   const clients: AgentProcess[] = []
@@ -72,15 +72,23 @@ suite('a client agent’s cache without servers, beside the real one’s', { ski
       await server.http('POST', '/v1/query', JSON.stringify({ Name: 'cc-query', Service: { Service: 'cc-web' } }))
     }
     for (const client of clients) {
-      for (const path of [...REFRESHED, ...ASKED_ANEW]) {
-        assert.deepEqual(await look(client, `${path}?cached`), { status: 200, cache: 'MISS', age: undefined, text: '' })
+      for (const path of [...REFRESHED, ...ON_DEMAND]) {
+        assert.deepEqual(await observe(client, `${path}?cached`), {
+          status: 200,
+          cache: 'MISS',
+          age: undefined,
+          text: '',
+        })
       }
     }
     await Promise.all(servers.map((server) => server.kill('SIGKILL')))
     for (const client of clients) {
-      await until('gossip has found it out', async () => (await look(client, 'catalog/nodes')).text === NO_SERVERS)
-      for (const path of [...REFRESHED, ...ASKED_ANEW]) {
-        await until(`${path} is old`, async () => (await look(client, `${path}?cached`)).age === 'old')
+      await until(
+        'gossip has detected the failure',
+        async () => (await observe(client, 'catalog/nodes')).text === NO_SERVERS,
+      )
+      for (const path of [...REFRESHED, ...ON_DEMAND]) {
+        await until(`${path} is old`, async () => (await observe(client, `${path}?cached`)).age === 'old')
       }
     }
   })
@@ -89,17 +97,17 @@ suite('a client agent’s cache without servers, beside the real one’s', { ski
     rmSync(folder, { recursive: true, force: true })
   })
 
-  const hit: Seen = { status: 200, cache: 'HIT', age: 'old', text: '' }
-  const miss: Seen = { status: 200, cache: 'MISS', age: undefined, text: '' }
-  const refused: Seen = { status: 500, cache: undefined, age: undefined, text: NO_SERVERS }
+  const hit: Observation = { status: 200, cache: 'HIT', age: 'old', text: '' }
+  const miss: Observation = { status: 200, cache: 'MISS', age: undefined, text: '' }
+  const refused: Observation = { status: 500, cache: undefined, age: undefined, text: NO_SERVERS }
 
-  async function both(path: string, control: string, expected: Seen): Promise<void> {
-    const [ours, theirs] = await Promise.all(clients.map((client) => look(client, path, control)))
+  async function both(path: string, control: string, expected: Observation): Promise<void> {
+    const [ours, theirs] = await Promise.all(clients.map((client) => observe(client, path, control)))
     assert.deepEqual(theirs, expected, `theirs: ${path} ${control}`)
     assert.deepEqual(ours, expected, `ours: ${path} ${control}`)
   }
 
-  test('what is kept fresh is told on, whatever was asked of its age, but not to those who wait for the next', async () => {
+  test('background-refreshed entries are served regardless of Cache-Control, but blocking queries fail', async () => {
     for (const path of REFRESHED) {
       for (const control of ['', 'max-age=60', 'max-age=1', 'max-age=0', 'must-revalidate', 'no-cache']) {
         await both(`${path}?cached`, control, hit)
@@ -112,8 +120,8 @@ suite('a client agent’s cache without servers, beside the real one’s', { ski
     }
   })
 
-  test('what is asked for anew is told on unless too old; looked at again in vain, it is a miss', async () => {
-    for (const path of ASKED_ANEW) {
+  test('on-demand entries are served until too old; a failed revalidation counts as a miss', async () => {
+    for (const path of ON_DEMAND) {
       for (const control of ['', 'max-age=3600', 'no-cache', 'stale-if-error=60'])
         await both(`${path}?cached`, control, hit)
       for (const control of [
@@ -124,15 +132,15 @@ suite('a client agent’s cache without servers, beside the real one’s', { ski
       ]) {
         await both(`${path}?cached`, control, miss)
       }
-      // That an old one would do is read, and does nothing.
+      // stale-if-error is parsed, but has no effect.
       for (const control of ['max-age=1', 'max-age=1, stale-if-error=3600'])
         await both(`${path}?cached`, control, refused)
       await both(path, 'max-age=3600', refused)
     }
   })
 
-  test('what was never asked for fails', async () => {
-    for (const path of NEVER_ASKED) {
+  test('uncached requests fail', async () => {
+    for (const path of UNCACHED) {
       for (const control of ['', 'stale-if-error=60', 'max-age=0']) await both(`${path}?cached`, control, refused)
       await both(`${path}?cached&wait=60s`, '', refused)
     }

@@ -1,4 +1,4 @@
-/** What our checks make of servers as they are is what the real agent's make of them, word for word. */
+/** Our checks produce exactly the same status and output as Consul's for a range of target servers. */
 
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -16,22 +16,22 @@ const real = process.env.REAL_CONSUL_1_16
 const NEVER = new AbortController().signal
 const OUTPUT_BYTES_MAX = 4096
 
-async function tried(definition: Definition): Promise<Verdict> {
+async function runCheck(definition: Definition): Promise<Verdict> {
   const bytes = new TextEncoder().encode(JSON.stringify({ Interval: '1s', Timeout: '30s', ...definition }))
   const probe = probeOf(decodeJson(bytes, checkDefinitionBody)!.run, OUTPUT_BYTES_MAX)!
   const { status, output } = await tryProbe(probe, NEVER)
   return { status, output: printable(output) }
 }
 
-test('every server is judged as the real agent judges it', async (t) => {
+test('every target gets the same result as from Consul', async (t) => {
   const { checks, comparable, stop } = await serveCases(CASES)
   t.after(stop)
   const names = Object.keys(CASES)
-  const verdicts = await Promise.all(names.map(async (name) => [name, comparable(name, await tried(checks[name]!))]))
+  const verdicts = await Promise.all(names.map(async (name) => [name, comparable(name, await runCheck(checks[name]!))]))
   assert.deepEqual(Object.fromEntries(verdicts), recorded)
 })
 
-test('the real agent still says what was written down', {
+test('Consul still produces the recorded results', {
   skip: NO_CONSUL_1_16,
 }, async () => {
   assert.deepEqual(await realVerdicts(real!, CASES), recorded)

@@ -1,6 +1,6 @@
 /**
- * Servers as checks meet them, old, odd and broken, each for one check; and what the real agent makes of them. Run with
- * the path of a real one, it writes its verdicts down anew:
+ * Legacy, unusual and broken check targets, one per check, and Consul's results for them. Run it with the path of a
+ * Consul binary to record the results again:
  *
  *     node --conditions=proconsul-source test/interop/agent/check-targets.ts PATH
  */
@@ -17,7 +17,7 @@ export interface Verdict {
   output: string
 }
 
-/** What is registered; `AT` stands for the server's address, `PORT` for its port. */
+/** A check definition, in which `AT` stands for the server's address and `PORT` for its port. */
 export type Definition = Record<string, string | boolean | Record<string, string[]>>
 
 export interface Case {
@@ -26,36 +26,36 @@ export interface Case {
   tls?: TlsOptions
 }
 
-/** Of its own, so that no other test's server is met. */
+/** A dedicated address, so that checks cannot reach another test's server. */
 const HOST = '127.0.0.86'
 const OK = 'HTTP/1.1 200 OK\r\n'
 
-/** Answers the first bytes it gets with these, whatever they are, and hangs up. */
-function says(answer: string | Buffer): Case['serve'] {
-  return (socket) => socket.once('data', () => socket.end(answer, 'latin1'))
+/** Responds to the first bytes it receives with these bytes, and closes. */
+function replyAndClose(response: string | Buffer): Case['serve'] {
+  return (socket) => socket.once('data', () => socket.end(response, 'latin1'))
 }
 
-/** The same, without hanging up. */
-function stays(answer: string): Case['serve'] {
-  return (socket) => socket.once('data', () => socket.write(answer, 'latin1'))
+/** The same, but keeps the connection open. */
+function replyAndStay(response: string): Case['serve'] {
+  return (socket) => socket.once('data', () => socket.write(response, 'latin1'))
 }
 
-/** Tells what it was asked. */
+/** Echoes the request in its response. */
 const echoes: Case['serve'] = (socket) => {
-  let asked = ''
+  let received = ''
   socket.on('data', (chunk) => {
-    asked += chunk.toString('latin1')
-    const [head, body] = asked.split('\r\n\r\n')
+    received += chunk.toString('latin1')
+    const [head, body] = received.split('\r\n\r\n')
     if (body === undefined) return
     const [line, ...headers] = head!.split('\r\n')
-    const told = `${[line, ...headers.sort()].join('|')}|${body}`
-    socket.end(`${OK}Content-Length: ${told.length}\r\n\r\n${told}`, 'latin1')
+    const echo = `${[line, ...headers.sort()].join('|')}|${body}`
+    socket.end(`${OK}Content-Length: ${echo.length}\r\n\r\n${echo}`, 'latin1')
   })
 }
 
 const PEM = readFileSync(new URL('../../../src/host/testdata/tls/good.pem', import.meta.url))
 
-/** Over TLS, for an asker that trusts anybody. */
+/** An HTTPS target for a check that skips verification. */
 const https = (serve: Case['serve'], tls: TlsOptions): Case => ({
   check: { HTTP: 'https://AT/', TLSSkipVerify: true },
   serve,
@@ -74,7 +74,7 @@ const speaksHttp2: Case['serve'] = (socket) => {
   })
 }
 
-/** A health service whose answer is this message. */
+/** A gRPC health service that responds with this message. */
 function grpc(message: number[]): Case {
   const serve: Case['serve'] = (socket) => {
     performServerHandshake(socket)
@@ -89,8 +89,8 @@ function grpc(message: number[]): Case {
   return { check: { GRPC: 'AT' }, serve }
 }
 
-/** One that says no more than these headers. */
-function grpcSays(headers: OutgoingHttpHeaders): Case {
+/** A gRPC server that responds with only these headers. */
+function grpcHeadersOnly(headers: OutgoingHttpHeaders): Case {
   const serve: Case['serve'] = (socket) => {
     performServerHandshake(socket)
       .on('error', () => {})
@@ -105,72 +105,77 @@ function grpcSays(headers: OutgoingHttpHeaders): Case {
   return { check: { GRPC: 'AT' }, serve }
 }
 
-const http = (serve: Case['serve'], more: Definition = {}): Case => ({ check: { HTTP: 'http://AT/', ...more }, serve })
-const asked = (url: string, more: Definition = {}): Case => http(echoes, { HTTP: url, ...more })
+const http = (serve: Case['serve'], extra: Definition = {}): Case => ({
+  check: { HTTP: 'http://AT/', ...extra },
+  serve,
+})
+const echoed = (url: string, extra: Definition = {}): Case => http(echoes, { HTTP: url, ...extra })
 
 export const CASES: Record<string, Case> = {
-  'a length': http(stays(`${OK}Content-Length: 5\r\n\r\nhello`)),
-  'bare line feeds': http(stays('HTTP/1.1 200 OK\nContent-Type: text/plain\nContent-Length: 5\n\nhello')),
-  'folded headers': http(stays(`${OK}X-Long: a,\r\n b\r\nContent-Length: 5\r\n\r\nhello`)),
+  'a length': http(replyAndStay(`${OK}Content-Length: 5\r\n\r\nhello`)),
+  'bare line feeds': http(replyAndStay('HTTP/1.1 200 OK\nContent-Type: text/plain\nContent-Length: 5\n\nhello')),
+  'folded headers': http(replyAndStay(`${OK}X-Long: a,\r\n b\r\nContent-Length: 5\r\n\r\nhello`)),
   'a length beside chunks': http(
-    stays(`${OK}Content-Length: 9\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n`),
+    replyAndStay(`${OK}Content-Length: 9\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n`),
   ),
-  'the same length twice': http(stays(`${OK}Content-Length: 5\r\nContent-Length: 5\r\n\r\nhello`)),
-  'two lengths': http(stays(`${OK}Content-Length: 5\r\nContent-Length: 6\r\n\r\nhello`)),
-  'a length that is none': http(stays(`${OK}Content-Length: five\r\n\r\nhello`)),
-  'until it hangs up': http(says('HTTP/1.0 200 OK\r\n\r\nhello')),
-  'less than promised': http(says(`${OK}Content-Length: 50\r\n\r\nhello`)),
-  'a code without a reason': http(stays('HTTP/1.1 200\r\nContent-Length: 0\r\n\r\n')),
-  'a reason of its own': http(stays('HTTP/1.1 503 Not, today\r\nContent-Length: 0\r\n\r\n')),
-  'a code of its own': http(stays('HTTP/1.1 299 Fine\r\nContent-Length: 0\r\n\r\n')),
-  'an early hint': http(stays(`HTTP/1.1 103 Early Hints\r\nLink: a\r\n\r\n${OK}Content-Length: 5\r\n\r\nhello`)),
-  'a name before a blank': http(stays(`${OK}X-Odd : 1\r\nContent-Length: 5\r\n\r\nhello`)),
-  'a header without a colon': http(stays(`${OK}nonsense\r\n\r\n`)),
-  'a header with a control character': http(stays(`${OK}X: a\x01b\r\n\r\n`)),
-  'Latin letters': http(stays(`${OK}Server: caf\xe9\r\nContent-Length: 1\r\n\r\n\xe9`)),
-  'an encoding that nobody has': http(stays(`${OK}Transfer-Encoding: gzip\r\n\r\nhello`)),
-  'broken chunks': http(says(`${OK}Transfer-Encoding: chunked\r\n\r\n2\r\nhe\r\nzz\r\nllo`)),
-  'another protocol': http(stays('SSH-2.0-OpenSSH_9.2\r\n')),
-  'another version': http(stays('ICY 200 OK\r\n\r\n')),
-  'small letters': http(stays('http/1.1 200 OK\r\n\r\n')),
-  'an empty line first': http(stays(`\r\n${OK}Content-Length: 0\r\n\r\n`)),
-  'half a line': http(says('HTTP/1')),
-  'half a head': http(says(`${OK}Content-Length: 5\r\n`)),
-  nothing: http(says('')),
-  'packed text': http(says(Buffer.concat([Buffer.from(`${OK}Content-Encoding: gzip\r\n\r\n`), gzipSync('hello')]))),
-  'text that only says it is packed': http(says(`${OK}Content-Encoding: gzip\r\n\r\nhello`)),
-  'moved without saying where': http(stays('HTTP/1.1 302 Found\r\nContent-Length: 5\r\n\r\nhello')),
-  'moved to nowhere': http(stays('HTTP/1.1 302 Found\r\nLocation: http://a b/\r\nContent-Length: 0\r\n\r\n')),
-  'moved in a circle': http(stays('HTTP/1.1 307 Again\r\nLocation: /again\r\nContent-Length: 0\r\n\r\n')),
-  'moved, and not followed': http(stays('HTTP/1.1 302 Found\r\nLocation: /x\r\nContent-Length: 0\r\n\r\n'), {
+  'the same length twice': http(replyAndStay(`${OK}Content-Length: 5\r\nContent-Length: 5\r\n\r\nhello`)),
+  'two lengths': http(replyAndStay(`${OK}Content-Length: 5\r\nContent-Length: 6\r\n\r\nhello`)),
+  'a length that is none': http(replyAndStay(`${OK}Content-Length: five\r\n\r\nhello`)),
+  'until it hangs up': http(replyAndClose('HTTP/1.0 200 OK\r\n\r\nhello')),
+  'less than promised': http(replyAndClose(`${OK}Content-Length: 50\r\n\r\nhello`)),
+  'a code without a reason': http(replyAndStay('HTTP/1.1 200\r\nContent-Length: 0\r\n\r\n')),
+  'a reason of its own': http(replyAndStay('HTTP/1.1 503 Not, today\r\nContent-Length: 0\r\n\r\n')),
+  'a code of its own': http(replyAndStay('HTTP/1.1 299 Fine\r\nContent-Length: 0\r\n\r\n')),
+  'an early hint': http(replyAndStay(`HTTP/1.1 103 Early Hints\r\nLink: a\r\n\r\n${OK}Content-Length: 5\r\n\r\nhello`)),
+  'a name before a blank': http(replyAndStay(`${OK}X-Odd : 1\r\nContent-Length: 5\r\n\r\nhello`)),
+  'a header without a colon': http(replyAndStay(`${OK}nonsense\r\n\r\n`)),
+  'a header with a control character': http(replyAndStay(`${OK}X: a\x01b\r\n\r\n`)),
+  'Latin letters': http(replyAndStay(`${OK}Server: caf\xe9\r\nContent-Length: 1\r\n\r\n\xe9`)),
+  'an encoding that nobody has': http(replyAndStay(`${OK}Transfer-Encoding: gzip\r\n\r\nhello`)),
+  'broken chunks': http(replyAndClose(`${OK}Transfer-Encoding: chunked\r\n\r\n2\r\nhe\r\nzz\r\nllo`)),
+  'another protocol': http(replyAndStay('SSH-2.0-OpenSSH_9.2\r\n')),
+  'another version': http(replyAndStay('ICY 200 OK\r\n\r\n')),
+  'small letters': http(replyAndStay('http/1.1 200 OK\r\n\r\n')),
+  'an empty line first': http(replyAndStay(`\r\n${OK}Content-Length: 0\r\n\r\n`)),
+  'half a line': http(replyAndClose('HTTP/1')),
+  'half a head': http(replyAndClose(`${OK}Content-Length: 5\r\n`)),
+  nothing: http(replyAndClose('')),
+  'packed text': http(
+    replyAndClose(Buffer.concat([Buffer.from(`${OK}Content-Encoding: gzip\r\n\r\n`), gzipSync('hello')])),
+  ),
+  'text that only says it is packed': http(replyAndClose(`${OK}Content-Encoding: gzip\r\n\r\nhello`)),
+  'moved without saying where': http(replyAndStay('HTTP/1.1 302 Found\r\nContent-Length: 5\r\n\r\nhello')),
+  'moved to nowhere': http(replyAndStay('HTTP/1.1 302 Found\r\nLocation: http://a b/\r\nContent-Length: 0\r\n\r\n')),
+  'moved in a circle': http(replyAndStay('HTTP/1.1 307 Again\r\nLocation: /again\r\nContent-Length: 0\r\n\r\n')),
+  'moved, and not followed': http(replyAndStay('HTTP/1.1 302 Found\r\nLocation: /x\r\nContent-Length: 0\r\n\r\n'), {
     DisableRedirects: true,
   }),
-  'a switch of protocols': http(says('HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\n\r\n')),
-  'no host': asked('http://:PORT/'),
-  'no host, and nobody there': asked('http://:1/'),
-  'any address of this machine': asked('http://0.0.0.0:1/'),
-  'a path as written': asked('http://AT//a/../b/./%7euser/%2F/c;d=e?f=%20&&g|h#i'),
-  'a path with blanks': asked('http://AT/a b/é'),
-  'a name and a password': asked('http://me:p%40ss@AT/'),
-  capitals: asked('HTTP://AT?x'),
-  'headers and a body': asked('http://AT/', {
+  'a switch of protocols': http(replyAndClose('HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\n\r\n')),
+  'no host': echoed('http://:PORT/'),
+  'no host, and nobody there': echoed('http://:1/'),
+  'any address of this machine': echoed('http://0.0.0.0:1/'),
+  'a path as written': echoed('http://AT//a/../b/./%7euser/%2F/c;d=e?f=%20&&g|h#i'),
+  'a path with blanks': echoed('http://AT/a b/é'),
+  'a name and a password': echoed('http://me:p%40ss@AT/'),
+  capitals: echoed('HTTP://AT?x'),
+  'headers and a body': echoed('http://AT/', {
     Method: 'PUT',
     Body: 'hello',
     Header: { Host: ['a.example'], 'x-two': ['1', '2'], Accept: ['*/*'] },
   }),
-  'a post without a body': asked('http://AT/', { Method: 'POST' }),
-  'a removal': asked('http://AT/', { Method: 'DELETE' }),
-  'a port with a name': asked('http://127.0.0.86:http-alt/'),
-  'no scheme': asked('AT/'),
-  'no host at all': asked('http:///x'),
-  'an address that is none': asked('http://127.0.0.86:99999/'),
+  'a post without a body': echoed('http://AT/', { Method: 'POST' }),
+  'a removal': echoed('http://AT/', { Method: 'DELETE' }),
+  'a port with a name': echoed('http://127.0.0.86:http-alt/'),
+  'no scheme': echoed('AT/'),
+  'no host at all': echoed('http:///x'),
+  'an address that is none': echoed('http://127.0.0.86:99999/'),
   'TLS 1.3': https(echoes, { minVersion: 'TLSv1.3' }),
   'TLS 1.2': https(echoes, { maxVersion: 'TLSv1.2' }),
   'TLS 1.2 with nothing that we have': https(echoes, { maxVersion: 'TLSv1.2', ciphers: 'PSK' }),
   'TLS 1.1': https(echoes, { ...OLD, maxVersion: 'TLSv1.1' }),
   'TLS 1.0': https(echoes, { ...OLD, maxVersion: 'TLSv1' }),
   'HTTP/2 alone': https(speaksHttp2, { ALPNProtocols: ['h2'] }),
-  'no TLS': { check: { HTTP: 'https://AT/' }, serve: says('HTTP/1.1 400 Bad Request\r\n\r\n') },
+  'no TLS': { check: { HTTP: 'https://AT/' }, serve: replyAndClose('HTTP/1.1 400 Bad Request\r\n\r\n') },
   'TLS where none is asked for': { ...http(echoes), tls: { key: PEM, cert: PEM } },
   'tcp: old TLS': {
     ...{ check: { TCP: 'AT', TCPUseTLS: true, TLSSkipVerify: true }, serve: echoes },
@@ -183,12 +188,12 @@ export const CASES: Record<string, Case> = {
   'tcp: port 0': { check: { TCP: '127.0.0.86:0' }, serve: echoes },
   'tcp: an empty port': { check: { TCP: '127.0.0.86:' }, serve: echoes },
   'udp: port 0': { check: { UDP: '127.0.0.86:0' }, serve: echoes },
-  'http: port 0': asked('http://127.0.0.86:0/'),
-  'http: an empty port': asked('http://127.0.0.86:/'),
+  'http: port 0': echoed('http://127.0.0.86:0/'),
+  'http: an empty port': echoed('http://127.0.0.86:/'),
   'tcp: IPv4 in brackets': { check: { TCP: '[127.0.0.86]:PORT' }, serve: echoes },
   'tcp: no port': { check: { TCP: '127.0.0.86' }, serve: echoes },
   'tcp: several colons': { check: { TCP: '::1:80' }, serve: echoes },
-  'tcp: TLS that is not there': { check: { TCP: 'AT', TCPUseTLS: true }, serve: stays('hello\r\n') },
+  'tcp: TLS that is not there': { check: { TCP: 'AT', TCPUseTLS: true }, serve: replyAndStay('hello\r\n') },
   'grpc: serves': grpc([8, 1]),
   'grpc: serves one of several': { ...grpc([8, 1]), check: { GRPC: 'AT/shop' } },
   'grpc: does not serve': grpc([8, 2]),
@@ -196,16 +201,20 @@ export const CASES: Record<string, Case> = {
   'grpc: nobody': { check: { GRPC: '127.0.0.86:1' }, serve: echoes },
   'grpc: a port that is none': { check: { GRPC: '127.0.0.86:no-such-port' }, serve: echoes },
   'grpc: no port': { check: { GRPC: '127.0.0.86' }, serve: echoes },
-  'grpc: no such service': grpcSays({ ':status': 200, 'grpc-status': '5', 'grpc-message': 'unknown service %22x%22' }),
-  'grpc: not built': grpcSays({ ':status': 200, 'grpc-status': '12' }),
-  'grpc: a number that nobody knows': grpcSays({ ':status': 200, 'grpc-status': '99', 'grpc-message': 'a' }),
-  'grpc: a page that is not there': grpcSays({ ':status': 404, 'content-type': 'text/html' }),
-  'grpc: too busy': grpcSays({ ':status': 503, 'content-type': 'text/plain' }),
-  'grpc: a web server': grpcSays({ ':status': 200, 'content-type': 'text/html' }),
-  'grpc: no trailers': grpcSays({ ':status': 200, 'content-type': 'application/grpc+proto' }),
-  'grpc: no type': grpcSays({ ':status': 200 }),
-  'grpc: another code': grpcSays({ ':status': 500, 'content-type': 'application/grpc' }),
-  'grpc: old HTTP': { check: { GRPC: 'AT' }, serve: says(`${OK}Content-Length: 0\r\n\r\n`) },
+  'grpc: no such service': grpcHeadersOnly({
+    ':status': 200,
+    'grpc-status': '5',
+    'grpc-message': 'unknown service %22x%22',
+  }),
+  'grpc: not built': grpcHeadersOnly({ ':status': 200, 'grpc-status': '12' }),
+  'grpc: a number that nobody knows': grpcHeadersOnly({ ':status': 200, 'grpc-status': '99', 'grpc-message': 'a' }),
+  'grpc: a page that is not there': grpcHeadersOnly({ ':status': 404, 'content-type': 'text/html' }),
+  'grpc: too busy': grpcHeadersOnly({ ':status': 503, 'content-type': 'text/plain' }),
+  'grpc: a web server': grpcHeadersOnly({ ':status': 200, 'content-type': 'text/html' }),
+  'grpc: no trailers': grpcHeadersOnly({ ':status': 200, 'content-type': 'application/grpc+proto' }),
+  'grpc: no type': grpcHeadersOnly({ ':status': 200 }),
+  'grpc: another code': grpcHeadersOnly({ ':status': 500, 'content-type': 'application/grpc' }),
+  'grpc: old HTTP': { check: { GRPC: 'AT' }, serve: replyAndClose(`${OK}Content-Length: 0\r\n\r\n`) },
   'grpc: hangs up': { check: { GRPC: 'AT' }, serve: (socket) => socket.end() },
   'h2ping: answers': { check: { H2PING: 'AT', H2PingUseTLS: false }, serve: speaksHttp2 },
   'h2ping: answers over TLS': {
@@ -213,25 +222,28 @@ export const CASES: Record<string, Case> = {
     tls: { key: PEM, cert: PEM, ALPNProtocols: ['h2'] },
   },
   'udp: nobody': { check: { UDP: '127.0.0.86:1' }, serve: echoes },
-  'h2ping: old HTTP': { check: { H2PING: 'AT', H2PingUseTLS: false, Timeout: '2s' }, serve: says(`${OK}\r\n`) },
+  'h2ping: old HTTP': {
+    check: { H2PING: 'AT', H2PingUseTLS: false, Timeout: '2s' },
+    serve: replyAndClose(`${OK}\r\n`),
+  },
   'h2ping: nobody': { check: { H2PING: '127.0.0.86:1', H2PingUseTLS: false }, serve: echoes },
 }
 
-/** Starts the server of each case. @returns the checks with its address, and what makes an output comparable */
+/** Starts the server of each case. @returns the checks with their addresses, and a function that normalizes results */
 export async function serveCases(cases: Record<string, Case>) {
   const servers: Server[] = []
   const sockets = new Set<Socket>()
   const checks: Record<string, Definition> = {}
   const ports = new Map<string, number>()
   for (const [name, { check, serve, tls }] of Object.entries(cases)) {
-    const met = (socket: Socket) => {
+    const onConnection = (socket: Socket) => {
       sockets.add(socket)
       socket.on('close', () => sockets.delete(socket)).on('error', () => {})
       serve(socket)
     }
-    const server = tls === undefined ? createServer(met) : createTls(tls, met)
+    const server = tls === undefined ? createServer(onConnection) : createTls(tls, onConnection)
     server.on('tlsClientError', () => {})
-    // Whoever names no host comes to 127.0.0.1.
+    // A check without a host connects to 127.0.0.1.
     const isNameless = /(?:\/\/|^):PORT/.test(String(check.HTTP ?? check.TCP ?? ''))
     await new Promise<void>((done) => server.listen(0, isNameless ? '127.0.0.1' : HOST, done))
     servers.push(server)
@@ -246,7 +258,7 @@ export async function serveCases(cases: Record<string, Case>) {
       status,
       output: output
         .replaceAll(`:${ports.get(name)}`, ':PORT')
-        // Of the asker's own end there is nothing to compare.
+        // The client's own address varies.
         .replace(/(read|write) (tcp|udp) \S+->/g, '$1 $2 '),
     }),
     async stop() {
@@ -256,7 +268,7 @@ export async function serveCases(cases: Record<string, Case>) {
   }
 }
 
-/** What a real agent says of each. */
+/** Returns Consul's result for each case. */
 export async function realVerdicts(command: string, cases: Record<string, Case>): Promise<Record<string, Verdict>> {
   const { checks, comparable, stop } = await serveCases(cases)
   const settings = 'check_update_interval = "0s" ports { grpc_tls = -1 }'
@@ -266,8 +278,8 @@ export async function realVerdicts(command: string, cases: Record<string, Case>)
     const verdicts: Record<string, Verdict> = {}
     for (const [ID, check] of Object.entries(checks)) {
       const body = JSON.stringify({ ID, Name: ID, Interval: '1s', Timeout: '5s', ...check })
-      const answer = await agent.http('PUT', '/v1/agent/check/register', body)
-      assert.equal(answer.status, 200, `${ID}: ${answer.body}`)
+      const response = await agent.http('PUT', '/v1/agent/check/register', body)
+      assert.equal(response.status, 200, `${ID}: ${response.body}`)
     }
     for (let index = '0'; Object.keys(verdicts).length < Object.keys(checks).length; ) {
       const { body, headers } = await agent.http('GET', `/v1/health/node/x?index=${index}&wait=10s`)

@@ -1,6 +1,6 @@
 /**
- * The same checks on the real agent and on ours, of the same targets: healthy, failing, slow, broken, flapping and
- * recovering. What they make of them must be the same, word for word where the words are Consul's.
+ * Runs the same checks on Consul and Proconsul against the same targets: healthy, failing, slow, broken, flapping and
+ * recovering. Their results must match, including the output where its wording is Consul's.
  */
 
 import assert from 'node:assert/strict'
@@ -17,10 +17,10 @@ import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 const real = process.env.REAL_CONSUL_1_16
 const skip = NO_CONSUL_1_16
 
-/** Far longer than any check takes to be run, followed and told. */
-const SEEN_MS = 120_000
+/** Far longer than any check needs to run and sync to the catalog. */
+const WAIT_MS = 120_000
 
-interface Shown {
+interface Check {
   CheckID: string
   Status: string
   Output: string
@@ -28,25 +28,25 @@ interface Shown {
   ServiceName: string
 }
 
-/** What a target answers on each path; an agent's name in the path tells who asks. */
-const answers = new Map<string, (request: IncomingMessage, response: ServerResponse) => void>()
+/** The target's handler for each path. An agent's name in the path identifies the caller. */
+const handlers = new Map<string, (request: IncomingMessage, response: ServerResponse) => void>()
 const target = createServer((request, response) => {
   const path = request.url ?? ''
-  const answer = answers.get(path)
-  if (answer !== undefined) return answer(request, response)
+  const handler = handlers.get(path)
+  if (handler !== undefined) return handler(request, response)
   const status = Number(path.slice(1))
   if (status > 0) response.statusCode = status
-  response.end('said')
+  response.end('hello')
 })
-answers.set('/slow', () => {})
-answers.set('/big', (_, response) => response.end(`${'x'.repeat(9_000)}END`))
-answers.set('/echo', ({ method, headers }, response) => {
+handlers.set('/slow', () => {})
+handlers.set('/big', (_, response) => response.end(`${'x'.repeat(9_000)}END`))
+handlers.set('/echo', ({ method, headers }, response) => {
   const { host, accept, 'x-a': a, 'user-agent': agent, 'content-length': length } = headers
   response.end(JSON.stringify([method, host, accept, a, agent, length]))
 })
-answers.set('/redirect', (_, response) => response.writeHead(302, { location: '/echo' }).end('moved'))
-answers.set('/loop', (_, response) => response.writeHead(302, { location: '/loop' }).end('moved'))
-answers.set('/cut', (_, response) => {
+handlers.set('/redirect', (_, response) => response.writeHead(302, { location: '/echo' }).end('moved'))
+handlers.set('/loop', (_, response) => response.writeHead(302, { location: '/loop' }).end('moved'))
+handlers.set('/cut', (_, response) => {
   response.writeHead(200, { 'content-length': 100 })
   response.write('part', () => response.destroy())
 })
@@ -56,15 +56,15 @@ function addressOf(server: Server): string {
 }
 
 const TLS = new URL('../../../src/host/testdata/tls/', import.meta.url)
-/** Over TLS, with a certificate that the agents trust (for 127.0.0.1 and web.example), and with those that they do not. */
+/** TLS targets: one certificate that the agents trust (for 127.0.0.1 and web.example), and several that they reject. */
 const NAMES = ['good', 'self', 'other-names', 'common-name', 'expired', 'not-yet', 'self-other-name']
 const secure = NAMES.map((name) => {
   const pem = readFileSync(new URL(`${name}.pem`, TLS))
-  return createTls({ key: pem, cert: pem }, (_, response) => response.end('said'))
+  return createTls({ key: pem, cert: pem }, (_, response) => response.end('hello'))
 })
 const [trusted, unknown] = secure
 
-suite('checks, side by side with the real agent', { skip }, () => {
+suite('checks, compared with Consul', { skip }, () => {
   let ours: AgentProcess
   let theirs: AgentProcess
   let at = ''
@@ -74,7 +74,7 @@ suite('checks, side by side with the real agent', { skip }, () => {
       await new Promise<void>((done) => server.listen(0, '127.0.0.1', done))
     }
     at = addressOf(target)
-    // New output of a check whose status stays would otherwise reach the catalog minutes later.
+    // Otherwise new output of a check with an unchanged status reaches the catalog only minutes later.
     const args = [
       '-dev',
       '-node=x',
@@ -96,24 +96,24 @@ suite('checks, side by side with the real agent', { skip }, () => {
 
   async function register(agent: AgentProcess, definition: Record<string, unknown>): Promise<void> {
     const body = JSON.stringify({ Name: definition.ID, Interval: '1s', ...definition })
-    const { status, body: said } = await agent.http('PUT', '/v1/agent/check/register', body)
-    assert.equal(status, 200, said)
+    const { status, body: text } = await agent.http('PUT', '/v1/agent/check/register', body)
+    assert.equal(status, 200, text)
   }
 
-  /** Waits for the catalog to say so of the check, as whoever discovers services would see it. */
-  async function seen(agent: AgentProcess, id: string, wanted: (check: Shown) => boolean): Promise<Shown> {
-    const end = Date.now() + SEEN_MS
+  /** Waits until the check in the catalog satisfies the predicate. */
+  async function waitForCheck(agent: AgentProcess, id: string, wanted: (check: Check) => boolean): Promise<Check> {
+    const end = Date.now() + WAIT_MS
     for (let index = '0'; ; ) {
       const { body, headers } = await agent.http('GET', `/v1/health/node/x?index=${index}&wait=5s`)
-      const check = (JSON.parse(body) as Shown[]).find(({ CheckID }) => CheckID === id)
+      const check = (JSON.parse(body) as Check[]).find(({ CheckID }) => CheckID === id)
       if (check !== undefined && wanted(check)) return check
-      const who = agent === ours ? 'ours' : 'the real one'
-      if (Date.now() > end) assert.fail(`${who} has not come to what is waited for: ${id} is ${inspect(check)}`)
+      const who = agent === ours ? 'Proconsul' : 'Consul'
+      if (Date.now() > end) assert.fail(`${who} did not reach the expected state: ${id} is ${inspect(check)}`)
       index = String(headers['x-consul-index'] ?? '0')
     }
   }
 
-  test('every kind of target, in the same words', async () => {
+  test('every kind of target gives the same status and output', async () => {
     const http = (path: string) => ({ HTTP: `http://${at}${path}` })
     const script = (code: string) => ({ Args: ['/bin/sh', '-c', code] })
     const definitions: Record<string, Record<string, unknown>> = {
@@ -170,21 +170,23 @@ suite('checks, side by side with the real agent', { skip }, () => {
     }
     try {
       for (const ID of Object.keys(definitions)) {
-        const pick = ({ Status, Output, Type }: Shown) => ({
+        const pick = ({ Status, Output, Type }: Check) => ({
           ...{ ID, Status, Type },
           Output: Output.replace(/(current time )\S+/, '$1T'),
         })
-        // What has little time says something else where the machine gives it none: until it is tried again.
-        const end = Date.now() + SEEN_MS
+        // A check with a short timeout can give a different result on a busy machine, so wait for its next run.
+        const end = Date.now() + WAIT_MS
         for (;;) {
-          const [mine, its] = await Promise.all(agents.map((agent) => seen(agent, ID, ({ Output }) => Output !== '')))
-          if (Date.now() < end && !isDeepStrictEqual(pick(mine!), pick(its!))) continue
-          assert.deepEqual(pick(mine!), pick(its!))
+          const [actual, expected] = await Promise.all(
+            agents.map((agent) => waitForCheck(agent, ID, ({ Output }) => Output !== '')),
+          )
+          if (Date.now() < end && !isDeepStrictEqual(pick(actual!), pick(expected!))) continue
+          assert.deepEqual(pick(actual!), pick(expected!))
           break
         }
       }
     } finally {
-      // Whatever came of it: those that fail would keep the agents busy while the other tests wait for their own.
+      // Always deregister, or the failing checks would keep the agents busy during the other tests.
       await Promise.all(
         Object.keys(definitions).flatMap((ID) =>
           agents.map((agent) => agent.http('PUT', `/v1/agent/check/deregister/${ID}`)),
@@ -197,15 +199,15 @@ suite('checks, side by side with the real agent', { skip }, () => {
     const results = [200, 500, 200, 500, 500, 500, 200, 429, 200]
     const statuses = await Promise.all(
       Object.entries({ ours, theirs }).map(async ([name, agent]) => {
-        const told: string[] = []
+        const history: string[] = []
         const done = new Promise<void>((finish) => {
-          let asked = 0
-          answers.set(`/flap/${name}`, async (_, response) => {
-            // What the result before this one has come to.
+          let requests = 0
+          handlers.set(`/flap/${name}`, async (_, response) => {
+            // Records the status after the previous result.
             const { body } = await agent.http('GET', '/v1/agent/checks')
-            if (asked > 0) told.push((JSON.parse(body) as Record<string, Shown>).flap?.Status ?? 'gone')
-            if (asked === results.length) finish()
-            response.statusCode = results[asked++] ?? 200
+            if (requests > 0) history.push((JSON.parse(body) as Record<string, Check>).flap?.Status ?? 'gone')
+            if (requests === results.length) finish()
+            response.statusCode = results[requests++] ?? 200
             response.end()
           })
         })
@@ -213,17 +215,17 @@ suite('checks, side by side with the real agent', { skip }, () => {
         await register(agent, { ID: 'flap', HTTP, SuccessBeforePassing: 2, FailuresBeforeCritical: 3, Timeout: '10s' })
         await done
         await agent.http('PUT', '/v1/agent/check/deregister/flap')
-        return told
+        return history
       }),
     )
     assert.deepEqual(statuses[0], statuses[1])
     assert.deepEqual(new Set(statuses[0]), new Set(['passing', 'critical', 'warning']))
   })
 
-  test('a service goes and comes with its check, and an alias with the service', async () => {
+  test("a service's health follows its check, and an alias check follows the service", async () => {
     for (const agent of [ours, theirs]) {
       let healthy = true
-      answers.set('/health', (_, response) => {
+      handlers.set('/health', (_, response) => {
         response.statusCode = healthy ? 200 : 503
         response.end()
       })
@@ -236,8 +238,8 @@ suite('checks, side by side with the real agent', { skip }, () => {
       )
       for (const status of ['passing', 'critical', 'passing']) {
         healthy = status === 'passing'
-        await seen(agent, 'web-up', ({ Status }) => Status === status)
-        const alias = await seen(agent, 'like-web', ({ Status }) => Status === status)
+        await waitForCheck(agent, 'web-up', ({ Status }) => Status === status)
+        const alias = await waitForCheck(agent, 'like-web', ({ Status }) => Status === status)
         assert.match(
           alias.Output,
           healthy ? /^All checks passing\.$/ : /^Aliased check "Service 'web' check" failing: /,

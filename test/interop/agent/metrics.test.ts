@@ -1,6 +1,6 @@
 /**
- * What is counted, and under which names and labels: ours and the real one are asked the same, and then what they counted,
- * in Prometheus's form. How much of it is compared only where nothing but the requests decides it.
+ * Compares metric names and labels with Consul's: both agents get the same requests, and then their Prometheus output
+ * is compared. Values are compared only where the requests alone determine them.
  */
 
 import assert from 'node:assert/strict'
@@ -21,7 +21,7 @@ const skip = NO_CONSUL_1_16
 const SETTLE_MS = 20_000
 const POLL_MS = 200
 
-/** Of SideBySide's. */
+/** The metric of the last request in `SideBySide.begin`. */
 const LAST_OF_BEGIN = 'consul_api_http_count{method="DELETE",path="v1_kv_"}'
 
 const ARGS = [
@@ -50,11 +50,11 @@ const REQUESTS: Request[] = [
   ...get('/v1/config/', ['service-defaults/web', 'service-defaults']),
   ...get('/v1/discovery-chain/', ['web']),
   ask('DELETE', '/v1/config/service-defaults/web'),
-  // Without operations that are none: the real one refuses those before it counts.
+  // Omits invalid operations, which Consul rejects before counting them.
   ...TXN_REQUESTS.filter(({ body }) => !/"(Intention|Unknown)"/i.test(String(body))),
   ...QUERY_REQUESTS.filter(({ body }) => body !== 'null '),
   put('/v1/catalog/register', BODY),
-  // Last, since what is cached is asked for again at each change, in its own time.
+  // Last, because cached results are refreshed in the background after every change.
   ...['', ''].flatMap(() =>
     get('/v1/', [
       ...['health/service/web?cached', 'health/service/none?cached', 'health/service/web?cached&tag=a'],
@@ -64,31 +64,34 @@ const REQUESTS: Request[] = [
   ),
 ]
 
-/** Decided by the requests alone: the numbers must be the same. */
+/** Determined by the requests alone, so the values must match. */
 const NUMBERS =
   /^consul_((client_api|catalog_(service|connect)_|health_(connect|ingress)_|txn_|session_(renew|apply|ttl_active)|kvs_apply|prepared_query_apply|discovery_chain|consul_cache_\w+_(hit|miss_new))|config_entry_(get|list|delete)_|api_http)/
-/** The names alone. */
+/** Only the names must match. */
 const NAMES =
   /^consul_(client_rpc|prepared_query|config_entry|consul_cache|health_|dns|raft_(state|barrier|verify)|leader_)/
-/** Of both, what may be of one alone, and why. */
-const OF_ONE: readonly [RegExp, why: string][] = [
-  [/^consul_consul_cache_connect_ca/, 'ours has no certificate authority whose roots an agent would keep'],
-  [/^consul_(consul_cache_health_services|health_service_query)/, 'the real one follows cached health by a stream'],
+/** Metrics that only one of the agents may have, and why. */
+const ONE_SIDED: readonly [RegExp, why: string][] = [
+  [/^consul_consul_cache_connect_ca/, 'the agents cache CA roots differently'],
+  [
+    /^consul_(consul_cache_health_services|health_service_query)/,
+    'Consul serves cached health from the streaming backend',
+  ],
   [
     /^consul_client_rpc_error_catalog_nodes/,
-    'the real one counts parameters that cannot be read, and no failure; ours the reverse, as of the others',
+    'Consul counts invalid parameters but not failures; Proconsul does the reverse, as for other endpoints',
   ],
-  [/^consul_http_GET_v1_agent_metrics/, 'who is asked for it has not yet counted that'],
+  [/^consul_http_GET_v1_agent_metrics/, 'the request for the metrics is not counted yet'],
 ]
 
-async function counted(agent: AgentProcess): Promise<Map<string, number>> {
+async function readMetrics(agent: AgentProcess): Promise<Map<string, number>> {
   const { body } = await agent.http('GET', '/v1/agent/metrics?format=prometheus')
   const found = new Map<string, number>()
   for (const line of body.split('\n')) {
     const [, name, labels = '', value] = /^(\w[\w:]*)(\{.*\})? (\S+)$/.exec(line) ?? []
     if (name === undefined || labels.includes('quantile=') || name.endsWith('_sum')) continue
-    // Ours tells also what is still 0.
-    if (value !== '0' && !OF_ONE.some(([pattern]) => pattern.test(name))) found.set(name + labels, Number(value))
+    // Proconsul also exports metrics that are still 0.
+    if (value !== '0' && !ONE_SIDED.some(([pattern]) => pattern.test(name))) found.set(name + labels, Number(value))
   }
   return found
 }
@@ -100,30 +103,30 @@ suite('metrics side by side', { skip }, () => {
   })
   after(() => pair?.stop())
 
-  test('the same requests are counted alike', async () => {
+  test('the same requests produce the same metrics', async () => {
     const both = new SideBySide(pair.ours, pair.theirs!, EXPLAINED)
     await both.begin()
-    // Some are counted a moment after the answer that they are about: here, the last request that made both ready.
+    // Some metrics are recorded just after their response; wait for that of the last setup request.
     const deadline = Date.now() + SETTLE_MS
-    let before = await Promise.all(pair.all().map(counted))
+    let before = await Promise.all(pair.all().map(readMetrics))
     while (!before.every((each) => each.has(LAST_OF_BEGIN)) && Date.now() < deadline) {
       await delay(POLL_MS)
-      before = await Promise.all(pair.all().map(counted))
+      before = await Promise.all(pair.all().map(readMetrics))
     }
-    // What they answer is compared elsewhere.
+    // The responses are compared in other tests.
     await both.differences(REQUESTS.map((each) => ({ ...each, loose: true })))
     both.close()
     for (const end = Date.now() + SETTLE_MS; ; await delay(POLL_MS)) {
-      const after = await Promise.all(pair.all().map(counted))
-      const [ours, theirs] = after.map((each, i) => seen(each, before[i]!))
+      const after = await Promise.all(pair.all().map(readMetrics))
+      const [ours, theirs] = after.map((each, i) => comparable(each, before[i]!))
       if (JSON.stringify(ours) === JSON.stringify(theirs)) break
       if (Date.now() > end) assert.deepEqual(ours, theirs)
     }
   })
 })
 
-/** Names, and how much was counted where the requests alone decide that. */
-function seen(after: Map<string, number>, before: Map<string, number>): [string, number | null][] {
+/** The metric names, with their increase where the requests alone determine it. */
+function comparable(after: Map<string, number>, before: Map<string, number>): [string, number | null][] {
   return [...after]
     .filter(([name]) => NAMES.test(name) || NUMBERS.test(name))
     .map(([name, count]): [string, number | null] => [

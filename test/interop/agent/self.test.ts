@@ -1,4 +1,6 @@
-/** What the real Consul 1.16.4 and ours tell of themselves: parts and the machine, in the same shapes. */
+/**
+ * `/v1/agent/self`, `/v1/agent/host` and `/v1/agent/metrics` have the same structure in Consul 1.16.4 and Proconsul.
+ */
 
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
@@ -8,7 +10,7 @@ import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 const real = process.env.REAL_CONSUL_1_16
 const skip = NO_CONSUL_1_16
 
-suite('what agents tell of themselves', { skip }, () => {
+suite('agent self-description', { skip }, () => {
   let agents: AgentProcess[] = []
 
   before(async () => {
@@ -19,9 +21,9 @@ suite('what agents tell of themselves', { skip }, () => {
   })
   after(() => Promise.all(agents.map((agent) => agent.kill())))
 
-  test('the agents describe themselves in the same parts, names and kinds of values', async () => {
+  test('agent/self has the same sections, names and value types', async () => {
     const [ours, theirs] = await Promise.all(
-      agents.map(async (agent) => JSON.parse((await agent.http('GET', '/v1/agent/self')).body) as Parts),
+      agents.map(async (agent) => JSON.parse((await agent.http('GET', '/v1/agent/self')).body) as Sections),
     )
     assert.deepEqual(Object.keys(ours!).sort(), Object.keys(theirs!).sort())
     const { NodeID: _, ...config } = ours!.Config!
@@ -33,36 +35,35 @@ suite('what agents tell of themselves', { skip }, () => {
     const stats = structuredClone(ours!.Stats!) as Record<string, Record<string, string>>
     const realStats = structuredClone(theirs!.Stats!) as Record<string, Record<string, string>>
     delete stats.build!.proconsul
-    // Goroutines are Go's.
+    // Goroutines exist only in Go.
     delete realStats.runtime!.goroutines
     assert.deepEqual(kinds(stats), kinds(realStats))
   })
 
-  test('they tell of the machine and of what they measured in the same shapes', async () => {
-    const look = async (path: string) =>
-      (await Promise.all(agents.map(async (agent) => JSON.parse((await agent.http('GET', path)).body) as Parts))) as [
-        Parts,
-        Parts,
-      ]
-    const [host, realHost] = await look('/v1/agent/host')
+  test('agent/host and agent/metrics have the same structure', async () => {
+    const getBoth = async (path: string) =>
+      (await Promise.all(
+        agents.map(async (agent) => JSON.parse((await agent.http('GET', path)).body) as Sections),
+      )) as [Sections, Sections]
+    const [host, realHost] = await getBoth('/v1/agent/host')
     assert.deepEqual(Object.keys(host), Object.keys(realHost))
     for (const part of ['Memory', 'Host', 'Disk'] as const) {
       assert.deepEqual(kinds(host[part]), kinds(realHost[part]), part)
     }
     const { total } = host.Memory!
     assert.equal(total, realHost.Memory!.total)
-    const cpus = (of: Parts) => (of.CPU as unknown as Record<string, unknown>[]).map(({ mhz: _, ...cpu }) => cpu)
+    const cpus = (of: Sections) => (of.CPU as unknown as Record<string, unknown>[]).map(({ mhz: _, ...cpu }) => cpu)
     assert.deepEqual(cpus(host), cpus(realHost))
-    const [metrics, realMetrics] = await look('/v1/agent/metrics')
+    const [metrics, realMetrics] = await getBoth('/v1/agent/metrics')
     assert.deepEqual(Object.keys(metrics), Object.keys(realMetrics))
-    const shape = (of: Parts) => kinds((of.Samples as unknown as unknown[])[0])
+    const shape = (of: Sections) => kinds((of.Samples as unknown as unknown[])[0])
     assert.deepEqual(shape(metrics), shape(realMetrics))
   })
 })
 
-type Parts = Record<string, Record<string, unknown>>
+type Sections = Record<string, Record<string, unknown>>
 
-/** The same structure with the kinds of its values. */
+/** The same structure, with each value replaced by its type. */
 function kinds(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(kinds)
   if (typeof value === 'object' && value !== null) {

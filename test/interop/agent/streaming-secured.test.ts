@@ -1,7 +1,8 @@
 /**
- * Client agents that follow services in a datacenter where all goes inside TLS and nobody may see anything but by a token,
- * while its real servers are replaced by ours: at no time is a healthy service shown empty, or an instance again that was
- * gone. Before servers of 1.8.7, which serve no streams, our client agent asks by calls, and follows once ours are there.
+ * Client agents watch services in a datacenter with TLS and default-deny ACLs while its Consul servers are replaced by
+ * Proconsul. A healthy service must never appear empty, and a removed instance must never reappear. With 1.8.7 servers,
+ * which lack streaming, our client agent uses blocking queries and switches to streaming once Proconsul servers have
+ * joined.
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
@@ -17,29 +18,31 @@ interface Token {
   SecretID: string
 }
 
-/** A program that watches a service by a client agent. */
+/** A watch on a service through a client agent. */
 interface Watching {
   shown: number[]
-  faults: string[]
+  violations: string[]
   stop(): Promise<void>
 }
 
 function watch(client: SecuredAgent, secret: string): Watching {
   let running = true
   let last = 0
-  const watching = { shown: [] as number[], faults: [] as string[] }
+  const watching = { shown: [] as number[], violations: [] as string[] }
   const done = (async () => {
     for (let index = 1; running; ) {
-      const answer = await client.ask('GET', `/v1/health/service/web?index=${index}&wait=1s`, undefined, secret)
-      if (answer.status !== 200) {
-        // Between two leaders a call may fail; a wrong answer is worse.
+      const response = await client.ask('GET', `/v1/health/service/web?index=${index}&wait=1s`, undefined, secret)
+      if (response.status !== 200) {
+        // A request may fail during an election; only a wrong result counts.
         index = 1
         continue
       }
-      index = Math.max(1, Number(answer.headers['x-consul-index']))
-      const shown = (JSON.parse(answer.body) as { Service: { ID: string } }[]).map(({ Service }) => Number(Service.ID))
-      if (shown.length === 0) watching.faults.push(`empty after ${last}`)
-      if (Math.min(...shown) < last) watching.faults.push(`${shown} after ${last}`)
+      index = Math.max(1, Number(response.headers['x-consul-index']))
+      const shown = (JSON.parse(response.body) as { Service: { ID: string } }[]).map(({ Service }) =>
+        Number(Service.ID),
+      )
+      if (shown.length === 0) watching.violations.push(`empty after ${last}`)
+      if (Math.min(...shown) < last) watching.violations.push(`${shown} after ${last}`)
       last = Math.max(last, Math.min(...shown))
       watching.shown = shown
     }
@@ -57,7 +60,7 @@ for (const [before, clientKinds] of [
   ['1.8.7', ['ours']],
 ] as [Kind, Kind[]][]) {
   const skip = before === '1.8.7' && !LONG ? 'needs PROCONSUL_LONG_TESTS=1' : missing(before, ...clientKinds)
-  suite(`client agents of ${clientKinds.join(' and ')} in a secured datacenter of ${before}`, {
+  suite(`${clientKinds.join(' and ')} client agents in a secured ${before} datacenter`, {
     skip,
     timeout: 500_000,
   }, () => {
@@ -75,7 +78,7 @@ for (const [before, clientKinds] of [
       const { headers } = await client.ask('GET', '/v1/health/service/web?index=1', undefined, token.SecretID)
       return headers['x-consul-query-backend']
     }
-    /** The next instance takes the place of the last. */
+    /** Replaces the current instance with a new one. */
     async function replace(at: SecuredAgent): Promise<void> {
       const write = (path: string, body: unknown) =>
         all.until(`${path} is done`, async () => (await at.ask('PUT', path, body)).status === 200)
@@ -88,7 +91,7 @@ for (const [before, clientKinds] of [
       }
     }
 
-    test('show what their token may see', async () => {
+    test('return only what their token may read', async () => {
       const authority = await makeAuthority()
       settings = async (who, names) => {
         const pair = await authority.issue(names)
@@ -96,35 +99,40 @@ for (const [before, clientKinds] of [
         const verify = { verify_incoming: true, verify_outgoing: true, verify_server_hostname: true }
         return { ca_file: files.ca, cert_file: files.cert, key_file: files.key, ...verify }
       }
-      const own = await settings('servers', serverNames())
+      const serverSettings = await settings('servers', serverNames())
       for (const name of ['s0', 's1', 's2']) {
-        servers.push(await all.start({ kind: before, name, server: true, expect: 3, lan: servers, settings: own }))
+        servers.push(
+          await all.start({ kind: before, name, server: true, expect: 3, lan: servers, settings: serverSettings }),
+        )
       }
       const [first] = servers as [SecuredAgent]
-      await all.until('the first token counts', async () => (await first.ask('GET', '/v1/acl/tokens')).status === 200)
+      await all.until(
+        'the management token works',
+        async () => (await first.ask('GET', '/v1/acl/tokens')).status === 200,
+      )
       await all.until('writes are taken', async () => (await first.ask('PUT', '/v1/kv/x', 'x')).status === 200)
       policy = (await first.must<{ ID: string }>('PUT', '/v1/acl/policy', { Name: 'web', Rules: RULES })).ID
       token = await first.must<Token>('PUT', '/v1/acl/token', { Policies: [{ ID: policy }] })
       for (const kind of clientKinds) {
         const names = { names: ['client.dc1.consul'] }
-        const more = { settings: await settings(`client-${kind}`, names), acl: { token_ttl: '1s', policy_ttl: '1s' } }
-        clients.push(await all.start({ kind, name: `client-${kind}`, lan: servers, ...more }))
+        const extra = { settings: await settings(`client-${kind}`, names), acl: { token_ttl: '1s', policy_ttl: '1s' } }
+        clients.push(await all.start({ kind, name: `client-${kind}`, lan: servers, ...extra }))
       }
       await replace(first)
       await first.must('PUT', '/v1/catalog/register', { Node: 'n', Address: '10.0.0.1', Service: { Service: 'db' } })
       for (const client of clients) {
-        const see = async (service: string) => {
+        const countInstances = async (service: string) => {
           const path = `/v1/health/service/${service}?index=1&wait=1s`
           const { status, body } = await client.ask('GET', path, undefined, token.SecretID)
           return status === 200 && (JSON.parse(body) as unknown[]).length
         }
-        await all.until(`${client.name} shows the service`, async () => (await see('web')) === 1)
-        assert.equal(await see('db'), 0)
+        await all.until(`${client.name} shows the service`, async () => (await countInstances('web')) === 1)
+        assert.equal(await countInstances('db'), 0)
         assert.equal(await backend(client), before === '1.8.7' ? 'blocking-query' : 'streaming')
       }
     })
 
-    test('show more once the token may see more', async () => {
+    test('return more once the token may read more', async () => {
       const [first] = servers as [SecuredAgent]
       const Rules = `${RULES} service "db" { policy = "read" }`
       await first.must('PUT', `/v1/acl/policy/${policy}`, { Name: 'web', Rules })
@@ -136,12 +144,14 @@ for (const [before, clientKinds] of [
       }
     })
 
-    test('show nothing else than there is while the servers are replaced by ours', async () => {
+    test('stay correct while the servers are replaced by Proconsul', async () => {
       for (const client of clients) watches.push(watch(client, token.SecretID))
       const ours: SecuredAgent[] = []
-      const own = await settings('ours', serverNames())
+      const serverSettings = await settings('ours', serverNames())
       for (const name of ['t0', 't1', 't2']) {
-        ours.push(await all.start({ kind: 'ours', name, server: true, expect: 0, lan: servers, settings: own }))
+        ours.push(
+          await all.start({ kind: 'ours', name, server: true, expect: 0, lan: servers, settings: serverSettings }),
+        )
         await replace(servers[0]!)
       }
       const voters = async () => {
@@ -154,17 +164,17 @@ for (const [before, clientKinds] of [
         await old.ask('PUT', '/v1/agent/leave').catch(() => {})
         await old.agent.exited
         await replace(ours[0]!)
-        await all.until(`${old.name} is let go`, async () => (await voters()) === 5 - n)
+        await all.until(`${old.name} is removed`, async () => (await voters()) === 5 - n)
       }
       await replace(ours[1]!)
       for (const client of clients) {
-        await all.until(`${client.name} follows`, async () => (await backend(client)) === 'streaming')
+        await all.until(`${client.name} uses streaming`, async () => (await backend(client)) === 'streaming')
       }
       await Promise.all(watches.map((watching) => watching.stop()))
-      for (const [i, { faults }] of watches.entries()) assert.deepEqual(faults, [], clients[i]!.name)
+      for (const [i, { violations }] of watches.entries()) assert.deepEqual(violations, [], clients[i]!.name)
     })
 
-    test('show nothing to a token that is gone', async () => {
+    test('reject a deleted token', async () => {
       const [server] = clients as [SecuredAgent]
       await server.must('DELETE', `/v1/acl/token/${token.AccessorID}`)
       for (const client of clients) {

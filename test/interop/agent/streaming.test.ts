@@ -1,7 +1,7 @@
 /**
- * Client agents of 1.16.4 with default settings answer blocking and cached health from a stream of changes that they ask of
- * one server. Before ours they must show what the catalog holds, whatever happens to the servers: an instance that is gone
- * and still shown sends a load balancer's traffic nowhere.
+ * With default settings, Consul 1.16.4 client agents serve blocking and cached health queries from a subscription to
+ * one server. With Proconsul servers they must reflect the catalog whatever happens to those servers: a stale instance
+ * makes a load balancer send traffic nowhere.
  */
 
 import assert from 'node:assert/strict'
@@ -17,10 +17,10 @@ import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 const newer = process.env.REAL_CONSUL_1_16
 const skip = NO_CONSUL_1_16
 
-/** Between a change that is acknowledged and its being shown; a busy machine's share is most of it. */
+/** Maximum delay between an acknowledged change and its appearance; mostly an allowance for a busy machine. */
 const SHOWN_MS = 15_000
 
-suite('a 1.16.4 client agent before our servers', { skip, timeout: 580_000 }, () => {
+suite('a 1.16.4 client agent with Proconsul servers', { skip, timeout: 580_000 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-streams-'))
   let quorum: Quorum
   let client: AgentProcess
@@ -53,32 +53,32 @@ suite('a 1.16.4 client agent before our servers', { skip, timeout: 580_000 }, ()
   }
 
   async function ok(method: string, path: string, body?: unknown): Promise<string> {
-    const answer = await client.http(method, path, body === undefined ? undefined : JSON.stringify(body))
-    assert.equal(answer.status, 200, `${method} ${path}: ${answer.status} ${answer.body}`)
-    return answer.body
+    const response = await client.http(method, path, body === undefined ? undefined : JSON.stringify(body))
+    assert.equal(response.status, 200, `${method} ${path}: ${response.status} ${response.body}`)
+    return response.body
   }
 
-  /** Until it is done: a write is not tried again by the client when the server that it asked has died. */
+  /** Retries until it succeeds, since the client agent does not retry a write whose server has died. */
   const write = (path: string, body: unknown) =>
     quorum.until(`${path} is done`, async () => (await client.http('PUT', path, JSON.stringify(body))).status === 200)
   const register = (id: string, name = 'web') =>
     write('/v1/catalog/register', { Node: `n-${id}`, Address: '10.0.0.1', Service: { ID: id, Service: name } })
   const deregister = (id: string) => write('/v1/catalog/deregister', { Node: `n-${id}` })
 
-  /** A program that watches a service, and what it was told last. */
+  /** Watches a service and keeps the latest result. */
   function watch(name = 'web') {
     const watching = { shown: [] as string[], failures: [] as string[], running: true, done: Promise.resolve() }
     watching.done = (async () => {
       for (let index = 1; watching.running; ) {
-        const answer = await client.http('GET', `/v1/health/service/${name}?index=${index}&wait=2s`)
-        if (answer.status !== 200) {
-          watching.failures.push(`${answer.status} ${answer.body}`)
+        const response = await client.http('GET', `/v1/health/service/${name}?index=${index}&wait=2s`)
+        if (response.status !== 200) {
+          watching.failures.push(`${response.status} ${response.body}`)
           index = 1
           await new Promise((done) => setTimeout(done, 100))
           continue
         }
-        watching.shown = ids(answer.body)
-        index = Math.max(1, Number(answer.headers['x-consul-index']))
+        watching.shown = ids(response.body)
+        index = Math.max(1, Number(response.headers['x-consul-index']))
       }
     })()
     return watching
@@ -87,15 +87,15 @@ suite('a 1.16.4 client agent before our servers', { skip, timeout: 580_000 }, ()
   const ids = (body: string) =>
     (JSON.parse(body) as { Service: { ID: string } }[]).map(({ Service }) => Service.ID).sort()
 
-  async function shows(watching: { shown: string[] }, wanted: string[]): Promise<void> {
+  async function shows(watching: { shown: string[] }, expected: string[]): Promise<void> {
     await quorum.until(
-      `the watch shows ${wanted}`,
-      () => JSON.stringify(watching.shown) === JSON.stringify(wanted),
+      `the watch shows ${expected}`,
+      () => JSON.stringify(watching.shown) === JSON.stringify(expected),
       SHOWN_MS,
     )
   }
 
-  test('shows who comes and who goes', async () => {
+  test('reflects registrations and deregistrations', async () => {
     const watching = watch()
     await register('a')
     await register('b')
@@ -110,7 +110,7 @@ suite('a 1.16.4 client agent before our servers', { skip, timeout: 580_000 }, ()
     assert.deepEqual(watching.failures, [])
   })
 
-  test('shows what there is also when each server in turn dies and comes back', async () => {
+  test('stays correct while each server in turn is killed and restarted', async () => {
     await register('0')
     await deregister('b')
     const watching = watch()
@@ -128,13 +128,13 @@ suite('a 1.16.4 client agent before our servers', { skip, timeout: 580_000 }, ()
     await watching.done
   })
 
-  test('shows the proxies that stand for a service', async () => {
+  test('reflects the proxies of a service', async () => {
     const named = { ID: 'db-proxy', Service: 'db-proxy', Kind: 'connect-proxy', Port: 1 }
     const Service = { ...named, Proxy: { DestinationServiceName: 'db' } }
-    const ask = async () => ids(await ok('GET', '/v1/health/connect/db?index=1&wait=1s'))
+    const proxyIds = async () => ids(await ok('GET', '/v1/health/connect/db?index=1&wait=1s'))
     await write('/v1/catalog/register', { Node: 'n-db', Address: '10.0.0.1', Service })
-    await quorum.until('the proxy is shown', async () => (await ask()).join() === 'db-proxy', SHOWN_MS)
+    await quorum.until('the proxy is shown', async () => (await proxyIds()).join() === 'db-proxy', SHOWN_MS)
     await write('/v1/catalog/deregister', { Node: 'n-db' })
-    await quorum.until('the proxy is gone', async () => (await ask()).length === 0, SHOWN_MS)
+    await quorum.until('the proxy is gone', async () => (await proxyIds()).length === 0, SHOWN_MS)
   })
 })

@@ -1,9 +1,10 @@
 /**
- * The table of command lines that both commands run, each against both agents, in this order. A row is the arguments,
- * and what of the outcome is compared: exit code and which streams say something always, their text unless said otherwise.
+ * The command lines that the Consul and Proconsul CLIs both run against both agents, in this order. A row has the
+ * arguments and the comparison mode. The exit code and which streams have output are always compared, and by default
+ * their text too.
  *
- * Left out: `kv put -base64` of what is no base 64, which the real command complains of and then stores as nothing;
- * `validate` has a table of its own (differential.test.ts).
+ * Omitted: `kv put -base64` with invalid base64, for which Consul prints an error and then stores an empty value; and
+ * `validate`, which has its own table (differential.test.ts).
  */
 import { LIFE_COMMANDS } from './lifecycle-commands.ts'
 import { MESH_COMMANDS } from './mesh-commands.ts'
@@ -14,11 +15,11 @@ export interface CliCommand {
   input?: string
   env?: Record<string, string>
   /**
-   * `all`: both streams word for word. `first-line`: the first line. `names`: the words before colons and equal signs.
-   * `outcome`: exit code and which streams speak; the words are each one's own.
+   * `all`: both streams exactly. `first-line`: the first line. `names`: the words before colons and equals signs.
+   * `outcome`: only the exit code and which streams have output.
    */
   compare: 'all' | 'first-line' | 'names' | 'outcome'
-  /** Why not all, or what differs and may. */
+  /** Why the comparison is not exact. */
   reason?: string
 }
 
@@ -93,7 +94,7 @@ const KV: CliCommand[] = [
     args: ['kv', 'import', '-'],
     input: '{',
     compare: 'outcome',
-    reason: 'what is wrong with JSON is told in other words',
+    reason: 'JSON errors are worded differently',
   },
   ...all('kv import', 'kv import @/no/such/file', 'kv export imp'),
   ...all('kv delete app/one', 'kv delete app/one', 'kv delete -cas app/two', 'kv delete -cas -modify-index=1 app/two'),
@@ -193,11 +194,11 @@ const AGENT: CliCommand[] = [
   ...all('agent -dev -log-level=loud', 'agent -dev -advertise=0.0.0.0'),
 ]
 
-/** Those whose outcome depends on the agent that they ask. */
+/** The commands whose outcome depends on the agent. */
 export const ASKING_COMMANDS: readonly CliCommand[] = [
   ...KV,
   ...CATALOG,
-  { args: ['info'], compare: 'names', reason: 'the figures are of each agent' },
+  { args: ['info'], compare: 'names', reason: 'the values differ between agents' },
 ]
 
 export const CLI_COMMANDS: readonly CliCommand[] = [
@@ -207,10 +208,10 @@ export const CLI_COMMANDS: readonly CliCommand[] = [
   ...ERRORS,
   ...AGENT,
   ...LIFE_COMMANDS,
-  ...outcome('each names its own level', 'version', '--version'),
-  ...firstLine('usage is told in our own words', 'version -x'),
+  ...outcome('each prints its own version', 'version', '--version'),
+  ...firstLine('our usage text differs', 'version -x'),
   ...firstLine(
-    'the mistake is named alike, the usage that follows is in our own words',
+    'the error is the same, but the usage text after it differs',
     ...['kv get -ns=x a', 'kv get -bogus a', 'kv put -flags=x a 1', 'kv put -flags=-1 a 1', 'kv put -cas=maybe a 1'],
     ...[
       'kv put -modify-index=x a 1',
@@ -258,26 +259,19 @@ export const CLI_COMMANDS: readonly CliCommand[] = [
     'snapshot save -datacenter=nowhere /none/such',
   ),
   ...firstLine(
-    'the mistake is named alike, the usage that follows is in our own words',
+    'the error is the same, but the usage text after it differs',
     'operator raft list-peers -bogus',
     'operator autopilot set-config -max-trailing-logs=x',
     'operator autopilot set-config -last-contact-threshold=x',
     'operator autopilot set-config -cleanup-dead-servers=x',
   ),
+  ...outcome('our usage text differs', 'operator', 'operator raft', 'operator autopilot', 'operator usage', 'snapshot'),
+  ...outcome('Proconsul also prints the response of the agent', 'kv get -datacenter=none app/one'),
+  ...outcome('Proconsul reports an invalid address, Consul a missing one', 'agent -dev -bind=nonsense'),
+  ...outcome('regular expression errors are worded differently', 'members -status=('),
+  { args: ['info', 'extra'], compare: 'names', reason: 'the values differ between agents' },
   ...outcome(
-    'usage is told in our own words',
-    'operator',
-    'operator raft',
-    'operator autopilot',
-    'operator usage',
-    'snapshot',
-  ),
-  ...outcome('ours tells also what the agent said', 'kv get -datacenter=none app/one'),
-  ...outcome('of an address that is none, ours says so, the real one that there is none', 'agent -dev -bind=nonsense'),
-  ...outcome('regular expressions have other words for their mistakes', 'members -status=('),
-  { args: ['info', 'extra'], compare: 'names', reason: 'the figures are of each agent' },
-  ...outcome(
-    'usage is told in our own words',
+    'our usage text differs',
     '',
     'bogus',
     '--help',
@@ -288,6 +282,10 @@ export const CLI_COMMANDS: readonly CliCommand[] = [
     '-bogus',
     '--bogus kv',
   ),
-  // The autopilot has looked at the servers by then.
-  { args: ['operator', 'autopilot', 'state'], compare: 'first-line', reason: 'versions and indexes are of each agent' },
+  // Last, so that autopilot has evaluated the servers by then.
+  {
+    args: ['operator', 'autopilot', 'state'],
+    compare: 'first-line',
+    reason: 'versions and indexes differ between agents',
+  },
 ]

@@ -1,6 +1,6 @@
 /**
- * `consul debug`, ours and the real one, each of its own agent and of the other's: the archives hold the same files. One
- * is missing of ours, a trace, which is of Go's runtime.
+ * `consul debug` of Proconsul and Consul, each against both agents: the archives contain the same files, except for the
+ * Go runtime trace, which Proconsul lacks.
  */
 
 import assert from 'node:assert/strict'
@@ -17,11 +17,11 @@ import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 const real = process.env.REAL_CONSUL_1_16
 const skip = NO_CONSUL_1_16
 
-/** The shortest that the command allows. */
+/** The minimum that the command allows. */
 const TIMES = ['-duration=10s', '-interval=5s']
 const TIMEOUT_MS = 120_000
 const TRIES = 4
-/** What gzip begins with. */
+/** The gzip magic number. */
 const GZIP = 0x1f8b
 
 suite('debug archives side by side', { skip }, () => {
@@ -44,12 +44,12 @@ suite('debug archives side by side', { skip }, () => {
     for (let tries = 1; ; tries++) {
       const found = await archive(command, agent, `${name}-${tries}`)
       if (typeof found !== 'string') return found
-      // The real one stumbles over a file that grows while it packs it.
+      // Consul fails if a file grows while it is being archived.
       assert.ok(command !== CONSUL && found.includes('write too long') && tries < TRIES, found)
     }
   }
 
-  /** @returns its files, or why there is none */
+  /** @returns the archive's files, or the error output */
   async function archive(command: string, agent: AgentProcess, name: string): Promise<Map<string, Buffer> | string> {
     const output = join(folder, name)
     const address = `-http-addr=127.0.0.1:${agent.ports.http}`
@@ -62,15 +62,15 @@ suite('debug archives side by side', { skip }, () => {
     return new Map(paths.map((path) => [relative(output, path), readFileSync(path)]))
   }
 
-  /** But for the log, which is there only where something was logged meanwhile. */
+  /** Excludes the log, which exists only if something was logged meanwhile. */
   const namesOf = (files: Map<string, Buffer>) => {
     const names = new Set([...files.keys()].map((name) => name.replace(/^\d+-[^/]+\//, '<time>/')))
     names.delete('consul.log')
     return [...names].sort()
   }
 
-  test('hold the same files, of which profiles can be read', async () => {
-    // Two at a time ask one agent: its profiler serves one, and each archive goes on without the other's.
+  test('contain the same files, with readable profiles', async () => {
+    // Run in two rounds, because an agent's profiler serves only one request at a time.
     const [own, real1] = await Promise.all([archived(CONSUL, ours, 'own'), archived(real!, theirs, 'real')])
     const [crossed, crossed2] = await Promise.all([
       archived(real!, ours, 'crossed'),
@@ -91,13 +91,13 @@ suite('debug archives side by side', { skip }, () => {
         ['heap', 'inuse_space'],
         ['goroutine', 'goroutine'],
       ] as const) {
-        // On a busy machine a profile may find the one before it still under way, and be a refusal; never all of them.
+        // On a busy machine a profile can fail because the previous one is still running, but never all of them.
         const profiles = [...files].filter(([name]) => `/${name}`.endsWith(`/${kind}.prof`)).map(([, bytes]) => bytes)
-        const whole = profiles.find((bytes) => bytes.readUInt16BE(0) === GZIP)
-        assert.ok(whole, profiles.map((bytes) => bytes.toString('latin1', 0, 200)).join('\n'))
-        const { types, samples } = readPprof(gunzipSync(whole))
+        const valid = profiles.find((bytes) => bytes.readUInt16BE(0) === GZIP)
+        assert.ok(valid, profiles.map((bytes) => bytes.toString('latin1', 0, 200)).join('\n'))
+        const { types, samples } = readPprof(gunzipSync(valid))
         assert.equal(types.at(-1)![0], type)
-        // Of what an idle agent allocates in that time nothing need be held.
+        // An idle agent may retain nothing of what it allocates in that time.
         assert.ok(samples.length > 0 || kind === 'heap', kind)
       }
     }

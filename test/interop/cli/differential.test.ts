@@ -1,7 +1,6 @@
 /**
- * Every command line of the table (commands.ts), run by ours against our agent: what it prints and how it ends must be
- * what the real Consul 1.16.4 printed against its own. That is recorded; where REAL_CONSUL_1_16 names the real command, it is
- * run anew, and then each command also against the other's agent.
+ * Runs every command line in commands.ts with our CLI against our agent. Output and exit code must match those recorded
+ * from Consul 1.16.4. If REAL_CONSUL_1_16 is set, each CLI also runs against the other's agent.
  */
 
 import assert from 'node:assert/strict'
@@ -19,7 +18,7 @@ import { agentArgs, keysOf, type Outcome, outcomeOf, RECORDED, type Recorded, se
 
 const real = process.env.REAL_CONSUL_1_16
 
-/** What starts programs gives them the output of its own process. */
+/** Commands that start child processes need their own process, whose output the children inherit. */
 const NEEDS_PROCESS = new Set(['agent', 'lock', 'watch'])
 
 function run(row: CliCommand, agent: AgentProcess): Promise<Outcome> {
@@ -46,7 +45,7 @@ function recorded(): Recorded {
   return JSON.parse(gunzipSync(readFileSync(RECORDED)).toString())
 }
 
-test('every command of 1.16.4 is there, with every flag, and each takes a value or none as it did', async () => {
+test('every command and flag of 1.16.4 exists, and boolean flags need no value', async () => {
   const missing: string[] = []
   for (const [name, flags] of Object.entries(recorded().flags)) {
     const entry = TABLE[name]
@@ -57,7 +56,7 @@ test('every command of 1.16.4 is there, with every flag, and each takes a value 
     const own = new Map((await entry.module()).commands[name]!.flags.map((flag) => [flag.name, flag.kind === 'bool']))
     for (const [flag, isBare] of Object.entries(flags)) {
       if (!own.has(flag)) missing.push(`${name} -${flag}`)
-      // Some of theirs take true or false as a value alone, and some of ours are told bare as well.
+      // The reverse is allowed: some flags need an explicit true or false in Consul, but not here.
       else if (isBare && !own.get(flag)) missing.push(`${name} -${flag} without a value`)
     }
   }
@@ -77,7 +76,7 @@ function difference(row: CliCommand, ours: Outcome, theirs: Outcome | undefined)
 
 suite('the commands side by side', () => {
   let ourAgent: AgentProcess
-  // Each test has one without the keys that the other leaves.
+  // Each test gets a fresh agent, without the other's keys.
   beforeEach(async () => {
     ourAgent = await startAgentProcess(agentArgs(false))
     await settled(ourAgent)

@@ -1,30 +1,30 @@
-/** Where our commands say something else than those of Consul 1.16.4, and why. An entry may be about a difference that comes and goes. */
+/** Where the output of our commands differs from that of Consul 1.16.4, and why. Some differences are intermittent. */
 
 const EXPLAINED: [line: RegExp, why: string][] = [
   [
     /^services deregister -id=none$/,
-    'removing what is not there succeeds, as in earlier versions: scripts do it to be sure',
+    'deregistering an unknown service succeeds, as in earlier versions: scripts rely on it',
   ],
-  [/^members/, 'columns of earlier versions keep their place: scripts take them by number'],
-  [/^operator raft transfer-leader -id/, 'theirs does not pass on which server shall lead'],
+  [/^members/, 'the columns of earlier versions keep their position: scripts select them by number'],
+  [/^operator raft transfer-leader -id/, 'Consul does not send the ID of the target server'],
   [/^config read -kind proxy-defaults/, 'the same fields in another order'],
-  [/^intention get cli-web cli-kept$/, 'a time that nobody knows is left out'],
-  [/^intention create cli-web cli-db$/, 'an intention that exists is told by its own words'],
+  [/^intention get cli-web cli-kept$/, 'an unknown timestamp is omitted'],
+  [/^intention create cli-web cli-db$/, 'the error for an existing intention is worded differently'],
   [
     /^intention (delete (cli-web|cli-new|nonsense)|match cli-db|get nonsense)/,
-    'old and new intentions live side by side: theirs refuse each other',
+    'legacy and config entry intentions can coexist, which Consul rejects',
   ],
-  [/^intention (create|check) a\/b\/c d$/, 'there are no partitions that a name could be in'],
-  [/^kv (put -acquire -session=nope|delete .*-cas)/, 'the same refusal in other words'],
+  [/^intention (create|check) a\/b\/c d$/, 'names cannot have a partition'],
+  [/^kv (put -acquire -session=nope|delete .*-cas)/, 'the same error, worded differently'],
   [
     /^(agent -dev -datacenter|maint .*-service=none|services (export|register -name=x))/,
-    'the same refusal in other words',
+    'the same error, worded differently',
   ],
   [
     /^kv \w+ (twice\/\/cut|\.\.\/above)/,
-    'keys are taken as they are: theirs send the client elsewhere, where the value is lost',
+    'keys are used verbatim: Consul redirects to the cleaned path and loses the value',
   ],
-  [/^join /, 'the address that failed is told without its port'],
+  [/^join /, 'the failed address is reported without its port'],
 ]
 
 export const explain = (line: string): string | undefined => EXPLAINED.find(([lines]) => lines.test(line))?.[1]

@@ -1,4 +1,7 @@
-/** Command lines about locks, watches, maintenance and reload, for the table of commands.ts: each is compared word for word. */
+/**
+ * Command lines for locks, watches, maintenance and reload, for the table in commands.ts. Their output is compared
+ * exactly.
+ */
 import type { CliCommand } from './commands.ts'
 
 const LINES = `
