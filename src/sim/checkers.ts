@@ -1,8 +1,8 @@
 /**
- * The judges of a simulated cluster. They see all that the cores are told and say, what is on the disks, and what the
- * stores apply, and hold it against what Raft promises (paper, figure 3): one leader a term, one vote a term, logs that
- * agree, committed entries that are on a majority's disks and stay, states that are equal. They know nothing of the
- * scenario. Everything they see is also mixed into one number, so that two runs can be compared.
+ * Invariant checkers for a simulated cluster. They observe every core's inputs and effects, the disks and the stores,
+ * and check Raft's guarantees (paper, figure 3) independently of the scenario: one leader and one vote per term,
+ * matching logs, committed entries that are durable on a quorum and never lost, and identical states. Everything
+ * observed is also hashed into a digest, so that two runs can be compared.
  */
 import type { Index, Term } from '../base/units.ts'
 import type { Entry, RaftEffect, RaftInput, SnapshotMeta } from '../core/raft/messages.ts'
@@ -12,16 +12,16 @@ import type { DirEntry } from '../model/kv.ts'
 import type { Past, Value } from './history.ts'
 import type { Judges, SimServer } from './server.ts'
 
-/** What was committed at an index, and by whom it was first said so. */
+/** A committed entry. */
 interface Committed {
   entry: Entry
-  /** The lowest term in which a server was when it took the entry for committed. */
+  /** The lowest term in which any server considered the entry committed. */
   term: Term
 }
 
 /**
- * A user's snapshot that a leader puts beyond the end of its log. It counts once what follows it is committed; before
- * that the leader may fall, and the others go on without it.
+ * A user-supplied snapshot that a leader has placed beyond the end of its log. It becomes permanent once the next entry
+ * commits; until then the leader may fail and the others continue without it.
  */
 interface Fork {
   meta: SnapshotMeta
@@ -29,24 +29,24 @@ interface Fork {
   past: Past
 }
 
-/** At what a server may be struck. */
+/** Events on which a fault can be triggered. */
 export const MOMENTS = ['votes', 'leads', 'writes', 'commits', 'changes', 'answers'] as const
 export type Moment = (typeof MOMENTS)[number] | 'replaces'
 
-/** Of one server, across its lives. */
-interface Known {
+/** What is tracked for one server, across restarts. */
+interface ServerRecord {
   term: Term
-  /** Whom it voted for, by term. */
+  /** Its votes, by term. */
   votes: Map<Term, string>
-  /** Who asks for a vote with which request. */
+  /** Candidates of pending vote requests, by request ID. */
   asking: Map<number, string>
-  /** Highest index that this life handed out as committed. */
+  /** The highest index that this incarnation has emitted as committed. */
   committed: Index
-  /** Digest of all that its state went through. */
+  /** Digest of all changes applied to its state. */
   chain: number
-  /** What the write under way holds. */
+  /** The entries of the write in flight. */
   writing: readonly Entry[]
-  /** Where the user's snapshot goes that it stores, or stored last. */
+  /** Metadata of the last user-supplied snapshot that it began to store. */
   replacing: SnapshotMeta | undefined
 }
 
@@ -58,31 +58,31 @@ export class Checkers implements Judges {
     commits: 0,
     applied: 0,
     installs: 0,
-    /** Users' snapshots that a leader put in place, and those of them that were not lost with it. */
+    /** User-supplied snapshots that a leader installed. `settled` counts those that committed. */
     restores: 0,
     settled: 0,
     snapshots: 0,
     configurations: 0,
     refusals: 0,
   }
-  /** For whoever wants to watch: told everything in a line each. */
+  /** Receives one line per event, for debugging. */
   trace: ((line: string) => void) | undefined
-  /** Told when a server does something at which it may be struck. */
+  /** Called when a server reaches an event that can trigger a fault. */
   moment: (server: SimServer, when: Moment) => void = () => {}
-  /** Mixed from everything that was seen. */
+  /** Hash of everything observed. */
   digest = 0
-  /** What each key held, from which index on. */
+  /** Each key's values, with the index at which each was written. */
   readonly versions = new Map<string, { index: Index; value: Value }[]>()
-  /** By index; the first stands for the empty log. */
+  /** By index; the first element represents the empty log. */
   private readonly canon: (Committed | undefined)[] = [undefined]
-  /** Digest of the state, by index of the command that led to it. */
+  /** Digest of the state after the command at each index. */
   private readonly chains: (number | undefined)[] = [0]
   /** By index and term. */
   private readonly forks = new Map<string, Fork>()
   private readonly leaders = new Map<Term, string>()
-  /** By term and index: the entry, and the term of the one before it. */
+  /** By term and index: the entry and the term of its predecessor. */
   private readonly entries = new Map<string, { entry: Entry; before: Term | undefined }>()
-  private readonly known = new Map<string, Known>()
+  private readonly known = new Map<string, ServerRecord>()
   private readonly halt: () => void
   private readonly servers: () => SimServer[]
 
@@ -100,7 +100,7 @@ export class Checkers implements Judges {
     this.halt()
   }
 
-  /** The same core, seen by the judges. */
+  /** Wraps a core to observe its inputs and effects. */
   watch(server: SimServer, raft: Raft): Raft {
     return {
       ...raft,
@@ -129,12 +129,12 @@ export class Checkers implements Judges {
     this.trace?.(
       `${server.id} starts: term ${hardState.term}, snapshot ${snapshot?.index}, entries ${entries[0]?.index}..${entries.at(-1)?.index}`,
     )
-    const known = this.of(server)
-    known.term = saved.hardState.term
+    const record = this.of(server)
+    record.term = saved.hardState.term
     this.logsAgree(saved.entries)
-    known.asking.clear()
-    known.committed = snapshot?.index ?? 0
-    known.chain = snapshot === null ? 0 : this.chainOf(snapshot)
+    record.asking.clear()
+    record.committed = snapshot?.index ?? 0
+    record.chain = snapshot === null ? 0 : this.chainOf(snapshot)
   }
 
   stopped(server: SimServer): void {
@@ -142,7 +142,7 @@ export class Checkers implements Judges {
     this.mix(server.id, 'stopped', 0)
   }
 
-  /** The state stands at a leader's snapshot. */
+  /** Called after a leader's snapshot has replaced the state. */
   restored(server: SimServer, meta: SnapshotMeta): void {
     this.counts.installs++
     this.replaced(server, meta)
@@ -150,35 +150,35 @@ export class Checkers implements Judges {
 
   private replaced(server: SimServer, meta: SnapshotMeta): void {
     this.trace?.(`${server.id} restored ${meta.index}`)
-    const known = this.of(server)
-    known.chain = this.chainOf(meta)
-    known.committed = meta.index
+    const record = this.of(server)
+    record.chain = this.chainOf(meta)
+    record.committed = meta.index
   }
 
-  /** A leader begins to store a user's snapshot, which will stand there. */
+  /** Called when a leader starts storing a user-supplied snapshot at `meta`. */
   restores(server: SimServer, meta: SnapshotMeta, past: Past): void {
-    const known = this.of(server)
-    known.replacing = meta
+    const record = this.of(server)
+    record.replacing = meta
     const chain = hash(hash(hash(0, 'restored'), meta.index), meta.term)
     this.forks.set(`${meta.index}/${meta.term}`, { meta, chain, past })
   }
 
   applied(server: SimServer, { index, changes, result }: Commit): void {
-    const known = this.of(server)
-    let chain = known.chain
+    const record = this.of(server)
+    let chain = record.chain
     for (const { table, key, after } of changes) chain = hash(hash(hash(chain, table), key), after)
-    known.chain = hash(hash(chain, index), result)
+    record.chain = hash(hash(chain, index), result)
     this.counts.applied++
     const canon = this.chains[index]
     if (canon === undefined) {
-      this.chains[index] = known.chain
+      this.chains[index] = record.chain
       for (const { table, before, after } of changes) {
         if (table === 'kvs') this.version(index, (after ?? before) as DirEntry, after === undefined)
       }
-    } else if (canon !== known.chain) this.fail(`${server.id} has another state at index ${index}`)
+    } else if (canon !== record.chain) this.fail(`${server.id} has another state at index ${index}`)
   }
 
-  /** At the end, when everybody agrees. */
+  /** Call at the end of a run, once the cluster has converged. */
   compareStates(): void {
     const states = this.servers().flatMap((server) => {
       const state = server.stateBytes()
@@ -193,13 +193,11 @@ export class Checkers implements Judges {
     }
   }
 
-  // What the cores are told and say.
-
   private told(server: SimServer, input: Exclude<RaftInput, { kind: 'tick' }>): void {
     if (input.kind === 'request' && input.body.type === 'vote') {
       this.of(server).asking.set(input.id, input.body.candidate)
     }
-    // Not sooner: a lone leader may withdraw what a full disk did not take, and use its index again.
+    // Check only once persisted: a sole leader may withdraw an entry after a failed write and reuse its index.
     if (input.kind === 'persisted') this.logsAgree(this.of(server).writing)
     if (input.kind === 'snapshot-taken') this.snapshot(server, input.meta)
     if (input.kind === 'replaced' && input.ok) {
@@ -245,15 +243,18 @@ export class Checkers implements Judges {
     }
   }
 
-  /** One leader a term, none while another may read by its lease, and none without the entries that were committed before. */
+  /**
+   * Checks that a new leader is the only one in its term, that no older leader holds a lease, and that it has all
+   * committed entries.
+   */
   private role(server: SimServer, raft: Raft, role: string, term: Term): void {
     this.termOf(server, term)
     if (role !== 'leader') return
-    const who = `${server.id}/${server.life}`
+    const incarnation = `${server.id}/${server.life}`
     const other = this.leaders.get(term)
-    if (other === who) return
-    if (other !== undefined) return this.fail(`term ${term} has two leaders: ${other} and ${who}`)
-    this.leaders.set(term, who)
+    if (other === incarnation) return
+    if (other !== undefined) return this.fail(`term ${term} has two leaders: ${other} and ${incarnation}`)
+    this.leaders.set(term, incarnation)
     this.counts.elections++
     this.moment(server, 'leads')
     for (const each of this.servers()) {
@@ -268,7 +269,7 @@ export class Checkers implements Judges {
       const committed = this.canon[index]
       if (committed === undefined || committed.term >= term) continue
       const own = index > lastIndex ? undefined : server.disk.termAt(index)
-      // What is still on its way to the disk is not to be seen there.
+      // Entries that are still being written are not on the disk yet.
       if (index > lastIndex || (own !== undefined && index <= server.disk.last && own !== committed.entry.term)) {
         return this.fail(`${server.id} leads term ${term} without the committed entry ${index}`)
       }
@@ -276,9 +277,9 @@ export class Checkers implements Judges {
   }
 
   private termOf(server: SimServer, term: Term): void {
-    const known = this.of(server)
-    if (term < known.term) this.fail(`the term of ${server.id} fell from ${known.term} to ${term}`)
-    known.term = Math.max(known.term, term)
+    const record = this.of(server)
+    if (term < record.term) this.fail(`the term of ${server.id} fell from ${record.term} to ${term}`)
+    record.term = Math.max(record.term, term)
   }
 
   private answered(server: SimServer, { id, body }: Extract<RaftEffect, { kind: 'answer' }>): void {
@@ -288,7 +289,7 @@ export class Checkers implements Judges {
     if (body.type === 'vote' && body.granted && candidate !== undefined) this.vote(server, body.term, candidate)
   }
 
-  /** One vote a term, whatever happens in between. */
+  /** One vote per term, even across restarts. */
   private vote(server: SimServer, term: Term, candidate: string): void {
     const { votes } = this.of(server)
     const before = votes.get(term)
@@ -298,37 +299,37 @@ export class Checkers implements Judges {
     votes.set(term, candidate)
   }
 
-  /** An index and a term name one entry, and by that all before it. */
+  /** An index and a term must identify one entry and all its predecessors. */
   private logsAgree(entries: readonly Entry[]): void {
     for (let i = 0; i < entries.length; i++) {
       const entry = entries[i]!
       const before = entries[i - 1]?.term
       const name = `${entry.term}:${entry.index}`
-      const known = this.entries.get(name)
-      if (known === undefined) {
+      const record = this.entries.get(name)
+      if (record === undefined) {
         this.entries.set(name, { entry, before })
         if (entry.type === 'configuration') this.counts.configurations++
         continue
       }
-      known.before ??= before
-      if (before !== undefined && before !== known.before) this.fail(`different entries stand before ${name}`)
-      if (!sameEntry(entry, known.entry)) this.fail(`two entries are called ${name}`)
+      record.before ??= before
+      if (before !== undefined && before !== record.before) this.fail(`different entries stand before ${name}`)
+      if (!sameEntry(entry, record.entry)) this.fail(`two entries are called ${name}`)
     }
   }
 
   private committed(server: SimServer, raft: Raft, entries: readonly Entry[]): void {
     const status = raft.status(server.now())
     const { term } = status
-    const known = this.of(server)
-    if (entries[0]!.index !== known.committed + 1) {
-      this.fail(`${server.id} committed ${entries[0]!.index} after ${known.committed}`)
+    const record = this.of(server)
+    if (entries[0]!.index !== record.committed + 1) {
+      this.fail(`${server.id} committed ${entries[0]!.index} after ${record.committed}`)
     }
     const last = entries.at(-1)!.index
     const { term: lastTerm } = entries.at(-1)!
     if (last > this.lastCommitted && status.role === 'leader' && lastTerm < term && !this.ownIsShared(status)) {
       this.fail(`${server.id} in term ${term} committed ${last} of term ${lastTerm} by counting`)
     }
-    known.committed = last
+    record.committed = last
     if (last > server.disk.last) this.fail(`${server.id} committed ${last} with ${server.disk.last} on its disk`)
     for (const entry of entries) {
       const { index } = entry
@@ -347,7 +348,10 @@ export class Checkers implements Judges {
     }
   }
 
-  /** What follows a user's snapshot is committed, and so is the snapshot. @returns false when there is none there */
+  /**
+   * Commits the user-supplied snapshot at `index`, because the entry after it has committed.
+   * @returns false if there is no such snapshot
+   */
   private settles({ snapshotIndex, snapshotTerm: term }: RaftStatus, index: Index): boolean {
     const fork = this.forks.get(`${index}/${term}`)
     if (fork === undefined || snapshotIndex !== index || index <= this.lastCommitted) return false
@@ -358,35 +362,37 @@ export class Checkers implements Judges {
     return true
   }
 
-  /** Paper, section 5.4.2: entries of earlier terms are committed when a majority has one of the leader's own term. */
+  /**
+   * Entries of earlier terms commit only once a quorum has an entry of the leader's own term (paper, section 5.4.2).
+   */
   private ownIsShared({ term, configuration, committedConfiguration }: RaftStatus): boolean {
     return [configuration, committedConfiguration].some(({ servers }) => {
       const voters = servers.filter(({ suffrage }) => suffrage === 'voter')
-      const having = voters.filter(({ id }) => {
+      const holders = voters.filter(({ id }) => {
         const disk = this.servers().find((server) => server.id === id)?.disk
         return disk !== undefined && (disk.termAt(disk.last) ?? 0) >= term
       })
-      return having.length * 2 > voters.length
+      return holders.length * 2 > voters.length
     })
   }
 
-  /** What counts as committed for the first time is on the disks of most voters. */
+  /** A newly committed entry must be on the disks of a quorum. */
   private onMajority(entry: Entry, { configuration, committedConfiguration }: RaftStatus): void {
-    // With the entry committed, the leader may have begun the next change of servers already.
+    // Accept either configuration, since the leader may already have started the next change.
     const found = [configuration, committedConfiguration].map(({ servers }) => {
       const voters = servers.filter(({ suffrage }) => suffrage === 'voter')
-      const having = voters.filter(({ id }) => {
+      const holders = voters.filter(({ id }) => {
         const disk = this.servers().find((server) => server.id === id)?.disk
         return (
           disk !== undefined &&
           (disk.termAt(entry.index) === entry.term || disk.first > entry.index || disk.owes(entry))
         )
       })
-      return { having: having.length, voters: voters.length }
+      return { having: holders.length, voters: voters.length }
     })
-    if (found.some(({ having, voters }) => having * 2 > voters)) return
-    const { having, voters } = found[0]!
-    this.fail(`entry ${entry.index} was committed with ${having} of ${voters} voters having it on disk`)
+    if (found.some(({ having: holders, voters }) => holders * 2 > voters)) return
+    const { having: holders, voters } = found[0]!
+    this.fail(`entry ${entry.index} was committed with ${holders} of ${voters} voters having it on disk`)
   }
 
   private snapshot(server: SimServer, meta: SnapshotMeta): void {
@@ -407,7 +413,7 @@ export class Checkers implements Judges {
     return this.forks.get(`${index}/${term}`)?.chain ?? this.chainAt(index)
   }
 
-  /** Of the last command at or before `index`. */
+  /** The digest after the last command at or before `index`. */
   private chainAt(index: Index): number {
     for (let at = index; at > 0; at--) {
       const chain = this.chains[at]
@@ -416,10 +422,10 @@ export class Checkers implements Judges {
     return 0
   }
 
-  private of({ id }: SimServer): Known {
-    let known = this.known.get(id)
-    if (known === undefined) {
-      known = {
+  private of({ id }: SimServer): ServerRecord {
+    let record = this.known.get(id)
+    if (record === undefined) {
+      record = {
         term: 0,
         votes: new Map(),
         asking: new Map(),
@@ -428,17 +434,17 @@ export class Checkers implements Judges {
         writing: [],
         replacing: undefined,
       }
-      this.known.set(id, known)
+      this.known.set(id, record)
     }
-    return known
+    return record
   }
 
-  private mix(who: string, what: string, number: number): void {
-    this.digest = hash(hash(hash(this.digest, who), what), number)
+  private mix(incarnation: string, what: string, number: number): void {
+    this.digest = hash(hash(hash(this.digest, incarnation), what), number)
   }
 }
 
-/** Entries by index and term alone. */
+/** JSON replacer that abbreviates entries and bytes for the trace. */
 function brief(key: string, value: unknown): unknown {
   if (key === 'entries' && Array.isArray(value))
     return (value as Entry[]).map(({ index, term }) => `${index}/${term}`).join(' ')
@@ -455,7 +461,7 @@ function sameEntry(a: Entry, b: Entry): boolean {
 const NOTHING = new Uint8Array(0)
 const PRIME = 0x01000193
 
-/** FNV-1a over whatever is given: text, numbers, bytes, and objects of these. */
+/** FNV-1a over strings, numbers, bytes and objects of these. */
 function hash(seed: number, value: unknown): number {
   switch (typeof value) {
     case 'string': {
@@ -464,7 +470,7 @@ function hash(seed: number, value: unknown): number {
       return Math.imul(digest ^ 0xff, PRIME) >>> 0
     }
     case 'number':
-      // Fractions of a millisecond count too.
+      // Include the fraction, since times are fractional milliseconds.
       return Math.imul(Math.imul(seed ^ (value | 0), PRIME) ^ ((value % 1) * 0x7fffffff), PRIME) >>> 0
     case 'object': {
       let digest = seed

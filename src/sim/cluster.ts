@@ -1,6 +1,6 @@
 /**
- * Simulated servers that form a cluster, and the false world around them: who there is, who leads, and what may be done
- * to them (faults.ts). Every source of chance is drawn from one seed.
+ * A simulated cluster: its servers, network and virtual time, with the hooks for fault injection (faults.ts). All
+ * randomness derives from one seed.
  */
 import { type Random, seededRandom } from '../base/random.ts'
 import type { Server } from '../core/raft/messages.ts'
@@ -14,12 +14,12 @@ import { Network } from './network.ts'
 import { type Archive, type Settings, SimServer } from './server.ts'
 import { World } from './world.ts'
 
-/** From a start that a disk refused to the next. */
-const AGAIN_MS = 100
+/** Delay before retrying a start that failed on a disk error. */
+const START_RETRY_MS = 100
 
 export interface ClusterOptions {
   seed: number
-  /** Servers that begin the cluster, and others that may join it. */
+  /** Number of initial servers. `spares` may join later. */
   size: number
   spares: number
   settings: Settings
@@ -33,11 +33,11 @@ export class Cluster {
   readonly servers: SimServer[]
   readonly founders: Server[]
   readonly checkers: Checkers
-  /** Who waits for a server to do something. */
+  /** Faults waiting to be triggered by a server's next event of some kind. */
   readonly ambushes: { when: Moment; strike(server: SimServer): void }[] = []
-  /** Whose log lost something. */
+  /** The one server whose log has been damaged. */
   decayed: SimServer | undefined
-  /** The storm is over: nobody is struck any more. */
+  /** Set when fault injection ends. */
   calm = false
   private readonly seed: number
   private sources = 0
@@ -77,7 +77,7 @@ export class Cluster {
     )
   }
 
-  /** A source of chance of its own, so that what one part draws changes nothing for the others. */
+  /** Returns an independent generator, so that one component's draws do not affect the others. */
   random(): Random {
     return seededRandom(Math.imul(this.seed, 0x9e3779b1) + Math.imul(++this.sources, 0x85ebca6b))
   }
@@ -86,9 +86,9 @@ export class Cluster {
     if (server.running !== undefined) return
     server.start(this.founders).catch((error: unknown) => {
       const { disk } = server
-      // The disk takes nothing now: whoever keeps it running tries again.
+      // A transient disk error: retry, as a supervisor would.
       if (error instanceof DiskError && error.fault !== 'corrupt') {
-        this.world.after(AGAIN_MS, () => this.start(server))
+        this.world.after(START_RETRY_MS, () => this.start(server))
         return
       }
       const damaged = disk.rotten || disk.restoreLog()
@@ -96,14 +96,14 @@ export class Cluster {
         this.checkers.fail(`${server.id} did not start: ${String(error)}`)
         return
       }
-      // Rightly refused: what it acknowledged is gone. Somebody brings the disk's content back.
+      // The server correctly refused to start after losing acknowledged data. Simulate an operator restoring the disk.
       disk.rotten = false
       this.checkers.counts.refusals++
       this.start(server)
     })
   }
 
-  /** The one that leads the newest term. */
+  /** The leader with the highest term. */
   leader(): SimServer | undefined {
     let best: SimServer | undefined
     let newest = -1
@@ -116,7 +116,7 @@ export class Cluster {
     return best
   }
 
-  /** Asks whoever leads, as an operator does, who is told how it went. */
+  /** Sends a snapshot restore to the leader and records the outcome in the history. */
   restore(archive: Archive): void {
     const { world, history } = this
     const restore: Restore = {

@@ -1,7 +1,6 @@
 /**
- * A server's disk, with what befalls it. The log is the real one (host/log) over files that can fail; snapshots get their
- * name when all of them is durable. The disk outlives the server; what a server holds of it is one mount, which is dead
- * after a crash.
+ * A simulated disk with fault injection. It runs the real WAL (host/log) on simulated files, and stores snapshots
+ * atomically. The disk outlives its server, which accesses it through a mount that a crash invalidates.
  */
 
 import { silentLog } from '../base/log.ts'
@@ -22,42 +21,41 @@ interface Snapshot {
   state: Uint8Array[]
 }
 
-/** What a power cut finds half done: it may be done, or not at all. */
-interface UnderWay {
+/** An atomic operation in progress, which a power loss may or may not complete. */
+interface PendingRename {
   finish(): void
 }
 
-/** Small, so that a run has many of them. */
+/** Small, so that a run spans many segments. */
 const SEGMENT_BYTES = 16 << 10
-/** As the real one: the newest, and one to fall back to. */
-const SNAPSHOTS_KEPT = 2
+/** The newest and one fallback, as on the real disk. */
+const SNAPSHOTS_RETAINED = 2
 
 export class SimDisk {
   readonly logFiles: SimLogFiles
-  /** What is known to be durable of the log. */
+  /** The part of the log that is known to be durable. */
   private ledger: Ledger = EMPTY_LEDGER
   private begun = false
   /** Undoes the last damage to the log. */
   private repair: (() => void) | undefined
   /** Snapshots, newest first. */
   snapshots: Snapshot[] = []
-  /** The newest snapshot cannot be read: the one before it must do. */
+  /** The newest snapshot is unreadable, so the previous one is used. */
   rotten = false
-  /** How often one snapshot was to be the only one. */
+  /** Incremented when a snapshot replaces all others. */
   private swept = 0
   private readonly world: World
   private readonly random: Random
   private mounts = 0
-  private readonly renaming = new Set<UnderWay>()
+  private readonly renaming = new Set<PendingRename>()
 
   constructor(world: World, random: Random) {
     this.world = world
     this.random = random
-    // What the log draws changes nothing for the server.
+    // A separate generator, so that the log's draws do not affect the server.
     this.logFiles = new SimLogFiles(world, seededRandom(random.int(2 ** 31)))
   }
 
-  /** Nothing new fits. */
   get full(): boolean {
     return this.logFiles.full
   }
@@ -66,7 +64,7 @@ export class SimDisk {
     this.logFiles.full = full
   }
 
-  /** A write takes up to this long. */
+  /** Maximum duration of a write. */
   get delayMs(): Millis {
     return this.logFiles.delayMs
   }
@@ -83,13 +81,13 @@ export class SimDisk {
     return this.ledger.last
   }
 
-  /** The term of the durable entry there; undefined when the log has none. */
+  /** The term of the durable entry at `index`, or undefined if there is none. */
   termAt(index: Index): number | undefined {
     const { first, last, terms } = this.ledger
     return index < first || index > last ? undefined : terms.findLast((since) => since.index <= index)?.term
   }
 
-  /** The power goes. */
+  /** Simulates a power loss. */
   crash(): void {
     this.mounts++
     for (const { finish } of this.renaming) if (this.random.float() < 0.5) finish()
@@ -97,7 +95,7 @@ export class SimDisk {
     this.logFiles.crash()
   }
 
-  /** A bit of what is in the log flips, or its newest segments are deleted. */
+  /** Flips a bit in the log, or deletes its newest segments. */
   decayLog(): void {
     if (this.random.float() < 0.4) {
       // The newest is usually the unused spare.
@@ -108,12 +106,15 @@ export class SimDisk {
     const names = [...files.keys()]
     if (names.length === 0) return
     const name = names[this.random.int(names.length)]!
-    // Most of a segment may never have been written.
+    // Bias towards low offsets, since most of a segment may be unwritten.
     const at = this.random.int(files.get(name)!.seen.length) >> this.random.int(6)
     if (this.logFiles.decay(name, at)) this.repair = () => void this.logFiles.decay(name, at)
   }
 
-  /** Somebody brings back what it had. @returns whether anything was amiss */
+  /**
+   * Undoes the last damage to the log.
+   * @returns whether there was any
+   */
   restoreLog(): boolean {
     const { repair } = this
     this.repair = undefined
@@ -121,20 +122,20 @@ export class SimDisk {
     return repair !== undefined
   }
 
-  /** Whether whoever lacks that entry gets no vote of this server's, though its log has lost it. */
+  /** Whether the vote floor covers this entry, so that the server rejects candidates that lack it. */
   owes({ index, term }: LogEnd): boolean {
     const { floor } = this.ledger.hardState
     return floor !== null && !endsBefore(floor, { index, term })
   }
 
-  /** The newest snapshot decays. */
+  /** Corrupts the newest snapshot, if there is a fallback. */
   rot(): void {
     this.rotten = this.snapshots.length > 1
   }
 
   mount(): Disk {
     const mount = ++this.mounts
-    // Of a start that was broken off.
+    // Cancel the I/O of an interrupted start.
     this.logFiles.kill()
     const live = () => mount === this.mounts
     return {
@@ -153,7 +154,7 @@ export class SimDisk {
       load: async (from = 1) => {
         const loaded = await disk.load(from)
         const { entries, last } = loaded
-        // A write that was under way when the power went may be there.
+        // A write that was in flight during a crash may have survived.
         const first = entries[0]?.index ?? last + 1
         const before = this.ledger.terms.filter(({ index }) => index < first)
         const terms = entries.map(({ index, term }) => ({ index, term }))
@@ -180,13 +181,13 @@ export class SimDisk {
             }
       },
       save: async (_name, meta, state, alone = false) => {
-        const began = this.swept
+        const startGeneration = this.swept
         const chunks = await copied(state)
         const snapshot = { meta, state: chunks }
         await this.rename(live, 4, () => {
-          if (began === this.swept) this.keep(snapshot, alone ? Number.POSITIVE_INFINITY : SNAPSHOTS_KEPT)
+          if (startGeneration === this.swept) this.keep(snapshot, alone ? Number.POSITIVE_INFINITY : SNAPSHOTS_RETAINED)
         })
-        if (began !== this.swept) throw new Error('another state took the place of this one')
+        if (startGeneration !== this.swept) throw new Error('superseded by another snapshot')
         if (alone) await this.rename(live, 1, () => this.sweep(snapshot), false)
       },
       receive: async (state): Promise<ReceivedState> => {
@@ -204,28 +205,28 @@ export class SimDisk {
     }
   }
 
-  /** What counts at once or not at all, after a while; a crash comes before or after it. */
-  private async rename(live: () => boolean, slowness: number, finish: () => void, needsRoom = true): Promise<void> {
-    const underWay = { finish }
-    if (!this.full || !needsRoom) this.renaming.add(underWay)
+  /** Performs an atomic operation after a delay. A crash happens either before or after it. */
+  private async rename(live: () => boolean, slowness: number, finish: () => void, needsSpace = true): Promise<void> {
+    const pending = { finish }
+    if (!this.full || !needsSpace) this.renaming.add(pending)
     await new Promise<void>((done) => this.world.after(this.random.float() * slowness * this.delayMs, done))
     if (!live()) return new Promise<void>(() => {})
-    if (!this.renaming.delete(underWay) || (this.full && needsRoom)) throw new Error('no space left on device')
+    if (!this.renaming.delete(pending) || (this.full && needsSpace)) throw new Error('no space left on device')
     finish()
   }
 
-  /** The newest is the one of the highest term and index, whenever it was taken. */
-  private keep(snapshot: Snapshot, max = SNAPSHOTS_KEPT): void {
+  /** Snapshots are ordered by term and index, not by time. */
+  private keep(snapshot: Snapshot, max = SNAPSHOTS_RETAINED): void {
     if (this.rotten) this.snapshots.shift()
     this.rotten = false
     this.snapshots.push(snapshot)
-    const place = new Map(this.snapshots.map((each) => [each, decodeMeta(each.meta)]))
+    const metas = new Map(this.snapshots.map((each) => [each, decodeMeta(each.meta)]))
     this.snapshots.sort((a, b) => {
-      const [left, right] = [place.get(a)!, place.get(b)!]
+      const [left, right] = [metas.get(a)!, metas.get(b)!]
       return right.term - left.term || right.index - left.index
     })
-    const newest = place.get(this.snapshots[0]!)!
-    this.snapshots = this.snapshots.filter((each) => place.get(each)!.index <= newest.index).slice(0, max)
+    const newest = metas.get(this.snapshots[0]!)!
+    this.snapshots = this.snapshots.filter((each) => metas.get(each)!.index <= newest.index).slice(0, max)
   }
 
   private sweep(snapshot: Snapshot): void {

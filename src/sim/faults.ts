@@ -1,6 +1,6 @@
 /**
- * What goes wrong in a simulated world, as a list that is written before anything happens: so that it can be printed,
- * shortened, and played again. Servers are named by number; -1 is whoever leads at that moment.
+ * Fault schedules for the simulator. A schedule is generated before the run, so that it can be printed, shrunk and
+ * replayed. Servers are identified by number; -1 means the current leader.
  */
 import type { Random } from '../base/random.ts'
 import type { Millis } from '../base/units.ts'
@@ -12,20 +12,22 @@ import type { SimServer } from './server.ts'
 
 export type Fault = { at: Millis } & (
   | { kind: 'crash'; server: number }
-  /** Down and up again at once: what was only in memory is gone. */
+  /** A crash followed by an immediate restart. */
   | { kind: 'bounce'; server: number }
   | { kind: 'restart'; server: number }
   | { kind: 'pause'; server: number; ms: Millis }
-  /** The servers whose bits are set, away from the others. */
+  /** Separates the servers whose bits are set from the others. */
   | { kind: 'partition'; side: number }
   | { kind: 'isolate'; server: number }
   | { kind: 'cut'; from: number; to: number }
   | { kind: 'heal' }
   | { kind: 'weather'; loss: number; duplicates: number; delayMs: Millis }
   | { kind: 'disk-full'; server: number }
-  /** So many writes of the log fail, and leave anything. */
+  /** The next `writes` log writes fail and leave arbitrary partial data. */
   | { kind: 'disk-fails'; server: number; writes: number }
-  /** The server's log decays somewhere, and it starts anew. One server of a cluster can bear that, whichever is first. */
+  /**
+   * Damages the server's log and restarts it. Only one server per run is affected, since a cluster tolerates no more.
+   */
   | { kind: 'log-decays'; server: number }
   | { kind: 'disk-slow'; server: number; ms: Millis }
   | { kind: 'disks-well' }
@@ -33,42 +35,42 @@ export type Fault = { at: Millis } & (
   | { kind: 'clock'; server: number; rate: number }
   | { kind: 'change'; change: 'add-voter' | 'add-nonvoter' | 'demote' | 'remove'; server: number }
   | { kind: 'transfer' }
-  /** The state becomes again what it is now, after a while. */
+  /** Takes a snapshot now and restores it after a delay. */
   | { kind: 'restore'; afterMs: Millis }
-  /** Two halves that hear each other only through one server. */
+  /** A partition in which one server can still reach both sides. */
   | { kind: 'bridge'; server: number; side: number }
-  /** Waits for the next server that does this, and strikes it. */
-  | { kind: 'ambush'; when: Moment; blow: Blow; afterMs: Millis }
+  /** Injects `blow` into the next server that reaches the event `when`. */
+  | { kind: 'ambush'; when: Moment; blow: TriggeredFault; afterMs: Millis }
 )
-type What = Fault extends infer F ? (F extends Fault ? Omit<F, 'at'> : never) : never
+type FaultSpec = Fault extends infer F ? (F extends Fault ? Omit<F, 'at'> : never) : never
 
-const BLOWS = ['crash', 'bounce', 'isolate', 'pause'] as const
-/** The last one cuts a server off until another leads, and lets it follow for a moment before it goes down. */
-const BLOWS_AT_RESTORE = [...BLOWS, 'isolate', 'seclude', 'seclude'] as const
-type Blow = (typeof BLOWS_AT_RESTORE)[number]
+const TRIGGERED_FAULTS = ['crash', 'bounce', 'isolate', 'pause'] as const
+/** `seclude` isolates a server until another leads, lets it follow briefly, then restarts it. */
+const RESTORE_FAULTS = [...TRIGGERED_FAULTS, 'isolate', 'seclude', 'seclude'] as const
+type TriggeredFault = (typeof RESTORE_FAULTS)[number]
 
 export const LEADER = -1
-/** Of the pauses between faults: they come in bursts, with quiet times in between. */
+/** Faults come in bursts: GAP_MS is the mean gap within one, and QUIET_MS the maximum between two. */
 const GAP_MS = 150
 const QUIET_MS = 4000
-/** Long enough for the others to find another leader. */
+/** Long enough for the others to elect a new leader. */
 const PAUSE_MS = 2600
 const RESTORE_AFTER_MS_MAX = 1500
 const SECLUDED_MS = 1800
 const FOLLOWING_MS = 900
 
-/** @param servers founders and spares together */
+/** @param servers the number of servers, including spares */
 export function drawFaults(random: Random, servers: number, untilMs: Millis): Fault[] {
-  const someone = () => random.int(servers)
-  const oneOrLeader = () => (random.float() < 0.5 ? LEADER : someone())
-  const kinds: [weight: number, draw: () => What | What[]][] = [
+  const anyServer = () => random.int(servers)
+  const oneOrLeader = () => (random.float() < 0.5 ? LEADER : anyServer())
+  const kinds: [weight: number, draw: () => FaultSpec | FaultSpec[]][] = [
     [6, () => ({ kind: 'crash', server: oneOrLeader() })],
     [5, () => ({ kind: 'bounce', server: oneOrLeader() })],
-    [16, () => ({ kind: 'restart', server: someone() })],
+    [16, () => ({ kind: 'restart', server: anyServer() })],
     [4, () => ({ kind: 'pause', server: oneOrLeader(), ms: 50 + random.float() ** 2 * 2500 })],
     [3, () => ({ kind: 'partition', side: 1 + random.int(2 ** servers - 1) })],
     [3, () => ({ kind: 'isolate', server: oneOrLeader() })],
-    [3, () => ({ kind: 'cut', from: oneOrLeader(), to: someone() })],
+    [3, () => ({ kind: 'cut', from: oneOrLeader(), to: anyServer() })],
     [10, () => ({ kind: 'heal' })],
     [
       3,
@@ -85,23 +87,23 @@ export function drawFaults(random: Random, servers: number, untilMs: Millis): Fa
     [2, () => ({ kind: 'disk-fails', server: oneOrLeader(), writes: 1 + random.int(3) })],
     [2, () => ({ kind: 'log-decays', server: oneOrLeader() })],
     [3, () => ({ kind: 'disks-well' })],
-    [2, () => ({ kind: 'rot', server: someone() })],
-    [2, () => ({ kind: 'clock', server: someone(), rate: 0.9 + random.float() * 0.2 })],
-    [6, () => drawChange(random, someone())],
-    [2, () => Array.from({ length: 3 }, () => drawChange(random, someone()))],
-    // Several at once, and the leader cut off with them.
+    [2, () => ({ kind: 'rot', server: anyServer() })],
+    [2, () => ({ kind: 'clock', server: anyServer(), rate: 0.9 + random.float() * 0.2 })],
+    [6, () => drawChange(random, anyServer())],
+    [2, () => Array.from({ length: 3 }, () => drawChange(random, anyServer()))],
+    // Several removals at once, with the leader isolated while it appends them.
     [
       3,
       () => [
         { kind: 'ambush', when: 'changes', blow: 'isolate', afterMs: 0 },
         ...Array.from(
           { length: 2 + random.int(2) },
-          () => ({ kind: 'change', change: 'remove', server: someone() }) as const,
+          () => ({ kind: 'change', change: 'remove', server: anyServer() }) as const,
         ),
       ],
     ],
     [4, () => ({ kind: 'transfer' })],
-    // An election in which two do not hear each other, and whoever votes for one of them forgets what was not written.
+    // An election between two candidates that cannot reach each other, with a restart right after a vote.
     [
       5,
       () => [
@@ -110,13 +112,13 @@ export function drawFaults(random: Random, servers: number, untilMs: Millis): Fa
         { kind: 'bounce', server: LEADER },
       ],
     ],
-    [3, () => ({ kind: 'bridge', server: someone(), side: 1 + random.int(2 ** servers - 1) })],
+    [3, () => ({ kind: 'bridge', server: anyServer(), side: 1 + random.int(2 ** servers - 1) })],
     [
       14,
       () => ({
         kind: 'ambush',
         when: MOMENTS[random.int(MOMENTS.length)]!,
-        blow: BLOWS[random.int(BLOWS.length)]!,
+        blow: TRIGGERED_FAULTS[random.int(TRIGGERED_FAULTS.length)]!,
         afterMs: random.float() < 0.5 ? 0 : random.float() * 20,
       }),
     ],
@@ -130,27 +132,29 @@ export function drawFaults(random: Random, servers: number, untilMs: Millis): Fa
       draw -= weight
       return draw < 0
     })!
-    for (const what of [make()].flat()) faults.push({ at, ...what } as Fault)
+    for (const spec of [make()].flat()) faults.push({ at, ...spec } as Fault)
     at += random.float() < 0.25 ? random.float() * QUIET_MS : random.float() * GAP_MS * 2
   }
   return faults
 }
 
-function drawChange(random: Random, server: number): What {
+function drawChange(random: Random, server: number): FaultSpec {
   const changes = ['add-voter', 'add-voter', 'add-nonvoter', 'demote', 'remove'] as const
   return { kind: 'change', change: changes[random.int(changes.length)]!, server }
 }
 
-/** Users restore what was, and the leader is struck while it makes that durable, or while nobody else has it yet. */
+/**
+ * Generates snapshot restores, with faults that hit the leader while it stores the snapshot or before it is replicated.
+ */
 export function drawRestores(random: Random, servers: number, untilMs: Millis): Fault[] {
   const faults: Fault[] = []
   let at = 800 + random.float() * 1000
-  const then = (afterMs: Millis, ...whats: What[]) => {
+  const then = (afterMs: Millis, ...specs: FaultSpec[]) => {
     at += afterMs
-    for (const what of whats) faults.push({ at, ...what } as Fault)
+    for (const spec of specs) faults.push({ at, ...spec } as Fault)
   }
   while (at < untilMs) {
-    const blow = BLOWS_AT_RESTORE[random.int(BLOWS_AT_RESTORE.length)]!
+    const blow = RESTORE_FAULTS[random.int(RESTORE_FAULTS.length)]!
     if (blow === 'seclude') then(0, { kind: 'disk-slow', server: LEADER, ms: 1500 })
     else if (random.float() < 0.2) then(0, { kind: 'disk-slow', server: LEADER, ms: 150 })
     const soon = blow === 'seclude' || random.float() < 0.7
@@ -248,7 +252,7 @@ export function inflict(cluster: Cluster, fault: Fault): void {
     case 'ambush':
       cluster.ambushes.push({
         when: fault.when,
-        strike: (server) => world.after(fault.afterMs, () => strike(cluster, server, fault.blow)),
+        strike: (server) => world.after(fault.afterMs, () => injectTriggered(cluster, server, fault.blow)),
       })
       return
     case 'restore': {
@@ -257,7 +261,7 @@ export function inflict(cluster: Cluster, fault: Fault): void {
       return
     }
     case 'transfer':
-      // Nobody waits for how it ends.
+      // The outcome is ignored.
       cluster
         .leader()
         ?.running?.replica.transfer()
@@ -266,7 +270,7 @@ export function inflict(cluster: Cluster, fault: Fault): void {
   }
 }
 
-function strike(cluster: Cluster, server: SimServer, blow: Blow): void {
+function injectTriggered(cluster: Cluster, server: SimServer, blow: TriggeredFault): void {
   if (cluster.calm) return
   switch (blow) {
     case 'crash':
@@ -297,25 +301,25 @@ function bounce(cluster: Cluster, server: SimServer | undefined): void {
 
 function pause({ world }: Cluster, server: SimServer | undefined, ms: Millis): void {
   if (server?.running === undefined) return
-  const { life } = server
+  const { life: incarnation } = server
   server.pause()
   world.after(ms, () => {
-    if (server.life === life) server.resume()
+    if (server.life === incarnation) server.resume()
   })
 }
 
-function change(cluster: Cluster, wanted: ServerChange): void {
+function change(cluster: Cluster, serverChange: ServerChange): void {
   cluster
     .leader()
-    ?.running?.replica.change(wanted)
+    ?.running?.replica.change(serverChange)
     .catch(() => {})
 }
 
-/** @param there on which side a server is; undefined for both */
-function separate({ servers, network }: Cluster, there: (n: number) => boolean | undefined): void {
+/** @param sideOf which side a server is on; undefined for both */
+function separate({ servers, network }: Cluster, sideOf: (n: number) => boolean | undefined): void {
   for (const [a, { id: from }] of servers.entries()) {
     for (const [b, { id: to }] of servers.entries()) {
-      const apart = there(a) !== undefined && there(b) !== undefined && there(a) !== there(b)
+      const apart = sideOf(a) !== undefined && sideOf(b) !== undefined && sideOf(a) !== sideOf(b)
       if (apart) network.cuts.add(`${from}>${to}`)
     }
   }

@@ -1,7 +1,7 @@
 /**
- * What clients saw: each operation on a key with the time it was asked and answered. The same records are made by clients
- * in a simulated world and by clients of real processes, and judged by the same checkers (linearizable.ts, stale.ts).
- * Values are unique to the write that set them, so a value also names a version.
+ * A history of client operations on keys, with invocation and completion times. Simulated clients and clients of real
+ * processes both record one, for the same checkers (linearizable.ts, stale.ts). Every write uses a unique value, so a
+ * value identifies a version.
  */
 
 /** `null` stands for an absent key. */
@@ -10,61 +10,61 @@ export type Value = string | null
 export type Action =
   | { kind: 'put'; value: string }
   | { kind: 'delete' }
-  /** Succeeds only where the key still has what `expected` names; absent for null. */
+  /** Succeeds only if the key's value is `expected`, or the key is absent for null. */
   | { kind: 'cas'; expected: Value; value: string }
   | { kind: 'delete-cas'; expected: Value }
   | { kind: 'lock'; session: string; value: string }
   | { kind: 'unlock'; session: string; value: string }
   | { kind: 'get' }
-  /** Not of a client: an older state took the place of this one. */
+  /** Not a client operation: the effect of a snapshot restore on this key. */
   | { kind: 'reset'; value: Value; session: string }
 
 export interface Seen {
   value: Value
-  /** Who holds the lock, or "". */
+  /** The session that holds the lock, or "". */
   session: string
 }
 
-/** What a key holds, as text. */
+/** Converts a stored value to a string. */
 export function textOf(bytes: Uint8Array | null): string {
   return bytes === null ? '' : String.fromCharCode(...bytes)
 }
 
-/** Of a write: whether it succeeded. Of a read: what was there. */
+/** For a write, whether it succeeded. For a read, what it saw. */
 export type Answer = boolean | Seen
 
 export interface Operation {
-  /** The client's name; it asks one thing at a time. */
+  /** The client's name. Each client has one operation in flight at a time. */
   client: string
   key: string
   action: Action
-  /** Times of one clock, in any unit. */
+  /** All times are from one clock, in any unit. */
   asked: number
-  /** Infinity when no answer came, or an error that does not say whether it happened. */
+  /** Infinity if there was no response, or an error that leaves the outcome unknown. */
   answered: number
-  /** undefined when nobody knows. */
+  /** Undefined if the outcome is unknown. */
   answer: Answer | undefined
 }
 
-/** A read of one server's own state, however old. */
+/** A read of one server's local state, which may be stale. */
 export interface StaleRead {
-  /** The server, and which life of it. */
+  /** Identifies the server and its incarnation. */
   server: string
   key: string
   value: Value
-  /** Order in which that server answered. */
+  /** Sequence number, in the order in which the server responded. */
   at: number
 }
 
-/** The state as it was at some moment: what is not in it was absent. */
+/** The KV state at some point. Keys that are not in it were absent. */
 export type Past = ReadonlyMap<string, Seen>
 
-/** Somebody put a past in place of the state; times as of an operation. */
+/** A snapshot restore, with times as for an operation. */
 export interface Restore {
   past: Past
   asked: number
   answered: number
-  /** undefined when nobody knows whether it happened. */
+  /** Undefined if the outcome is unknown. */
   done: true | undefined
 }
 
@@ -73,7 +73,7 @@ export class History {
   readonly restores: Restore[] = []
   readonly staleReads: StaleRead[] = []
 
-  /** Everything, with what the restores did to each key. */
+  /** All operations, plus one reset per key for each restore. */
   all(): Operation[] {
     const keys = new Set(this.operations.map(({ key }) => key))
     const resets = this.restores.flatMap(({ past, asked, answered, done }) =>
@@ -85,7 +85,7 @@ export class History {
     return [...this.operations, ...resets]
   }
 
-  /** @returns what completes it: an answer, or undefined when the outcome stays unknown, or `forget` when nothing happened */
+  /** Records an invocation. Its outcome stays unknown unless the returned handle completes or discards it. */
   begin(client: string, key: string, action: Action, now: number): Pending {
     const operation: Operation = {
       client,
@@ -101,7 +101,7 @@ export class History {
         operation.answered = at
         operation.answer = answer
       },
-      /** It certainly did not happen. */
+      /** The operation definitely had no effect. */
       refused: () => {
         const place = this.operations.lastIndexOf(operation)
         if (place >= 0) this.operations.splice(place, 1)

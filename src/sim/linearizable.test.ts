@@ -1,4 +1,4 @@
-/** The judge of histories is judged here: by small histories whose verdict is known, and by a slow and plain search. */
+/** Tests the linearizability checker with small known histories, and against a brute-force search. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom, shuffle } from '../base/random.ts'
@@ -20,25 +20,25 @@ const get = (asked: number, answered: number, value: string | null) =>
 const lost = (asked: number, action: Action) => op(asked, 0, action)
 const verdict = (...operations: Operation[]) => checkLinearizable(operations).kind
 
-test('a read sees the last write that was answered before it was asked', () => {
+test('a read sees the last write that completed before it began', () => {
   assert.equal(verdict(put(0, 1, 'a'), get(2, 3, 'a')), 'linearizable')
   assert.equal(verdict(put(0, 1, 'a'), put(2, 3, 'b'), get(4, 5, 'a')), 'violated')
   assert.equal(verdict(get(0, 1, null), put(2, 3, 'a'), get(4, 5, null)), 'violated')
 })
 
-test('while a write is under way both are right, but not one after the other turned round', () => {
+test('reads during a write may see the old or the new value, but not the new and then the old', () => {
   assert.equal(verdict(put(0, 1, 'a'), put(2, 9, 'b'), get(3, 4, 'a'), get(5, 6, 'b')), 'linearizable')
   assert.equal(verdict(put(0, 1, 'a'), put(2, 9, 'b'), get(3, 4, 'b'), get(5, 6, 'a')), 'violated')
 })
 
-test('a write without an answer may happen late, or never, but not twice', () => {
+test('a write with an unknown outcome may take effect late or never, but not twice', () => {
   const write = lost(0, { kind: 'put', value: 'a' })
   assert.equal(verdict(write, get(5, 6, null), get(7, 8, 'a')), 'linearizable')
   assert.equal(verdict(write, get(5, 6, null)), 'linearizable')
   assert.equal(verdict(write, get(5, 6, 'a'), put(7, 8, 'b'), get(9, 10, 'a')), 'violated')
 })
 
-test('a compare-and-set succeeds exactly where the value stands', () => {
+test('a compare-and-set succeeds exactly when the value matches', () => {
   const cas = (asked: number, answered: number, expected: string | null, value: string, done: boolean) =>
     op(asked, answered, { kind: 'cas', expected, value }, done)
   assert.equal(verdict(cas(0, 1, null, 'a', true), cas(2, 3, 'a', 'b', true), get(4, 5, 'b')), 'linearizable')
@@ -55,8 +55,8 @@ test('a lock has one holder', () => {
   assert.equal(verdict(lock(0, 1, 's', true), unlock, lock(4, 6, 't', true)), 'linearizable')
 })
 
-/** A store that is right, seen by clients whose answers come late, or not at all. */
-function honest(random: Random, length: number): Operation[] {
+/** Generates a history of a correct store, with delayed and lost responses. */
+function correctHistory(random: Random, length: number): Operation[] {
   const operations: Operation[] = []
   let value: string | null = null
   for (let n = 0; n < length; n++) {
@@ -87,9 +87,9 @@ function honest(random: Random, length: number): Operation[] {
   return shuffle(operations, random)
 }
 
-test('what a right store answered is always found right', () => {
+test('accepts every history of a correct store', () => {
   const random = seededRandom(7)
-  for (let n = 0; n < 200; n++) assert.equal(verdict(...honest(random, 60)), 'linearizable')
+  for (let n = 0; n < 200; n++) assert.equal(verdict(...correctHistory(random, 60)), 'linearizable')
 })
 
 /** Tries all orders. */
@@ -100,14 +100,14 @@ function explains(operations: Operation[], value: string | null = null): boolean
     if (operation.asked > end) return false
     const { action, answer } = operation
     let next = value
-    let gives: boolean | string | null = true
+    let result: boolean | string | null = true
     if (action.kind === 'put') next = action.value
     else if (action.kind === 'delete') next = null
     else if (action.kind === 'cas') {
-      gives = value === action.expected
-      if (gives) next = action.value
-    } else gives = value
-    if (answer !== undefined && (typeof answer === 'boolean' ? answer : answer.value) !== gives) return false
+      result = value === action.expected
+      if (result) next = action.value
+    } else result = value
+    if (answer !== undefined && (typeof answer === 'boolean' ? answer : answer.value) !== result) return false
     return explains(
       operations.filter((other) => other !== operation),
       next,
@@ -115,11 +115,11 @@ function explains(operations: Operation[], value: string | null = null): boolean
   })
 }
 
-test('it agrees with a search of all orders, also about stores that are wrong', () => {
+test('agrees with the brute-force search, also on invalid histories', () => {
   const random = seededRandom(11)
   let violated = 0
   for (let n = 0; n < 3000; n++) {
-    const operations = honest(random, 7)
+    const operations = correctHistory(random, 7)
     const changed = operations[random.int(operations.length)]!
     if (typeof changed.answer === 'boolean') changed.answer = !changed.answer || changed.action.kind === 'put'
     else if (changed.answer !== undefined) changed.answer = { value: `v${random.int(7)}`, session: '' }
@@ -132,6 +132,6 @@ test('it agrees with a search of all orders, also about stores that are wrong', 
 
 test('a long history with many unknown writes is decided quickly', () => {
   const random = seededRandom(3)
-  const operations = honest(random, 3000)
+  const operations = correctHistory(random, 3000)
   assert.equal(checkLinearizable(operations, 200_000).kind, 'linearizable')
 })

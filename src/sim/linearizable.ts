@@ -1,30 +1,30 @@
 /**
- * Is there an order of the operations, each at some moment between its asking and its answer, in which a single key of
- * the store would have given these answers? The search is Wing and Gong's, with Lowe's memory of configurations that
- * were already tried; each key is judged alone, since linearizability is local (Herlihy and Wing 1990).
- * Read: Lowe, "Testing for linearizability" (2017); Horn and Kroening, "Faster linearizability checking via
- * P-compositionality" (2015).
+ * Linearizability checker: searches for an order of the operations, each taking effect between its invocation and
+ * completion, that explains their results. It uses Wing and Gong's algorithm with Lowe's cache of visited
+ * configurations, and checks each key separately, since linearizability is local (Herlihy and Wing 1990). See Lowe,
+ * "Testing for linearizability" (2017), and Horn and Kroening, "Faster linearizability checking via P-compositionality"
+ * (2015).
  */
 import { describe, type Operation, type Value } from './history.ts'
 
-/** What one key holds. */
+/** The model state of one key. */
 interface State {
   value: Value
   session: string
 }
 
 const ABSENT: Readonly<State> = { value: null, session: '' }
-/** Stands for every value that nobody saw or expected. */
+/** Represents all values that no operation observed or expected. */
 const UNSEEN = '?'
 
 export type Verdict =
   | { kind: 'linearizable' }
-  /** The longest part that can be explained, and what could not follow it. */
+  /** `stuck` shows the end of the longest valid order and the operations that could not follow it. */
   | { kind: 'violated'; key: string; operations: Operation[]; stuck: string[] }
-  /** The search was given up. */
+  /** The search exceeded its step limit. */
   | { kind: 'undecided'; key: string }
 
-/** Steps of one search. Real histories take a few for each operation; only a hopeless one comes near. */
+/** Step limit per key. Typical histories need only a few steps per operation. */
 const STEPS_MAX = 3_000_000
 
 export function checkLinearizable(operations: readonly Operation[], stepsMax = STEPS_MAX): Verdict {
@@ -41,7 +41,7 @@ export function checkLinearizable(operations: readonly Operation[], stepsMax = S
   return { kind: 'linearizable' }
 }
 
-/** @returns the state after it, or undefined when it could not have given that answer */
+/** @returns the next state, or undefined if the operation's result is impossible in this state */
 function apply(state: Readonly<State>, { action, answer }: Operation): State | undefined {
   switch (action.kind) {
     case 'put':
@@ -77,16 +77,16 @@ function apply(state: Readonly<State>, { action, answer }: Operation): State | u
   }
 }
 
-/** A call or a return, in a doubly linked list in order of time. */
-interface Mark {
-  /** Number of the operation. */
+/** A call or return event, in a doubly linked list ordered by time. */
+interface Event {
+  /** Index of the operation. */
   of: number
   isCall: boolean
-  before: Mark | undefined
-  after: Mark | undefined
+  before: Event | undefined
+  after: Event | undefined
 }
 
-/** One step of the order: what was there before, and who else could have come next. */
+/** A search frame: the current state and the operations that could come next. */
 interface Step {
   state: State
   candidates: number[]
@@ -95,20 +95,20 @@ interface Step {
 
 function checkKey(key: string, all: Operation[], stepsMax: number): Verdict {
   const seen = seenValues(all)
-  const operations = all.filter(telling(all, seen))
-  const { head, calls, returns } = marks(operations)
+  const operations = all.filter(isInformative(all, seen))
+  const { head, calls, returns } = buildEventList(operations)
   const done = new Uint16Array((operations.length >> 4) + 1)
   const tried = new Set<string>()
   const order: number[] = []
   let bestOrder: number[] = []
-  let answeredLeft = operations.filter(({ answer }) => answer !== undefined).length
+  let completedLeft = operations.filter(({ answer }) => answer !== undefined).length
   const path: Step[] = [{ state: ABSENT, candidates: candidates(), next: 0 }]
-  for (let steps = 0; answeredLeft > 0; steps++) {
+  for (let steps = 0; completedLeft > 0; steps++) {
     if (steps > stepsMax) return { kind: 'undecided', key }
     const step = path[path.length - 1]!
     const of = step.candidates[step.next++]
     if (of === undefined) {
-      // Nobody can come next: take the last step back.
+      // No candidate is left: backtrack.
       path.pop()
       const last = order.pop()
       if (last === undefined) return violated(key, operations, bestOrder)
@@ -118,9 +118,9 @@ function checkKey(key: string, all: Operation[], stepsMax: number): Verdict {
     const operation = operations[of]!
     const state = apply(step.state, operation)
     if (state === undefined) continue
-    // Values that nobody saw are as good as one another.
+    // Unobserved values are interchangeable.
     if (!seen.has(state.value)) state.value = UNSEEN
-    // What may not have happened need not happen where it changes nothing.
+    // An operation with an unknown outcome need not be tried where it has no effect.
     const idle = state.value === step.state.value && state.session === step.state.session
     if ((operation.answer === undefined && idle) || !isNew(of, state)) continue
     take(of)
@@ -130,7 +130,7 @@ function checkKey(key: string, all: Operation[], stepsMax: number): Verdict {
   }
   return { kind: 'linearizable' }
 
-  /** Who was asked before the next answer: those with an answer first, since they must come and the others may. */
+  /** The operations invoked before the next return. Completed ones come first, since they are mandatory. */
   function candidates(): number[] {
     const answered: number[] = []
     const open: number[] = []
@@ -140,7 +140,7 @@ function checkKey(key: string, all: Operation[], stepsMax: number): Verdict {
       if (answer !== undefined) answered.push(at.of)
       else if (action.kind !== 'put' || seen.has(action.value)) open.push(at.of)
       else if (!unseenPut) {
-        // One of these stands for all: what could happen now can happen later too.
+        // One unobserved put represents all of them, since the others can still happen later.
         unseenPut = true
         open.push(at.of)
       }
@@ -149,14 +149,14 @@ function checkKey(key: string, all: Operation[], stepsMax: number): Verdict {
   }
 
   function take(of: number): void {
-    if (operations[of]!.answer !== undefined) answeredLeft--
+    if (operations[of]!.answer !== undefined) completedLeft--
     flip(of)
     lift(calls[of]!)
     lift(returns[of]!)
   }
 
   function put(of: number): void {
-    if (operations[of]!.answer !== undefined) answeredLeft++
+    if (operations[of]!.answer !== undefined) completedLeft++
     flip(of)
     unlift(returns[of]!)
     unlift(calls[of]!)
@@ -177,10 +177,10 @@ function checkKey(key: string, all: Operation[], stepsMax: number): Verdict {
 }
 
 /**
- * Leaves out what says nothing: reads without an answer, and writes without one whose value nobody ever saw, unless
- * somebody found a value other than the one expected: that may have been theirs.
+ * Filters out reads with an unknown outcome, and such writes if their value was never observed. The writes are retained
+ * if any compare-and-set failed, since one of them may have caused that.
  */
-function telling(all: readonly Operation[], seen: ReadonlySet<Value>): (operation: Operation) => boolean {
+function isInformative(all: readonly Operation[], seen: ReadonlySet<Value>): (operation: Operation) => boolean {
   const mismatch = all.some(
     ({ action, answer }) => (action.kind === 'cas' || action.kind === 'delete-cas') && answer === false,
   )
@@ -191,7 +191,7 @@ function telling(all: readonly Operation[], seen: ReadonlySet<Value>): (operatio
   }
 }
 
-/** Absence, and what some answer showed or somebody expected. */
+/** Null, plus every value that an operation observed or expected. */
 function seenValues(all: readonly Operation[]): Set<Value> {
   const seen = new Set<Value>([null])
   for (const { action, answer } of all) {
@@ -202,19 +202,19 @@ function seenValues(all: readonly Operation[]): Set<Value> {
   return seen
 }
 
-function marks(operations: Operation[]): { head: Mark; calls: Mark[]; returns: Mark[] } {
-  const mark = (of: number, isCall: boolean): Mark => ({ of, isCall, before: undefined, after: undefined })
-  const calls = operations.map((_, of) => mark(of, true))
-  const returns = operations.map((_, of) => mark(of, false))
-  const at = ({ of, isCall }: Mark): number => {
+function buildEventList(operations: Operation[]): { head: Event; calls: Event[]; returns: Event[] } {
+  const event = (of: number, isCall: boolean): Event => ({ of, isCall, before: undefined, after: undefined })
+  const calls = operations.map((_, of) => event(of, true))
+  const returns = operations.map((_, of) => event(of, false))
+  const at = ({ of, isCall }: Event): number => {
     const { asked, answered, answer } = operations[of]!
-    // What may still happen is answered after everything else.
+    // An operation with an unknown outcome returns after everything else.
     return isCall ? asked : answer === undefined ? Number.POSITIVE_INFINITY : answered
   }
   const events = [...calls, ...returns].map((each) => ({ at: at(each), each }))
-  // At one moment, asking comes before answering: the kinder reading.
+  // At equal times, calls precede returns, which is the more permissive order.
   events.sort((a, b) => (a.at === b.at ? Number(b.each.isCall) - Number(a.each.isCall) : a.at - b.at))
-  const head = mark(-1, true)
+  const head = event(-1, true)
   let last = head
   for (const { each } of events) {
     last.after = each
@@ -224,14 +224,14 @@ function marks(operations: Operation[]): { head: Mark; calls: Mark[]; returns: M
   return { head, calls, returns }
 }
 
-function lift(mark: Mark): void {
-  mark.before!.after = mark.after
-  if (mark.after !== undefined) mark.after.before = mark.before
+function lift(event: Event): void {
+  event.before!.after = event.after
+  if (event.after !== undefined) event.after.before = event.before
 }
 
-function unlift(mark: Mark): void {
-  mark.before!.after = mark
-  if (mark.after !== undefined) mark.after.before = mark
+function unlift(event: Event): void {
+  event.before!.after = event
+  if (event.after !== undefined) event.after.before = event
 }
 
 function violated(key: string, operations: Operation[], order: number[]): Verdict {

@@ -3,6 +3,6 @@ import { stormLog } from './log-storm.testing.ts'
 
 const SEEDS = 100
 
-test('a log outlives power cuts, killed processes, failing writes, full disks and EMFILE, and detects deleted segments', async () => {
+test('the log survives power losses, killed processes, failed writes, full disks and EMFILE, and detects deleted segments', async () => {
   for (let seed = 1; seed <= SEEDS; seed++) await stormLog(seed)
 })

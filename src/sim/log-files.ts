@@ -1,7 +1,7 @@
 /**
- * The folder of a Raft log, with what befalls it. What a process reads is what it wrote; what a power cut leaves is what the
- * disk had taken: of a write that was under way, any sectors and not others. A write that fails leaves that too, and the
- * system never tries it again.
+ * A simulated WAL directory with fault injection. Reads see the page cache, and a power loss keeps only what reached
+ * the disk: an arbitrary subset of the sectors of a write in flight. A failed write also stores an arbitrary subset,
+ * and is never retried by the OS.
  */
 import type { Random } from '../base/random.ts'
 import type { LogFiles } from '../host/log/port.ts'
@@ -10,25 +10,25 @@ import type { World } from './world.ts'
 const SECTOR_BYTES = 512
 
 interface SimFile {
-  /** As processes read it. */
+  /** The content in the page cache. */
   seen: Uint8Array
-  /** As it is after a power cut. */
+  /** The content that survives a power loss. */
   stored: Uint8Array
-  /** Sectors that the system still means to store. */
+  /** Sectors that await writeback. */
   dirty: Set<number>
 }
 
 export class SimLogFiles {
-  /** Nothing new fits: there are no new files, and what is there can be written over. */
+  /** Creating files fails with ENOSPC, but existing ones can be overwritten. */
   full = false
-  /** How many more writes fail, with what they began. */
+  /** Number of upcoming writes that fail partway. */
   failures = 0
   /** No file can be opened, read or created; open files keep working. */
   outOfDescriptors = false
-  /** A write takes up to this long. */
+  /** Maximum duration of a write. */
   delayMs = 3
   readonly files = new Map<string, SimFile>()
-  /** A power cut may bring them back. */
+  /** Removed files that a power loss may bring back. */
   private removed = new Map<string, SimFile>()
   private readonly world: Pick<World, 'after'>
   private readonly random: Random
@@ -39,7 +39,7 @@ export class SimLogFiles {
     this.random = random
   }
 
-  /** The process ends, the machine goes on: what it wrote stays readable, and may or may not reach the disk. */
+  /** Kills the process but not the machine: its writes stay readable, and may or may not reach the disk. */
   kill(): void {
     this.processes++
   }
@@ -55,7 +55,7 @@ export class SimLogFiles {
     }
   }
 
-  /** Flips a bit of what was written. @returns whether there is such a file */
+  /** @returns whether the file and offset exist */
   decay(name: string, at: number): boolean {
     const file = this.files.get(name)
     if (file === undefined || at >= file.seen.length) return false
@@ -68,7 +68,10 @@ export class SimLogFiles {
     return [...this.files.keys()].filter((name) => name.endsWith('.log')).sort()
   }
 
-  /** Deletes files for good, as an operator or a file system check might. @returns a function that restores them */
+  /**
+   * Deletes files permanently, as an operator or fsck might.
+   * @returns a function that restores them
+   */
   delete(names: string[]): () => void {
     const deleted = [...this.files].filter(([name]) => names.includes(name))
     for (const name of names) this.files.delete(name)
@@ -77,13 +80,13 @@ export class SimLogFiles {
     }
   }
 
-  /** For one process; `live` tells whether it still runs. */
+  /** Opens the directory for the current process. */
   open(): LogFiles {
     const process = this.processes
     const live = () => process === this.processes
     const { files, world, random } = this
-    /** Resolves after a while, and never in a process that has ended. */
-    const while_ = (): Promise<void> =>
+    /** Resolves after a random delay, or never if the process has been killed. */
+    const ioDelay = (): Promise<void> =>
       new Promise((resolve) => world.after(random.float() * this.delayMs, () => live() && resolve()))
     const fileOf = (name: string): SimFile => {
       if (this.outOfDescriptors) throw tooManyFiles()
@@ -99,13 +102,13 @@ export class SimLogFiles {
       },
       read: async (name) => fileOf(name).seen.slice(),
       create: async (name, head, fill, bytes) => {
-        await while_()
+        await ioDelay()
         if (this.outOfDescriptors) throw tooManyFiles()
         if (this.full) throw noSpace()
         const content = new Uint8Array(Buffer.alloc(bytes, fill))
         content.set(head)
         files.set(name, { seen: content, stored: content.slice(), dirty: new Set() })
-        // The folder is durable with it.
+        // Creating a file fsyncs the directory.
         this.removed.clear()
       },
       open: async (name) => {
@@ -116,7 +119,7 @@ export class SimLogFiles {
             const sectors: number[] = []
             for (let n = Math.floor(at / SECTOR_BYTES); n * SECTOR_BYTES < at + bytes.length; n++) sectors.push(n)
             for (const sector of sectors) file.dirty.add(sector)
-            await while_()
+            await ioDelay()
             const fails = this.failures > 0
             if (fails) this.failures--
             for (const sector of sectors) {
@@ -126,7 +129,7 @@ export class SimLogFiles {
             if (fails) throw Object.assign(new Error('input/output error'), { code: 'EIO' })
           },
           sync: async () => {
-            await while_()
+            await ioDelay()
             for (const sector of file.dirty) store(file, sector)
             file.dirty.clear()
           },

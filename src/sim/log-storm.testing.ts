@@ -1,7 +1,7 @@
 /**
- * The Raft log against a disk that fails at every moment. Whatever happens, a restart finds what was acknowledged, and of
- * the rest either a whole change or nothing of it. Loss is reported only when there is one: at the end, when the newest
- * segments are deleted.
+ * Fault injection test for the WAL. After any failure, a restart must find all acknowledged changes, and each
+ * unacknowledged one either completely or not at all. Loss may be reported only at the end, when the newest segments
+ * are deleted.
  */
 import assert from 'node:assert/strict'
 import { silentLog } from '../base/log.ts'
@@ -18,7 +18,7 @@ import { World } from './world.ts'
 const SEGMENT_BYTES = 8192
 const ROUNDS = 12
 
-/** What a log says after some changes. */
+/** The expected content of the log. */
 interface State {
   hardState: HardState
   first: number
@@ -26,14 +26,14 @@ interface State {
 }
 
 /**
- * One log through a dozen lives.
- * @throws AssertionError when a restart finds something else than it should
+ * Runs one log through a dozen restarts.
+ * @throws AssertionError if a restart finds unexpected content
  */
 export async function stormLog(seed: number, open: typeof openLog = openLog): Promise<void> {
   const random = seededRandom(seed)
   const world = new World()
   const files = new SimLogFiles(world, random)
-  /** What each restart may find: the first is acknowledged, the others were handed in since. */
+  /** The states that a restart may find. The first is acknowledged, and the others were submitted since. */
   let possible: State[] = [{ hardState: NO_HARD_STATE, first: 1, entries: [] }]
   let term = 1
   let begun = false
@@ -41,15 +41,15 @@ export async function stormLog(seed: number, open: typeof openLog = openLog): Pr
     within(world, open({ files: view, log: silentLog, begun, segmentBytes: SEGMENT_BYTES }))
   for (let round = 0; round <= ROUNDS; round++) {
     // The last round has a healthy disk, so that the tail marker is current.
-    const stormy = round < ROUNDS
-    const happens = (chance: number) => stormy && random.float() < chance
-    if (!stormy) files.failures = 0
+    const injectsFaults = round < ROUNDS
+    const happens = (chance: number) => injectsFaults && random.float() < chance
+    if (!injectsFaults) files.failures = 0
     files.full = happens(0.1)
     files.outOfDescriptors = false
     const { failures } = files
     const opened = await start(happens(0.25) ? withoutTailMarker(files.open()) : files.open())
     if (opened instanceof Error) {
-      // Not on a new log that finds no room, nor on a disk that takes nothing of what may not be durable.
+      // Opening may fail only for a new log on a full disk, or while writes are failing.
       assert.ok((files.full && !begun) || failures > 0, `seed ${seed}, round ${round}: ${opened.message}`)
       files.crash()
       continue
@@ -59,7 +59,7 @@ export async function stormLog(seed: number, open: typeof openLog = openLog): Pr
     const where = `seed ${seed}, round ${round}`
     assert.equal(loaded.lost, undefined, where)
     const found = possible.findLast((state) => same(state, loaded))
-    assert.ok(found !== undefined, `${where}: found neither what was acknowledged nor what came after it`)
+    assert.ok(found !== undefined, `${where}: recovered neither the acknowledged state nor a later one`)
     possible = [found]
     files.full = false
     for (let n = random.int(30); n >= 0; n--) {
@@ -70,14 +70,14 @@ export async function stormLog(seed: number, open: typeof openLog = openLog): Pr
       files.outOfDescriptors = happens(0.1)
       possible.push(after)
       const written = opened.write(change)
-      // The process, or the machine, ends while this is under way.
+      // The process or the machine dies during the last write.
       if (n === 0) {
         written.catch(() => {})
         await world.run(world.now + random.float() * 4)
         break
       }
       const outcome = await within(world, written)
-      // A refused change may be found after a restart; nothing builds on it.
+      // A rejected change may still be found after a restart, but later changes do not build on it.
       if (outcome instanceof Error) possible = [possible[0]!, ...possible.slice(1, -1), after, possible[0]!]
       else possible = [after]
     }
@@ -93,7 +93,7 @@ export async function stormLog(seed: number, open: typeof openLog = openLog): Pr
   const isBounded = (loaded.lost?.known?.term ?? -1) >= possible[0]!.hardState.term
   assert.ok(
     loaded.lost === undefined ? isIntact : isBounded,
-    `seed ${seed}: deleted segments went unnoticed, or their term`,
+    `seed ${seed}: deleted segments went unnoticed, or the reported term is too low`,
   )
 
   function draw(before: State): { change: Change; after: State } {
@@ -119,7 +119,7 @@ export async function stormLog(seed: number, open: typeof openLog = openLog): Pr
   }
 }
 
-/** The folder as a release sees it that neither reads nor writes the tail marker. */
+/** Simulates a release that neither reads nor writes the tail marker. */
 function withoutTailMarker(files: LogFiles): LogFiles {
   const ignored = { write: async () => {}, sync: async () => {}, close: async () => {} }
   return {
@@ -146,6 +146,6 @@ async function within<T>(world: World, promise: Promise<T>): Promise<T | Error> 
     (error: Error) => (outcome = error),
   )
   await world.run(world.now + 60_000, () => outcome !== undefined)
-  assert.ok(outcome !== undefined, 'it never ends')
+  assert.ok(outcome !== undefined, 'the operation never completes')
   return outcome
 }

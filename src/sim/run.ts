@@ -1,7 +1,7 @@
 /**
- * One simulated history, from a seed: a cluster of three, five or seven servers and some spares, clients, and faults for
- * a while; then the faults stop, everybody must come to agree, and what the clients saw must have been possible. The
- * same options give the same run, bit for bit.
+ * Runs one seeded simulation: a cluster of three, five or seven servers plus spares, with clients and faults. After the
+ * faults stop, the servers must converge and the clients' history must be linearizable. The same options give exactly
+ * the same run.
  */
 import { seededRandom } from '../base/random.ts'
 import type { Millis } from '../base/units.ts'
@@ -15,31 +15,31 @@ import { checkStaleReads } from './stale.ts'
 import { Client } from './workload.ts'
 
 const SIZES = [3, 5, 7]
-/** So many seeds, and one of them is about restored snapshots. */
+/** Every nth seed tests snapshot restores. */
 export const RESTORES_EVERY = 8
 const CHAOS_MS: [min: Millis, span: Millis] = [6000, 10_000]
-/** Elections, the longest waiting after failures, and catching up: all fit in well below this. */
+/** Ample time for elections, the maximum backoff and catching up. */
 const RECOVERY_MS: Millis = 60_000
-const LOOK_MS: Millis = 20
-/** Requests that were under way when the storm ended come to their end. */
-const CALM_MS: Millis = 4500
+const POLL_MS: Millis = 20
+/** Time for in-flight requests to finish after the faults stop. */
+const DRAIN_MS: Millis = 4500
 
 export interface RunOptions {
   seed: number
-  /** Played instead of the faults that the seed gives. */
+  /** Replaces the schedule generated from the seed. */
   faults?: Fault[]
-  /** A core with a bug in it, for tests of the judges. */
+  /** A core with an injected bug, to test the checkers. */
   makeRaft?: typeof makeRaft
-  /** Told everything that happens, in a line each. */
+  /** Receives one line per event. */
   trace?: (line: string) => void
 }
 
 export interface Outcome {
   seed: number
-  /** The first rule that was broken. */
+  /** The first violated invariant. */
   violation: string | undefined
   faults: Fault[]
-  /** Of everything that happened: equal digests mean equal runs. */
+  /** Hash of all events. Equal digests mean identical runs. */
   digest: number
   counts: Cluster['checkers']['counts'] & {
     events: number
@@ -115,11 +115,11 @@ export async function simulate(options: RunOptions): Promise<Outcome> {
     cluster.start(server)
   }
   for (const client of [...clients, ...watchers]) client.stopped = true
-  await world.run(world.now + CALM_MS)
-  const agreed = await agree(cluster)
+  await world.run(world.now + DRAIN_MS)
+  const converged = await converge(cluster)
 
   let undecided = 0
-  if (!world.halted && agreed) {
+  if (!world.halted && converged) {
     const reader = new Client('reader', cluster)
     let done = false
     const keys = new Set(history.operations.map(({ key }) => key))
@@ -129,7 +129,7 @@ export async function simulate(options: RunOptions): Promise<Outcome> {
       done = true
     })
     await world.run(world.now + RECOVERY_MS, () => done)
-    if (!done) checkers.fail('when all was well again, reads were not answered')
+    if (!done) checkers.fail('reads did not complete after recovery')
   }
   if (checkers.violation === undefined) {
     checkers.compareStates()
@@ -156,11 +156,11 @@ export async function simulate(options: RunOptions): Promise<Outcome> {
   }
 }
 
-/** Everyone in the configuration comes to the same state, a new entry included. */
-async function agree(cluster: Cluster): Promise<boolean> {
+/** Waits until every member has applied the same log, including a new barrier entry. */
+async function converge(cluster: Cluster): Promise<boolean> {
   const { world, checkers, servers } = cluster
   let barrier: 'none' | 'waiting' | 'done' = 'none'
-  const agreed = (): boolean => {
+  const converged = (): boolean => {
     const running = cluster.leader()?.running
     if (running === undefined) return false
     if (barrier === 'none') {
@@ -177,16 +177,16 @@ async function agree(cluster: Cluster): Promise<boolean> {
     if (barrier !== 'done') return false
     const { configuration, lastIndex } = running.raft.status(cluster.leader()!.now())
     return configuration.servers.every(({ id }) => {
-      const there = servers.find((server) => server.id === id)!
-      return there.running?.raft.status(there.now()).appliedIndex === lastIndex
+      const member = servers.find((server) => server.id === id)!
+      return member.running?.raft.status(member.now()).appliedIndex === lastIndex
     })
   }
   const until = world.now + RECOVERY_MS
   while (world.now < until && !world.halted) {
-    if (agreed()) return true
-    await world.run(world.now + LOOK_MS)
+    if (converged()) return true
+    await world.run(world.now + POLL_MS)
   }
-  if (rightlyStuck(cluster)) {
+  if (isExpectedOutage(cluster)) {
     checkers.counts.refusals++
     return false
   }
@@ -201,9 +201,9 @@ async function agree(cluster: Cluster): Promise<boolean> {
 }
 
 /**
- * Of two voters none may be missing. If one lost what the other never had, only an operator can say that it does not count.
+ * A cluster of two voters needs both. If one lost entries that the other never had, only an operator can recover it.
  */
-function rightlyStuck({ decayed, servers }: Cluster): boolean {
+function isExpectedOutage({ decayed, servers }: Cluster): boolean {
   if (decayed === undefined) return false
   const others = servers.filter((server) => server !== decayed && server.running !== undefined)
   const [newest] = others

@@ -1,7 +1,7 @@
 /**
- * One simulated server: the real Raft core, replica, store, method table, dispatcher, snapshots and recovery, on a host
- * of virtual time and a disk that can lose power. It is started, crashed and paused from outside, and tells the judges
- * all that its core is told and says. What is left out beside the real thing is gossip, and bytes on sockets.
+ * A simulated server: the real Raft core, replica, store, method table, dispatcher, snapshotter and recovery, on
+ * virtual time and a simulated disk. It can be started, crashed and paused, and reports its core's inputs and effects
+ * to the checkers. Gossip and wire encoding are not simulated.
  */
 
 import { UNRESTRICTED } from '../agent/acl/rights.ts'
@@ -57,28 +57,28 @@ const DISPATCH = {
   rpcHoldTimeout: 2000,
 }
 
-/** How this cluster's servers are set up. */
+/** Settings shared by all servers of a cluster. */
 export interface Settings {
-  /** Who asks before standing, and knows such a question: real servers do not. */
+  /** Which servers support pre-vote. Consul servers do not. */
   preVote: 'all' | 'some' | 'none'
   trailingLogs: number
   snapshotThreshold: number
   snapshotIntervalMs: number
   appendEntriesMax: number
-  /** Of servers that know less than the others, by their ids. */
+  /** Command decoders, by server ID, for servers that simulate an older version. */
   readings?: Readonly<Record<string, Reading>>
 }
 
-/** Who is told of all that a server does (checkers.ts). */
+/** Observes everything that a server does (checkers.ts). */
 export interface Judges {
-  /** The same core, seen by the judges. */
+  /** Wraps a core to observe its inputs and effects. */
   watch(server: SimServer, raft: Raft): Raft
   started(server: SimServer, saved: Saved): void
   stopped(server: SimServer): void
   applied(server: SimServer, commit: Commit): void
-  /** The state stands at a leader's snapshot. */
+  /** Called after a leader's snapshot has replaced the state. */
   restored(server: SimServer, meta: SnapshotMeta): void
-  /** A leader begins to store a user's snapshot, which will stand there. */
+  /** Called when a leader starts storing a user-supplied snapshot at `meta`. */
   restores(server: SimServer, meta: SnapshotMeta, past: Past): void
 }
 
@@ -86,33 +86,33 @@ export interface ServerParts {
   server: Server
   world: World
   network: Network
-  /** Its own source of chance. */
+  /** This server's own generator. */
   random: Random
   checkers: Judges
   settings: Settings
   makeRaft: typeof makeRaft
-  /** Another server, by its id or by its address. */
+  /** Finds another server by ID or address. */
   find(name: string): SimServer | undefined
 }
 
-/** A snapshot as a user keeps it. */
+/** A saved snapshot that can be restored later. */
 export interface Archive {
   index: Index
   state: Uint8Array[]
   past: Past
 }
 
-/** What runs while a server is up. */
+/** The components of a running server. */
 export interface Running {
   raft: Raft
   replica: Replica
   dispatch: Dispatch
   store: Store
   wire: Wire
-  /** Calls of clients and peers that would never end when it crashes. */
+  /** Callbacks that fail the RPCs in progress when the server crashes. */
   calls: Set<() => void>
   save(): Archive
-  /** As agent/dispatch/snapshots.ts does it, archives and tokens aside. */
+  /** Like agent/dispatch/snapshots.ts, without archive encoding and ACL checks. */
   restore(archive: Archive): Promise<void>
 }
 
@@ -120,22 +120,22 @@ export class SimServer {
   readonly server: Server
   readonly disk: SimDisk
   running: Running | undefined
-  /** Counts the starts; whatever was meant for an earlier life is dropped. */
+  /** Incremented on each start and crash. Events for an earlier incarnation are dropped. */
   life = 0
-  /** Counts the states that took the place of what it had: what it shows may then be older than what it showed. */
+  /** Counts how often a snapshot replaced the state, after which reads may go back in time. */
   states = 0
-  /** Its clock runs so much faster than the world's. */
+  /** Speed of its clock relative to virtual time. */
   rate = 1
   private clock: { at: Instant; reads: Instant }
   private paused = false
   private backlog: (() => void)[] = []
   private readonly parts: ServerParts
 
-  constructor(parts: ServerParts) {
-    this.parts = parts
-    this.server = parts.server
-    this.disk = new SimDisk(parts.world, parts.random)
-    this.clock = { at: 0, reads: parts.random.float() * 1e6 }
+  constructor(deps: ServerParts) {
+    this.parts = deps
+    this.server = deps.server
+    this.disk = new SimDisk(deps.world, deps.random)
+    this.clock = { at: 0, reads: deps.random.float() * 1e6 }
   }
 
   get id(): string {
@@ -156,7 +156,7 @@ export class SimServer {
     this.rate = rate
   }
 
-  /** Stands still, as after SIGSTOP: what arrives waits, the clock goes on. */
+  /** Like SIGSTOP: events queue up while the clock keeps running. */
   pause(): void {
     this.paused = true
   }
@@ -179,27 +179,27 @@ export class SimServer {
     for (const end of running?.calls ?? []) end()
   }
 
-  /** Runs in that life only (this one unless said), and once it is not paused. */
-  live(run: () => void, life = this.life): () => void {
+  /** Wraps `run` so that it runs only in the given incarnation, and waits while the server is paused. */
+  live(run: () => void, incarnation = this.life): () => void {
     const attempt = () => {
-      if (life !== this.life) return
+      if (incarnation !== this.life) return
       if (this.paused) this.backlog.push(attempt)
       else run()
     }
     return attempt
   }
 
-  /** @param first the servers that begin a new cluster; the disk's content decides where there is any */
+  /** @param first the initial servers of a new cluster; ignored if the disk has any state */
   async start(first: Server[]): Promise<void> {
     const { server, random, checkers, settings, world } = this.parts
     this.life++
-    const { life } = this
-    const host = this.host(life)
-    const reading = settings.readings?.[server.id] ?? READING
+    const { life: incarnation } = this
+    const host = this.host(incarnation)
+    const decoder = settings.readings?.[server.id] ?? READING
     const self = { id: server.id, bootstraps: false }
     const opened = await openState(makeStore(memoryRows()), this.disk.mount(), silentLog, { self })
     const { store, saved, logDisk, snapshots, kept, chunks } = opened
-    if (life !== this.life) return
+    if (incarnation !== this.life) return
     const raft = checkers.watch(
       this,
       this.parts.makeRaft({
@@ -220,11 +220,11 @@ export class SimServer {
       name: server.id,
       world,
       network: this.parts.network,
-      live: (run) => this.live(run, life),
+      live: (run) => this.live(run, incarnation),
       peer: (id) => {
-        const there = this.parts.find(id)
-        if (there?.running === undefined) return undefined
-        return { receive: there.running.wire.receive, live: (run) => there.live(run), knows: there.knowsPreVote }
+        const peer = this.parts.find(id)
+        if (peer?.running === undefined) return undefined
+        return { receive: peer.running.wire.receive, live: (run) => peer.live(run), knows: peer.knowsPreVote }
       },
       source: makeSource(installs),
       sink: (restore, size, drained) => {
@@ -251,8 +251,8 @@ export class SimServer {
       chunks,
       transport: wire,
       restored: saved.snapshot,
-      unreadable: unreadableAmong(saved.entries, reading),
-      reading,
+      unreadable: unreadableAmong(saved.entries, decoder),
+      reading: decoder,
       log: silentLog,
     })
     const lockDelays = makeLockDelays()
@@ -266,8 +266,10 @@ export class SimServer {
       node: server.id,
     }
     const calls = new Set<() => void>()
-    const pool = { call: (address: string, method: never, args: never) => this.callPeer(life, address, method, args) }
-    // One datacenter, and nobody who asks for what a server answers from itself.
+    const pool = {
+      call: (address: string, method: never, args: never) => this.callPeer(incarnation, address, method, args),
+    }
+    // A single datacenter, with no server-local RPC handlers.
     const dispatch = makeDispatch({
       host,
       config: DISPATCH,
@@ -340,12 +342,12 @@ export class SimServer {
       chunks,
       log: silentLog,
     })
-    const untouched = saved.snapshot === null && saved.entries.length === 0 && saved.hardState.term === 0
+    const isNew = saved.snapshot === null && saved.entries.length === 0 && saved.hardState.term === 0
     const isFounder = first.some(({ id }) => id === server.id)
-    replica.begin(untouched && isFounder ? { servers: first } : null)
+    replica.begin(isNew && isFounder ? { servers: first } : null)
   }
 
-  /** The state as bytes, and how far it is. */
+  /** The encoded state and its applied index. */
   stateBytes(): { applied: Index; bytes: Uint8Array[] } | undefined {
     if (this.running === undefined) return undefined
     const { applied, rows } = this.running.store.snapshot()
@@ -354,7 +356,7 @@ export class SimServer {
     return { applied, bytes }
   }
 
-  /** Runs a call that a client or a peer made here; it ends, in an error, also when this server crashes meanwhile. */
+  /** Serves an RPC from a client or peer. It fails if this server crashes meanwhile. */
   serve<T>(
     call: (dispatch: Dispatch, running: Running) => Promise<T>,
     settle: (error: unknown, value?: T) => void,
@@ -376,25 +378,25 @@ export class SimServer {
     call(running.dispatch, running).then((value) => end(undefined, value), end)
   }
 
-  private callPeer(life: number, address: string, method: never, args: never): Promise<never> {
+  private callPeer(incarnation: number, address: string, method: never, args: never): Promise<never> {
     const { network, find } = this.parts
     return new Promise((resolve, reject) => {
-      const fail = (error: Error) => this.live(() => reject(error), life)()
+      const fail = (error: Error) => this.live(() => reject(error), incarnation)()
       const broken = () => fail(new ConnectionLost('EOF', true))
       network.once(
         this.id,
         find(address)?.id ?? address,
         () => {
-          const there = find(address)
-          if (there?.running === undefined) return fail(new ConnectionLost('connection refused', false))
-          there.live(() =>
-            there.serve(
+          const peer = find(address)
+          if (peer?.running === undefined) return fail(new ConnectionLost('connection refused', false))
+          peer.live(() =>
+            peer.serve(
               (dispatch) => dispatch.call(method, args),
               (error, value) =>
                 network.once(
-                  there.id,
+                  peer.id,
                   this.id,
-                  this.live(() => (error === undefined ? resolve(value as never) : reject(error)), life),
+                  this.live(() => (error === undefined ? resolve(value as never) : reject(error)), incarnation),
                   broken,
                 ),
             ),
@@ -405,9 +407,9 @@ export class SimServer {
     })
   }
 
-  private host(life: number): Host {
+  private host(incarnation: number): Host {
     const { world, random } = this.parts
-    const nowhere = () => {
+    const unsupported = () => {
       throw new Error('a simulated server has no sockets and starts no programs')
     }
     return {
@@ -416,18 +418,18 @@ export class SimServer {
       random,
       wake: (at, run) => {
         const delayMs = Math.max(0, (at - this.now()) / this.rate)
-        // A hair late, so that the clock has certainly passed `at`.
-        return world.after(delayMs + 1e-3, this.live(run, life))
+        // Slightly late, so that the clock has passed `at` despite rounding.
+        return world.after(delayMs + 1e-3, this.live(run, incarnation))
       },
-      soon: (run) => void world.after(0, this.live(run, life)),
-      http: nowhere,
-      udp: nowhere,
-      messages: nowhere,
-      run: nowhere,
-      listen: nowhere,
-      dial: nowhere,
-      disk: nowhere,
-      probe: nowhere,
+      soon: (run) => void world.after(0, this.live(run, incarnation)),
+      http: unsupported,
+      udp: unsupported,
+      messages: unsupported,
+      run: unsupported,
+      listen: unsupported,
+      dial: unsupported,
+      disk: unsupported,
+      probe: unsupported,
       hostname: () => this.id,
       machineId: () => undefined,
       interfaces: () => [],

@@ -1,14 +1,14 @@
 /**
- * Makes a failing run easier to read: leaves out faults for as long as some rule is still broken, in halves first and
- * one by one at the end (delta debugging: Zeller and Hildebrandt 2002). Every attempt is a whole run.
+ * Shrinks a failing run by removing faults while an invariant is still violated, first in halves and finally one by one
+ * (delta debugging: Zeller and Hildebrandt 2002).
  */
 import type { Fault } from './faults.ts'
 import { type Outcome, type RunOptions, simulate } from './run.ts'
 
-/** Attempts; each costs as much as a run. */
+/** Each attempt is a full run. */
 const ATTEMPTS_MAX = 400
 
-/** @returns a failing run with as few faults as could be found; the given one, when it does not fail */
+/** @returns the failing run with the fewest faults found, or the original run if it passes */
 export async function shrink(options: RunOptions, attemptsMax = ATTEMPTS_MAX): Promise<Outcome> {
   let best = await simulate(options)
   if (best.violation === undefined) return best

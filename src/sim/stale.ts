@@ -1,15 +1,15 @@
 /**
- * Are stale reads of one server the states of one history, and never an older one after a newer? Between what a read
- * shows and the next write to that key lies the span of indexes at which the server may have stood. A server's spans
- * must have room for indexes that only grow, over all its keys together (monotone prefix consistency).
+ * Checks that each server's stale reads follow the committed history and never go back in time (monotonic prefix
+ * consistency). A value implies a range of indexes, up to the key's next write. Across all keys, a server's ranges must
+ * admit a non-decreasing sequence of indexes.
  */
 import type { Index } from '../base/units.ts'
 import type { StaleRead, Value } from './history.ts'
 
-/** What each key held, from which index on, oldest first. */
+/** Each key's values with the index at which each was written, oldest first. */
 export type Versions = ReadonlyMap<string, readonly { index: Index; value: Value }[]>
 
-/** @returns what is wrong, or undefined */
+/** @returns a description of the violation, or undefined */
 export function checkStaleReads(reads: readonly StaleRead[], versions: Versions): string | undefined {
   const floors = new Map<string, Index>()
   for (const { server, key, value } of [...reads].sort((a, b) => a.at - b.at)) {
@@ -24,7 +24,7 @@ export function checkStaleReads(reads: readonly StaleRead[], versions: Versions)
   return undefined
 }
 
-/** The lowest index, from which on the key held the value, that was not yet over at `floor`. */
+/** The start index of the earliest version with this value that was not yet overwritten at `floor`. */
 function earliest(all: readonly { index: Index; value: Value }[], value: Value, floor: Index): Index | undefined {
   if (value === null && (all[0]?.index ?? Number.POSITIVE_INFINITY) > floor) return 0
   for (let i = 0; i < all.length; i++) {

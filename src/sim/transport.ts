@@ -1,7 +1,6 @@
 /**
- * Raft's messages between simulated servers, as objects rather than bytes: a stand-in for agent/raft/transport.ts that is
- * harsher than TCP, since each message may be lost, doubled or overtaken by itself. Snapshots come from the real source
- * and go into the real sink, chunk by chunk.
+ * The simulated Raft transport, which replaces agent/raft/transport.ts and passes objects instead of bytes. It is
+ * harsher than TCP: each message can be dropped, duplicated or reordered. Snapshots use the real source and sink.
  */
 
 import type { RaftEnd } from '../agent/raft/answers.ts'
@@ -12,15 +11,15 @@ import type { RaftReply, RaftRequest } from '../core/raft/messages.ts'
 import type { Network } from './network.ts'
 import type { World } from './world.ts'
 
-/** A request without an answer counts as lost after so long. */
-const ANSWER_MS: Millis = 1500
-/** A word to stand for election comes once more, up to so much later: others may have led meanwhile, and lead again. */
-const STRAY_MS_MAX: Millis = 6000
+/** A request without a response counts as lost after this long. */
+const RESPONSE_TIMEOUT_MS: Millis = 1500
+/** Maximum delay of a duplicate TimeoutNow: long enough for the leader to change meanwhile. */
+const LATE_DUPLICATE_MS_MAX: Millis = 6000
 
-/** One server's end, in one of its lives. */
+/** The transport of one server incarnation. */
 export interface Wire extends Transport {
   readonly name: string
-  /** A request arrives; `answer` carries the reply back. */
+  /** Delivers a request. `answer` sends the response. */
   receive(body: RaftRequest, chunks: Uint8Array[] | undefined, answer: (body: RaftReply) => void): void
 }
 
@@ -28,64 +27,64 @@ export interface WireParts {
   name: string
   world: World
   network: Network
-  /** Runs in this server's life only, and not while it is paused. */
+  /** Wraps `run` so that it runs only in this incarnation, and waits while the server is paused. */
   live(run: () => void): () => void
-  /** The peer's end, or undefined while it is down; `knows` says whether it is one that knows pre-votes. */
+  /** Returns the peer, or undefined while it is down. `knows` is whether it supports pre-vote. */
   peer(id: string): { receive: Wire['receive']; live(run: () => void): () => void; knows: boolean } | undefined
   source: SnapshotSource
   sink(restore: Restore, size: number, drained: () => void): SnapshotSink
-  /** Draws whether a snapshot's stream breaks off. */
+  /** Decides randomly whether a snapshot transfer is interrupted. */
   breaksOff(): boolean
 }
 
-interface Asked {
+interface InboundRequest {
   answer(body: RaftReply): void
   begin: ((restore: Restore) => void) | undefined
 }
 
 export function makeWire({ name, world, network, live, peer, source, sink, breaksOff }: WireParts): Wire {
-  let end: RaftEnd | undefined
-  const awaited = new Set<number>()
-  const asked = new Map<number, Asked>()
+  let core: RaftEnd | undefined
+  const outbound = new Set<number>()
+  const inbound = new Map<number, InboundRequest>()
   let requests = 0
 
   function lost(id: number): void {
-    if (awaited.delete(id)) end?.tell({ kind: 'lost', id })
+    if (outbound.delete(id)) core?.tell({ kind: 'lost', id })
   }
 
-  function ask(id: number, to: string, body: RaftRequest, chunks?: Uint8Array[]): void {
+  function sendRequest(id: number, to: string, body: RaftRequest, chunks?: Uint8Array[]): void {
     const arrive = () => {
-      const there = peer(to)
-      if (there === undefined) return
-      if (body.type === 'pre-vote' && !there.knows) {
-        there.live(() =>
+      const remote = peer(to)
+      if (remote === undefined) return
+      if (body.type === 'pre-vote' && !remote.knows) {
+        remote.live(() =>
           network.carry(
             to,
             name,
             live(() => {
-              if (awaited.delete(id)) end?.tell({ kind: 'lost', id, unknownType: true })
+              if (outbound.delete(id)) core?.tell({ kind: 'lost', id, unknownType: true })
             }),
           ),
         )()
         return
       }
-      there.live(() =>
-        there.receive(body, chunks, (reply) =>
+      remote.live(() =>
+        remote.receive(body, chunks, (reply) =>
           network.carry(
             to,
             name,
             live(() => {
-              if (awaited.delete(id)) end?.tell({ kind: 'reply', id, body: reply })
+              if (outbound.delete(id)) core?.tell({ kind: 'reply', id, body: reply })
             }),
           ),
         ),
       )()
     }
     network.carry(name, to, arrive)
-    // It says only to stand, so one from long ago is as good as a new one, but for its term.
-    if (body.type === 'timeout-now') network.late(STRAY_MS_MAX, arrive)
+    // Also deliver a late duplicate, which only its term distinguishes from a new request.
+    if (body.type === 'timeout-now') network.late(LATE_DUPLICATE_MS_MAX, arrive)
     world.after(
-      ANSWER_MS,
+      RESPONSE_TIMEOUT_MS,
       live(() => lost(id)),
     )
   }
@@ -102,64 +101,64 @@ export function makeWire({ name, world, network, live, peer, source, sink, break
     const chunks: Uint8Array[] = []
     for await (const chunk of snapshot.chunks()) chunks.push(chunk.slice())
     snapshot.release()
-    ask(id, to, { ...body, size: snapshot.size }, chunks)
+    sendRequest(id, to, { ...body, size: snapshot.size }, chunks)
   }
 
   return {
     name,
-    start(given) {
-      end = given
+    start(handle) {
+      core = handle
     },
 
     send({ id, peer: to, body }) {
-      awaited.add(id)
+      outbound.add(id)
       if (body.type === 'install') void install(id, to, body)
-      else ask(id, to, body)
+      else sendRequest(id, to, body)
     },
 
     answer(id, body) {
-      const slot = asked.get(id)
-      asked.delete(id)
+      const slot = inbound.get(id)
+      inbound.delete(id)
       slot?.answer(body)
     },
 
     restore(restore) {
-      const begin = asked.get(restore.id)?.begin
-      if (begin === undefined) end?.tell({ kind: 'restored', id: restore.id, ok: false })
+      const begin = inbound.get(restore.id)?.begin
+      if (begin === undefined) core?.tell({ kind: 'restored', id: restore.id, ok: false })
       else begin(restore)
     },
 
     receive(body, chunks, answer) {
       const id = ++requests
-      const slot: Asked = { answer, begin: undefined }
-      asked.set(id, slot)
+      const slot: InboundRequest = { answer, begin: undefined }
+      inbound.set(id, slot)
       if (body.type !== 'install') {
-        end?.tell({ kind: 'request', id, body })
+        core?.tell({ kind: 'request', id, body })
         return
       }
       slot.begin = (restore) => {
-        const into = sink(restore, body.size, () => {})
+        const target = sink(restore, body.size, () => {})
         const fail = (error: unknown) => {
-          into.abort(error)
-          end?.tell({ kind: 'restored', id, ok: false })
+          target.abort(error)
+          core?.tell({ kind: 'restored', id, ok: false })
         }
-        const whole = !breaksOff()
+        const isComplete = !breaksOff()
         try {
-          for (const chunk of whole ? chunks! : chunks!.slice(0, -1)) into.write(chunk)
+          for (const chunk of isComplete ? chunks! : chunks!.slice(0, -1)) target.write(chunk)
         } catch (error) {
           fail(error)
           return
         }
-        if (!whole) {
+        if (!isComplete) {
           world.after(
             5,
             live(() => fail(new Error('the connection was lost'))),
           )
           return
         }
-        into.finish().then((commit) => live(() => end?.installed(id, restore.meta, commit))(), fail)
+        target.finish().then((commit) => live(() => core?.installed(id, restore.meta, commit))(), fail)
       }
-      end?.tellNow({ kind: 'request', id, body })
+      core?.tellNow({ kind: 'request', id, body })
       slot.begin = undefined
     },
 
@@ -168,8 +167,8 @@ export function makeWire({ name, world, network, live, peer, source, sink, break
     },
 
     stop() {
-      asked.clear()
-      awaited.clear()
+      inbound.clear()
+      outbound.clear()
     },
   }
 }

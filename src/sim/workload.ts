@@ -1,7 +1,7 @@
 /**
- * Clients of a simulated cluster. Each asks one thing at a time of a server of its choice, as an HTTP client would:
- * writes, compare-and-set on what it read, locks, reads of all three kinds; and when a request fails it tries again,
- * mostly elsewhere. What they see goes into a history; nothing is judged here.
+ * Clients of a simulated cluster. Each sends one request at a time to a random server, as an HTTP client would: writes,
+ * compare-and-set, locks, and reads in all three consistency modes. Failed requests are retried, usually on another
+ * server. Results are recorded in the history for the checkers.
  */
 import { ConnectionLost } from '../agent/rpc/pool.ts'
 import type { Random } from '../base/random.ts'
@@ -13,18 +13,18 @@ import type { Cluster } from './cluster.ts'
 import { type Action, type History, type Seen, textOf } from './history.ts'
 import type { SimServer } from './server.ts'
 
-/** A client waits this long for an answer: some give up soon, and ask elsewhere. */
-const PATIENCE_MS: [min: Millis, span: Millis] = [400, 2400]
+/** Range of client timeouts. Some clients give up early and retry elsewhere. */
+const TIMEOUT_MS: [min: Millis, span: Millis] = [400, 2400]
 const THINK_MS: Millis = 25
 const WATCH_MS: Millis = 60
-/** Keys of one time; they change, so that no key's history grows without end. */
+/** Number of keys in use at a time. They are rotated to keep each key's history short. */
 const KEYS = 3
-const KEY_LIFE_MS: Millis = 1500
+const KEY_ROTATION_MS: Millis = 1500
 const TRIES = 3
 
-/** What became of a call. */
+/** The outcome of an RPC. */
 type Outcome<T> = { kind: 'answer'; value: T } | Failure
-/** A session is gone where the state is one from before it. */
+/** `no-session` occurs after a restore to a state from before the session. */
 type Failure = { kind: 'refused' } | { kind: 'no-session' } | { kind: 'unknown' }
 
 interface Read extends Seen {
@@ -40,7 +40,7 @@ export class Client {
   private patienceMs: Millis
   private session = ''
   private values = 0
-  /** What it last saw of a key: for compare-and-set. */
+  /** The last read of each key, for compare-and-set. */
   private readonly seen = new Map<string, Read>()
   stopped = false
 
@@ -50,7 +50,7 @@ export class Client {
     this.history = cluster.history
     this.random = cluster.random()
     this.servers = cluster.servers
-    this.patienceMs = PATIENCE_MS[0] + this.random.float() * PATIENCE_MS[1]
+    this.patienceMs = TIMEOUT_MS[0] + this.random.float() * TIMEOUT_MS[1]
   }
 
   async run(): Promise<void> {
@@ -61,7 +61,7 @@ export class Client {
     }
   }
 
-  /** Only reads, and is soon tired of waiting: so it is there when a server shows for a moment what it should not. */
+  /** Reads continuously with a short timeout, to catch a server that briefly serves wrong data. */
   async watch(): Promise<void> {
     this.patienceMs = WATCH_MS
     while (!this.stopped) {
@@ -70,7 +70,7 @@ export class Client {
     }
   }
 
-  /** A consistent read of each key at those servers, to be asked when all is well. */
+  /** Does a consistent read of each key on those servers. Call it after recovery. */
   async readAll(keys: Iterable<string>, servers: SimServer[]): Promise<void> {
     this.servers = servers
     for (const key of keys) await this.read(key, { RequireConsistent: true })
@@ -91,7 +91,7 @@ export class Client {
   }
 
   private key(): string {
-    return `k${Math.floor(this.cluster.world.now / KEY_LIFE_MS)}.${this.random.int(KEYS)}`
+    return `k${Math.floor(this.cluster.world.now / KEY_ROTATION_MS)}.${this.random.int(KEYS)}`
   }
 
   private async openSession(): Promise<void> {
@@ -140,7 +140,7 @@ export class Client {
         ModifyIndex: known?.index ?? 0,
       }
       const outcome = await this.call(this.anyServer(), 'KVS.Apply', { Op, DirEnt })
-      // A plain set or delete answers false also when it was done.
+      // A plain set or delete returns false even on success.
       if (outcome.kind === 'answer') {
         pending.answered(Op === 'set' || Op === 'delete' ? true : outcome.value, this.cluster.world.now)
         return
@@ -183,7 +183,7 @@ export class Client {
     }
   }
 
-  /** Of the server's own state: before it has heard of a leader it passes also such a read on. */
+  /** Records only locally served reads, since a server forwards even stale reads until it has heard from a leader. */
   private async staleRead(Key: string): Promise<void> {
     const server = this.anyServer()
     await this.call(server, 'KVS.Get', { Key, AllowStale: true }, (found) => {
@@ -193,7 +193,7 @@ export class Client {
     })
   }
 
-  /** As through an agent's door: what can be answered at once is, the rest is called. */
+  /** Like the HTTP layer, tries `peek` first and falls back to `call`. */
   private call<M extends Method>(
     server: SimServer,
     method: M,
@@ -246,7 +246,7 @@ export class Client {
   }
 }
 
-/** Which errors say that nothing happened: as the dispatcher itself counts them when it tries again. */
+/** Classifies errors as definite failures or unknown outcomes, as the dispatcher does for retries. */
 function outcomeOf(error: unknown): Failure {
   if (error instanceof ConnectionLost) return { kind: error.sent ? 'unknown' : 'refused' }
   if (!(error instanceof ConsulError)) return { kind: 'unknown' }

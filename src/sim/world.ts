@@ -1,28 +1,27 @@
 /**
- * Virtual time: a queue of events, run in order of their time, and at equal times in the order of their making. Between
- * two moments all promises that can go on do so; since nothing in a simulated world waits for anything outside it, their
- * order too follows from the seed alone. It knows nothing of servers.
+ * Virtual time: an event queue ordered by time, then by insertion. Pending promise callbacks are drained between
+ * instants. Nothing in a simulation waits for real I/O, so their order also depends only on the seed.
  */
 import { Agenda } from '../base/agenda.ts'
 import type { Instant, Millis } from '../base/units.ts'
 
 interface Event {
-  /** undefined once it was taken back */
+  /** Undefined once cancelled. */
   run: (() => void) | undefined
 }
 
 export class World {
   now: Instant = 0
   events = 0
-  /** Set to end the run early: a rule was broken. */
+  /** Set to end the run early, after an invariant is violated. */
   halted = false
-  /** What an event threw; without it, the error ends the run. */
+  /** Handles an error thrown by an event. By default it ends the run. */
   onError: (error: unknown) => void = (error) => {
     throw error
   }
   private readonly agenda = new Agenda<Event>()
 
-  /** @returns what takes it back */
+  /** @returns a function that cancels the event */
   at(at: Instant, run: () => void): () => void {
     const event: Event = { run }
     this.agenda.add(Math.max(at, this.now), event)
@@ -35,7 +34,10 @@ export class World {
     return this.at(this.now + delayMs, run)
   }
 
-  /** Runs what is due until then, or until `done` holds. @returns whether it came to that */
+  /**
+   * Runs events until the given time, or until `done` returns true.
+   * @returns whether `done` returned true
+   */
   async run(until: Instant, done: () => boolean = () => false): Promise<boolean> {
     while (!this.halted) {
       await settled()
@@ -43,7 +45,7 @@ export class World {
       const next = this.agenda.next()
       if (next === undefined || next > until) break
       this.now = next
-      // All that is due at this moment; what it lets go on, goes on after.
+      // Run all events of this instant before any promise callbacks.
       while (!this.halted) {
         const event = this.agenda.takeDue(next)
         if (event === undefined) break
@@ -61,7 +63,7 @@ export class World {
   }
 }
 
-/** Resolves when every promise that could go on has gone on. */
+/** Resolves after all pending microtasks have run. */
 function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }

@@ -1,6 +1,6 @@
 /**
- * Makes a data directory of ours from that of a stopped agent of Consul, so that the node goes on as the same node with the
- * same data. The old directory is only read.
+ * Converts the data directory of a stopped Consul agent into a new one of ours, keeping the node's identity and data.
+ * The old directory is only read.
  */
 import { resolve, sep } from 'node:path'
 import type { Log } from '../../base/log.ts'
@@ -17,7 +17,7 @@ import { makeData, type NewData } from '../../host/disk/new-data.ts'
 import { encodeMeta } from '../../wire/archive/snapshot-meta.ts'
 import { type Registrations, readRegistrations } from './registrations.ts'
 
-/** Read by both in the same form. */
+/** Files with the same format in both, which are copied unchanged. */
 const FILES = [
   'node-id',
   'acl-tokens.json',
@@ -31,7 +31,7 @@ const FILES = [
   'raft/peers.info',
   'raft/peers.json',
 ]
-/** Of what lies in the directory itself. The last is about looking for newer versions of Consul. */
+/** Expected top-level names. `checkpoint-signature` belongs to Consul's update check. */
 const KNOWN = new Set([
   ...FILES.map((name) => name.split('/')[0]!),
   'services',
@@ -42,7 +42,7 @@ const KNOWN = new Set([
 
 export interface Progress {
   part: 'state' | 'log'
-  /** Bytes of the state, entries of the log. */
+  /** In bytes for the state, in entries for the log. */
   done: number
   all: number
 }
@@ -56,42 +56,42 @@ export interface TakeoverParts {
 }
 
 export interface Takeover {
-  /** Of a server. */
+  /** Undefined for a client agent. */
   state: { last: Index; snapshot: Index; entries: number } | undefined
   registrations: Pick<Registrations, 'counts' | 'unreadable'>
-  /** The files that were taken as they are. */
+  /** The files that were copied unchanged. */
   files: string[]
-  /** Files and folders that no agent of ours has. */
+  /** Unrecognized files and directories, which were not copied. */
   left: string[]
 }
 
-/** @throws DiskError that names what is in the way; the new directory is then as it was */
+/** @throws DiskError that names the problem, after undoing all changes to the new directory */
 export async function takeOver({ from, to, log, progress, signal }: TakeoverParts): Promise<Takeover> {
   if (`${resolve(to)}${sep}`.startsWith(`${resolve(from)}${sep}`)) {
-    throw new DiskError('foreign', `"${to}" lies in "${from}", which stays as it is: take another place`)
+    throw new DiskError('foreign', `"${to}" is inside "${from}", which must stay unchanged: choose another directory`)
   }
   const old = await openConsulData(from)
   const source = await old.openLog()
   try {
-    const fresh = await makeData(to, old.owner, log)
+    const target = await makeData(to, old.owner, log)
     try {
-      const state = await takeState({ old, source, fresh, progress, signal })
+      const state = await migrateState({ old, source, fresh: target, progress, signal })
       const files: string[] = []
       for (const name of FILES) {
         const bytes = await old.read(name)
         if (bytes === undefined) continue
-        await fresh.files.write(name, bytes)
+        await target.files.write(name, bytes)
         files.push(name)
       }
       const { files: registered, counts, unreadable } = await readRegistrations(old)
-      for (const [name, bytes] of registered) await fresh.files.write(name, bytes)
+      for (const [name, bytes] of registered) await target.files.write(name, bytes)
       await old.seeUnchanged()
       signal.throwIfAborted()
-      await fresh.finish()
+      await target.finish()
       const left = old.names.filter((name) => !KNOWN.has(name)).sort()
       return { state, files, registrations: { counts, unreadable }, left }
     } catch (error) {
-      await fresh.discard()
+      await target.discard()
       throw error
     }
   } finally {
@@ -99,27 +99,27 @@ export async function takeOver({ from, to, log, progress, signal }: TakeoverPart
   }
 }
 
-interface StateParts extends Pick<TakeoverParts, 'progress' | 'signal'> {
+interface StateDeps extends Pick<TakeoverParts, 'progress' | 'signal'> {
   old: ConsulData
   source: ConsulLog | undefined
   fresh: NewData
 }
 
-async function takeState({ old, source, fresh, progress, signal }: StateParts): Promise<Takeover['state']> {
+async function migrateState({ old, source, fresh: target, progress, signal }: StateDeps): Promise<Takeover['state']> {
   const [snapshot] = await old.snapshots()
   if (source === undefined) {
     if (snapshot === undefined) return undefined
-    throw new DiskError('corrupt', `"${snapshot.path}" is there, but the Raft log that belongs to it is not`)
+    throw new DiskError('corrupt', `"${snapshot.path}" exists, but its Raft log is missing`)
   }
   const covered = snapshot?.meta.index ?? 0
-  // After a snapshot from another server, what the log still has may end before it.
+  // After an installed snapshot, the remaining log may end before it.
   const { hardState, first, last } = source.last < covered ? { ...source, first: covered + 1, last: covered } : source
   if (first > covered + 1) {
     const begins = `the Raft log begins with entry ${first}`
     const why = snapshot === undefined ? 'there is no snapshot' : `the newest snapshot ends with entry ${covered}`
-    throw new DiskError('corrupt', `${begins}, and ${why}: what was between them is missing`)
+    throw new DiskError('corrupt', `${begins}, and ${why}: the entries in between are missing`)
   }
-  if (snapshot !== undefined) await takeSnapshot(snapshot, fresh, progress, signal)
+  if (snapshot !== undefined) await migrateSnapshot(snapshot, target, progress, signal)
   const all = last - first + 1
 
   function* entries(): Generator<Entry> {
@@ -132,13 +132,13 @@ async function takeState({ old, source, fresh, progress, signal }: StateParts): 
     }
   }
 
-  await fresh.writeLog({ hardState, first, entries: entries() })
+  await target.writeLog({ hardState, first, entries: entries() })
   return { last, snapshot: covered, entries: all }
 }
 
-async function takeSnapshot(
+async function migrateSnapshot(
   { name, meta, size, state }: ConsulSnapshot,
-  fresh: NewData,
+  target: NewData,
   progress: TakeoverParts['progress'],
   signal: AbortSignal,
 ): Promise<void> {
@@ -151,6 +151,6 @@ async function takeSnapshot(
       progress({ part: 'state', done, all: size })
     }
   }
-  const snapshots = await fresh.openSnapshots()
+  const snapshots = await target.openSnapshots()
   await snapshots.save(name, encodeMeta(meta, name, size), chunks())
 }

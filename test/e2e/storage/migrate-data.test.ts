@@ -147,8 +147,8 @@ suite("a Consul server's data directory", () => {
     writeFileSync(join(empty, 'notes'), 'mine')
     const others: [string[], RegExp][] = [
       [[old, empty], /empty" is not empty: it holds notes/],
-      [[old, join(old, 'new')], /which stays as it is/],
-      [[join(root, 'nowhere'), fresh], /nowhere": there is none/],
+      [[old, join(old, 'new')], /which must stay unchanged/],
+      [[join(root, 'nowhere'), fresh], /nowhere": no such directory/],
       [[old], /takes two arguments/],
     ]
     for (const [args, message] of others) {
