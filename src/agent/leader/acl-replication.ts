@@ -151,12 +151,12 @@ export function aclReplicationDuty(deps: AclReplicationParts): AclReplicationDut
   }
 
   async function sync<Row>(kind: Kind<Row>, remote: readonly Listed[]): Promise<void> {
-    const here = new Map(store.read((txn) => [...kind.here(txn)]).map(({ id, hash }) => [id, hash]))
-    const removed = new Set(here.keys())
+    const local = new Map(store.read((txn) => [...kind.here(txn)]).map(({ id, hash }) => [id, hash]))
+    const removed = new Set(local.keys())
     const changed: string[] = []
     for (const { id, hash } of remote) {
       removed.delete(id)
-      if (!here.has(id) || !sameBytes(here.get(id)!, hash)) changed.push(id)
+      if (!local.has(id) || !sameBytes(local.get(id)!, hash)) changed.push(id)
     }
     for (const ids of batches([...removed])) await write(kind.remove(ids))
     for (const ids of batches(changed)) {

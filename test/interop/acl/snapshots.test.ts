@@ -95,7 +95,7 @@ for (const [from, to] of PAIRS) {
       }
       if (legacy !== undefined) {
         assert.equal((await second.ask('PUT', '/v1/kv/a/1', 'x', legacy.ID)).status, 403)
-        await second.agent.printed(/tokens of the ACL system before Consul 1.4 grant nothing any more/)
+        await second.agent.printed(/legacy ACL tokens .* grant no permissions/)
         assert.ok(!second.agent.output().includes(legacy.ID))
       }
       const created = await second.must<Token>('PUT', '/v1/acl/token', { Roles: [{ Name: 'role' }] })

@@ -1,4 +1,4 @@
-/** Commands on configuration entries and intentions, in the form of commands.ts. */
+/** CLI cases for config entries and intentions, in the format of commands.ts. */
 import type { CliCommand } from './commands.ts'
 
 function all(...lines: string[]): CliCommand[] {

@@ -1,7 +1,7 @@
-/** Command lines about what is new since Consul 1.8, for the table of commands.ts: each is compared word for word. */
+/** CLI cases for features added after Consul 1.8, for the table in commands.ts. Their output is compared exactly. */
 import type { CliCommand } from './commands.ts'
 
-/** Words are parted by spaces; what an apostrophe opens is one word. */
+/** Arguments are separated by spaces; single quotes group one argument. */
 const LINES = `
 operator usage instances
 operator usage instances -all-datacenters
@@ -86,7 +86,7 @@ services export -name=x
 
 const unquoted = (word: string): string => (word.startsWith("'") ? word.slice(1, -1) : word)
 
-/** Intentions that were written with their destination have no ids. */
+/** Intentions written through a service-intentions entry have no IDs. */
 const WITHOUT_IDS = `
 intention list
 intention get cli-web cli-kept

@@ -1,6 +1,6 @@
 /**
- * What a command line of the table (commands.ts) printed and how it ended, in a form that is equal for equal outcomes.
- * The real command's are recorded in testdata/cli-1.16.4.json.gz:
+ * Runs the CLI cases of commands.ts and normalizes their output and exit code for comparison. Consul's outcomes are
+ * recorded in testdata/cli-1.16.4.json.gz by:
  *
  *     node test/interop/cli/outcomes.ts /path/to/consul-1.16.4
  */
@@ -18,13 +18,13 @@ export interface Outcome {
 }
 
 export interface Recorded {
-  /** By `keysOf`. */
+  /** Keyed by `keysOf`. */
   outcomes: Record<string, Outcome>
-  /** By command and name: true for those that stand without a value. */
+  /** By command and flag name: true for boolean flags. */
   flags: Record<string, Record<string, boolean>>
 }
 
-/** No command of the table takes longer; an agent that starts, where it should refuse to, is ended by this. */
+/** Longer than any case takes. It also stops an agent that starts although it should have failed. */
 const TIMEOUT_MS = 60_000
 
 export const agentArgs = (isNewer: boolean): string[] => [
@@ -32,37 +32,37 @@ export const agentArgs = (isNewer: boolean): string[] => [
   ...(isNewer ? ['-grpc-tls-port=-1'] : []),
 ]
 
-/** The outcome of a process. */
+/** Runs one case as a child process. */
 export async function outcomeOf(command: string, row: CliCommand, agent: AgentProcess): Promise<Outcome> {
   const env = { CONSUL_HTTP_ADDR: `127.0.0.1:${agent.ports.http}`, ...row.env }
   return runCommand(row.args, { command, input: row.input, env, timeoutMs: TIMEOUT_MS })
 }
 
-/** What of an outcome is compared, with what is each agent's own replaced by its name. */
+/** Reduces an outcome to the compared part, with agent-specific values replaced by placeholders. */
 export function seen({ compare }: CliCommand, { code, stdout, stderr }: Outcome, { ports }: AgentProcess): Outcome {
   const part = (text: string) => {
-    const hidden = hide(text, ports)
+    const masked = mask(text, ports)
     switch (compare) {
       case 'all':
-        return hidden
+        return masked
       case 'first-line':
-        return hidden.split('\n')[0]!
+        return masked.split('\n')[0]!
       case 'names':
-        return hidden.replace(/ =.*/g, '').replace(/\t(proconsul|goroutines)\n/g, '')
+        return masked.replace(/ =.*/g, '').replace(/\t(proconsul|goroutines)\n/g, '')
       case 'outcome':
-        return hidden === '' ? '' : '(something)'
+        return masked === '' ? '' : '(something)'
     }
   }
   return { code, stdout: part(stdout), stderr: part(stderr) }
 }
 
-function hide(text: string, ports: AgentProcess['ports']): string {
-  let hidden = text
+function mask(text: string, ports: AgentProcess['ports']): string {
+  let masked = text
   for (const [name, port] of Object.entries(ports)) {
-    hidden = hidden.replaceAll(new RegExp(`\\b${port}\\b`, 'g'), `<${name}>`)
+    masked = masked.replaceAll(new RegExp(`\\b${port}\\b`, 'g'), `<${name}>`)
   }
   return (
-    hidden
+    masked
       .replace(/[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}/g, '<id>')
       .replace(/(?<=(?:CreateIndex|ModifyIndex|Hash)(?: +|": ))\d+/g, '<index>')
       .replace(/(?<=^Created At: +)\w+, .*/gm, '<time>')
@@ -71,15 +71,15 @@ function hide(text: string, ports: AgentProcess['ports']): string {
       .replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, '<time>')
       .replace(/(?<=Last (?:Index|Term|Contact): +)\S+/g, '<progress>')
       .replace(/(?<=(?:leader|follower) +\w+ +3 +)\d+/g, '<index>')
-      // What agents say of themselves beside their place is each one's own.
+      // Version metadata differs between the two implementations.
       .replace(/,? ?"?consul-version"?[=:] ?[\w."]+/g, '')
       .replace(/\tversion_metadata.*\n/g, '')
-      // The real one reads its environment twice, and complains twice.
+      // Consul parses its environment twice and prints each error twice.
       .replace(/^(.*could not parse.*\n)\1/gm, '$1')
   )
 }
 
-/** Under which an outcome is recorded: a line may stand in the table more than once. */
+/** Returns each case's key in the recording. Duplicate command lines get a counter. */
 export function keysOf(commands: readonly CliCommand[]): string[] {
   const counts = new Map<string, number>()
   return commands.map(({ args, input, env }) => {
@@ -100,7 +100,7 @@ async function record(command: string): Promise<void> {
       recorded.outcomes[keys[at]!] = seen(row, await outcomeOf(command, row, agent), agent)
     }
     for (const name of await commandsOf(command)) {
-      // The help of some leaves flags out; whoever uses a wrong one is told them all.
+      // Some help texts omit flags, but the error for an unknown flag lists them all.
       const { stderr } = await runCommand([...name.split(' '), '-none-such'], { command })
       const flags = [...stderr.matchAll(/^ {2}-([\w-]+)( \S+)?$/gm)]
       recorded.flags[name] = Object.fromEntries(flags.map(([, flag, value]) => [flag, value === undefined]))
@@ -111,7 +111,7 @@ async function record(command: string): Promise<void> {
   }
 }
 
-/** All of them, by their help. */
+/** Lists all commands recursively from the help output. */
 async function commandsOf(command: string, parent = ''): Promise<string[]> {
   const { stdout, stderr } = await runCommand([...(parent === '' ? [] : parent.split(' ')), '-h'], { command })
   const [, list = ''] = (stdout + stderr).split(/^(?:Subcommands|Available commands are):$/m)

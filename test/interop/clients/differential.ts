@@ -1,7 +1,7 @@
 /**
- * For clients that others wrote: what they are told by our agent must be what the real Consul 1.16.4 told them in the same
- * scenario. REAL_CONSUL_1_16 names the real one's binary; without it, what it said is read from a recording, which
- * INTEROP_RECORD=clients writes anew. Hidden is what is each agent's own: ids, indexes, ports, times.
+ * Differential testing with third-party clients: a scenario must give the same results against Proconsul as against
+ * Consul 1.16.4. REAL_CONSUL_1_16 names Consul's binary; without it a recording is used, which INTEROP_RECORD=clients
+ * rewrites. IDs, indexes, ports and times are masked.
  */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -11,13 +11,13 @@ import { type AgentProcess, settled, startAgentProcess } from '../../support/pro
 
 export interface Pair {
   ours: AgentProcess
-  /** Undefined where the real Consul cannot be had: then what it said before counts. */
+  /** Undefined if Consul is not available, in which case the recording is used. */
   theirs: AgentProcess | undefined
   all(): AgentProcess[]
   stop(): Promise<void>
 }
 
-/** @param real the other one's program */
+/** @param real path of Consul's binary */
 export async function startPair(
   args: readonly string[] = ['-dev', '-node=x', '-log-level=err'],
   real = process.env.REAL_CONSUL_1_16,
@@ -32,19 +32,19 @@ export async function startPair(
   return { ours, theirs, all, stop: async () => void (await Promise.all(all().map((agent) => agent.kill()))) }
 }
 
-/** What a client was told at one step: the step's name, and the value or error as the client gave it. */
-export type Step = [name: string, told: unknown]
+/** One step of a scenario: its name, and the value or error that the client returned. */
+export type Step = [name: string, result: unknown]
 
-/** Where ours answers otherwise on purpose, and what. */
-const BETTER: Record<string, string> = {
+/** Intentional differences: Proconsul's result by step name. */
+const INTENDED_DIFFERENCES: Record<string, string> = {
   // It succeeded before 1.16, and scripts that clean up rely on it.
   'deregister none': 'null',
 }
 
 /**
- * Fails where the client was told different things at the same step.
- * @param scenario names its recording
- * @param live what the real one has just said, where there is one
+ * Asserts that each step gave the same result.
+ * @param scenario the name of the recording
+ * @param live Consul's results, if it was run
  */
 export function assertToldAlike(scenario: string, ours: readonly Step[], live: readonly Step[] | undefined): void {
   const path = join(import.meta.dirname, '../testdata/consul-1.16.4', `client ${scenario.replaceAll('/', ' ')}.br`)
@@ -56,46 +56,45 @@ export function assertToldAlike(scenario: string, ours: readonly Step[], live: r
     ours.map(([name]) => name),
     theirs.map(([name]) => name),
   )
-  const different = ours.flatMap(([name, told], i) => {
-    const [one, other] = [JSON.stringify(told), JSON.stringify(theirs[i]![1])]
-    return one === other || BETTER[name] === one ? [] : [`${name}\n  ours:   ${one}\n  theirs: ${other}`]
+  const different = ours.flatMap(([name, result], i) => {
+    const [one, other] = [JSON.stringify(result), JSON.stringify(theirs[i]![1])]
+    return one === other || INTENDED_DIFFERENCES[name] === one ? [] : [`${name}\n  ours:   ${one}\n  theirs: ${other}`]
   })
   assert.equal(different.length, 0, `${different.length} of ${ours.length} differ:\n${different.join('\n')}`)
 }
 
 const ID = /[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}/g
 const INDEX_FIELD = /^(Create|Modify|Lock|LTime)(Index)?$|^LTime$/
-/**
- * Where two agents in dev mode differ, and may: how far away nodes are, for how long they think, and which version servers
- * tell one another.
- */
-const OWN_FIELD = /^(Coord|Vec|Height|Adjustment|Error|version)$/
+/** Fields that legitimately differ between two dev agents: network coordinates and the advertised version. */
+const VARIABLE_FIELD = /^(Coord|Vec|Height|Adjustment|Error|version)$/
 
-/** Gives each agent's steps the same words for what is its own. One for each run of a scenario. */
-export function hider({ ports }: AgentProcess): (told: unknown) => unknown {
+/**
+ * Returns a function that replaces agent-specific values with stable placeholders. Use a new one for each scenario run.
+ */
+export function hider({ ports }: AgentProcess): (result: unknown) => unknown {
   const ids = new Map<string, string>()
   const text = (value: string): string => {
-    let hidden = value.replace(ID, (id) => {
+    let masked = value.replace(ID, (id) => {
       if (!ids.has(id)) ids.set(id, `<id ${ids.size + 1}>`)
       return ids.get(id)!
     })
     for (const [name, port] of Object.entries(ports)) {
-      hidden = hidden.replaceAll(new RegExp(`\\b${port}\\b`, 'g'), `<${name}>`)
+      masked = masked.replaceAll(new RegExp(`\\b${port}\\b`, 'g'), `<${name}>`)
     }
-    return hidden
+    return masked
   }
-  const hide = (value: unknown): unknown => {
+  const mask = (value: unknown): unknown => {
     if (typeof value === 'string') return text(value)
     if (typeof value === 'number' && Object.values(ports).includes(value)) return text(String(value))
-    if (Array.isArray(value)) return value.map(hide)
+    if (Array.isArray(value)) return value.map(mask)
     if (typeof value !== 'object' || value === null) return typeof value === 'bigint' ? String(value) : value
     return Object.fromEntries(
       Object.entries(value).map(([name, each]) => {
         if (INDEX_FIELD.test(name) && typeof each === 'number') return [name, each === 0 ? 0 : '<index>']
-        if (OWN_FIELD.test(name)) return [name, `<${typeof each}>`]
-        return [text(name), hide(each)]
+        if (VARIABLE_FIELD.test(name)) return [name, `<${typeof each}>`]
+        return [text(name), mask(each)]
       }),
     )
   }
-  return hide
+  return mask
 }

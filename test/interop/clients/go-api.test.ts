@@ -1,9 +1,9 @@
 /**
- * The official Go client's own tests against our agent: `npm run conformance`. The client is that of Consul 1.16.4. Each
- * test starts agents of its own by HashiCorp's test server, as the tests of most Go projects do that use Consul.
+ * Runs the test suite of Consul 1.16.4's Go client against Proconsul: `npm run conformance`. Each test starts its own
+ * agents with HashiCorp's test server, like most Go projects that use Consul.
  *
- * What still fails for want of something is listed in go-api-pending.ts with the reason. The list must stay true: a
- * listed test that passes fails the run, as does one that is not listed and fails.
+ * Known failures are listed with their reasons in go-api-pending.ts. The run fails if a listed test passes or an
+ * unlisted one fails.
  */
 
 import assert from 'node:assert/strict'
@@ -13,8 +13,8 @@ import { PENDING } from './go-api-pending.ts'
 import { type GoResults, goTests } from './go-tests.ts'
 
 /**
- * The test server waits two seconds for each agent whatever happens: more at once use the time, too many starve the
- * agents. So what fails, or has no end in time, is looked at again with less going on.
+ * The test server always waits two seconds per agent. Parallelism uses that time, but too much starves the agents, so
+ * tests that fail or time out are rerun with less.
  */
 const ROUNDS = [
   { parallel: 4, timeoutMs: 420_000 },
@@ -22,27 +22,27 @@ const ROUNDS = [
   { parallel: 1, timeoutMs: 120_000 },
 ]
 
-test("the official Go client's own tests", { skip: NO_GO, timeout: 900_000 }, async (t) => {
+test('the test suite of the official Go client passes', { skip: NO_GO, timeout: 900_000 }, async (t) => {
   const tests = await goTests(GO_CLIENT)
   try {
     const listed = new Set<string>(Object.values(PENDING).flat())
     const failed = new Set<string>()
     let broken: [name: string, said: string][] = []
-    let again: string[] | undefined
+    let retry: string[] | undefined
     for (const [round, options] of ROUNDS.entries()) {
-      const results: GoResults = await tests.run({ ...options, only: again })
+      const results: GoResults = await tests.run({ ...options, only: retry })
       if (round === 0) t.diagnostic(`${results.passed.length} pass, ${results.skipped.length} skip themselves`)
       for (const name of results.failed.keys()) failed.add(name)
       broken = [...results.failed].filter(([name]) => !listed.has(name))
-      again = [...broken.map(([name]) => name), ...results.unfinished]
-      if (again.length === 0) break
-      t.diagnostic(`fail or have no end in round ${round + 1}: ${again.join(', ')}`)
+      retry = [...broken.map(([name]) => name), ...results.unfinished]
+      if (retry.length === 0) break
+      t.diagnostic(`failed or timed out in round ${round + 1}: ${retry.join(', ')}`)
     }
-    const told = broken.map(([name, said]) => `${name}\n${said}`).join('\n')
-    assert.deepEqual(again, [], `they fail and are not listed, or have no end in time:\n${told}`)
-    // Where a test failed before its subtests began, these have failed in a later round.
+    const report = broken.map(([name, output]) => `${name}\n${output}`).join('\n')
+    assert.deepEqual(retry, [], `unlisted tests failed or timed out:\n${report}`)
+    // If a test failed before its subtests started, they have failed in a later round.
     const unlisted = [...listed].filter((name) => !failed.has(name))
-    assert.deepEqual(unlisted, [], 'they are listed and do not fail: take them off the list')
+    assert.deepEqual(unlisted, [], 'listed tests no longer fail: remove them from go-api-pending.ts')
   } finally {
     tests.remove()
   }

@@ -1,6 +1,6 @@
 /**
- * The tests of a Go module, run as the module brings them: compiled by `go`, with our `consul` first on the
- * PATH, where HashiCorp's test server looks for it. Nothing of the module enters the checkout.
+ * Runs a Go module's tests unchanged, with Proconsul's `consul` first on the PATH, where HashiCorp's test server looks
+ * for it. Nothing of the module is written to the checkout.
  */
 
 import { spawn } from 'node:child_process'
@@ -15,20 +15,20 @@ import { GO_OFFLINE, PROGRAMS } from '../../support/programs.ts'
 export interface GoResults {
   passed: string[]
   skipped: string[]
-  /** The innermost that failed, with what each printed last. A test fails with its subtests, and is not named beside them. */
+  /** The innermost failed tests, with the end of their output. Parents of failed subtests are omitted. */
   failed: Map<string, string>
-  /** Begun or not, they had no end when the time was up. */
+  /** Tests that had not finished at the timeout, whether or not they had started. */
   unfinished: string[]
 }
 
 export interface GoTests {
-  /** @param only tests by their full names; all when there are none */
+  /** @param only full names of the tests to run; all by default */
   run(options: { parallel: number; timeoutMs: number; only?: string[] }): Promise<GoResults>
   remove(): void
 }
 
-/** Agents log much, and the end tells what went wrong. */
-const TOLD_CHARS_MAX = 4_000
+/** Length of the output kept per test. Agents log a lot, and the failure is at the end. */
+const OUTPUT_CHARS_MAX = 4_000
 
 /** @param module path@version of a module that `npm run test:setup` has downloaded */
 export async function goTests(module: string): Promise<GoTests> {
@@ -44,7 +44,7 @@ export async function goTests(module: string): Promise<GoTests> {
     remove()
     throw new Error(`the tests of ${module} do not compile:\n${built.stderr}`)
   }
-  // What the tests find beside the module in its repository is made anew.
+  // Recreate the fixtures that the tests expect beside the module in its repository.
   const source = join(folder, 'module')
   cpSync(fetchedTo, source, { recursive: true })
   await writeCertificates(join(folder, 'test'))
@@ -67,21 +67,21 @@ export async function goTests(module: string): Promise<GoTests> {
   }
 }
 
-/** By the names that the tests know them by. */
+/** Writes the certificates under the names that the tests expect. */
 async function writeCertificates(folder: string): Promise<void> {
-  const authority = await makeAuthority()
+  const ca = await makeAuthority()
   const put = async (path: string, { cert, key }: Pair) => {
     mkdirSync(dirname(join(folder, path)), { recursive: true })
     writeFileSync(join(folder, `${path}.crt`), cert)
     writeFileSync(join(folder, `${path}.key`), key)
   }
-  await put('client_certs/rootca', authority)
-  await put('client_certs/server', await authority.issue({ names: ['consul.test'] }))
-  await put('client_certs/client', await authority.issue({ names: ['client.consul.test'] }))
-  await put('hostname/CertAuth', authority)
-  await put('hostname/Alice', await authority.issue({ names: ['server.dc1.consul'] }))
+  await put('client_certs/rootca', ca)
+  await put('client_certs/server', await ca.issue({ names: ['consul.test'] }))
+  await put('client_certs/client', await ca.issue({ names: ['client.consul.test'] }))
+  await put('hostname/CertAuth', ca)
+  await put('hostname/Alice', await ca.issue({ names: ['server.dc1.consul'] }))
   mkdirSync(join(folder, 'ca_path'))
-  writeFileSync(join(folder, 'ca_path/cert.crt'), authority.cert)
+  writeFileSync(join(folder, 'ca_path/cert.crt'), ca.cert)
 }
 
 interface Event {
@@ -93,21 +93,21 @@ interface Event {
 async function read(lines: AsyncIterable<string>, names: string[]): Promise<GoResults> {
   const open = new Set(names)
   const ended = { pass: [] as string[], skip: [] as string[], fail: [] as string[] }
-  const said = new Map<string, string>()
+  const output = new Map<string, string>()
   for await (const line of lines) {
     const { Action, Test, Output } = JSON.parse(line) as Event
     if (Test === undefined) continue
-    if (Action === 'output') said.set(Test, ((said.get(Test) ?? '') + Output).slice(-TOLD_CHARS_MAX))
+    if (Action === 'output') output.set(Test, ((output.get(Test) ?? '') + Output).slice(-OUTPUT_CHARS_MAX))
     if (Action !== 'pass' && Action !== 'skip' && Action !== 'fail') continue
     ended[Action].push(Test)
     open.delete(Test)
-    if (Action !== 'fail') said.delete(Test)
+    if (Action !== 'fail') output.delete(Test)
   }
   const innermost = ended.fail.filter((name) => !ended.fail.some((other) => other.startsWith(`${name}/`)))
   return {
     passed: ended.pass,
     skipped: ended.skip,
-    failed: new Map(innermost.map((name) => [name, said.get(name) ?? ''])),
+    failed: new Map(innermost.map((name) => [name, output.get(name) ?? ''])),
     unfinished: [...open],
   }
 }

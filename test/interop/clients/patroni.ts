@@ -1,8 +1,8 @@
 /**
- * Patroni, unchanged, keeps one PostgreSQL leading and another following by our agent, through python3-consul: sessions,
- * locks, blocking queries, service registration with HTTP checks, DNS. The leader is killed without a word, the follower
- * takes over, DNS names it, and the killed one comes back behind it. About a minute, most of it the TTL of the dead
- * leader's session: `npm run soak:patroni`, no part of the usual tests.
+ * Runs unmodified Patroni with a PostgreSQL primary and replica on Proconsul, through python3-consul: sessions, locks,
+ * blocking queries, service registration with HTTP checks, and DNS. The primary is killed, the replica takes over and
+ * appears in DNS, and the old primary returns as a replica. It takes about a minute, mostly the dead primary's session
+ * TTL, and runs only with `npm run soak:patroni`.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -30,15 +30,15 @@ const USER = 'postgres'
 const SERVERS = '/usr/lib/postgresql'
 const PYTHON = '/usr/bin/python3'
 const SCOPE = 'pc'
-/** The time that a session of Patroni's lives without renewal is this; Consul's least TTL is half of it. */
+/** Patroni's session TTL. Consul's minimum is half of this. */
 const TTL_SECONDS = 20
 const WAIT_MS = 120_000
-const LOOK_MS = 250
+const POLL_MS = 250
 
 const patroniRoot = installed('patroni')
-const skip = whyNot()
+const skip = skipReason()
 
-function whyNot(): string | false {
+function skipReason(): string | false {
   if (patroniRoot === undefined) return needs('patroni')
   if (!existsSync(PYTHON)) return `${PYTHON}, for which Debian's modules are built, is not here`
   if (binaries() === undefined) return `no PostgreSQL in ${SERVERS}`
@@ -47,14 +47,14 @@ function whyNot(): string | false {
   return false
 }
 
-/** The folder of the newest PostgreSQL's programs. */
+/** The bin directory of the newest PostgreSQL. */
 function binaries(): string | undefined {
   if (!existsSync(SERVERS)) return undefined
   const newest = readdirSync(SERVERS).sort((a, b) => Number(b) - Number(a))[0]
   return newest === undefined ? undefined : join(SERVERS, newest, 'bin')
 }
 
-/** Whose processes these are to be; undefined for a root without such a user. */
+/** The user and group to run as; undefined for root if there is no postgres user. */
 function ids(): { uid: number; gid: number } | undefined {
   const { uid, gid } = userInfo()
   if (uid !== 0) return { uid, gid }
@@ -74,7 +74,7 @@ interface Node {
   output: string
 }
 
-/** One PostgreSQL with its Patroni, on a loopback address of its own: DNS names addresses. */
+/** Two PostgreSQL instances with Patroni, each on its own loopback address so that DNS can distinguish them. */
 class Pair {
   readonly nodes: Node[] = []
   readonly #folder: string
@@ -122,7 +122,7 @@ class Pair {
         pg_hba: ['local all all trust', 'host all all 127.0.0.0/8 md5', 'host replication all 127.0.0.0/8 md5'],
       },
     }
-    // JSON is YAML.
+    // JSON is valid YAML.
     writeFileSync(join(home, 'patroni.yml'), JSON.stringify(settings))
     for (const path of [home, join(home, 'patroni.yml')]) chownSync(path, uid, gid)
     chmodSync(home, 0o700)
@@ -141,7 +141,7 @@ class Pair {
     node.patroni = child
   }
 
-  /** Patroni and PostgreSQL, at once and without a word. */
+  /** Kills Patroni and PostgreSQL with SIGKILL. */
   kill({ patroni, data }: Node): void {
     patroni?.kill('SIGKILL')
     const file = join(data, 'postmaster.pid')
@@ -158,24 +158,24 @@ class Pair {
     return stdout.trim()
   }
 
-  async until<T>(what: string, look: () => Promise<T | undefined>): Promise<T> {
+  async until<T>(what: string, poll: () => Promise<T | undefined>): Promise<T> {
     const end = Date.now() + WAIT_MS
-    for (let why: unknown; ; ) {
+    for (let lastError: unknown; ; ) {
       try {
-        const found = await look()
+        const found = await poll()
         if (found !== undefined) return found
       } catch (error) {
-        why = error
+        lastError = error
       }
       if (Date.now() > end) {
-        const told = this.nodes.map(({ name, output }) => `--- ${name}\n${output.slice(-3000)}`).join('\n')
-        throw new Error(`waited in vain: ${what}\n${told}`, { cause: why })
+        const logs = this.nodes.map(({ name, output }) => `--- ${name}\n${output.slice(-3000)}`).join('\n')
+        throw new Error(`timed out waiting for: ${what}\n${logs}`, { cause: lastError })
       }
-      await delay(LOOK_MS)
+      await delay(POLL_MS)
     }
   }
 
-  /** Who holds the leader's key; it names the session that acquired it. */
+  /** Returns the node whose session holds the leader key. */
   leader(): Promise<Node> {
     return this.until('a leader', async () => {
       const { body, status } = await this.#agent.http('GET', `/v1/kv/service/${SCOPE}/leader`)
@@ -185,7 +185,7 @@ class Pair {
     })
   }
 
-  /** The address that DNS gives for a role, once it gives one alone. */
+  /** Waits until DNS resolves a role to exactly this address. */
   named(role: string, address: string): Promise<true> {
     return this.until(`${role}.${SCOPE} is ${address}`, async () => {
       const { answers } = await askDns(this.#agent.ports.dns, `${role}.${SCOPE}.service.consul`)
@@ -195,7 +195,7 @@ class Pair {
   }
 }
 
-test('Patroni fails over from one PostgreSQL to another through our agent', {
+test('Patroni fails over between two PostgreSQL instances', {
   skip,
   timeout: 6 * WAIT_MS,
 }, async () => {
@@ -230,10 +230,10 @@ test('Patroni fails over from one PostgreSQL to another through our agent', {
     )
     await pair.named('replica', first.address)
     assert.equal((await pair.leader()).name, 'pg2')
-    // python3-consul 0.7.1 asks for deregistration by GET, which Consul has refused since 1.0.
-    const faults = agent.output().match(/^.*\[ERROR\].*$/gm) ?? []
+    // python3-consul 0.7.1 deregisters with GET, which Consul has rejected since 1.0.
+    const errors = agent.output().match(/^.*\[ERROR\].*$/gm) ?? []
     assert.deepEqual(
-      faults.filter((line) => !line.includes('method GET not allowed')),
+      errors.filter((line) => !line.includes('method GET not allowed')),
       [],
     )
   } finally {

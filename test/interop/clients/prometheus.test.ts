@@ -1,4 +1,4 @@
-/** Debian's Prometheus, unchanged: it finds its targets through our DNS, and scrapes our own metrics. */
+/** Runs Debian's unmodified Prometheus, which discovers targets through Proconsul's DNS and scrapes its metrics. */
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -23,8 +23,8 @@ before(async () => {
 after(() => agent?.kill())
 
 /**
- * Prometheus asks the servers of /etc/resolv.conf, on port 53: so it runs in a mount namespace of its own, with a file of
- * ours, and our agent answers on port 53 of a loopback address. That takes root.
+ * Prometheus only queries the servers in /etc/resolv.conf on port 53. It therefore runs in its own mount namespace with
+ * a replaced file, and the agent listens on port 53 of a loopback address. This requires root.
  */
 async function mayMount(): Promise<boolean> {
   return (
@@ -36,7 +36,7 @@ async function mayMount(): Promise<boolean> {
   )
 }
 
-test('Prometheus finds its targets through our DNS SRV records', async (t) => {
+test('Prometheus discovers its targets through DNS SRV records', async (t) => {
   if (!(await mayMount())) return t.skip('needs root, and permission to create mount namespaces')
   const root = installed('prometheus')
   if (root === undefined) return t.skip(needs('prometheus'))
@@ -99,20 +99,22 @@ test('Prometheus finds its targets through our DNS SRV records', async (t) => {
       assert.ok(Date.now() < until && prometheus.exitCode === null, `nothing was scraped:\n${log}`)
       await delay(POLL_MS)
     }
-    // The agent's own figures, as Prometheus has understood them.
-    const asked = async (query: string): Promise<{ metric: Record<string, string>; value: [number, string] }[]> => {
+    // Check the agent's metrics as Prometheus parsed them.
+    const queryPrometheus = async (
+      query: string,
+    ): Promise<{ metric: Record<string, string>; value: [number, string] }[]> => {
       const { status, body } = await httpRequest(web, 'GET', `/api/v1/query?query=${encodeURIComponent(query)}`)
       return status === 200 ? JSON.parse(body).data.result : []
     }
-    const isUp = async () => (await asked('up{job="agents"}'))[0]?.value[1] === '1'
+    const isUp = async () => (await queryPrometheus('up{job="agents"}'))[0]?.value[1] === '1'
     while (!(await isUp().catch(() => false))) {
       assert.ok(Date.now() < until && prometheus.exitCode === null, `the agent is not up:\n${log}`)
       await delay(POLL_MS)
     }
-    const figures = await asked('{job="agents",__name__=~"consul_.+"}')
-    assert.ok(figures.length > 10, JSON.stringify(figures))
-    const applied = figures.find(({ metric }) => metric.__name__ === 'consul_raft_apply')
-    assert.ok(Number(applied?.value[1]) > 0, figures.map(({ metric }) => metric.__name__).join())
+    const samples = await queryPrometheus('{job="agents",__name__=~"consul_.+"}')
+    assert.ok(samples.length > 10, JSON.stringify(samples))
+    const applied = samples.find(({ metric }) => metric.__name__ === 'consul_raft_apply')
+    assert.ok(Number(applied?.value[1]) > 0, samples.map(({ metric }) => metric.__name__).join())
   } finally {
     prometheus?.kill('SIGKILL')
     await resolver.kill()

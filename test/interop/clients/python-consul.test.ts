@@ -1,6 +1,6 @@
 /**
- * Debian's python3-consul, unchanged, as a client of our agent, and of the real one: the package must have been told the
- * same by both. The scenario is python_consul.py; Patroni and others stand on this package.
+ * Runs Debian's unmodified python3-consul against Proconsul and Consul, and compares the results. The scenario is
+ * python_consul.py. Patroni and others depend on this package.
  */
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
@@ -10,11 +10,10 @@ import { type AgentProcess, runCommand } from '../../support/process.ts'
 import { installed, needs } from '../../support/programs.ts'
 import { assertToldAlike, hider, type Step, startPair } from './differential.ts'
 
-/** With what it stands on, so that nothing of Debian need be installed. */
 const SCENARIO = join(import.meta.dirname, 'python_consul.py')
 const PYTHON = existsSync('/usr/bin/python3') ? '/usr/bin/python3' : 'python3'
 const TIMEOUT_MS = 180_000
-/** As many as the scenario has, or nearly: an interpreter that ends early has not said all. */
+/** Close to the scenario's number of steps, to detect an interpreter that exits early. */
 const STEPS_MIN = 100
 
 const modules = installed('python-consul', 'usr/lib/python3/dist-packages')
@@ -25,14 +24,17 @@ async function steps(agent: AgentProcess): Promise<Step[]> {
     ...{ command: PYTHON, env: { PYTHONPATH: modules!, PYTHONDONTWRITEBYTECODE: '1' }, timeoutMs: TIMEOUT_MS },
   })
   assert.equal(code, 0, `${stdout}\n${stderr}`)
-  const hide = hider(agent)
+  const mask = hider(agent)
   return stdout
     .trim()
     .split('\n')
-    .map((line) => hide(JSON.parse(line)) as Step)
+    .map((line) => mask(JSON.parse(line)) as Step)
 }
 
-test("Debian's python3-consul is told the same by ours as by the real one", { skip, timeout: 400_000 }, async () => {
+test("Debian's python3-consul gets the same results from Proconsul as from Consul", {
+  skip,
+  timeout: 400_000,
+}, async () => {
   const pair = await startPair()
   try {
     const [ours, theirs] = await Promise.all(pair.all().map(steps))

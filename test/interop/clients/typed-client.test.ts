@@ -1,4 +1,4 @@
-/** Our typed client against Consul, and together with Consul's `lock` command. */
+/** Tests the typed client against Consul, and together with Consul's `lock` command. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'

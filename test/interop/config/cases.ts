@@ -1,6 +1,6 @@
 /**
- * Configurations that `consul validate` is asked about side by side: those it takes, with its warnings, and those it
- * refuses, with its reasons. `explained`: why the two commands answer differently; a row that no longer differs fails.
+ * Valid and invalid configurations on which `consul validate` of both implementations is compared. `explained` gives
+ * the reason for an expected difference; such a case fails once it no longer differs.
  */
 export interface ConfigCase {
   files: Record<string, string>
@@ -8,7 +8,7 @@ export interface ConfigCase {
   explained?: string
 }
 
-/** A file in HCL that says where the data goes, and this. */
+/** An HCL file with a data directory, a bind address and `text`. */
 function hcl(text: string, explained?: string): ConfigCase {
   return { files: { 'a.hcl': `data_dir = "/nowhere/at/all" bind_addr = "127.0.0.1" ${text}` }, explained }
 }
@@ -53,10 +53,10 @@ export const CONFIG_CASES: readonly ConfigCase[] = [
   hcl('enable_script_checks = true'),
   hcl('tls_cipher_suites = "A,B"'),
   hcl('encrypt = "xx"'),
-  hcl('encrypt = "aGVsbG8="', 'the real one finds the wrong size only when the agent starts'),
+  hcl('encrypt = "aGVsbG8="', 'Consul detects the wrong size only at agent startup'),
   hcl('autopilot { max_trailing_logs = -1 }'),
   hcl('log_rotate_duration = "x"'),
-  hcl('log_level = "foo"', 'the real one finds a wrong level only when the agent starts'),
+  hcl('log_level = "foo"', 'Consul detects an invalid level only at agent startup'),
   hcl('serf_lan_allowed_cidrs = ["x"]'),
   hcl('http_config { allow_write_http_from = ["x"] }'),
   hcl('telemetry { prefix_filter = ["+a", "b", ""] }'),
@@ -91,9 +91,9 @@ export const CONFIG_CASES: readonly ConfigCase[] = [
   hcl('acl { tokens { agnt = "a" } token = "b" }'),
   hcl('acl { role_ttl = "1 minute" token_ttl = "" }'),
   hcl('acl { down_policy = "odd" }'),
-  hcl('acl { enabled = true default_policy = "odd" }', 'the real one finds a wrong policy only when the agent starts'),
-  hcl('acl { enabled = true down_policy = "odd" }', 'the real one finds a wrong policy only when the agent starts'),
-  hcl('acl { tokens { dns = "a" } }', 'later versions have it'),
+  hcl('acl { enabled = true default_policy = "odd" }', 'Consul detects an invalid policy only at agent startup'),
+  hcl('acl { enabled = true down_policy = "odd" }', 'Consul detects an invalid policy only at agent startup'),
+  hcl('acl { tokens { dns = "a" } }', 'supported by later Consul versions'),
   hcl('acl { tokens { managed_service_provider = [{ accessor_id = "a" secret_id = "b" }] } }'),
   hcl('acl { msp_disable_bootstrap = true }'),
   hcl('acl { enabled = true } enable_script_checks = true'),
@@ -113,7 +113,7 @@ export const CONFIG_CASES: readonly ConfigCase[] = [
   ),
   hcl('config_entries { bootstrap { kind = "x" } }'),
   hcl('config_entries { bootstrap = [{ kind = "proxy-defaults" name = "global" }] }'),
-  hcl('node_id = "x"', 'the real one finds a wrong id only when the agent starts'),
+  hcl('node_id = "x"', 'Consul detects an invalid ID only at agent startup'),
   hcl('server=true bootstrap=true bootstrap_expect=3'),
   hcl('performance { raft_multiplier = 11 }'),
   hcl('connect { ca_provider = "consul" ca_config { leaf_cert_ttl = "1m" } }'),

@@ -1,7 +1,7 @@
 /**
- * `consul validate`, the real command of 1.16.4 and ours, over the same directories of configuration. Both must exit alike,
- * and what the real one complains of or warns of, ours names too: the sentences are each one's own. Ours runs in this
- * process, so that a hundred of them take seconds.
+ * Compares `consul validate` of Consul 1.16.4 and Proconsul on the same configuration directories. The exit codes must
+ * match, and Proconsul must name every key that Consul reports; the wording may differ. Proconsul runs in-process, so
+ * that a hundred cases take seconds.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -14,19 +14,19 @@ import { CONFIG_CASES, type ConfigCase } from './cases.ts'
 import { generateCases } from './random-cases.ts'
 import { type Answer, keepAnswers, keysIn, realAnswer } from './validate-results.ts'
 
-/** Another seed makes others, for which the real one must be there. */
+/** Another seed generates other cases, which need Consul's binary. */
 const GENERATED = 100
 const SEED = Number(process.env.SEED ?? 1)
-const AT_ONCE = 2
-/** The real command does not look for certificates, and its agent then does not start. */
+const CONCURRENCY = 2
+/** Consul's validate does not check that certificate files exist, although its agent then fails to start. */
 const NO_CERTIFICATE = /: 1 error occurred:\n\t\* \S+: no such (?:file|folder)\s*$/
 
 const WHOLE: ConfigCase[] = WHOLE_FILES.map(({ name }) => ({ files: { [name]: readWholeFile(name) } }))
 
-suite('configuration side by side', () => {
+suite('consul validate compared with Consul', () => {
   let folder = ''
   before(() => {
-    // From there they find the certificates that they name.
+    // The files refer to certificates relative to this directory.
     process.chdir(BESIDE)
     folder = mkdtempSync(join(tmpdir(), 'proconsul-config-'))
   })
@@ -35,32 +35,32 @@ suite('configuration side by side', () => {
     keepAnswers()
   })
 
-  test(`${WHOLE.length} whole files`, () => compare(WHOLE))
+  test(`${WHOLE.length} complete files`, () => compare(WHOLE))
   test(`${CONFIG_CASES.length} directories`, () => compare(CONFIG_CASES))
-  test(`${GENERATED} directories made by chance`, () => compare(generateCases(GENERATED, SEED)))
+  test(`${GENERATED} random directories`, () => compare(generateCases(GENERATED, SEED)))
 
   async function compare(cases: readonly ConfigCase[]): Promise<void> {
     const different: string[] = []
-    const left = [...cases.entries()]
+    const queue = [...cases.entries()]
     const work = async () => {
-      for (let next = left.shift(); next !== undefined; next = left.shift()) {
+      for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
         const [i, one] = next
         const args = writeCase(mkdtempSync(join(folder, `${i}-`)), one)
         const theirs = await realAnswer(one, args)
         if (theirs === undefined) {
-          different.push(`no answer of the real one is recorded: ${JSON.stringify(one.files).slice(0, 80)}`)
+          different.push(`no recorded result from Consul: ${JSON.stringify(one.files).slice(0, 80)}`)
           continue
         }
         const { text, ...ours } = await runOurs(args)
-        const alike =
+        const matches =
           NO_CERTIFICATE.test(text) ||
           (ours.code === theirs.code && theirs.keys.every((key) => ours.keys.includes(key)))
-        if (alike === (one.explained === undefined)) continue
-        const what = one.explained === undefined ? '' : `\n  explained, and the same: ${one.explained}`
+        if (matches === (one.explained === undefined)) continue
+        const what = one.explained === undefined ? '' : `\n  expected to differ but does not: ${one.explained}`
         different.push(`${JSON.stringify(one.files)}${what}\n  ours:   ${text}\n  theirs: ${JSON.stringify(theirs)}`)
       }
     }
-    await Promise.all(Array.from({ length: AT_ONCE }, work))
+    await Promise.all(Array.from({ length: CONCURRENCY }, work))
     assert.equal(different.length, 0, `${different.length} differ:\n${different.join('\n')}`)
   }
 })

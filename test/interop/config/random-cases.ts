@@ -1,6 +1,6 @@
 /**
- * Configurations made by chance from the table of keys: each says a few of them, with a value of the right type, of
- * another type, or a strange one, as JSON or HCL, in one file or two. The same seed makes the same ones.
+ * Generates random configurations from the table of keys. Each sets a few keys to valid, mistyped or unusual values, as
+ * JSON or HCL, in one or two files. The seed determines the result.
  */
 
 import { CONFIG_SHAPE, KEYS } from '../../../src/agent/config/keys.ts'
@@ -11,10 +11,10 @@ import type { ConfigCase } from './cases.ts'
 type Value = string | number | boolean | Value[] | { [key: string]: Value }
 
 /**
- * Left out: what is ours or of Consul Enterprise, what only the real one's own tests set, protections and addresses (where the
- * machine has a say), a few whose faults the real one finds when the agent starts, and some that it no longer takes.
+ * Excluded keys: those of Proconsul or Consul Enterprise, those only for Consul's tests, security settings and
+ * addresses that depend on the machine, some that Consul validates only at startup, and some that it no longer accepts.
  */
-const LEFT_OUT = new Set(
+const EXCLUDED = new Set(
   `proconsul acl_datacenter acl verify_incoming verify_incoming_rpc verify_incoming_https encrypt log_level node_id segments
   config_entries auto_config advertise_addr advertise_addr_wan advertise_addr_ipv4 advertise_addr_ipv6 advertise_addr_wan_ipv4
   advertise_addr_wan_ipv6 bind_addr serf_lan serf_wan client_addr addresses tls_cipher_suites connect snapshot_agent
@@ -57,11 +57,11 @@ export function generateCases(count: number, seed: number): ConfigCase[] {
   function section(shape: StructShape, path: string, depth: number): { [key: string]: Value } {
     const at = (name: string) => (path === '' ? name : `${path}.${name}`)
     const names = [...shape.fields.keys()].filter((name) => {
-      return KEYS.get(at(name))?.inactive !== 'internal' && !(path === '' && LEFT_OUT.has(name)) && depth < 4
+      return KEYS.get(at(name))?.inactive !== 'internal' && !(path === '' && EXCLUDED.has(name)) && depth < 4
     })
     const out: { [key: string]: Value } = {}
-    const many = 1 + random.int(3)
-    for (let i = 0; i < many && names.length > 0; i++) {
+    const count_ = 1 + random.int(3)
+    for (let i = 0; i < count_ && names.length > 0; i++) {
       const name = pick(names)
       const of = shape.fields.get(name)
       if (of !== undefined) out[name] = value(of, at(name), depth)
@@ -72,12 +72,12 @@ export function generateCases(count: number, seed: number): ConfigCase[] {
 
   return Array.from({ length: count }, () => {
     const files: Record<string, string> = { '0.json': '{"data_dir": "/nowhere/at/all", "bind_addr": "127.0.0.1"}' }
-    const many = 1 + random.int(2)
-    for (let i = 1; i <= many; i++) {
-      const said = section(CONFIG_SHAPE, '', 0)
-      if (chance(2)) files[`${i}.json`] = JSON.stringify(said)
+    const count_ = 1 + random.int(2)
+    for (let i = 1; i <= count_; i++) {
+      const config = section(CONFIG_SHAPE, '', 0)
+      if (chance(2)) files[`${i}.json`] = JSON.stringify(config)
       else
-        files[`${i}.hcl`] = Object.entries(said)
+        files[`${i}.hcl`] = Object.entries(config)
           .map(([key, item]) => `${key} = ${hclOf(item)}\n`)
           .join('')
     }

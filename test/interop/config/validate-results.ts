@@ -1,7 +1,7 @@
 /**
- * What `consul validate` of the real Consul 1.16.4 makes of a directory: its exit code, and which configuration keys it
- * complains of or warns of. The binary is asked where REAL_CONSUL_1_16 names it; otherwise its recorded answers count
- * (testdata/config-1.16.4.json, written anew with RECORD=1).
+ * The results of Consul 1.16.4's `consul validate` for a directory: its exit code and the keys in its errors and
+ * warnings. The binary is run if REAL_CONSUL_1_16 names it; otherwise recorded results are used
+ * (testdata/config-1.16.4.json, rewritten with RECORD=1).
  */
 import { createHash } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -14,7 +14,7 @@ import type { ConfigCase } from './cases.ts'
 
 export interface Answer {
   code: number
-  /** In the order of their names. */
+  /** Sorted by name. */
   keys: string[]
 }
 
@@ -24,7 +24,7 @@ const real = process.env.REAL_CONSUL_1_16
 const recording = process.env.RECORD === '1' && real !== undefined
 const recorded = (recording ? {} : JSON.parse(readFileSync(RECORDED, 'utf8'))) as Record<string, Answer>
 
-/** @returns undefined for a directory that it was never asked about */
+/** @returns undefined if there is no recorded result for the case */
 export async function realAnswer(one: ConfigCase, args: string[]): Promise<Answer | undefined> {
   const id = createHash('sha256')
     .update(JSON.stringify([one.files, one.flags]))
@@ -32,21 +32,21 @@ export async function realAnswer(one: ConfigCase, args: string[]): Promise<Answe
     .slice(0, 16)
   if (real === undefined) return recorded[id]
   const { code, stdout, stderr } = await runCommand(['validate', ...args], { command: real, timeoutMs: TIMEOUT_MS })
-  const answer = { code, keys: keysIn(stdout + stderr) }
-  recorded[id] = answer
-  return answer
+  const result = { code, keys: keysIn(stdout + stderr) }
+  recorded[id] = result
+  return result
 }
 
-/** After all have been asked. */
+/** Writes the recording. Call after all cases have run. */
 export function keepAnswers(): void {
   if (!recording) return
   const lines = Object.entries(recorded)
     .sort(([a], [b]) => (a < b ? -1 : 1))
-    .map(([id, answer]) => `  ${JSON.stringify(id)}: ${JSON.stringify(answer)}`)
+    .map(([id, result]) => `  ${JSON.stringify(id)}: ${JSON.stringify(result)}`)
   writeFileSync(RECORDED, `{\n${lines.join(',\n')}\n}\n`)
 }
 
-/** Names of keys that are no everyday words. */
+/** Key names that cannot be mistaken for ordinary words. */
 const KNOWN = new Set(namesOf(CONFIG_SHAPE, '').filter((key) => /[._]/.test(key)))
 
 function namesOf(shape: Shape, path: string): string[] {
@@ -60,7 +60,7 @@ export function keysIn(text: string): string[] {
       .toLowerCase()
       .replaceAll('-', '_')
       .match(/[a-z][a-z0-9_]*(?:\.[a-z0-9_]+)*/g) ?? []
-  // Older names stand for the newer ones: either command may speak of either.
+  // Map deprecated names to current ones, since either implementation may use either.
   return [
     ...new Set(
       words.filter((word) => KNOWN.has(word) && !word.startsWith('audit')).map((word) => RENAMED.get(word) ?? word),

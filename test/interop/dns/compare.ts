@@ -1,7 +1,7 @@
 /**
- * Ours and the real Consul side by side: registers the same catalog with both, asks both the same DNS questions, and lists
- * where the answers differ without a reason; or records the answers of one, as the golden files of src/serve/testdata/dns
- * hold them.
+ * Compares the DNS responses of Proconsul and Consul. It registers the same catalog in both, sends the same questions,
+ * and lists unexplained differences. It can also record one agent's responses in the format of the golden files in
+ * src/serve/testdata/dns.
  *
  *     node test/interop/dns/compare.ts compare http://127.0.0.1:8500 127.0.0.1:8600 http://127.0.0.1:9500 127.0.0.1:9600 1.16.4
  *     node test/interop/dns/compare.ts record http://127.0.0.1:8500 127.0.0.1:8600 answers.json
@@ -18,7 +18,7 @@ async function register(http: string): Promise<void> {
   }
 }
 
-/** Prepared queries over what `readCatalog` registers, and questions for them; asked side by side alone. */
+/** Prepared queries over the catalog of `readCatalog`. They are only compared, never recorded. */
 const QUERIES = [
   { Name: 'q-plain', Service: { Service: 'web' } },
   { Name: 'q-ttl', Service: { Service: 'web' }, DNS: { TTL: '90s' } },
@@ -52,10 +52,10 @@ async function registerQueries(http: string): Promise<void> {
   }
 }
 
-/** HTTP and DNS addresses of ours, then of the real one, and its version. */
+/** HTTP and DNS addresses of Proconsul and of Consul, and Consul's version. */
 type Compared = [httpA: string, dnsA: string, httpB: string, dnsB: string, version: string]
 
-/** An answer may be lost, or come too late: what differs is asked again. Where a port is told, it differs each time. */
+/** Differences are retried, since a response may be lost or late. Responses that contain a port always differ. */
 const TRIES = 3
 
 async function compare([httpA, dnsA, httpB, dnsB, version]: Compared): Promise<number> {

@@ -1,6 +1,6 @@
 /**
- * The table of DNS questions (src/serve/testdata/dns/questions.txt), asked of the real Consul and of ours over UDP and TCP
- * while both hold the same catalog. Only the ports of the servers may differ.
+ * Sends the DNS questions of src/serve/testdata/dns/questions.txt to Consul and Proconsul over UDP and TCP, with the
+ * same catalog in both. Only the servers' ports may differ.
  */
 
 import assert from 'node:assert/strict'
@@ -11,12 +11,12 @@ import { missingConsul } from '../../support/real-consul.ts'
 
 const REAL = { '1.8.7': realConsul(), '1.16.4': process.env.REAL_CONSUL_1_16 }
 
-/** Servers tell their version as metadata, and nodes' metadata comes along as text. */
+/** After 1.8, servers have their version in the node metadata, which is returned as TXT records. */
 const SINCE_1_8 = /consul-version=| of TXT 0$/
 
 for (const [version, command] of Object.entries(REAL)) {
   const skip = missingConsul(version)
-  test(`DNS questions are answered as by ${version}`, { skip }, async () => {
+  test(`DNS responses match those of Consul ${version}`, { skip }, async () => {
     const args = ['-dev', '-node=x', '-log-level=err']
     const agents: AgentProcess[] = []
     try {
@@ -30,12 +30,12 @@ for (const [version, command] of Object.entries(REAL)) {
       })
       const lines = stdout.trimEnd().split('\n')
       assert.match(lines.pop()!, /^\d{3,} questions, \d+ answered differently$/, stderr)
-      // Lines of ours begin with a minus, those of the real one with a plus: with the ports gone, they cancel out.
-      const told = (sign: string, { ports }: AgentProcess) =>
+      // Proconsul's lines start with a minus and Consul's with a plus. With the ports masked they must be equal.
+      const linesOf = (sign: string, { ports }: AgentProcess) =>
         lines
           .filter((line) => line.startsWith(`  ${sign} `) && !(version === '1.8.7' && SINCE_1_8.test(line)))
           .map((line) => line.slice(4).replace(` ${ports.server} `, ' <server> '))
-      assert.deepEqual(told('-', agents[0]!), told('+', agents[1]!), stdout)
+      assert.deepEqual(linesOf('-', agents[0]!), linesOf('+', agents[1]!), stdout)
     } finally {
       await Promise.all(agents.map((agent) => agent.kill()))
     }

@@ -1,6 +1,6 @@
 /**
- * Names outside of Consul's domain, and aliases that lead there: asked of the real Consul and of ours with the same two
- * recursors, the first of which is gone. Then with none that answers.
+ * Compares Consul and Proconsul on names outside the Consul domain and CNAMEs that point there. Both use the same two
+ * recursors, the first of which is down, and then none that responds.
  */
 
 import assert from 'node:assert/strict'
@@ -53,23 +53,23 @@ const EXTERNAL = [
   { Node: 'n-hop', Address: '10.1.1.1', Service: { Service: 'hop', Address: 'loop.service.consul' } },
 ]
 
-/** Where ours asks and answers otherwise, and why. */
+/** Intentional differences and their reasons. */
 const DIFFERENCES: [RegExp, why: string][] = [
-  [/^(to|node)-many\./, 'an alias does not count against the limit of answers, also of a node'],
-  [/^(to|node)-cut\./, 'what a recursor cut is asked of it again by TCP'],
-  [/^to-text\..* (SRV|ANY)/, 'where there is no IPv4 address, the IPv6 address is asked for'],
-  [/^(loop|hop)\./, 'an alias does not count against the limit of answers'],
+  [/^(to|node)-many\./, 'a CNAME does not count against the answer limit, also for a node'],
+  [/^(to|node)-cut\./, 'a truncated recursor response is retried over TCP'],
+  [/^to-text\..* (SRV|ANY)/, 'the IPv6 address is queried if there is no IPv4 address'],
+  [/^(loop|hop)\./, 'a CNAME does not count against the answer limit'],
 ]
 
-/** A busy machine may take longer than the recursors are given: what differs is asked again, so many times in all. */
+/** Attempts per question. On a busy machine the recursor timeout may expire, so differences are retried. */
 const TRIES = 10
 
-/** @returns what ours has told */
-async function assertAlike<T>(what: string, agents: AgentProcess[], ask: (agent: AgentProcess) => Promise<T>) {
+/** @returns Proconsul's result */
+async function assertSame<T>(what: string, agents: AgentProcess[], ask: (agent: AgentProcess) => Promise<T>) {
   for (let tries = 1; ; tries++) {
-    const told: T[] = []
-    for (const agent of agents) told.push(await ask(agent))
-    const [ours, theirs] = told as [T, T]
+    const results: T[] = []
+    for (const agent of agents) results.push(await ask(agent))
+    const [ours, theirs] = results as [T, T]
     if (DIFFERENCES.some(([lines]) => lines.test(what))) return ours
     if (tries < TRIES && !isDeepStrictEqual(ours, theirs)) continue
     assert.deepEqual(ours, theirs, what)
@@ -77,10 +77,10 @@ async function assertAlike<T>(what: string, agents: AgentProcess[], ask: (agent:
   }
 }
 
-test('names outside are answered alike', { skip }, async () => {
-  const [gone, recursor] = [await fakeRecursor(), await fakeRecursor()]
-  await gone.close()
-  const args = ['-dev', '-node=x', '-log-level=err', '-alt-domain=alt', `-recursor=127.0.0.1:${gone.port}`]
+test('external names resolve as in Consul', { skip }, async () => {
+  const [down, recursor] = [await fakeRecursor(), await fakeRecursor()]
+  await down.close()
+  const args = ['-dev', '-node=x', '-log-level=err', '-alt-domain=alt', `-recursor=127.0.0.1:${down.port}`]
   const config = ['-hcl', 'dns_config { recursor_timeout = "200ms" }']
   const agents: AgentProcess[] = []
   try {
@@ -101,12 +101,12 @@ test('names outside are answered alike', { skip }, async () => {
     }
     let asked = 0
     for (const line of QUESTIONS) {
-      const ours = await assertAlike(line, agents, (agent) => ask(agent, line))
+      const ours = await assertSame(line, agents, (agent) => ask(agent, line))
       asked += ours.asked.length
     }
     assert.ok(asked > NAMES.length)
     await recursor.close()
-    for (const line of QUESTIONS) await assertAlike(`${line}, with no recursor`, agents, (agent) => ask(agent, line))
+    for (const line of QUESTIONS) await assertSame(`${line}, with no recursor`, agents, (agent) => ask(agent, line))
   } finally {
     await Promise.all(agents.map((agent) => agent.kill()))
     await recursor.close()

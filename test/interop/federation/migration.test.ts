@@ -1,6 +1,6 @@
 /**
- * A federation moves from Consul to Proconsul server by server, the secondary datacenter first or the primary: what is
- * written in the primary all the while comes to the secondary.
+ * Migrates a federation from Consul to Proconsul server by server, starting with either datacenter. Writes to the
+ * primary must reach the secondary throughout.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
@@ -19,7 +19,7 @@ interface Peer {
   Voter: boolean
 }
 const skip = missing('1.16.4')
-suite('a federation moves server by server', { skip, timeout: 200_000 }, () => {
+suite('migrating a federation server by server', { skip, timeout: 200_000 }, () => {
   for (const order of ORDERS) {
     test(`the ${order[0]} datacenter first`, async () => {
       const all = secured()
@@ -32,30 +32,30 @@ suite('a federation moves server by server', { skip, timeout: 200_000 }, () => {
         })
       const rootOf = async (at: SecuredAgent) =>
         (await at.must<{ ActiveRootID: string }>('GET', '/v1/connect/ca/roots')).ActiveRootID
-      /** Who is asked in each datacenter. */
-      const now: Record<string, SecuredAgent> = {}
+      /** The current server of each datacenter. */
+      const current: Record<string, SecuredAgent> = {}
       const written: string[] = []
-      let isOver = false
+      let finished = false
 
       async function write(): Promise<void> {
-        for (let n = 0; !isOver; n++) {
+        for (let n = 0; !finished; n++) {
           const Name = `n-${n}`
-          const policy = await now.first!.ask('PUT', '/v1/acl/policy', { Name }).catch(() => undefined)
+          const policy = await current.first!.ask('PUT', '/v1/acl/policy', { Name }).catch(() => undefined)
           const entry = { Kind: 'service-defaults', Name }
-          const done = await now.first!.ask('PUT', '/v1/config', entry).catch(() => undefined)
+          const done = await current.first!.ask('PUT', '/v1/config', entry).catch(() => undefined)
           if (policy?.status === 200 && done?.status === 200) written.push(Name)
           await new Promise((next) => setTimeout(next, PAUSE_MS))
         }
       }
 
-      /** All that was written until now is there, and then something that is written only now. */
-      async function follows(what: string): Promise<void> {
+      /** Waits until all earlier writes and one new write have been replicated. */
+      async function waitForReplication(what: string): Promise<void> {
         const wanted = written.length + 1
         await all.until(`${what}: writes go on`, async () => written.length >= wanted)
         const names = written.slice(0, wanted)
         const missed = async () => {
-          const entries = await now.second!.must<{ Name: string }[]>('GET', '/v1/config/service-defaults')
-          const policies = await now.second!.must<{ Name: string }[]>('GET', '/v1/acl/policies')
+          const entries = await current.second!.must<{ Name: string }[]>('GET', '/v1/config/service-defaults')
+          const policies = await current.second!.must<{ Name: string }[]>('GET', '/v1/acl/policies')
           const has = (rows: { Name: string }[], name: string) => rows.some(({ Name }) => Name === name)
           return names.filter((name) => !has(entries, name) || !has(policies, name))
         }
@@ -63,44 +63,44 @@ suite('a federation moves server by server', { skip, timeout: 200_000 }, () => {
       }
 
       try {
-        now.first = await start('1.16.4', 'first', [], [])
-        await all.until('the primary has a root', async () => (await rootOf(now.first!)) !== '')
-        now.second = await start('1.16.4', 'second', [], [now.first])
-        const root = await rootOf(now.first)
-        await all.until('the secondary has it, too', async () => (await rootOf(now.second!)) === root)
+        current.first = await start('1.16.4', 'first', [], [])
+        await all.until('the primary has a root', async () => (await rootOf(current.first!)) !== '')
+        current.second = await start('1.16.4', 'second', [], [current.first])
+        const root = await rootOf(current.first)
+        await all.until('the secondary has it, too', async () => (await rootOf(current.second!)) === root)
         const writes = write()
-        await follows('before')
+        await waitForReplication('before')
         for (const datacenter of order) {
-          const [old, other] = [now[datacenter]!, now[datacenter === 'first' ? 'second' : 'first']!]
+          const [old, other] = [current[datacenter]!, current[datacenter === 'first' ? 'second' : 'first']!]
           const fresh = await start('ours', datacenter, [old], [other])
           const peers = async () => {
             const raft = await fresh.must<{ Servers: Peer[] }>('GET', '/v1/operator/raft/configuration')
             return new Map(raft.Servers.map((peer) => [peer.Node, peer]))
           }
           await all.until(`${fresh.name} votes`, async () => (await peers()).get(fresh.name)?.Voter === true)
-          now[datacenter] = fresh
-          await follows(`${fresh.name} joined`)
-          // Of two servers neither can be spared until it has gone from the quorum.
+          current[datacenter] = fresh
+          await waitForReplication(`${fresh.name} joined`)
+          // With two voters, neither can stop until it has been removed from Raft.
           await all.until(`${fresh.name} leads`, async () => {
             const [own, other] = [(await peers()).get(fresh.name)!, (await peers()).get(old.name)!]
             if (!own.Leader) await old.must('POST', `/v1/operator/raft/transfer-leader?id=${own.ID}`)
             return (await fresh.ask('DELETE', `/v1/operator/raft/peer?id=${other.ID}`)).status === 200
           })
           await old.agent.kill()
-          await follows(`${old.name} left`)
+          await waitForReplication(`${old.name} left`)
           assert.equal(await rootOf(fresh), root)
           const leaf = await fresh.ask('GET', `/v1/agent/connect/ca/leaf/of-${datacenter}`)
           assert.equal(leaf.status, 200, leaf.body)
         }
-        isOver = true
+        finished = true
         await writes
-        // What goes in the primary goes in the secondary, also what came before any of ours.
-        await now.first.must('DELETE', `/v1/config/service-defaults/${written[0]}`)
+        // Deletions replicate too, even of entries written before the migration.
+        await current.first.must('DELETE', `/v1/config/service-defaults/${written[0]}`)
         await all.until('what is deleted goes', async () => {
-          return (await now.second!.ask('GET', `/v1/config/service-defaults/${written[0]}`)).status === 404
+          return (await current.second!.ask('GET', `/v1/config/service-defaults/${written[0]}`)).status === 404
         })
       } finally {
-        isOver = true
+        finished = true
         await all.stop()
       }
     })

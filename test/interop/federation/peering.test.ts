@@ -1,6 +1,6 @@
 /**
- * Two datacenters that peer with each other, and share a service: one of real servers alone, the other a quorum of two real
- * servers and one of ours, which must show what they show, whatever the peering does.
+ * Two peered datacenters that share a service. One runs only Consul; the other has two Consul servers and one Proconsul
+ * server, which must return the same results throughout.
  */
 
 import assert from 'node:assert/strict'
@@ -23,8 +23,8 @@ const skip = NO_CONSUL_1_16
 
 const STREAMS_PORT = 24_005
 const MESH = { connect: { enabled: true }, ports: { grpc_tls: STREAMS_PORT } }
-/** Asked of a server's own state. */
-const SHOWN = [
+/** Paths that are read from each server's own state. */
+const COMPARED_PATHS = [
   ...['/v1/health/service/web', '/v1/health/service/web?peer=west', '/v1/health/connect/web?peer=west'],
   ...['/v1/internal/ui/services', '/v1/internal/ui/services?peer=west', '/v1/internal/ui/node/n1?peer=west'],
   ...['/v1/catalog/nodes', '/v1/catalog/services', '/v1/health/state/any', '/v1/catalog/service/web'],
@@ -57,28 +57,28 @@ suite('a datacenter with a peering', { skip, timeout: 300_000 }, () => {
 
   const [real, ours] = [() => quorum.servers[0]!, () => quorum.servers[2]!]
 
-  async function ask(where: 'east' | 'west', method: string, path: string, body?: unknown): Promise<string> {
+  async function request(where: 'east' | 'west', method: string, path: string, body?: unknown): Promise<string> {
     const text = body === undefined ? undefined : JSON.stringify(body)
-    const answer = await (where === 'east' ? real().ask(method, path, text) : west.http(method, path, text))
-    assert.equal(answer.status, 200, `${method} ${path}: ${answer.status} ${answer.body}`)
-    return answer.body
+    const response = await (where === 'east' ? real().ask(method, path, text) : west.http(method, path, text))
+    assert.equal(response.status, 200, `${method} ${path}: ${response.status} ${response.body}`)
+    return response.body
   }
 
   async function peeringsAt(server: QuorumServer): Promise<Peering[]> {
     const { status, body } = await server.ask('GET', '/v1/peerings')
     assert.equal(status, 200, body)
-    // What goes to and fro at every moment.
+    // Drop the timestamps, which change constantly.
     return JSON.parse(body, (name, value) => (name.startsWith('Last') ? undefined : value)) as Peering[]
   }
 
   async function sameEverywhere(paths: readonly string[]): Promise<void> {
-    let told: unknown[] = []
+    let results: unknown[] = []
     await quorum
       .until(
         'all servers show the same',
         async () => {
           const stale = (path: string) => `${path}${path.includes('?') ? '&' : '?'}stale`
-          told = await Promise.all(
+          results = await Promise.all(
             quorum.servers.map((server) =>
               Promise.all(
                 paths.map(async (path) => {
@@ -88,45 +88,53 @@ suite('a datacenter with a peering', { skip, timeout: 300_000 }, () => {
               ),
             ),
           )
-          return told.every((state) => isDeepStrictEqual(state, told[0]))
+          return results.every((state) => isDeepStrictEqual(state, results[0]))
         },
         30_000,
       )
       .catch((error: unknown) => {
-        for (const state of told) assert.deepEqual(state, told[0])
+        for (const state of results) assert.deepEqual(state, results[0])
         throw error
       })
   }
 
-  test('is followed by ours: what the peer shares stands apart from what is here', async () => {
+  test('a Proconsul follower keeps imported services separate from local ones', async () => {
     await letLead(quorum, 'real')
     const web = { Service: 'web', Port: 80 }
-    await ask('west', 'PUT', '/v1/catalog/register', { Node: 'n1', Address: '10.9.0.1', Service: { ...web, ID: 'w1' } })
-    await ask('east', 'PUT', '/v1/catalog/register', { Node: 'n1', Address: '10.0.0.1', Service: { ...web, ID: 'w1' } })
-    const { PeeringToken } = JSON.parse(await ask('east', 'POST', '/v1/peering/token', { PeerName: 'west' }))
-    await ask('west', 'POST', '/v1/peering/establish', { PeerName: 'east', PeeringToken })
+    await request('west', 'PUT', '/v1/catalog/register', {
+      Node: 'n1',
+      Address: '10.9.0.1',
+      Service: { ...web, ID: 'w1' },
+    })
+    await request('east', 'PUT', '/v1/catalog/register', {
+      Node: 'n1',
+      Address: '10.0.0.1',
+      Service: { ...web, ID: 'w1' },
+    })
+    const { PeeringToken } = JSON.parse(await request('east', 'POST', '/v1/peering/token', { PeerName: 'west' }))
+    await request('west', 'POST', '/v1/peering/establish', { PeerName: 'east', PeeringToken })
     const Services = [{ Name: 'web', Consumers: [{ Peer: 'east' }] }]
-    await ask('west', 'PUT', '/v1/config', { Kind: 'exported-services', Name: 'default', Services })
+    await request('west', 'PUT', '/v1/config', { Kind: 'exported-services', Name: 'default', Services })
     await quorum.until(
       'the service of the other cluster is seen',
       async () => {
-        return (await ask('east', 'GET', '/v1/health/service/web?peer=west')).includes('10.9.0.1')
+        return (await request('east', 'GET', '/v1/health/service/web?peer=west')).includes('10.9.0.1')
       },
       60_000,
     )
-    await sameEverywhere(SHOWN)
+    await sameEverywhere(COMPARED_PATHS)
     assert.match((await ours().ask('GET', '/v1/health/service/web?peer=west&stale')).body, /10\.9\.0\.1/)
     const names = ['web.service', 'n1.node'].map((name) => `${name}.west.peer.consul`)
     for (const name of [...names, 'none.service.west.peer.consul', 'web.service.none.peer.consul']) {
       for (const type of ['A', 'SRV'] as const) {
         const [theirs, own] = await Promise.all([real(), ours()].map(({ host }) => askDns(24_001, name, type, host)))
-        const said = ({ answers, additionals, flags }: DecodedPacket) => [
+        const summary = ({ answers, additionals, flags }: DecodedPacket) => [
           ...[flags! & 15, answers, additionals?.filter((record) => record.type !== 'OPT')],
         ]
-        assert.deepEqual(said(own!), said(theirs!), `${name} ${type}`)
+        assert.deepEqual(summary(own!), summary(theirs!), `${name} ${type}`)
       }
     }
-    // Only the leader knows that services came, and when it heard of the other cluster last.
+    // Only the leader knows the imported services and the last contact with the peer.
     const [theirs, own] = await Promise.all([peeringsAt(real()), peeringsAt(ours())])
     assert.deepEqual(own, theirs)
     assert.deepEqual([own[0]!.Name, own[0]!.State, own[0]!.StreamStatus?.ImportedServices], ['west', 'ACTIVE', ['web']])
@@ -148,7 +156,7 @@ suite('a datacenter with a peering', { skip, timeout: 300_000 }, () => {
     assert.deepEqual((await ours().ask('GET', '/v1/peering/none')).status, 404)
   })
 
-  test('is handed back whole: a snapshot of ours says all of it to a new real server', async () => {
+  test('a Proconsul snapshot restores the peering completely on a new Consul server', async () => {
     const file = join(folder, 'state.snap')
     const at = (address: string) => `-http-addr=${address}`
     const saved = await runCommand(['snapshot', 'save', '-stale', at(`${ours().host}:24000`), file])
@@ -171,7 +179,7 @@ suite('a datacenter with a peering', { skip, timeout: 300_000 }, () => {
     }
   })
 
-  test('is followed by client agents of Consul at a server of ours, which streams what the peer shares', async () => {
+  test('a Proconsul server streams imported services to Consul client agents', async () => {
     const network = ours().host.replace(/\.\d+$/, '')
     const server = await startAgentProcess([
       ...['-server', '-bootstrap', '-node=alone', `-data-dir=${join(folder, 'alone')}`],
@@ -195,16 +203,16 @@ suite('a datacenter with a peering', { skip, timeout: 300_000 }, () => {
       assert.equal(headers['x-consul-query-backend'], 'streaming')
       const [found, ...others] = JSON.parse(body) as { Node: { Address: string; PeerName: string } }[]
       assert.deepEqual([found?.Node.Address, found?.Node.PeerName, others], ['10.9.0.1', 'west', []])
-      // By gRPC, too.
+      // Peerings are listed over gRPC.
       assert.match((await client.http('GET', '/v1/peerings')).body, /"Name":"west"/)
     } finally {
       await Promise.all(agents.map((agent) => agent.kill()))
     }
   })
 
-  test('is led by ours: the peering is shown at each server, and can be deleted with all that it brought', async () => {
+  test('a Proconsul leader serves the peering to every server and deletes it with its imported data', async () => {
     await letLead(quorum, 'ours')
-    await sameEverywhere(SHOWN)
+    await sameEverywhere(COMPARED_PATHS)
     await quorum.until('real servers ask ours', async () => {
       const [theirs, own] = await Promise.all([peeringsAt(real()), peeringsAt(ours())])
       return own[0]!.Name === 'west' && isDeepStrictEqual(theirs, own)
@@ -216,10 +224,10 @@ suite('a datacenter with a peering', { skip, timeout: 300_000 }, () => {
       const { body } = await ours().ask('GET', '/v1/health/service/web?peer=west')
       return JSON.parse(body).length === 0 && (await peeringsAt(ours())).length === 0
     })
-    await sameEverywhere(SHOWN)
+    await sameEverywhere(COMPARED_PATHS)
     assert.match((await ours().ask('GET', '/v1/health/service/web')).body, /10\.0\.0\.1/)
-    // And on it goes with a real leader.
+    // The cluster keeps working with a Consul leader.
     await letLead(quorum, 'real')
-    await sameEverywhere(SHOWN)
+    await sameEverywhere(COMPARED_PATHS)
   })
 })

@@ -1,6 +1,6 @@
 /**
- * A primary datacenter and a secondary, one of them real and the other ours: configuration entries and intentions that
- * are written in either are written in the primary, and come to the secondary.
+ * A primary and a secondary datacenter, one Consul and one Proconsul. Config entries and intentions written in either
+ * are stored in the primary and replicated to the secondary.
  */
 
 import assert from 'node:assert/strict'
@@ -17,20 +17,20 @@ const WAIT_MS = 60_000
 const until = makeUntil(WAIT_MS)
 
 const ROLES = [
-  { primary: real, secondary: undefined, named: 'a real primary, our secondary', intentions: true },
-  // The real secondary takes intentions over only once it has a certificate authority of the primary's making.
-  { primary: undefined, secondary: real, named: 'our primary, a real secondary', intentions: false },
+  { primary: real, secondary: undefined, named: 'Consul primary, Proconsul secondary', intentions: true },
+  // A Consul secondary replicates intentions only once it has an intermediate CA signed by the primary.
+  { primary: undefined, secondary: real, named: 'Proconsul primary, Consul secondary', intentions: false },
 ]
 
-suite('a primary datacenter', { skip, timeout: 400_000 }, () => {
+suite('replication between Consul and Proconsul', { skip, timeout: 400_000 }, () => {
   for (const { primary, secondary, named, intentions } of ROLES) {
     test(named, async () => {
       const agents: AgentProcess[] = []
       const start = async (datacenter: string, command: string | undefined) => {
         const hcl = '-hcl=primary_datacenter = "first"'
-        // In dev mode a third of a second of silence is a death: too little on a busy machine.
-        const patient = '-hcl=gossip_wan { probe_interval = "500ms" probe_timeout = "500ms" suspicion_mult = 6 }'
-        const args = ['-dev', `-node=s-${datacenter}`, `-datacenter=${datacenter}`, '-log-level=err', hcl, patient]
+        // Dev mode declares a node failed after a third of a second, which is too short on a busy machine.
+        const slowerProbes = '-hcl=gossip_wan { probe_interval = "500ms" probe_timeout = "500ms" suspicion_mult = 6 }'
+        const args = ['-dev', `-node=s-${datacenter}`, `-datacenter=${datacenter}`, '-log-level=err', hcl, slowerProbes]
         const agent = await startAgentProcess(args, command === undefined ? {} : { command })
         agents.push(agent)
         return agent
@@ -53,21 +53,24 @@ suite('a primary datacenter', { skip, timeout: 400_000 }, () => {
           ['web', 'http'],
           ['api', 'grpc'],
         ] as const) {
-          await until(`${name} comes to the secondary`, async () => (await protocolAt(second, name)) === protocol)
+          await until(
+            `${name} is replicated to the secondary`,
+            async () => (await protocolAt(second, name)) === protocol,
+          )
         }
         assert.equal((await put(first, 'tcp')).status, 200)
-        await until('a change comes', async () => (await protocolAt(second, 'web')) === 'tcp')
+        await until('an update is replicated', async () => (await protocolAt(second, 'web')) === 'tcp')
         assert.equal((await second.http('DELETE', '/v1/config/service-defaults/web')).status, 200)
         assert.equal(await protocolAt(first, 'web'), 404)
-        await until('what is gone goes', async () => (await protocolAt(second, 'web')) === 404)
+        await until('a deletion is replicated', async () => (await protocolAt(second, 'web')) === 404)
         if (!intentions) return
-        const wish = JSON.stringify({ SourceName: 'a', DestinationName: 'b', Action: 'deny' })
-        const { body } = await second.http('POST', '/v1/connect/intentions', wish)
+        const intention = JSON.stringify({ SourceName: 'a', DestinationName: 'b', Action: 'deny' })
+        const { body } = await second.http('POST', '/v1/connect/intentions', intention)
         const path = `/v1/connect/intentions/${JSON.parse(body).ID}`
         assert.equal(JSON.parse((await first.http('GET', path)).body).Action, 'deny')
-        await until('the intention comes', async () => (await second.http('GET', path)).status === 200)
+        await until('the intention is replicated', async () => (await second.http('GET', path)).status === 200)
         assert.equal((await first.http('DELETE', path)).status, 200)
-        await until('the intention goes', async () => (await second.http('GET', path)).status === 404)
+        await until('the intention is deleted', async () => (await second.http('GET', path)).status === 404)
       } finally {
         await Promise.all(agents.map((agent) => agent.kill()))
       }

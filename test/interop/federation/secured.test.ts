@@ -1,7 +1,6 @@
 /**
- * Two datacenters that are one federation, with access control, the mesh and TLS between servers, one of them real and the
- * other ours, whichever is the primary: what the primary has comes to the secondary and stays as it came; whoever is trusted
- * or looked for in one is in the other.
+ * A federation of two datacenters with ACLs, Connect and server TLS, with Consul and Proconsul in either role. The
+ * primary's data must replicate unchanged, and tokens, certificates and services of each must work in the other.
  */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
@@ -20,11 +19,11 @@ const PAIRS: [primary: Kind, secondary: Kind][] = [
 ]
 
 const VERIFY = { verify_incoming: true, verify_outgoing: true, verify_server_hostname: true }
-/** Each datacenter's own. */
-const OWN = /^(CreateIndex|ModifyIndex|Hash|ID)$/
+/** Fields that are local to each datacenter. */
+const LOCAL_FIELDS = /^(CreateIndex|ModifyIndex|Hash|ID)$/
 
 const CA_ROOTS = '/v1/connect/ca/roots'
-/** Nobody has it. */
+/** A token that does not exist. */
 const UNKNOWN = '22222222-2222-2222-2222-222222222222'
 const STATES = '/v1/internal/federation-states'
 
@@ -35,17 +34,25 @@ interface Root {
 
 for (const [primaryKind, secondaryKind] of PAIRS) {
   const skip = missing(primaryKind, secondaryKind)
-  suite(`a federation of ${primaryKind} with a secondary of ${secondaryKind}`, { skip, timeout: 200_000 }, () => {
+  suite(`a federation with a primary of ${primaryKind} and a secondary of ${secondaryKind}`, {
+    skip,
+    timeout: 200_000,
+  }, () => {
     let all: Secured
-    let authority: Authority
+    let ca: Authority
     let primary: SecuredAgent
     let secondary: SecuredAgent
-    /** Gateways and routes are judged by Consul's own controllers, which each leader of a real datacenter runs. */
-    const judges = secondaryKind === '1.16.4' && primaryKind === 'ours'
+    /** Every Consul leader runs controllers that set the status of gateways and routes. */
+    const secondaryRunsControllers = secondaryKind === '1.16.4' && primaryKind === 'ours'
 
-    async function start(kind: Kind, datacenter: string, wan: SecuredAgent[], more: Said = {}): Promise<SecuredAgent> {
-      const { cert, key } = await authority.issue(serverNames(datacenter))
-      const files = writeAll(join(all.folder, 'papers', datacenter), { ca: authority.cert, cert, key })
+    async function start(
+      kind: Kind,
+      datacenter: string,
+      wan: SecuredAgent[],
+      overrides: Said = {},
+    ): Promise<SecuredAgent> {
+      const { cert, key } = await ca.issue(serverNames(datacenter))
+      const files = writeAll(join(all.folder, 'papers', datacenter), { ca: ca.cert, cert, key })
       const agent = await all.start({
         ...{ kind, name: `s-${datacenter}`, datacenter, wan, server: true },
         settings: {
@@ -56,7 +63,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
           ...{ enable_token_replication: true, token_ttl: '1s', policy_ttl: '1s', role_ttl: '1s' },
           tokens: { agent: MANAGEMENT, default: MANAGEMENT, replication: MANAGEMENT },
         },
-        ...more,
+        ...overrides,
       })
       await all.until('it has a root certificate', async () => (await agent.ask('GET', CA_ROOTS)).status === 200)
       return agent
@@ -64,23 +71,25 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
 
     before(async () => {
       all = secured()
-      authority = await makeAuthority()
+      ca = await makeAuthority()
       primary = await start(primaryKind, 'first', [])
       secondary = await start(secondaryKind, 'second', [primary])
     })
     after(() => all?.stop())
 
-    /** What it says, but for what is each datacenter's own. */
+    /** Strips the fields that are local to each datacenter. */
     function content(value: unknown): unknown {
       if (Array.isArray(value)) return value.map(content)
       if (typeof value !== 'object' || value === null) return value
-      const said = Object.entries(value).filter(([key]) => !OWN.test(key) && !(judges && key === 'Status'))
-      return Object.fromEntries(said.map(([key, each]) => [key, content(each)]))
+      const fields = Object.entries(value).filter(
+        ([key]) => !LOCAL_FIELDS.test(key) && !(secondaryRunsControllers && key === 'Status'),
+      )
+      return Object.fromEntries(fields.map(([key, each]) => [key, content(each)]))
     }
     const list = (at: SecuredAgent, kind: string) =>
       at.must<(Said & { ModifyIndex: number })[]>('GET', `/v1/config/${kind}`)
 
-    async function comesOver(kinds: readonly string[]): Promise<void> {
+    async function waitForReplication(kinds: readonly string[]): Promise<void> {
       for (const kind of kinds) {
         const there = async () => JSON.stringify(content(await list(primary, kind)))
         await all.until(`${kind}: ${await there()}`, async () => {
@@ -89,8 +98,8 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       }
     }
 
-    test('entries of every kind come and go, and none is written again for another’s sake', async () => {
-      const entries = entriesOfAllKinds(await authority.issue())
+    test('entries of every kind are replicated and deleted, and unchanged ones are not rewritten', async () => {
+      const entries = entriesOfAllKinds(await ca.issue())
       const kinds = [...new Set(entries.map(({ Kind }) => Kind))]
       for (const entry of entries) await primary.must('PUT', '/v1/config', entry)
       const shared = {
@@ -99,17 +108,17 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
         Services: [{ Name: 'far', Consumers: [{ Peer: 'p' }] }],
       }
       await primary.must('PUT', '/v1/config', shared)
-      await comesOver(kinds)
+      await waitForReplication(kinds)
       assert.deepEqual(await list(secondary, 'exported-services'), [])
 
       const indexes = async () => {
         const rows = (await Promise.all(kinds.map((kind) => list(secondary, kind)))).flat()
         return rows.map(({ Kind, Name, ModifyIndex }) => `${Kind}/${Name} ${ModifyIndex}`)
       }
-      const before = judges ? [] : await indexes()
+      const before = secondaryRunsControllers ? [] : await indexes()
       const change = async (Name: string) => {
         await primary.must('PUT', '/v1/config', { Kind: 'service-defaults', Name, Protocol: 'grpc' })
-        await comesOver(['service-defaults'])
+        await waitForReplication(['service-defaults'])
       }
       await change('one')
       await change('two')
@@ -119,10 +128,10 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       await primary.must('DELETE', '/v1/config/exported-services/default')
       const remove = ({ Kind, Name = Kind }: Entry) => primary.must('DELETE', `/v1/config/${Kind}/${Name}`)
       for (const entry of entries.toReversed()) await remove(entry)
-      await comesOver(kinds)
+      await waitForReplication(kinds)
     })
 
-    test('intentions come, with an ID or without, and go', async () => {
+    test('intentions with and without an ID are replicated and deleted', async () => {
       const path = '/v1/connect/intentions'
       const seen = async (at: SecuredAgent) => {
         const rows = await at.must<Said[]>('GET', path)
@@ -132,8 +141,8 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
         all.until('the secondary has the same', async () => {
           return JSON.stringify(await seen(secondary)) === JSON.stringify(await seen(primary))
         })
-      const wish = { SourceName: 'a', DestinationName: 'b', Action: 'deny' }
-      const { ID } = await primary.must<{ ID: string }>('POST', path, wish)
+      const intention = { SourceName: 'a', DestinationName: 'b', Action: 'deny' }
+      const { ID } = await primary.must<{ ID: string }>('POST', path, intention)
       await secondary.must('PUT', `${path}/exact?source=a&destination=c`, { Action: 'allow' })
       assert.equal((await seen(primary)).length, 2)
       await same()
@@ -143,13 +152,13 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       assert.deepEqual(await seen(secondary), [])
     })
 
-    test('services of each have certificates that the other trusts, also by a new root', async () => {
+    test("each datacenter trusts the other's leaf certificates, also after a root rotation", async () => {
       const rootsOf = (at: SecuredAgent) => at.must<{ ActiveRootID: string; Roots: Root[] }>('GET', CA_ROOTS)
       const sameRoots = async () => {
         const [one, other] = [await rootsOf(primary), await rootsOf(secondary)]
         return one.ActiveRootID === other.ActiveRootID && one.Roots.length === other.Roots.length
       }
-      /** Whether the active root stands behind the service's certificate, through what is sent with it. */
+      /** Whether the service's leaf certificate chains to the active root. */
       async function isTrusted(of: SecuredAgent, by: SecuredAgent): Promise<boolean> {
         const { CertPEM } = await of.must<{ CertPEM: string }>('GET', '/v1/agent/connect/ca/leaf/web')
         const { Roots, ActiveRootID } = await rootsOf(by)
@@ -174,7 +183,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       await all.until('certificates of the new root are trusted', bothTrusted)
     })
 
-    test('who logs in to the primary is known in both, who logs in to the secondary there alone', async () => {
+    test('a global login in the primary is valid in both, a local login in the secondary only there', async () => {
       const key = newKey()
       const Config = { JWTValidationPubKeys: [key.pem], BoundAudiences: ['us'] }
       const knows = async (at: SecuredAgent, token: string) => {
@@ -201,7 +210,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       }
     })
 
-    test('a service that only the other has is found by queries and by name', async () => {
+    test('prepared queries fail over to the other datacenter, and DNS resolves its services', async () => {
       const service = { Name: 'far', Port: 80, Check: { TTL: '1h', Status: 'passing' } }
       for (const [at, other, dc] of [
         [primary, secondary, 'second'],
@@ -229,16 +238,16 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       }
     })
 
-    test('each hears of the other’s mesh gateways', async () => {
+    test('each datacenter learns the other’s mesh gateways', async () => {
       for (const [at, dc] of [
         [primary, 'first'],
         [secondary, 'second'],
       ] as const) {
         const gateway = { Name: `gw-${dc}`, Kind: 'mesh-gateway', Port: 8443 }
         await at.must('PUT', '/v1/agent/service/register', gateway)
-        for (const asked of [primary, secondary]) {
-          await all.until(`${asked.name} knows ${gateway.Name}`, async () => {
-            const found = await asked.must<Record<string, { Service: Said }[]>>('GET', `${STATES}/mesh-gateways`)
+        for (const agent_ of [primary, secondary]) {
+          await all.until(`${agent_.name} knows ${gateway.Name}`, async () => {
+            const found = await agent_.must<Record<string, { Service: Said }[]>>('GET', `${STATES}/mesh-gateways`)
             return found[dc]?.[0]?.Service.ID === gateway.Name
           })
         }
@@ -248,22 +257,22 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
         return rows.map(({ Datacenter, PrimaryModifyIndex }) => [Datacenter, PrimaryModifyIndex])
       }
       assert.deepEqual(await states(secondary), await states(primary))
-      // In the same words, but for indexes.
+      // The responses must be identical except for indexes.
       const one = '/v1/internal/federation-state/'
       for (const path of [STATES, `${STATES}/mesh-gateways`, `${one}first`, `${one}second`, `${one}third`, one]) {
         const [here, there] = [await primary.ask('GET', path), await secondary.ask('GET', path)]
-        const words = ({ body }: { body: string }) => body.replace(/Index":\d+/g, 'Index":0')
-        assert.deepEqual([there.status, words(there)], [here.status, words(here)], path)
+        const normalized = ({ body }: { body: string }) => body.replace(/Index":\d+/g, 'Index":0')
+        assert.deepEqual([there.status, normalized(there)], [here.status, normalized(here)], path)
       }
       assert.equal((await secondary.ask('GET', STATES, undefined, UNKNOWN)).status, 403)
       assert.equal((await secondary.ask('GET', `${one}third`)).status, 404)
     })
 
-    test('a token that may not replicate is told of, and another one makes up for it', async () => {
+    test('an invalid replication token is reported, and replication resumes with a valid one', async () => {
       const status = () => secondary.must<Said & { LastErrorMessage: string }>('GET', '/v1/acl/replication')
       const use = (Token: string) => secondary.must('PUT', '/v1/agent/token/replication', { Token })
       await use(UNKNOWN)
-      // Who waits by the former token is answered first.
+      // Wake the blocking query that still uses the previous token.
       await primary.must('PUT', '/v1/acl/policy', { Name: 'one' })
       await all.until('it is told', async () => /ACL not found/.test((await status()).LastErrorMessage))
       assert.equal((await status()).Running, true)
@@ -274,7 +283,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       })
     })
 
-    test('all goes on when the primary was away for a while', async () => {
+    test('the federation recovers from an outage of the primary', async () => {
       await primary.agent.kill()
       const write = (at: SecuredAgent, Name: string) => at.ask('PUT', '/v1/config', { Kind: 'service-defaults', Name })
       await all.until('the secondary misses it', async () => (await write(secondary, 'x')).status === 500)
@@ -283,12 +292,12 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       primary = await start(primaryKind, 'first', [secondary], { after: primary })
       await all.until('it is back', async () => (await write(primary, 'late')).status === 200)
       await primary.must('PUT', '/v1/acl/policy', { Name: 'late' })
-      await comesOver(['service-defaults'])
+      await waitForReplication(['service-defaults'])
       await all.until('policies come again', async () => {
         return (await secondary.ask('GET', '/v1/acl/policy/name/late')).status === 200
       })
       assert.equal((await write(secondary, 'later')).status, 200)
-      await comesOver(['service-defaults'])
+      await waitForReplication(['service-defaults'])
     })
   })
 }
