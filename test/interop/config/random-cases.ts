@@ -60,8 +60,8 @@ export function generateCases(count: number, seed: number): ConfigCase[] {
       return KEYS.get(at(name))?.inactive !== 'internal' && !(path === '' && EXCLUDED.has(name)) && depth < 4
     })
     const out: { [key: string]: Value } = {}
-    const count_ = 1 + random.int(3)
-    for (let i = 0; i < count_ && names.length > 0; i++) {
+    const size = 1 + random.int(3)
+    for (let i = 0; i < size && names.length > 0; i++) {
       const name = pick(names)
       const of = shape.fields.get(name)
       if (of !== undefined) out[name] = value(of, at(name), depth)
@@ -72,8 +72,8 @@ export function generateCases(count: number, seed: number): ConfigCase[] {
 
   return Array.from({ length: count }, () => {
     const files: Record<string, string> = { '0.json': '{"data_dir": "/nowhere/at/all", "bind_addr": "127.0.0.1"}' }
-    const count_ = 1 + random.int(2)
-    for (let i = 1; i <= count_; i++) {
+    const size = 1 + random.int(2)
+    for (let i = 1; i <= size; i++) {
       const config = section(CONFIG_SHAPE, '', 0)
       if (chance(2)) files[`${i}.json`] = JSON.stringify(config)
       else

@@ -245,9 +245,9 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       ] as const) {
         const gateway = { Name: `gw-${dc}`, Kind: 'mesh-gateway', Port: 8443 }
         await at.must('PUT', '/v1/agent/service/register', gateway)
-        for (const agent_ of [primary, secondary]) {
-          await all.until(`${agent_.name} knows ${gateway.Name}`, async () => {
-            const found = await agent_.must<Record<string, { Service: Said }[]>>('GET', `${STATES}/mesh-gateways`)
+        for (const observer of [primary, secondary]) {
+          await all.until(`${observer.name} knows ${gateway.Name}`, async () => {
+            const found = await observer.must<Record<string, { Service: Said }[]>>('GET', `${STATES}/mesh-gateways`)
             return found[dc]?.[0]?.Service.ID === gateway.Name
           })
         }
