@@ -1,7 +1,7 @@
 /**
- * What access control costs: the real Consul and Proconsul with 1,000 policies and 10,000 tokens, and Proconsul without any
- * of that. All three run at once and are asked in turn, round by round, so that what else the machine does hits them alike;
- * the median of the rounds' ratios is what counts. There are as many clients as connections, each with a token of its own.
+ * Measures the cost of ACLs: Consul and Proconsul with 1,000 policies and 10,000 tokens, and Proconsul with ACLs
+ * disabled. All three run at once and are loaded alternately, so that machine noise affects them equally; the result is
+ * the median of the per-round ratios. Each connection uses its own token.
  */
 import { execFileSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
@@ -15,19 +15,19 @@ import { type StartedAgent, startAgent, type TargetName } from './targets.ts'
 
 const POLICIES = 1000
 const TOKENS = 10_000
-/** Of each token, besides the one that lets it read. */
+/** Policies per token, in addition to the shared read policy. */
 const OWN_POLICIES = 2
 const INSTANCES = 20
 const DNS_INSTANCES = 3
 const CONNECTIONS = 32
-/** Of the tokens, so many are kept for their first use. */
+/** Number of tokens reserved for measuring first use. */
 const FRESH = 500
 const ROOT: string = randomUUID()
 const ANONYMOUS = '00000000-0000-0000-0000-000000000002'
 
-type Who = 'consul' | 'proconsul' | 'open'
-/** Requests a second, and processor time for each in microseconds: that differs little however busy the machine is. */
-type Round = Record<Who, { rate: number; cost: number }>
+type Variant = 'consul' | 'proconsul' | 'open'
+/** Requests per second, and CPU microseconds per request, which varies little with machine load. */
+type Round = Record<Variant, { rate: number; cost: number }>
 
 const ALL = join(CACHE, 'tokens-all.lua')
 const SOME = join(CACHE, 'tokens.lua')
@@ -38,8 +38,8 @@ const CASES = [
   { name: `service health, ${INSTANCES} instances`, goal: 8, load: get('/v1/health/service/web', SOME) },
   { name: 'DNS service A', goal: 1.5, load: (to: StartedAgent, s: string) => dnsperf(to, s, 'api.service.consul A') },
 ]
-const KEPT_GOAL = 0.9
-/** The unit of processor time on Linux. */
+const RETAINED_GOAL = 0.9
+/** Clock tick of CPU times in /proc on Linux. */
 const TICK_MS = 10
 
 export async function benchAccessControl(
@@ -56,25 +56,27 @@ export async function benchAccessControl(
   }
   try {
     for (const agent of Object.values(agents)) await fillCatalog(agent)
-    for (const who of ['consul', 'proconsul'] as const) {
-      await secure(agents[who], tokens)
-      const { first, again } = await firstUse(agents[who], tokens.slice(0, FRESH))
-      console.log(`  first use of a token, ${who}: ${first.toFixed(2)} ms, the next: ${again.toFixed(2)} ms (medians)`)
+    for (const variant of ['consul', 'proconsul'] as const) {
+      await secure(agents[variant], tokens)
+      const { first, again } = await firstUse(agents[variant], tokens.slice(0, FRESH))
+      console.log(
+        `  first use of a token, ${variant}: ${first.toFixed(2)} ms, the next: ${again.toFixed(2)} ms (medians)`,
+      )
     }
     console.log(`\n${POLICIES} policies, ${TOKENS} tokens (median of ${pairs} rounds)`)
     console.log(
-      `  ${'what'.padEnd(30)}    Consul Proconsul  ratio, goal    without ACLs  kept, goal    processor time of each a request, kept`,
+      `  ${'what'.padEnd(30)}    Consul Proconsul  ratio, goal    without ACLs  retained, goal    CPU time per request of each, retained`,
     )
     for (const { name, goal, load } of CASES) {
       const rounds: Round[] = []
       for (let i = 0; i < Number(pairs); i++) {
         const round = {} as Round
-        const order: Who[] = ['consul', 'proconsul', 'open']
-        for (const who of i % 2 === 0 ? order : order.reverse()) {
-          const before = processorMs(agents[who].pid)
-          const rate = await load(agents[who], seconds)
-          const spent = processorMs(agents[who].pid) - before
-          round[who] = { rate, cost: (spent * 1000) / (rate * Number(seconds)) }
+        const order: Variant[] = ['consul', 'proconsul', 'open']
+        for (const variant of i % 2 === 0 ? order : order.reverse()) {
+          const before = cpuMs(agents[variant].pid)
+          const rate = await load(agents[variant], seconds)
+          const spent = cpuMs(agents[variant].pid) - before
+          round[variant] = { rate, cost: (spent * 1000) / (rate * Number(seconds)) }
         }
         rounds.push(round)
       }
@@ -86,31 +88,31 @@ export async function benchAccessControl(
 }
 
 function print(name: string, goal: number, rounds: Round[]): void {
-  const rate = (who: Who) => figure(median(rounds.map((round) => round[who].rate)), '/s').padStart(10)
-  const cost = (who: Who) => `${median(rounds.map((round) => round[who].cost)).toFixed(0)} µs`.padStart(8)
+  const rate = (variant: Variant) => figure(median(rounds.map((round) => round[variant].rate)), '/s').padStart(10)
+  const cost = (variant: Variant) => `${median(rounds.map((round) => round[variant].cost)).toFixed(0)} µs`.padStart(8)
   const ratio = median(rounds.map(({ consul, proconsul }) => proconsul.rate / consul.rate))
-  const kept = median(rounds.map((round) => round.proconsul.rate / round.open.rate))
-  const keptCost = median(rounds.map((round) => round.open.cost / round.proconsul.cost))
-  const judged = (value: number, least: number) =>
+  const retained = median(rounds.map((round) => round.proconsul.rate / round.open.rate))
+  const retainedCost = median(rounds.map((round) => round.open.cost / round.proconsul.cost))
+  const formatGoal = (value: number, least: number) =>
     `${value.toFixed(2).padStart(7)} ≥ ${least}${value >= least ? '       ' : ' missed'}`
   console.log(
-    `  ${name.padEnd(30)}${rate('consul')}${rate('proconsul')}${judged(ratio, goal)}${rate('open')}${judged(kept, KEPT_GOAL)}` +
-      `${cost('consul')}${cost('proconsul')}${cost('open')}${keptCost.toFixed(2).padStart(8)}`,
+    `  ${name.padEnd(30)}${rate('consul')}${rate('proconsul')}${formatGoal(ratio, goal)}${rate('open')}${formatGoal(retained, RETAINED_GOAL)}` +
+      `${cost('consul')}${cost('proconsul')}${cost('open')}${retainedCost.toFixed(2).padStart(8)}`,
   )
 }
 
-/** What a process has used of processors so far. */
-function processorMs(pid: number): number {
+/** CPU time used by a process so far. */
+function cpuMs(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ')
   return (Number(fields[11]) + Number(fields[12])) * TICK_MS
 }
 
 function open(name: TargetName, command: string, secured: boolean): Promise<StartedAgent> {
-  // Only later versions know the port, and would take one that is in use.
-  const later = name === 'consul' && !/Consul v1\.[0-9]\./.test(execFileSync(command, ['version']).toString())
+  // Only newer Consul versions have this port, and its default may be in use.
+  const hasGrpcTls = name === 'consul' && !/Consul v1\.[0-9]\./.test(execFileSync(command, ['version']).toString())
   const hcl = [
     'disable_update_check = true',
-    ...(later ? ['ports { grpc_tls = -1 }'] : []),
+    ...(hasGrpcTls ? ['ports { grpc_tls = -1 }'] : []),
     ...(secured
       ? [`acl { enabled = true default_policy = "deny" tokens { master = "${ROOT}" agent = "${ROOT}" } }`]
       : []),
@@ -118,7 +120,7 @@ function open(name: TargetName, command: string, secured: boolean): Promise<Star
   return startAgent(name, command, ['-dev', '-node=bench', ...hcl.map((text) => `-hcl=${text}`)], secured ? ROOT : '')
 }
 
-/** Requests made beforehand: the load must cost little. */
+/** Writes a wrk script with preformatted requests, to keep the load generator cheap. */
 function writeLoad(script: string, tokens: string[]): void {
   writeFileSync(
     script,
@@ -133,7 +135,7 @@ request = function() n = n + 1; return ready[n % #ready + 1] end
 
 const connections = new Agent({ keepAlive: true, maxSockets: 8 })
 
-function ask(agent: StartedAgent, method: string, path: string, body: unknown, token = ROOT): Promise<string> {
+function send(agent: StartedAgent, method: string, path: string, body: unknown, token = ROOT): Promise<string> {
   return new Promise((done, fail) => {
     const headers = { 'X-Consul-Token': token }
     const call = request(agent.http + path, { method, headers, agent: connections }, (response) => {
@@ -149,10 +151,10 @@ function ask(agent: StartedAgent, method: string, path: string, body: unknown, t
 }
 
 async function fillCatalog(agent: StartedAgent): Promise<void> {
-  await ask(agent, 'PUT', '/v1/kv/bench/get', 'x'.repeat(100))
+  await send(agent, 'PUT', '/v1/kv/bench/get', 'x'.repeat(100))
   for (let i = 0; i < INSTANCES; i++) {
     for (const service of i < DNS_INSTANCES ? ['web', 'api'] : ['web']) {
-      await ask(agent, 'PUT', '/v1/catalog/register', {
+      await send(agent, 'PUT', '/v1/catalog/register', {
         ...{ Node: `node-${i}`, Address: `10.0.0.${i + 1}` },
         Service: { Service: service, Tags: ['v1', 'eu'], Port: 8000 + i, Meta: { version: '1.2.3' } },
         Check: { Name: `${service} alive`, Status: 'passing', ServiceID: service, Output: 'HTTP GET: 200 OK' },
@@ -164,17 +166,17 @@ async function fillCatalog(agent: StartedAgent): Promise<void> {
 async function secure(agent: StartedAgent, tokens: string[]): Promise<void> {
   const read =
     'key_prefix "bench/" { policy = "read" } service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }'
-  await ask(agent, 'PUT', '/v1/acl/policy', { Name: 'reads', Rules: read })
+  await send(agent, 'PUT', '/v1/acl/policy', { Name: 'reads', Rules: read })
   await each(POLICIES - 1, (i) => {
     const Rules = `key_prefix "team-${i}/" { policy = "write" } service_prefix "team-${i}-" { policy = "write" }`
-    return ask(agent, 'PUT', '/v1/acl/policy', { Name: `team-${i}`, Rules })
+    return send(agent, 'PUT', '/v1/acl/policy', { Name: `team-${i}`, Rules })
   })
   await each(tokens.length, (i) => {
     const own = Array.from({ length: OWN_POLICIES }, (_, k) => ({ Name: `team-${(i * 7 + k * 311) % (POLICIES - 1)}` }))
-    return ask(agent, 'PUT', '/v1/acl/token', { SecretID: tokens[i]!, Policies: [{ Name: 'reads' }, ...own] })
+    return send(agent, 'PUT', '/v1/acl/token', { SecretID: tokens[i]!, Policies: [{ Name: 'reads' }, ...own] })
   })
-  // DNS is asked without a token.
-  await ask(agent, 'PUT', `/v1/acl/token/${ANONYMOUS}`, { AccessorID: ANONYMOUS, Policies: [{ Name: 'reads' }] })
+  // DNS queries use the anonymous token.
+  await send(agent, 'PUT', `/v1/acl/token/${ANONYMOUS}`, { AccessorID: ANONYMOUS, Policies: [{ Name: 'reads' }] })
 }
 
 async function each(count: number, run: (i: number) => Promise<unknown>): Promise<void> {
@@ -190,7 +192,7 @@ async function firstUse(agent: StartedAgent, tokens: string[]): Promise<{ first:
   for (const token of tokens) {
     for (const which of ['first', 'again'] as const) {
       const start = performance.now()
-      await ask(agent, 'GET', '/v1/kv/bench/get', '', token)
+      await send(agent, 'GET', '/v1/kv/bench/get', '', token)
       times[which].push(performance.now() - start)
     }
   }

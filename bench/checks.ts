@@ -1,6 +1,6 @@
 /**
- * `npm run bench:checks`: an agent with many HTTP checks, ours and the real one in turn. What it costs (processor time,
- * memory), whether every check is tried as often as it should be, and how soon a change of what is checked can be seen.
+ * `npm run bench:checks`: runs an agent with many HTTP checks, first Consul and then Proconsul. Measures CPU time and
+ * memory, whether each check runs at its interval, and how soon a status change becomes visible.
  *
  *   npm run bench:checks -- [--checks 1000] [--seconds 20] [--changes 20] [--consul PATH]
  */
@@ -22,19 +22,22 @@ const { values } = parseArgs({
 const CHECKS = Number(values.checks)
 const SECONDS = Number(values.seconds)
 const CHANGES = Number(values.changes)
-/** Clock ticks a second in /proc, on every Linux that Node.js runs on. */
+/** Clock ticks per second in /proc, on every Linux that Node.js supports. */
 const TICKS = 100
 
-/** Everything that is checked, in this process: how often it was asked, and when it last told of a change. */
-let asked = 0
+/**
+ * State of the check target, which runs in this process: its request count, and when it last responded to the watched
+ * check.
+ */
+let requestCount = 0
 let healthy = true
-let told = 0
+let respondedAt = 0
 const target = createServer(({ url }, response) => {
-  asked += 1
+  requestCount += 1
   if (url === '/watched') {
     response.statusCode = healthy ? 200 : 503
     response.once('finish', () => {
-      told = performance.now()
+      respondedAt = performance.now()
     })
   }
   response.end('ok')
@@ -61,23 +64,23 @@ console.table(rows)
 async function measure(agent: Target): Promise<Record<string, string>> {
   for (let i = 0; i < CHECKS; i++) await register(agent, { Name: `check-${i}`, HTTP: `${at}/`, Interval: '1s' })
   await pause(3)
-  const [before, asksBefore] = [spentSeconds(agent.pid), asked]
+  const [before, requestsBefore] = [cpuSeconds(agent.pid), requestCount]
   await pause(SECONDS)
-  const cores = (spentSeconds(agent.pid) - before) / SECONDS
-  const tries = (asked - asksBefore) / SECONDS / CHECKS
+  const cores = (cpuSeconds(agent.pid) - before) / SECONDS
+  const runs = (requestCount - requestsBefore) / SECONDS / CHECKS
   const resident = residentMb(agent.pid).all
   const delays = await changeDelays(agent)
   return {
     checks: String(CHECKS),
-    'tries of each a second': tries.toFixed(3),
-    'processor, % of a core': (cores * 100).toFixed(1),
+    'runs per check per second': runs.toFixed(3),
+    'CPU, % of a core': (cores * 100).toFixed(1),
     'memory, MB': resident.toFixed(0),
-    'change until seen, median ms': delays[delays.length >> 1]!.toFixed(1),
-    'the longest, ms': delays.at(-1)!.toFixed(1),
+    'change latency, median ms': delays[delays.length >> 1]!.toFixed(1),
+    'change latency, max ms': delays.at(-1)!.toFixed(1),
   }
 }
 
-/** From the answer that told of a change to the blocked query that returns with it, in order of length. */
+/** Sorted delays from the check response that shows a change to the return of the blocking query. */
 async function changeDelays(agent: Target): Promise<number[]> {
   const Check = { Name: 'watched', HTTP: `${at}/watched`, Interval: '1s' }
   await put(agent, '/v1/agent/service/register', { Name: 'watched', Check })
@@ -87,7 +90,7 @@ async function changeDelays(agent: Target): Promise<number[]> {
   for (let i = 0; i < CHANGES; i++) {
     healthy = !healthy
     index = await until(agent, healthy ? 'passing' : 'critical', index)
-    delays.push(performance.now() - told)
+    delays.push(performance.now() - respondedAt)
   }
   return delays.sort((a, b) => a - b)
 }
@@ -110,8 +113,8 @@ async function put(agent: Target, path: string, body: unknown): Promise<void> {
   if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`)
 }
 
-/** Processor time of the process so far. Source: proc(5), fields 14 and 15 of /proc/PID/stat. */
-function spentSeconds(pid: number): number {
+/** CPU time of the process so far. Source: proc(5), fields 14 and 15 of /proc/PID/stat. */
+function cpuSeconds(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8')
     .replace(/^.*\) /s, '')
     .split(' ')

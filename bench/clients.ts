@@ -1,7 +1,7 @@
 /**
- * `npm run bench:clients`: client agents of the real Consul and of Proconsul, each before a server of its own kind, in
- * turn on the same machine: reads and writes through a client agent, how soon a write at one is seen by a query that
- * waits at another, what a thousand such queries cost the server in connections, and what an idle client agent holds.
+ * `npm run bench:clients`: compares client agents of Consul and Proconsul, each with a server of its own kind,
+ * alternately on one machine. Measures reads and writes through a client agent, the latency from a write at one agent
+ * to a blocking query at another, the server connections used by a thousand blocking queries, and idle memory.
  *
  *   node bench/clients.ts [--pairs 3] [--seconds 3] [--wakes 200] [--who consul,proconsul] [--command PATH] [--consul PATH]
  */
@@ -63,7 +63,7 @@ async function measure(who: TargetName, command: string): Promise<Measured> {
     ])
   const [one, other] = [await client('bench-one'), await client('bench-other')]
   try {
-    await ask(one.httpPort, 'PUT', '/v1/kv/bench', 'x'.repeat(64))
+    await send(one.httpPort, 'PUT', '/v1/kv/bench', 'x'.repeat(64))
     await wait(SETTLE_MS)
     found.set(METRICS[0]!.name, residentMb(one.pid).all)
     found.set(METRICS[1]!.name, wrk(`${one.http}/v1/kv/bench`))
@@ -79,7 +79,7 @@ async function measure(who: TargetName, command: string): Promise<Measured> {
   return found
 }
 
-/** Requests a second. */
+/** Requests per second. */
 function wrk(url: string, script?: string): number {
   const args = ['-t1', '-c32', `-d${options.seconds}s`, url]
   if (script !== undefined) {
@@ -95,7 +95,7 @@ function wrk(url: string, script?: string): number {
 
 const keepAlive = new Agent({ keepAlive: true })
 
-function ask(port: number, method: string, path: string, body = ''): Promise<{ index: string; body: string }> {
+function send(port: number, method: string, path: string, body = ''): Promise<{ index: string; body: string }> {
   return new Promise((done, fail) => {
     const call = request({ host: '127.0.0.1', port, method, path, agent: keepAlive }, (response) => {
       let text = ''
@@ -114,30 +114,33 @@ function ask(port: number, method: string, path: string, body = ''): Promise<{ i
 
 async function medianWakeMs(writer: number, waiter: number): Promise<number> {
   const times: number[] = []
-  let { index } = await ask(waiter, 'GET', '/v1/kv/bench')
+  let { index } = await send(waiter, 'GET', '/v1/kv/bench')
   for (let n = 0; n < Number(options.wakes); n++) {
-    const waiting = ask(waiter, 'GET', `/v1/kv/bench?index=${index}`).then((answer) => {
-      index = answer.index
+    const waiting = send(waiter, 'GET', `/v1/kv/bench?index=${index}`).then((response) => {
+      index = response.index
       return performance.now()
     })
-    // So that it waits at the server by then.
+    // Give the query time to reach the server.
     await wait(10)
-    const began = performance.now()
-    await ask(writer, 'PUT', '/v1/kv/bench', `value ${n}`)
-    times.push((await waiting) - began)
+    const startedAt = performance.now()
+    await send(writer, 'PUT', '/v1/kv/bench', `value ${n}`)
+    times.push((await waiting) - startedAt)
   }
   return times.sort((a, b) => a - b)[Math.floor(times.length / 2)]!
 }
 
-/** Connections to the server's RPC port, of all agents, while so many queries wait at one of them. */
+/**
+ * Number of connections to the server's RPC port, from all agents, while the blocking queries are pending at one
+ * client.
+ */
 async function connectionsWaiting(client: number, serverPort: number): Promise<number> {
-  const { index } = await ask(client, 'GET', '/v1/kv/bench')
+  const { index } = await send(client, 'GET', '/v1/kv/bench')
   const agent = new Agent({ keepAlive: false, maxSockets: WAITING_QUERIES })
-  const gone = new AbortController()
+  const abort = new AbortController()
   let answered = 0
   for (let n = 0; n < WAITING_QUERIES; n++) {
     const path = `/v1/kv/bench?index=${index}&wait=60s`
-    get({ host: '127.0.0.1', port: client, path, agent, signal: gone.signal }, () => (answered += 1)).on(
+    get({ host: '127.0.0.1', port: client, path, agent, signal: abort.signal }, () => (answered += 1)).on(
       'error',
       () => {},
     )
@@ -145,12 +148,12 @@ async function connectionsWaiting(client: number, serverPort: number): Promise<n
   await wait(SETTLE_MS)
   const connections = established(serverPort)
   if (answered > 0) throw new Error(`${answered} queries did not wait`)
-  gone.abort()
+  abort.abort()
   agent.destroy()
   return connections
 }
 
-/** As the kernel counts them on the server's side. */
+/** Established connections to a port, according to the kernel. */
 function established(port: number): number {
   const hex = port.toString(16).toUpperCase().padStart(4, '0')
   const lines = ['/proc/net/tcp', '/proc/net/tcp6'].flatMap((file) => readFileSync(file, 'utf8').split('\n'))

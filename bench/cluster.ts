@@ -1,7 +1,7 @@
 /**
- * `npm run bench:cluster`: three durable servers of the real Consul and three of Proconsul, in turn on the same machine:
- * writes at the leader, reads at a follower, how long writes stand still when the leader is killed, a follower far behind,
- * and, on request, a restart and the memory with a million keys.
+ * `npm run bench:cluster`: compares three durable Consul servers with three Proconsul servers, alternately on one
+ * machine. Measures writes at the leader, reads at a follower, write downtime after the leader is killed, a lagging
+ * follower catching up, and optionally restart time and memory with a million keys.
  *
  *   node bench/cluster.ts [--pairs 1] [--seconds 4] [--kills 3] [--behind 100000] [--keys 0] [--only put,get,kill,lag,keys]
  *                         [--who consul,proconsul] [--command PATH] [--consul PATH]
@@ -22,14 +22,14 @@ import { cpuMs, findConsul, residentMb, stagePackage, type TargetName } from './
 const CACHE = resolve(import.meta.dirname, '../.cache')
 const START_TIMEOUT_MS = 60_000
 const SETTLE_MS = 1000
-/** Connections, and requests under way on each, to fill a store. */
+/** Number of connections and pipeline depth for filling the store. */
 const LOADERS: [number, number] = [32, 4]
-/** A write that is not answered by then is tried elsewhere. */
+/** Timeout of a write before it is retried at another server. */
 const ATTEMPT_MS = 250
-/** A load that lasts until something else is done ends by then in any case. */
+/** Maximum duration of a load that runs until an event. */
 const LOAD_SECONDS_MAX = 60
-/** Between two questions whether a follower has caught up: seldom enough to cost it next to nothing. */
-const BACK_LOOK_MS = 50
+/** Polling interval for a follower's progress; long enough to add no noticeable load. */
+const CATCH_UP_POLL_MS = 50
 
 const { values: options } = parseArgs({
   options: {
@@ -59,9 +59,9 @@ const METRICS: Metric[] = [
   { name: 'default get at a follower, 32 connections', unit: '/s', goal: 1.5 },
   { name: 'stale get at a follower, 32 connections', unit: '/s' },
   { name: 'kill -9 of the leader to the next write', unit: 'ms', less: true, goal: 1 },
-  { name: 'catching up: rate of puts meanwhile, of before', unit: '%' },
-  { name: 'catching up: rate of puts meanwhile, of after', unit: '%' },
-  { name: "catching up: the leader's CPU for a put, of before", unit: '%', less: true },
+  { name: 'catching up: put rate during, relative to before', unit: '%' },
+  { name: 'catching up: put rate during, relative to after', unit: '%' },
+  { name: 'catching up: leader CPU per put, relative to before', unit: '%', less: true },
   { name: 'catching up: time', unit: 'ms', less: true },
   { name: 'memory of the leader after that', unit: 'MB', less: true },
   { name: 'memory of a follower after that', unit: 'MB', less: true },
@@ -123,9 +123,9 @@ async function startCluster(name: TargetName, command: string): Promise<{ nodes:
       async kill() {
         const { child } = node
         if (child.exitCode !== null || child.signalCode !== null) return
-        const gone = new Promise<void>((done) => child.once('exit', () => done()))
+        const exited = new Promise<void>((done) => child.once('exit', () => done()))
         child.kill('SIGKILL')
-        await gone
+        await exited
       },
     }
     return node
@@ -136,8 +136,8 @@ async function startCluster(name: TargetName, command: string): Promise<{ nodes:
   }
   try {
     await Promise.all(nodes.map((node) => node.start()))
-    await until(`${name} takes writes at every server`, async () => {
-      const done = await Promise.all(nodes.map((node, n) => ask(node, 'PUT', `/v1/kv/bench/start/${n}`, 'x')))
+    await until(`${name} to accept writes at every server`, async () => {
+      const done = await Promise.all(nodes.map((node, n) => send(node, 'PUT', `/v1/kv/bench/start/${n}`, 'x')))
       return done.every(({ body }) => body.trim() === 'true')
     })
     await wait(SETTLE_MS)
@@ -148,7 +148,7 @@ async function startCluster(name: TargetName, command: string): Promise<{ nodes:
   }
 }
 
-function ask(
+function send(
   { http }: Node,
   method: string,
   path: string,
@@ -158,12 +158,12 @@ function ask(
   return new Promise((done, fail) => {
     const call = request(
       { host: '127.0.0.1', port: http, method, path, agent: false, timeout: timeoutMs },
-      (answer) => {
+      (response) => {
         let text = ''
-        answer.setEncoding('utf8')
-        answer.on('data', (data) => (text += data))
-        answer.on('end', () => done({ status: answer.statusCode!, body: text }))
-        answer.on('error', fail)
+        response.setEncoding('utf8')
+        response.on('data', (data) => (text += data))
+        response.on('end', () => done({ status: response.statusCode!, body: text }))
+        response.on('error', fail)
       },
     )
     call.on('timeout', () => call.destroy(new Error('timeout')))
@@ -174,21 +174,21 @@ function ask(
 
 async function until(
   what: string,
-  holds: () => Promise<boolean>,
+  condition: () => Promise<boolean>,
   timeoutMs = START_TIMEOUT_MS,
-  lookMs = 5,
+  pollMs = 5,
 ): Promise<void> {
   const end = performance.now() + timeoutMs
-  while (!(await holds().catch(() => false))) {
-    if (performance.now() > end) throw new Error(`waited in vain: ${what}`)
-    await wait(lookMs)
+  while (!(await condition().catch(() => false))) {
+    if (performance.now() > end) throw new Error(`timed out waiting for: ${what}`)
+    await wait(pollMs)
   }
 }
 
 async function roles(nodes: Cluster, up: Cluster = nodes): Promise<{ leader: Node; followers: Node[] }> {
   let address = ''
   await until('a leader', async () => {
-    address = JSON.parse((await ask(up[0]!, 'GET', '/v1/status/leader')).body) as string
+    address = JSON.parse((await send(up[0]!, 'GET', '/v1/status/leader')).body) as string
     return nodes.some(({ server }) => address === `127.0.0.1:${server}`)
   })
   const leader = nodes.find(({ server }) => address === `127.0.0.1:${server}`)!
@@ -196,12 +196,12 @@ async function roles(nodes: Cluster, up: Cluster = nodes): Promise<{ leader: Nod
 }
 
 async function applied(node: Node): Promise<number> {
-  const { body } = await ask(node, 'GET', '/v1/agent/self')
+  const { body } = await send(node, 'GET', '/v1/agent/self')
   const { Stats } = JSON.parse(body) as { Stats: { raft: { applied_index: string } } }
   return Number(Stats.raft.applied_index)
 }
 
-/** @param until then it is interrupted, and tells what it has found so far */
+/** @param until interrupts the program, which then prints its results so far */
 function run(command: string, args: string[], until?: Promise<void>): Promise<string> {
   return new Promise((done, fail) => {
     const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] })
@@ -228,23 +228,26 @@ async function wrk(
   return Number(/Requests\/sec:\s+([\d.]+)/.exec(output)![1])
 }
 
-/** Writes at the survivors in turn, as clients do, until one is acknowledged. @returns milliseconds since the kill */
+/**
+ * Kills the leader and writes to the remaining servers alternately until one succeeds.
+ * @returns milliseconds since the kill
+ */
 async function failover(nodes: Cluster): Promise<number> {
   const { leader, followers } = await roles(nodes)
   const killed = leader.kill()
-  const began = performance.now()
+  const startedAt = performance.now()
   let acknowledged = false
   for (let n = 0; !acknowledged; n++) {
-    const answer = await ask(followers[n % 2]!, 'PUT', `/v1/kv/bench/after/${n}`, 'x', ATTEMPT_MS).catch(
+    const response = await send(followers[n % 2]!, 'PUT', `/v1/kv/bench/after/${n}`, 'x', ATTEMPT_MS).catch(
       () => undefined,
     )
-    acknowledged = answer?.body.trim() === 'true'
+    acknowledged = response?.body.trim() === 'true'
     if (!acknowledged) await wait(2)
   }
-  const took = performance.now() - began
+  const took = performance.now() - startedAt
   await killed
   await leader.start()
-  await until('it is back', async () => {
+  await until('the old leader to rejoin', async () => {
     const here = await applied(leader)
     return here > 0 && here >= (await applied(followers[0]!)) - 10
   })
@@ -252,7 +255,7 @@ async function failover(nodes: Cluster): Promise<number> {
   return took
 }
 
-/** Writes so many keys. Should the leader change under the load, what was under way is written again. */
+/** Writes `count` keys. In-flight writes are repeated if the leader changes. */
 async function fill(up: Cluster, count: number, pathOf: (n: number) => string): Promise<void> {
   const body = 'x'.repeat(100)
   for (let n = 0; n < count; ) {
@@ -267,50 +270,53 @@ async function fill(up: Cluster, count: number, pathOf: (n: number) => string): 
 
 interface Puts {
   rate: number
-  /** Processor time of each server, microseconds for a put. */
+  /** CPU microseconds per put, for each server. */
   cpu: number[]
 }
 
-/** @param until ends it before the usual seconds are over, or after them */
+/** @param until ends the load instead of the usual duration */
 async function putLoad(leader: Node, watched: Cluster, script: string, until?: Promise<void>): Promise<Puts> {
-  const began = watched.map(({ pid }) => cpuMs(pid))
+  const startedAt = watched.map(({ pid }) => cpuMs(pid))
   const start = performance.now()
   const seconds = until === undefined ? options.seconds : String(LOAD_SECONDS_MAX)
   const rate = await wrk(leader, '/v1/kv/bench/put', 32, seconds, script, until)
   const puts = (rate * (performance.now() - start)) / 1000
-  return { rate, cpu: watched.map(({ pid }, n) => ((cpuMs(pid) - began[n]!) * 1000) / puts) }
+  return { rate, cpu: watched.map(({ pid }, n) => ((cpuMs(pid) - startedAt[n]!) * 1000) / puts) }
 }
 
 interface CaughtUp {
   before: Puts
   /** From the follower's start until it had caught up. */
   during: Puts
-  /** All three at work, none behind. */
+  /** With all three servers caught up. */
   after: Puts
   ms: number
 }
 
-/** A follower that was away for many entries comes back under load. */
+/** Restarts a follower that has missed many entries, under load. */
 async function catchUp(nodes: Cluster, script: string): Promise<CaughtUp> {
-  const away = (await roles(nodes)).followers[0]!
+  const lagging = (await roles(nodes)).followers[0]!
   const count = Number(options.behind)
-  await away.kill()
-  const up = nodes.filter((node) => node !== away)
+  await lagging.kill()
+  const up = nodes.filter((node) => node !== lagging)
   await fill(up, count, (n) => `/v1/kv/bench/behind/${n % 50_000}`)
   const { leader } = await roles(up)
   const other = up.find((node) => node !== leader)!
   const before = await putLoad(leader, [leader, other], script)
   const target = await applied(leader)
-  await away.start()
-  const began = performance.now()
+  await lagging.start()
+  const startedAt = performance.now()
   let caughtUpMs = 0
-  const back = until('it has caught up', async () => (await applied(away)) >= target, 180_000, BACK_LOOK_MS).then(
-    () => {
-      caughtUpMs = performance.now() - began
-    },
-  )
-  const during = await putLoad(leader, [leader, other, away], script, back)
-  const after = await putLoad(leader, [leader, other, away], script)
+  const back = until(
+    'the follower to catch up',
+    async () => (await applied(lagging)) >= target,
+    180_000,
+    CATCH_UP_POLL_MS,
+  ).then(() => {
+    caughtUpMs = performance.now() - startedAt
+  })
+  const during = await putLoad(leader, [leader, other, lagging], script, back)
+  const after = await putLoad(leader, [leader, other, lagging], script)
   return { before, during, after, ms: caughtUpMs }
 }
 
@@ -322,19 +328,20 @@ async function withKeys(nodes: Cluster, found: Map<string, number>): Promise<voi
   await fill(nodes, KEYS, (n) => `/v1/kv/bench/many/${n}`)
   const { leader, followers } = await roles(nodes)
   const target = await applied(leader)
-  for (const node of followers) await until('all have all keys', async () => (await applied(node)) >= target, 300_000)
+  for (const node of followers)
+    await until('all keys to replicate', async () => (await applied(node)) >= target, 300_000)
   await wait(10 * SETTLE_MS)
   found.set('memory of the leader with all keys', residentMb(leader.pid).all)
   found.set('memory of a follower with all keys', residentMb(followers[0]!.pid).all)
   const restarted = followers[0]!
   await restarted.kill()
-  const began = performance.now()
+  const startedAt = performance.now()
   await restarted.start()
-  await until('it answers', async () => {
-    const { status } = await ask(restarted, 'GET', `/v1/kv/bench/many/${KEYS - 1}?stale`)
+  await until('the restarted follower to respond', async () => {
+    const { status } = await send(restarted, 'GET', `/v1/kv/bench/many/${KEYS - 1}?stale`)
     return status === 200
   })
-  found.set('restart of a follower with all keys', performance.now() - began)
+  found.set('restart of a follower with all keys', performance.now() - startedAt)
 }
 
 function median(numbers: number[]): number {
@@ -354,7 +361,7 @@ async function measure(name: TargetName, command: string, script: string): Promi
       }
     }
     if (wanted.has('get')) {
-      await ask(leader, 'PUT', '/v1/kv/bench/get', 'x'.repeat(100))
+      await send(leader, 'PUT', '/v1/kv/bench/get', 'x'.repeat(100))
       await wait(SETTLE_MS)
       for (const [how, query] of [
         ['default', ''],
@@ -376,9 +383,9 @@ async function measure(name: TargetName, command: string, script: string): Promi
       console.log(
         `  ${name}: puts before, while a follower caught up in ${ms.toFixed(0)} ms, after: ${phases.join(', ')}`,
       )
-      found.set('catching up: rate of puts meanwhile, of before', (during.rate / before.rate) * 100)
-      found.set('catching up: rate of puts meanwhile, of after', (during.rate / after.rate) * 100)
-      found.set("catching up: the leader's CPU for a put, of before", (during.cpu[0]! / before.cpu[0]!) * 100)
+      found.set('catching up: put rate during, relative to before', (during.rate / before.rate) * 100)
+      found.set('catching up: put rate during, relative to after', (during.rate / after.rate) * 100)
+      found.set('catching up: leader CPU per put, relative to before', (during.cpu[0]! / before.cpu[0]!) * 100)
       found.set('catching up: time', ms)
       const now = await roles(nodes)
       found.set('memory of the leader after that', residentMb(now.leader.pid).all)
@@ -426,7 +433,7 @@ const who = options.who.split(',') as TargetName[]
 const commands: Partial<Record<TargetName, string>> = {}
 for (const name of who)
   commands[name] = name === 'consul' ? findConsul(options.consul) : (options.command ?? stagePackage())
-console.log(`${cpus().length} × ${cpus()[0]!.model}, ${options.seconds} s a measurement`)
+console.log(`${cpus().length} × ${cpus()[0]!.model}, ${options.seconds} s per measurement`)
 const pairs: Record<TargetName, Map<string, number>>[] = []
 for (let i = 0; i < Number(options.pairs); i++) {
   const pair = {} as Record<TargetName, Map<string, number>>

@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- --only connect`: the service mesh of the real Consul and of Proconsul. Both run at once, each with an agent
- * and two of its built-in proxies, one before a service and one that offers it to a client; they are loaded in turn, round by
- * round, and the median of the rounds' ratios is what counts.
+ * `npm run bench -- --only connect`: compares the service mesh of Consul and Proconsul. Both run at once, each with an
+ * agent and built-in proxies on the service side and the client side. They are loaded alternately, and the result is
+ * the median of the per-round ratios.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -20,16 +20,16 @@ const CASES = [
   { name: 'new connections, 8 at a time', unit: '/s', load: connections },
   { name: 'certificates signed', unit: '/s', goal: 1, load: leaves },
 ]
-/** From the answer to a change of an intention until connections are decided by it. */
-const HOLDS_MS_MAX = 100
+/** Goal for the delay from an intention write until it applies to new connections. */
+const APPLY_MS_MAX = 100
 const CHANGES = 10
 const CHUNK = Buffer.alloc(64 * 1024, 'x')
-const ANSWER = 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok'
+const RESPONSE = 'HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok'
 
 interface Mesh {
   name: TargetName
   agent: StartedAgent
-  /** Where the client finds the service that streams, and the one that answers. */
+  /** Local upstream ports of the streaming service and the request-response service. */
   streamed: number
   answered: number
   stop(): Promise<void>
@@ -50,7 +50,7 @@ export async function benchConnect(
       `  ${'what'.padEnd(32)}${'Consul'.padStart(10)}${'Proconsul'.padStart(11)}${'ratio'.padStart(8)}   goal`,
     )
     for (const { name, unit, goal, load } of CASES) {
-      // The first seconds compile.
+      // Warm up the JIT.
       for (const mesh of meshes) await load(mesh, '1')
       const rounds: Record<TargetName, number>[] = []
       for (let i = 0; i < Number(pairs); i++) {
@@ -68,9 +68,9 @@ export async function benchConnect(
     }
     for (const mesh of meshes) {
       const ms = await changedIntentions(mesh)
-      const met = Math.max(...ms) <= HOLDS_MS_MAX ? '' : '  missed'
+      const met = Math.max(...ms) <= APPLY_MS_MAX ? '' : '  missed'
       const figures = `${median(ms).toFixed(1)} ms, at most ${Math.max(...ms).toFixed(1)} ms`
-      console.log(`  a changed intention holds after ${figures} (${mesh.name})   ≤ ${HOLDS_MS_MAX}${met}`)
+      console.log(`  an intention change applies after ${figures} (${mesh.name})   ≤ ${APPLY_MS_MAX}${met}`)
     }
   } finally {
     for (const mesh of meshes) await mesh.stop()
@@ -81,10 +81,10 @@ export async function benchConnect(
 export async function startMesh(name: TargetName, command: string, source: number, answers: number): Promise<Mesh> {
   const [streamed, answered, streams, answersAt] = (await freePorts(4)) as [number, number, number, number]
   const children: ChildProcess[] = []
-  // More connections than agents take from one client unless told so; and as many certificates as can be signed.
+  // Lift the per-client connection limit and the CSR rate limit.
   const limits = `limits { http_max_conns_per_client = 10000 }`
-  const authority = 'connect { enabled = true ca_config { csr_max_per_second = 0 } }'
-  const agent = await startAgent(name, command, ['-dev', '-node=bench', `-hcl=${limits}`, `-hcl=${authority}`])
+  const caConfig = 'connect { enabled = true ca_config { csr_max_per_second = 0 } }'
+  const agent = await startAgent(name, command, ['-dev', '-node=bench', `-hcl=${limits}`, `-hcl=${caConfig}`])
   const stop = async () => {
     for (const child of children) {
       const closed = once(child, 'exit')
@@ -111,18 +111,18 @@ export async function startMesh(name: TargetName, command: string, source: numbe
   }
 }
 
-/** @returns megabytes a second that arrive at the client */
+/** @returns megabytes per second received by the client */
 export function stream({ streamed }: Mesh, seconds: string): Promise<number> {
   return new Promise((done, fail) => {
     let bytes = 0
-    let began = 0
+    let startedAt = 0
     const onread = {
       buffer: Buffer.alloc(1024 * 1024),
       callback(length: number) {
         if (bytes === 0) {
-          began = performance.now()
+          startedAt = performance.now()
           setTimeout(() => {
-            done(bytes / 1000 / (performance.now() - began))
+            done(bytes / 1000 / (performance.now() - startedAt))
             socket.destroy()
           }, Number(seconds) * 1000)
         }
@@ -141,50 +141,50 @@ export function requests(mesh: Mesh, seconds: string): Promise<number> {
 }
 
 export async function connections({ answered }: Mesh, seconds: string): Promise<number> {
-  const began = performance.now()
-  const end = began + Number(seconds) * 1000
-  let made = 0
+  const startedAt = performance.now()
+  const end = startedAt + Number(seconds) * 1000
+  let count = 0
   const client = async () => {
     while (performance.now() < end) {
       if (!(await isOpen(answered))) throw new Error('a connection was refused')
-      made += 1
+      count += 1
     }
   }
   await Promise.all(Array.from({ length: 8 }, client))
-  return (made * 1000) / (performance.now() - began)
+  return (count * 1000) / (performance.now() - startedAt)
 }
 
-let asked = 0
+let runCount = 0
 
-/** Each request is for another service, whose certificate is signed for the first time. */
+/** Each request is for a new service, so each one signs a certificate. */
 export function leaves({ agent }: Mesh, seconds: string): Promise<number> {
   const script = join(CACHE, 'leaves.lua')
-  const path = `/v1/agent/connect/ca/leaf/of-${++asked}`
+  const path = `/v1/agent/connect/ca/leaf/of-${++runCount}`
   writeFileSync(script, `local n = 0\nrequest = function() n = n + 1; return wrk.format("GET", "${path}-" .. n) end\n`)
   return wrk(agent, seconds, path, 16, script)
 }
 
-/** @returns the milliseconds that each change took to hold for new connections */
+/** @returns the milliseconds until each change applied to new connections */
 async function changedIntentions({ agent, answered }: Mesh): Promise<number[]> {
   const found: number[] = []
   for (let i = 0; i < CHANGES; i++) {
     const isAllowed = i % 2 === 1
     const path = `${agent.http}/v1/connect/intentions/exact?source=web&destination=answers`
-    const answer = await fetch(path, {
+    const response = await fetch(path, {
       method: 'PUT',
       body: JSON.stringify({ Action: isAllowed ? 'allow' : 'deny' }),
     })
-    if (!answer.ok) throw new Error(await answer.text())
-    const began = performance.now()
-    let last = began
+    if (!response.ok) throw new Error(await response.text())
+    const startedAt = performance.now()
+    let last = startedAt
     do last = performance.now()
     while ((await isOpen(answered)) !== isAllowed)
-    found.push(last - began)
+    found.push(last - startedAt)
   }
   return found
 }
 
-/** Whether the service answers a new connection. */
+/** Whether the service responds on a new connection. */
 function isOpen(port: number): Promise<boolean> {
   return new Promise((done) => {
     const socket = connect({ host: '127.0.0.1', port })
@@ -208,9 +208,9 @@ export function pour(socket: Socket): void {
   })
 }
 
-/** Each request is small, and comes whole. */
+/** Assumes that each request arrives in one chunk. */
 export function answer(socket: Socket): void {
-  socket.on('error', () => {}).on('data', () => socket.write(ANSWER))
+  socket.on('error', () => {}).on('data', () => socket.write(RESPONSE))
 }
 
 async function listening(server: Server): Promise<Server> {

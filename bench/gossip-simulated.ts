@@ -1,11 +1,11 @@
 /**
- * Gossip on virtual time, larger and longer than tests can be; the tables of docs/performance.md come from here.
+ * Simulates gossip in virtual time, at a larger scale than tests can. The results are in docs/performance.md.
  *
- *     node bench/gossip-simulated.ts large [10000]   a newcomer, a death, loss and slow members in a pool of that size
- *     node bench/gossip-simulated.ts lifeguard       wrong verdicts with and without Lifeguard, as in its paper
+ *     node bench/gossip-simulated.ts large [10000]   a join, a failure, packet loss and slow members in a pool of that size
+ *     node bench/gossip-simulated.ts lifeguard       false positives with and without Lifeguard, as in its paper
  *
- * The large pool runs memberlist alone, without Serf and without push/pull, over one table of nodes that all members
- * share: what each of them knows otherwise than the others is kept for it alone.
+ * The large pool runs only memberlist, without Serf or push/pull. All members share one node table, and each stores
+ * only its differences from it.
  */
 import { Deadlines } from '../src/base/deadlines.ts'
 import { NO_METRICS } from '../src/base/metrics.ts'
@@ -24,10 +24,10 @@ import { gossipCodec } from '../src/wire/gossip/serf.ts'
 
 const SEED = Number(process.env.GOSSIP_SEED ?? 1)
 
-/** Of a large pool: each suspicion of one of them travels to all. */
+/** Number of slow members in the large pool. Each suspicion is gossiped to all members. */
 const SLOW = 12
 
-function say(what: string, figure: string): void {
+function report(what: string, figure: string): void {
   console.log(`${what.padEnd(76)} ${figure}`)
 }
 
@@ -44,7 +44,7 @@ function template(index: number): Node {
   }
 }
 
-/** A table that holds only what differs from what everybody knows. */
+/** A copy-on-write view of the shared node table. */
 class SharedNodes implements NodeTable {
   readonly #base: readonly Node[]
   readonly #byName: ReadonlyMap<string, Node>
@@ -59,7 +59,7 @@ class SharedNodes implements NodeTable {
     this.#byName = byName
     this.#random = random
     this.#at = random.int(base.length)
-    // Visits all in an order of its own: a step that has no divisor in common with their number.
+    // A stride coprime to the node count visits all nodes, in an order specific to this member.
     let stride = 1 + random.int(base.length - 1)
     while (gcd(stride, base.length) !== 1) stride += 1
     this.#stride = stride
@@ -102,8 +102,8 @@ class SharedNodes implements NodeTable {
   pick(count: number, fits: (node: Node) => boolean): Node[] {
     const out: Node[] = []
     for (let tries = 0; tries < 50 && out.length < count; tries++) {
-      const place = this.#random.int(this.size)
-      const node = place < this.#base.length ? this.#seen(this.#base[place]!) : this.#added[place - this.#base.length]!
+      const index = this.#random.int(this.size)
+      const node = index < this.#base.length ? this.#seen(this.#base[index]!) : this.#added[index - this.#base.length]!
       if (fits(node) && !out.includes(node)) out.push(node)
     }
     return out
@@ -145,12 +145,12 @@ class LargePool {
     this.#base = Array.from({ length: size }, (_, index) => template(index))
     this.#byName = new Map(this.#base.map((node) => [node.name, node]))
     for (const node of this.#base) this.#make(node)
-    // Probing begins when somebody is met: everybody hears once more of a neighbour.
+    // Probing starts only after a member has met another.
     for (const member of this.members) member.list.meetOthers()
     for (const member of this.members) this.#settle(member)
   }
 
-  /** One that nobody knows yet; it knows all. */
+  /** Adds a new member that knows all others but is not yet known to them. */
   add(): Large {
     const member = this.#make(template(this.members.length))
     member.list.start()
@@ -159,12 +159,12 @@ class LargePool {
     return member
   }
 
-  /** The member as that one sees it. */
+  /** The state of `name` as seen by `member`. */
   sees(member: Large, name: string): string | undefined {
     return member.list.nodes.get(name)?.state
   }
 
-  /** @returns when `until` came true, or -1 after `ms` */
+  /** @returns the time at which `until` became true, or -1 after `ms` */
   run(ms: number, until: () => boolean = () => false): number {
     const end = this.now + ms
     let nextCheck = this.now
@@ -270,7 +270,7 @@ class LargePool {
     })
   }
 
-  /** Of streams only the fallback ping is there: it comes through wherever both are up. */
+  /** Of the TCP streams, only the fallback ping is simulated. It succeeds if both members are up. */
   #stream(from: Large, { id, to, message }: Extract<TransportEffect, { kind: 'open-stream' }>): void {
     if (message.type !== 'ping') return
     this.#act(4 * this.#latency(), () => {
@@ -297,7 +297,7 @@ class LargePool {
 }
 
 function large(size: number): void {
-  const began = performance.now()
+  const startedAt = performance.now()
   const pool = new LargePool(size)
   const seconds = (ms: number) => `${(ms / 1000).toFixed(2)} s`
   pool.run(5000)
@@ -307,7 +307,7 @@ function large(size: number): void {
   const old = pool.members.slice(0, size)
   const known = pool.run(60_000, () => old.every((member) => pool.sees(member, newcomer.name) === 'alive'))
   const rounds = (LAN.gossipIntervalMs * Math.log(size)) / Math.log(1 + LAN.gossipNodes)
-  say(
+  report(
     `${size} members: a newcomer is known to all after`,
     `${seconds(known - joined)} (rounds of gossip: ${seconds(rounds)})`,
   )
@@ -321,14 +321,14 @@ function large(size: number): void {
   const first = pool.verdicts[0]?.at ?? Number.NaN
   const last = pool.run(60_000, () => living.every((member) => pool.sees(member, dead.name) === 'dead'))
   const least = suspicionMinMs(LAN.suspicionMult, size, LAN.probeIntervalMs)
-  say('a death: first verdict after', `${seconds(first - killed)} (suspicion alone: ${seconds(least)})`)
-  say('then known to all after another', seconds(last - first))
-  say('wrong verdicts so far', String(pool.verdicts.filter(({ about }) => about !== dead.name).length))
+  report('a death: first detected after', `${seconds(first - killed)} (suspicion alone: ${seconds(least)})`)
+  report('then known to all after another', seconds(last - first))
+  report('false positives so far', String(pool.verdicts.filter(({ about }) => about !== dead.name).length))
 
   pool.verdicts.length = 0
   pool.loss = 0.2
   pool.run(15_000)
-  say('a fifth of all packets lost, 15 s: wrong verdicts', String(pool.verdicts.length))
+  report('a fifth of all packets lost, 15 s: false positives', String(pool.verdicts.length))
 
   pool.verdicts.length = 0
   pool.loss = 0.05
@@ -339,19 +339,24 @@ function large(size: number): void {
   }
   const names = new Set([...slow].map(({ name }) => name))
   const aboutHealthy = pool.verdicts.filter(({ about }) => !names.has(about)).length
-  say(
-    `${SLOW} members stand still 2 to 6 s in every 10 s, 5% loss, 30 s: wrong verdicts`,
+  report(
+    `${SLOW} members pause for 2 to 6 s in every 10 s, 5% loss, 30 s: false positives`,
     `${aboutHealthy} about healthy members, ${pool.verdicts.length - aboutHealthy} about slow ones`,
   )
-  say(
+  report(
     'packets',
-    `${(pool.packets / 1e6).toFixed(1)} million in ${seconds(pool.now)} of the pool, ${seconds(performance.now() - began)} of ours`,
+    `${(pool.packets / 1e6).toFixed(1)} million in ${seconds(pool.now)} of virtual time, ${seconds(performance.now() - startedAt)} of real time`,
   )
 }
 
-/** Swim as it was before: no doubts about oneself, suspicions of one length, which nobody's word shortens. */
+/**
+ * SWIM without Lifeguard: no local health awareness, and a fixed suspicion timeout that confirmations do not shorten.
+ */
 const SWIM = { awarenessMax: 1, suspicionMaxTimeoutMult: 1 }
-/** The paper's pool; how many are cut off at once, their timers running on, and for how long, with so much time to breathe in between. */
+/**
+ * The paper's pool size, and the cases: how many members are blocked at once and for how long. Their timers keep
+ * running, and there is a short gap between pauses.
+ */
 const PAPER_SIZE = 128
 const CASES = [
   { slow: 4, pauseMs: 16_384 },
@@ -359,7 +364,7 @@ const CASES = [
   { slow: 16, pauseMs: 16_384 },
   { slow: 32, pauseMs: 16_384 },
 ]
-const BREATH_MS = 256
+const GAP_MS = 256
 const TRIAL_MS = 120_000
 
 function lifeguard(): void {
@@ -373,35 +378,32 @@ function lifeguard(): void {
       })
       const all = Array.from({ length: PAPER_SIZE }, (_, i) => sim.add(`n${i}`))
       sim.acquaint()
-      const ill = all.slice(0, slow)
+      const blocked = all.slice(0, slow)
       for (const end = sim.now + TRIAL_MS; sim.now < end; ) {
-        for (const member of ill) sim.block(member, pauseMs)
-        sim.run(pauseMs + BREATH_MS)
+        for (const member of blocked) sim.block(member, pauseMs)
+        sim.run(pauseMs + GAP_MS)
       }
-      const names = new Set(ill.map(({ name }) => name))
-      const wrong = all.flatMap((member: SimMember) =>
+      const names = new Set(blocked.map(({ name }) => name))
+      const falsePositives = all.flatMap((member: SimMember) =>
         member.events
           .filter(({ text }) => text.startsWith('failed ') && !names.has(text.slice('failed '.length)))
           .map(() => (names.has(member.name) ? 'at ill' : 'at healthy')),
       )
-      const atHealthy = wrong.filter((where) => where === 'at healthy').length
-      totals[mode][0]! += wrong.length
+      const atHealthy = falsePositives.filter((where) => where === 'at healthy').length
+      totals[mode][0]! += falsePositives.length
       totals[mode][1]! += atHealthy
-      return `${wrong.length} (${atHealthy} at healthy ones)`
+      return `${falsePositives.length} (${atHealthy} at healthy ones)`
     })
-    say(
-      `${slow} of ${PAPER_SIZE} hear and say nothing for ${pauseMs / 1000} s, again and again: SWIM | Lifeguard`,
-      counts.join(' | '),
-    )
+    report(`${slow} of ${PAPER_SIZE} repeatedly blocked for ${pauseMs / 1000} s: SWIM | Lifeguard`, counts.join(' | '))
   }
   const share = (i: 0 | 1) => `${((100 * totals.lifeguard[i]!) / Math.max(1, totals.swim[i]!)).toFixed(1)} %`
-  say('Lifeguard leaves, of all wrong verdicts and of those at healthy members', `${share(0)}, ${share(1)}`)
+  report('false positives left with Lifeguard: overall, at healthy members', `${share(0)}, ${share(1)}`)
 }
 
 const [mode, size] = process.argv.slice(2)
 if (mode === 'large') large(Number(size ?? 10_000))
 else if (mode === 'lifeguard') lifeguard()
 else {
-  console.error('large or lifeguard?')
+  console.error('usage: node bench/gossip-simulated.ts large|lifeguard')
   process.exitCode = 1
 }

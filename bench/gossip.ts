@@ -1,11 +1,11 @@
 /**
- * How much gossip one core bears, and how many agents one process:
+ * Measures gossip throughput per core, and the number of agents per process:
  *
- *     node bench/gossip.ts packets          pings answered a second, without and with sockets, plain and sealed
- *     node bench/gossip.ts pools [500]      so many pools on loopback in this process, and whether they stay together
- *     node bench/gossip.ts http [seconds]   an agent that serves HTTP at full speed, and what its pool makes of it
+ *     node bench/gossip.ts packets          pings per second, with and without sockets and encryption
+ *     node bench/gossip.ts pools [500]      that many pools on loopback in this process, and whether they stay stable
+ *     node bench/gossip.ts http [seconds]   gossip health of an agent under full HTTP load
  *
- * The figures of docs/performance.md come from here.
+ * The results are in docs/performance.md.
  */
 import { fork } from 'node:child_process'
 import { createSocket } from 'node:dgram'
@@ -31,7 +31,7 @@ const KEY = new Uint8Array(16).fill(7)
 const PING = { type: 'ping', SeqNo: 1, Node: 'me', SourceAddr: '', SourcePort: 0, SourceNode: 'asker' } as const
 const SECONDS = 5
 
-function say(what: string, figure: string): void {
+function report(what: string, figure: string): void {
   console.log(`${what.padEnd(60)} ${figure}`)
 }
 
@@ -52,10 +52,10 @@ function bare(sealed: boolean): void {
   const plain = encodeMessage({ ...PING, SourceAddr: '10.0.0.2', SourcePort: 2 })
   const packet = sealed ? seal(KEY, nonce, plain) : plain
   const from = { host: '10.0.0.2', port: 2 }
-  const began = performance.now()
+  const startedAt = performance.now()
   const spent = process.cpuUsage()
   let handled = 0
-  while (performance.now() - began < SECONDS * 1000) {
+  while (performance.now() - startedAt < SECONDS * 1000) {
     for (let i = 0; i < 100; i++) {
       const { messages } = decodePacket(packet, { keyring })
       serf.step(handled * 0.001, { kind: 'packet', from, messages })
@@ -69,10 +69,10 @@ function bare(sealed: boolean): void {
   }
   const { user, system } = process.cpuUsage(spent)
   const rate = handled / ((user + system) / 1e6)
-  say(`pings answered, no sockets${sealed ? ', sealed' : ''}`, `${Math.round(rate)} a core and second`)
+  report(`pings answered, no sockets${sealed ? ', encrypted' : ''}`, `${Math.round(rate)} per core-second`)
 }
 
-/** Where it happens that suspicions and deaths are told of. */
+/** Creates a host whose log counts suspicions and refutations. */
 function watch() {
   const seen = { suspected: 0, refuted: 0, failed: 0 }
   const log = makeLog(
@@ -86,7 +86,7 @@ function watch() {
   return { seen, host: nodeHost(log) }
 }
 
-function poolParts(name: string, sealed: boolean, watched: ReturnType<typeof watch>): PoolParts {
+function poolDeps(name: string, sealed: boolean, watched: ReturnType<typeof watch>): PoolParts {
   return {
     host: watched.host,
     role: 'client',
@@ -107,7 +107,7 @@ function poolParts(name: string, sealed: boolean, watched: ReturnType<typeof wat
   }
 }
 
-/** Sends pings as fast as they are answered, a few hundred on their way at a time, and counts the answers. */
+/** Sends pings as fast as they are acknowledged, with a few hundred in flight, and counts the acks. */
 function blast(port: number, packet: Uint8Array): void {
   const socket = createSocket({ type: 'udp4', recvBufferSize: 1 << 22, sendBufferSize: 1 << 22 })
   let answered = 0
@@ -119,7 +119,7 @@ function blast(port: number, packet: Uint8Array): void {
   socket.bind(0, '127.0.0.1', () => {
     for (let i = 0; i < WINDOW; i++) socket.send(packet, port, '127.0.0.1')
   })
-  // Whatever was lost on the way is sent anew.
+  // Refill the window if packets were lost.
   let before = 0
   setInterval(() => {
     if (answered === before) for (let i = 0; i < WINDOW; i++) socket.send(packet, port, '127.0.0.1')
@@ -129,7 +129,7 @@ function blast(port: number, packet: Uint8Array): void {
 }
 
 async function overSockets(sealed: boolean): Promise<void> {
-  const pool = await openPool(poolParts('me', sealed, watch()))
+  const pool = await openPool(poolDeps('me', sealed, watch()))
   const plain = encodeMessage(PING)
   const packet = sealed ? seal(KEY, new Uint8Array(12), plain) : plain
   const child = fork(fileURLToPath(import.meta.url), [
@@ -137,63 +137,66 @@ async function overSockets(sealed: boolean): Promise<void> {
     String(pool.port),
     Buffer.from(packet).toString('base64'),
   ])
-  const ask = async () => {
+  const ackCount = async () => {
     child.send('count')
     return (await once(child, 'message'))[0] as number
   }
   await new Promise((done) => setTimeout(done, 1000))
-  const [answered, spent, began] = [await ask(), process.cpuUsage(), performance.now()]
+  const [answered, spent, startedAt] = [await ackCount(), process.cpuUsage(), performance.now()]
   await new Promise((done) => setTimeout(done, SECONDS * 1000))
-  const count = (await ask()) - answered
+  const count = (await ackCount()) - answered
   const { user, system } = process.cpuUsage(spent)
-  const seconds = (performance.now() - began) / 1000
+  const seconds = (performance.now() - startedAt) / 1000
   const cores = (user + system) / 1e6 / seconds
-  const what = `pings answered over loopback${sealed ? ', sealed' : ''}`
-  say(
+  const what = `pings answered over loopback${sealed ? ', encrypted' : ''}`
+  report(
     what,
-    `${Math.round(count / seconds)} a second at ${cores.toFixed(2)} cores: ${Math.round(count / seconds / cores)} a core`,
+    `${Math.round(count / seconds)} per second at ${cores.toFixed(2)} cores: ${Math.round(count / seconds / cores)} per core`,
   )
   child.kill()
   await pool.stop()
 }
 
-/** Pools that join at the same time, and how many begin to in a second: one process does the work of them all. */
-const AT_ONCE = 10
-const JOINS_A_SECOND = 5
-/** How long they are watched once all know all. */
+/** Join concurrency and rate, limited because one process does the work of all pools. */
+const JOIN_CONCURRENCY = 10
+const JOINS_PER_SECOND = 5
+/** Settling time and observation time after all members have converged. */
 const SETTLE_MS = 10_000
 const WATCH_MS = 120_000
 
-function since(began: number): string {
-  return `${((performance.now() - began) / 1000).toFixed(1)} s`
+function since(startedAt: number): string {
+  return `${((performance.now() - startedAt) / 1000).toFixed(1)} s`
 }
 
 async function pools(count: number): Promise<void> {
   const watched = watch()
   const all: GossipPool[] = []
-  const began = performance.now()
-  for (let i = 0; i < count; i++) all.push(await openPool(poolParts(`n${i}`, false, watched)))
-  say(`${count} pools open after`, since(began))
+  const startedAt = performance.now()
+  for (let i = 0; i < count; i++) all.push(await openPool(poolDeps(`n${i}`, false, watched)))
+  report(`${count} pools open after`, since(startedAt))
   const joining = performance.now()
-  // A few at a time, again until it works, as `retry_join` does: in one process all wait for all.
-  const meet = async (from: number) => {
-    for (let i = from; i < count; i += AT_ONCE) {
-      const wait = joining + (i * 1000) / JOINS_A_SECOND - performance.now()
+  // Joins a few at a time and retries like `retry_join`, since all pools compete for one event loop.
+  const joinAll = async (from: number) => {
+    for (let i = from; i < count; i += JOIN_CONCURRENCY) {
+      const wait = joining + (i * 1000) / JOINS_PER_SECOND - performance.now()
       if (wait > 0) await new Promise((done) => setTimeout(done, wait))
       while (i > 0 && !(await all[i]!.join([`127.0.0.1:${all[i >> 1]!.port}`]).then(Boolean, () => false)));
     }
   }
-  await Promise.all(Array.from({ length: AT_ONCE }, (_, from) => meet(from)))
-  const whole = () =>
+  await Promise.all(Array.from({ length: JOIN_CONCURRENCY }, (_, from) => joinAll(from)))
+  const converged = () =>
     all.every(({ serf }) => {
       const members = serf.members()
       return members.length === count && members.every(({ status }) => status === 'alive')
     })
-  say('all have joined after', since(began))
-  while (!whole()) await new Promise((done) => setTimeout(done, 200))
+  report('all have joined after', since(startedAt))
+  while (!converged()) await new Promise((done) => setTimeout(done, 200))
   const used = process.cpuUsage()
-  say('all know all after', `${since(began)}, ${((used.user + used.system) / 1e6).toFixed(0)} s of processor time`)
-  say('suspicions, refutations, deaths until then', JSON.stringify(watched.seen))
+  report(
+    'membership converged after',
+    `${since(startedAt)}, ${((used.user + used.system) / 1e6).toFixed(0)} s of CPU time`,
+  )
+  report('suspicions, refutations, deaths until then', JSON.stringify(watched.seen))
   await new Promise((done) => setTimeout(done, SETTLE_MS))
   const joined = { ...watched.seen }
   const [spent, from] = [process.cpuUsage(), performance.now()]
@@ -201,14 +204,14 @@ async function pools(count: number): Promise<void> {
   await new Promise((done) => setTimeout(done, WATCH_MS))
   const { user, system } = process.cpuUsage(spent)
   const share = (user + system) / 10 / (performance.now() - from)
-  say('then, in two minutes, of one core', `${share.toFixed(0)} %`)
+  report('CPU over the next two minutes, of one core', `${share.toFixed(0)} %`)
   const seen = diff(joined, watched.seen)
-  say('suspicions, refutations, deaths in these two minutes', JSON.stringify(seen))
-  const alive = whole()
-  say('all alive in all eyes', String(alive))
-  say('resident, before and after', `${mebibytes(rssBefore)}, ${mebibytes(process.memoryUsage.rss())}`)
+  report('suspicions, refutations, deaths in these two minutes', JSON.stringify(seen))
+  const alive = converged()
+  report('all members see each other as alive', String(alive))
+  report('resident, before and after', `${mebibytes(rssBefore)}, ${mebibytes(process.memoryUsage.rss())}`)
   const stable = alive && Object.values(seen).every((times) => times === 0)
-  say(`${count} pools in one process`, stable ? 'stable' : 'NOT stable')
+  report(`${count} pools in one process`, stable ? 'stable' : 'NOT stable')
   if (!stable) process.exitCode = 1
   await Promise.all(all.map((pool) => pool.stop()))
 }
@@ -221,7 +224,7 @@ function diff(before: Record<string, number>, after: Record<string, number>): Re
   return Object.fromEntries(Object.entries(after).map(([name, value]) => [name, value - (before[name] ?? 0)]))
 }
 
-/** Keeps so many requests under way for so long. */
+/** Keeps `connections` requests in flight until the deadline. */
 function hammer(port: number, connections: number, until: number): Promise<number> {
   const agent = new Agent({ keepAlive: true, maxSockets: connections })
   let done = 0
@@ -254,8 +257,8 @@ async function underHttp(seconds: number): Promise<void> {
   ])
   const { ports } = agent
   const watched = watch()
-  const friends = await Promise.all(['a', 'b', 'c'].map((name) => openPool(poolParts(name, false, watched))))
-  for (const friend of friends) await friend.join([`127.0.0.1:${ports.serfLan}`])
+  const peers = await Promise.all(['a', 'b', 'c'].map((name) => openPool(poolDeps(name, false, watched))))
+  for (const peer of peers) await peer.join([`127.0.0.1:${ports.serfLan}`])
   const url = new URL(import.meta.url)
   const workers = Array.from(
     { length: 2 },
@@ -263,15 +266,15 @@ async function underHttp(seconds: number): Promise<void> {
   )
   const counts = await Promise.all(workers.map((worker) => once(worker, 'message')))
   const requests = counts.reduce((sum, [count]) => sum + (count as number), 0)
-  say('requests served meanwhile', `${Math.round(requests / seconds)} a second`)
+  report('requests served meanwhile', `${Math.round(requests / seconds)} per second`)
   const theirs = agent.output().match(/Suspect |Refuting|EventMemberFailed/g)?.length ?? 0
-  say('suspicions and deaths, as its friends and as it saw them', `${JSON.stringify(watched.seen)}, ${theirs}`)
-  const rtts = friends.map(({ serf }) => {
+  report('suspicions and deaths, seen by its peers and by itself', `${JSON.stringify(watched.seen)}, ${theirs}`)
+  const rtts = peers.map(({ serf }) => {
     const [x, y] = [serf.coordinate(), serf.coordinateOf('busy')]
     return y === undefined ? '?' : `${((x.Height + y.Height) * 1000).toFixed(1)} ms`
   })
-  say('how far it seems (heights of the coordinates)', rtts.join(', '))
-  await Promise.all(friends.map((friend) => friend.stop()))
+  report('apparent distance (coordinate heights)', rtts.join(', '))
+  await Promise.all(peers.map((peer) => peer.stop()))
   await agent.kill()
   rmSync(folder, { recursive: true, force: true })
 }
@@ -297,6 +300,6 @@ switch (mode) {
     break
   }
   default:
-    console.error('packets, pools or http?')
+    console.error('usage: node bench/gossip.ts packets|pools|http')
     process.exitCode = 1
 }

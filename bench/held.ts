@@ -1,6 +1,6 @@
 /**
- * Blocking queries held open, as clients hold them: how much memory each costs, and how long it takes until all are
- * answered after the write that they wait for. `node bench/held.ts [--consul PATH] [--count 10000]`
+ * Measures pending blocking queries: the memory per query, and the time from a write until all have returned. `node
+ * bench/held.ts [--consul PATH] [--count 10000]`
  */
 import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
@@ -18,11 +18,11 @@ const { values } = parseArgs({
 })
 const COUNTS = [1000, Number(values.count)]
 const ROUNDS = Number(values.rounds)
-/** Connections that are opened at a time. */
+/** Number of connections opened concurrently. */
 const OPENING_MAX = 200
 
 interface Held {
-  /** Resolves with the time of the last answer. */
+  /** Resolves with the time of the last response. */
   answered: Promise<number>
   close(): void
 }
@@ -35,9 +35,9 @@ async function open(port: number): Promise<Socket> {
   return socket
 }
 
-async function ask(socket: Socket, request: string): Promise<string> {
+async function send(socket: Socket, request: string): Promise<string> {
   let text = ''
-  const whole = new Promise<string>((done) => {
+  const response = new Promise<string>((done) => {
     socket.on('data', function take(chunk: Buffer) {
       text += chunk.toString('latin1')
       const head = text.indexOf('\r\n\r\n')
@@ -49,7 +49,7 @@ async function ask(socket: Socket, request: string): Promise<string> {
     })
   })
   socket.write(request)
-  return whole
+  return response
 }
 
 async function hold(port: number, count: number, index: string): Promise<Held> {
@@ -58,7 +58,7 @@ async function hold(port: number, count: number, index: string): Promise<Held> {
   let left = count
   let last = 0
   const answered = new Promise<number>((done) => {
-    const heard = () => {
+    const onResponse = () => {
       last = performance.now()
       if (--left === 0) done(last)
     }
@@ -66,7 +66,7 @@ async function hold(port: number, count: number, index: string): Promise<Held> {
       for (let at = 0; at < count; at += OPENING_MAX) {
         const some = await Promise.all(Array.from({ length: Math.min(OPENING_MAX, count - at) }, () => open(port)))
         for (const socket of some) {
-          socket.once('data', heard)
+          socket.once('data', onResponse)
           socket.write(request)
         }
         sockets.push(...some)
@@ -94,10 +94,11 @@ interface Round {
 
 async function round(agent: StartedAgent, count: number): Promise<Round> {
   const writer = await open(agent.httpPort)
-  // The same value again would be no change, and wake nobody.
-  const put = (value: string) => ask(writer, `PUT /v1/kv/held HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n${value}`)
+  // Values must differ, because writing the same one wakes no query.
+  const put = (value: string) =>
+    send(writer, `PUT /v1/kv/held HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n${value}`)
   await put('a')
-  const index = /x-consul-index: (\d+)/i.exec(await ask(writer, 'GET /v1/kv/held HTTP/1.1\r\nHost: x\r\n\r\n'))![1]!
+  const index = /x-consul-index: (\d+)/i.exec(await send(writer, 'GET /v1/kv/held HTTP/1.1\r\nHost: x\r\n\r\n'))![1]!
   const before = memoryKb(agent.pid)
   const held = await hold(agent.httpPort, count, index)
   await delay(2000)
@@ -115,7 +116,7 @@ const commands: Record<TargetName, string> = { consul: findConsul(values.consul)
 const LIMITS = ['-hcl=limits { http_max_conns_per_client = 15000 }']
 const NAMES = ['consul', 'proconsul'] as const
 for (const count of COUNTS) {
-  // In turns, so that other work on the machine meets both.
+  // Alternate the two, so that machine noise affects both.
   const rounds: Record<TargetName, Round[]> = { consul: [], proconsul: [] }
   for (let i = 0; i < ROUNDS; i++) {
     for (const name of NAMES) {

@@ -1,6 +1,6 @@
 /**
- * Intention matching and config entry writes in a mesh with many L7 intentions, Proconsul beside Consul 1.16.4. Both run at
- * once and take turns, so that other load on the machine affects them alike.
+ * Compares Proconsul with Consul 1.16.4 on intention matching and config entry writes, in a mesh with many L7
+ * intentions. Both run at once and take turns, so that other load on the machine affects them equally.
  *
  *   npx node bench/intentions.ts --consul PATH [--intentions 5000] [--rounds 5]
  */
@@ -54,11 +54,11 @@ function write(entry: object, n: number): Request {
 
 /** @returns the latency in milliseconds */
 function send({ name, http }: StartedAgent, [method, path, body]: Request): Promise<number> {
-  const began = performance.now()
+  const startedAt = performance.now()
   return new Promise((resolve, reject) => {
     const call = request(`${http}/v1/${path}`, { method, agent: keepAlive }, async (response) => {
       const received = await text(response)
-      if (response.statusCode === 200) resolve(performance.now() - began)
+      if (response.statusCode === 200) resolve(performance.now() - startedAt)
       else reject(new Error(`${name}: ${method} ${path}: ${response.statusCode} ${received}`))
     })
     call.on('error', reject).end(body && JSON.stringify(body))

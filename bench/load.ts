@@ -1,4 +1,4 @@
-/** The load that measured agents are put under, by `wrk` and `dnsperf`, which cost far less than what they measure. */
+/** Load generation with `wrk` and `dnsperf`, which use far less CPU than the agents they measure. */
 import { execFileSync, spawn } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -8,7 +8,7 @@ export const CACHE = resolve(import.meta.dirname, '../.cache')
 
 type LoadTarget = Pick<Target, 'name' | 'http' | 'dnsPort'>
 
-/** Ends the process where it is missing. */
+/** Exits if the tool is not installed. */
 export function requireTool(name: string): void {
   try {
     execFileSync('which', [name], { stdio: 'ignore' })
@@ -18,7 +18,7 @@ export function requireTool(name: string): void {
   }
 }
 
-/** Runs a program without holding up this one. */
+/** Runs a program asynchronously and returns its output. */
 function run(command: string, args: string[]): Promise<string> {
   return new Promise((done, fail) => {
     const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] })
@@ -30,7 +30,7 @@ function run(command: string, args: string[]): Promise<string> {
   })
 }
 
-/** @returns requests a second; throws when one failed */
+/** @returns requests per second; throws if any request failed */
 export async function wrk(
   target: LoadTarget,
   seconds: string,
@@ -51,7 +51,7 @@ export async function wrk(
   return Number(/Requests\/sec:\s+([\d.]+)/.exec(output)![1])
 }
 
-/** @returns questions a second; throws when one failed */
+/** @returns queries per second; throws if any query failed */
 export async function dnsperf(target: LoadTarget, seconds: string, question: string): Promise<number> {
   const file = join(CACHE, 'questions.txt')
   writeFileSync(file, `${question}\n`)

@@ -1,21 +1,21 @@
 /**
- * A client that costs little: HTTP/1.1 over raw sockets, several requests under way on each, answers counted but not
- * read. It is what keeps the load of a benchmark from being the benchmark.
+ * A minimal pipelined HTTP/1.1 client on raw sockets, which counts responses without parsing them, so that the load
+ * generator is not the bottleneck.
  */
 import { connect, type Socket } from 'node:net'
 
 const HEAD = Buffer.from('HTTP/1.1 ')
 
 export interface Load {
-  /** Answered so far. */
+  /** Number of responses so far. */
   done(): number
-  /** No new requests; resolves when those under way are answered. */
+  /** Stops sending, and resolves when the in-flight requests have completed. */
   stop(): Promise<void>
-  /** Resolves when `next` had no more and all is answered; rejects at the first answer that is not 2xx. */
+  /** Resolves when `next` is exhausted and all requests have completed. Rejects on the first non-2xx response. */
   finished: Promise<void>
 }
 
-/** @param next the next request's bytes; undefined: no more */
+/** @param next returns the next request's bytes, or undefined when done */
 export function pipeline(port: number, connections: number, depth: number, next: () => Buffer | undefined): Load {
   let done = 0
   let stopped = false

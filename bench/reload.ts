@@ -1,6 +1,6 @@
 /**
- * `npm run bench:reload`: an agent with many files of services, ours and the real one in turn, told to read them again:
- * none changed, all changed, half of them gone. The time is that of the answer to `PUT /v1/agent/reload`.
+ * `npm run bench:reload`: measures `PUT /v1/agent/reload` with many service files, for Consul and Proconsul: with no
+ * files changed, all changed, and half deleted.
  *
  *   npm run bench:reload -- [--files 1000] [--consul PATH]
  */
@@ -46,7 +46,7 @@ async function measure(agent: Target): Promise<Record<string, string>> {
     files: String(FILES),
     'none changed, ms': same.toFixed(0),
     'all changed, ms': changed.toFixed(0),
-    'half gone, ms': removed.toFixed(0),
+    'half deleted, ms': removed.toFixed(0),
   }
 }
 

@@ -1,9 +1,9 @@
 /**
- * `npm run bench`: the real Consul and Proconsul in turn, under the same load, as a table of ratios.
+ * `npm run bench`: runs Consul and Proconsul under the same load and prints a table of ratios.
  *
- * Machines are noisy, so the two alternate (pair by pair, the order turning each time) and the median of the pairs'
- * ratios is what counts. The load comes from `wrk` and `dnsperf` (packages of most Linux distributions): both cost far
- * less than what they measure.
+ * To cancel out machine noise, the two run in pairs with alternating order, and the result is the median of the pairs'
+ * ratios. The load comes from `wrk` and `dnsperf`, which most Linux distributions package and which use far less CPU
+ * than the agents.
  *
  *   npm run bench -- [--pairs 3] [--seconds 3] [--only dev|durable|tls|acl|connect|streams|start] [--consul PATH]
  */
@@ -33,7 +33,7 @@ const SETTLE_MS = 3000
 interface Metric {
   name: string
   unit: string
-  /** Less is better: start-up, memory. The ratio is then ours to theirs, and at most 1 is good. */
+  /** Lower is better, as for startup time and memory. The ratio is ours to Consul's, so at most 1 is good. */
   less?: boolean
   goal?: number
 }
@@ -98,7 +98,7 @@ async function fill(target: Target): Promise<void> {
   }
 }
 
-/** A service of many instances, and many services: each on a node of its own, or all on one. */
+/** Registers one service with many instances on separate nodes, and many services on one node. */
 async function fillMany(target: Target): Promise<void> {
   const register = (node: string, service: string, port: number) => ({
     Node: node,
@@ -184,7 +184,7 @@ const given =
   options.consul ??
   (['acl', 'connect', 'streams', 'start'].includes(options.only ?? '') ? process.env.REAL_CONSUL_1_16 : undefined)
 const commands: Record<TargetName, string> = { consul: findConsul(given), proconsul: stagePackage() }
-console.log(`${cpus().length} × ${cpus()[0]!.model}, ${seconds} s a measurement`)
+console.log(`${cpus().length} × ${cpus()[0]!.model}, ${seconds} s per measurement`)
 if (options.only === 'acl') await (await import('./acl.ts')).benchAccessControl(commands, options)
 if (options.only === 'connect') await (await import('./connect.ts')).benchConnect(commands, options)
 if (options.only === 'streams') await (await import('./streams.ts')).benchStreams(commands, options)

@@ -1,10 +1,11 @@
 /**
- * `npm run bench:scale`: a durable one-server agent, as a real process, with a million keys and a hundred thousand
- * service instances: how long its event loop is held by anything, how long a restart takes, how much memory it needs.
+ * `npm run bench:scale`: runs one durable server as a separate process, with a million keys and a hundred thousand
+ * service instances. Measures event loop stalls, restart time and memory.
  *
  *   node bench/scale.ts [--keys 1000000] [--instances 100000] [--writes 8] [--data DIR]
  *
- * What it means: docs/performance.md. A data directory that is given is kept, and a later run on it begins with the restart.
+ * The results are explained in docs/performance.md. A directory given with --data is kept, and a later run on it starts
+ * at the restart step.
  */
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { get } from 'node:http'
@@ -34,21 +35,21 @@ const { values: options } = parseArgs({
 const KEYS = Number(options.keys)
 const INSTANCES = Number(options.instances)
 
-/** Bytes and milliseconds of one whole answer, and until its first byte. */
+/** Fetches a response and returns its size, total time and time to first byte. */
 function fetchAll(port: number, path: string): Promise<{ bytes: number; ms: number; firstMs: number }> {
-  const began = performance.now()
+  const startedAt = performance.now()
   return new Promise((done, fail) => {
     get({ host: '127.0.0.1', port, path, agent: false }, (response) => {
       let bytes = 0
-      const firstMs = performance.now() - began
+      const firstMs = performance.now() - startedAt
       response.on('data', (chunk: Buffer) => (bytes += chunk.length))
-      response.on('end', () => done({ bytes, ms: performance.now() - began, firstMs }))
+      response.on('end', () => done({ bytes, ms: performance.now() - startedAt, firstMs }))
       response.on('error', fail)
     }).on('error', fail)
   })
 }
 
-/** Asks a tiny question again and again; `stop` gives the longest answer time. */
+/** Sends a trivial request in a loop; `stop` returns the highest latency. */
 function probe(port: number): { stop(): Promise<number> } {
   let worst = 0
   let stopped = false
@@ -99,7 +100,7 @@ function show(what: string, text: string): void {
 
 const round = (value: number) => value.toFixed(value < 100 ? 1 : 0)
 
-/** Runs `work` with the stall meters on, under steady writes of keys that are there. */
+/** Runs `work` while measuring stalls, under a steady load of writes to existing keys. */
 async function measured(agent: Agent, what: string, work: () => Promise<string>): Promise<void> {
   const writes = pipeline(agent.port, Number(options.writes), 1, () =>
     setKey(Math.floor(Math.random() * KEYS), Date.now()),
@@ -108,42 +109,42 @@ async function measured(agent: Agent, what: string, work: () => Promise<string>)
   await wait(200)
   await agent.stalls('reset')
   const before = writes.done()
-  const began = performance.now()
-  const said = await work()
-  const seconds = (performance.now() - began) / 1000
+  const startedAt = performance.now()
+  const summary = await work()
+  const seconds = (performance.now() - startedAt) / 1000
   const { clockMs, processorMs, residentMb: resident } = await agent.stalls('read')
   const rate = (writes.done() - before) / seconds
   const slowest = await outside.stop()
   await writes.stop()
   show(
     what,
-    `${said}; stall ${round(processorMs)} ms processor, ${round(clockMs)} ms clock; slowest tiny answer ${round(slowest)} ms; ${round(rate)} writes/s; ${round(resident)} MB`,
+    `${summary}; stall ${round(processorMs)} ms CPU, ${round(clockMs)} ms wall clock; slowest probe ${round(slowest)} ms; ${round(rate)} writes/s; ${round(resident)} MB`,
   )
 }
 
 async function load(agent: Agent, what: string, count: number, make: (n: number) => Buffer): Promise<void> {
   await agent.stalls('reset')
-  const began = performance.now()
+  const startedAt = performance.now()
   await pipeline(agent.port, 32, 4, upTo(count, make)).finished
-  const seconds = (performance.now() - began) / 1000
+  const seconds = (performance.now() - startedAt) / 1000
   const { clockMs, processorMs, residentMb: resident } = await agent.stalls('read')
   show(
     what,
-    `${round(seconds)} s, ${round(count / seconds)}/s; stall ${round(processorMs)} ms processor, ${round(clockMs)} ms clock; ${round(resident)} MB`,
+    `${round(seconds)} s, ${round(count / seconds)}/s; stall ${round(processorMs)} ms CPU, ${round(clockMs)} ms wall clock; ${round(resident)} MB`,
   )
 }
 
 const snapshots = (agent: Agent) => agent.output().split('snapshot complete up to').length - 1
 
-async function wholeSnapshot(agent: Agent): Promise<string> {
+async function nextSnapshot(agent: Agent): Promise<string> {
   const before = agent.output().length
-  const began = performance.now()
-  // A snapshot that began before is not what is measured.
+  const startedAt = performance.now()
+  // Wait for a snapshot that starts after this point.
   for (;;) {
     const since = agent.output().slice(before)
     const at = since.indexOf('starting snapshot up to')
     if (at >= 0 && since.indexOf('snapshot complete up to', at) >= 0) break
-    if (performance.now() - began > SYNC_TIMEOUT_MS) throw new Error('no snapshot was taken')
+    if (performance.now() - startedAt > SYNC_TIMEOUT_MS) throw new Error('no snapshot was taken')
     await wait(10)
   }
   return `took ${/.*snapshot complete.*ms=(\d+)/s.exec(agent.output())?.[1]} ms`
@@ -154,9 +155,9 @@ async function steady(): Promise<string> {
   return '5 s'
 }
 
-/** By hand: the answer is awaited on a connection of its own. */
+/** Uses a raw request on its own connection. */
 async function deleteTree(): Promise<string> {
-  const began = performance.now()
+  const startedAt = performance.now()
   const request = Buffer.from('DELETE /v1/kv/service/?recurse HTTP/1.1\r\nHost: bench\r\n\r\n')
   await pipeline(
     agent.port,
@@ -164,7 +165,7 @@ async function deleteTree(): Promise<string> {
     1,
     upTo(1, () => request),
   ).finished
-  return `${round(performance.now() - began)} ms`
+  return `${round(performance.now() - startedAt)} ms`
 }
 
 async function restart(agent: Agent, what: string, folder: string, ports: number[]): Promise<Agent> {
@@ -173,12 +174,12 @@ async function restart(agent: Agent, what: string, folder: string, ports: number
   const { clockMs, processorMs, busyMs } = await next.stalls('read')
   show(
     what,
-    `${round(next.startMs)} ms until a leader answers, ${round(busyMs)} ms processor; stall ${round(processorMs)} ms processor, ${round(clockMs)} ms clock; ${round(residentMb(next.child.pid!).all)} MB`,
+    `${round(next.startMs)} ms until a leader answers, ${round(busyMs)} ms CPU; stall ${round(processorMs)} ms CPU, ${round(clockMs)} ms wall clock; ${round(residentMb(next.child.pid!).all)} MB`,
   )
   return next
 }
 
-async function answer(agent: Agent, path: string): Promise<void> {
+async function measureGet(agent: Agent, path: string): Promise<void> {
   await measured(agent, `GET ${path}`, async () => {
     const { bytes, ms, firstMs } = await fetchAll(agent.port, path)
     return `${round(bytes / 1e6)} MB in ${round(ms)} ms, first byte ${round(firstMs)} ms`
@@ -201,12 +202,12 @@ try {
     await load(agent, `register ${INSTANCES} instances`, INSTANCES, register)
     await measured(agent, 'steady writes for 5 s', steady)
     await load(agent, 'change 20000 keys', 20_000, (n) => setKey(n, n + 1))
-    await measured(agent, 'a snapshot', () => wholeSnapshot(agent))
+    await measured(agent, 'a snapshot', () => nextSnapshot(agent))
   }
   agent = await restart(agent, 'kill -9, restart', folder, ports)
   await measured(agent, 'steady writes for 5 s', steady)
   for (const path of ['/v1/kv/?keys', '/v1/kv/?recurse', '/v1/health/state/any', '/v1/catalog/services']) {
-    await answer(agent, path)
+    await measureGet(agent, path)
   }
   if (options.data === undefined) await measured(agent, 'DELETE /v1/kv/service/?recurse', deleteTree)
 } finally {

@@ -1,39 +1,39 @@
 /**
- * Loaded into a process before its program (`node --import`), it tells the parent how long that process held its event
- * loop: by the clock, and by the processor time of the main thread, which other programs on the machine do not lengthen.
+ * Preloaded into a process with `node --import`, this reports the process's longest event loop stalls to its parent: in
+ * wall-clock time, and in main thread CPU time, which other programs on the machine do not affect.
  *
- * A timer is due every millisecond, so between two of its turns lies one turn of the loop: whatever ran in it, the
- * collector and page faults included. The parent sends `reset` or `read` over the channel of `fork`.
+ * A timer fires every millisecond, so the gap between two firings is one event loop tick, including garbage collection
+ * and page faults. The parent sends `reset` or `read` over the IPC channel of `fork`.
  */
 import { performance } from 'node:perf_hooks'
 
 export interface StallFigures {
-  /** Longest turns of the event loop since the last `reset`, in milliseconds: by the clock, and of processor time. */
+  /** Longest event loop tick since the last `reset`, in milliseconds of wall-clock time and of CPU time. */
   clockMs: number
   processorMs: number
-  /** Main thread's processor time since the last `reset`. */
+  /** CPU time of the main thread since the last `reset`. */
   busyMs: number
   residentMb: number
 }
 
 let clock = performance.now()
-let processor = spentMs()
-let began = processor
+let cpu = threadCpuMs()
+let startedAt = cpu
 let worstClock = 0
-let worstProcessor = 0
+let worstCpu = 0
 
-function spentMs(): number {
+function threadCpuMs(): number {
   const { user, system } = process.threadCpuUsage()
   return (user + system) / 1000
 }
 
 function tick(): void {
   const now = performance.now()
-  const spent = spentMs()
+  const spent = threadCpuMs()
   worstClock = Math.max(worstClock, now - clock)
-  worstProcessor = Math.max(worstProcessor, spent - processor)
+  worstCpu = Math.max(worstCpu, spent - cpu)
   clock = now
-  processor = spent
+  cpu = spent
 }
 
 if (process.send !== undefined) {
@@ -42,11 +42,11 @@ if (process.send !== undefined) {
     tick()
     if (message === 'reset') {
       worstClock = 0
-      worstProcessor = 0
-      began = processor
+      worstCpu = 0
+      startedAt = cpu
     } else {
       const residentMb = process.memoryUsage.rss() / 2 ** 20
-      process.send?.({ clockMs: worstClock, processorMs: worstProcessor, busyMs: processor - began, residentMb })
+      process.send?.({ clockMs: worstClock, processorMs: worstCpu, busyMs: cpu - startedAt, residentMb })
     }
   })
   process.channel?.unref()

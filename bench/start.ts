@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- --only start`: how long commands take as whole processes, and an agent until a leader answers. Each form of ours
- * is run in turn with the real Consul, and the median of the pairs' ratios is what counts.
+ * `npm run bench -- --only start`: measures the run time of short commands, and an agent's time until a leader
+ * responds. Each of our distribution forms alternates with Consul, and the result is the median of the pairs' ratios.
  */
 import { execFileSync, spawn } from 'node:child_process'
 import { resolve } from 'node:path'
@@ -9,24 +9,24 @@ import { median } from './load.ts'
 import { stageExecutable, startAgent, type TargetName } from './targets.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
-/** Runs of a short command for each pair that is asked for: they are over soon, and vary. */
+/** Runs of a short command per requested pair, because single runs vary a lot. */
 const RUNS = 5
 const COMMANDS = ['version', 'kv get greeting']
 const AGENT = 'agent -dev, until a leader answers'
 
 async function timed(command: string, words: string, address: string): Promise<number> {
-  const began = performance.now()
+  const startedAt = performance.now()
   const child = spawn(command, words.split(' '), {
     stdio: 'ignore',
     env: { ...process.env, CONSUL_HTTP_ADDR: address },
   })
   const code = await new Promise((done) => child.once('exit', done))
-  if (code !== 0) throw new Error(`${command} ${words} ended with ${code}`)
-  return performance.now() - began
+  if (code !== 0) throw new Error(`${command} ${words} exited with ${code}`)
+  return performance.now() - startedAt
 }
 
 async function untilReady(name: TargetName, command: string): Promise<number> {
-  // A fixed port that later versions have may be in use.
+  // Newer Consul versions open a fixed gRPC TLS port, which may be in use.
   const isLater =
     name === 'consul' && / v1\.(?:1[4-9]|[2-9]\d)\./.test(execFileSync(command, ['version'], { encoding: 'utf8' }))
   const agent = await startAgent(name, command, [
@@ -38,24 +38,24 @@ async function untilReady(name: TargetName, command: string): Promise<number> {
   return agent.startMs
 }
 
-/** @returns the medians of both, and that of their ratios */
-async function inTurn(count: number, theirs: () => Promise<number>, ours: () => Promise<number>): Promise<number[]> {
-  // What is read from the disk for the first time counts for neither.
+/** @returns Consul's median, ours, and the median of the ratios */
+async function alternate(count: number, theirs: () => Promise<number>, ours: () => Promise<number>): Promise<number[]> {
+  // Warm the page cache first.
   await theirs()
   await ours()
   const pairs: [number, number][] = []
   for (let i = 0; i < count; i++) {
     if (i % 2 === 0) pairs.push([await theirs(), await ours()])
     else {
-      const mine = await ours()
-      pairs.push([await theirs(), mine])
+      const ourTime = await ours()
+      pairs.push([await theirs(), ourTime])
     }
   }
   return [median(pairs.map(([a]) => a)), median(pairs.map(([, b]) => b)), median(pairs.map(([a, b]) => b / a))]
 }
 
 export async function benchStart(commands: Record<TargetName, string>, { pairs }: { pairs: string }): Promise<void> {
-  // As `npm ci` leaves it.
+  // Build the checkout as `npm ci` does.
   execFileSync('npm', ['run', 'prepare'], { cwd: ROOT, stdio: ['ignore', 'ignore', 'inherit'] })
   const forms = {
     'single executable': stageExecutable(),
@@ -63,8 +63,8 @@ export async function benchStart(commands: Record<TargetName, string>, { pairs }
     checkout: resolve(ROOT, 'bin/consul'),
   }
   console.log(`\n${'start'.padEnd(56)}${'Consul'.padStart(10)}${'Proconsul'.padStart(11)}${'ratio'.padStart(8)}`)
-  const asked = await startAgent('proconsul', commands.proconsul, ['-dev', '-node=bench'])
-  const address = asked.http
+  const agent = await startAgent('proconsul', commands.proconsul, ['-dev', '-node=bench'])
+  const address = agent.http
   try {
     await fetch(`${address}/v1/kv/greeting`, { method: 'PUT', body: 'hello' })
     for (const [form, command] of Object.entries(forms)) {
@@ -74,12 +74,12 @@ export async function benchStart(commands: Record<TargetName, string>, { pairs }
         )
       for (const words of COMMANDS) {
         const run = (program: string) => () => timed(program, words, address)
-        show(words, await inTurn(Number(pairs) * RUNS, run(commands.consul), run(command)))
+        show(words, await alternate(Number(pairs) * RUNS, run(commands.consul), run(command)))
       }
       const start = (name: TargetName, program: string) => () => untilReady(name, program)
-      show(AGENT, await inTurn(Number(pairs), start('consul', commands.consul), start('proconsul', command)))
+      show(AGENT, await alternate(Number(pairs), start('consul', commands.consul), start('proconsul', command)))
     }
   } finally {
-    await asked.stop()
+    await agent.stop()
   }
 }

@@ -1,6 +1,6 @@
 /**
- * One who follows a service, as cheap as can be: it counts what comes and answers pings. Hundreds of them cost far less than
- * the servers that they are to measure.
+ * A minimal streaming subscriber that only counts bytes and acknowledges pings, so that hundreds of them cost far less
+ * than the server being measured.
  */
 import { connect, type Socket } from 'node:net'
 import { SERVICE_HEALTH } from '../src/model/subscribe.ts'
@@ -35,7 +35,7 @@ function numbers(...values: [bytes: number, value: number][]): Buffer {
   )
 }
 
-/** Literal, and not to be remembered: the plainest of HPACK's ways. */
+/** Encodes an HPACK literal header field without indexing. */
 function header(name: string, value: string): Buffer {
   return Buffer.from(
     `\0${String.fromCharCode(name.length)}${name}${String.fromCharCode(value.length)}${value}`,
@@ -44,9 +44,9 @@ function header(name: string, value: string): Buffer {
 }
 
 export interface StreamReader {
-  /** Of events, with their heads. */
+  /** Bytes of event data received, including gRPC framing. */
   bytes: number
-  /** Called at each piece of them. */
+  /** Called whenever event data arrives. */
   heard: (() => void) | undefined
   stop(): void
 }
@@ -54,7 +54,7 @@ export interface StreamReader {
 export function readStream(port: number, service: string): StreamReader {
   const socket: Socket = connect({ host: '127.0.0.1', port, noDelay: true })
   const NamedSubject = { Key: service, Namespace: '', Partition: '', PeerName: '' }
-  const asked = { Topic: SERVICE_HEALTH, Token: '', Index: 0, Datacenter: 'dc1', WildcardSubject: false }
+  const request = { Topic: SERVICE_HEALTH, Token: '', Index: 0, Datacenter: 'dc1', WildcardSubject: false }
   const headers = {
     ...{ ':method': 'POST', ':scheme': 'http', ':path': SUBSCRIBE_PATH, ':authority': 'bench' },
     ...{ 'content-type': 'application/grpc', te: 'trailers' },
@@ -69,7 +69,7 @@ export function readStream(port: number, service: string): StreamReader {
         DATA,
         END_STREAM,
         1,
-        frame(encode(subscribeRequest, { ...asked, NamedSubject, Key: '', PeerName: '' })),
+        frame(encode(subscribeRequest, { ...request, NamedSubject, Key: '', PeerName: '' })),
       ),
     ]),
   )
@@ -78,20 +78,20 @@ export function readStream(port: number, service: string): StreamReader {
   socket.on('error', () => {})
   socket.on('data', (chunk: Buffer) => {
     let all: Buffer = rest.length === 0 ? chunk : Buffer.concat([rest, chunk])
-    let told = 0
+    let dataBytes = 0
     while (all.length >= HEAD_BYTES) {
       const end = HEAD_BYTES + all.readUIntBE(0, 3)
       if (all.length < end) break
       const [type, flags] = [all[3]!, all[4]!]
-      if (type === DATA) told += end - HEAD_BYTES
+      if (type === DATA) dataBytes += end - HEAD_BYTES
       else if ((type === PING || type === SETTINGS) && (flags & ACK) === 0) {
         socket.write(http2Frame(type, ACK, 0, type === PING ? all.subarray(HEAD_BYTES, end) : new Uint8Array()))
       }
       all = all.subarray(end)
     }
     rest = all
-    reader.bytes += told
-    if (told > 0) reader.heard?.()
+    reader.bytes += dataBytes
+    if (dataBytes > 0) reader.heard?.()
   })
   return reader
 }

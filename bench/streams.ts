@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- --only streams`: those who follow a service of 1,000 instances at a server of the real Consul and at one
- * of Proconsul. Both run at once and are measured in turn, round by round; the median of the rounds' ratios is what counts.
+ * `npm run bench -- --only streams`: measures streaming subscriptions to a service with 1,000 instances, on a Consul
+ * server and a Proconsul server. Both run at once and are measured alternately; the result is the median of the
+ * per-round ratios.
  */
 import { Agent, request } from 'node:http'
 import { performance } from 'node:perf_hooks'
@@ -10,7 +11,7 @@ import { readStream, type StreamReader } from './stream-reader.ts'
 import { cpuMs, type StartedAgent, startAgent, type TargetName } from './targets.ts'
 
 const INSTANCES = 1_000
-/** Of each round, after one another. */
+/** Sequential changes per round. */
 const CHANGES = 100
 const SUBSCRIBERS = 500
 const CHANGES_PER_SECOND = 100
@@ -18,7 +19,7 @@ const SETTLE_MS = 1_000
 
 type Round = Record<TargetName, Measured>
 interface Measured {
-  /** From the answer to a change until it is told: below 0 where that comes first. */
+  /** Time from sending a change until the subscriber receives it. */
   ms: number
   bytes: number
 }
@@ -44,7 +45,7 @@ export async function benchStreams(commands: Record<TargetName, string>, { pairs
   const agents: StartedAgent[] = []
   try {
     for (const name of ['consul', 'proconsul'] as const) {
-      // A fixed port that only the real one has may be in use.
+      // Consul opens a fixed gRPC TLS port, which may be in use.
       const own = name === 'consul' ? ['-hcl=ports { grpc_tls = -1 }'] : []
       const flags = ['-dev', '-node=bench', '-bind=127.0.0.1', '-client=127.0.0.1', limits, ...own]
       agents.push(await startAgent(name, commands[name], flags))
@@ -56,8 +57,8 @@ export async function benchStreams(commands: Record<TargetName, string>, { pairs
       }
       await Promise.all(Array.from({ length: 8 }, work))
     }
-    await tellOne(agents, Number(pairs))
-    await tellMany(agents, Number(pairs))
+    await benchOneSubscriber(agents, Number(pairs))
+    await benchManySubscribers(agents, Number(pairs))
   } finally {
     for (const agent of agents) await agent.stop()
   }
@@ -86,61 +87,61 @@ async function inRounds<T>(
   return rounds
 }
 
-/** One subscriber, and one change after another. */
-async function tellOne(agents: readonly StartedAgent[], pairs: number): Promise<void> {
+/** One subscriber with sequential changes. */
+async function benchOneSubscriber(agents: readonly StartedAgent[], pairs: number): Promise<void> {
   const readers = new Map(agents.map((agent) => [agent.name, readStream(agent.serverPort, 'web')]))
   await settled([...readers.values()])
   const change = async (agent: StartedAgent, port: number): Promise<Measured> => {
     const reader = readers.get(agent.name)!
     const before = reader.bytes
-    const began = performance.now()
-    const told = new Promise<number>((done) => {
-      reader.heard = () => done(performance.now() - began)
+    const startedAt = performance.now()
+    const received = new Promise<number>((done) => {
+      reader.heard = () => done(performance.now() - startedAt)
     })
     await register(agent, port % INSTANCES, port)
-    return { ms: await told, bytes: reader.bytes - before }
+    return { ms: await received, bytes: reader.bytes - before }
   }
   const measure = async (agent: StartedAgent, round: number): Promise<Measured> => {
     const changes: Measured[] = []
     for (let i = 0; i < CHANGES; i++) changes.push(await change(agent, 2 + round * CHANGES + i))
     return { ms: median(changes.map(({ ms }) => ms)), bytes: median(changes.map(({ bytes }) => bytes)) }
   }
-  // The first hundreds compile.
+  // Warm up the JIT.
   await inRounds(agents, 3, measure)
   const rounds: Round[] = await inRounds(agents, Math.max(5, pairs), (agent, round) => measure(agent, round + 3))
   console.log(`\none of ${INSTANCES} instances changes (median of ${rounds.length} rounds of ${CHANGES} changes)`)
-  print('until a subscriber is told', 'ms', rounds, ({ ms }) => ms)
-  print('bytes that it is sent', ' B', rounds, ({ bytes }) => bytes)
+  print('latency to the subscriber', 'ms', rounds, ({ ms }) => ms)
+  print('bytes per change', ' B', rounds, ({ bytes }) => bytes)
   for (const reader of readers.values()) reader.stop()
 }
 
-/** What a server spends on many subscribers. */
-async function tellMany(agents: readonly StartedAgent[], pairs: number): Promise<void> {
+/** Server CPU time with many subscribers. */
+async function benchManySubscribers(agents: readonly StartedAgent[], pairs: number): Promise<void> {
   const seconds = 5
   const measure = async (agent: StartedAgent, round: number) => {
     const readers = Array.from({ length: SUBSCRIBERS }, () => readStream(agent.serverPort, 'web'))
     await settled(readers)
-    const told = () => readers.reduce((sum, reader) => sum + reader.bytes, 0)
-    const toldBefore = told()
+    const received = () => readers.reduce((sum, reader) => sum + reader.bytes, 0)
+    const receivedBefore = received()
     const before = cpuMs(agent.pid)
-    const began = performance.now()
+    const startedAt = performance.now()
     const writes: Promise<void>[] = []
     for (let i = 0; i < seconds * CHANGES_PER_SECOND; i++) {
-      const wait = began + (i * 1000) / CHANGES_PER_SECOND - performance.now()
+      const wait = startedAt + (i * 1000) / CHANGES_PER_SECOND - performance.now()
       if (wait > 1) await new Promise((done) => setTimeout(done, wait))
       writes.push(register(agent, i, 10_000 + round * 1_000 + i))
     }
     await Promise.all(writes)
     const spent = cpuMs(agent.pid) - before
     await settled(readers)
-    const bytes = (told() - toldBefore) / SUBSCRIBERS / writes.length
+    const bytes = (received() - receivedBefore) / SUBSCRIBERS / writes.length
     for (const reader of readers) reader.stop()
     return { ms: spent / writes.length, bytes }
   }
   const rounds = await inRounds(agents, pairs, measure)
-  console.log(`\n${SUBSCRIBERS} subscribers, ${CHANGES_PER_SECOND} changes a second (median of ${pairs} rounds)`)
-  print('processor time for a change', 'ms', rounds, ({ ms }) => ms)
-  print('bytes that each is sent for it', ' B', rounds, ({ bytes }) => bytes)
+  console.log(`\n${SUBSCRIBERS} subscribers, ${CHANGES_PER_SECOND} changes per second (median of ${pairs} rounds)`)
+  print('CPU time per change', 'ms', rounds, ({ ms }) => ms)
+  print('bytes per change and subscriber', ' B', rounds, ({ bytes }) => bytes)
 }
 
 function print<T>(

@@ -61,7 +61,7 @@ suite('the pages of keys and values', { skip, timeout: 180_000 }, () => {
     await mine.getByLabel('Value').fill('mine')
     await theirs.getByLabel('Value').fill('theirs')
     await theirs.getByRole('button', { name: 'Save' }).click()
-    await mine.getByRole('alert').getByText('Somebody else').waitFor()
+    await mine.getByRole('alert').getByText('Someone else').waitFor()
     await mine.locator('pre', { hasText: 'theirs' }).waitFor()
     await mine.getByRole('button', { name: 'Save', exact: true }).click()
     assert.equal(await stored('both'), 'theirs')
@@ -81,7 +81,7 @@ suite('the pages of keys and values', { skip, timeout: 180_000 }, () => {
     await page.getByText('<script>document.title').waitFor()
     assert.doesNotMatch(await page.title(), /run/)
     await page.goto(`${root}odd/bytes`)
-    await page.getByText('2 bytes that are no text').waitFor()
+    await page.getByText('2 bytes of binary data').waitFor()
   })
 
   test('a folder too long to be followed is shown, scrolls, and is read anew', async () => {
@@ -98,7 +98,7 @@ suite('the pages of keys and values', { skip, timeout: 180_000 }, () => {
     await page.getByRole('link', { name: '05119x' }).waitFor()
     assert.ok((await page.getByRole('listitem').count()) < 100, 'only what is seen is in the page')
     await put(40 * 128)
-    await page.getByRole('button', { name: 'Read it anew' }).click()
+    await page.getByRole('button', { name: 'Refresh' }).click()
     await page.locator('li[aria-setsize="5248"]').first().waitFor()
     await page.keyboard.press('End')
     await page.getByRole('link', { name: '05247x' }).waitFor()

@@ -33,7 +33,7 @@ suite('pages whose agent goes away', { skip, timeout: 240_000 }, () => {
     await quorum.until('writes work', async () => (await own.ask('PUT', `/v1/kv/${key}`, 'x')).body.trim() === 'true')
     await watching.getByRole('link', { name: key }).waitFor()
     for (const page of [editing, watching, reading]) {
-      await page.getByText('The agent does not answer').waitFor({ state: 'detached' })
+      await page.getByText('The agent is not responding').waitFor({ state: 'detached' })
       await page.getByRole('alert').waitFor({ state: 'detached' })
     }
     assert.equal(await editing.getByLabel('Value').textContent(), 'typed by hand')
@@ -48,14 +48,14 @@ suite('pages whose agent goes away', { skip, timeout: 240_000 }, () => {
     quorum.servers.find(({ up }) => !up)!.start()
     await quorum.leader()
     await own.kill()
-    for (const page of [editing, watching, reading]) await page.getByText('The agent does not answer').waitFor()
+    for (const page of [editing, watching, reading]) await page.getByText('The agent is not responding').waitFor()
     await watching.getByRole('link', { name: 'app' }).waitFor()
     await editing.getByRole('button', { name: 'Save' }).click()
     await editing.getByRole('alert').waitFor()
     // A page whose program is not loaded yet.
     await reading.getByRole('link', { name: 'Nodes' }).click()
     own.start()
-    await editing.getByText('The agent does not answer').waitFor({ state: 'detached' })
+    await editing.getByText('The agent is not responding').waitFor({ state: 'detached' })
     await quorum.until('writes work', async () => (await own.ask('PUT', '/v1/kv/x', 'x')).body.trim() === 'true')
     await editing.getByRole('button', { name: 'Save' }).click()
     await editing.getByText('Saved').waitFor()

@@ -49,7 +49,7 @@ suite('the pages of the web UI', { skip, timeout: 240_000 }, () => {
     ['config/service-defaults/web', 'Save', '保存'],
     ['acls/tokens', 'Policies', '策略'],
     ['acls/policies', 'global-management', '策略'],
-    ['cluster', 'All is well', '一切正常'],
+    ['cluster', 'All servers are healthy', '一切正常'],
   ] as const) {
     test(`${path}`, async () => {
       const page = shared ?? (await logIn(path))

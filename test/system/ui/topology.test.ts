@@ -133,7 +133,7 @@ suite('the page of a service in the mesh', { skip, timeout: 240_000 }, () => {
     await page.locator('.called').getByText('✕ Denied').waitFor()
     await page.getByText('Some services are hidden by ACLs.').waitFor()
     // Metrics tell of all services.
-    await page.getByText(/could not be read: Permission denied/).waitFor()
+    await page.getByText(/Failed to load metrics: Permission denied/).waitFor()
     assert.equal(await page.getByRole('button', { name: /^Allow/ }).count(), 0)
     await page.goto(`${root}services/plain`)
     await page.getByText(/This service has no proxy/).waitFor()
