@@ -1,6 +1,6 @@
 /**
- * Requests by chance, from a seed: a small world of names, so that writes meet, and mostly sound arguments, so that they
- * have consequences. What a request does to the two agents may be anything, as long as it does the same to both.
+ * Generates random requests from a seed. A small set of names makes writes collide, and mostly valid arguments make
+ * them take effect. A request may have any effect, as long as it is the same on both agents.
  */
 import { type Random, seededRandom } from '../../../src/base/random.ts'
 import { ask, put, type Request } from '../harness/request-table.ts'
@@ -13,12 +13,12 @@ const TAGS = ['t1', 't2', 'T1', '']
 const STATES = ['passing', 'warning', 'critical']
 const SESSIONS = ['s1', 's2', 's3']
 
-/** Ids of the agent's own services: the catalog does not tell capitals from small letters, the agent does. */
-const OWN_IDS = ['api', 'web', 'db-1', 'é']
+/** IDs of agent services. They differ in more than case, since the catalog is case-insensitive but the agent is not. */
+const AGENT_SERVICE_IDS = ['api', 'web', 'db-1', 'é']
 
 /**
- * How many of the requests come before the agent's own services and checks do. What those bring into the catalog comes
- * in an order that chance gives, so that from then on indexes say nothing.
+ * The share of requests that precede any agent service or check. Those sync to the catalog in random order, so indexes
+ * are not comparable afterwards.
  */
 const STRICT_SHARE = 0.7
 
@@ -43,7 +43,7 @@ class Grammar {
     this.#random = random
   }
 
-  /** As many of each kind as it should be asked for. */
+  /** Kinds are repeated in the list to weight them. */
   request(): Request {
     if (this.#chance(0.1)) return this.#broken()
     return this.#one<() => Request>([
@@ -55,8 +55,8 @@ class Grammar {
       () => this.#register(),
       () => this.#register(),
       () => this.#deregister(),
-      () => this.#look(),
-      () => this.#look(),
+      () => this.#read(),
+      () => this.#read(),
       () => this.#session(),
     ])()
   }
@@ -153,9 +153,9 @@ class Grammar {
     })
   }
 
-  /** The agent's own, and a look at what came of it. */
+  /** A write to the agent's services or checks, followed by reads of the result. */
   #agent(): Request[] {
-    const id = this.#one(OWN_IDS)
+    const id = this.#one(AGENT_SERVICE_IDS)
     const check = () => ({
       TTL: '1h',
       Status: this.#maybe(() => this.#one(STATES)),
@@ -188,10 +188,10 @@ class Grammar {
     ]
   }
 
-  /** A sound body with one character lost, doubled or replaced: what is wrong with it must be told alike. */
+  /** A valid body with one character deleted, doubled or replaced. Both agents must report the same error. */
   #broken(): Request {
-    const sound = this.#one([() => this.#register(), () => this.#deregister()])()
-    const text = String(sound.body)
+    const valid = this.#one([() => this.#register(), () => this.#deregister()])()
+    const text = String(valid.body)
     const at = this.#random.int(text.length)
     const put = this.#one([
       '',
@@ -210,7 +210,7 @@ class Grammar {
       'null',
       '\\',
     ])
-    return { ...sound, body: text.slice(0, at) + put + text.slice(at + 1) }
+    return { ...valid, body: text.slice(0, at) + put + text.slice(at + 1) }
   }
 
   #deregister(): Request {
@@ -221,7 +221,7 @@ class Grammar {
     })
   }
 
-  #look(): Request {
+  #read(): Request {
     const service = encodeURIComponent(this.#one(SERVICES))
     const node = this.#one(NODES)
     const paths = ['catalog/nodes', 'catalog/services', `catalog/service/${service}`, `catalog/node/${node}`]

@@ -1,43 +1,43 @@
 /**
- * Requests made of the route table itself: every route with every method, every parameter that is described for it, each
- * by itself and then several together by chance; with bodies that are none, or nearly; and with paths, queries and
- * methods that nobody means. What is not asked for says why, and everything else is asked for at least once.
+ * Generates requests from the route table: every route with every method and every documented parameter, first singly
+ * and then in random combinations, with invalid or nearly valid bodies, and with odd paths, queries and methods. Every
+ * operation is covered at least once, unless it is listed with a reason.
  */
 import { type Random, seededRandom } from '../../../src/base/random.ts'
 import { operationsOf, type RouteOperation } from '../../../src/serve/http/framework/endpoint.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
 import type { Request } from '../harness/request-table.ts'
 
-/** `METHOD pattern`, and why it is not asked for here. */
+/** Operations (`METHOD pattern`) that are not covered here, and why. */
 export const NOT_ASKED: Record<string, string> = {
-  'PUT /v1/agent/leave': 'ends the agent; tried with the commands',
-  'PUT /v1/agent/reload': 'takes services and checks away for a moment; tried with the commands',
-  'GET /v1/agent/monitor': 'goes on until the asker leaves; tried with the commands',
-  'GET /v1/agent/metrics/stream': 'goes on until the asker leaves; tried with the metrics',
+  'PUT /v1/agent/leave': 'stops the agent; covered by the CLI tests',
+  'PUT /v1/agent/reload': 'briefly removes services and checks; covered by the CLI tests',
+  'GET /v1/agent/monitor': 'streams until the client disconnects; covered by the CLI tests',
+  'GET /v1/agent/metrics/stream': 'streams until the client disconnects; covered by the metrics tests',
   'POST /v1/operator/raft/transfer-leader':
-    'leaves a server alone without a leader for a moment; tried with the operators',
-  'GET /v1/agent/connect/ca/roots': 'each has an authority of its own',
-  'GET /v1/agent/connect/ca/leaf/': 'each has an authority of its own',
-  'GET /v1/connect/ca/roots': 'each has an authority of its own',
-  'GET /v1/snapshot': 'an archive of each; tried by restoring it in the other',
+    'briefly leaves a single server without a leader; covered by the operator tests',
+  'GET /v1/agent/connect/ca/roots': 'each agent has its own CA',
+  'GET /v1/agent/connect/ca/leaf/': 'each agent has its own CA',
+  'GET /v1/connect/ca/roots': 'each agent has its own CA',
+  'GET /v1/snapshot': 'the archives differ; covered by restoring each in the other agent',
   'GET /v1/openapi.json': "is Proconsul's own",
-  'GET /debug/pprof/profile': 'takes its time; asked once among the paths',
-  'GET /debug/pprof/trace': 'takes its time; asked once among the paths',
+  'GET /debug/pprof/profile': 'too slow; covered once by the path tests',
+  'GET /debug/pprof/trace': 'too slow; covered once by the path tests',
 }
 
 const METHODS = ['GET', 'PUT', 'POST', 'DELETE', 'HEAD', 'OPTIONS', 'PATCH', 'TRACE', 'PROPFIND']
 
 const NAMES = ['x', 'gr-a', 'gr-b', 'consul', 'none', 'GR-A', 'gr%20c', 'gr%2Fd', 'gr+e', 'a/b', '%C3%A9', '']
-/** Of paths whose end is of a kind: few names for all, so that writes meet. */
-const ENDS: Record<string, string[]> = {
+/** Values for typed path parameters. There are few names, so that writes collide. */
+const PATH_PARAMETERS: Record<string, string[]> = {
   kind: ['service-defaults', 'service-defaults/gr-a', 'service-resolver/', 'nonsense', 'proxy-defaults/global', ''],
   state: ['any', 'passing', 'critical', 'CRITICAL', 'none', ''],
-  // Nobody listens there.
+  // A closed port.
   address: ['127.0.0.1:1'],
   node: ['x', 'gr-a', 'none', 'X', ''],
   type: ['default', 'acl_token', 'none', ''],
 }
-const PROFILE_ENDS = ['goroutine', 'heap', 'none', '']
+const PROFILE_NAMES = ['goroutine', 'heap', 'none', '']
 
 const VALUES: Record<string, string[]> = {
   dc: ['dc1', 'none', 'DC1', ''],
@@ -78,7 +78,7 @@ const VALUES: Record<string, string[]> = {
   debug: ['1', '0', 'x', '-1'],
   seconds: ['0', '-1', 'x'],
 }
-/** Given beside those that are described, wherever it is. */
+/** Parameters that are added to any request, besides the documented ones. */
 const ANYWHERE = ['ns=x', 'ns=', 'token=x', 'pretty', 'pretty=false', 'unknown=1', 'leader', 'stale&consistent']
 
 const BODIES = [
@@ -92,18 +92,18 @@ const BODIES = [
   'text',
   '{"ID": 1}',
 ]
-/** Places that an answer of the cache is sorted from. */
-const CACHED_FROM = ['', 'x', 'none', '_agent']
+/** Values of `near` for cached requests. */
+const CACHED_NEAR = ['', 'x', 'none', '_agent']
 /**
- * Not asked of the cache by chance: who waits for little may see the real one stumble over having nothing yet, and what it
- * was asked from one place serves it for others (CACHED_FROM).
+ * Never combined randomly with `cached`: with a short wait Consul can fail on an empty cache entry, and it reuses the
+ * entry of one `near` value for others (CACHED_NEAR).
  */
 const NOT_WITH_CACHED = new Set(['index', 'hash', 'wait', 'near'])
-/** What the real one's cache takes for what is asked of the service itself. */
+/** Paths for which Consul shares the cache entry of the plain service query. */
 const SHARES_CACHE = /^\/v1\/(health\/(connect|ingress)|catalog\/connect)\//
 const LONG = 'x'.repeat(6000)
 
-/** What can be wrong with a path, or odd about it. */
+/** Mutations that make a path invalid or unusual. */
 const ODD_PATHS: ((path: string) => string)[] = [
   (path) => `${path}%`,
   (path) => `${path}%zz`,
@@ -154,8 +154,8 @@ const ODD_QUERIES = [
   '?token=a+b&token=c',
 ]
 
-/** Not of Consul's table of routes. */
-const OWN = /^\/debug\/pprof\/|^\/v1\/openapi/
+/** Routes that are not in Consul's route table. */
+const NOT_IN_CONSUL = /^\/debug\/pprof\/|^\/v1\/openapi/
 
 const OPERATIONS = ROUTES.flatMap(operationsOf)
 
@@ -168,36 +168,36 @@ function targets(): RouteOperation[] {
   )
 }
 
-/** Every route, method and parameter once, what is odd about each route by turns, and so many more by chance. */
-export function randomRoutes(seed: number, more: number): Request[] {
-  const makers = new Makers(seededRandom(seed))
+/** Every route, method and parameter once, a rotating selection of oddities per route, and `extra` random requests. */
+export function randomRoutes(seed: number, extra: number): Request[] {
+  const generator = new RequestGenerator(seededRandom(seed))
   const all = targets()
   const requests = [
     ...all.flatMap((target) => [
-      makers.request(target, []),
-      ...(target.operation.parameters ?? []).map((name) => makers.request(target, [name])),
+      generator.request(target, []),
+      ...(target.operation.parameters ?? []).map((name) => generator.request(target, [name])),
     ]),
     ...ROUTES.flatMap(({ pattern }, i) => [
-      ...METHODS.flatMap((method) => makers.otherMethod(pattern, method)),
-      ...makers.oddPath(pattern, i),
-      ...makers.oddQuery(pattern, i),
+      ...METHODS.flatMap((method) => generator.otherMethod(pattern, method)),
+      ...generator.oddPath(pattern, i),
+      ...generator.oddQuery(pattern, i),
     ]),
-    ...CACHED_FROM.map((near) => ({ method: 'GET', url: `/v1/catalog/service/consul?cached&near=${near}` })),
-    ...Array.from({ length: more }, () => makers.byChance(all)),
+    ...CACHED_NEAR.map((near) => ({ method: 'GET', url: `/v1/catalog/service/consul?cached&near=${near}` })),
+    ...Array.from({ length: extra }, () => generator.randomRequest(all)),
   ]
-  // Indexes are each agent's own by now.
+  // The agents' indexes have diverged by now.
   return requests.map((each) => ({
     ...each,
     loose: true as const,
-    ...(each.method === 'GET' && BY_AND_BY.test(each.url) ? { settles: true as const } : {}),
+    ...(each.method === 'GET' && EVENTUALLY_CONSISTENT.test(each.url) ? { settles: true as const } : {}),
   }))
 }
 
-/** What the agents' own services, checks, events and coordinates come to, a moment after they were told. */
-const BY_AND_BY =
+/** Reads that reflect the agent's services, checks, events and coordinates only after a delay. */
+const EVENTUALLY_CONSISTENT =
   /^\/v1\/(health|catalog\/(?!datacenters)|internal\/ui|event\/list|coordinate|operator\/autopilot\/health)(?!.*cached)/
 
-class Makers {
+class RequestGenerator {
   readonly #random: Random
 
   constructor(random: Random) {
@@ -206,16 +206,16 @@ class Makers {
 
   request({ pattern, method, operation, pathParameter, subpath }: RouteOperation, names: readonly string[]): Request {
     const waits = names.includes('index') || names.includes('hash')
-    // Nothing is waited for without saying for how little.
+    // Every blocking query gets a short wait.
     const query = names.map((name) => (waits && name === 'wait' ? 'wait=1ms' : this.#parameter(name)))
     if (waits && !names.includes('wait')) query.push('wait=10ms')
-    // The real one's cache may stay with what it was told of a service before that was there.
+    // Consul's cache can keep a result from before a service existed.
     const rest = names.includes('cached') && pattern.endsWith('/') ? 'consul' : this.#end(pattern, pathParameter)
     const url = `${pattern}${rest}${subpath}${query.length === 0 ? '' : `?${query.join('&')}`}`
     return operation.body === undefined ? { method, url } : { method, url, body: this.#one(BODIES) }
   }
 
-  byChance(all: readonly RouteOperation[]): Request {
+  randomRequest(all: readonly RouteOperation[]): Request {
     const target = this.#one(all)
     const wanted = (target.operation.parameters ?? [])
       .filter(() => this.#random.float() < 0.25)
@@ -226,7 +226,7 @@ class Makers {
     if (this.#random.float() < 0.15) {
       request.url += `${request.url.includes('?') ? '&' : '?'}${this.#one(ANYWHERE)}`
     }
-    // Whom to join may end in a slash of its own, which parts a name from an address; bodies are bounded by what the path says.
+    // Only for GET: in a join address a slash separates the name from the address, and body limits depend on the path.
     if (this.#random.float() < 0.1 && target.method === 'GET') {
       const [path, query] = request.url.split('?')
       request.url = `${this.#one(ODD_PATHS)(path!)}${query === undefined ? '' : `?${query}`}`
@@ -234,17 +234,17 @@ class Makers {
     return request
   }
 
-  /** A method that the route does not have, or says nothing of. */
+  /** A request with a method that the route does not declare. */
   otherMethod(pattern: string, method: string): Request[] {
     const operations = operationsAt(pattern)
-    const own = operations.find((each) => each.method === method)
-    if (own !== undefined || OWN.test(pattern)) return []
+    const declared = operations.find((each) => each.method === method)
+    if (declared !== undefined || NOT_IN_CONSUL.test(pattern)) return []
     return [{ method, url: `${pattern}${this.#end(pattern, operations[0]?.pathParameter)}` }]
   }
 
-  /** Three of all the oddities for each route, so that all of them come up. */
+  /** Three oddities per route, rotating so that all are used. */
   oddPath(pattern: string, i: number): Request[] {
-    if (OWN.test(pattern)) return []
+    if (NOT_IN_CONSUL.test(pattern)) return []
     const path = pattern.endsWith('/') ? `${pattern}gr-a` : pattern
     return [0, 7, 13]
       .map((offset) => ({ method: 'GET', url: ODD_PATHS[(i + offset) % ODD_PATHS.length]!(path) }))
@@ -269,7 +269,7 @@ class Makers {
 
   #end(pattern: string, rest: string | undefined): string {
     if (!pattern.endsWith('/')) return ''
-    return this.#one(pattern.startsWith('/debug/') ? PROFILE_ENDS : (ENDS[rest ?? ''] ?? NAMES))
+    return this.#one(pattern.startsWith('/debug/') ? PROFILE_NAMES : (PATH_PARAMETERS[rest ?? ''] ?? NAMES))
   }
 
   #one<T>(items: readonly T[]): T {
@@ -277,26 +277,26 @@ class Makers {
   }
 }
 
-/** A path that was bent may be another one's. */
+/** A mutated path may turn into that of an excluded operation. */
 function harmless({ method, url }: Request): boolean {
   return !Object.keys(NOT_ASKED).some((each) => each === `${method} ${url}`)
 }
 
-/** Routes, methods and parameters that none of the requests asks for. */
+/** The routes, methods and parameters that none of the requests covers. */
 export function missing(requests: readonly Request[]): string[] {
-  const asked = new Set<string>()
+  const covered = new Set<string>()
   for (const { method, url } of requests) {
     const [path, query = ''] = url.split('?')
     for (const { pattern } of ROUTES) {
-      const meant = pattern.endsWith('/') ? path!.startsWith(pattern) : path === pattern
-      if (!meant) continue
-      asked.add(`${method} ${pattern}`)
-      for (const name of query.split('&')) asked.add(`${method} ${pattern} ${name.split('=')[0]}`)
+      const matches = pattern.endsWith('/') ? path!.startsWith(pattern) : path === pattern
+      if (!matches) continue
+      covered.add(`${method} ${pattern}`)
+      for (const name of query.split('&')) covered.add(`${method} ${pattern} ${name.split('=')[0]}`)
     }
   }
   return targets().flatMap(({ pattern, method, operation: { parameters = [] } }) =>
     [`${method} ${pattern}`, ...parameters.map((name) => `${method} ${pattern} ${name}`)].filter(
-      (each) => !asked.has(each),
+      (each) => !covered.has(each),
     ),
   )
 }

@@ -1,6 +1,7 @@
 /**
- * Requests by chance, from a seed, to what is written less often: transactions, configuration entries, intentions,
- * prepared queries, maintenance, operators. A small world of names, so that writes meet; each write is followed by a look.
+ * Generates random requests from a seed for the less common writes: transactions, config entries, intentions, prepared
+ * queries, maintenance and operator endpoints. A small set of names makes writes collide, and each write is followed by
+ * reads.
  */
 import { type Random, seededRandom } from '../../../src/base/random.ts'
 import { ask, put, type Request } from '../harness/request-table.ts'
@@ -8,7 +9,7 @@ import { ask, put, type Request } from '../harness/request-table.ts'
 const KEYS = ['n/a', 'n/b', 'n/b/c', 'n/', 'n']
 const SERVICES = ['rn-web', 'rn-api', 'rn-db', '*']
 const NODES = ['rn1', 'rn2']
-/** Without `check-index`: its refusal tells an index, which is each agent's own. */
+/** Omits `check-index`, whose error contains an index that differs between agents. */
 const KV_VERBS = ['set', 'cas', 'get', 'get-tree', 'check-not-exists', 'delete', 'delete-tree', 'delete-cas', 'lock']
 const CATALOG_VERBS = ['set', 'cas', 'get', 'delete', 'delete-cas', 'nonsense']
 const PROTOCOLS = ['tcp', 'http', 'HTTP', 'http2', 'grpc', 'other', '']
@@ -31,9 +32,9 @@ class World {
   requests(): Request[] {
     return this.#one([
       () => [this.#txn(), ask('GET', '/v1/kv/n?recurse'), ask('GET', '/v1/catalog/nodes?node-meta=rn:1')],
-      () => [this.#entry(), ...this.#entryLooks()],
-      () => [this.#entryDeleted(), ...this.#entryLooks()],
-      () => [this.#intention(), ...this.#intentionLooks()],
+      () => [this.#entry(), ...this.#entryReads()],
+      () => [this.#entryDeleted(), ...this.#entryReads()],
+      () => [this.#intention(), ...this.#intentionReads()],
       () => this.#query(),
       () => this.#maintenance(),
       () => [this.#operator()],
@@ -125,7 +126,7 @@ class World {
     return ask('DELETE', `/v1/config/${this.#kind()}/${this.#one(SERVICES)}`)
   }
 
-  #entryLooks(): Request[] {
+  #entryReads(): Request[] {
     return [`/v1/config/${this.#kind()}`, `/v1/config/${this.#kind()}/${this.#one(SERVICES)}`].map((url) =>
       ask('GET', url),
     )
@@ -142,7 +143,7 @@ class World {
     return ask('POST', '/v1/connect/intentions', { body: JSON.stringify(body) })
   }
 
-  #intentionLooks(): Request[] {
+  #intentionReads(): Request[] {
     const [from, to] = [this.#one(SERVICES), this.#one(SERVICES)]
     return [
       ask('GET', `/v1/connect/intentions/check?source=${from}&destination=${to}`),

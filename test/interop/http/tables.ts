@@ -1,6 +1,6 @@
 /**
- * What is asked of ours and of the real one: tables of requests, each for a pair of agents that nothing was asked before.
- * A table is recorded under its name (recording.ts).
+ * The request tables that are sent to both Proconsul and Consul, each to a fresh pair of agents. A table's responses
+ * are recorded under its name (recording.ts).
  */
 import { HTTP_QUESTIONS } from '../../support/http-requests.ts'
 import type { Request } from '../harness/request-table.ts'
@@ -24,19 +24,19 @@ import { QUERY_REQUESTS } from './requests/query.ts'
 import { SESSION_REQUESTS } from './requests/session.ts'
 import { TXN_REQUESTS } from './requests/txn.ts'
 
-/** INTEROP_SEED asks other random requests. */
+/** Set INTEROP_SEED for different random requests. */
 export const SEED = Number(process.env.INTEROP_SEED ?? 1)
 const RANDOM_REQUESTS = 600
 const RANDOM_FILTERS = 600
-/** Beyond those that ask for everything once; INTEROP_COUNT asks for more. */
+/** Random requests in addition to those that cover every route once. Set INTEROP_COUNT for more. */
 const RANDOM_ROUTES = Number(process.env.INTEROP_COUNT ?? 1500)
 export const ROUTE_REQUESTS: readonly Request[] = randomRoutes(SEED, RANDOM_ROUTES)
 
-/** The real one redirects writes to such keys, so that they are lost. */
+/** Consul redirects writes to such keys, which loses them. */
 const LOST = '/v1/kv/a//b'
 
 export const TABLES: Readonly<Record<string, readonly Request[]>> = {
-  // What needs no proxy must have a port since 1.16, and ours still takes it without one.
+  // Since 1.16, Consul requires a port for Connect-native services; Proconsul still accepts them without one.
   golden: HTTP_QUESTIONS.filter(({ url }) => url !== LOST).map(({ save, body, ...rest }) => ({
     ...rest,
     saveId: save,
@@ -60,7 +60,7 @@ export const TABLES: Readonly<Record<string, readonly Request[]>> = {
   protocol: PROTOCOL_REQUESTS,
 }
 
-/** Made of the seed; those of the first are recorded. */
+/** Generated from the seed. The responses for seed 1 are recorded. */
 export const RANDOM_TABLES: Readonly<Record<string, readonly Request[]>> = {
   'random-filter': randomFilters(SEED, RANDOM_FILTERS),
   'random-newer': randomNewer(SEED, RANDOM_REQUESTS),

@@ -1,7 +1,7 @@
 /**
- * Tokens, policies, roles, auth methods and binding rules: a table in which each kind is made, looked at, changed and
- * removed, and requests by chance over a small world of names. They are for agents with access control that nobody has
- * bootstrapped; the first request does so, with a secret that all others show.
+ * Requests for tokens, policies, roles, auth methods and binding rules: a table that creates, reads, updates and
+ * deletes each kind, and random requests over a small set of names. They need agents whose ACL system is not
+ * bootstrapped yet; the first request bootstraps it with the secret that all others use.
  */
 import { type Random, seededRandom } from '../../../../src/base/random.ts'
 import { ask, type Request } from '../../harness/request-table.ts'
@@ -303,13 +303,13 @@ const RULES: Request[] = [
   ...['auth-method/people', 'auth-method/people', 'auth-method/'].map(del),
 ]
 
-/** Of the system before Consul 1.4. */
-const GONE: Request[] = [
+/** Endpoints of the legacy ACL system (before Consul 1.4). */
+const LEGACY: Request[] = [
   ...['list', 'info/x', 'rules/translate/x'].map(get),
   ...['create', 'update', 'destroy/x', 'clone/x'].map((url) => put(url, '{}')),
 ]
 
-/** Waits for a change, which one of the others makes. */
+/** A blocking query that the other requests wake. */
 function woken(url: string, ...meanwhile: Request[]): Request[] {
   const after = `${url}${url.includes('?') ? '&' : '?'}index={seen}&wait=10s`
   return [
@@ -334,7 +334,7 @@ const CHANGES: Request[] = [
 
 export const ACL_REQUESTS: readonly Request[] = [
   ...BOOTSTRAP,
-  ...GONE,
+  ...LEGACY,
   ...POLICIES,
   ...ROLES,
   ...TOKENS,
@@ -343,20 +343,20 @@ export const ACL_REQUESTS: readonly Request[] = [
 ]
 
 const NAMES = ['a', 'b', 'c', 'ab']
-/** In any case they are the same. */
+/** Names are case-insensitive, so "A" collides with "a". */
 const OTHER_NAMES = ['A', 'd', 'a-b']
 const SERVICES = ['web', 'db', 'api']
-const HELD = [1, 2, 3, 4, 5, 6].map((number) => id(100 + number))
+const ACCESSORS = [1, 2, 3, 4, 5, 6].map((number) => id(100 + number))
 
-/** Some fail, most have consequences for those that follow. */
+/** Some of the requests fail; most affect the following ones. */
 export function randomAclRequests(seed: number, count: number): Request[] {
   const random = seededRandom(seed)
   const bootstrap = ask('PUT', '/v1/acl/bootstrap', { body: JSON.stringify({ BootstrapSecret: SECRET }) })
-  const made = NAMES.flatMap((Name) => [
+  const setup = NAMES.flatMap((Name) => [
     put('policy', { Name }, { saveId: `policy_${Name}` }),
     put('role', { Name }, { saveId: `role_${Name}` }),
   ])
-  const requests = [bootstrap, ...made]
+  const requests = [bootstrap, ...setup]
   while (requests.length < count) requests.push(one(random, KINDS)(random))
   return requests
 }
@@ -375,10 +375,10 @@ function rules(random: Random): string {
     (block) =>
       `${block} "${one(random, NAMES)}" { policy = "${one(random, ['read', 'write', 'deny', 'list', 'read', 'x'])}" }`,
   )
-  const whole = (some(random, ['operator', 'keyring', 'mesh', 'acl']) ?? []).map(
+  const global = (some(random, ['operator', 'keyring', 'mesh', 'acl']) ?? []).map(
     (each) => `${each} = "${one(random, ['read', 'write', 'deny'])}"`,
   )
-  return [...named, ...whole].join('\n')
+  return [...named, ...global].join('\n')
 }
 
 const link = (random: Random, kind: string) => {
@@ -387,7 +387,7 @@ const link = (random: Random, kind: string) => {
 }
 
 function grants(random: Random) {
-  // The real one tells several in an order that chance gives.
+  // At most one, because Consul returns several in random order.
   const services = some(random, SERVICES)
     ?.slice(0, 1)
     .map((ServiceName) => ({ ServiceName, Datacenters: some(random, ['dc1', 'dc2']) }))
@@ -426,14 +426,14 @@ const KINDS: readonly ((random: Random) => Request)[] = [
     })
   },
   (random) => put(`role/{role_${one(random, NAMES)}}`, { Name: one(random, NAMES), ...grants(random) }),
-  (random) => put('token', { AccessorID: one(random, HELD), ...tokenBody(random) }),
-  (random) => put('token', { AccessorID: one(random, HELD), ...tokenBody(random) }),
-  (random) => put(`token/${one(random, HELD)}`, tokenBody(random)),
-  (random) => del(`token/${one(random, HELD)}`),
+  (random) => put('token', { AccessorID: one(random, ACCESSORS), ...tokenBody(random) }),
+  (random) => put('token', { AccessorID: one(random, ACCESSORS), ...tokenBody(random) }),
+  (random) => put(`token/${one(random, ACCESSORS)}`, tokenBody(random)),
+  (random) => del(`token/${one(random, ACCESSORS)}`),
   (random) => (random.float() < 0.08 ? del(`policy/{policy_${one(random, NAMES)}}`) : get('policies')),
   (random) => (random.float() < 0.08 ? del(`role/{role_${one(random, NAMES)}}`) : get('roles')),
-  (random) => get(`token/${one(random, HELD)}${one(random, ['', '?expanded'])}`),
-  (random) => get(`token/${one(random, HELD)}`),
+  (random) => get(`token/${one(random, ACCESSORS)}${one(random, ['', '?expanded'])}`),
+  (random) => get(`token/${one(random, ACCESSORS)}`),
   (random) => get(`policy/name/${one(random, NAMES)}`),
   (random) => get(`role/name/${one(random, NAMES)}`),
   (random) => get(`tokens?policy={policy_${one(random, NAMES)}}`),

@@ -1,10 +1,11 @@
 /**
- * The agent's own services and checks, its members and itself. A registration reaches the catalog by and by, so that a
- * look at the catalog is repeated until it has settled: first at health, which shows all that a registration changes.
+ * Requests for the agent's services, checks, members and self-description. Registrations sync to the catalog
+ * asynchronously, so catalog reads repeat until they settle. Health is read first, because it shows everything that a
+ * registration changes.
  */
 import { ask, get, put, puts, type Request } from '../../harness/request-table.ts'
 
-const SELVES: Request[] = get('/v1/agent/', [
+const SELF_AND_MEMBERS: Request[] = get('/v1/agent/', [
   ...[
     'members',
     'members?wan',
@@ -215,8 +216,8 @@ const CHECKS: Request[] = [
   ...get('/v1/health/', ['node/{node}', 'state/any'], { settles: true }),
 ]
 
-/** The catalog's copy changed behind the agent's back: the agent's next registration mends it. */
-const MENDED: Request[] = [
+/** The catalog entry is changed directly, and the agent's next registration repairs it. */
+const REPAIRED: Request[] = [
   put('/v1/agent/service/register', { Name: 'mine', Tags: ['agent'] }),
   ...settled('mine'),
   put('/v1/catalog/register', {
@@ -242,7 +243,7 @@ const MAINTENANCE: Request[] = [
     put(`/v1/agent/service/maintenance/${rest}`),
   ),
   ...settled('kept'),
-  // With more than one check their order is chance in the real one.
+  // With more than one check, Consul returns them in random order.
   ...get('/v1/agent/', ['checks', 'health/service/name/kept?format=text', 'service/kept']),
   ...['?enable=true', '', '?enable', '?enable=maybe', '?enable=T&reason='].map((query) =>
     put(`/v1/agent/maintenance${query}`),
@@ -293,7 +294,7 @@ const REFUSED: Request[] = [
   ask('POST', '/v1/acl/rules/translate', { body: 'key "" { policy = "read" }' }),
 ]
 
-/** Any word is a kind; what belongs to proxies is shown of those that are. */
+/** Any string is accepted as a kind; proxy fields are shown only for proxies. */
 const KINDS: Request[] = [
   put('/v1/agent/service/register', { Name: 'odd', Kind: 'nonsense', Proxy: { Mode: 'x' } }),
   put('/v1/agent/service/register', { Name: 'odd', Kind: 'nonsense' }),
@@ -302,7 +303,7 @@ const KINDS: Request[] = [
   put('/v1/agent/service/deregister/odd'),
 ]
 
-/** Services that ask for a sidecar, which comes, changes and goes with them. */
+/** Services with a sidecar, which is registered, updated and deregistered with them. */
 const SIDECARS: Request[] = [
   ...[
     { Name: 'beside', Port: 80, Connect: { SidecarService: {} } },
@@ -328,10 +329,10 @@ const SIDECARS: Request[] = [
 ]
 
 export const AGENT_REQUESTS: readonly Request[] = [
-  ...SELVES,
+  ...SELF_AND_MEMBERS,
   ...SERVICES,
   ...CHECKS,
-  ...MENDED,
+  ...REPAIRED,
   ...KINDS,
   ...MAINTENANCE,
   ...SIDECARS,

@@ -1,12 +1,12 @@
 /**
- * What `Cache-Control` does to reads, with the agent's cache (`?cached`) and without: directives alone and together, well
- * and badly written, on all that the cache keeps and on some of what it does not. No age that is allowed is so small that
- * a busy machine could reach it between two requests.
+ * The effect of `Cache-Control` on reads, with and without `?cached`: single and combined directives, valid and
+ * malformed, on every cacheable endpoint and some others. No max-age is small enough for a busy machine to reach it
+ * between two requests.
  */
 import { ask, put, type Request } from '../../harness/request-table.ts'
 
-/** Registered before anything is cached, and left alone from then on: the cache follows changes in its own time. */
-const BEGIN: Request[] = [
+/** Registered before anything is cached and never changed, because the cache picks up changes asynchronously. */
+const SETUP: Request[] = [
   put('/v1/catalog/register', {
     Node: 'cc',
     Address: '10.7.0.1',
@@ -50,7 +50,7 @@ const CONTROLS = [
     'max-age=1e3',
   ],
   ...['max-age=1_000', 'max-age=0x10', 'max-age=99999999999999999999', 'max-age=9223372036854775807'],
-  // Of nanoseconds, these are more than 64 bits hold: what is left of them is 0, an hour, or below 0.
+  // In nanoseconds these overflow 64 bits, and wrap around to 0, an hour, and a negative value.
   ...['max-age=36028797018963968', 'max-age=18446747674', 'max-age=9223372037'],
   ...[
     'stale-if-error=60',
@@ -90,12 +90,12 @@ const control = (url: string, value: string): Request =>
   })
 
 export const CACHE_REQUESTS: readonly Request[] = [
-  ...BEGIN,
+  ...SETUP,
   ...CACHED.flatMap((path) => [
     ask('GET', `/v1/${path}?cached`),
     ask('GET', `/v1/${path}?cached`),
     ...CONTROLS.flatMap((value) => [control(`/v1/${path}?cached`, value), control(`/v1/${path}`, value)]),
-    // With each other way of saying how fresh an answer has to be.
+    // Combined with each of the other consistency and blocking parameters.
     ...[
       'stale',
       'consistent',
@@ -106,7 +106,7 @@ export const CACHE_REQUESTS: readonly Request[] = [
       'wait=x',
       'dc=none',
       'dc=dc1',
-    ].map((more) => control(`/v1/${path}?cached&${more}`, 'max-age=60, stale-if-error=60')),
+    ].map((parameter) => control(`/v1/${path}?cached&${parameter}`, 'max-age=60, stale-if-error=60')),
     ...['cached=', 'cached=false', 'cached&cached', 'CACHED', 'cached&index=x', 'cached&pretty'].map((query) =>
       ask('GET', `/v1/${path}?${query}`),
     ),

@@ -1,7 +1,7 @@
-/** Registrations and removals in every form, each followed by every way to look at the catalog. */
+/** Registrations and deregistrations in every form, each followed by every catalog read. */
 import { ask, get, put, puts, type Request } from '../../harness/request-table.ts'
 
-const LOOKS = [
+const READ_PATHS = [
   'nodes',
   'services',
   'service/web',
@@ -13,11 +13,11 @@ const LOOKS = [
 ]
 
 function register(...bodies: unknown[]): Request[] {
-  return bodies.flatMap((body) => [put('/v1/catalog/register', body), ...get('/v1/catalog/', LOOKS)])
+  return bodies.flatMap((body) => [put('/v1/catalog/register', body), ...get('/v1/catalog/', READ_PATHS)])
 }
 
 function deregister(...bodies: unknown[]): Request[] {
-  return bodies.flatMap((body) => [put('/v1/catalog/deregister', body), ...get('/v1/catalog/', LOOKS)])
+  return bodies.flatMap((body) => [put('/v1/catalog/deregister', body), ...get('/v1/catalog/', READ_PATHS)])
 }
 
 const ID_1 = '11111111-2222-3333-4444-555555555555'
@@ -187,27 +187,27 @@ const KINDS: Request[] = [
   ...get('/v1/catalog/', ['node/sidecars', 'node-services/sidecars']),
 ]
 
-const LOOKING: Request[] = [
-  ...LOOKS.flatMap((look) =>
+const READS: Request[] = [
+  ...READ_PATHS.flatMap((path) =>
     get('/v1/catalog/', [
-      ...[`${look}?stale`, `${look}?consistent`, `${look}?cached`, `${look}?stale&consistent`, `${look}?max_stale=1s`],
+      ...[`${path}?stale`, `${path}?consistent`, `${path}?cached`, `${path}?stale&consistent`, `${path}?max_stale=1s`],
       ...[
-        `${look}?dc=dc1`,
-        `${look}?dc=`,
-        `${look}?near=n1`,
-        `${look}?near=nope`,
-        `${look}?near=_agent`,
-        `${look}?near=_ip`,
+        `${path}?dc=dc1`,
+        `${path}?dc=`,
+        `${path}?near=n1`,
+        `${path}?near=nope`,
+        `${path}?near=_agent`,
+        `${path}?near=_ip`,
       ],
-      ...[`${look}?node-meta=rack:a`, `${look}?node-meta=rack:b`, `${look}?node-meta=rack`, `${look}?node-meta=:`],
+      ...[`${path}?node-meta=rack:a`, `${path}?node-meta=rack:b`, `${path}?node-meta=rack`, `${path}?node-meta=:`],
       ...[
-        `${look}?node-meta=`,
-        `${look}?node-meta=a:b&node-meta=a:c`,
-        `${look}?tag=a`,
-        `${look}?tag=a&tag=b`,
-        `${look}?tag=A`,
+        `${path}?node-meta=`,
+        `${path}?node-meta=a:b&node-meta=a:c`,
+        `${path}?tag=a`,
+        `${path}?tag=a&tag=b`,
+        `${path}?tag=A`,
       ],
-      ...[`${look}?index=1&wait=1s`, `${look}?pretty`, `${look}?filter=`, `${look}?ns=`, `${look}/`, `${look}/x`],
+      ...[`${path}?index=1&wait=1s`, `${path}?pretty`, `${path}?filter=`, `${path}?ns=`, `${path}/`, `${path}/x`],
     ]),
   ),
   ...get('/v1/catalog/service/', [
@@ -291,4 +291,4 @@ const REMOVALS: Request[] = [
   ...get('/v1/catalog/', ['nodes', 'services']),
 ]
 
-export const CATALOG_REQUESTS: readonly Request[] = [...REGISTRATIONS, ...KINDS, ...LOOKING, ...BLOCKING, ...REMOVALS]
+export const CATALOG_REQUESTS: readonly Request[] = [...REGISTRATIONS, ...KINDS, ...READS, ...BLOCKING, ...REMOVALS]

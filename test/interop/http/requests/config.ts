@@ -1,4 +1,4 @@
-/** Configuration entries of every kind, discovery chains over them, and what refuses to make sense together. */
+/** Config entries of every kind, their discovery chains, and combinations that are rejected. */
 import { ask, del, get, put, puts, type Request } from '../../harness/request-table.ts'
 
 const URL = '/v1/config'
@@ -168,7 +168,7 @@ const WRITTEN: Request[] = [
       'service-defaults/web?stale&consistent',
     ],
   ]),
-  // What cannot be together.
+  // Entries that conflict with each other.
   ...puts(URL, [
     { Kind: 'service-defaults', Name: 'web', Protocol: 'tcp' },
     { Kind: 'service-defaults', Name: 'api', Protocol: 'grpc' },
@@ -233,7 +233,7 @@ const CHAINS: Request[] = [
   ),
 ]
 
-/** Proxies and gateways before services. */
+/** Proxies and gateways in front of services. */
 const MESH: Request[] = [
   ...puts('/v1/catalog/register', [
     { Node: 'm1', Address: '1.1.1.1', Service: { ID: 'ext-1', Service: 'ext', Port: 1 } },
@@ -303,7 +303,7 @@ const MESH: Request[] = [
   ...get('/v1/health/', ['connect/web', 'ingress/web']),
 ]
 
-/** What entries say is laid under what sidecars and gateways register with the agent, and followed. */
+/** Central defaults are merged into the sidecars and gateways that are registered with the agent. */
 const CENTRAL: Request[] = [
   ...puts('/v1/config', [
     {

@@ -1,4 +1,4 @@
-/** Configuration entries of the kinds and with the fields that came after Consul 1.8, and intentions by their names. */
+/** Config entry kinds and fields that were added after Consul 1.8, and intentions addressed by name. */
 import { ask, del, get, put, puts, type Request } from '../../harness/request-table.ts'
 
 const URL = '/v1/config'
@@ -353,7 +353,7 @@ export const ENTRY_REQUESTS: readonly Request[] = [
   ...get(`${URL}/`, KINDS),
   ...get(`${URL}/`, ['mesh/mesh', 'mesh/x', 'exported-services/default', 'jwt-provider/okta', 'service-defaults/ext']),
   ...get(`${URL}/`, ['service-defaults?filter=Protocol==http', 'service-defaults?filter=Nope==1', 'mesh?filter=a==b']),
-  // What is there already is not written again.
+  // An unchanged entry is not written again.
   put(`${URL}?cas=1`, { Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true }),
   put(`${URL}?cas=1`, { Kind: 'mesh', AllowEnablingPermissiveMutualTLS: false }),
   put(`${URL}?cas=x`, { Kind: 'mesh' }),
