@@ -1,6 +1,6 @@
 /**
- * Two datacenters in one WAN, a real one and one of ours, each with a server and a client agent: what is asked in one of
- * the other is answered as if it were asked there, by whichever agent, over HTTP and DNS.
+ * Tests WAN federation between a Consul datacenter and a Proconsul datacenter, each with a server and a client agent.
+ * Cross-datacenter requests work from every agent, over HTTP and DNS.
  */
 
 import assert from 'node:assert/strict'
@@ -16,9 +16,11 @@ import { makeUntil } from '../../support/until.ts'
 const REAL = { '1.8.7': realConsul(), '1.16.4': process.env.REAL_CONSUL_1_16 || undefined }
 
 const WAIT_MS = 60_000
-/** How long a request waits that may hope for a server, and what is far less than that even on a busy machine. */
+/**
+ * The RPC hold timeout, and a bound well below it for requests that must fail without waiting, even on a busy machine.
+ */
 const HOLD = '120s'
-const AT_ONCE_MS = 60_000
+const FAIL_FAST_MS = 60_000
 
 const until = makeUntil(WAIT_MS)
 
@@ -30,7 +32,7 @@ interface Datacenter {
 
 for (const [version, real] of Object.entries(REAL)) {
   const skip = missingConsul(version)
-  suite(`two datacenters, one of Consul ${version} and ours`, { skip, timeout: 400_000 }, () => ask(version, real))
+  suite(`WAN federation with Consul ${version}`, { skip, timeout: 400_000 }, () => ask(version, real))
 }
 
 function ask(version: string, real: string | undefined): void {
@@ -40,12 +42,12 @@ function ask(version: string, real: string | undefined): void {
   let theirs: Datacenter
 
   async function startDatacenter(name: string, command: { command?: string }): Promise<Datacenter> {
-    // In dev mode a third of a second of silence is a death: too little on a busy machine.
-    const patient = '{ probe_interval = "500ms" probe_timeout = "500ms" suspicion_mult = 6 }'
+    // Dev mode declares a member failed after a third of a second, which is too short on a busy machine.
+    const slowGossip = '{ probe_interval = "500ms" probe_timeout = "500ms" suspicion_mult = 6 }'
     const hold = `-hcl=performance { rpc_hold_timeout = "${HOLD}" }`
-    const common = [`-datacenter=${name}`, '-bind=127.0.0.1', '-log-level=err', `-hcl=gossip_lan ${patient}`, hold]
+    const common = [`-datacenter=${name}`, '-bind=127.0.0.1', '-log-level=err', `-hcl=gossip_lan ${slowGossip}`, hold]
     const encrypted = version === '1.16.4' && command.command !== undefined ? ['-hcl=ports { grpc_tls = -1 }'] : []
-    const inWan = ['-dev', ...encrypted, `-node=server-${name}`, `-hcl=gossip_wan ${patient}`]
+    const inWan = ['-dev', ...encrypted, `-node=server-${name}`, `-hcl=gossip_wan ${slowGossip}`]
     const server = await startAgentProcess([...inWan, ...common], command)
     agents.push(server)
     const client = await startAgentProcess(
@@ -71,7 +73,7 @@ function ask(version: string, real: string | undefined): void {
         return (JSON.parse(body) as string[]).length === 2
       })
     }
-    // A leader registers whom it meets in its own time.
+    // The leader registers new members asynchronously.
     for (const { name, server } of [ours, theirs]) {
       await until('its client is in the catalog', async () =>
         (await server.http('GET', `/v1/health/node/client-${name}`)).body.includes('serfHealth'),
@@ -83,8 +85,8 @@ function ask(version: string, real: string | undefined): void {
     rmSync(folder, { recursive: true, force: true })
   })
 
-  /** Every agent, with the datacenter that is not its own. */
-  const asked = () =>
+  /** Every agent, paired with the remote datacenter. */
+  const callers = () =>
     [ours, theirs].flatMap(({ server, client }, at) => {
       const other = at === 0 ? theirs : ours
       return [
@@ -93,7 +95,7 @@ function ask(version: string, real: string | undefined): void {
       ]
     })
 
-  test('each tells of its own datacenter first', async () => {
+  test('each agent lists its own datacenter first', async () => {
     for (const { server, client, name } of [ours, theirs]) {
       for (const agent of [server, client]) {
         const { body } = await agent.http('GET', '/v1/catalog/datacenters')
@@ -102,8 +104,8 @@ function ask(version: string, real: string | undefined): void {
     }
   })
 
-  test('the keys of the other are read and written, by all', async () => {
-    for (const [at, { agent, other, who }] of asked().entries()) {
+  test('every agent reads and writes remote keys', async () => {
+    for (const [at, { agent, other, who }] of callers().entries()) {
       const key = `/v1/kv/across/${at}`
       assert.equal((await agent.http('PUT', `${key}?dc=${other.name}`, who)).body.trim(), 'true', who)
       assert.equal((await agent.http('GET', `${key}?dc=${other.name}&raw`)).body, who)
@@ -114,8 +116,8 @@ function ask(version: string, real: string | undefined): void {
     }
   })
 
-  test('a query that waits in the other is woken', async () => {
-    for (const [at, { agent, other, who }] of asked().entries()) {
+  test('a blocking query in the remote datacenter is woken', async () => {
+    for (const [at, { agent, other, who }] of callers().entries()) {
       const key = `/v1/kv/watched/${at}`
       const { headers } = await other.server.http('GET', key)
       const waiting = agent.http('GET', `${key}?raw&dc=${other.name}&index=${headers['x-consul-index']}`)
@@ -124,8 +126,8 @@ function ask(version: string, real: string | undefined): void {
     }
   })
 
-  test('the health of a service there is followed', async () => {
-    for (const [at, { agent, other, who }] of asked().entries()) {
+  test('a blocking health query sees a remote registration', async () => {
+    for (const [at, { agent, other, who }] of callers().entries()) {
       const path = `/v1/health/service/followed-${at}?dc=${other.name}`
       const { headers, body } = await agent.http('GET', path)
       assert.equal(body.trim(), '[]', who)
@@ -137,8 +139,8 @@ function ask(version: string, real: string | undefined): void {
     }
   })
 
-  test('sessions are kept there, and locks', async () => {
-    for (const [at, { agent, other, who }] of asked().entries()) {
+  test('sessions and locks work in the remote datacenter', async () => {
+    for (const [at, { agent, other, who }] of callers().entries()) {
       const dc = `dc=${other.name}`
       const body = `{"Node":"client-${other.name}"}`
       const path = `/v1/session/create?${dc}`
@@ -156,8 +158,8 @@ function ask(version: string, real: string | undefined): void {
     }
   })
 
-  test('the catalog, health and what answers for the state are the other’s', async () => {
-    for (const { agent, other, who } of asked()) {
+  test('catalog, health and status come from the remote datacenter', async () => {
+    for (const { agent, other, who } of callers()) {
       const get = async (path: string) => (await agent.http('GET', `${path}?dc=${other.name}`)).body
       const nodes = JSON.parse(await get('/v1/catalog/nodes')) as { Node: string; Datacenter: string }[]
       assert.deepEqual(
@@ -171,8 +173,8 @@ function ask(version: string, real: string | undefined): void {
     }
   })
 
-  test('events are told there, by servers and clients', async () => {
-    for (const [at, { agent, other, who }] of asked().entries()) {
+  test('events are fired in the remote datacenter, from servers and clients', async () => {
+    for (const [at, { agent, other, who }] of callers().entries()) {
       assert.equal((await agent.http('PUT', `/v1/event/fire/across-${at}?dc=${other.name}`)).status, 200, who)
       for (const listener of [other.server, other.client]) {
         await until(`${who} is heard`, async () =>
@@ -182,13 +184,13 @@ function ask(version: string, real: string | undefined): void {
     }
   })
 
-  test('names with the datacenter in them are resolved there', async () => {
-    for (const { agent, other, who } of asked()) {
+  test('DNS names with a datacenter are resolved there', async () => {
+    for (const { agent, other, who } of callers()) {
       const ask = (name: string) => askDns(agent.ports.dns, name, 'A')
       for (const name of [`client-${other.name}.node.${other.name}.consul`, `consul.service.${other.name}.consul`]) {
         const { answers } = await ask(name)
         assert.deepEqual(
-          answers?.map((answer) => 'data' in answer && answer.data),
+          answers?.map((response) => 'data' in response && response.data),
           ['127.0.0.1'],
           `${who}: ${name}`,
         )
@@ -197,8 +199,8 @@ function ask(version: string, real: string | undefined): void {
     }
   })
 
-  test('the state of the other is saved and put back from here, and what is here stays as it is', async () => {
-    for (const [at, { agent, other, who }] of asked().entries()) {
+  test('a remote snapshot is saved and restored without affecting the local state', async () => {
+    for (const [at, { agent, other, who }] of callers().entries()) {
       const url = `http://127.0.0.1:${agent.ports.http}/v1/snapshot?dc=${other.name}`
       const key = `/v1/kv/snapshot/${at}`
       assert.equal((await agent.http('PUT', `${key}?dc=${other.name}`, 'saved')).body.trim(), 'true', who)
@@ -210,12 +212,12 @@ function ask(version: string, real: string | undefined): void {
       assert.equal((await agent.http('PUT', key, 'here')).body.trim(), 'true', who)
       const restored = await fetch(url, { method: 'PUT', body: archive })
       assert.deepEqual([restored.status, await restored.text()], [200, ''], who)
-      // Within the other datacenter as well as across.
-      for (const [place, path] of [
+      // Check from both datacenters.
+      for (const [reader, path] of [
         [agent, `${key}?dc=${other.name}&raw`],
         [other.server, `${key}?raw`],
       ] as const) {
-        assert.equal((await place.http('GET', path)).body, 'saved', who)
+        assert.equal((await reader.http('GET', path)).body, 'saved', who)
       }
       assert.equal((await agent.http('GET', `${key}?raw`)).body, 'here', who)
       const damaged = await fetch(url, { method: 'PUT', body: archive.subarray(0, 100) })
@@ -225,22 +227,22 @@ function ask(version: string, real: string | undefined): void {
     }
   })
 
-  test('a datacenter that nobody knows has no path, and is told of at once', async () => {
-    for (const { agent, who } of asked()) {
-      const began = Date.now()
+  test('an unknown datacenter fails at once with "No path to datacenter"', async () => {
+    for (const { agent, who } of callers()) {
+      const start = Date.now()
       const { status, body } = await agent.http('GET', '/v1/kv/x?dc=nowhere')
       assert.deepEqual([status, body.endsWith('No path to datacenter')], [500, true], `${who}: ${body}`)
-      assert.ok(Date.now() - began < AT_ONCE_MS)
+      assert.ok(Date.now() - start < FAIL_FAST_MS)
     }
   })
 
-  test('when the other is gone, ours says so at once, and serves what is its own', async () => {
+  test('when the remote datacenter is down, requests to it fail at once and local ones succeed', async () => {
     await Promise.all([theirs.server.kill(), theirs.client.kill()])
     for (const agent of [ours.server, ours.client]) {
-      const began = Date.now()
+      const start = Date.now()
       const { status, body } = await agent.http('GET', '/v1/kv/x?dc=theirs')
       assert.deepEqual([status, body.endsWith('No path to datacenter')], [500, true], body)
-      assert.ok(Date.now() - began < AT_ONCE_MS)
+      assert.ok(Date.now() - start < FAIL_FAST_MS)
       assert.equal((await agent.http('PUT', '/v1/kv/own', 'x')).body.trim(), 'true')
     }
   })

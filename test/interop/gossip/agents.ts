@@ -1,6 +1,6 @@
 /**
- * Agents of both makers for tests of gossip: each a process with a loopback address of its own and the same ports, asked
- * over HTTP, and waited for by asking again.
+ * Starts Proconsul and Consul agents for gossip tests. Each is a process with its own loopback address and the same
+ * ports, and is polled over HTTP.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -13,11 +13,14 @@ import { CONSUL, realConsul } from '../../support/process.ts'
 
 export const REAL = realConsul()
 const PORT_BASE = 26_000
-/** What gossip has missed comes with a push/pull: every half minute, and perhaps the one that is asked has missed it, too. */
+/**
+ * Long enough for several push/pull rounds (every 30 s), which repair missed gossip. The first peer may have missed it
+ * too.
+ */
 const WAIT_MS = 120_000
 const POLL_MS = 25
-/** In dev mode a third of a second of silence is a death, in either pool: too little on a busy machine. */
-const PATIENT = ['lan', 'wan'].map(
+/** Dev mode declares a member failed after a third of a second, in both pools, which is too short on a busy machine. */
+const SLOW_GOSSIP = ['lan', 'wan'].map(
   (pool) => `-hcl=gossip_${pool} { probe_interval = "300ms" probe_timeout = "300ms" suspicion_mult = 12 }`,
 )
 export const KEY = 'MDEyMzQ1Njc4OWFiY2RlZg=='
@@ -33,12 +36,12 @@ export interface Member {
 export interface TestAgent {
   name: string
   host: string
-  /** Its data directory; "" in dev mode. */
+  /** Data directory; "" in dev mode. */
   folder: string
-  /** Where others join it. */
+  /** The LAN join address. */
   lan: string
   output(): string
-  /** Its exit code, once it has ended by itself. */
+  /** Resolves with the exit code when the process exits. */
   exited(): Promise<number | null>
   kill(signal: NodeJS.Signals): Promise<void>
   get<T>(path: string): Promise<T>
@@ -50,20 +53,20 @@ export interface TestAgent {
 const STATUS = ['none', 'alive', 'leaving', 'left', 'failed']
 const started: TestAgent[] = []
 const folders = new Set<string>()
-/** Of this process alone: others are tested at the same time. */
+/** A random subnet, so that concurrent test processes do not collide. */
 const NETWORK = `127.${randomInt(20, 250)}.${randomInt(1, 250)}`
 let nextHost = 1
 
 export type Kind = 'ours' | 'real' | 'ours-client' | 'real-client' | 'ours-durable' | 'real-durable'
 
 export interface StartOptions {
-  /** One that was killed: started anew with its address, ports and folder. */
+  /** A killed agent to restart with the same address, ports and data directory. */
   again?: TestAgent
-  /** Returns at once: it may come up and end before anybody has looked. */
+  /** Do not wait for startup, because the agent may exit before it is polled. */
   brief?: boolean
 }
 
-/** @param kind whose agent: a server in dev mode, a client, or a server with a data directory */
+/** @param kind the implementation, and whether it is a dev-mode server, a client, or a server with a data directory */
 export async function start(
   kind: Kind,
   name: string,
@@ -74,7 +77,7 @@ export async function start(
   const ports = { http: PORT_BASE, dns: PORT_BASE + 1, server: PORT_BASE + 2, lan: PORT_BASE + 3, wan: PORT_BASE + 4 }
   const dev = kind === 'ours' || kind === 'real'
   const folder = dev ? '' : (again?.folder ?? mkdtempSync(join(tmpdir(), 'proconsul-gossip-')))
-  // Servers that say they were bootstrapped take no others of a LAN into their clusters: each goes on leading its own.
+  // Bootstrapped servers do not add each other as Raft peers, so each keeps leading its own cluster.
   const server = [`-serf-wan-port=${ports.wan}`, '-bootstrap', ...(dev ? ['-dev', '-grpc-port=-1'] : ['-server'])]
   const args = [
     'agent',
@@ -88,9 +91,9 @@ export async function start(
     `-server-port=${ports.server}`,
     `-serf-lan-port=${ports.lan}`,
     '-log-level=debug',
-    // Else real agents would ask their makers for news.
+    // Otherwise Consul would contact HashiCorp's update check service.
     '-hcl=disable_update_check = true',
-    ...(dev ? PATIENT : []),
+    ...(dev ? SLOW_GOSSIP : []),
     ...extra,
   ]
   const child: ChildProcess = spawn(kind.startsWith('ours') ? CONSUL : REAL!, args, {
@@ -140,22 +143,22 @@ export async function start(
   return agent
 }
 
-/** Asks again until it is so; fails with what the agents said after two minutes. */
-export async function eventually(what: string, isSo: () => Promise<boolean>): Promise<void> {
+/** Polls until the condition is true. Fails after two minutes, with the agents' output. */
+export async function eventually(what: string, condition: () => Promise<boolean>): Promise<void> {
   const until = Date.now() + WAIT_MS
   for (;;) {
-    if (await isSo().catch(() => false)) return
+    if (await condition().catch(() => false)) return
     if (Date.now() > until) {
-      const said = started.map(({ name, output }) => `--- ${name}\n${output().slice(-3000)}`)
-      assert.fail(`waited in vain for ${what}\n${said.join('\n')}`)
+      const outputs = started.map(({ name, output }) => `--- ${name}\n${output().slice(-3000)}`)
+      assert.fail(`timed out waiting for ${what}\n${outputs.join('\n')}`)
     }
     await new Promise((done) => setTimeout(done, POLL_MS))
   }
 }
 
-/** Waits for what an agent has printed; it comes by another way than its answers. */
-export async function says(agent: TestAgent, words: RegExp): Promise<void> {
-  await eventually(`${agent.name} to say ${words}`, async () => words.test(agent.output()))
+/** Waits for a log line, which may arrive later than the HTTP responses. */
+export async function says(agent: TestAgent, pattern: RegExp): Promise<void> {
+  await eventually(`${agent.name} to say ${pattern}`, async () => pattern.test(agent.output()))
 }
 
 export async function allSee(agents: TestAgent[], expected: Record<string, string>): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * Proconsul and the real Consul in one gossip pool over time: keys rotated from either side, restarts after a kill that
- * find back by themselves, leaves that do not, names that two claim, and a pool of many where nobody is wrongly accused.
+ * Tests a mixed Proconsul and Consul gossip pool over time: key rotation from either side, automatic rejoin after a
+ * kill but not after a leave, retry-join, and a larger pool without false failures.
  */
 
 import assert from 'node:assert/strict'
@@ -11,7 +11,7 @@ import { NO_CONSUL } from '../../support/real-consul.ts'
 import { allSee, eventually, KEY, says, start, stopAll, type TestAgent } from './agents.ts'
 
 const NEW_KEY = 'MTIzNDU2Nzg5MGFiY2RlZg=='
-/** Pools of so many, for so long: more and longer by hand. */
+/** Size and duration of the steady-state test. Raise them for manual runs. */
 const MANY = Number(process.env.GOSSIP_AGENTS ?? 6)
 const STEADY_MS = Number(process.env.GOSSIP_STEADY_MS ?? 5000)
 
@@ -29,15 +29,15 @@ async function rings(agent: TestAgent): Promise<[wan: boolean, nodes: number, ke
 
 const key = (text: string) => JSON.stringify({ Key: text })
 
-suite('pools of two makers, in the long run', { skip: NO_CONSUL }, () => {
+suite('mixed gossip pool lifecycle', { skip: NO_CONSUL }, () => {
   afterEach(stopAll)
 
-  test('keys are rotated from either side, by all members, LAN and WAN', async () => {
-    const sealed = [`-encrypt=${KEY}`]
-    const ours = await start('ours-durable', 'ours', sealed)
-    const real = await start('real', 'real', [...sealed, `-join=${ours.lan}`])
-    const client = await start('real-client', 'client', [...sealed, `-join=${real.lan}`])
-    const ourClient = await start('ours-client', 'our-client', [...sealed, `-join=${real.lan}`])
+  test('keys are rotated from either side, on all members of the LAN and WAN pools', async () => {
+    const encryptFlags = [`-encrypt=${KEY}`]
+    const ours = await start('ours-durable', 'ours', encryptFlags)
+    const real = await start('real', 'real', [...encryptFlags, `-join=${ours.lan}`])
+    const client = await start('real-client', 'client', [...encryptFlags, `-join=${real.lan}`])
+    const ourClient = await start('ours-client', 'our-client', [...encryptFlags, `-join=${real.lan}`])
     const all = [ours, real, client, ourClient]
     await allSee(all, { ours: 'alive', real: 'alive', client: 'alive', 'our-client': 'alive' })
     await eventually(
@@ -48,8 +48,8 @@ suite('pools of two makers, in the long run', { skip: NO_CONSUL }, () => {
       [true, 2, { [KEY]: 2 }, { [KEY]: 2 }],
       [false, 4, { [KEY]: 4 }, { [KEY]: 4 }],
     ]
-    // A question to all members is told like all else: now and then one does not hear it in time, and it is asked again.
-    const tell = (agent: TestAgent, expected: unknown) =>
+    // Serf queries are gossiped, so a member may occasionally miss one: retry.
+    const expectKeys = (agent: TestAgent, expected: unknown) =>
       eventually(`${agent.name} to tell of the keys`, async () => {
         assert.deepEqual(await rings(agent), expected)
         return true
@@ -58,8 +58,8 @@ suite('pools of two makers, in the long run', { skip: NO_CONSUL }, () => {
       eventually(`all to follow a ${method} by ${agent.name}`, async () => {
         return (await agent.ask(method, '/v1/operator/keyring', key(text))).status === 200
       })
-    await tell(ours, before)
-    await tell(real, before)
+    await expectKeys(ours, before)
+    await expectKeys(real, before)
     await change(ours, 'POST', NEW_KEY)
     await change(real, 'PUT', NEW_KEY)
     await change(ours, 'DELETE', KEY)
@@ -67,11 +67,11 @@ suite('pools of two makers, in the long run', { skip: NO_CONSUL }, () => {
       [true, 2, { [NEW_KEY]: 2 }, { [NEW_KEY]: 2 }],
       [false, 4, { [NEW_KEY]: 4 }, { [NEW_KEY]: 4 }],
     ]
-    await tell(real, after)
-    await tell(ours, after)
+    await expectKeys(real, after)
+    await expectKeys(ours, after)
     const refused = await ourClient.ask('GET', '/v1/operator/keyring')
     assert.deepEqual(refused, await client.ask('GET', '/v1/operator/keyring'))
-    // On disk it is as the real one has it, and what we were started with counts no more.
+    // The keyring file has Consul's format and takes precedence over -encrypt.
     const file = join('serf', 'local.keyring')
     await eventually('our file to be the same', async () => {
       return readFileSync(join(ours.folder, file), 'utf8') === readFileSync(join(client.folder, file), 'utf8')
@@ -82,12 +82,12 @@ suite('pools of two makers, in the long run', { skip: NO_CONSUL }, () => {
       return (JSON.parse(readFileSync(wan, 'utf8')) as string[]).join() === NEW_KEY
     })
     await ours.kill('SIGKILL')
-    const back = await start('ours-durable', 'ours', sealed, { again: ours })
+    const back = await start('ours-durable', 'ours', encryptFlags, { again: ours })
     await allSee([back, real, client], { ours: 'alive', real: 'alive', client: 'alive' })
     await says(back, /keyring doesn't include key provided with -encrypt, using keyring: keyring=LAN/)
   })
 
-  test('whoever is killed finds back by itself; whoever left does not, unless it is told to', async () => {
+  test('a killed agent rejoins automatically, and one that left only with -rejoin', async () => {
     const ours = await start('ours-durable', 'ours')
     const real = await start('real-durable', 'real', [`-join=${ours.lan}`])
     const clients = [
@@ -96,7 +96,7 @@ suite('pools of two makers, in the long run', { skip: NO_CONSUL }, () => {
     ]
     const expected = { ours: 'alive', real: 'alive', 'our-client': 'alive', 'real-client': 'alive' }
     await allSee([ours, real, ...clients], expected)
-    // What is known is written down within half a second or so.
+    // The Serf snapshot is flushed within about half a second.
     await eventually('our file to name the others', async () => {
       const lines = readFileSync(join(ours.folder, 'serf', 'local.snapshot'), 'utf8').split('\n')
       return ['real', 'our-client', 'real-client'].every((name) =>
@@ -111,14 +111,14 @@ suite('pools of two makers, in the long run', { skip: NO_CONSUL }, () => {
     const realBack = await start('real-durable', 'real', [], { again: real })
     await allSee([back, realBack], expected)
 
-    // A client leaves when it is interrupted.
+    // A client leaves gracefully on SIGINT.
     const [client] = clients as [TestAgent, TestAgent]
     await client.kill('SIGINT')
     await allSee([back, realBack], { 'our-client': 'left' })
     assert.match(readFileSync(join(client.folder, 'serf', 'local.snapshot'), 'utf8'), /leave\n$/)
     const alone = await start('ours-client', 'our-client', [], { again: client })
     assert.deepEqual(await alone.members(), { 'our-client': 'alive' })
-    // Whom it remembers it tries before its doors are open.
+    // Rejoining from the snapshot happens before the listeners open.
     await says(alone, /agent: Consul agent running!/)
     assert.doesNotMatch(alone.output(), /Attempting re-join/)
     await alone.kill('SIGKILL')
@@ -131,7 +131,7 @@ suite('pools of two makers, in the long run', { skip: NO_CONSUL }, () => {
     await says(again, /serf: Ignoring previous leave in snapshot/)
   })
 
-  test('nobody to join: tried as often as told, then given up, with the exit code of a failure', async () => {
+  test('retry-join gives up after -retry-max attempts and exits with an error', async () => {
     const args = ['-retry-join=127.0.0.1:1', '-retry-interval=500ms', '-retry-max=2']
     for (const kind of ['ours', 'real'] as const) {
       const agent = await start(kind, 'lonely', args, { brief: true })
@@ -142,7 +142,7 @@ suite('pools of two makers, in the long run', { skip: NO_CONSUL }, () => {
     }
   })
 
-  test('by name, by a list with names that are none, and by what only clouds know', async () => {
+  test('retry-join skips unresolvable names and cloud providers, and joins by name/address', async () => {
     const real = await start('real', 'real')
     const ours = await start('ours', 'ours', [
       '-retry-join=provider=aws tag_key=x',
@@ -154,7 +154,7 @@ suite('pools of two makers, in the long run', { skip: NO_CONSUL }, () => {
     await says(ours, /Failed to resolve no-such-host\.invalid: lookup no-such-host\.invalid: /)
   })
 
-  test(`a pool of ${MANY}, half of each, is steady for ${STEADY_MS / 1000} s`, async () => {
+  test(`a pool of ${MANY} agents, half of each kind, is stable for ${STEADY_MS / 1000} s`, async () => {
     const first = await start('ours-durable', 'a0')
     const all: TestAgent[] = [first]
     for (let i = 1; i < MANY; i++) {
@@ -163,17 +163,17 @@ suite('pools of two makers, in the long run', { skip: NO_CONSUL }, () => {
     }
     const expected = Object.fromEntries(all.map(({ name }) => [name, 'alive']))
     await allSee(all, expected)
-    // What it prints comes by another way than what it answers.
+    // Log output may arrive later than the HTTP responses.
     for (const agent of all) for (const { name } of all) await says(agent, new RegExp(`EventMemberJoin: ${name} `))
-    // The servers bring each other into the WAN besides.
+    // The servers also flood-join each other into the WAN pool.
     for (const agent of all.slice(0, 2)) {
       for (const name of ['a0.dc1', 'a1.dc1']) await says(agent, new RegExp(`EventMemberJoin: ${name} `))
     }
     const before = all.map(({ output }) => output().length)
     await new Promise((done) => setTimeout(done, STEADY_MS))
     for (const [i, agent] of all.entries()) {
-      const said = agent.output().slice(before[i])
-      assert.doesNotMatch(said, /EventMember(Failed|Leave|Join)/, `${agent.name}: ${said}`)
+      const output = agent.output().slice(before[i])
+      assert.doesNotMatch(output, /EventMember(Failed|Leave|Join)/, `${agent.name}: ${output}`)
       assert.deepEqual(await agent.members(), expected)
     }
   })

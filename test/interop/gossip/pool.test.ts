@@ -1,6 +1,7 @@
 /**
- * Proconsul and the real Consul in one gossip pool: joining both ways, plain and encrypted; deaths, farewells and user
- * events seen on both sides; nobody falsely accused. Each agent has a loopback address of its own. Needs the real binary.
+ * Tests Proconsul and Consul in one gossip pool: joins in both directions, with and without encryption; failures,
+ * leaves and user events seen by both; no false failures. Each agent has its own loopback address. Requires the Consul
+ * binary.
  */
 
 import assert from 'node:assert/strict'
@@ -8,15 +9,16 @@ import { after, suite, test } from 'node:test'
 import { NO_CONSUL } from '../../support/real-consul.ts'
 import { allSee, eventually, hears, KEY, type Member, says, start, stopAll } from './agents.ts'
 
-suite('one pool, two makers', { skip: NO_CONSUL }, () => {
+suite('mixed gossip pool', { skip: NO_CONSUL }, () => {
   after(stopAll)
 
   for (const encrypted of [false, true]) {
     const key = encrypted ? [`-encrypt=${KEY}`] : []
 
-    test(`members come, talk, fail and leave${encrypted ? ', all sealed' : ''}`, async () => {
+    test(`members join, exchange events, fail and leave${encrypted ? ', encrypted' : ''}`, async () => {
       const ours = await start('ours', 'ours', key)
-      // A real client joins us; a real server is joined by us: LAN pools take any number of bootstrapped servers.
+      // A Consul client joins Proconsul, and Proconsul joins a Consul server. A LAN pool allows several bootstrapped
+      // servers.
       const client = await start('real-client', 'client', [...key, `-join=${ours.lan}`])
       const real = await start('real', 'real', key)
       const joined = await ours.put(`/v1/agent/join/${real.lan}`)
@@ -29,7 +31,7 @@ suite('one pool, two makers', { skip: NO_CONSUL }, () => {
         own,
         (await ours.get<Member[]>('/v1/agent/members')).find(({ Name }) => Name === 'ours'),
       )
-      // Servers of one LAN bring each other into the WAN.
+      // Servers of one LAN flood-join each other into the WAN pool.
       await eventually('the WAN pools to be one', async () => {
         const names = (await ours.get<Member[]>('/v1/agent/members?wan=1')).map(({ Name }) => Name)
         return names.includes('real.dc1') && names.includes('ours.dc1')
@@ -40,7 +42,7 @@ suite('one pool, two makers', { skip: NO_CONSUL }, () => {
       assert.equal((await real.put('/v1/event/fire/from-real', 'more words')).status, 200)
       for (const agent of all) await hears(agent, 'from-real', 'more words')
 
-      // A death: seen by both, and written into the catalog by our leader.
+      // A failure is seen by both, and Proconsul's leader writes it to the catalog.
       await client.kill('SIGKILL')
       await allSee([ours, real], { client: 'failed' })
       await eventually('the catalog to call the dead client critical', async () => {
@@ -51,16 +53,16 @@ suite('one pool, two makers', { skip: NO_CONSUL }, () => {
       assert.equal(forced.status, 200, forced.body)
       await allSee([ours, real], { client: 'left' })
 
-      // Nobody else was ever called dead.
+      // No other member was ever marked as failed.
       for (const agent of [ours, real]) {
         await says(agent, /EventMemberFailed: client /)
         const failures = agent.output().match(/EventMemberFailed: \S+/g) ?? []
         assert.deepEqual([...new Set(failures)], ['EventMemberFailed: client'], agent.output())
-        // One that is slow to answer is suspected, which it refutes; nobody may be told to be dead.
+        // A slow member may be suspected and refute that, but none may be declared dead.
         assert.doesNotMatch(agent.output(), /Refuting a dead|Failed to decode|failed to receive/)
       }
 
-      // Farewells, one each way.
+      // One graceful leave in each direction.
       const second = await start('real-client', 'second', [...key, `-join=${ours.lan}`])
       await allSee([ours, real, second], { second: 'alive' })
       await second.kill('SIGINT')
@@ -73,7 +75,7 @@ suite('one pool, two makers', { skip: NO_CONSUL }, () => {
     })
   }
 
-  test('an agent with another key, or none, stays outside', async () => {
+  test('an agent with another key, or none, cannot join', async () => {
     const ours = await start('ours', 'sealed', [`-encrypt=${KEY}`])
     const stranger = await start('real', 'stranger', ['-encrypt=MTIzNDU2Nzg5MGFiY2RlZg=='])
     const plain = await start('real', 'plain')
@@ -85,14 +87,14 @@ suite('one pool, two makers', { skip: NO_CONSUL }, () => {
     await stopAll()
   })
 
-  test('an agent of another datacenter is turned away, in the words that it knows', async () => {
+  test("an agent of another datacenter is rejected with Consul's error text", async () => {
     const ours = await start('ours', 'home')
     const foreign = await start('real', 'abroad', ['-datacenter=dc2'])
-    const asked = await foreign.put(`/v1/agent/join/${ours.lan}`)
-    assert.equal(asked.status, 500)
-    assert.match(asked.body, /Member 'home' part of wrong datacenter 'dc1'/)
-    const offered = await ours.put(`/v1/agent/join/${foreign.lan}`)
-    assert.match(offered.body, /Member 'abroad' part of wrong datacenter 'dc2'/)
+    const inbound = await foreign.put(`/v1/agent/join/${ours.lan}`)
+    assert.equal(inbound.status, 500)
+    assert.match(inbound.body, /Member 'home' part of wrong datacenter 'dc1'/)
+    const outbound = await ours.put(`/v1/agent/join/${foreign.lan}`)
+    assert.match(outbound.body, /Member 'abroad' part of wrong datacenter 'dc2'/)
     assert.deepEqual(await ours.members(), { home: 'alive' })
     await stopAll()
   })

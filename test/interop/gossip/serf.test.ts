@@ -1,6 +1,7 @@
 /**
- * Our pools and HashiCorp's own Serf agent (Debian's package `serf`) in one: joining, events and queries both ways, tags,
- * keys, deaths, farewells and coming back after a restart, plain and sealed. Without the program the suite is skipped.
+ * Tests Proconsul's pools against HashiCorp's Serf agent (Debian package `serf`), with and without encryption: joins,
+ * events and queries in both directions, tags, keys, failures, leaves, and rejoin after a restart. Skipped if Serf is
+ * not installed.
  */
 
 import assert from 'node:assert/strict'
@@ -23,7 +24,7 @@ const WAIT_MS = 60_000
 const POLL_MS = 50
 const KEY = '0123456789abcdef'
 
-interface Theirs {
+interface SerfAgent {
   name: string
   address: string
   folder: string
@@ -32,20 +33,25 @@ interface Theirs {
   kill(signal: NodeJS.Signals): Promise<void>
 }
 
-const processes = new Set<Theirs>()
+const processes = new Set<SerfAgent>()
 const pools = new Set<GossipPool>()
-/** Of this process alone: others are tested at the same time. */
+/** A random subnet, so that concurrent test processes do not collide. */
 const NETWORK = `127.${randomInt(20, 250)}.${randomInt(1, 250)}`
 let nextHost = 1
 
-async function theirs(name: string, extra: string[] = [], from?: Theirs): Promise<Theirs> {
+async function startSerf(name: string, extra: string[] = [], from?: SerfAgent): Promise<SerfAgent> {
   const address = from?.address ?? `${NETWORK}.${nextHost++}:${PORT}`
   const rpc = address.replace(String(PORT), String(PORT + 1))
   const folder = from?.folder ?? mkdtempSync(join(tmpdir(), 'proconsul-serf-'))
   const handler = 'user=echo EVENT $SERF_USER_EVENT $(cat) >&2'
-  const answer = 'query:hello=echo -n "hi from $SERF_SELF_NAME"'
+  const queryHandler = 'query:hello=echo -n "hi from $SERF_SELF_NAME"'
   const args = ['agent', `-node=${name}`, `-bind=${address}`, `-rpc-addr=${rpc}`, '-log-level=debug']
-  args.push(`-event-handler=${handler}`, `-event-handler=${answer}`, `-snapshot=${join(folder, 'snapshot')}`, ...extra)
+  args.push(
+    `-event-handler=${handler}`,
+    `-event-handler=${queryHandler}`,
+    `-snapshot=${join(folder, 'snapshot')}`,
+    ...extra,
+  )
   const child: ChildProcess = spawn(SERF!, args, { stdio: ['ignore', 'pipe', 'pipe'] })
   let output = ''
   for (const stream of [child.stdout!, child.stderr!])
@@ -53,7 +59,7 @@ async function theirs(name: string, extra: string[] = [], from?: Theirs): Promis
       output += data
     })
   const exited = new Promise<void>((done) => child.once('close', () => done()))
-  const agent: Theirs = {
+  const agent: SerfAgent = {
     name,
     address,
     folder,
@@ -76,20 +82,20 @@ function run(args: string[]): Promise<string> {
   })
 }
 
-/** Asks again until it is so; fails after a minute. */
-async function eventually(what: string, isSo: () => Promise<boolean> | boolean): Promise<void> {
+/** Polls until the condition is true, for up to a minute. */
+async function eventually(what: string, condition: () => Promise<boolean> | boolean): Promise<void> {
   const until = Date.now() + WAIT_MS
   for (;;) {
-    if (await Promise.resolve(isSo()).catch(() => false)) return
+    if (await Promise.resolve(condition()).catch(() => false)) return
     if (Date.now() > until) {
-      const said = [...processes].map(({ name, output }) => `--- ${name}\n${output().slice(-2000)}`)
-      assert.fail(`waited in vain for ${what}\n${said.join('\n')}`)
+      const line = [...processes].map(({ name, output }) => `--- ${name}\n${output().slice(-2000)}`)
+      assert.fail(`timed out waiting for ${what}\n${line.join('\n')}`)
     }
     await new Promise((done) => setTimeout(done, POLL_MS))
   }
 }
 
-interface Ours {
+interface OurPool {
   name: string
   address: string
   pool: GossipPool
@@ -97,9 +103,9 @@ interface Ours {
   stop(): Promise<void>
 }
 
-async function ours(name: string, keys: readonly Uint8Array[]): Promise<Ours> {
+async function startPool(name: string, keys: readonly Uint8Array[]): Promise<OurPool> {
   const host = `${NETWORK}.${nextHost++}`
-  const heard: string[] = []
+  const events: string[] = []
   const pool = await openPool({
     host: nodeHost(
       makeLog(
@@ -119,8 +125,8 @@ async function ours(name: string, keys: readonly Uint8Array[]): Promise<Ours> {
     verifyIncoming: true,
     verifyOutgoing: true,
     refusal: () => undefined,
-    onMember: (event, member) => heard.push(`${event} ${member.name}`),
-    onUserEvent: (event, payload) => heard.push(`event ${event} ${Buffer.from(payload ?? []).toString()}`),
+    onMember: (event, member) => events.push(`${event} ${member.name}`),
+    onUserEvent: (event, payload) => events.push(`event ${event} ${Buffer.from(payload ?? []).toString()}`),
     onQuery: (_name, _payload, respond) => respond(Buffer.from(`hello from ${name}`)),
   })
   pools.add(pool)
@@ -128,7 +134,7 @@ async function ours(name: string, keys: readonly Uint8Array[]): Promise<Ours> {
     name,
     address: `${host}:${PORT}`,
     pool,
-    heard,
+    heard: events,
     async stop() {
       pools.delete(pool)
       await pool.stop()
@@ -142,7 +148,7 @@ async function stopAll(): Promise<void> {
   pools.clear()
 }
 
-async function statuses(agent: Theirs): Promise<Record<string, string>> {
+async function statuses(agent: SerfAgent): Promise<Record<string, string>> {
   const { members } = JSON.parse(await agent.ask('members', '-format=json')) as {
     members: { name: string; status: string }[]
   }
@@ -151,17 +157,17 @@ async function statuses(agent: Theirs): Promise<Record<string, string>> {
 
 const base64 = (key: Uint8Array) => Buffer.from(key).toString('base64')
 
-suite('one pool with Serf itself', { skip: SERF === undefined && needs('serf') }, () => {
+suite('gossip pool with the Serf agent', { skip: SERF === undefined && needs('serf') }, () => {
   afterEach(stopAll)
 
-  for (const sealed of [false, true]) {
-    test(`members meet, tell, ask, die, leave and come back${sealed ? ', all sealed' : ''}`, async () => {
-      const keys = sealed ? [Buffer.from(KEY)] : []
-      const flags = sealed ? [`-encrypt=${base64(keys[0]!)}`] : []
-      const [a, b] = [await ours('a', keys), await ours('b', keys)]
-      // One of them joins us; we join the other.
-      const first = await theirs('first', [...flags, `-join=${a.address}`])
-      const second = await theirs('second', [...flags, '-tag=flavour=serf'])
+  for (const encrypted of [false, true]) {
+    test(`members join, send events and queries, fail, leave and rejoin${encrypted ? ', encrypted' : ''}`, async () => {
+      const keys = encrypted ? [Buffer.from(KEY)] : []
+      const flags = encrypted ? [`-encrypt=${base64(keys[0]!)}`] : []
+      const [a, b] = [await startPool('a', keys), await startPool('b', keys)]
+      // One Serf agent joins Proconsul, and Proconsul joins the other.
+      const first = await startSerf('first', [...flags, `-join=${a.address}`])
+      const second = await startSerf('second', [...flags, '-tag=flavour=serf'])
       assert.equal(await b.pool.join([second.address, first.address]), 2)
       const names = ['a', 'b', 'first', 'second']
       const expected = Object.fromEntries(names.map((name) => [name, 'alive']))
@@ -180,18 +186,17 @@ suite('one pool with Serf itself', { skip: SERF === undefined && needs('serf') }
       await a.pool.fire('from-ours', Buffer.from('some words'), false)
       await first.ask('event', 'from-theirs', 'more words')
       for (const agent of [first, second]) {
-        for (const said of ['EVENT from-ours some words', 'EVENT from-theirs more words']) {
-          await eventually(`${agent.name} to hear "${said}"`, () => agent.output().includes(said))
+        for (const line of ['EVENT from-ours some words', 'EVENT from-theirs more words']) {
+          await eventually(`${agent.name} to hear "${line}"`, () => agent.output().includes(line))
         }
       }
-      for (const { heard } of [a, b]) {
+      for (const { heard: events } of [a, b]) {
         await eventually('us to hear both', () =>
-          ['event from-ours some words', 'event from-theirs more words'].every((said) => heard.includes(said)),
+          ['event from-ours some words', 'event from-theirs more words'].every((line) => events.includes(line)),
         )
       }
 
-      // We ask them and each other, they ask us.
-      // A question is told like all else, so that now and then a member does not hear it: then it is asked again.
+      // Queries in both directions. They are gossiped, so a member may occasionally miss one: retry.
       await eventually('all to answer us', async () => {
         const answers = await b.pool.query({
           name: 'hello',
@@ -200,10 +205,10 @@ suite('one pool with Serf itself', { skip: SERF === undefined && needs('serf') }
           relayFactor: 1,
           timeoutMs: 2000,
         })
-        const said = Object.fromEntries(
+        const line = Object.fromEntries(
           [...answers.responses].map(([name, bytes]) => [name, String(bytes && Buffer.from(bytes))]),
         )
-        assert.deepEqual(said, {
+        assert.deepEqual(line, {
           a: 'hello from a',
           b: 'hello from b',
           first: 'hi from first',
@@ -218,9 +223,9 @@ suite('one pool with Serf itself', { skip: SERF === undefined && needs('serf') }
         return responses.size === 1 && responses.has('second')
       })
       await eventually('all to answer them', async () => {
-        const told = await second.ask('query', '-timeout=2s', 'hello')
+        const output = await second.ask('query', '-timeout=2s', 'hello')
         return ["Response from 'a': hello from a", "Response from 'b': hello from b", 'Total Responses: 4'].every(
-          (said) => told.includes(said),
+          (line) => output.includes(line),
         )
       })
       // Serf has a member's coordinate only after it has probed that member.
@@ -229,14 +234,14 @@ suite('one pool with Serf itself', { skip: SERF === undefined && needs('serf') }
       await a.pool.setTags({ flavour: 'changed' })
       await eventually('the new tag to arrive', async () => (await first.ask('members')).includes('flavour=changed'))
 
-      if (sealed) {
-        const fresh = Buffer.alloc(32, 9)
+      if (encrypted) {
+        const newKey = Buffer.alloc(32, 9)
         await eventually('all to have a new key', async () => {
-          await first.ask('keys', `-install=${base64(fresh)}`)
+          await first.ask('keys', `-install=${base64(newKey)}`)
           return true
         })
         await eventually('all to use it', async () => {
-          await first.ask('keys', `-use=${base64(fresh)}`)
+          await first.ask('keys', `-use=${base64(newKey)}`)
           return true
         })
         await eventually('all to drop the old one', async () => {
@@ -245,38 +250,39 @@ suite('one pool with Serf itself', { skip: SERF === undefined && needs('serf') }
         })
         await eventually('all to tell of the new one alone', async () => {
           const listed = await b.pool.keys({ operation: 'list', key: '', relayFactor: 0 })
-          assert.deepEqual(listed.keys, { [base64(fresh)]: 4 })
+          assert.deepEqual(listed.keys, { [base64(newKey)]: 4 })
           return true
         })
       }
 
-      // A farewell of each sort; deaths take their time, and are the same when sealed.
+      // A leave of each implementation. Failure detection is slow and does not depend on encryption, so it is tested
+      // only once.
       await second.ask('leave')
       await second.kill('SIGKILL')
       await eventually('us to see it leave', () => a.pool.serf.member('second')?.status === 'left')
-      if (!sealed) {
+      if (!encrypted) {
         // The witness joins first: Serf never learns of a member that is already suspect.
-        const witness = await theirs('witness', [...flags, `-join=${a.address}`])
+        const witness = await startSerf('witness', [...flags, `-join=${a.address}`])
         await eventually('the witness to see b', async () => (await statuses(witness)).b === 'alive')
         await Promise.all([b.stop(), first.kill('SIGKILL')])
         await eventually('them to see our death', async () => (await statuses(witness)).b === 'failed')
         await witness.ask('force-leave', 'b')
         await eventually('us to hear that it is given up', () => a.pool.serf.member('b')?.status === 'left')
         await eventually('us to see their death', () => a.pool.serf.member('first')?.status === 'failed')
-        // Its snapshot brings it back without anybody's word.
-        await theirs('first', flags, first)
+        // Its snapshot makes it rejoin without a join address.
+        await startSerf('first', flags, first)
         await eventually('it to come back', () => a.pool.serf.member('first')?.status === 'alive')
         await a.pool.leave()
         await eventually('them to see us leave', async () => (await statuses(witness)).a === 'left')
       }
-      // Nobody was ever called dead who was not.
-      const failed = a.heard.filter((said) => said.startsWith('failed'))
-      assert.deepEqual([...new Set(failed)].sort(), sealed ? [] : ['failed b', 'failed first'])
+      // No live member was ever marked as failed.
+      const failed = a.heard.filter((line) => line.startsWith('failed'))
+      assert.deepEqual([...new Set(failed)].sort(), encrypted ? [] : ['failed b', 'failed first'])
       await stopAll()
     })
   }
 
-  test('what we write down for a restart is what Serf writes', async () => {
+  test("the snapshot file is compatible with Serf's", async () => {
     const { openSerfSnapshot } = await import('../../../src/agent/gossip/serf-snapshot.ts')
     const { openDisk } = await import('../../../src/host/disk/disk.ts')
     const log = makeLog(
@@ -284,7 +290,7 @@ suite('one pool with Serf itself', { skip: SERF === undefined && needs('serf') }
       () => {},
       () => 'error',
     )
-    const keeper = await ours('keeper', [])
+    const keeper = await startPool('keeper', [])
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-serf-'))
     const disk = await openDisk(folder, log)
     const { host } = { host: nodeHost(log) }
@@ -292,18 +298,18 @@ suite('one pool with Serf itself', { skip: SERF === undefined && needs('serf') }
     ourFile.onMember('join', { ...keeper.pool.serf.member('keeper')!, name: 'keeper' })
     ourFile.onClocks({ member: 7, event: 3, query: 2 })
     await ourFile.stop()
-    // Serf is given our file, and comes to us by what it says.
-    const reader = await theirs('reader', [`-snapshot=${join(folder, 'serf', 'local.snapshot')}`])
+    // Serf reads Proconsul's file and rejoins the member listed in it.
+    const reader = await startSerf('reader', [`-snapshot=${join(folder, 'serf', 'local.snapshot')}`])
     await eventually('Serf to follow our file', () => keeper.pool.serf.member('reader')?.status === 'alive')
     await eventually('Serf to say whose word it followed', () =>
       reader.output().includes('Re-joined to previously known node: keeper'),
     )
     await reader.ask('leave')
     await reader.kill('SIGKILL')
-    // And we read what it has made of it: it has left.
-    const again = await openSerfSnapshot({ pool: 'lan', disk, host, rejoinAfterLeave: true, log })
-    assert.ok(again.previous.some(({ name, address }) => name === 'keeper' && address === keeper.address))
-    assert.ok(again.clocks.member >= 7)
+    // Proconsul reads the file as Serf has updated it, including the leave.
+    const reopened = await openSerfSnapshot({ pool: 'lan', disk, host, rejoinAfterLeave: true, log })
+    assert.ok(reopened.previous.some(({ name, address }) => name === 'keeper' && address === keeper.address))
+    assert.ok(reopened.clocks.member >= 7)
     assert.deepEqual((await openSerfSnapshot({ pool: 'lan', disk, host, rejoinAfterLeave: false, log })).previous, [])
     await disk.close()
     rmSync(folder, { recursive: true, force: true })

@@ -1,7 +1,7 @@
 /**
- * Ours and the real one, asked the same. It decides what must be equal: status, headers, body; and what may only
- * correspond: ids one to one, indexes in the same order, the ports that each was given. What differs for a reason is in
- * the table of known-differences.ts, and nowhere else. The real one may be a recording of its answers.
+ * Sends the same requests to Proconsul and Consul and compares the responses. Status, headers and body must be equal;
+ * IDs must map one to one, indexes must have the same order, and ports are masked. Accepted differences are listed only
+ * in known-differences.ts. The Consul side may be a recording.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { AgentProcess } from '../../support/process.ts'
@@ -21,18 +21,22 @@ import { Recorder, Recording } from './recording.ts'
 import { type Request, titleOf } from './request-table.ts'
 import { Live } from './targets.ts'
 
-/** How long the two may take to agree where a write is followed by and by. */
+/** How long the two sides may take to agree after a write with asynchronous effects. */
 const SETTLE_MS = 30_000
 const SETTLE_POLL_MS = 20
-/** Of two services, the real one leaves the one that ours names out so many times in a row hardly ever; so with orders. */
-const REFUSALS_MAX = 60
-
-/** What agents change by and by, each in its own time: the index is theirs. */
-const MOVES = /^\/v1\/coordinate\//
 /**
- * Of nodes: since 1.16 the index of their list moves with every service, that of one node with that node alone. Ours moves
- * the list's with nodes, and one node's with the catalog: nobody misses a change, and fewer are woken for nothing. What the
- * real one writes when it starts has moved the index of configuration entries, and of all that follows from them.
+ * Maximum retries for a response that Consul chooses at random (which of two services an error names, or a shuffled
+ * order). That many misses in a row are very unlikely.
+ */
+const RANDOM_RETRIES_MAX = 60
+
+/** Endpoints whose index advances asynchronously in each agent, so it is not compared. */
+const ASYNC_INDEX = /^\/v1\/coordinate\//
+/**
+ * Endpoints whose indexes differ by design. Since 1.16, Consul's node list index advances with every service, and a
+ * single node's only with that node. Proconsul's list index advances with nodes, and a single node's with the catalog,
+ * which misses no change and causes fewer spurious wakeups. Consul's startup writes also advance the index of config
+ * entries and of everything derived from them.
  */
 const OWN_INDEX =
   /^\/v1\/(catalog\/(nodes|node|node-services|gateway-services)\b|connect\/intentions|config|discovery-chain|operator)/
@@ -42,21 +46,21 @@ export class SideBySide {
   readonly #theirs: Live | Recording
   readonly #explained: readonly Explained[]
   readonly #recorder = new Recorder()
-  /** Fields that may differ, and did. */
+  /** The ignored fields that occurred. */
   readonly smoothed = new Set<Smooth>()
-  /** Explanations that explained something. */
+  /** The known differences that occurred. */
   readonly used = new Set<Explained>()
-  /** Ids and hashes of ours to theirs, and back. */
+  /** Maps Proconsul's IDs and hashes to Consul's, and back. */
   readonly #pairs = new Map<string, string>()
-  readonly #backs = new Map<string, string>()
-  /** Pairs of indexes, rising in both. */
+  readonly #reversePairs = new Map<string, string>()
+  /** Corresponding indexes, which must be ordered alike on both sides. */
   readonly #indexes: { ours: number; theirs: number }[] = [{ ours: 1, theirs: 1 }]
-  /** Is told every answer of both. */
-  heard: (who: 'ours' | 'theirs', asked: Request, answer: RawAnswer) => void = () => {}
+  /** Called with every response of both sides. */
+  heard: (sideName: 'ours' | 'theirs', sent: Request, response: RawAnswer) => void = () => {}
 
   /**
-   * @param kind what both of them are
-   * @param token that may do everything, where access is controlled
+   * @param kind the role of both agents
+   * @param token a management token, if ACLs are enabled
    */
   constructor(
     ours: AgentProcess,
@@ -70,19 +74,19 @@ export class SideBySide {
     this.#explained = explained
   }
 
-  /** Waits until both have written what they write when they start. */
+  /** Waits until both agents have finished their startup writes. */
   async begin(): Promise<void> {
     for (const side of [this.#ours, this.#theirs]) if (side instanceof Live) await side.settle()
   }
 
-  /** Asks both, in order, and tells where they differ without an explanation. */
+  /** Sends the requests to both sides in order, and returns the unexplained differences. */
   async differences(requests: readonly Request[]): Promise<string[]> {
     const found: string[] = []
     for (const request of requests) found.push(...(await this.#differences(request)))
     return found
   }
 
-  /** Keeps what the real one has answered so far to a table of requests. */
+  /** Saves Consul's responses so far as the recording of a request table. */
   record(table: string, requests: readonly Request[]): void {
     this.#recorder.write(table, requests, this.#theirs)
   }
@@ -95,37 +99,39 @@ export class SideBySide {
     const deadline = Date.now() + SETTLE_MS
     const recorded = this.#theirs instanceof Recording ? this.#theirs.next(request) : undefined
     if (this.#theirs instanceof Recording && recorded === undefined) {
-      return [`${titleOf(request)}\n  is not in the recording: make it anew, as the head of differential.test.ts says`]
+      return [
+        `${titleOf(request)}\n  is not in the recording: record it again, as described at the top of differential.test.ts`,
+      ]
     }
-    /** What the real one has answered, each once. */
+    /** Consul's distinct responses. */
     const seen = new Map<string, RawAnswer>()
-    for (let refusals = 0; ; ) {
+    for (let retries = 0; ; ) {
       const found: string[] = []
-      const [ours, answers] = await Promise.all([
-        this.#answerOf('ours', this.#ours, request, found),
-        recorded ?? this.#answerOf('theirs', this.#theirs as Live, request, found).then((answer) => [answer]),
+      const [ours, responses] = await Promise.all([
+        this.#responseOf('ours', this.#ours, request, found),
+        recorded ?? this.#responseOf('theirs', this.#theirs as Live, request, found).then((response) => [response]),
       ])
-      const theirs = answers.find((answer) => sameText(this.#comparable(request, ours, answer))) ?? answers[0]!
-      const same = this.#alike(request, this.#comparable(request, ours, theirs))
+      const theirs = responses.find((response) => sameText(this.#comparable(request, ours, response))) ?? responses[0]!
+      const same = this.#equivalent(request, this.#comparable(request, ours, theirs))
       if (request.settles && Date.now() < deadline && !same && !this.#explain(request, ours, theirs)) {
         await delay(SETTLE_POLL_MS)
         continue
       }
-      const byChance = refusedByChance(request, ours, theirs) || shuffledByChance(request, ours, theirs)
-      if (byChance) seen.set(comparable(request, theirs, this.#theirs.ports).text, theirs)
-      if (byChance && ++refusals < REFUSALS_MAX && !same) continue
+      const isRandom = refusedByChance(request, ours, theirs) || shuffledByChance(request, ours, theirs)
+      if (isRandom) seen.set(comparable(request, theirs, this.#theirs.ports).text, theirs)
+      if (isRandom && ++retries < RANDOM_RETRIES_MAX && !same) continue
       if (recorded !== undefined) this.heard('theirs', request, theirs)
-      this.#recorder.add(request, byChance ? [...seen.values()] : [theirs])
+      this.#recorder.add(request, isRandom ? [...seen.values()] : [theirs])
       found.push(...this.#compare(request, ours, theirs))
       return found
     }
   }
 
-  async #answerOf(who: 'ours' | 'theirs', side: Live, request: Request, found: string[]): Promise<RawAnswer> {
-    const { asked, answer, faults } = await side.ask(request)
-    this.heard(who, asked, answer)
-    found.push(...faults.map((fault) => `${titleOf(asked)}\n  ${who} ${fault}`))
-    return answer
+  async #responseOf(sideName: 'ours' | 'theirs', side: Live, request: Request, found: string[]): Promise<RawAnswer> {
+    const { asked: sent, answer: response, faults: problems } = await side.ask(request)
+    this.heard(sideName, sent, response)
+    found.push(...problems.map((problem) => `${titleOf(sent)}\n  ${sideName} ${problem}`))
+    return response
   }
 
   #comparable(request: Request, ours: RawAnswer, theirs: RawAnswer): [Comparable, Comparable] {
@@ -139,14 +145,14 @@ export class SideBySide {
       ? one.atoms.flatMap((atom, i) => this.#correspond(atom, other.atoms[i]!, isLoose(request)))
       : []
     if (same && mismatches.length === 0) return []
-    if (!same && this.#alike(request, [one, other])) return []
+    if (!same && this.#equivalent(request, [one, other])) return []
     if (this.#explain(request, ours, theirs)) return []
-    const shown = ({ text }: Comparable) => smoothed(`${request.method} ${request.url}`, text, new Set())
-    return [told(request, shown(one), shown(other), mismatches)]
+    const display = ({ text }: Comparable) => smoothed(`${request.method} ${request.url}`, text, new Set())
+    return [formatDifference(request, display(one), display(other), mismatches)]
   }
 
-  /** Equal but for fields that may differ. */
-  #alike(request: Request, [one, other]: [Comparable, Comparable]): boolean {
+  /** Whether the responses are equal apart from ignored fields. */
+  #equivalent(request: Request, [one, other]: [Comparable, Comparable]): boolean {
     if (one.text === other.text) return true
     const title = `${request.method} ${request.url}`
     const used = new Set<Smooth>()
@@ -156,10 +162,11 @@ export class SideBySide {
   }
 
   #explain(request: Request, ours: RawAnswer, theirs: RawAnswer): boolean {
-    const found = this.#explained.find(({ request: asked, holds, but }) => {
-      if (!asked.test(`${request.method} ${request.url}`) || holds?.(ours, theirs, request) === false) return false
+    const found = this.#explained.find(({ request: sent, holds, but }) => {
+      if (!sent.test(`${request.method} ${request.url}`) || holds?.(ours, theirs, request) === false) return false
       return (
-        but === undefined || this.#alike(request, this.#comparable(request, without(ours, but), without(theirs, but)))
+        but === undefined ||
+        this.#equivalent(request, this.#comparable(request, without(ours, but), without(theirs, but)))
       )
     })
     if (found !== undefined) this.used.add(found)
@@ -170,10 +177,10 @@ export class SideBySide {
     if (kind === 'index' && loose) return []
     if (kind === 'index') return this.#correspondIndex(Number(value), Number(counterpart))
     const known = this.#pairs.get(value)
-    const back = this.#backs.get(counterpart)
+    const back = this.#reversePairs.get(counterpart)
     if (known === undefined && back === undefined) {
       this.#pairs.set(value, counterpart)
-      this.#backs.set(counterpart, value)
+      this.#reversePairs.set(counterpart, value)
     } else if (known !== counterpart || back !== value) return [`${kind} ${value}: ${known} before, ${counterpart} now`]
     return []
   }
@@ -189,15 +196,15 @@ export class SideBySide {
 }
 
 function isLoose({ url, loose }: Request): boolean {
-  return loose === true || MOVES.test(url) || OWN_INDEX.test(url)
+  return loose === true || ASYNC_INDEX.test(url) || OWN_INDEX.test(url)
 }
 
-function told(request: Request, ours: string, theirs: string, mismatches: string[] = []): string {
+function formatDifference(request: Request, ours: string, theirs: string, mismatches: string[] = []): string {
   if (mismatches.length > 0) return [titleOf(request), ...mismatches].join('\n  ')
   return `${titleOf(request)}\n  ours:   ${excerpt(ours, theirs)}\n  theirs: ${excerpt(theirs, ours)}`
 }
 
-/** From a little before the first difference. */
+/** An excerpt that starts shortly before the first difference. */
 function excerpt(text: string, other: string): string {
   let at = 0
   while (at < text.length && text[at] === other[at]) at += 1

@@ -1,13 +1,13 @@
 /**
- * Fields in which answers may differ, whatever else is in them: each with the reason. Both answers are compared without
- * these fields; all others must still be equal, and in the same order.
+ * JSON fields that may differ between Proconsul and Consul, each with its reason. They are removed from both responses
+ * before comparing; all other fields must still be equal and in the same order.
  */
 
 export interface Smooth {
-  /** Of `METHOD url`. */
+  /** Matched against `METHOD url`. */
   request: RegExp
   reason: string
-  /** @param value as in the JSON; placeholders of normalize.ts are texts */
+  /** @param value the JSON value; the placeholders of normalize.ts are strings */
   is(name: string, value: unknown): boolean
 }
 
@@ -16,18 +16,18 @@ const isEmpty = (value: unknown) => typeof value === 'object' && value !== null 
 export const SMOOTHED: readonly Smooth[] = [
   {
     request: /./,
-    reason: 'a service without a port still says so: programs read it',
+    reason: 'Proconsul keeps a zero Port, which clients read',
     is: (name, value) => name === 'Port' && value === 0,
   },
   {
     request: /./,
-    reason: 'virtual addresses come with the mesh',
+    reason: 'virtual IPs are part of the service mesh',
     is: (name, value) =>
       /^(consul-virtual.*|(Auto|Manual)VirtualIPs)$/.test(name) || (/TaggedAddresses$/.test(name) && isEmpty(value)),
   },
   {
     request: /./,
-    reason: 'upstreams and exposed paths still say what they do not have: programs read it',
+    reason: 'Proconsul keeps the zero values of upstreams and exposed paths, which clients read',
     is: (name, value) =>
       (name === 'Config' && value === null) ||
       (name === 'ParsedFromCheck' && value === false) ||
@@ -35,47 +35,47 @@ export const SMOOTHED: readonly Smooth[] = [
   },
   {
     request: /./,
-    reason: 'towards its peers a server names the level whose log entries it applies; it has no gRPC port yet',
+    reason: 'a server advertises the Consul version whose log entries it can apply, and has no gRPC port yet',
     is: (name, value) => /^grpc(_tls)?_port$/.test(name) || (name === 'version' && /^1\.\d+\.\d+$/.test(String(value))),
   },
   {
     request: /^GET \/v1\/(connect\/intentions|internal\/ui\/gateway-intentions)/,
-    reason: 'intentions still say what they do not have, and what went: programs read it',
+    reason: 'Proconsul keeps the empty and deprecated fields of intentions, which clients read',
     is: (name, value) =>
       /^Default(Addr|Port)$/.test(name) || (/^(Description|Meta)$/.test(name) && (value === '' || value === null)),
   },
   {
     request: /\/agent\/members/,
-    reason: 'members say who they are, and what they can',
+    reason: 'member tags name the implementation and its features',
     is: (name) => ['build', 'proconsul', 'ft_si'].includes(name),
   },
   {
     request: /^GET \/v1\/internal\/ui\//,
-    reason: 'lists for the UI still say whose proxy a service is',
+    reason: 'the UI lists still include ProxyFor',
     is: (name) => name === 'ProxyFor',
   },
   {
     request: /^GET \/v1\/catalog\/gateway-services\//,
-    reason: 'whether a gateway leads to a service or to a place outside comes with the destinations of the mesh',
+    reason: 'ServiceKind of gateway services depends on mesh destinations, which are not implemented',
     is: (name) => name === 'ServiceKind',
   },
   {
     request: /^GET \/v1\/operator\/raft\/configuration/,
-    reason: 'how far a server is, is known once autopilot has looked',
+    reason: 'LastIndex is known only after autopilot has polled the server',
     is: (name) => name === 'LastIndex',
   },
 ]
 
 /**
- * @param text as normalize.ts makes it: head, an empty line, body
- * @param used is given the reasons that left something out
+ * @param text as produced by normalize.ts: head, empty line, body
+ * @param used collects the rules that removed a field
  */
 export function smoothed(request: string, text: string, used: Set<Smooth>): string {
   const rules = SMOOTHED.filter((each) => each.request.test(request))
   const end = text.indexOf('\n\n')
   let body: unknown
   try {
-    // Indexes and ports were numbers.
+    // Quote the placeholders that replaced numbers (indexes and ports).
     body = JSON.parse(text.slice(end + 2).replace(/(?<=[:[,]\s*)<\w+>(?=\s*[,\]}])/g, '"$&"'))
   } catch {
     return text
@@ -85,13 +85,13 @@ export function smoothed(request: string, text: string, used: Set<Smooth>): stri
   function without(value: unknown): unknown {
     if (Array.isArray(value)) return value.map(without)
     if (typeof value !== 'object' || value === null) return value
-    const kept: [string, unknown][] = []
+    const remaining: [string, unknown][] = []
     for (const [name, each] of Object.entries(value)) {
       const inner = without(each)
       const rule = rules.find(({ is }) => is(name, inner))
-      if (rule === undefined) kept.push([name, inner])
+      if (rule === undefined) remaining.push([name, inner])
       else used.add(rule)
     }
-    return Object.fromEntries(kept)
+    return Object.fromEntries(remaining)
   }
 }

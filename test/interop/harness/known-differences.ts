@@ -1,190 +1,191 @@
-/** Where an answer differs from the real one's for a reason. Each entry says which, and what still holds. */
+/**
+ * Known differences between Proconsul's and Consul's responses. Each entry gives the reason and the condition under
+ * which it applies.
+ */
 import type { RawAnswer } from './raw-http.ts'
 import type { Request } from './request-table.ts'
 
 export interface Explained {
-  /** Of `METHOD url`, before names are filled in. */
+  /** Matched against `METHOD url`, before placeholders are filled in. */
   request: RegExp
   reason: string
-  /** What must be so for the reason to count. */
+  /** The condition under which the entry applies. */
   holds?(ours: RawAnswer, theirs: RawAnswer, request: Request): boolean
-  /** Headers that may differ, or be missing; all else must be equal. Without this, `holds` alone decides. */
+  /** Headers that may differ or be missing; everything else must be equal. If absent, `holds` alone decides. */
   but?: RegExp
 }
 
-const isRefusal = ({ status, headers }: RawAnswer) => {
+const isErrorResponse = ({ status, headers }: RawAnswer) => {
   return status >= 400 && headers.includes('Content-Type: text/plain; charset=utf-8')
 }
 
-/** Which operations of a transaction. */
+/** The indexes of a transaction's failed operations. */
 const failed = ({ body }: RawAnswer) => [...body.toString().matchAll(/"OpIndex": ?(\d+)/g)].map(([, at]) => at).join()
 
 export const EXPLAINED: readonly Explained[] = [
   {
     request: /./,
-    reason: 'a refusal has words of its own, and the headers of a read or not; its status is the same',
-    holds: (ours, theirs) => ours.status === theirs.status && isRefusal(ours) && isRefusal(theirs),
+    reason: 'errors have the same status, but their text and query metadata headers may differ',
+    holds: (ours, theirs) => ours.status === theirs.status && isErrorResponse(ours) && isErrorResponse(theirs),
   },
   {
     request: /^GET \/v1\/health\/\w+\/.*(cached|index)/,
-    reason: 'what the real one streams says that no leader is known, though one is',
+    reason: 'Consul’s streaming backend reports no known leader although there is one',
     but: /^X-Consul-Knownleader: /,
   },
   {
     request: /./,
-    reason: 'the endpoint comes with a later issue, and says so',
+    reason: 'the endpoint is not implemented yet, and says so',
     holds: (ours) => ours.status === 501 && ours.body.includes('is not built yet in Proconsul'),
   },
   {
     request: /./,
-    reason: 'a path with a character that cannot be printed is refused with that reason',
+    reason: 'Proconsul explains why a path with a non-printable character is rejected',
     holds: (ours, theirs) =>
       ours.body.includes('cannot be printed') && theirs.status === 400 && theirs.body.length === 0,
   },
   {
     request: /^\w+ [^?]*\/(\.|%2e){2}(\/|\?|$)/i,
-    reason: 'a path whose ".." leaves its endpoint is refused, where Consul redirects it to the other endpoint',
+    reason: 'a path whose ".." leaves its endpoint is rejected, while Consul redirects it to the other endpoint',
     holds: (ours, theirs) => theirs.status === 301 && ours.status === 400,
   },
   {
     request: /^(PUT|POST|DELETE) [^?]*\/(\/|\.)/,
-    reason: 'a write is taken as it is asked for, where the real one redirects it and it is lost',
+    reason: 'Proconsul performs the write, while Consul redirects it and it is lost',
     holds: (ours, theirs) => theirs.status === 301 && ours.status !== 301,
   },
   {
     request: /./,
-    reason: 'the real one leaves short answers as they are, whoever would take them compressed',
+    reason: 'Consul does not compress short responses',
     but: /^Content-Encoding: gzip$/,
   },
   {
     request: /^\w+ \/v1\/acl\//,
-    reason: 'routes of the old ACLs, which are gone, still say that ACLs are off',
+    reason: 'the removed legacy ACL routes still report that ACLs are disabled',
     holds: (ours, theirs) => ours.status === 401 && theirs.status === 404,
   },
   {
     request: /^GET \/v1\/agent\/metrics\?format=prometheus/,
-    reason: 'that Prometheus is off is still said by the status too',
+    reason: 'Proconsul also reports by the status code that Prometheus is disabled',
     holds: (ours, theirs) =>
       ours.status === 415 && theirs.headers.some((line) => line.startsWith('X-Consul-Reason: Prom')),
   },
   {
     request: /^GET \/v1\/connect\/ca\/roots/,
-    reason: 'each has an authority of its own',
+    reason: 'each agent has its own CA',
     holds: (ours, theirs) => ours.status === 200 && theirs.status === 200,
   },
   {
     request: /^\w+ [^?]*\?.*;/,
-    reason: 'a semicolon still parts parameters, as it did',
+    reason: 'a semicolon still separates query parameters, as in older versions',
     holds: (ours, theirs) => theirs.status === 500 && theirs.body.length === 0 && ours.status < 500,
   },
   {
     request: /^PUT \/v1\/agent\/(service|check)\/deregister\/./,
-    reason: 'whoever ends what may not be there still succeeds',
+    reason: 'deregistering an unknown service or check still succeeds',
     holds: (ours, theirs) => ours.status === 200 && theirs.status === 404,
   },
   {
     request: /^(PUT|POST) /,
-    reason: 'unknown fields that say nothing are passed over: clients of later versions send them',
+    reason: 'unknown fields with zero values are ignored, because newer clients send them',
     holds: (ours, theirs) =>
       ours.status < 300 && theirs.status === 400 && /unknown field|invalid config key/.test(String(theirs.body)),
   },
   {
     request: /^PUT \/v1\/txn/,
-    reason: 'why a transaction failed is said in words of its own',
+    reason: 'transaction errors are worded differently',
     holds: (ours, theirs) => ours.status === 409 && theirs.status === 409 && failed(ours) === failed(theirs),
   },
   {
     request: /^GET .*cached.*dc=|^GET .*dc=.*cached/,
-    reason: 'of a datacenter that is not known, the real one says so as its stream of changes does',
+    reason: 'for an unknown datacenter, Consul returns the status of its streaming backend',
     holds: (ours, theirs) => ours.status === 500 && theirs.status === 503,
   },
   {
     request: /^GET \/v1\/.*filter=.*TaggedAddresses%20is%20/,
-    reason:
-      'virtual addresses come with the mesh: here an instance has no tagged ones of which the real one has made some',
+    reason: 'Consul adds virtual IPs to the tagged addresses of instances, and Proconsul does not',
     holds: (ours, theirs) => ours.status === 200 && theirs.status === 200,
   },
   {
     request: /^GET \/v1\/discovery-chain\/.*cached&index=1/,
-    reason: 'the real one has written entries when it started, so that an index of 1 is old there',
+    reason: 'Consul writes config entries at startup, so index 1 is already outdated there',
     but: /^(X-Cache|Age): /,
   },
   {
     request: /^GET .*\(%3F%3C/,
-    reason: 'patterns of a newer Go, with which this real one was built',
+    reason: 'this Consul binary was built with a newer Go, which accepts more regular expressions',
     holds: (ours, theirs) => ours.status === 500 && theirs.status === 200,
   },
   {
     request: /^GET \/v1\/((catalog|internal\/ui)\/gateway-services|health\/ingress|(catalog|health)\/connect)/,
-    reason: 'the "*" of a gateway takes in services by whether they are in the mesh, which comes later',
+    reason: 'in Consul, the "*" of a gateway matches services by mesh membership, which is not implemented yet',
     holds: (ours, theirs) => ours.status === 200 && theirs.status === 200 && ours.body.length > theirs.body.length,
   },
   {
     request: /^PUT \/v1\/config/,
-    reason: 'defaults that nobody reads are taken, and the log says so',
+    reason: 'proxy-defaults under another name than "global" are accepted with a warning',
     holds: (ours, theirs) => ours.status === 200 && theirs.body.includes('only "global" is supported'),
   },
   {
     request: /./,
-    reason: 'the real one stumbles over a null and hangs up; ours answers',
+    reason: 'Consul panics on a null and closes the connection, while Proconsul responds',
     holds: (ours, theirs, { body }) => theirs.status === 0 && ours.status > 0 && String(body).includes('null'),
   },
   {
     request: /^GET \/v1\/(health\/(ingress|connect)|catalog\/connect)\/.*cached/,
-    reason: "the real one's cache takes what is asked of the mesh for the instances of a service",
+    reason: "Consul's cache confuses Connect and ingress queries with plain service queries",
     holds: (ours, theirs) =>
       theirs.body.includes('response type not correct') ||
       (ours.status === 200 && ours.body.length < 4 && theirs.headers.includes('X-Cache: HIT')),
   },
   {
     request: /^GET \/v1\/(health|catalog)\/.*(cached.*near|near.*cached)/,
-    reason: 'in the cache of the real one, an answer sorted from one place serves those who asked from another',
+    reason: 'Consul’s cache serves a response sorted for one node to requests near another',
     but: /^(X-Cache|Age): /,
   },
   {
     request: /^PUT \/v1\/coordinate\/update/,
-    reason: 'the real one stumbles over a coordinate that is not there, and hangs up; ours refuses it',
+    reason: 'Consul panics on a missing coordinate and closes the connection, while Proconsul returns an error',
     holds: (ours, theirs, { body }) => theirs.status === 0 && ours.status === 500 && !String(body).includes('Coord'),
   },
   {
     request: /^PUT /,
-    reason: 'what is left of a body too long is read and thrown away, so that the connection need not be given up',
+    reason: 'Proconsul drains an oversized body and keeps the connection open',
     holds: (_ours, _theirs, { body }) => (body?.length ?? 0) > 512 * 1024,
     but: /^Connection: close$/,
   },
   {
     request: /^(PUT|POST) \/v1\//,
-    reason:
-      'of a wrong type, ours names the type that was wanted, the real one spells out a nameless type of its decoder',
+    reason: 'for a wrong type, Proconsul names the expected type, while Consul prints an anonymous type of its decoder',
     holds: (ours, theirs) => {
-      const upTo = (answer: RawAnswer) => answer.body.toString().split(' of type ')[0]
+      const upTo = (response: RawAnswer) => response.body.toString().split(' of type ')[0]
       return ours.status === theirs.status && theirs.body.includes('; *structs.Alias }') && upTo(ours) === upTo(theirs)
     },
   },
   {
     request: /^GET \/v1\/catalog\/datacenters/,
-    reason: 'having refused a header or parameter, the real one goes on and sends the datacenters too',
+    reason: 'after rejecting a header or parameter, Consul still appends the datacenters',
     holds: (ours, theirs) => ours.status === 400 && theirs.body.toString().startsWith(ours.body.toString()),
   },
   {
     request: /^\w+ \/v1\/catalog\/node(-services)?\/sidecars$/,
-    reason: 'the definition of a sidecar inside a service comes with the mesh',
+    reason: 'Consul returns the sidecar definition nested in a service',
     holds: (_, theirs) => theirs.body.includes('"SidecarService"'),
   },
   {
     request: /^\w+ \/(\?x|ui\/?)?$/,
-    reason: 'each has a web UI of its own, and ours leads there in a way that holds behind a proxy too',
+    reason: 'the web UIs differ, and Proconsul’s redirect also works behind a proxy',
     holds: (_, theirs) =>
       theirs.headers.includes('Location: /ui/') || theirs.body.includes('<title>') || theirs.status === 200,
   },
   {
     request: /^\w+ \/debug\/pprof\/(block|mutex|threadcreate|trace)/,
-    reason: 'profiles of what Go has and Node has not',
+    reason: 'these Go profiles have no equivalent in Node',
     holds: (ours, theirs) => ours.status === 501 && theirs.status === 200,
   },
   {
     request: /^\w+ \/debug\/pprof\//,
-    reason: 'two processes, of two languages: only that there is a profile, and of which type, is alike',
+    reason: 'profiles of different runtimes: only the status and content type are compared',
     holds: (ours, theirs) => {
       const head = ({ status, headers }: RawAnswer) => [
         status,
@@ -195,13 +196,12 @@ export const EXPLAINED: readonly Explained[] = [
   },
   {
     request: /^GET \/(v1|%76%31)\/agent\/(host|metrics)/,
-    reason: 'the machine and the metrics change from moment to moment; shapes are compared in a test of their own',
+    reason: 'host data and metrics change constantly; a separate test compares their shapes',
     holds: (ours, theirs) => ours.status === 200 && theirs.status === 200,
   },
   {
     request: /^GET \/(v1|%76%31)\/agent\/self/,
-    reason:
-      'of DebugConfig and Stats, ours tells what it has: their names and shapes are compared in a test of their own',
+    reason: 'DebugConfig and Stats are implementation-specific; a separate test compares their names and shapes',
     holds: (ours, theirs) => ours.status === 200 && theirs.status === 200,
   },
 ]

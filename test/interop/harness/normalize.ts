@@ -1,6 +1,6 @@
 /**
- * Answers in words that may be compared: what is of the moment, of chance or of a port is taken out, and what only
- * corresponds (ids, indexes, hashes) is set apart, in the order of its appearance.
+ * Normalizes responses for comparison: masks times, random values and ports, and extracts the values that only have to
+ * correspond (IDs, indexes, hashes) in order of appearance.
  */
 import type { Ports } from '../../support/process.ts'
 import type { RawAnswer } from './raw-http.ts'
@@ -17,8 +17,8 @@ export interface Atom {
 }
 
 /**
- * Headers of the moment and of the framing say nothing: Go's server sends a body of over 2 KB in chunks when it does not
- * know its length. Those that frame a body were obeyed in reading it, so they are right.
+ * Date and framing headers are not compared. Go's server uses chunked encoding for bodies over 2 KB of unknown length,
+ * and the framing has already been verified by reading the body.
  */
 export const PASSED_OVER = /^(Date|Content-Length|Transfer-Encoding): /
 
@@ -31,24 +31,24 @@ export function comparable(
   ports: Partial<Ports>,
 ): Comparable {
   const url = request.url.replace('/%76%31/', '/v1/')
-  const shown = headers.filter((header) => !PASSED_OVER.test(header)).sort()
-  let text = `${status} ${reason}\n${shown.join('\n')}\n\n${body.toString('latin1')}`
+  const compared = headers.filter((header) => !PASSED_OVER.test(header)).sort()
+  let text = `${status} ${reason}\n${compared.join('\n')}\n\n${body.toString('latin1')}`
   for (const [name, port] of Object.entries(ports))
     text = text.replaceAll(new RegExp(`\\b${port}\\b`, 'g'), `<${name}>`)
   if (text.includes('"LockDelay"')) text = sortedList(text, byAge)
-  // Services and their checks, both from maps of Go.
+  // Services and their checks both come from Go maps, in random order.
   if (url.startsWith('/v1/agent/health/service/')) text = sortedParts(text)
   if (/^\/v1\/query(\?|$)/.test(url)) text = sortedList(text, byAge)
   if (url.startsWith('/v1/agent/members')) text = sortedList(text, byText)
   if (/^\/v1\/acl\/(policies|roles|tokens)/.test(url)) text = sortedList(text, byContent)
   if (url.startsWith('/v1/catalog/services')) text = sortedTags(text)
-  if (url.startsWith('/v1/acl/')) text = withoutMade(text)
-  // Policies come from maps of Go, and ids would sort them by chance.
+  if (url.startsWith('/v1/acl/')) text = maskAclValues(text)
+  // Policies come from Go maps, and random IDs would affect their sort order.
   if (/^\/v1\/acl\/token\/.*expanded/.test(url)) text = sortedParts(text.replace(ATOMS, '<atom>'))
-  // In the order of ids, which are random.
+  // These are sorted by random IDs.
   if (/^\/v1\/acl\/(tokens|binding-rules|roles\?policy)/.test(url)) text = sortedList(text, byAge)
-  if (/^\/v1\/(connect\/intentions|operator\/autopilot\/health)/.test(url)) text = withoutMoments(text)
-  // These are not kept fresh: their age grows, and one agent may say its next second a moment before the other.
+  if (/^\/v1\/(connect\/intentions|operator\/autopilot\/health)/.test(url)) text = maskTimes(text)
+  // These cache entries are not refreshed, so their age grows and may tick over earlier on one agent.
   if (/^\/v1\/(catalog\/datacenters|query\/)/.test(url)) text = text.replace(/^Age: \d+$/m, 'Age: <seconds>')
   const atoms: Atom[] = []
   text = text.replace(ATOMS, (value) => {
@@ -59,23 +59,23 @@ export function comparable(
   return { text, atoms }
 }
 
-export function without(answer: RawAnswer, headers: RegExp): RawAnswer {
-  return { ...answer, headers: answer.headers.filter((header) => !headers.test(header)) }
+export function without(response: RawAnswer, headers: RegExp): RawAnswer {
+  return { ...response, headers: response.headers.filter((header) => !headers.test(header)) }
 }
 
-/** The elements of the list that is the body, in an order of our own, where the real one's comes from chance. */
+/** Sorts the elements of a body that is a JSON list, for lists whose order in Consul is random. */
 function sortedList(text: string, order: (a: string, b: string) => number): string {
   const start = text.indexOf('\n\n[') + 2
   const end = text.lastIndexOf(']')
   if (start < 2 || end < start) return text
   const elements = elementsOf(text.slice(start + 1, end))
-  // The last one has what stands before the bracket that closes the list behind it.
+  // Keep the whitespace before the closing bracket at the end.
   const last = /\s*$/.exec(elements.at(-1) ?? '')![0]
   const sorted = elements.map((element) => element.trimEnd()).sort(order)
   return `${text.slice(0, start + 1)}${sorted.join(',')}${last}${text.slice(end)}`
 }
 
-/** What stands between the commas of a list in JSON, those of what is inside its elements apart. */
+/** Splits the inside of a JSON list at its top-level commas. */
 function elementsOf(inside: string): string[] {
   const elements: string[] = []
   let depth = 0
@@ -91,43 +91,45 @@ function elementsOf(inside: string): string[] {
   return [...elements, inside.slice(from)]
 }
 
-/** Of sessions and queries: lists come in the order of their ids, which are random. */
+/** Orders by `CreateIndex`, for lists that are sorted by random IDs. */
 function byAge(a: string, b: string): number {
   const age = (session: string) => Number(/"CreateIndex": ?(\d+)/.exec(session)?.[1] ?? 0)
   return age(a) - age(b)
 }
 
-/** What is in the text, in whichever order. */
+/** Reduces the text to its sorted tokens, so that order is ignored. */
 function sortedParts(text: string): string {
   const parts = text.split(/[\n,[\]{}]+/).map((part) => part.trim())
   return parts.sort().join('\n')
 }
 
-/** Of what comes in the order of ids that are random. */
+/** Orders by content without generated fields, for lists that are sorted by random IDs. */
 function byContent(a: string, b: string): number {
   const content = (text: string) =>
     text.replace(/"(ID|AccessorID|SecretID|Hash|CreateTime)": ?"[^"]*"|Index": ?\d+/g, '')
   return byText(content(a), content(b))
 }
 
-/** Of what comes from a map of Go. */
+/** Orders by text, for lists that come from Go maps. */
 function byText(a: string, b: string): number {
   return a < b ? -1 : 1
 }
 
-/** When intentions were made and servers stood firm, and hashes over their ids, which are random. */
-function withoutMoments(text: string): string {
+/** Masks the timestamps of intentions and servers, and hashes that depend on random IDs. */
+function maskTimes(text: string): string {
   return text.replace(/"(CreatedAt|UpdatedAt|Hash|StableSince|LastContact)":( ?)"[^"]+"/g, '"$1":$2"<moment>"')
 }
 
-/** When tokens were made and end, the hashes of what has random ids, and where the cluster stood when it got its first token. */
-function withoutMade(text: string): string {
+/**
+ * Masks the creation and expiration times of tokens, hashes that depend on random IDs, and the bootstrap reset index.
+ */
+function maskAclValues(text: string): string {
   return text
     .replace(/"(CreateTime|ExpirationTime|Hash)":( ?)"[^"]+"/g, '"$1":$2"<made>"')
     .replace(/(?<=reset index: )\d+|(?<=in the future \(was )[\dhms.]+/, '<made>')
 }
 
-/** The tags of all instances of a service are gathered in a map of Go, which has no order. */
+/** Sorts a service's tags, which Consul collects in a Go map. */
 function sortedTags(text: string): string {
   return text
     .replace(/(?:^ {8}".*\n)+(?= {4}\])/gm, (tags) => {
@@ -142,14 +144,14 @@ export function sameText([one, other]: [Comparable, Comparable]): boolean {
 }
 
 /**
- * An entry that spoils the chains of several services is refused for the sake of one of them, which the real one takes
- * from a map of Go. A refusal changes nothing, so that it may be asked for again.
+ * A config entry that breaks the chains of several services is rejected with an error that names one of them, which
+ * Consul picks from a Go map. A rejected write changes nothing, so it can be retried.
  */
 export function refusedByChance({ url }: Request, ours: RawAnswer, theirs: RawAnswer): boolean {
   return url.startsWith('/v1/config') && ours.status === 500 && theirs.status === 500
 }
 
-/** Without a place to be near to, what a prepared query finds is shuffled anew each time, in both. */
+/** Without `near`, both implementations shuffle the results of a prepared query. */
 export function shuffledByChance({ url }: Request, ours: RawAnswer, theirs: RawAnswer): boolean {
   const instances = ({ body }: RawAnswer) => body.toString().split(/"Node": ?\{/).length - 1
   return /^\/v1\/query\/.*\/execute/.test(url) && instances(ours) > 1 && instances(ours) === instances(theirs)

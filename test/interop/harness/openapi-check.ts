@@ -1,6 +1,7 @@
 /**
- * Every answer of ours held against the description that it serves. Fields of bodies that were taken must be described too,
- * unless they say nothing. The real one need not answer as described: it leaves out some of what ours still says.
+ * Checks every Proconsul response against the OpenAPI description that it serves. Fields of accepted request bodies
+ * must be described too, unless they are empty. Consul's responses are not checked, because they omit some fields that
+ * Proconsul keeps.
  */
 import { openApi } from '../../../src/serve/http/openapi/openapi.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
@@ -9,44 +10,44 @@ import { describedBy } from '../../support/openapi-responses.ts'
 import type { RawAnswer } from './raw-http.ts'
 import type { Request } from './request-table.ts'
 
-/** They pass over what they do not know. */
+/** Operations that ignore unknown fields. */
 const LENIENT = new Set(['PUT /v1/session/create', 'POST /v1/discovery-chain/{service}'])
 
-/** What agents answer only with ACLs, keys of gossip, or once: tried in openapi.test.ts. */
+/** Operations that need ACLs or gossip keys, or can run only once. openapi.test.ts covers them. */
 export const ELSEWHERE =
   /^\w+ \/v1\/(acl\/|agent\/(token|reload|monitor|join|leave|connect\/authorize)|connect\/ca\/configuration|coordinate\/update|internal\/(federation-state\/|acl\/)|operator\/(keyring|raft\/peer)|snapshot|openapi)/
 
 export class DescribedAnswers {
   readonly #described = describedBy(openApi(ROUTES))
-  readonly #faults = new Map<string, string>()
-  readonly #answered = new Set<string>()
+  readonly #violations = new Map<string, string>()
+  readonly #covered = new Set<string>()
 
-  hear({ method, url, body }: Request, { status, headers, body: answer }: RawAnswer): void {
+  hear({ method, url, body }: Request, { status, headers, body: response }: RawAnswer): void {
     const operation = this.#described.operationOf(method, url)
     if (operation === undefined) return
-    if (this.#described.tells(operation, status)) this.#answered.add(operation)
-    const fault = this.#described.answerFault({ method, url, status, headers: headers.map(pairOf), body: answer })
-    if (fault !== undefined) this.#note(`${operation}: ${fault}`, `${method} ${url} ${status}`)
+    if (this.#described.tells(operation, status)) this.#covered.add(operation)
+    const problem = this.#described.answerFault({ method, url, status, headers: headers.map(pairOf), body: response })
+    if (problem !== undefined) this.#note(`${operation}: ${problem}`, `${method} ${url} ${status}`)
     if (status === 200 && isObject(body) && !LENIENT.has(operation)) {
-      for (const name of this.#described.unknownIn(method, url, meant(String(body)))) {
-        // Those with a line between the words are the older spellings, which are taken and not described.
+      for (const name of this.#described.unknownIn(method, url, withoutEmptyFields(String(body)))) {
+        // Names with underscores are legacy spellings, which are accepted but not described.
         if (!name.includes('_')) this.#note(`body of ${operation}: ${name} is not described`, String(body))
       }
     }
   }
 
-  #note(fault: string, request: string): void {
-    if (!this.#faults.has(fault)) this.#faults.set(fault, request)
+  #note(problem: string, request: string): void {
+    if (!this.#violations.has(problem)) this.#violations.set(problem, request)
   }
 
-  /** One example for each fault. */
+  /** The violations, with one example each. */
   faults(): string[] {
-    return [...this.#faults].map(([fault, request]) => `${fault}\n  ${request.slice(0, 300)}`)
+    return [...this.#violations].map(([problem, request]) => `${problem}\n  ${request.slice(0, 300)}`)
   }
 
-  /** Operations of which no answer was heard that is no mistake. */
+  /** Operations for which no successful response was seen. */
   unanswered(): string[] {
-    return this.#described.operations().filter((operation) => !this.#answered.has(operation))
+    return this.#described.operations().filter((operation) => !this.#covered.has(operation))
   }
 }
 
@@ -55,8 +56,8 @@ function pairOf(line: string): [string, string] {
   return [line.slice(0, colon), line.slice(colon + 2)]
 }
 
-/** Without the fields that say nothing. */
-function meant(body: string): string {
+/** Removes the fields with zero values. */
+function withoutEmptyFields(body: string): string {
   return JSON.stringify(JSON.parse(body), (_, value: unknown) => (saysNothing(value) ? undefined : value)) ?? '{}'
 }
 

@@ -1,7 +1,7 @@
 /**
- * HTTP/1.1 over a bare socket: nothing is escaped, followed, retried or added on the way, and an answer is told with
- * every header as the server spelt it. One connection is kept for as long as the server keeps it, so that a server that
- * miscounts a body, or closes where another would not, is found out by the requests that follow.
+ * An HTTP/1.1 client over a raw socket. It escapes, follows, retries and adds nothing, and returns every header as the
+ * server spelled it. It reuses one connection for as long as the server keeps it open, so later requests expose a wrong
+ * body length or an unexpected close.
  */
 import { connect, type Socket } from 'node:net'
 import { gunzipSync } from 'node:zlib'
@@ -14,47 +14,47 @@ export interface RawRequest {
 }
 
 export interface RawAnswer {
-  /** 0 when the server hung up instead of answering, as Go's does when a handler panics. */
+  /** 0 if the server closed the connection without responding, as Go does when a handler panics. */
   status: number
-  /** What follows the status number on the first line. */
+  /** The reason phrase of the status line. */
   reason: string
   /** `Name: value`, in the server's order. */
   headers: string[]
-  /** Without chunks and, when it was compressed, without that. */
+  /** De-chunked and decompressed. */
   body: Buffer
 }
 
-/** No answer may take longer: blocking queries of the tables wait for milliseconds. */
-const ANSWER_TIMEOUT_MS = 60_000
+/** Response timeout. The blocking queries in the request tables wait only for milliseconds. */
+const RESPONSE_TIMEOUT_MS = 60_000
 
 export class RawHttp {
   readonly #port: number
   #socket: Socket | undefined
-  /** What came and is not yet taken. */
+  /** Received bytes that have not been consumed. */
   #bytes: Buffer = Buffer.alloc(0)
   #ended = false
-  #news: () => void = () => {}
+  #wake: () => void = () => {}
 
   constructor(port: number) {
     this.#port = port
   }
 
-  /** @throws Error when there is no whole answer, or not in time; it names the request. */
+  /** @throws Error naming the request if the response is incomplete or times out */
   async ask(request: RawRequest): Promise<RawAnswer> {
     try {
-      return await this.#ask(request)
+      return await this.#send(request)
     } catch (cause) {
       throw new Error(`${request.method} ${request.url}`, { cause })
     }
   }
 
-  async #ask(request: RawRequest): Promise<RawAnswer> {
+  async #send(request: RawRequest): Promise<RawAnswer> {
     if (this.#socket === undefined || this.#ended) await this.#connect()
     this.#socket!.write(requestBytes(request))
     if (!(await this.#some())) return { status: 0, reason: 'hung up', headers: [], body: Buffer.alloc(0) }
-    const answer = await this.#answer(request.method)
-    if (answer.headers.includes('Connection: close')) this.close()
-    return answer
+    const response = await this.#readResponse(request.method)
+    if (response.headers.includes('Connection: close')) this.close()
+    return response
   }
 
   close(): void {
@@ -69,38 +69,38 @@ export class RawHttp {
     const socket = connect(this.#port, '127.0.0.1')
     this.#socket = socket
     socket.setNoDelay(true)
-    const over = () => {
+    const onClose = () => {
       if (this.#socket !== socket) return
       this.#ended = true
-      this.#news()
+      this.#wake()
     }
     socket.on('data', (chunk: Buffer) => {
       if (this.#socket !== socket) return
       this.#bytes = Buffer.concat([this.#bytes, chunk])
-      this.#news()
+      this.#wake()
     })
-    socket.on('close', over)
+    socket.on('close', onClose)
     return new Promise((resolve, reject) => {
       socket.once('connect', resolve)
       socket.once('error', reject)
-      socket.on('error', over)
+      socket.on('error', onClose)
     })
   }
 
-  /** Whether anything comes before the connection ends. */
+  /** Whether any data arrives before the connection closes. */
   async #some(): Promise<boolean> {
     while (this.#bytes.length === 0) if (!(await this.#more())) return false
     return true
   }
 
-  /** False when the connection has ended. */
+  /** Waits for more data; false if the connection has closed. */
   #more(): Promise<boolean> {
     if (this.#ended) return Promise.resolve(false)
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => reject(new Error('no answer in time')), ANSWER_TIMEOUT_MS)
-      this.#news = () => {
+      const timer = setTimeout(() => reject(new Error('response timed out')), RESPONSE_TIMEOUT_MS)
+      this.#wake = () => {
         clearTimeout(timer)
-        this.#news = () => {}
+        this.#wake = () => {}
         resolve(!this.#ended || this.#bytes.length > 0)
       }
     })
@@ -132,16 +132,16 @@ export class RawHttp {
     return taken
   }
 
-  async #answer(method: string): Promise<RawAnswer> {
+  async #readResponse(method: string): Promise<RawAnswer> {
     const first = await this.#line()
     const found = /^HTTP\/1\.1 (\d{3}) (.*)$/.exec(first)
-    if (found === null) throw new Error(`no status line of HTTP/1.1: ${first}`)
+    if (found === null) throw new Error(`invalid HTTP/1.1 status line: ${first}`)
     const status = Number(found[1])
     const headers: string[] = []
     for (let line = await this.#line(); line !== ''; line = await this.#line()) headers.push(line)
     const body = method === 'HEAD' || status === 204 || status === 304 ? Buffer.alloc(0) : await this.#body(headers)
-    const pressed = body.length > 0 && headers.includes('Content-Encoding: gzip')
-    return { status, reason: found[2]!, headers, body: pressed ? gunzipSync(body) : body }
+    const compressed = body.length > 0 && headers.includes('Content-Encoding: gzip')
+    return { status, reason: found[2]!, headers, body: compressed ? gunzipSync(body) : body }
   }
 
   async #body(headers: string[]): Promise<Buffer> {
@@ -150,7 +150,7 @@ export class RawHttp {
       while (true) {
         const size = Number.parseInt(await this.#line(), 16)
         if (size > 0) chunks.push(await this.#exactly(size))
-        if ((await this.#line()) !== '') throw new Error('a chunk is longer than it says')
+        if ((await this.#line()) !== '') throw new Error('chunk is longer than its declared size')
         if (size === 0) return Buffer.concat(chunks)
       }
     }

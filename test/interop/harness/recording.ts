@@ -1,7 +1,6 @@
 /**
- * The answers of a real Consul to a table of requests, kept in a file, so that ours can be compared where no real one is.
- * A request has its answers at its place in the table: each may depend on what those before it stored, so that a table
- * that changes is recorded anew, whole.
+ * Recordings of Consul's responses to a request table, for comparing Proconsul without a Consul binary. Responses are
+ * matched by position. Each may depend on earlier writes, so a changed table must be recorded again in full.
  */
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -13,7 +12,10 @@ import type { RawAnswer } from './raw-http.ts'
 import type { Request } from './request-table.ts'
 import type { Side } from './targets.ts'
 
-/** `check` tells whether the request is still the one that was asked. Several answers: chance chooses among them. */
+/**
+ * `check` is a hash of the request, which detects a changed table. Several responses mean that Consul picks one at
+ * random.
+ */
 type Line = [check: string, ...answers: [status: number, reason: string, headers: string[], body: string][]]
 
 interface Head {
@@ -47,11 +49,11 @@ export class Recording implements Side {
     )
   }
 
-  /** What was answered to the next request; undefined when that was another request. */
+  /** The responses to the next request; undefined if a different request was recorded. */
   next(request: Request): RawAnswer[] | undefined {
-    const [check, ...answers] = this.#lines[this.#next++] ?? []
+    const [check, ...responses] = this.#lines[this.#next++] ?? []
     if (check !== checkOf(request)) return undefined
-    return answers.map(([status, reason, headers, body]) => ({
+    return responses.map(([status, reason, headers, body]) => ({
       status,
       reason,
       headers,
@@ -60,16 +62,16 @@ export class Recording implements Side {
   }
 }
 
-/** Private keys, and the whole state: that there was an answer is enough. */
+/** Bodies that are not recorded: private keys and full snapshots. */
 const SECRETS = /^\/v1\/(agent\/connect\/ca\/leaf\/|snapshot$)/
 
 export class Recorder {
   readonly #lines: Line[] = []
 
-  add(request: Request, answers: readonly RawAnswer[]): void {
+  add(request: Request, responses: readonly RawAnswer[]): void {
     this.#lines.push([
       checkOf(request),
-      ...answers.map(({ status, reason, headers, body }): Line[1] & {} => [
+      ...responses.map(({ status, reason, headers, body }): Line[1] & {} => [
         status,
         reason,
         headers.filter((header) => !PASSED_OVER.test(header)),
@@ -79,12 +81,12 @@ export class Recorder {
   }
 
   write(table: string, requests: readonly Request[], { ports, begin }: Side): void {
-    const asked = JSON.stringify(requests)
+    const requestsText = JSON.stringify(requests)
     const text = [{ ports, begin }, ...this.#lines].map((line) => JSON.stringify(line)).join('\n')
     const path = pathOf(table)
     mkdirSync(dirname(path), { recursive: true })
     const params = { [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS }
-    writeFileSync(path, brotliCompressSync(withoutChance(text, asked), { params }))
+    writeFileSync(path, brotliCompressSync(withStableIds(text, requestsText), { params }))
   }
 }
 
@@ -99,13 +101,13 @@ function checkOf({ method, url, headers, body, wokenBy }: Request): string {
   return hash.digest('base64').slice(0, 4)
 }
 
-/** Ids that the agent made up get numbers in their place: two recordings then differ where the answers do. */
-function withoutChance(text: string, asked: string): string {
+/** Replaces generated IDs with sequential ones, so that two recordings differ only where the responses do. */
+function withStableIds(text: string, requestsText: string): string {
   const known = new Map<string, string>()
   return text.replace(/\b[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b/g, (id) => {
     if (!known.has(id)) {
       const number = `0000000e-0000-4000-8000-${String(known.size).padStart(12, '0')}`
-      known.set(id, asked.includes(id) || id.startsWith('99999999-') ? id : number)
+      known.set(id, requestsText.includes(id) || id.startsWith('99999999-') ? id : number)
     }
     return known.get(id)!
   })

@@ -1,20 +1,22 @@
 /**
- * The form of the tables of requests in requests/: what is asked, in which order, and what an answer leaves behind for
- * those that follow. `{name}` in a URL or body stands for what an earlier answer of the same agent left under that name;
- * `{node}` for the node that both agents are.
+ * Types and helpers for the request tables in requests/. `{name}` in a URL or body is replaced by the value that an
+ * earlier response of the same agent saved under that name, and `{node}` by the agents' node name.
  */
 import type { RawRequest } from './raw-http.ts'
 
 export interface Request extends RawRequest {
-  /** The `ID` of the answer's body is remembered under this name. */
+  /** Saves the `ID` of the response body under this name. */
   saveId?: string
-  /** The answer's X-Consul-Index is remembered under this name. */
+  /** Saves the response's X-Consul-Index under this name. */
   saveIndex?: string
-  /** Asked again until both agents answer alike: for what follows a write by and by (anti-entropy). */
+  /** Retries until both agents agree, for the asynchronous effects of a write (anti-entropy). */
   settles?: true
   /** Indexes are not compared. */
   loose?: true
-  /** A blocking query: these are asked while it waits, on other connections, and the last of them must wake it. */
+  /**
+   * Makes this a blocking query: these requests are sent on another connection while it waits, and the last must wake
+   * it.
+   */
   wokenBy?: Request[]
 }
 
@@ -24,16 +26,16 @@ export function ask(method: string, url: string, extra: Extra & { body?: Request
   return { method, url, ...extra }
 }
 
-/** One for each ending of the URL. */
-export function get(prefix: string, endings: string[], extra: Extra = {}): Request[] {
-  return endings.map((ending) => ({ method: 'GET', url: prefix + ending, ...extra }))
+/** One request per URL suffix. */
+export function get(prefix: string, suffixes: string[], extra: Extra = {}): Request[] {
+  return suffixes.map((suffix) => ({ method: 'GET', url: prefix + suffix, ...extra }))
 }
 
-export function del(prefix: string, endings: string[]): Request[] {
-  return endings.map((ending) => ({ method: 'DELETE', url: prefix + ending }))
+export function del(prefix: string, suffixes: string[]): Request[] {
+  return suffixes.map((suffix) => ({ method: 'DELETE', url: prefix + suffix }))
 }
 
-/** @param body text or bytes as they are, anything else as JSON */
+/** @param body a string or bytes are sent as they are, anything else as JSON */
 export function put(url: string, body: unknown = '', extra: Extra = {}): Request {
   return {
     method: 'PUT',
@@ -47,10 +49,10 @@ export function puts(url: string, bodies: unknown[]): Request[] {
   return bodies.map((body) => put(url, body))
 }
 
-/** As it is told in reports. */
+/** Describes a request for reports. */
 export function titleOf({ method, url, body, headers = {} }: RawRequest): string {
   const text = body === undefined ? '' : ` ${Buffer.from(body).toString('latin1')}`
-  const shown = ['X-Consul-Token', 'Authorization'].flatMap((name) => headers[name] ?? [])
-  const by = shown.length === 0 ? '' : ` by ${shown.join(' and ')}`
+  const credentials = ['X-Consul-Token', 'Authorization'].flatMap((name) => headers[name] ?? [])
+  const by = credentials.length === 0 ? '' : ` by ${credentials.join(' and ')}`
   return `${method} ${url}${text.length > 200 ? `${text.slice(0, 200)}… (${body!.length} bytes)` : text}${by}`
 }

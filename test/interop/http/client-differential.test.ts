@@ -1,6 +1,6 @@
 /**
- * A client agent of Consul 1.16.4 and ours, side by side: each with a server of its own, asked the same requests in the
- * same order. What a client agent answers must be what a real one does, whatever it has to ask its server for.
+ * Differential test of client agents: a Consul 1.16.4 client and a Proconsul client, each with its own server, get the
+ * same requests in the same order and must respond alike.
  */
 
 import assert from 'node:assert/strict'
@@ -27,12 +27,12 @@ import { SESSION_REQUESTS } from './requests/session.ts'
 const real = process.env.REAL_CONSUL_1_16
 const skip = NO_CONSUL_1_16
 
-/** INTEROP_SEED asks other random requests. */
+/** INTEROP_SEED selects other random requests. */
 const SEED = Number(process.env.INTEROP_SEED ?? 2)
 const RANDOM_REQUESTS = 300
 
 const TABLES: Record<string, readonly Request[]> = {
-  'the table that the golden answers were recorded from': HTTP_QUESTIONS.map(({ save, ...rest }) => ({
+  'the requests of the golden responses': HTTP_QUESTIONS.map(({ save, ...rest }) => ({
     ...rest,
     saveId: save,
   })),
@@ -41,29 +41,32 @@ const TABLES: Record<string, readonly Request[]> = {
   health: HEALTH_REQUESTS,
   'the cache': CACHE_REQUESTS,
   sessions: SESSION_REQUESTS,
-  "the agent's own": AGENT_REQUESTS,
+  'agent endpoints': AGENT_REQUESTS,
   'bodies of more than a MiB': LARGE_REQUESTS,
-  'methods, paths, headers and what is not there': PROTOCOL_REQUESTS,
-  [`chance, seed ${SEED}`]: randomRequests(SEED, RANDOM_REQUESTS),
+  'methods, paths, headers and unknown routes': PROTOCOL_REQUESTS,
+  [`random, seed ${SEED}`]: randomRequests(SEED, RANDOM_REQUESTS),
 }
 
 /**
- * What is asked of servers alone: of a null the real server dies when a client agent brings it, sidecars come with the
- * mesh, and a time to live of a nanosecond is over before or after the check is known, as chance will have it.
+ * Requests that are tested only on servers: a null check forwarded by a client crashes Consul's server, nested sidecars
+ * differ, and a TTL of one nanosecond races with the check's registration.
  */
 const FOR_SERVERS = /"Checks?":\[null\]|"SidecarService"|"TTL":1\}/
-/** Where two nodes stand that measure their distance, and which is nearer, is chance, and changes. */
+/** Requests that depend on measured coordinates, which are random and keep changing. */
 const MEASURED = /near=(_agent|\{node\}|x|s)\b|^\/v1\/coordinate\/node/
 
-/** A name that is that of no node is looked for among the beginnings of ids: by chance `b2` would be found. */
+/** Fixed node IDs. An unknown node name is tried as an ID prefix, so a random ID might match `b2`. */
 const IDS = { server: '77777777-7777-4777-8777-777777777777', client: '99999999-9999-4999-8999-999999999999' }
 
-/** In dev mode a third of a second of silence is a death, which ends sessions: too little on a busy machine. */
-const PATIENT_GOSSIP = '-hcl=gossip_lan { probe_interval = "1s" probe_timeout = "500ms" suspicion_mult = 8 }'
+/**
+ * Dev mode declares a member failed after a third of a second, which invalidates sessions and is too short on a busy
+ * machine.
+ */
+const SLOW_GOSSIP = '-hcl=gossip_lan { probe_interval = "1s" probe_timeout = "500ms" suspicion_mult = 8 }'
 
-/** Which servers stand behind the two client agents. */
+/** The implementation of the servers behind the two client agents. */
 for (const kind of ['ours', 'theirs'] as const) {
-  suite(`client agents side by side with the real Consul’s, servers being ${kind}`, { skip }, () => {
+  suite(`client agents compared with Consul, with ${kind} servers`, { skip }, () => {
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-clients-'))
     const agents: AgentProcess[] = []
     let both: SideBySide
@@ -77,11 +80,12 @@ for (const kind of ['ours', 'theirs'] as const) {
             `-node-id=${IDS.server}`,
             '-log-level=err',
             '-hcl=ports { grpc_tls = -1 }',
-            PATIENT_GOSSIP,
+            SLOW_GOSSIP,
           ]
           const server = await startAgentProcess(serverArgs, kind === 'ours' ? {} : { command: real! })
           agents.push(server)
-          // What a server tells of itself after the comparison has begun would have an index of its own time.
+          // Wait for the server's startup writes, which would otherwise get unpredictable indexes during the
+          // comparison.
           await settled(server, 's')
           const args = [
             '-node=x',
@@ -94,7 +98,7 @@ for (const kind of ['ours', 'theirs'] as const) {
           ]
           const agent = await startAgentProcess(args, client)
           agents.push(agent)
-          // The ports of its server are in its answers too.
+          // The server's ports also appear in the client's responses.
           const { server: rpc, serfLan: serverLan, serfWan: serverWan } = server.ports
           return { ...agent, ports: { ...agent.ports, server: rpc, serverLan, serverWan } }
         }),
@@ -109,9 +113,9 @@ for (const kind of ['ours', 'theirs'] as const) {
     })
 
     for (const [name, requests] of Object.entries(TABLES)) {
-      test(`${name}: ${requests.length} requests are answered alike`, async () => {
-        const asked = requests.filter(({ body, url }) => !FOR_SERVERS.test(String(body)) && !MEASURED.test(url))
-        const found = await both.differences(asked)
+      test(`${name}: ${requests.length} requests get the same responses`, async () => {
+        const selected = requests.filter(({ body, url }) => !FOR_SERVERS.test(String(body)) && !MEASURED.test(url))
+        const found = await both.differences(selected)
         assert.equal(found.length, 0, `${found.length} differ:\n${found.join('\n')}`)
       })
     }

@@ -1,7 +1,6 @@
 /**
- * Two agents side by side: asks both the same requests, in order, and lists where the answers differ; or records the
- * answers of one, as the golden file in src/serve/http/testdata holds them. Both must be fresh agents in dev mode, with
- * the node name `x`.
+ * Sends the same requests to two agents and lists the differing responses, or records one agent's responses in the
+ * format of the golden file in src/serve/http/testdata. The agents must be fresh, in dev mode, with the node name `x`.
  *
  *     node test/interop/http/compare.ts compare 127.0.0.1:8500 127.0.0.1:9500
  *     node test/interop/http/compare.ts record 127.0.0.1:8500 src/serve/http/testdata/consul-1.8.7.json
@@ -16,16 +15,16 @@ import {
   type HttpQuestion,
 } from '../../support/http-requests.ts'
 
-/** Over a bare socket, so that nothing is escaped, followed or added on the way. */
-function askOver(address: string, question: HttpQuestion): Promise<HttpAnswer> {
+/** Uses a raw socket, so that nothing is escaped, followed or added. */
+function sendRaw(address: string, request: HttpQuestion): Promise<HttpAnswer> {
   const colon = address.lastIndexOf(':')
-  const { method, url, body, headers = {} } = question
+  const { method, url, body, headers = {} } = request
   return new Promise((resolve, reject) => {
     const socket = connect(Number(address.slice(colon + 1)), address.slice(0, colon))
     const chunks: Buffer[] = []
     socket.on('data', (chunk: Buffer) => chunks.push(chunk))
     socket.on('error', reject)
-    socket.on('close', () => resolve(readAnswer(Buffer.concat(chunks))))
+    socket.on('close', () => resolve(parseResponse(Buffer.concat(chunks))))
     const bytes = Buffer.from(body ?? '')
     const lines = [`${method} ${url} HTTP/1.1`, 'Host: consul', 'Connection: close']
     for (const [name, value] of Object.entries(headers)) lines.push(`${name}: ${value}`)
@@ -34,7 +33,7 @@ function askOver(address: string, question: HttpQuestion): Promise<HttpAnswer> {
   })
 }
 
-function readAnswer(bytes: Buffer): HttpAnswer {
+function parseResponse(bytes: Buffer): HttpAnswer {
   const split = bytes.indexOf('\r\n\r\n')
   if (split < 0) return { status: 0, headers: [], body: '' }
   const [first, ...headers] = bytes.subarray(0, split).toString('latin1').split('\r\n')
@@ -55,20 +54,20 @@ function withoutChunks(bytes: Buffer): Buffer {
   }
 }
 
-async function askAll(address: string): Promise<HttpAnswer[]> {
+async function sendAll(address: string): Promise<HttpAnswer[]> {
   const ids: Record<string, string> = {}
-  const answers: HttpAnswer[] = []
-  for (const question of HTTP_QUESTIONS) {
-    const url = filledIn(question.url, ids)!
-    const answer = await askOver(address, { ...question, url })
-    if (question.save !== undefined) ids[question.save] = (JSON.parse(answer.body) as { ID: string }).ID
-    answers.push(comparable(answer))
+  const responses: HttpAnswer[] = []
+  for (const request of HTTP_QUESTIONS) {
+    const url = filledIn(request.url, ids)!
+    const response = await sendRaw(address, { ...request, url })
+    if (request.save !== undefined) ids[request.save] = (JSON.parse(response.body) as { ID: string }).ID
+    responses.push(comparable(response))
   }
-  return answers
+  return responses
 }
 
 async function compare(a: string, b: string): Promise<number> {
-  const [ours, theirs] = await Promise.all([askAll(a), askAll(b)])
+  const [ours, theirs] = await Promise.all([sendAll(a), sendAll(b)])
   let different = 0
   for (const [i, { method, url, body }] of HTTP_QUESTIONS.entries()) {
     const [one, other] = [JSON.stringify(ours[i], null, 1), JSON.stringify(theirs[i], null, 1)]
@@ -81,10 +80,10 @@ async function compare(a: string, b: string): Promise<number> {
 }
 
 async function record(address: string, file: string): Promise<number> {
-  const answers = await askAll(address)
-  const lines = answers.map((answer, i) => {
+  const responses = await sendAll(address)
+  const lines = responses.map((response, i) => {
     const { method, url, body } = HTTP_QUESTIONS[i]!
-    return JSON.stringify({ asked: [method, url, body ?? null], ...answer })
+    return JSON.stringify({ asked: [method, url, body ?? null], ...response })
   })
   writeFileSync(file, `[\n${lines.join(',\n')}\n]\n`)
   return 0

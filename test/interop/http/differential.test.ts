@@ -1,9 +1,9 @@
 /**
- * The real Consul 1.16.4 and ours, side by side: both in dev mode with the same node name, asked the same requests in the
- * same order. Whatever differs and is not in the table of known-differences.ts fails.
+ * Differential test of the HTTP API: Consul 1.16.4 and Proconsul run in dev mode with the same node name and get the
+ * same requests in the same order. Any difference that is not listed in known-differences.ts fails.
  *
- * REAL_CONSUL_1_16 names the real one's binary; without it, ours is held against answers that were recorded. When a table
- * changes, record it anew, by its name:
+ * REAL_CONSUL_1_16 names Consul's binary; without it, recorded responses are used. When a table changes, record it
+ * again by name:
  *
  *     REAL_CONSUL_1_16=/path/to/consul INTEROP_RECORD=kv,txn node --conditions=proconsul-source --test test/interop/http/differential.test.ts
  */
@@ -24,23 +24,23 @@ import { missing } from './random-routes.ts'
 import { RANDOM_TABLES, ROUTE_REQUESTS, SEED, TABLES } from './tables.ts'
 
 const real = process.env.REAL_CONSUL_1_16
-/** Tables to be recorded. Alone, then: the others are not asked. */
-const wanted = process.env.INTEROP_RECORD?.split(',')
+/** The tables to record. If set, all others are skipped. */
+const tablesToRecord = process.env.INTEROP_RECORD?.split(',')
 
 const ARGS = ['-dev', '-node=x', '-log-level=err', '-hcl=enable_central_service_config = true']
-// A name that is that of no node is looked for among the beginnings of ids: by chance `b2` would be found.
+// Fixed node IDs. An unknown node name is tried as an ID prefix, so a random ID might match `b2`.
 const OUR_ID = '-node-id=77777777-7777-4777-8777-777777777777'
 const REAL_ID = '-node-id=99999999-9999-4999-8999-999999999999'
 
-suite('side by side with the real Consul', () => {
+suite('HTTP API compared with Consul', () => {
   const described = new DescribedAnswers()
   const used = new Set<Explained | Smooth>()
 
   for (const [table, requests] of Object.entries({ ...TABLES, ...RANDOM_TABLES })) {
     const isRecorded = Recording.exists(table) && !(table in RANDOM_TABLES && SEED !== 1)
     const other = !isRecorded && NO_CONSUL_1_16
-    const skip = wanted !== undefined && !wanted.includes(table) ? 'not to be recorded' : other
-    test(`${table}: ${requests.length} requests are answered alike`, { skip }, async () => {
+    const skip = tablesToRecord !== undefined && !tablesToRecord.includes(table) ? 'not to be recorded' : other
+    test(`${table}: ${requests.length} requests get the same responses`, { skip }, async () => {
       const found = await compare(table, requests)
       assert.equal(found.length, 0, `${found.length} differ:\n${found.join('\n')}`)
     })
@@ -56,39 +56,39 @@ suite('side by side with the real Consul', () => {
       const theirs = live ?? Recording.of(table)
       assert.ok(theirs, `${table} was never recorded`)
       const both = new SideBySide(ours!, theirs, EXPLAINED)
-      both.heard = (who, asked, answer) => {
-        if (who === 'ours') described.hear(asked, answer)
+      both.heard = (side, request, response) => {
+        if (side === 'ours') described.hear(request, response)
       }
       await both.begin()
       const found = await both.differences(requests)
       both.close()
       for (const each of [...both.used, ...both.smoothed]) used.add(each)
-      if (wanted?.includes(table)) both.record(table, requests)
+      if (tablesToRecord?.includes(table)) both.record(table, requests)
       return found
     } finally {
       for (const start of await Promise.allSettled(starts)) if (start.status === 'fulfilled') await start.value.kill()
     }
   }
 
-  test('every answer is as it is described to be', { skip: wanted !== undefined }, () => {
-    const faults = described.faults()
-    assert.equal(faults.length, 0, `${faults.length} faults:\n${faults.join('\n')}`)
+  test('every response matches the OpenAPI description', { skip: tablesToRecord !== undefined }, () => {
+    const problems = described.faults()
+    assert.equal(problems.length, 0, `${problems.length} faults:\n${problems.join('\n')}`)
   })
 
-  const whole = wanted === undefined && real !== undefined
-  test('every operation that is described was asked for', {
-    skip: NO_CONSUL_1_16 || (!whole && 'only some tables are compared'),
+  const isFullRun = tablesToRecord === undefined && real !== undefined
+  test('every described operation was requested', {
+    skip: NO_CONSUL_1_16 || (!isFullRun && 'only some tables are compared'),
   }, () => {
-    const unanswered = described.unanswered()
+    const uncovered = described.unanswered()
     assert.deepEqual(
-      unanswered.filter((operation) => !ELSEWHERE.test(operation)),
+      uncovered.filter((operation) => !ELSEWHERE.test(operation)),
       [],
     )
-    assert.ok(unanswered.length > 0)
+    assert.ok(uncovered.length > 0)
   })
 
-  test('every explanation explains something', {
-    skip: NO_CONSUL_1_16 || (!whole && 'only some tables are compared'),
+  test('every known difference still occurs', {
+    skip: NO_CONSUL_1_16 || (!isFullRun && 'only some tables are compared'),
   }, () => {
     assert.deepEqual(
       [...EXPLAINED, ...SMOOTHED].filter((each) => !used.has(each)).map(({ reason }) => reason),
@@ -97,10 +97,10 @@ suite('side by side with the real Consul', () => {
   })
 })
 
-/** A server that answers each path with a line of headers and a body of its own. */
-async function fake(answers: Record<string, { status?: number; header?: [string, string]; body?: string }>) {
+/** A server with a fixed status, header and body for each path. */
+async function fake(responses: Record<string, { status?: number; header?: [string, string]; body?: string }>) {
   const server = createServer((request, response) => {
-    const { status = 200, header = ['X-A', 'b'], body = '' } = answers[request.url!]!
+    const { status = 200, header = ['X-A', 'b'], body = '' } = responses[request.url!]!
     response.sendDate = false
     response.setHeader(...header).writeHead(status)
     response.end(body)
@@ -111,14 +111,14 @@ async function fake(answers: Record<string, { status?: number; header?: [string,
   return { agent: { ports } as AgentProcess, close: () => server.close() }
 }
 
-test('every route is asked for, with every method and parameter that is described', () => {
+test('the requests cover every route, method and described parameter', () => {
   assert.deepEqual(missing(ROUTE_REQUESTS), [])
-  // That what is missing is found.
+  // Check that gaps are detected.
   const [first, ...others] = missing(ROUTE_REQUESTS.filter(({ url }) => !url.startsWith('/v1/status/')))
   assert.deepEqual([first, others.length], ['GET /v1/status/leader', 3])
 })
 
-test('the comparison finds a status, a header, a body, an id and an order of indexes that differ, and nothing else', async () => {
+test('the comparison detects exactly the differences in status, headers, body, IDs and index order', async () => {
   const id = (digit: string) => `${digit.repeat(8)}-0000-0000-0000-000000000000`
   const row = (index: number, own: string) => ({ body: `{"ID": "${own}", "ModifyIndex": ${index}}` })
   const same = { '/same': { body: 'x' }, '/status': {}, '/header': {}, '/body': { body: 'x' } }

@@ -1,7 +1,6 @@
 /**
- * Requests that no client library would send, byte for byte: ours must answer with the same status line and body as Consul
- * 1.16.4, and go on with the connection or give it up alike. A plain request follows each: whether it is
- * answered tells which.
+ * Sends malformed requests as raw bytes. Proconsul must respond with the same status line and body as Consul 1.16.4,
+ * and must keep or close the connection as Consul does. A valid request follows each one to detect which.
  */
 import { connect } from 'node:net'
 import { test } from 'node:test'
@@ -10,7 +9,7 @@ import { assertToldAlike, type Step, startPair } from '../clients/differential.t
 
 const LAST = 'GET /v1/catalog/datacenters HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n'
 
-/** Latin-1: `\xd0\xba` is a letter of two bytes. */
+/** Encoded as Latin-1, so `\xd0\xba` is one two-byte UTF-8 character. */
 const CASES: Record<string, string> = {
   'a key above ASCII, as it is': 'PUT /v1/kv/\xd0\xba HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nq',
   'the same, escaped': 'GET /v1/kv/%D0%BA?raw HTTP/1.1\r\nHost: x\r\n\r\n',
@@ -74,24 +73,27 @@ const CASES: Record<string, string> = {
   'a head that is longer': `GET /v1/kv/a HTTP/1.1\r\nHost: x\r\nX: ${'y'.repeat((1 << 20) + 8192)}\r\n\r\n`,
 }
 
-/** Status lines and bodies of all that comes until the server has closed. */
-function answersTo(port: number, text: string): Promise<string> {
+/** Returns everything that the server sends until it closes the connection. */
+function responsesTo(port: number, text: string): Promise<string> {
   return new Promise((done) => {
     const socket = connect(port, '127.0.0.1')
     let got = ''
     socket.on('data', (chunk) => {
       got += chunk.toString('latin1')
     })
-    // A server that has not read all may reset the connection behind its answer.
+    // A server that has not read the whole request may reset the connection after its response.
     socket.on('error', () => {})
     socket.on('close', () => done(got))
     socket.write(Buffer.from(text + LAST, 'latin1'))
   })
 }
 
-/** Of each answer the status line and whether it is said to be the last; then what is no header. Why a request is refused ours says more often. */
-function essence(answers: string): string {
-  const lines = answers.split('\r\n')
+/**
+ * Keeps the status lines, a few headers and the bodies. The reason for a 400 is dropped, since Proconsul gives one more
+ * often.
+ */
+function summarize(responses: string): string {
+  const lines = responses.split('\r\n')
   return lines
     .filter((line) => !/^[\w-]+: /.test(line) || /^(Allow|Connection|Content-Type): /.test(line))
     .map((line) => line.replace(/(400 Bad Request): .*/, '$1'))
@@ -99,15 +101,19 @@ function essence(answers: string): string {
     .join('\n')
 }
 
-test('requests byte for byte', async () => {
+test('malformed requests get the same responses as from Consul', async () => {
   const pair = await startPair()
-  const told = async ({ ports }: AgentProcess): Promise<Step[]> => {
+  const transcriptOf = async ({ ports }: AgentProcess): Promise<Step[]> => {
     const steps: Step[] = []
-    for (const [name, text] of Object.entries(CASES)) steps.push([name, essence(await answersTo(ports.http, text))])
+    for (const [name, text] of Object.entries(CASES)) steps.push([name, summarize(await responsesTo(ports.http, text))])
     return steps
   }
   try {
-    assertToldAlike('requests byte for byte', await told(pair.ours), pair.theirs && (await told(pair.theirs)))
+    assertToldAlike(
+      'requests byte for byte',
+      await transcriptOf(pair.ours),
+      pair.theirs && (await transcriptOf(pair.theirs)),
+    )
   } finally {
     await pair.stop()
   }
