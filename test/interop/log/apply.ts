@@ -1,4 +1,4 @@
-/** The same commands at our own store, without a server around it. */
+/** Applies commands directly to Proconsul's state store, without a server. */
 import type { Index } from '../../../src/base/units.ts'
 import { memoryRows } from '../../../src/core/store/engine/memory.ts'
 import { makeStore } from '../../../src/core/store/store.ts'
@@ -9,11 +9,11 @@ import type { Step } from './commands.ts'
 
 export interface Applied {
   results: Result[]
-  /** What a snapshot calls `state.bin`. */
+  /** The snapshot's `state.bin`. */
   state: Uint8Array
 }
 
-/** By way of their bytes, as a follower gets them. */
+/** Encodes and decodes the commands first, as a follower would receive them. */
 export function applyAll(steps: readonly Step[]): Applied {
   return applyBytes(steps.map(({ index, command }) => ({ index, bytes: encodeCommand(command) })))
 }

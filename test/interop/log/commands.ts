@@ -1,6 +1,6 @@
 /**
- * Sequences of log commands by chance. Each has its own mixture, so that some are all about one thing: then its commands meet
- * more often than among forty kinds.
+ * Generates random sequences of log commands. Each sequence has its own weights, so that some focus on one subject and
+ * their commands interact more than an even mix of forty types would.
  */
 import type { Index } from '../../../src/base/units.ts'
 import type { Command } from '../../../src/model/command.ts'
@@ -28,15 +28,15 @@ export interface Step {
   command: Command
 }
 
-type Maker = (world: World) => Command
+type Maker = (gen: World) => Command
 
 const COMMON: readonly Maker[] = [
   ...[register, register, deregister, keyCommand, reap, session, query, txn],
   ...[access, coordinates, federation, autopilot, authority],
 ]
 
-/** A leader's first words, as far as they change what others do. */
-const FIRST_WORDS: readonly Command[] = [
+/** A new leader's first commands, as far as they affect later ones. */
+const INITIAL_COMMANDS: readonly Command[] = [
   CLUSTER,
   metadata('virtual-ips', 'true'),
   MIGRATION,
@@ -44,42 +44,42 @@ const FIRST_WORDS: readonly Command[] = [
 ]
 
 export function randomCommands(seed: number, count: number, level: Level = '1.16.4'): Step[] {
-  const world = new World(seed, level)
+  const gen = new World(seed, level)
   const steps: Step[] = []
   const add = (command: Command) => {
     steps.push({
-      index: world.index,
+      index: gen.index,
       command: level === '1.8.7' ? ({ ...command, body: inLowerCase(command.body) } as Command) : command,
     })
   }
   const next = () => {
-    // Raft's own entries come between.
-    world.index += world.mostly(1, [2, 5], 0.9)
+    // Leave gaps for Raft's own entries.
+    gen.index += gen.mostly(1, [2, 5], 0.9)
   }
   const later = level === '1.16.4'
   const makers: Maker[] = [
     ...COMMON,
     ...[configEntry, configEntry],
-    world.migrated ? intentionMutation : intentionRow,
+    gen.migrated ? intentionMutation : intentionRow,
     ...(later ? [randomMetadata, manualAddresses, peerings, resources] : []),
   ]
-  const weights = makers.map(() => (world.chance(0.4) ? 0 : world.int(5)))
+  const weights = makers.map(() => (gen.chance(0.4) ? 0 : gen.int(5)))
   const mixture = makers.flatMap((maker, n) => Array.from({ length: weights[n]! }, () => maker))
   if (mixture.length === 0) mixture.push(...makers)
-  if (world.migrated) {
-    for (const command of FIRST_WORDS) {
+  if (gen.migrated) {
+    for (const command of INITIAL_COMMANDS) {
       next()
-      if (command === MIGRATION || command === CLUSTER || world.chance(0.95)) add(command)
+      if (command === MIGRATION || command === CLUSTER || gen.chance(0.95)) add(command)
     }
   }
   while (steps.length < count) {
     next()
-    add(world.one(mixture)(world))
+    add(gen.one(mixture)(gen))
   }
   return steps
 }
 
-/** Names that differ in case alone are one to later versions, and at times two to servers of 1.8. */
+/** Later versions compare names case-insensitively, but Consul 1.8 does so only in some places. */
 function inLowerCase<T>(value: T): T {
   if (typeof value === 'string') return value.toLowerCase() as T
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value
@@ -89,16 +89,16 @@ function inLowerCase<T>(value: T): T {
 
 const INDEXES = new Set(['ModifyIndex', 'ReapIndex', 'ResetIndex', 'Index'])
 
-/** The same sequence further on in a log: indexes that commands name go with it, but for 0, which stands for none. */
+/** Shifts a sequence to higher log indexes, including the indexes within commands except 0. */
 export function shifted(steps: readonly Step[], by: Index): Step[] {
-  return steps.map(({ index, command }) => ({ index: index + by, command: moved(command, by) }))
+  return steps.map(({ index, command }) => ({ index: index + by, command: shiftIndexes(command, by) }))
 }
 
-function moved<T>(value: T, by: Index): T {
+function shiftIndexes<T>(value: T, by: Index): T {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value
-  if (Array.isArray(value)) return value.map((each) => moved(each, by)) as T
+  if (Array.isArray(value)) return value.map((each) => shiftIndexes(each, by)) as T
   const fields = Object.entries(value).map(([name, each]) => {
-    return [name, INDEXES.has(name) && typeof each === 'number' && each > 0 ? each + by : moved(each, by)]
+    return [name, INDEXES.has(name) && typeof each === 'number' && each > 0 ? each + by : shiftIndexes(each, by)]
   })
   return Object.fromEntries(fields)
 }

@@ -1,4 +1,7 @@
-/** Commands by chance for configuration entries of every kind, as a leader writes them: sound by themselves, linked at random. */
+/**
+ * Generates random config entry commands of every kind, as a leader writes them: each is valid by itself, with random
+ * references to others.
+ */
 import type { Command } from '../../../src/model/command.ts'
 import {
   CONFIG_KINDS,
@@ -22,243 +25,237 @@ const ROUTES = ['r1', 'r2']
 
 type Part<K extends ConfigKind> = DeepPartial<Omit<EntryOf<K>, 'Kind'>>
 
-const subset = (world: World) => world.mostly('', SUBSETS, 0.7)
+const subset = (gen: World) => gen.mostly('', SUBSETS, 0.7)
 
-function failover(world: World): DeepPartial<NonNullable<EntryOf<'service-resolver'>['Failover']>[string]> {
-  if (world.chance(0.5)) return { Service: world.one(SERVICES), ServiceSubset: subset(world) }
-  if (world.chance(0.5)) return { Datacenters: ['dc2'] }
-  return { Targets: [{ Service: world.one(SERVICES) }, { Datacenter: 'dc2' }] }
+function failover(gen: World): DeepPartial<NonNullable<EntryOf<'service-resolver'>['Failover']>[string]> {
+  if (gen.chance(0.5)) return { Service: gen.one(SERVICES), ServiceSubset: subset(gen) }
+  if (gen.chance(0.5)) return { Datacenters: ['dc2'] }
+  return { Targets: [{ Service: gen.one(SERVICES) }, { Datacenter: 'dc2' }] }
 }
 
-function jwt(world: World) {
-  return world.maybe(() => ({ Providers: [{ Name: world.one(PROVIDERS) }] }), 0.15)
+function jwt(gen: World) {
+  return gen.maybe(() => ({ Providers: [{ Name: gen.one(PROVIDERS) }] }), 0.15)
 }
 
-/** What a peer of ours sees. */
-const consumers = (world: World) => world.maybe(() => [{ Peer: 'east' }], 0.8) ?? [{ Partition: 'default' }]
+/** The consumers of an exported service. */
+const consumers = (gen: World) => gen.maybe(() => [{ Peer: 'east' }], 0.8) ?? [{ Partition: 'default' }]
 
-const MAKERS: { [K in ConfigKind]: (world: World) => Part<K> } = {
-  'service-defaults': (world) => ({
-    Name: world.one(SERVICES),
-    Protocol: world.one(PROTOCOLS),
-    ExternalSNI: world.mostly('', ['x.example'], 0.9),
-    MutualTLSMode: world.mostly('', ['strict', 'permissive']),
-    Destination: world.maybe(() => ({ Addresses: ['a.example'], Port: 443 }), 0.15),
-    MeshGateway: { Mode: world.mostly('', ['local']) },
-    UpstreamConfig: world.maybe(
-      () => ({ Overrides: [{ Name: world.one(SERVICES), Protocol: 'tcp' }], Defaults: { ConnectTimeoutMs: 5 } }),
+const MAKERS: { [K in ConfigKind]: (gen: World) => Part<K> } = {
+  'service-defaults': (gen) => ({
+    Name: gen.one(SERVICES),
+    Protocol: gen.one(PROTOCOLS),
+    ExternalSNI: gen.mostly('', ['x.example'], 0.9),
+    MutualTLSMode: gen.mostly('', ['strict', 'permissive']),
+    Destination: gen.maybe(() => ({ Addresses: ['a.example'], Port: 443 }), 0.15),
+    MeshGateway: { Mode: gen.mostly('', ['local']) },
+    UpstreamConfig: gen.maybe(
+      () => ({ Overrides: [{ Name: gen.one(SERVICES), Protocol: 'tcp' }], Defaults: { ConnectTimeoutMs: 5 } }),
       0.15,
     ),
   }),
-  'proxy-defaults': (world) => ({
+  'proxy-defaults': (gen) => ({
     Name: 'global',
-    // Servers of 1.8 judge a protocol as soon as it is proposed; their leaders do so before.
-    Config: world.maybe(
-      () =>
-        world.chance(world.level === '1.8.7' ? 0 : 0.7) ? { protocol: world.one(['http', 'tcp', 'grpc']) } : { n: 1 },
+    // Consul 1.8 validates the protocol when applying the proposal, and its leaders do so beforehand.
+    Config: gen.maybe(
+      () => (gen.chance(gen.level === '1.8.7' ? 0 : 0.7) ? { protocol: gen.one(['http', 'tcp', 'grpc']) } : { n: 1 }),
       0.8,
     ),
-    MutualTLSMode: world.mostly('', ['permissive']),
-    AccessLogs: { Enabled: world.chance(0.2) },
+    MutualTLSMode: gen.mostly('', ['permissive']),
+    AccessLogs: { Enabled: gen.chance(0.2) },
   }),
-  'service-router': (world) => ({
-    Name: world.one(SERVICES),
-    Routes: world.maybe(() =>
-      Array.from({ length: world.int(3) }, () => ({
-        Match: world.maybe(() => ({ HTTP: { PathPrefix: world.one(['/a', '/b']) } }), 0.7),
-        Destination: world.maybe(
-          () => ({ Service: world.mostly('', SERVICES, 0.2), ServiceSubset: subset(world) }),
-          0.8,
-        ),
+  'service-router': (gen) => ({
+    Name: gen.one(SERVICES),
+    Routes: gen.maybe(() =>
+      Array.from({ length: gen.int(3) }, () => ({
+        Match: gen.maybe(() => ({ HTTP: { PathPrefix: gen.one(['/a', '/b']) } }), 0.7),
+        Destination: gen.maybe(() => ({ Service: gen.mostly('', SERVICES, 0.2), ServiceSubset: subset(gen) }), 0.8),
       })),
     ),
   }),
-  'service-splitter': (world) => {
-    const half = world.chance(0.5)
+  'service-splitter': (gen) => {
+    const half = gen.chance(0.5)
     const split = (Weight: number) => ({
       Weight,
-      Service: world.mostly('', SERVICES, 0.3),
-      ServiceSubset: subset(world),
+      Service: gen.mostly('', SERVICES, 0.3),
+      ServiceSubset: subset(gen),
     })
-    return { Name: world.one(SERVICES), Splits: half ? [split(50.5), split(49.5)] : [split(100)] }
+    return { Name: gen.one(SERVICES), Splits: half ? [split(50.5), split(49.5)] : [split(100)] }
   },
-  'service-resolver': (world) => ({
-    Name: world.one(SERVICES),
-    DefaultSubset: subset(world),
-    Subsets: world.maybe(
-      () => Object.fromEntries(world.some(SUBSETS, 0.7).map((name) => [name, { Filter: `Service.Meta.v == ${name}` }])),
+  'service-resolver': (gen) => ({
+    Name: gen.one(SERVICES),
+    DefaultSubset: subset(gen),
+    Subsets: gen.maybe(
+      () => Object.fromEntries(gen.some(SUBSETS, 0.7).map((name) => [name, { Filter: `Service.Meta.v == ${name}` }])),
       0.6,
     ),
-    Redirect: world.maybe(
+    Redirect: gen.maybe(
       () => ({
-        Service: world.mostly('', SERVICES, 0.2),
-        ServiceSubset: subset(world),
-        Datacenter: world.mostly('', ['dc2'], 0.8),
-        Peer: world.mostly('', ['east'], 0.95),
+        Service: gen.mostly('', SERVICES, 0.2),
+        ServiceSubset: subset(gen),
+        Datacenter: gen.mostly('', ['dc2'], 0.8),
+        Peer: gen.mostly('', ['east'], 0.95),
       }),
       0.25,
     ),
-    Failover: world.maybe(() => ({ [world.one(['*', ...SUBSETS])]: failover(world) }), 0.25),
-    ConnectTimeout: world.mostly(0, [5e9]),
-    LoadBalancer: world.maybe(() => ({ Policy: 'random' }), 0.1),
+    Failover: gen.maybe(() => ({ [gen.one(['*', ...SUBSETS])]: failover(gen) }), 0.25),
+    ConnectTimeout: gen.mostly(0, [5e9]),
+    LoadBalancer: gen.maybe(() => ({ Policy: 'random' }), 0.1),
   }),
-  'ingress-gateway': (world) => ({
-    Name: world.one(GATEWAYS),
-    Listeners: Array.from({ length: world.int(3) }, (_, n) => {
-      const Protocol = world.one(['tcp', 'http', 'http'])
-      const many = world.some([...SERVICES, '*'], 0.3)
-      const names = Protocol === 'tcp' || many.length === 0 ? [world.one(SERVICES)] : many
+  'ingress-gateway': (gen) => ({
+    Name: gen.one(GATEWAYS),
+    Listeners: Array.from({ length: gen.int(3) }, (_, n) => {
+      const Protocol = gen.one(['tcp', 'http', 'http'])
+      const many = gen.some([...SERVICES, '*'], 0.3)
+      const names = Protocol === 'tcp' || many.length === 0 ? [gen.one(SERVICES)] : many
       const Services = names.map((Name) => ({
         Name,
-        Hosts: Protocol === 'http' && Name !== '*' ? world.maybe(() => [`${Name}.example`], 0.4) : null,
+        Hosts: Protocol === 'http' && Name !== '*' ? gen.maybe(() => [`${Name}.example`], 0.4) : null,
       }))
-      return { Port: 8080 + n + world.int(2) * 10, Protocol, Services }
+      return { Port: 8080 + n + gen.int(2) * 10, Protocol, Services }
     }),
   }),
-  'terminating-gateway': (world) => ({
-    Name: world.one(GATEWAYS),
-    Services: world.maybe(
+  'terminating-gateway': (gen) => ({
+    Name: gen.one(GATEWAYS),
+    Services: gen.maybe(
       () =>
-        world.some([...SERVICES, '*', 'far'], 0.4).map((Name) => ({
+        gen.some([...SERVICES, '*', 'far'], 0.4).map((Name) => ({
           Name,
-          ...(world.chance(0.2) && { CAFile: 'ca.pem', SNI: 'x.example' }),
+          ...(gen.chance(0.2) && { CAFile: 'ca.pem', SNI: 'x.example' }),
         })),
       0.9,
     ),
   }),
-  'service-intentions': (world) => ({
-    Name: world.one([...SERVICES, '*']),
-    Sources: world.some([...SERVICES, '*'], 0.5).map((Name) => ({
+  'service-intentions': (gen) => ({
+    Name: gen.one([...SERVICES, '*']),
+    Sources: gen.some([...SERVICES, '*'], 0.5).map((Name) => ({
       Name,
       Type: 'consul' as const,
-      Description: world.mostly('', ['d']),
-      Peer: world.mostly('', ['east'], 0.95),
-      ...(world.chance(0.2)
-        ? { Permissions: [{ Action: 'allow', HTTP: { PathPrefix: '/a' }, JWT: jwt(world) }] }
-        : { Action: world.one(['allow', 'deny']) }),
+      Description: gen.mostly('', ['d']),
+      Peer: gen.mostly('', ['east'], 0.95),
+      ...(gen.chance(0.2)
+        ? { Permissions: [{ Action: 'allow', HTTP: { PathPrefix: '/a' }, JWT: jwt(gen) }] }
+        : { Action: gen.one(['allow', 'deny']) }),
     })),
-    JWT: jwt(world),
-    Meta: world.maybe(() => ({ a: 'b' }), 0.1),
+    JWT: jwt(gen),
+    Meta: gen.maybe(() => ({ a: 'b' }), 0.1),
   }),
-  mesh: (world) => ({
-    AllowEnablingPermissiveMutualTLS: world.chance(0.5),
-    TransparentProxy: { MeshDestinationsOnly: world.chance(0.3) },
-    Peering: world.maybe(() => ({ PeerThroughMeshGateways: world.chance(0.5) }), 0.3),
+  mesh: (gen) => ({
+    AllowEnablingPermissiveMutualTLS: gen.chance(0.5),
+    TransparentProxy: { MeshDestinationsOnly: gen.chance(0.3) },
+    Peering: gen.maybe(() => ({ PeerThroughMeshGateways: gen.chance(0.5) }), 0.3),
   }),
-  'exported-services': (world) => ({
+  'exported-services': (gen) => ({
     Name: 'default',
-    Services: world.some([...SERVICES, '*'], 0.3).map((Name) => ({ Name, Consumers: consumers(world) })),
+    Services: gen.some([...SERVICES, '*'], 0.3).map((Name) => ({ Name, Consumers: consumers(gen) })),
   }),
-  'api-gateway': (world) => ({
-    Name: world.one(GATEWAYS),
+  'api-gateway': (gen) => ({
+    Name: gen.one(GATEWAYS),
     Listeners: [
       {
         Name: 'l1',
         Port: 8443,
-        Protocol: world.one(['http', 'tcp']),
-        TLS: { Certificates: world.maybe(() => [{ Kind: 'inline-certificate', Name: world.one(CERTIFICATES) }], 0.3) },
+        Protocol: gen.one(['http', 'tcp']),
+        TLS: { Certificates: gen.maybe(() => [{ Kind: 'inline-certificate', Name: gen.one(CERTIFICATES) }], 0.3) },
       },
     ],
   }),
-  'bound-api-gateway': (world) => ({
-    Name: world.one(GATEWAYS),
+  'bound-api-gateway': (gen) => ({
+    Name: gen.one(GATEWAYS),
     Listeners: [
       {
         Name: 'l1',
-        Routes: world.maybe(() => [{ Kind: world.one(['http-route', 'tcp-route']), Name: world.one(ROUTES) }]),
-        Certificates: world.maybe(() => [{ Kind: 'inline-certificate', Name: world.one(CERTIFICATES) }], 0.3),
+        Routes: gen.maybe(() => [{ Kind: gen.one(['http-route', 'tcp-route']), Name: gen.one(ROUTES) }]),
+        Certificates: gen.maybe(() => [{ Kind: 'inline-certificate', Name: gen.one(CERTIFICATES) }], 0.3),
       },
     ],
-    Services: world.maybe(
+    Services: gen.maybe(
       () =>
-        Object.fromEntries(
-          world.some(SERVICES).map((name) => [name, [{ Kind: 'http-route', Name: world.one(ROUTES) }]]),
-        ),
+        Object.fromEntries(gen.some(SERVICES).map((name) => [name, [{ Kind: 'http-route', Name: gen.one(ROUTES) }]])),
       0.5,
     ),
   }),
-  'http-route': (world) => ({
-    Name: world.one(ROUTES),
-    Parents: world.maybe(() => [{ Kind: 'api-gateway', Name: world.one(GATEWAYS), SectionName: 'l1' }], 0.8),
-    Rules: [{ Services: world.some(SERVICES, 0.4).map((Name) => ({ Name, Weight: 1 + world.int(2) })) }],
-    Hostnames: world.maybe(() => ['a.example'], 0.3),
+  'http-route': (gen) => ({
+    Name: gen.one(ROUTES),
+    Parents: gen.maybe(() => [{ Kind: 'api-gateway', Name: gen.one(GATEWAYS), SectionName: 'l1' }], 0.8),
+    Rules: [{ Services: gen.some(SERVICES, 0.4).map((Name) => ({ Name, Weight: 1 + gen.int(2) })) }],
+    Hostnames: gen.maybe(() => ['a.example'], 0.3),
   }),
-  'tcp-route': (world) => ({
-    Name: world.one(ROUTES),
-    Parents: world.maybe(() => [{ Kind: 'api-gateway', Name: world.one(GATEWAYS) }], 0.8),
-    Services: world.maybe(() => [{ Name: world.one(SERVICES) }], 0.8),
+  'tcp-route': (gen) => ({
+    Name: gen.one(ROUTES),
+    Parents: gen.maybe(() => [{ Kind: 'api-gateway', Name: gen.one(GATEWAYS) }], 0.8),
+    Services: gen.maybe(() => [{ Name: gen.one(SERVICES) }], 0.8),
   }),
-  'inline-certificate': (world) => ({ Name: world.one(CERTIFICATES), Certificate: 'c', PrivateKey: 'k' }),
-  'jwt-provider': (world) => ({
-    Name: world.one(PROVIDERS),
+  'inline-certificate': (gen) => ({ Name: gen.one(CERTIFICATES), Certificate: 'c', PrivateKey: 'k' }),
+  'jwt-provider': (gen) => ({
+    Name: gen.one(PROVIDERS),
     JSONWebKeySet: { Local: { JWKS: 'eyJrZXlzIjogW119' } },
-    Issuer: world.mostly('', ['i']),
+    Issuer: gen.mostly('', ['i']),
   }),
 }
 
-/** Of kinds that lead to others, more. */
+/** Kinds that refer to others are more frequent. */
 const KINDS: readonly ConfigKind[] = [
   ...CONFIG_KINDS,
   ...(['service-defaults', 'service-router', 'service-splitter', 'service-resolver', 'proxy-defaults'] as const),
   ...(['terminating-gateway', 'ingress-gateway', 'service-intentions'] as const),
 ]
 
-/** Only Consul's own controllers write these, and the status of others. */
+/** Only Consul's controllers write these kinds and the status of others. */
 const CONTROLLED: readonly ConfigKind[] = ['bound-api-gateway']
 const WITH_STATUS: readonly ConfigKind[] = ['api-gateway', 'http-route', 'tcp-route', ...CONTROLLED]
 
-function soundEntry(world: World): ConfigEntry {
-  const isNew = world.level !== '1.8.7'
+function validEntry(gen: World): ConfigEntry {
+  const isNew = gen.level !== '1.8.7'
   for (;;) {
-    const Kind = world.one(KINDS)
-    const part = { Kind, ...MAKERS[Kind](world) } as Parameters<typeof completeEntry>[0]
+    const Kind = gen.one(KINDS)
+    const part = { Kind, ...MAKERS[Kind](gen) } as Parameters<typeof completeEntry>[0]
     if (!isNew && !FIRST_KINDS.includes(Kind)) continue
-    const whole = completeEntry(part)
-    const entry = normalizedEntry(isNew ? whole : (withoutLater(ENTRY_FIELDS[Kind], whole) as ConfigEntry))
+    const complete = completeEntry(part)
+    const entry = normalizedEntry(isNew ? complete : (withoutNewerFields(ENTRY_FIELDS[Kind], complete) as ConfigEntry))
     if (CONTROLLED.includes(Kind) || entryFault(entry) === undefined) return entry
   }
 }
 
-/** As a server of 1.8 would have read it. */
-function withoutLater(field: Field, value: unknown): unknown {
+/** Drops the fields that Consul 1.8 does not know. */
+function withoutNewerFields(field: Field, value: unknown): unknown {
   if (value === null || value === undefined) return value
   switch (field.kind) {
     case 'struct': {
       const fields = Object.entries(field.fields).filter(([, { wireOmitEmpty }]) => wireOmitEmpty !== true)
       const given = value as Record<string, unknown>
-      const part = Object.fromEntries(fields.map(([name, each]) => [name, withoutLater(each, given[name])]))
+      const part = Object.fromEntries(fields.map(([name, each]) => [name, withoutNewerFields(each, given[name])]))
       return withDefaults(field, part)
     }
     case 'list':
-      return (value as unknown[]).map((each) => withoutLater(field.of, each))
+      return (value as unknown[]).map((each) => withoutNewerFields(field.of, each))
     case 'map':
-      return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, withoutLater(field.of, each)]))
+      return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, withoutNewerFields(field.of, each)]))
     case 'pointer':
-      return withoutLater(field.of, value)
+      return withoutNewerFields(field.of, value)
     default:
       return value
   }
 }
 
-export function configEntry(world: World): Command {
-  const isNew = world.level !== '1.8.7'
-  let made = soundEntry(world)
-  // Leaders since 1.9 write these once they have moved all intentions into such entries.
-  while (made.Kind === 'service-intentions' && !world.migrated) made = soundEntry(world)
-  const ModifyIndex = world.seen(made.Kind, made.Name)
-  if (world.chance(0.25)) {
-    const Op = isNew && world.chance(0.3) ? 'delete-cas' : 'delete'
-    return { type: 'ConfigEntry', body: { Datacenter: 'dc1', Op, Entry: { ...made, ModifyIndex } } }
+export function configEntry(gen: World): Command {
+  const isNew = gen.level !== '1.8.7'
+  let entry = validEntry(gen)
+  // Leaders since 1.9 write these only after migrating intentions to config entries.
+  while (entry.Kind === 'service-intentions' && !gen.migrated) entry = validEntry(gen)
+  const ModifyIndex = gen.seen(entry.Kind, entry.Name)
+  if (gen.chance(0.25)) {
+    const Op = isNew && gen.chance(0.3) ? 'delete-cas' : 'delete'
+    return { type: 'ConfigEntry', body: { Datacenter: 'dc1', Op, Entry: { ...entry, ModifyIndex } } }
   }
-  world.write(made.Kind, made.Name)
-  if (isNew && WITH_STATUS.includes(made.Kind as ConfigKind) && world.chance(0.5)) {
+  gen.write(entry.Kind, entry.Name)
+  if (isNew && WITH_STATUS.includes(entry.Kind as ConfigKind) && gen.chance(0.5)) {
     const Conditions = [
-      { Type: 'Accepted', Status: 'True', Reason: '', Message: '', Resource: null, LastTransitionTime: world.now() },
+      { Type: 'Accepted', Status: 'True', Reason: '', Message: '', Resource: null, LastTransitionTime: gen.now() },
     ]
-    const Entry = { ...made, ModifyIndex, ...('Status' in made && { Status: { Conditions } }) } as ConfigEntry
+    const Entry = { ...entry, ModifyIndex, ...('Status' in entry && { Status: { Conditions } }) } as ConfigEntry
     return { type: 'ConfigEntry', body: { Datacenter: 'dc1', Op: 'upsert-with-status-cas', Entry: withHash(Entry) } }
   }
-  const Op = world.mostly('upsert', ['upsert-cas'] as const)
-  const Entry = { ...made, ModifyIndex }
+  const Op = gen.mostly('upsert', ['upsert-cas'] as const)
+  const Entry = { ...entry, ModifyIndex }
   return { type: 'ConfigEntry', body: { Datacenter: 'dc1', Op, Entry: isNew ? withHash(Entry) : Entry } }
 }

@@ -1,6 +1,6 @@
 /**
- * A small world for commands by chance: few names, so that commands meet, and some that differ in case alone. What was
- * written last is remembered, so that commands that compare an index often find what they expect.
+ * The names and random source for generated commands. There are few names, so that commands interact, and some differ
+ * only in case. The last write of each object is tracked, so that CAS commands often succeed.
  */
 import { type Random, seededRandom } from '../../../src/base/random.ts'
 import type { GoTime } from '../../../src/model/time.ts'
@@ -24,17 +24,17 @@ export const INTENTIONS = ids(9, 25)
 export const PEERS = ['west', 'east']
 export const METHODS = ['jwt', 'Jwt', 'sso']
 
-/** What the version can say whose leader wrote the commands. */
+/** The Consul version whose leader could have written the commands. */
 export type Level = '1.8.7' | '1.16.4'
 
-/** The seed says all. */
+/** Deterministic for a given seed. */
 export class World {
   readonly level: Level
-  /** Intentions are in entries of their destinations, no longer rows of their own. */
+  /** Whether intentions have been migrated to config entries. */
   readonly migrated: boolean
   readonly #random: Random
   readonly #written = new Map<string, number>()
-  /** Of the command that is being made. */
+  /** The log index of the command being generated. */
   index = 0
 
   constructor(seed: number, level: Level) {
@@ -59,37 +59,37 @@ export class World {
     return items.filter(() => this.chance(share))
   }
 
-  /** `null` as often as not: Go's lists and maps are either. */
+  /** Returns a value or `null`, since Go's slices and maps can be nil. */
   maybe<T>(make: () => T, share = 0.5): T | null {
     return this.chance(share) ? make() : null
   }
 
-  /** What came after 1.8. */
+  /** Sometimes returns fields that were added after Consul 1.8. */
   later<T extends object>(part: T, share: number): T | undefined {
     return this.chance(share) && this.level !== '1.8.7' ? part : undefined
   }
 
-  /** Go's maps are also there without anything in them, which is not the same. */
+  /** Returns a map, an empty map or `null`, which Go all distinguishes. */
   map<T>(make: () => Record<string, T>, share = 0.3): Record<string, T> | null {
     return this.maybe(() => (this.chance(0.3) ? {} : make()), share)
   }
 
-  /** Mostly `usual`. */
+  /** Returns `usual` with probability `share`, otherwise one of `others`. */
   mostly<T>(usual: T, others: readonly T[], share = 0.8): T {
     return this.chance(share) ? usual : this.one(others)
   }
 
-  /** A time of its own for each command, as a leader's clock gives. */
+  /** Returns a timestamp that increases with each command, like a leader's clock. */
   now(): GoTime {
     return { seconds: 1_795_000_000 + this.index, nanos: 1000 * this.int(1000), offsetMin: null, offsetSec: 0 }
   }
 
-  /** To be told of each thing that the command writes. */
+  /** Records that the current command writes an object. */
   write(...what: string[]): void {
     this.#written.set(what.join('/').toLowerCase(), this.index)
   }
 
-  /** An index to compare with: mostly the one that the thing has, if nothing refused to write it. */
+  /** Returns an index for a CAS, usually that of the object's last attempted write. */
   seen(...what: string[]): number {
     if (this.chance(0.7)) return this.#written.get(what.join('/').toLowerCase()) ?? 0
     return this.chance(0.5) ? 0 : this.int(this.index + 1)

@@ -1,6 +1,6 @@
 /**
- * A server that follows the test: it takes its log from here over Raft's own protocol, applies it, and tells its state. So any
- * command can be given to it, in any order, without a leader that would first judge it.
+ * A server for which the test acts as Raft leader. It receives its log over the Raft protocol, applies it and reports
+ * its state, so any command can be applied in any order without a leader's validation.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -19,24 +19,24 @@ import type { Step } from './commands.ts'
 
 const RAFT = Uint8Array.of(1)
 const ID = '99999999-0000-4000-8000-000000000001'
-/** Nobody is there: a server that only follows never calls its leader. */
+/** A closed port. A follower never calls its leader here. */
 const LEADER = '127.0.0.1:1'
-/** As many as a leader sends at once. */
+/** Maximum entries per append, as a real leader sends. */
 const ENTRIES_MAX = 64
 
 export interface Follower {
   readonly agent: AgentProcess
-  /** Forgets everything. @returns the index that the next entries follow: a log only goes on */
+  /** Resets the state. @returns the index after which the next entries start, since log indexes only grow */
   reset(): Promise<Index>
   apply(steps: readonly Step[]): Promise<void>
-  /** What a snapshot calls `state.bin`, of all that it was given. */
+  /** Returns the snapshot's `state.bin` once all entries are applied. */
   state(): Promise<Uint8Array>
-  /** Resolves once reads show all that it was given. */
+  /** Resolves once reads reflect all entries. */
   applied(): Promise<void>
   stop(): Promise<void>
 }
 
-/** Of the real ones, whose binary the environment names. */
+/** The binary of each kind; Consul's come from the environment. */
 const COMMANDS = { ours: undefined, '1.8.7': realConsul(), '1.16.4': process.env.REAL_CONSUL_1_16 } as const
 
 export async function startFollower(kind: keyof typeof COMMANDS): Promise<Follower> {
@@ -52,11 +52,11 @@ export async function startFollower(kind: keyof typeof COMMANDS): Promise<Follow
     { wait: false, ...(command !== undefined && { command }) },
   )
   const { ports } = agent
-  while (!(await answers(ports.http))) {
+  while (!(await isUp(ports.http))) {
     assert.ok(agent.child.exitCode === null, agent.output())
     await new Promise((done) => setTimeout(done, 20))
   }
-  const ask = await dial(ports.server)
+  const send = await dial(ports.server)
   const configuration: Configuration = {
     servers: [
       { id: 'test', address: LEADER, suffrage: 'voter' },
@@ -69,7 +69,7 @@ export async function startFollower(kind: keyof typeof COMMANDS): Promise<Follow
   const append = async (entries: Entry[]) => {
     const commit = entries.at(-1)!.index
     const body = { type: 'append', term, leader: LEADER, prevIndex: last.index, prevTerm: last.term, entries, commit }
-    const reply = await ask(body as RaftRequest)
+    const reply = await send(body as RaftRequest)
     assert.ok(reply.type === 'append' && reply.success, `not appended: ${JSON.stringify(reply)}\n${agent.output()}`)
     last = { index: commit, term }
   }
@@ -82,7 +82,7 @@ export async function startFollower(kind: keyof typeof COMMANDS): Promise<Follow
       const state = Buffer.concat([...encodeState(memoryRows().snapshot(), 0)])
       term += 1
       const body = { lastIndex: index, lastTerm: term, configuration, configurationIndex: index, size: state.length }
-      const reply = await ask({ type: 'install', term, leader: LEADER, ...body }, state)
+      const reply = await send({ type: 'install', term, leader: LEADER, ...body }, state)
       assert.ok(reply.type === 'install' && reply.success, `not restored: ${agent.output()}`)
       last = { index, term }
       return index
@@ -103,7 +103,7 @@ export async function startFollower(kind: keyof typeof COMMANDS): Promise<Follow
         const archive = await snapshotOf(ports.http)
         const tar = gunzipSync(archive)
         const { Index } = JSON.parse(memberOf(tar, 'meta.json').toString()) as { Index: number }
-        // It may look before it has applied all that it was given.
+        // The snapshot may have been taken before all entries were applied.
         if (Index === last.index) return memberOf(tar, 'state.bin')
         await new Promise((done) => setTimeout(done, 1))
       }
@@ -114,7 +114,7 @@ export async function startFollower(kind: keyof typeof COMMANDS): Promise<Follow
     },
 
     async stop() {
-      ask.close()
+      send.close()
       await agent.kill()
       rmSync(folder, { recursive: true, force: true })
     },
@@ -122,46 +122,46 @@ export async function startFollower(kind: keyof typeof COMMANDS): Promise<Follow
   return follower
 }
 
-async function answers(port: number): Promise<boolean> {
-  const answer = await httpRequest(port, 'GET', '/v1/status/leader').catch(() => undefined)
-  return answer?.status === 200
+async function isUp(port: number): Promise<boolean> {
+  const response = await httpRequest(port, 'GET', '/v1/status/leader').catch(() => undefined)
+  return response?.status === 200
 }
 
-type Ask = ((body: RaftRequest, following?: Uint8Array) => Promise<RaftReply>) & { close(): void }
+type RaftClient = ((body: RaftRequest, following?: Uint8Array) => Promise<RaftReply>) & { close(): void }
 
-async function dial(port: number): Promise<Ask> {
+async function dial(port: number): Promise<RaftClient> {
   const socket: Socket = connect({ host: '127.0.0.1', port, noDelay: true })
   await new Promise((done, fail) => socket.once('connect', done).once('error', fail))
   const reader = new ReplyReader()
-  let asked: { type: RaftRequest['type']; done(reply: RaftReply): void; fail(error: Error): void } | undefined
+  let pending: { type: RaftRequest['type']; done(reply: RaftReply): void; fail(error: Error): void } | undefined
   socket.on('data', (chunk) => {
     reader.push(
       chunk as Buffer,
-      () => asked?.type,
-      (answer) => {
-        const { done, fail } = asked!
-        asked = undefined
-        if (answer.ok) done(answer.body)
-        else fail(new Error(answer.error))
+      () => pending?.type,
+      (response) => {
+        const { done, fail } = pending!
+        pending = undefined
+        if (response.ok) done(response.body)
+        else fail(new Error(response.error))
       },
     )
   })
-  socket.on('close', () => asked?.fail(new Error('the server closed the connection')))
+  socket.on('close', () => pending?.fail(new Error('the server closed the connection')))
   socket.on('error', () => {})
   socket.write(RAFT)
-  const ask = (body: RaftRequest, following?: Uint8Array) =>
+  const send = (body: RaftRequest, following?: Uint8Array) =>
     new Promise<RaftReply>((done, fail) => {
-      asked = { type: body.type, done, fail }
+      pending = { type: body.type, done, fail }
       socket.write(encodeRequest(body))
       if (following !== undefined) socket.write(following)
     })
-  return Object.assign(ask, { close: () => void socket.destroy() })
+  return Object.assign(send, { close: () => void socket.destroy() })
 }
 
 async function snapshotOf(port: number): Promise<Uint8Array> {
-  const answer = await fetch(`http://127.0.0.1:${port}/v1/snapshot?stale`)
-  const body = new Uint8Array(await answer.arrayBuffer())
-  assert.equal(answer.status, 200, Buffer.from(body).toString())
+  const response = await fetch(`http://127.0.0.1:${port}/v1/snapshot?stale`)
+  const body = new Uint8Array(await response.arrayBuffer())
+  assert.equal(response.status, 200, Buffer.from(body).toString())
   return body
 }
 

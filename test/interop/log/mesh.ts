@@ -1,4 +1,4 @@
-/** Commands by chance that leaders write of themselves or for the mesh: intentions, authority, metadata, addresses, federation. */
+/** Generates random commands for intentions, the CA, system metadata, virtual IPs, federation states and autopilot. */
 
 import { sourceOf } from '../../../src/core/store/mesh/service-intentions.ts'
 import type { Command } from '../../../src/model/command.ts'
@@ -8,39 +8,39 @@ import { precedenceOf } from '../../../src/model/intention-rules.ts'
 import { ZERO_TIME } from '../../../src/model/time.ts'
 import { INTENTIONS, SERVICES, type World } from './fixture.ts'
 
-function intention(world: World): Intention {
-  const at = world.now()
+function intention(gen: World): Intention {
+  const at = gen.now()
   const names = [...SERVICES, '*']
-  const [from, to] = [world.int(names.length), world.int(names.length)]
+  const [from, to] = [gen.int(names.length), gen.int(names.length)]
   const row: Intention = {
     ...NO_INTENTION,
     SourceName: names[from]!,
     DestinationName: names[to]!,
-    // No two ever have an ID in common.
+    // Each pair of names has its own ID.
     ID: INTENTIONS[from * names.length + to]!,
-    Description: world.mostly('', ['d']),
+    Description: gen.mostly('', ['d']),
     SourceNS: 'default',
     DestinationNS: 'default',
     SourceType: 'consul',
-    Action: world.one(['allow', 'deny']),
-    Meta: world.map(() => ({ a: '1' }), 0.4),
+    Action: gen.one(['allow', 'deny']),
+    Meta: gen.map(() => ({ a: '1' }), 0.4),
     CreatedAt: at,
     UpdatedAt: at,
   }
   return { ...row, Precedence: precedenceOf(row) }
 }
 
-/** As leaders of 1.8 write them. */
-export function intentionRow(world: World): Command {
-  const Op = world.one(['create', 'create', 'update', 'delete'] as const)
-  return { type: 'Intention', body: { Datacenter: 'dc1', Op, Intention: intention(world) } }
+/** A legacy intention command, as Consul 1.8 writes it. */
+export function intentionRow(gen: World): Command {
+  const Op = gen.one(['create', 'create', 'update', 'delete'] as const)
+  return { type: 'Intention', body: { Datacenter: 'dc1', Op, Intention: intention(gen) } }
 }
 
-/** As leaders since 1.9 write them: with an ID, or by both names. */
-export function intentionMutation(world: World): Command {
-  const row = intention(world)
-  const Op = world.one(['create', 'update', 'upsert', 'upsert', 'delete', 'delete'] as const)
-  const byId = Op === 'create' || Op === 'update' || (Op === 'delete' && world.chance(0.5))
+/** An intention mutation by ID or by names, as leaders since 1.9 write it. */
+export function intentionMutation(gen: World): Command {
+  const row = intention(gen)
+  const Op = gen.one(['create', 'update', 'upsert', 'upsert', 'delete', 'delete'] as const)
+  const byId = Op === 'create' || Op === 'update' || (Op === 'delete' && gen.chance(0.5))
   const source = sourceOf({ ...row, ID: byId ? row.ID : '' })
   const Mutation = {
     ID: byId && Op !== 'create' ? row.ID : '',
@@ -51,7 +51,7 @@ export function intentionMutation(world: World): Command {
   return { type: 'Intention', body: { Datacenter: 'dc1', Op, Intention: null, Mutation } }
 }
 
-/** All intentions are in entries from here on. */
+/** Completes the migration of intentions to config entries. */
 export const MIGRATION: Command = {
   type: 'Intention',
   body: { Datacenter: 'dc1', Op: 'delete-all', Intention: null },
@@ -62,48 +62,48 @@ export function metadata(Key: string, Value: string, Op: 'upsert' | 'delete' = '
   return { type: 'SystemMetadata', body: { Datacenter: 'dc1', Op, Entry } }
 }
 
-export function randomMetadata(world: World): Command {
-  const Key = world.one(['virtual-ips', 'virtual-ips-term-gateway', 'server-management-token', 'x'])
-  return world.chance(0.2) ? metadata(Key, '', 'delete') : metadata(Key, world.mostly('true', ['', 'y'], 0.9))
+export function randomMetadata(gen: World): Command {
+  const Key = gen.one(['virtual-ips', 'virtual-ips-term-gateway', 'server-management-token', 'x'])
+  return gen.chance(0.2) ? metadata(Key, '', 'delete') : metadata(Key, gen.mostly('true', ['', 'y'], 0.9))
 }
 
-export function manualAddresses(world: World): Command {
-  const Service = { ServiceName: { Name: world.one(SERVICES) }, Peer: '' }
-  const ManualIPs = world.maybe(() => world.some(['1.1.1.1', '2.2.2.2', '3.3.3.3']), 0.9)
+export function manualAddresses(gen: World): Command {
+  const Service = { ServiceName: { Name: gen.one(SERVICES) }, Peer: '' }
+  const ManualIPs = gen.maybe(() => gen.some(['1.1.1.1', '2.2.2.2', '3.3.3.3']), 0.9)
   return { type: 'ManualVirtualIPs', body: { Service, IP: null, ManualIPs, CreateIndex: 0, ModifyIndex: 0 } }
 }
 
-export function federation(world: World): Command {
-  const Datacenter = world.one(['dc1', 'dc2', 'DC2'])
+export function federation(gen: World): Command {
+  const Datacenter = gen.one(['dc1', 'dc2', 'DC2'])
   const State = {
     Datacenter,
-    MeshGateways: world.maybe(() => []),
-    UpdatedAt: world.now(),
-    PrimaryModifyIndex: world.mostly(0, [5]),
+    MeshGateways: gen.maybe(() => []),
+    UpdatedAt: gen.now(),
+    PrimaryModifyIndex: gen.mostly(0, [5]),
     CreateIndex: 0,
     ModifyIndex: 0,
   }
-  return { type: 'FederationState', body: { Datacenter: 'dc1', Op: world.one(['upsert', 'upsert', 'delete']), State } }
+  return { type: 'FederationState', body: { Datacenter: 'dc1', Op: gen.one(['upsert', 'upsert', 'delete']), State } }
 }
 
-export function autopilot(world: World): Command {
+export function autopilot(gen: World): Command {
   const Config = {
-    CleanupDeadServers: world.chance(0.5),
+    CleanupDeadServers: gen.chance(0.5),
     LastContactThreshold: 200e6,
-    MaxTrailingLogs: 250 + world.int(2),
+    MaxTrailingLogs: 250 + gen.int(2),
     MinQuorum: 0,
     ServerStabilizationTime: 10e9,
     RedundancyZoneTag: '',
     DisableUpgradeMigration: false,
     UpgradeVersionTag: '',
     CreateIndex: 0,
-    ModifyIndex: world.seen('autopilot'),
+    ModifyIndex: gen.seen('autopilot'),
   }
-  world.write('autopilot')
-  return { type: 'Autopilot', body: { Datacenter: 'dc1', Config, CAS: world.chance(0.4) } }
+  gen.write('autopilot')
+  return { type: 'Autopilot', body: { Datacenter: 'dc1', Config, CAS: gen.chance(0.4) } }
 }
 
-/** Without a name for itself, a cluster has no discovery chains. */
+/** Sets the cluster ID, which discovery chains require. */
 export const CLUSTER: Command = {
   type: 'ConnectCA',
   body: {
@@ -120,21 +120,21 @@ export const CLUSTER: Command = {
   },
 }
 
-function root(world: World, ID: string, Active: boolean): CaRoot {
+function root(gen: World, ID: string, Active: boolean): CaRoot {
   return {
     ID,
     Name: 'Consul CA Root Cert',
     SerialNumber: 7n,
     SigningKeyID: 'aa:bb',
     ExternalTrustDomain: 'x',
-    NotBefore: world.now(),
-    NotAfter: world.now(),
+    NotBefore: gen.now(),
+    NotAfter: gen.now(),
     RootCert: 'pem',
-    IntermediateCerts: world.maybe(() => ['pem'], 0.3),
+    IntermediateCerts: gen.maybe(() => ['pem'], 0.3),
     SigningCert: '',
     SigningKey: '',
     Active,
-    RotatedOutAt: Active ? ZERO_TIME : world.now(),
+    RotatedOutAt: Active ? ZERO_TIME : gen.now(),
     PrivateKeyType: 'ec',
     PrivateKeyBits: 256,
     CreateIndex: 0,
@@ -147,41 +147,41 @@ const CA_OPS = [
   ...(['set-roots', 'set-roots-config'] as const),
 ]
 
-export function authority(world: World): Command {
-  if (world.chance(0.15)) return { type: 'ConnectCALeaf', body: { Datacenter: 'dc1', Op: 'increment-index' } }
-  // Servers of 1.8 count one more where both are written.
-  const Op = world.level === '1.8.7' ? world.one(CA_OPS.slice(0, 5)) : world.one(CA_OPS)
+export function authority(gen: World): Command {
+  if (gen.chance(0.15)) return { type: 'ConnectCALeaf', body: { Datacenter: 'dc1', Op: 'increment-index' } }
+  // Skip set-roots-config on Consul 1.8, which expects an index one higher after it.
+  const Op = gen.level === '1.8.7' ? gen.one(CA_OPS.slice(0, 5)) : gen.one(CA_OPS)
   const setsRoots = Op === 'set-roots' || Op === 'set-roots-config'
-  const names = world.some(['r1', 'r2', 'r3'], 0.6)
-  const active = world.int(names.length + 1)
+  const names = gen.some(['r1', 'r2', 'r3'], 0.6)
+  const active = gen.int(names.length + 1)
   const Config = {
-    // It may be left out once it is known.
-    ClusterID: world.migrated ? world.mostly('', ['c1']) : 'c0',
+    // The cluster ID may be omitted once it is set.
+    ClusterID: gen.migrated ? gen.mostly('', ['c1']) : 'c0',
     Provider: 'consul',
     Config: { LeafCertTTL: '72h' },
-    State: world.maybe(() => ({ a: 'b' }), 0.3),
+    State: gen.maybe(() => ({ a: 'b' }), 0.3),
     ForceWithoutCrossSigning: false,
     CreateIndex: 0,
-    ModifyIndex: world.seen('ca-config'),
+    ModifyIndex: gen.seen('ca-config'),
   }
   const ProviderState = {
-    ID: world.one(['p1', 'p2']),
+    ID: gen.one(['p1', 'p2']),
     PrivateKey: 'k',
     RootCert: 'pem',
-    IntermediateCert: world.mostly('', ['pem']),
+    IntermediateCert: gen.mostly('', ['pem']),
     CreateIndex: 0,
     ModifyIndex: 0,
   }
-  const Index = world.seen('ca-roots')
-  if (setsRoots) world.write('ca-roots')
-  if (Op === 'set-config') world.write('ca-config')
+  const Index = gen.seen('ca-roots')
+  if (setsRoots) gen.write('ca-roots')
+  if (Op === 'set-config') gen.write('ca-config')
   return {
     type: 'ConnectCA',
     body: {
       Datacenter: 'dc1',
       Op,
       Index,
-      Roots: setsRoots ? names.map((name, n) => root(world, name, n === active)) : null,
+      Roots: setsRoots ? names.map((name, n) => root(gen, name, n === active)) : null,
       Config: Op === 'set-config' || Op === 'set-roots-config' ? Config : null,
       ProviderState: Op.endsWith('provider-state') ? ProviderState : null,
     },

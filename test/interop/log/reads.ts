@@ -1,4 +1,4 @@
-/** What users read of a state, asked of a follower itself: two that applied the same log must answer alike. */
+/** Reads a follower's own state through the HTTP API. Two followers with the same log must respond identically. */
 import { CONFIG_KINDS } from '../../../src/model/config-entries/config-entry.ts'
 import type { AgentProcess } from '../../support/process.ts'
 import { GATEWAYS, NODES, SERVICES } from './fixture.ts'
@@ -31,7 +31,7 @@ export interface Read {
   body: string
 }
 
-/** @returns by path */
+/** @returns the responses by path */
 export async function readAll({ http }: Pick<AgentProcess, 'http'>): Promise<Map<string, Read>> {
   const found = new Map<string, Read>()
   for (const path of [...PLAIN, ...MESH]) {
@@ -39,13 +39,13 @@ export async function readAll({ http }: Pick<AgentProcess, 'http'>): Promise<Map
     found.set(path, {
       status,
       index: String(headers['x-consul-index'] ?? ''),
-      body: status === 200 ? meaning(path, body) : '',
+      body: status === 200 ? normalizeBody(path, body) : '',
     })
   }
   return found
 }
 
-/** Tags of a service come in any order from the real one. */
+/** Consul returns a service's tags in random order. */
 function sorted(value: unknown): unknown {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
   return Object.fromEntries(
@@ -53,10 +53,10 @@ function sorted(value: unknown): unknown {
   )
 }
 
-function meaning(path: string, body: string): string {
+function normalizeBody(path: string, body: string): string {
   try {
-    const told = JSON.parse(body)
-    return textOf(said(path === '/v1/catalog/services' ? sorted(told) : told)) ?? 'nothing'
+    const parsed = JSON.parse(body)
+    return textOf(said(path === '/v1/catalog/services' ? sorted(parsed) : parsed)) ?? 'nothing'
   } catch {
     return body
   }

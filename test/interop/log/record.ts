@@ -1,9 +1,9 @@
 /**
- * Records what state a real Consul 1.16.4 has after some sequences of commands, for test/e2e/storage/recorded-log.test.ts.
+ * Records Consul 1.16.4's state after some command sequences, for test/e2e/storage/recorded-log.test.ts.
  *
  * REAL_CONSUL_1_16=... node test/interop/log/record.ts SEED...
  *
- * The seeds in the recording are those whose commands once found the most differences.
+ * The recorded seeds are those that found the most differences.
  */
 import { writeFileSync } from 'node:fs'
 import { brotliCompressSync, constants } from 'node:zlib'

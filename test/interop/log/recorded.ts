@@ -1,4 +1,4 @@
-/** What a real Consul made of some logs, as test data. */
+/** Recorded logs and the states that Consul derived from them. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
@@ -6,9 +6,9 @@ import { brotliDecompressSync } from 'node:zlib'
 export const RECORDED = join(import.meta.dirname, '../../testdata/log-1.16.4.json.br')
 
 export interface Recorded {
-  /** Indexes, and commands as they stand in the log, in base64. */
+  /** Each entry's index and base64-encoded command. */
   log: (readonly [number, string])[]
-  /** What its snapshot calls `state.bin`, in base64. */
+  /** The snapshot's `state.bin`, base64-encoded. */
   state: string
 }
 

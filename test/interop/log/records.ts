@@ -1,6 +1,6 @@
 /**
- * The records of a state as both kinds of servers write it, made comparable: what says nothing is left out, since servers
- * write more or fewer of the fields that say nothing. An empty list is not none, as users see the difference.
+ * Normalizes the records of a snapshot for comparison. Zero-valued fields are dropped, since servers differ in which
+ * they write. An empty list is kept distinct from nil, because users can see the difference.
  */
 import { bytesFromText } from '../../../src/base/text.ts'
 import { MsgpackError, Reader, Writer } from '../../../src/wire/msgpack/msgpack.ts'
@@ -13,17 +13,17 @@ import {
   trustBundleRecord,
 } from '../../../src/wire/structs/peering.ts'
 
-/** By type; each record as JSON, in the order of their texts. */
+/** Sorted JSON texts by record type. */
 export type Records = Map<number, string[]>
 
-/** Those that are protobuf within bytes. */
+/** Record types that are protobuf messages. */
 const MESSAGES: Readonly<Record<number, Codec<unknown>>> = {
   ...{ 35: peeringRecord, 38: trustBundleRecord, 40: peeringSecretsRecord, 42: resourceRecord },
 }
 const REGISTER = 0
 const CHUNKING = 29
 
-/** @param state what a snapshot calls `state.bin` */
+/** @param state the snapshot's `state.bin` */
 export function recordsOf(state: Uint8Array): Records {
   const reader = new Reader(state)
   const found: Records = new Map()
@@ -32,13 +32,13 @@ export function recordsOf(state: Uint8Array): Records {
     const type = state[reader.at]!
     reader.at += 1
     if (type === CHUNKING) {
-      // Its keys are numbers.
+      // Its map keys are integers.
       reader.skip()
       continue
     }
     const message = MESSAGES[type]
-    const record = message === undefined ? opened(reader.any()) : message.read(reader)
-    // Where a node runs is in no snapshot of Consul's, though it is in its state. Ours keeps it.
+    const record = message === undefined ? decodeNested(reader.any()) : message.read(reader)
+    // Consul's snapshots omit a node's locality, although its state has it. Proconsul's keep it.
     if (type === REGISTER) delete (record as { Locality?: unknown }).Locality
     const text = textOf(said(record))
     found.set(type, [...(found.get(type) ?? []), text])
@@ -54,17 +54,17 @@ export function textOf(value: unknown): string {
   })
 }
 
-/** A record may consist of bytes that are msgpack themselves. */
-function opened(record: unknown): unknown {
+/** Decodes a record that is itself msgpack-encoded bytes. */
+function decodeNested(record: unknown): unknown {
   if (typeof record !== 'string' && !(record instanceof Uint8Array)) return record
   const bytes = typeof record === 'string' ? bytesFromText(record) : record
   const inner = new Reader(bytes)
   const parts: unknown[] = []
   try {
-    while (inner.at < bytes.length) parts.push(withOpened(inner.any()))
+    while (inner.at < bytes.length) parts.push(decodeNestedEntry(inner.any()))
   } catch (error) {
     if (!(error instanceof MsgpackError)) throw error
-    // Services of an entry are keys of a map as structs, which only its codec reads.
+    // An entry may have a map with struct keys, which only its own codec can read.
     const { Entry } = configEntryRequest.read(new Reader(asValue(bytes)))
     return [Entry.Kind, { Entry }]
   }
@@ -77,17 +77,17 @@ function asValue(bytes: Uint8Array): Uint8Array {
   return w.take()
 }
 
-/** Entries of kind `proxy-defaults` are bytes within these bytes. */
-function withOpened(part: unknown): unknown {
+/** Decodes `proxy-defaults` entries, which are encoded once more. */
+function decodeNestedEntry(part: unknown): unknown {
   if (typeof part !== 'object' || part === null || !('Entry' in part)) return part
   const { Entry } = part
   if (typeof Entry !== 'string') return part
-  // Whoever restores the entry takes its protocol from its configuration once more.
-  const { Protocol: _derived, ...said } = new Reader(bytesFromText(Entry)).any() as Record<string, unknown>
-  return { ...part, Entry: said }
+  // `Protocol` is derived from `Config` again on restore.
+  const { Protocol: _derived, ...fields } = new Reader(bytesFromText(Entry)).any() as Record<string, unknown>
+  return { ...part, Entry: fields }
 }
 
-/** Fields in one order, without those that say nothing; undefined when nothing is left. An empty map is not none. */
+/** Sorts fields and drops zero values; returns undefined if nothing remains. An empty map is kept. */
 export function said(value: unknown): unknown {
   if (value === null || value === '' || value === 0 || value === 0n || value === false) return undefined
   if (typeof value !== 'object') return value

@@ -1,6 +1,6 @@
 /**
- * A new root certificate while services call each other all the time, through proxies of both kinds at an agent of either: no
- * connection is refused, from before anybody knows the new root until everybody has a certificate of it.
+ * Rotates the root CA under constant traffic through Consul's and Proconsul's proxies, with either agent. No connection
+ * may fail between the rotation and the renewal of all leaf certificates.
  */
 
 import assert from 'node:assert/strict'
@@ -10,12 +10,12 @@ import { NO_CONSUL } from '../../support/real-consul.ts'
 import { ARGS, COMMANDS, exchange, pause, startEcho, startProxy } from './proxy-processes.ts'
 
 const skip = NO_CONSUL
-const SAID = Buffer.from('still there?')
+const PAYLOAD = Buffer.from('still there?')
 const CA = '/v1/connect/ca/configuration'
 
-suite('a new root certificate', { skip, timeout: 120_000, concurrency: true }, () => {
+suite('a root CA rotation', { skip, timeout: 120_000, concurrency: true }, () => {
   for (const agentKind of ['ours', 'real'] as const) {
-    test(`refuses nobody at an agent of the ${agentKind} kind`, async () => {
+    test(`drops no connection with the ${agentKind === 'ours' ? 'Proconsul' : 'Consul'} agent`, async () => {
       const echo = await startEcho()
       const hcl = 'connect { enabled = true }'
       const args = ['-dev', `-hcl=${hcl}`, '-log-level=err', ...ARGS[agentKind]]
@@ -24,7 +24,7 @@ suite('a new root certificate', { skip, timeout: 120_000, concurrency: true }, (
       const proxies: ReturnType<typeof startProxy>[] = []
       try {
         while ((await agent.http('GET', '/v1/connect/ca/roots')).status !== 200) await pause()
-        const ways: number[] = []
+        const upstreamPorts: number[] = []
         for (const [from, to] of [
           ['ours', 'real'],
           ['real', 'ours'],
@@ -33,30 +33,30 @@ suite('a new root certificate', { skip, timeout: 120_000, concurrency: true }, (
           const listen = ['-listen', `127.0.0.1:${outer}`, '-service-addr', `127.0.0.1:${echo.port}`, '-register']
           proxies.push(startProxy(to, ['-service', `db-${to}`, ...listen], env))
           proxies.push(startProxy(from, ['-service', `web-${from}`, '-upstream', `db-${to}:${inner}`], env))
-          while (!SAID.equals(await exchange(inner, false, SAID))) await pause()
-          ways.push(inner)
+          while (!PAYLOAD.equals(await exchange(inner, false, PAYLOAD))) await pause()
+          upstreamPorts.push(inner)
         }
-        let isOver = false
-        let made = 0
-        const callers = ways.map(async (port) => {
-          while (!isOver) {
+        let finished = false
+        let connections = 0
+        const callers = upstreamPorts.map(async (port) => {
+          while (!finished) {
             assert.equal(
-              String(await exchange(port, false, SAID)),
-              String(SAID),
+              String(await exchange(port, false, PAYLOAD)),
+              String(PAYLOAD),
               proxies.map((each) => each.output()).join(),
             )
-            made += 1
+            connections += 1
           }
         })
         const renewed = ['db-ours', 'db-real', 'web-ours', 'web-real'].map((name) => nextLeaf(agent, name))
         const { Config } = JSON.parse((await agent.http('GET', CA)).body)
-        const wish = { Provider: 'consul', Config: { ...Config, PrivateKeyType: 'ec', PrivateKeyBits: 384 } }
-        const { status, body } = await agent.http('PUT', CA, JSON.stringify(wish))
+        const caConfig = { Provider: 'consul', Config: { ...Config, PrivateKeyType: 'ec', PrivateKeyBits: 384 } }
+        const { status, body } = await agent.http('PUT', CA, JSON.stringify(caConfig))
         assert.equal(status, 200, body)
         await Promise.race([Promise.all(renewed), ...callers])
-        const before = made
-        while (made < before + 20) await Promise.race([pause(), ...callers])
-        isOver = true
+        const before = connections
+        while (connections < before + 20) await Promise.race([pause(), ...callers])
+        finished = true
         await Promise.all(callers)
       } finally {
         echo.close()
@@ -67,7 +67,7 @@ suite('a new root certificate', { skip, timeout: 120_000, concurrency: true }, (
   }
 })
 
-/** Resolves when the service has another certificate than now. */
+/** Resolves when the service's leaf certificate changes. */
 async function nextLeaf(agent: AgentProcess, service: string): Promise<void> {
   const path = `/v1/agent/connect/ca/leaf/${service}`
   const { headers } = await agent.http('GET', path)

@@ -1,6 +1,6 @@
 /**
- * The root certificate that our leader makes is the mesh's also for real servers of the same cluster: one that leads after
- * ours goes on with it, and signs certificates of services with its key.
+ * Consul servers in the same cluster use the root CA that a Proconsul leader created: a later Consul leader keeps it
+ * and signs leaf certificates with its key.
  */
 
 import assert from 'node:assert/strict'
@@ -9,7 +9,7 @@ import { after, before, suite, test } from 'node:test'
 import { ANSWER_MS, type Quorum, type QuorumServer, startQuorum } from '../../support/quorum.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 
-/** One of 1.8 cannot join: it does not know what a leader of ours writes for the mesh. */
+/** Consul 1.8 cannot join, since it does not know the mesh commands of a Proconsul leader. */
 const real = process.env.REAL_CONSUL_1_16
 const skip = NO_CONSUL_1_16
 
@@ -18,7 +18,7 @@ interface Roots {
   Roots: { ID: string; RootCert: string }[]
 }
 
-suite('one root certificate for all servers', { skip, timeout: 400_000 }, () => {
+suite('a root CA shared with Consul servers', { skip, timeout: 400_000 }, () => {
   let quorum: Quorum
   before(async () => {
     const settings = { connect: { enabled: true }, autopilot: { server_stabilization_time: '0s' } }
@@ -40,21 +40,21 @@ suite('one root certificate for all servers', { skip, timeout: 400_000 }, () => 
     return found[0]!
   }
 
-  /** A real server that is told to stand forgets it at a heartbeat that comes just then; another wins, and is asked anew. */
-  async function handTo(name: string): Promise<void> {
+  /** Retry the transfer: a Consul server drops TimeoutNow if a heartbeat arrives just then, and another server wins. */
+  async function transferTo(name: string): Promise<void> {
     await quorum.until(`${name} leads`, async () => {
       const leader = await quorum.leader()
       if (leader.name === name) return true
       const { body } = await leader.ask('GET', '/v1/operator/raft/configuration')
       const { Servers } = JSON.parse(body) as { Servers: { ID: string; Node: string }[] }
       const id = Servers.find(({ Node }) => Node === name)!.ID
-      const answer = await leader.ask('POST', `/v1/operator/raft/transfer-leader?id=${id}`)
-      assert.equal(answer.status, 200, answer.body)
+      const response = await leader.ask('POST', `/v1/operator/raft/transfer-leader?id=${id}`)
+      assert.equal(response.status, 200, response.body)
       return false
     })
   }
 
-  test('a real leader goes on with ours', async () => {
+  test('a Consul leader keeps the root that Proconsul created', async () => {
     const { ActiveRootID, Roots } = await sameRoot()
     const real = quorum.add('real', 'real')
     real.start()
@@ -62,7 +62,7 @@ suite('one root certificate for all servers', { skip, timeout: 400_000 }, () => 
       const { body } = await quorum.servers[0]!.ask('GET', '/v1/operator/raft/configuration')
       return (JSON.parse(body) as { Servers: { Voter: boolean }[] }).Servers.filter(({ Voter }) => Voter).length === 4
     })
-    await handTo('real')
+    await transferTo('real')
     assert.equal((await sameRoot()).ActiveRootID, ActiveRootID)
     const { status, body } = await real.ask('GET', '/v1/agent/connect/ca/leaf/web')
     assert.equal(status, 200, body)

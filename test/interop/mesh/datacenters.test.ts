@@ -1,6 +1,6 @@
 /**
- * The mesh across datacenters, one of them real and the other ours, whichever is the primary: what signs in the secondary is
- * signed by the primary's root, and services reach each other through proxies of both kinds.
+ * The mesh across a Consul and a Proconsul datacenter, with either as primary. The secondary's intermediate must be
+ * signed by the primary's root, and services must reach each other through both kinds of proxy.
  */
 
 import assert from 'node:assert/strict'
@@ -17,7 +17,7 @@ interface Roots {
   Roots: { ID: string; RootCert: string }[]
 }
 
-suite('the mesh of two datacenters', { skip, timeout: 300_000 }, () => {
+suite('a mesh across two datacenters', { skip, timeout: 300_000 }, () => {
   let echo: Awaited<ReturnType<typeof startEcho>>
   before(async () => {
     echo = await startEcho()
@@ -32,8 +32,14 @@ suite('the mesh of two datacenters', { skip, timeout: 300_000 }, () => {
       const agents: AgentProcess[] = []
       const start = async (datacenter: string, kind: Kind) => {
         const hcl = 'primary_datacenter = "first" connect { enabled = true }'
-        const patient = 'gossip_wan { probe_interval = "500ms" probe_timeout = "500ms" suspicion_mult = 6 }'
-        const args = ['-dev', `-node=s-${datacenter}`, `-datacenter=${datacenter}`, `-hcl=${hcl}`, `-hcl=${patient}`]
+        const slowerProbes = 'gossip_wan { probe_interval = "500ms" probe_timeout = "500ms" suspicion_mult = 6 }'
+        const args = [
+          '-dev',
+          `-node=s-${datacenter}`,
+          `-datacenter=${datacenter}`,
+          `-hcl=${hcl}`,
+          `-hcl=${slowerProbes}`,
+        ]
         const agent = await startAgentProcess([...args, ...ARGS[kind], '-log-level=err'], { command: COMMANDS[kind] })
         agents.push(agent)
         return agent
@@ -42,23 +48,23 @@ suite('the mesh of two datacenters', { skip, timeout: 300_000 }, () => {
       try {
         const [first, second] = [await start('first', primary), await start('second', secondary)]
         assert.equal((await second.http('PUT', `/v1/agent/join/127.0.0.1:${first.ports.serfWan}?wan=1`)).status, 200)
-        const ask = async <T>(agent: AgentProcess, path: string): Promise<T> => {
+        const getJson = async <T>(agent: AgentProcess, path: string): Promise<T> => {
           for (;;) {
             const { status, body } = await agent.http('GET', path)
             if (status === 200) return JSON.parse(body) as T
             await pause()
           }
         }
-        const roots = await ask<Roots>(first, '/v1/connect/ca/roots')
-        while ((await ask<Roots>(second, '/v1/connect/ca/roots')).ActiveRootID !== roots.ActiveRootID) await pause()
-        const { CertPEM } = await ask<{ CertPEM: string }>(second, '/v1/agent/connect/ca/leaf/db')
-        const [leaf, between] = CertPEM.match(/-----BEGIN[^-]+-----[^-]+-----END[^-]+-----/g)!.map(
+        const roots = await getJson<Roots>(first, '/v1/connect/ca/roots')
+        while ((await getJson<Roots>(second, '/v1/connect/ca/roots')).ActiveRootID !== roots.ActiveRootID) await pause()
+        const { CertPEM } = await getJson<{ CertPEM: string }>(second, '/v1/agent/connect/ca/leaf/db')
+        const [leaf, intermediate] = CertPEM.match(/-----BEGIN[^-]+-----[^-]+-----END[^-]+-----/g)!.map(
           (pem) => new X509Certificate(pem),
         )
-        assert.ok(leaf!.checkIssued(between!) && leaf!.verify(between!.publicKey))
-        assert.ok(between!.verify(new X509Certificate(roots.Roots[0]!.RootCert).publicKey))
+        assert.ok(leaf!.checkIssued(intermediate!) && leaf!.verify(intermediate!.publicKey))
+        assert.ok(intermediate!.verify(new X509Certificate(roots.Roots[0]!.RootCert).publicKey))
 
-        // A client behind one kind in the first reaches a service behind the other kind in the second.
+        // A client behind one kind of proxy in the primary reaches a service behind the other kind in the secondary.
         for (const [from, to] of [
           [primary, secondary],
           [secondary, primary],
@@ -74,10 +80,10 @@ suite('the mesh of two datacenters', { skip, timeout: 300_000 }, () => {
           proxies.push(startProxy(to, ['-service', name, ...listen], at(second)))
           proxies.push(startProxy(from, ['-proxy-id', web.ID], at(first)))
           while (!SAID.equals(await exchange(inner))) await pause()
-          // By names alone, Consul 1.8 does not take them.
+          // Use the ID-based API, since Consul 1.8 has no name-based one.
           const intention = { SourceName: 'web', DestinationName: name, SourceType: 'consul', Action: 'deny' }
-          const made = await first.http('POST', '/v1/connect/intentions', JSON.stringify(intention))
-          assert.equal(made.status, 200, made.body)
+          const created = await first.http('POST', '/v1/connect/intentions', JSON.stringify(intention))
+          assert.equal(created.status, 200, created.body)
           while ((await exchange(inner)).length > 0) await pause()
         }
       } finally {

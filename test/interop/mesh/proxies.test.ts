@@ -1,6 +1,6 @@
 /**
- * The built-in proxy together with the real one, at agents of both kinds: a service that knows nothing of the mesh reaches
- * another through any pair of them, and does not where an intention forbids it.
+ * Tests Proconsul's built-in proxy together with Consul's, on agents of both kinds. A plain service reaches another
+ * through any pair of proxies unless an intention denies it.
  */
 
 import assert from 'node:assert/strict'
@@ -11,7 +11,7 @@ import { ARGS, COMMANDS, exchange, pause, SAID, startEcho, startProxy } from './
 
 const skip = NO_CONSUL
 
-suite('proxies of the mesh', { skip, timeout: 300_000 }, () => {
+suite('built-in proxies', { skip, timeout: 300_000 }, () => {
   let service: Awaited<ReturnType<typeof startEcho>>
   before(async () => {
     service = await startEcho()
@@ -19,7 +19,7 @@ suite('proxies of the mesh', { skip, timeout: 300_000 }, () => {
   after(() => service.close())
 
   for (const agentKind of ['ours', 'real'] as const) {
-    suite(`at an agent of the ${agentKind} kind`, () => {
+    suite(`with the ${agentKind === 'ours' ? 'Proconsul' : 'Consul'} agent`, () => {
       let agent: AgentProcess
       before(async () => {
         const command = COMMANDS[agentKind]
@@ -45,7 +45,7 @@ suite('proxies of the mesh', { skip, timeout: 300_000 }, () => {
             startProxy(from, ['-service', 'web', '-upstream', `db:${inner}`], env),
           ]
           try {
-            // The proxies of the mesh know each other a moment after they are registered.
+            // The proxies discover each other shortly after registering.
             while (!SAID.equals(await exchange(inner))) await pause()
             if (from === to) assert.ok(SAID.equals(await exchange(inner, true)))
             await allow(agent, false)
@@ -61,7 +61,7 @@ suite('proxies of the mesh', { skip, timeout: 300_000 }, () => {
   }
 })
 
-/** One intention between the two, or none. */
+/** Removes all intentions and, unless `allowed`, adds one that denies web to db. */
 async function allow(agent: AgentProcess, allowed: boolean): Promise<void> {
   const { body } = await agent.http('GET', '/v1/connect/intentions')
   for (const { ID } of (JSON.parse(body) as { ID: string }[] | null) ?? []) {

@@ -1,4 +1,4 @@
-/** Built-in proxies of both kinds as processes, and the service that they carry: it gives back what it is told. */
+/** Runs Consul's and Proconsul's built-in proxies as processes, and an echo service to put behind them. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
@@ -7,7 +7,7 @@ import { CONSUL, realConsul } from '../../support/process.ts'
 export const REAL = process.env.REAL_CONSUL_1_16 ?? realConsul()
 export const COMMANDS = { ours: CONSUL, real: REAL! }
 export type Kind = keyof typeof COMMANDS
-/** Later ones open a port of their own choice unless told not to, and Consul 1.8 knows no such port. */
+/** Later Consul versions open a gRPC TLS port unless it is disabled; 1.8 has no such setting. */
 export const ARGS: Record<Kind, string[]> = {
   ours: [],
   real: process.env.REAL_CONSUL_1_16 === undefined ? [] : ['-hcl=ports { grpc_tls = -1 }'],
@@ -26,11 +26,11 @@ export function startProxy(kind: Kind, args: string[], env: Record<string, strin
     env: { ...process.env, ...env },
     stdio: ['ignore', 'pipe', 'pipe'],
   })
-  let said = ''
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (data) => (said += data))
+  let output = ''
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (data) => (output += data))
   const closed = once(child, 'close')
   return {
-    output: () => said,
+    output: () => output,
     async stop() {
       child.kill('SIGINT')
       await closed
@@ -38,7 +38,7 @@ export function startProxy(kind: Kind, args: string[], env: Record<string, strin
   }
 }
 
-/** @returns its port */
+/** Starts an echo server. */
 export async function startEcho(): Promise<{ port: number; close(): void }> {
   const server = createServer({ allowHalfOpen: true }, (socket) => void socket.on('error', () => {}).pipe(socket))
   await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -46,10 +46,10 @@ export async function startEcho(): Promise<{ port: number; close(): void }> {
 }
 
 /**
- * @param closesHalf says that it has said all; the real proxy ends both directions then
- * @returns what comes back; nothing when the connection is not let through
+ * @param closesHalf half-closes after sending, on which Consul's proxy closes both directions
+ * @returns the echoed bytes; empty if the connection was denied
  */
-export function exchange(port: number, closesHalf = false, said: Buffer = SAID): Promise<Buffer> {
+export function exchange(port: number, closesHalf = false, payload: Buffer = SAID): Promise<Buffer> {
   return new Promise((done) => {
     const socket = connect({ host: '127.0.0.1', port, allowHalfOpen: true })
     const chunks: Buffer[] = []
@@ -57,12 +57,12 @@ export function exchange(port: number, closesHalf = false, said: Buffer = SAID):
     socket.on('data', (chunk: Buffer) => {
       chunks.push(chunk)
       length += chunk.length
-      if (length === said.length && !closesHalf) socket.destroy()
+      if (length === payload.length && !closesHalf) socket.destroy()
     })
     socket.on('error', () => {})
     socket.on('close', () => done(Buffer.concat(chunks)))
     socket.on('end', () => socket.destroy())
-    if (closesHalf) socket.end(said)
-    else socket.write(said)
+    if (closesHalf) socket.end(payload)
+    else socket.write(payload)
   })
 }

@@ -1,4 +1,7 @@
-/** Operators' questions: Raft's members, autopilot's settings and health, gossip's keys; and snapshots that are none. */
+/**
+ * Requests to the operator endpoints: Raft peers, autopilot configuration and health, the keyring, and invalid
+ * snapshots.
+ */
 import { ask, del, get, put, puts, type Request } from '../../harness/request-table.ts'
 
 const AUTOPILOT = '/v1/operator/autopilot/configuration'
@@ -52,7 +55,7 @@ export const OPERATOR_REQUESTS: readonly Request[] = [
   put('/v1/snapshot?stale', 'no archive, whoever reads it'),
   put('/v1/snapshot?dc=nowhere', 'no archive, whoever reads it'),
   put('/v1/snapshot', 'no archive, whoever reads it'),
-  // Without encryption there are no keys; what a request may look like is judged before that.
+  // Gossip is unencrypted, so there are no keys. Requests are validated before that is checked.
   ...get(KEYRING, [
     '',
     '?pretty',

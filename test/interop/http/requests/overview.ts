@@ -1,13 +1,13 @@
-/** What the web UI lists, and the coordinates of nodes. */
+/** Requests to the web UI's internal endpoints and the coordinate endpoints. */
 import { get, put, puts, type Request } from '../../harness/request-table.ts'
 
 const PARAMS = ['', '?stale', '?consistent', '?stale&consistent', '?dc=dc2', '?pretty', '?index=x', '?ns=x']
-const at = (x: number, more: object = {}) => ({
+const at = (x: number, overrides: object = {}) => ({
   Vec: [x, 0, 0, 0, 0, 0, 0, 0],
   Error: 1.5,
   Adjustment: 0,
   Height: 1e-5,
-  ...more,
+  ...overrides,
 })
 
 export const OVERVIEW_REQUESTS: readonly Request[] = [

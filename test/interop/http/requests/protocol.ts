@@ -1,4 +1,7 @@
-/** What is common to all endpoints: methods, OPTIONS and HEAD, paths that are not there, headers, compression. */
+/**
+ * Requests for behaviour common to all endpoints: methods including OPTIONS and HEAD, unknown paths, headers and
+ * compression.
+ */
 import { ask, get, put, type Request } from '../../harness/request-table.ts'
 
 const METHODS = ['GET', 'PUT', 'POST', 'DELETE', 'HEAD', 'OPTIONS', 'PATCH', 'TRACE']
@@ -51,8 +54,8 @@ const PATHS = [
   ...['/v1/agent/health/service/id/x', '/v1/agent/health/service/name/x', '/v1/status/leader', '/v1/status/peers'],
 ]
 
-/** Not built yet, but their methods are known. */
-const LATER = [
+/** Further paths, which are only probed with methods that change nothing. */
+const PROBED_PATHS = [
   ...[
     '/v1/acl/bootstrap',
     '/v1/acl/tokens',
@@ -141,7 +144,7 @@ const PROFILES: Request[] = [
   ask('GET', '/debug/pprof'),
 ]
 
-const CURIOUS_HEADERS: Record<string, string>[] = [
+const UNUSUAL_HEADERS: Record<string, string>[] = [
   { 'X-Consul-Token': 'x' },
   { 'x-consul-token': '' },
   { Authorization: 'Bearer x' },
@@ -209,7 +212,7 @@ const HEADERS: Request[] = [
       },
     ),
   ),
-  ...CURIOUS_HEADERS.flatMap((headers) => get('/v1/', ['kv/h?raw', 'catalog/nodes?near=_ip'], { headers })),
+  ...UNUSUAL_HEADERS.flatMap((headers) => get('/v1/', ['kv/h?raw', 'catalog/nodes?near=_ip'], { headers })),
   ask('GET', '/v1/kv/h?raw', { body: 'a body where none belongs' }),
   ask('DELETE', '/v1/kv/none', { body: 'likewise' }),
   ask('POST', '/v1/kv/none', { body: 'likewise' }),
@@ -238,7 +241,7 @@ const STATUS: Request[] = get('/v1/status/', [
 export const PROTOCOL_REQUESTS: readonly Request[] = [
   ...PATHS.flatMap((path) => METHODS.map((method) => ask(method, path))),
   ask('DELETE', '/v1/kv/m'),
-  ...LATER.flatMap((path) => ['OPTIONS', 'PATCH', 'HEAD', 'GET'].map((method) => ask(method, path))),
+  ...PROBED_PATHS.flatMap((path) => ['OPTIONS', 'PATCH', 'HEAD', 'GET'].map((method) => ask(method, path))),
   ...UNKNOWN.flatMap((path) => ['GET', 'PUT', 'HEAD', 'OPTIONS'].map((method) => ask(method, path))),
   ask('OPTIONS', '*'),
   ...PROFILES,

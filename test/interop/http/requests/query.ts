@@ -1,19 +1,19 @@
-/** Prepared queries: stored, read, changed, run and explained, as they are and as templates. */
+/** Requests that create, read, update, execute and explain prepared queries and templates. */
 import { ask, del, get, put, puts, type Request } from '../../harness/request-table.ts'
 
-/** In bodies, `@{` stands for a dollar sign and a brace. */
+/** In bodies, `@{` stands for a dollar sign followed by a brace. */
 const post = (body: unknown, saveId?: string): Request =>
   ask('POST', '/v1/query', {
     body: typeof body === 'string' ? body : JSON.stringify(body).replaceAll('@{', '\x24{'),
     ...(saveId !== undefined && { saveId }),
   })
 
-const instance = (Node: string, more: object, status = 'passing', meta: Record<string, string> = {}): Request =>
+const instance = (Node: string, overrides: object, status = 'passing', meta: Record<string, string> = {}): Request =>
   put('/v1/catalog/register', {
     Node,
     Address: '10.9.0.1',
     NodeMeta: meta,
-    Service: { Service: 'q-web', Port: 80, ...more },
+    Service: { Service: 'q-web', Port: 80, ...overrides },
     Check: { CheckID: `check of ${Node}`, Name: 'c', Status: status, ServiceID: 'q-web' },
   })
 
@@ -82,7 +82,7 @@ const STORED: Request[] = [
   ...['OPTIONS', 'PUT', 'DELETE'].map((method) => ask(method, '/v1/query')),
 ]
 
-/** One instance each, so that chance does not order them. */
+/** Each service has one instance, so that shuffling cannot affect the results. */
 const RUN: Request[] = [
   ...get('/v1/query/', [
     'plain/execute',
@@ -139,10 +139,10 @@ const RUN: Request[] = [
   ...get('/v1/query/', ['bare/execute', 'bare/execute?pretty']),
 ]
 
-const template = (Name: string, Service: string, more: object = {}, Template: object = {}) => ({
+const template = (Name: string, Service: string, overrides: object = {}, Template: object = {}) => ({
   Name,
   Template: { Type: 'name_prefix_match', ...Template },
-  Service: { Service, ...more },
+  Service: { Service, ...overrides },
 })
 
 const TEMPLATES: Request[] = [
@@ -204,7 +204,7 @@ const BOUND: Request[] = [
   post({ Session: '{session}', Service: { Service: 'q-web' } }, 'bound'),
   post({ Session: '{session}', Name: 'bound', Service: { Service: 'q-web' } }, 'bound2'),
   ...get('/v1/query/', ['{bound}', '{bound2}', 'bound/explain']),
-  // Without anything before it, a verb is the query's name, or its id.
+  // Without a preceding name, `explain` and `execute` are taken as the query's name or ID.
   ...get('/v1/query/', ['explain', 'execute', 'explain/explain']),
   ...del('/v1/query/', ['{bound2}']),
   ask('GET', '/v1/query', { saveIndex: 'queries' }),

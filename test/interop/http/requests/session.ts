@@ -1,4 +1,4 @@
-/** Sessions: created in every form, looked at, renewed, ended by hand and by what they stand on. */
+/** Requests that create, read, renew, destroy and invalidate sessions. */
 import { ask, get, put, puts, type Request } from '../../harness/request-table.ts'
 
 const CREATED: Request[] = [
@@ -63,7 +63,7 @@ const CREATED: Request[] = [
   ].map((body) => put('/v1/session/create', body)),
 ]
 
-const LOOKED_AT: Request[] = [
+const READS: Request[] = [
   put('/v1/session/create', { Name: 'kept', TTL: '1h', LockDelay: '2s' }, { saveId: 'kept' }),
   put('/v1/session/create', { Name: 'other' }, { saveId: 'other' }),
   ...['list', 'node/{node}', 'info/{kept}'].flatMap((look) =>
@@ -98,7 +98,7 @@ const LOOKED_AT: Request[] = [
   ...get('/v1/session/', ['info/{other}', 'info/{kept}', 'info/not-a-uuid', 'info/{kept}junk']),
 ]
 
-/** Sessions on checks and nodes of the catalog, and what becomes of their locks. */
+/** Sessions that depend on catalog checks and nodes, and the effect of invalidation on their locks. */
 const INVALIDATED: Request[] = [
   put('/v1/catalog/register', {
     Node: 'sn',
@@ -151,4 +151,4 @@ const INVALIDATED: Request[] = [
   ask('DELETE', '/v1/kv/locks?recurse'),
 ]
 
-export const SESSION_REQUESTS: readonly Request[] = [...CREATED, ...LOOKED_AT, ...INVALIDATED]
+export const SESSION_REQUESTS: readonly Request[] = [...CREATED, ...READS, ...INVALIDATED]

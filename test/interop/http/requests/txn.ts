@@ -1,9 +1,9 @@
-/** Transactions: each verb on keys, nodes, services and checks, that all of one happens or nothing, and every refusal. */
+/** Transaction requests: every verb on keys, nodes, services and checks, atomicity, and errors. */
 import { del, get, put, puts, type Request } from '../../harness/request-table.ts'
 
 const TXN = '/v1/txn'
 const value = (text: string) => Buffer.from(text).toString('base64')
-const kv = (Verb: string, Key: string, more: object = {}) => ({ KV: { Verb, Key, ...more } })
+const kv = (Verb: string, Key: string, overrides: object = {}) => ({ KV: { Verb, Key, ...overrides } })
 const node = (Verb: string, fields: object) => ({ Node: { Verb, Node: fields } })
 const service = (Verb: string, on: string, fields: object) => ({ Service: { Verb, Node: on, Service: fields } })
 const check = (Verb: string, fields: object) => ({ Check: { Verb, Check: fields } })
@@ -53,9 +53,9 @@ const KEYS: Request[] = [
   put('/v1/session/destroy/{one}'),
 ]
 
-/** The state knows intentions within transactions; the door knows no such operation, and takes it for none at all. */
-const intention = (Op: string, more: object = {}) => ({
-  Intention: { Op, Intention: { SourceName: 't-a', DestinationName: 't-b', Action: 'allow', ...more } },
+/** The state store supports intention operations in transactions, but the HTTP API ignores them. */
+const intention = (Op: string, overrides: object = {}) => ({
+  Intention: { Op, Intention: { SourceName: 't-a', DestinationName: 't-b', Action: 'allow', ...overrides } },
 })
 const INTENTIONS: Request[] = [
   ...puts(TXN, [
@@ -153,7 +153,7 @@ const CATALOG: Request[] = [
 
 const many = (count: number) => Array.from({ length: count }, (_, i) => kv('set', `m/${i}`, { Value: value(`${i}`) }))
 
-const REFUSED: Request[] = [
+const REJECTED: Request[] = [
   ...puts(TXN, [
     '',
     '{}',
@@ -180,7 +180,7 @@ const REFUSED: Request[] = [
     [{ KV: {} }],
     [{ Check: { Verb: 'set', Check: { Node: 'x', Definition: { Interval: 'x' } } } }],
     [{ Check: { Verb: 'set', Check: { Node: '{node}', CheckID: 'd', Definition: { Interval: 5, Unknown: 1 } } } }],
-    // The agent knows of no such check, and would take it away when it next looks: each of them in its own time.
+    // Delete the check now. Otherwise each agent's anti-entropy would remove it at a different time.
     [{ Check: { Verb: 'delete', Check: { Node: '{node}', CheckID: 'd' } } }],
     many(64),
     many(65),
@@ -203,4 +203,4 @@ const REFUSED: Request[] = [
   ...del('/v1/kv/', ['?recurse']),
 ]
 
-export const TXN_REQUESTS: readonly Request[] = [...KEYS, ...INTENTIONS, ...CATALOG, ...REFUSED]
+export const TXN_REQUESTS: readonly Request[] = [...KEYS, ...INTENTIONS, ...CATALOG, ...REJECTED]
