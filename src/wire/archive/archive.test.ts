@@ -1,4 +1,4 @@
-/** Snapshot archives: those of the real Consul, our own, and damaged ones. */
+/** Snapshot archives: Consul's, ours, and damaged ones. */
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
@@ -21,18 +21,18 @@ async function* pieces(bytes: Uint8Array, size = 1000): AsyncGenerator<Uint8Arra
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size)
 }
 
-async function gathered(chunks: AsyncIterable<Uint8Array>): Promise<Buffer> {
+async function collect(chunks: AsyncIterable<Uint8Array>): Promise<Buffer> {
   const all: Uint8Array[] = []
   for await (const chunk of chunks) all.push(chunk)
   return Buffer.concat(all)
 }
 
 const ours = () =>
-  gathered(writeArchive({ meta: META, size: STATE.length, state: pieces(STATE), now: 1_700_000_000_123 }))
+  collect(writeArchive({ meta: META, size: STATE.length, state: pieces(STATE), now: 1_700_000_000_123 }))
 
 const sum = (bytes: Uint8Array) => createHash('sha256').update(bytes).digest('hex')
 
-/** An archive of these files, whatever they are. */
+/** Builds an archive of arbitrary files. */
 function archiveOf(files: [name: string, bytes: Uint8Array][], end: Uint8Array = TAR_END): Buffer {
   const parts = files.flatMap(([name, bytes]) => [
     tarHeader({ name, size: bytes.length, mode: 0o600, mtime: 0 }),
@@ -61,8 +61,8 @@ function sumsOf(...files: [string, Uint8Array][]): [string, Uint8Array] {
   return ['SHA256SUMS', Buffer.from(files.map(([name, bytes]) => `${sum(bytes)}  ${name}\n`).join(''))]
 }
 
-suite('what was written is read', () => {
-  test('our own archive, however it is cut', async () => {
+suite('a valid archive is read', () => {
+  test('our own archive, in chunks of any size', async () => {
     const archive = await ours()
     for (const size of [1, 7, 512, 100_000]) {
       const state: Uint8Array[] = []
@@ -74,7 +74,7 @@ suite('what was written is read', () => {
     }
   })
 
-  test('the tar ends with two blocks of zeros, which is what Consul reads', async () => {
+  test('the tar ends with exactly two zero blocks, as Consul expects', async () => {
     const tar = gunzipSync(await ours())
     assert.equal(tar.length % 512, 0)
     const files: string[] = []
@@ -85,7 +85,7 @@ suite('what was written is read', () => {
     assert.ok(tar.subarray(-1024).every((byte) => byte === 0) && tar.subarray(-1536, -1024).some((byte) => byte !== 0))
   })
 
-  test('archives of the real one', async () => {
+  test('archives written by Consul', async () => {
     for (const [name, index] of [
       ['a', 250],
       ['b', undefined],
@@ -100,8 +100,8 @@ suite('what was written is read', () => {
   })
 })
 
-suite('a damaged archive is refused', () => {
-  const refused = (archive: Uint8Array | Promise<Uint8Array>, message: RegExp) =>
+suite('a damaged archive is rejected', () => {
+  const assertRejected = (archive: Uint8Array | Promise<Uint8Array>, message: RegExp) =>
     assert.rejects(
       async () => readArchive(pieces(await archive)),
       (error: Error) => {
@@ -115,81 +115,85 @@ suite('a damaged archive is refused', () => {
     ['state.bin', STATE],
   ]
 
-  test('the pieces of these tests make a good one', async () => {
+  test('the fixtures of these tests form a valid archive', async () => {
     assert.equal((await readArchive(pieces(archiveOf([...good(), sumsOf(...good())])))).index, 250)
   })
-  test('nothing, or no gzip at all', async () => {
-    await refused(new Uint8Array(0), /^failed to decompress snapshot: EOF$/)
-    await refused(Buffer.from('hello, world'), /^failed to decompress snapshot: gzip: invalid header$/)
+  test('empty or not gzip', async () => {
+    await assertRejected(new Uint8Array(0), /^failed to decompress snapshot: EOF$/)
+    await assertRejected(Buffer.from('hello, world'), /^failed to decompress snapshot: gzip: invalid header$/)
   })
-  test('cut off anywhere', async () => {
-    const whole = await ours()
-    for (let at = 1; at < whole.length; at += 37) await refused(whole.subarray(0, at), /unexpected EOF|EOF/)
-    const tar = gunzipSync(whole)
+  test('truncated anywhere', async () => {
+    const archiveBytes = await ours()
+    for (let at = 1; at < archiveBytes.length; at += 37)
+      await assertRejected(archiveBytes.subarray(0, at), /unexpected EOF|EOF/)
+    const tar = gunzipSync(archiveBytes)
     for (const at of [100, 512, 1000, 5000, tar.length - 1024, tar.length - 512]) {
-      await refused(gzipSync(tar.subarray(0, at)), /failed reading snapshot: unexpected EOF/)
+      await assertRejected(gzipSync(tar.subarray(0, at)), /failed reading snapshot: unexpected EOF/)
     }
   })
-  test('a bit of the state turned over', async () => {
+  test('a flipped bit in the state', async () => {
     const tar = gunzipSync(await ours())
     tar[5000]! ^= 1
-    await refused(gzipSync(tar), /failed checking integrity of snapshot: hash check failed for "state.bin"/)
+    await assertRejected(gzipSync(tar), /failed checking integrity of snapshot: hash check failed for "state.bin"/)
   })
-  test('a bit of a header turned over', async () => {
+  test('a flipped bit in a header', async () => {
     const tar = gunzipSync(await ours())
     tar[3]! ^= 1
-    await refused(gzipSync(tar), /invalid tar header/)
+    await assertRejected(gzipSync(tar), /invalid tar header/)
   })
-  test('bytes after the end', async () => {
-    const whole = await ours()
-    await refused(Buffer.concat([whole, Buffer.from('more')]), /gzip: invalid header/)
-    await refused(gzipSync(Buffer.concat([gunzipSync(whole), new Uint8Array(512)])), /unread uncompressed bytes remain/)
+  test('trailing bytes', async () => {
+    const archiveBytes = await ours()
+    await assertRejected(Buffer.concat([archiveBytes, Buffer.from('more')]), /gzip: invalid header/)
+    await assertRejected(
+      gzipSync(Buffer.concat([gunzipSync(archiveBytes), new Uint8Array(512)])),
+      /unread uncompressed bytes remain/,
+    )
   })
-  test('other files, other paths, links', async () => {
-    await refused(archiveOf([['../../etc/passwd', STATE]]), /unexpected file "..\/..\/etc\/passwd" in snapshot/)
-    await refused(archiveOf([['/state.bin', STATE]]), /unexpected file "\/state.bin"/)
-    await refused(archiveOf([...good(), ...good()]), /a second file "meta.json"/)
+  test('unexpected files, paths and links', async () => {
+    await assertRejected(archiveOf([['../../etc/passwd', STATE]]), /unexpected file "..\/..\/etc\/passwd" in snapshot/)
+    await assertRejected(archiveOf([['/state.bin', STATE]]), /unexpected file "\/state.bin"/)
+    await assertRejected(archiveOf([...good(), ...good()]), /duplicate file "meta.json"/)
     const link = tarHeader({ name: 'state.bin', type: 'link', link: '/etc/passwd', size: 0, mode: 0o777, mtime: 0 })
-    await refused(gzipSync(Buffer.concat([link, TAR_END])), /no plain file/)
+    await assertRejected(gzipSync(Buffer.concat([link, TAR_END])), /not a regular file/)
   })
-  test('sums that are missing, wrong, or of something else', async () => {
-    await refused(archiveOf(good()), /file missing for "meta.json"/)
-    await refused(archiveOf([...good(), sumsOf(good()[0]!)]), /file missing for "state.bin"/)
-    await refused(archiveOf([...good(), sumsOf(...good(), ['more', STATE])]), /list missing hash for "more"/)
-    await refused(archiveOf([...good(), ['SHA256SUMS', Buffer.from('rubbish\n')]]), /cannot be read/)
-    await refused(archiveOf([good()[0]!, sumsOf(...good())]), /hash check failed for "state.bin"/)
+  test('missing, wrong or extra checksums', async () => {
+    await assertRejected(archiveOf(good()), /file missing for "meta.json"/)
+    await assertRejected(archiveOf([...good(), sumsOf(good()[0]!)]), /file missing for "state.bin"/)
+    await assertRejected(archiveOf([...good(), sumsOf(...good(), ['more', STATE])]), /list missing hash for "more"/)
+    await assertRejected(archiveOf([...good(), ['SHA256SUMS', Buffer.from('rubbish\n')]]), /malformed line/)
+    await assertRejected(archiveOf([good()[0]!, sumsOf(...good())]), /hash check failed for "state.bin"/)
   })
-  test('a state of another size than it says', async () => {
+  test('a state whose size differs from the metadata', async () => {
     const files = good(5)
-    await refused(archiveOf([...files, sumsOf(...files)]), /state.bin has 100000 bytes, not 5/)
+    await assertRejected(archiveOf([...files, sumsOf(...files)]), /state.bin has 100000 bytes, not 5/)
   })
-  test('meta data that are none, or endless', async () => {
+  test('invalid or oversized metadata', async () => {
     const files: [string, Uint8Array][] = [
       ['meta.json', Buffer.from('{')],
       ['state.bin', STATE],
     ]
-    await refused(archiveOf([...files, sumsOf(...files)]), /not JSON/)
-    await refused(archiveOf([['meta.json', Buffer.alloc(2 << 20)]]), /at most 1048576 are allowed/)
+    await assertRejected(archiveOf([...files, sumsOf(...files)]), /not valid JSON/)
+    await assertRejected(archiveOf([['meta.json', Buffer.alloc(2 << 20)]]), /at most 1048576 are allowed/)
   })
-  test('a bomb costs what it makes, chunk by chunk: whoever takes none of it ends it', async () => {
+  test('a decompression bomb is inflated lazily and stops when the consumer throws', async () => {
     const bomb = gzipSync(
       Buffer.concat([tarHeader({ name: 'state.bin', size: 64 << 20, mode: 0, mtime: 0 }), Buffer.alloc(64 << 20)]),
     )
     assert.ok(bomb.length < 100_000)
-    let taken = 0
-    const refusal = new SnapshotError('not a state')
+    let received = 0
+    const rejection = new SnapshotError('not a state')
     await assert.rejects(
       readArchive(pieces(bomb), (bytes) => {
-        taken += bytes.length
-        throw refusal
+        received += bytes.length
+        throw rejection
       }),
-      (error) => error === refusal,
+      (error) => error === rejection,
     )
-    assert.ok(taken < 1 << 20, `${taken} bytes were made`)
+    assert.ok(received < 1 << 20, `${received} bytes were decompressed`)
   })
 })
 
-test('a tar reader takes headers in any pieces', () => {
+test('the tar reader accepts headers split across chunks', () => {
   const tar = Buffer.concat([
     tarHeader({ name: 'f', size: 3, mode: 0o600, mtime: 1 }),
     Buffer.from('abc'),
@@ -206,7 +210,7 @@ test('a tar reader takes headers in any pieces', () => {
   )
 })
 
-test('a tar header has names of up to 255 characters', () => {
+test('a tar header supports names of up to 255 characters', () => {
   const nameOf = (name: string) => {
     const [part] = new TarReader().push(tarHeader({ name, size: 0, mode: 0o600, mtime: 0 }))
     assert.equal(part?.kind, 'file')

@@ -1,7 +1,7 @@
 /**
- * Consul's snapshot archives (docs/internals/fsm-and-snapshots.md): gzip of a tar with meta.json, state.bin and their
- * SHA-256 sums. Written and read as streams: an archive may be far larger than memory. What is read is untrusted until
- * its end: only then are all sums checked, and the state that came with it may be used.
+ * Reads and writes Consul's snapshot archives (docs/internals/fsm-and-snapshots.md): a gzipped tar of meta.json,
+ * state.bin and their SHA-256 sums. Both directions stream, since an archive may be far larger than memory. The
+ * checksums are verified only at the end, so the state must not be used before then.
  */
 import { Buffer } from 'node:buffer'
 import { createHash, type Hash } from 'node:crypto'
@@ -16,23 +16,23 @@ const META = 'meta.json'
 const STATE = 'state.bin'
 const SUMS = 'SHA256SUMS'
 const MODE = 0o600
-/** Meta data name each server; sums are two lines. Real ones are well under these. */
+/** Size limits for the metadata and the checksum file, far above real sizes. */
 const META_BYTES_MAX = 1 << 20
 const SUMS_BYTES_MAX = 64 << 10
-/** A state that nobody's memory holds is refused by its header, before any of it is read. */
+/** A state too large for any memory is rejected by its tar header, before it is read. */
 const STATE_BYTES_MAX = 64 * 2 ** 30
 
 export interface ArchiveParts {
   meta: SnapshotMeta
-  /** Bytes of the state, all chunks together. */
+  /** Total size of the state in bytes. */
   size: number
   state: AsyncIterable<Uint8Array>
   now: WallMs
 }
 
-/** The archive's bytes, made as they are asked for. */
-export function writeArchive(parts: ArchiveParts): AsyncGenerator<Uint8Array> {
-  return gzipChunks(writeTar(parts))
+/** Generates the archive lazily. */
+export function writeArchive(input: ArchiveParts): AsyncGenerator<Uint8Array> {
+  return gzipChunks(writeTar(input))
 }
 
 async function* writeTar({ meta, size, state, now }: ArchiveParts): AsyncGenerator<Uint8Array> {
@@ -49,7 +49,7 @@ async function* writeTar({ meta, size, state, now }: ArchiveParts): AsyncGenerat
     written += chunk.length
     yield chunk
   }
-  if (written !== size) throw new SnapshotError(`the state has ${written} bytes, not the ${size} that were counted`)
+  if (written !== size) throw new SnapshotError(`the state has ${written} bytes, expected ${size}`)
   yield tarPadding(size)
   const metaSum = createHash('sha256').update(metaBytes).digest('hex')
   const sums = Buffer.from(`${metaSum}  ${META}\n${sum.digest('hex')}  ${STATE}\n`)
@@ -62,10 +62,10 @@ async function* writeTar({ meta, size, state, now }: ArchiveParts): AsyncGenerat
 export type ArchiveMeta = ReturnType<typeof decodeMeta>
 
 /**
- * Reads an archive to its end and checks its sums.
- * @param onState gets the state as it comes in, unchecked; what it throws ends the reading
- * @returns what the archive says of itself
- * @throws SnapshotError in Consul's words, or what `archive` or `onState` throw
+ * Reads a whole archive and verifies its checksums.
+ * @param onState receives the state as it arrives, not yet verified; throwing aborts the read
+ * @returns the archive's metadata
+ * @throws SnapshotError with Consul's message, or any error from `archive` or `onState`
  */
 export async function readArchive(
   archive: AsyncIterable<Uint8Array>,
@@ -73,7 +73,7 @@ export async function readArchive(
 ): Promise<ArchiveMeta> {
   const contents = new Contents()
   const tar = new TarReader()
-  for await (const chunk of gunzipChunks(archive, (why) => new SnapshotError(why))) {
+  for await (const chunk of gunzipChunks(archive, (reason) => new SnapshotError(reason))) {
     try {
       for (const part of tar.push(chunk)) {
         const state = contents.take(part)
@@ -98,7 +98,7 @@ function tarError(error: unknown): unknown {
   return new SnapshotError(`failed to read snapshot file: failed reading snapshot: ${error.message}`, { cause: error })
 }
 
-/** The three files, of which only the state may be long. */
+/** Hashes the archive's files, and buffers all but the state. */
 class Contents {
   readonly #sums = new Map<string, Hash>([
     [META, createHash('sha256')],
@@ -109,7 +109,7 @@ class Contents {
   #current = ''
   #stateSize = 0
 
-  /** @returns bytes of the state */
+  /** @returns the part's bytes if they belong to the state */
   take(part: TarPart): Uint8Array | undefined {
     if (part.kind === 'file') this.#begin(part.name, part.size)
     if (part.kind !== 'data') return undefined
@@ -121,9 +121,9 @@ class Contents {
 
   #begin(name: string, size: number): void {
     const limit = { [META]: META_BYTES_MAX, [STATE]: STATE_BYTES_MAX, [SUMS]: SUMS_BYTES_MAX }[name]
-    if (limit === undefined) throw wrong(`unexpected file ${JSON.stringify(name)} in snapshot`)
-    if (this.#seen.has(name)) throw wrong(`a second file ${JSON.stringify(name)} in snapshot`)
-    if (size > limit) throw wrong(`${name} has ${size} bytes, and at most ${limit} are allowed`)
+    if (limit === undefined) throw readError(`unexpected file ${JSON.stringify(name)} in snapshot`)
+    if (this.#seen.has(name)) throw readError(`duplicate file ${JSON.stringify(name)} in snapshot`)
+    if (size > limit) throw readError(`${name} has ${size} bytes, and at most ${limit} are allowed`)
     this.#seen.add(name)
     this.#current = name
     this.#small.set(name, [])
@@ -136,28 +136,29 @@ class Contents {
     for (const line of text.split('\n')) {
       if (line === '') continue
       const found = /^([0-9a-fA-F]{64}) {2}(\S+)$/.exec(line)
-      if (found === null) throw broken('a line of SHA256SUMS cannot be read')
+      if (found === null) throw integrityError('malformed line in SHA256SUMS')
       const [, sum, name] = found as unknown as [string, string, string]
       const ours = this.#sums.get(name)
-      if (ours === undefined) throw broken(`list missing hash for ${JSON.stringify(name)}`)
-      if (ours.copy().digest('hex') !== sum.toLowerCase()) throw broken(`hash check failed for ${JSON.stringify(name)}`)
+      if (ours === undefined) throw integrityError(`list missing hash for ${JSON.stringify(name)}`)
+      if (ours.copy().digest('hex') !== sum.toLowerCase())
+        throw integrityError(`hash check failed for ${JSON.stringify(name)}`)
       confirmed.add(name)
     }
     for (const name of this.#sums.keys()) {
-      if (!confirmed.has(name)) throw broken(`file missing for ${JSON.stringify(name)}`)
+      if (!confirmed.has(name)) throw integrityError(`file missing for ${JSON.stringify(name)}`)
     }
     const missing = [META, STATE].find((name) => !this.#seen.has(name))
-    if (missing !== undefined) throw broken(`file missing for ${JSON.stringify(missing)}`)
+    if (missing !== undefined) throw integrityError(`file missing for ${JSON.stringify(missing)}`)
     const meta = decodeMeta(Buffer.concat(this.#small.get(META)!))
-    if (meta.size !== this.#stateSize) throw wrong(`state.bin has ${this.#stateSize} bytes, not ${meta.size}`)
+    if (meta.size !== this.#stateSize) throw readError(`state.bin has ${this.#stateSize} bytes, not ${meta.size}`)
     return meta
   }
 }
 
-function wrong(why: string): SnapshotError {
-  return new SnapshotError(`failed to read snapshot file: ${why}`)
+function readError(reason: string): SnapshotError {
+  return new SnapshotError(`failed to read snapshot file: ${reason}`)
 }
 
-function broken(why: string): SnapshotError {
-  return wrong(`failed checking integrity of snapshot: ${why}`)
+function integrityError(reason: string): SnapshotError {
+  return readError(`failed checking integrity of snapshot: ${reason}`)
 }

@@ -1,13 +1,13 @@
 /**
- * The chunking state of a snapshot: `{ChunkMap: {operation: [piece or nil]}}`, where the keys of the map are integers
- * and a list has a place for each piece of its command (hashicorp/go-raftchunking, `State`).
+ * Codec for a snapshot's chunking state, `{ChunkMap: {operation: [chunk or nil]}}`. The map has integer keys, and each
+ * list has one slot per chunk of its command (hashicorp/go-raftchunking, `State`).
  */
 
 import { MsgpackError, type Reader, type Writer } from '../msgpack/msgpack.ts'
 import { CHUNKS_MAX, type PendingChunk } from '../raft/chunking.ts'
 import { bytes, type Codec, int, list, pointer, struct, u64 } from '../schema.ts'
 
-interface WirePiece {
+interface WireChunk {
   OpNum: bigint
   SequenceNum: number
   NumChunks: number
@@ -15,25 +15,25 @@ interface WirePiece {
   Data: Uint8Array | null
 }
 
-const pieces = list<WirePiece | null>(
-  pointer(struct<WirePiece>({ OpNum: u64, SequenceNum: int, NumChunks: int, Term: int, Data: bytes })),
+const chunkList = list<WireChunk | null>(
+  pointer(struct<WireChunk>({ OpNum: u64, SequenceNum: int, NumChunks: int, Term: int, Data: bytes })),
 )
 
 const chunkMap: Codec<PendingChunk[]> = {
   write(w: Writer, pending = []) {
-    const operations = new Map<bigint, (WirePiece | null)[]>()
-    for (const piece of pending) {
-      let slots = operations.get(piece.operation)
+    const operations = new Map<bigint, (WireChunk | null)[]>()
+    for (const chunk of pending) {
+      let slots = operations.get(chunk.operation)
       if (slots === undefined) {
-        slots = new Array<null>(piece.count).fill(null)
-        operations.set(piece.operation, slots)
+        slots = new Array<null>(chunk.count).fill(null)
+        operations.set(chunk.operation, slots)
       }
-      slots[piece.sequence] = wirePiece(piece)
+      slots[chunk.sequence] = wireChunk(chunk)
     }
     w.mapHeader(operations.size)
     for (const [operation, slots] of operations) {
       w.bigint(operation)
-      pieces.write(w, slots)
+      chunkList.write(w, slots)
     }
   },
   read(r: Reader) {
@@ -41,9 +41,9 @@ const chunkMap: Codec<PendingChunk[]> = {
     const pending: PendingChunk[] = []
     for (let i = 0; i < count; i++) {
       const operation = BigInt.asUintN(64, r.bigint())
-      const slots = pieces.read(r) ?? []
-      slots.forEach((piece, sequence) => {
-        if (piece !== null) pending.push(pendingChunk(r, operation, sequence, slots.length, piece))
+      const slots = chunkList.read(r) ?? []
+      slots.forEach((chunk, sequence) => {
+        if (chunk !== null) pending.push(pendingChunk(r, operation, sequence, slots.length, chunk))
       })
     }
     return pending
@@ -63,12 +63,12 @@ export const pendingChunks: Codec<PendingChunk[]> = {
   shape: { kind: 'opaque' },
 }
 
-function wirePiece({ operation, sequence, count, term, data }: PendingChunk): WirePiece {
+function wireChunk({ operation, sequence, count, term, data }: PendingChunk): WireChunk {
   return { OpNum: operation, SequenceNum: sequence, NumChunks: count, Term: term, Data: data }
 }
 
-/** A piece's place in the list is what counts, and the list's length is the number of pieces. */
-function pendingChunk(r: Reader, operation: bigint, sequence: number, count: number, piece: WirePiece): PendingChunk {
-  if (count > CHUNKS_MAX) throw new MsgpackError('range', `a command of ${count} pieces`, r.at)
-  return { operation, sequence, count, term: piece.Term, data: piece.Data ?? new Uint8Array() }
+/** The sequence number and count come from the list's index and length, not from the chunk's fields. */
+function pendingChunk(r: Reader, operation: bigint, sequence: number, count: number, chunk: WireChunk): PendingChunk {
+  if (count > CHUNKS_MAX) throw new MsgpackError('range', `too many chunks in a command: ${count}`, r.at)
+  return { operation, sequence, count, term: chunk.Term, data: chunk.Data ?? new Uint8Array() }
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { acceptsGzip, gzip } from './gzip.ts'
 
-test('short bodies are compressed at once, long ones later, both to the same', async () => {
+test('compresses small bodies synchronously and large ones asynchronously', async () => {
   for (const length of [0, 1, 32 << 10, (32 << 10) + 1, 1 << 20]) {
     const body = 'é'.repeat(length)
     const compressed = gzip(body)
@@ -13,7 +13,7 @@ test('short bodies are compressed at once, long ones later, both to the same', a
   }
 })
 
-test('who takes gzip', () => {
+test('parses Accept-Encoding', () => {
   for (const header of ['gzip', 'GZip', 'deflate, gzip', 'gzip;q=0.1', 'gzip; q=1', 'br;q=1,gzip;x=y']) {
     assert.equal(acceptsGzip(header), true, header)
   }

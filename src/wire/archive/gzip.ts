@@ -1,7 +1,10 @@
-/** Gzip for answers. Small ones are compressed at once; long ones on Node's thread pool, so that nobody waits behind them. */
+/**
+ * Gzip helpers. Small bodies are compressed synchronously, and large ones on Node's thread pool so that they do not
+ * block the event loop.
+ */
 import { zlib } from '../zlib.ts'
 
-/** Of gzip's own, before the compressed bytes. */
+/** Size of the fixed gzip header. */
 const HEADER_BYTES = 10
 /** Compressing this much takes well under a millisecond. */
 const SYNC_BYTES_MAX = 32 << 10
@@ -13,17 +16,17 @@ export function gzip(body: string | Uint8Array): Uint8Array | Promise<Uint8Array
   })
 }
 
-/** A long body chunk by chunk, compressed on the thread pool. Compressed bytes that nobody takes stop the chunks from coming. */
+/** Compresses a stream on the thread pool, with backpressure. */
 export async function* gzipChunks(chunks: Iterable<string> | AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   const stream = zlib().createGzip()
-  let goOn = (): void => {}
-  stream.on('drain', () => goOn()).on('close', () => goOn())
+  let resume = (): void => {}
+  stream.on('drain', () => resume()).on('close', () => resume())
   const feed = async (): Promise<void> => {
     for await (const chunk of chunks) {
       if (stream.destroyed) return
       if (stream.write(chunk)) continue
       await new Promise<void>((resolve) => {
-        goOn = resolve
+        resume = resolve
       })
     }
     stream.end()
@@ -36,7 +39,7 @@ export async function* gzipChunks(chunks: Iterable<string> | AsyncIterable<Uint8
   }
 }
 
-/** True when `Accept-Encoding` names gzip and does not give it the weight 0 (RFC 9110 section 12.5.3). */
+/** Whether `Accept-Encoding` lists gzip with a non-zero weight (RFC 9110 section 12.5.3). */
 export function acceptsGzip(header: string | undefined): boolean {
   if (header === undefined) return false
   for (const part of header.toLowerCase().split(',')) {
@@ -49,53 +52,53 @@ export function acceptsGzip(header: string | undefined): boolean {
 }
 
 /**
- * The plain bytes of what was compressed, chunk by chunk. Nothing is gathered: compressed bytes are asked for as plain ones are
- * taken, so that a little that stands for very much costs only those who take it.
- * @param fault makes the error for bytes that are not, or not wholly, gzip: in the words of Go's package compress/gzip
+ * Decompresses a stream with backpressure, so a decompression bomb inflates only as far as it is consumed.
+ * @param makeError creates the error for invalid or truncated input, given the message of Go's compress/gzip
  */
 export async function* gunzipChunks(
   chunks: AsyncIterable<Uint8Array>,
-  fault: (why: string) => Error,
+  makeError: (reason: string) => Error,
 ): AsyncGenerator<Uint8Array> {
   const plain = zlib().createGunzip()
-  let goOn = (): void => {}
-  plain.on('drain', () => goOn()).on('close', () => goOn())
+  let resume = (): void => {}
+  plain.on('drain', () => resume()).on('close', () => resume())
   let fed = 0
-  let broken: Error | undefined
+  let sourceError: Error | undefined
   const feed = async (): Promise<void> => {
     for await (const chunk of chunks) {
       if (plain.destroyed) return
       fed += chunk.length
       if (plain.write(chunk)) continue
       await new Promise<void>((resolve) => {
-        goOn = resolve
+        resume = resolve
       })
     }
     plain.end()
   }
   const feeding = feed().catch((error: Error) => {
-    broken = error
+    sourceError = error
     plain.destroy(error)
   })
   try {
     for await (const bytes of plain) yield bytes as Uint8Array
     await feeding
   } catch (error) {
-    if (broken !== undefined) throw broken
+    if (sourceError !== undefined) throw sourceError
     const { code } = error as NodeJS.ErrnoException
-    if (code === 'Z_BUF_ERROR') throw fault(`failed to decompress snapshot: ${fed === 0 ? 'EOF' : 'unexpected EOF'}`)
+    if (code === 'Z_BUF_ERROR')
+      throw makeError(`failed to decompress snapshot: ${fed === 0 ? 'EOF' : 'unexpected EOF'}`)
     if (code === 'Z_DATA_ERROR' || code === 'Z_NEED_DICT') {
       const what = (error as Error).message
       const header = what.includes('header') || what.includes('method')
-      // Go reads the ten bytes of a header before it looks at any.
-      const named = header ? (fed < HEADER_BYTES ? 'unexpected EOF' : 'gzip: invalid header') : `gzip: ${what}`
-      throw fault(`failed to decompress snapshot: ${named}`)
+      // Go reads the whole header before validating it.
+      const goMessage = header ? (fed < HEADER_BYTES ? 'unexpected EOF' : 'gzip: invalid header') : `gzip: ${what}`
+      throw makeError(`failed to decompress snapshot: ${goMessage}`)
     }
     throw error
   } finally {
     plain.destroy()
   }
-  if (fed === 0) throw fault('failed to decompress snapshot: EOF')
-  // Node passes over what follows; it would not be what was saved.
-  if (plain.bytesWritten < fed) throw fault('failed to decompress snapshot: gzip: invalid header')
+  if (fed === 0) throw makeError('failed to decompress snapshot: EOF')
+  // Node ignores trailing bytes, but Go rejects them.
+  if (plain.bytesWritten < fed) throw makeError('failed to decompress snapshot: gzip: invalid header')
 }

@@ -12,45 +12,44 @@ const STATES = {
   ours: Buffer.concat([...encodeState(snapshot(sampleRows()), 9)]),
 }
 
-/** Counters of one meaning have had several names. */
+/** Index records are ignored, because their key names differ between versions. */
 const INDEX = 16
 
-function meaning(state: Uint8Array): Map<number, unknown[]> {
+function normalize(state: Uint8Array): Map<number, unknown[]> {
   const found = meaningOfState(state)
   found.delete(INDEX)
   return found
 }
 
-/** Read, and written again. */
-function givenBack(state: Uint8Array): Uint8Array {
+/** Decodes and re-encodes a state. */
+function roundTrip(state: Uint8Array): Uint8Array {
   return Buffer.concat([...encodeState(snapshot(load([state]).rows), 1000)])
 }
 
-function assertKept(state: Uint8Array): void {
-  const [want, got] = [meaning(state), meaning(givenBack(state))]
+function assertPreserved(state: Uint8Array): void {
+  const [want, got] = [normalize(state), normalize(roundTrip(state))]
   for (const [type, records] of want) assert.deepEqual(got.get(type), records, `records of type ${type}`)
   assert.deepEqual(new Set(got.keys()), new Set(want.keys()))
 }
 
 suite('a snapshot', () => {
   for (const [whose, state] of Object.entries(STATES)) {
-    test(`of ${whose} is given back as it was`, () => assertKept(state))
+    test(`of ${origin} round-trips`, () => assertPreserved(state))
   }
 })
 
-suite('a snapshot of a later version', () => {
+suite('a snapshot of a newer version', () => {
   for (const [whose, state] of Object.entries(STATES)) {
-    test(`made from one of ${whose}, is given back with all that is not known here`, () =>
-      assertKept(laterState(state)))
+    test(`derived from one of ${origin} round-trips with all unknown data`, () => assertPreserved(laterState(state)))
   }
 
-  test('has records of unknown types where they were: before all nodes, or after them', () => {
-    const types = looseRecords(givenBack(laterState(STATES.ours))).map(({ type }) => type)
+  test('keeps records of unknown types in position, before or after the nodes', () => {
+    const types = looseRecords(roundTrip(laterState(STATES.ours))).map(({ type }) => type)
     assert.ok(types.indexOf(50) < types.indexOf(0))
     assert.ok(types.indexOf(51) > types.lastIndexOf(0))
   })
 
-  test('is given back whatever is in it', () => {
+  test('round-trips with arbitrary unknown data', () => {
     const { text, field, value } = fc.letrec((tie) => ({
       text: fc.string({ maxLength: 8 }),
       field: fc.string({ minLength: 1, maxLength: 6 }).map((name) => `Later${name}`),
@@ -78,12 +77,12 @@ suite('a snapshot of a later version', () => {
         fc.array(fields, { minLength: 1, maxLength: 20 }),
         (first, last, added, more) => {
           let next = 0
-          // A node is told again with each of its services and checks, and then says the same.
+          // A node is repeated with each of its services and checks, and must have the same fields each time.
           const pick = ({ Node }: { Node?: unknown }) =>
             more[(typeof Node === 'string' ? Node.length : next++) % more.length]!
           const records = known.map((record) => laterRecord(record, pick))
-          const others = Object.entries(added).map(([name, says]) => laterEntry(name, says))
-          assertKept(stateOf([...first, ...records, ...others, ...last]))
+          const others = Object.entries(added).map(([name, entryFields]) => laterEntry(name, entryFields))
+          assertPreserved(stateOf([...first, ...records, ...others, ...last]))
         },
       ),
       { numRuns: 25 },

@@ -1,6 +1,6 @@
 /**
- * What a version of Consul after ours may write, made from what is known: a field more in every structure at every depth,
- * a new kind of configuration entry, and records of new types.
+ * Simulates data from a newer Consul version by extending known data: an extra field in every struct at every depth, a
+ * new kind of config entry, and records of new types.
  */
 import { textFromBytes } from '../../base/text.ts'
 import type { ConfigKind } from '../../model/config-entries/config-entry.ts'
@@ -18,7 +18,7 @@ const KVS = 2
 const TOMBSTONE = 5
 
 const LATER_FIELD = 'LaterField'
-/** Of every sort that can be told from others. */
+/** Covers every distinguishable msgpack type. */
 const LATER_VALUE = {
   Ports: [{ Name: 'http', Port: 80n }],
   Share: 0.5,
@@ -29,29 +29,29 @@ const LATER_VALUE = {
 }
 export const LATER_KIND = 'rate-limit'
 
-/** What to add to a structure. */
+/** Returns the fields to add to a struct. */
 export type More = (struct: Readonly<Record<string, unknown>>) => Record<string, unknown>
 
 const oneField: More = () => ({ [LATER_FIELD]: LATER_VALUE })
 
-/** The value with more in each of its structures. */
-export function withLaterFields(value: unknown, shape: Shape, more = oneField): unknown {
+/** Adds extra fields to every struct in the value. */
+export function withLaterFields(value: unknown, shape: Shape, extraFields = oneField): unknown {
   if (value === null || value === undefined) return value
   switch (shape.kind) {
     case 'struct': {
-      const fields = Object.entries(value).map(([name, held]) => {
+      const fields = Object.entries(value).map(([name, child]) => {
         const known = shape.fields[name]
-        return [name, known === undefined ? held : withLaterFields(held, known, more)]
+        return [name, known === undefined ? child : withLaterFields(child, known, extraFields)]
       })
-      return { ...Object.fromEntries(fields), ...more(value as Record<string, unknown>) }
+      return { ...Object.fromEntries(fields), ...extraFields(value as Record<string, unknown>) }
     }
     case 'pointer':
-      return withLaterFields(value, shape.to, more)
+      return withLaterFields(value, shape.to, extraFields)
     case 'list':
-      return Array.isArray(value) ? value.map((each) => withLaterFields(each, shape.of, more)) : value
+      return Array.isArray(value) ? value.map((each) => withLaterFields(each, shape.of, extraFields)) : value
     case 'map':
       return Object.fromEntries(
-        Object.entries(value).map(([key, held]) => [key, withLaterFields(held, shape.of, more)]),
+        Object.entries(value).map(([key, child]) => [key, withLaterFields(child, shape.of, extraFields)]),
       )
     default:
       return value
@@ -60,38 +60,38 @@ export function withLaterFields(value: unknown, shape: Shape, more = oneField): 
 
 export interface LooseRecord {
   type: number
-  /** As `Reader.any` gives it; of an entry, its kind and the request around it. */
+  /** As decoded by `Reader.any`. For a config entry, its kind and the enclosing request. */
   value: unknown
 }
 
-/** A kind with maps whose keys are structures: no plain value holds them. */
+/** Skipped, because its maps have struct keys, which plain values cannot represent. */
 const BOUND_GATEWAY = 'bound-api-gateway'
 
-/** The records of a state, without its header and what is no row or no plain value; entries are opened. */
+/** Decodes a state's records into plain values, except for the header, the chunking state and bound API gateways. */
 export function looseRecords(state: Uint8Array): LooseRecord[] {
   return records(state).flatMap(({ type, value }) => {
     if (type === undefined || type === CHUNKING_STATE) return []
     if (type !== CONFIG_ENTRY) return [{ type, value }]
-    return (value as string).includes(BOUND_GATEWAY) ? [] : [{ type, value: opened(value as string) }]
+    return (value as string).includes(BOUND_GATEWAY) ? [] : [{ type, value: decodeEntry(value as string) }]
   })
 }
 
-interface OpenedEntry {
+interface DecodedEntry {
   kind: string
   request: Record<string, unknown> & { Entry: unknown }
 }
 
-function opened(raw: string): OpenedEntry {
+function decodeEntry(raw: string): DecodedEntry {
   const reader = new Reader(Buffer.from(encoded(raw)))
   const inner = new Reader(reader.bytes()!)
   const kind = inner.text()
-  const request = inner.any() as OpenedEntry['request']
+  const request = inner.any() as DecodedEntry['request']
   if (typeof request.Entry !== 'string') return { kind, request }
-  // Of this kind alone the entry is a raw string itself.
+  // Only for proxy-defaults is the entry itself a nested raw string.
   return { kind, request: { ...request, Entry: new Reader(new Reader(encoded(request.Entry)).bytes()!).any() } }
 }
 
-function closed({ kind, request }: OpenedEntry): string {
+function encodeEntry({ kind, request }: DecodedEntry): string {
   const Entry = kind === 'proxy-defaults' ? textFromBytes(encoded(request.Entry)) : request.Entry
   return textFromBytes(Buffer.concat([encoded(kind), encoded({ ...request, Entry })]))
 }
@@ -105,37 +105,37 @@ function encoded(value: unknown): Uint8Array {
 export function stateOf(all: readonly LooseRecord[]): Uint8Array {
   const parts = all.flatMap(({ type, value }) => [
     Uint8Array.of(type),
-    encoded(type === CONFIG_ENTRY ? closed(value as OpenedEntry) : value),
+    encoded(type === CONFIG_ENTRY ? encodeEntry(value as DecodedEntry) : value),
   ])
   return Buffer.concat([encoded({ LastIndex: 1000n }), ...parts])
 }
 
-/** Entries of the key/value store are kept packed, and counters as numbers: neither has room for more. */
-const CLOSED = [KVS, TOMBSTONE, INDEX]
+/** KV entries, tombstones and table indexes are stored in fixed forms that cannot hold unknown fields. */
+const NOT_EXTENSIBLE = [KVS, TOMBSTONE, INDEX]
 
-/** A record with more in each structure that is stored. */
-export function laterRecord({ type, value }: LooseRecord, more = oneField): LooseRecord {
-  if (CLOSED.includes(type)) return { type, value }
+/** Adds extra fields to every stored struct of a record. */
+export function laterRecord({ type, value }: LooseRecord, extraFields = oneField): LooseRecord {
+  if (NOT_EXTENSIBLE.includes(type)) return { type, value }
   const shape = RECORD_KINDS.find((kind) => kind.type === type)!.shape
   if (type === CONFIG_ENTRY) {
-    const { kind, request } = value as OpenedEntry
-    const Entry = withLaterFields(request.Entry, CONFIG_ENTRIES[kind as ConfigKind].shape, more)
+    const { kind, request } = value as DecodedEntry
+    const Entry = withLaterFields(request.Entry, CONFIG_ENTRIES[kind as ConfigKind].shape, extraFields)
     return { type, value: { kind, request: { ...request, Entry } } }
   }
   if (type === FEDERATION_STATE && shape.kind === 'struct') {
-    const State = withLaterFields((value as { State: unknown }).State, shape.fields.State!, more)
+    const State = withLaterFields((value as { State: unknown }).State, shape.fields.State!, extraFields)
     return { type, value: { ...(value as object), State } }
   }
-  return { type, value: withLaterFields(value, shape, more) }
+  return { type, value: withLaterFields(value, shape, extraFields) }
 }
 
-/** An entry of a kind that is not known. */
-export function laterEntry(Name: string, says: Record<string, unknown>): LooseRecord {
-  const Entry = { Kind: LATER_KIND, Name, CreateIndex: 7n, ModifyIndex: 8n, ...says }
+/** A config entry of an unknown kind. */
+export function laterEntry(Name: string, fields: Record<string, unknown>): LooseRecord {
+  const Entry = { Kind: LATER_KIND, Name, CreateIndex: 7n, ModifyIndex: 8n, ...fields }
   return { type: CONFIG_ENTRY, value: { kind: LATER_KIND, request: { Datacenter: '', Op: '', Token: '', Entry } } }
 }
 
-/** The state as a later version might have written it. */
+/** Converts a state into one that a newer version might have written. */
 export function laterState(state: Uint8Array): Uint8Array {
   return stateOf([
     { type: 50, value: { Name: 'leads', Index: 3n } },
@@ -146,23 +146,23 @@ export function laterState(state: Uint8Array): Uint8Array {
   ])
 }
 
-/** What a value says: nothing that a reader would assume anyway. */
+/** Recursively removes zero values, which are equivalent to absent fields. */
 export function said(value: unknown): unknown {
   if (Array.isArray(value)) return value.length === 0 ? undefined : value.map(said)
   if (typeof value === 'object' && value !== null && !(value instanceof Uint8Array)) {
-    const entries = Object.entries(value).map(([name, held]) => [name, said(held)] as const)
-    const left = entries.filter(([, held]) => held !== undefined).sort(([a], [b]) => (a < b ? -1 : 1))
+    const entries = Object.entries(value).map(([name, child]) => [name, said(child)] as const)
+    const left = entries.filter(([, child]) => child !== undefined).sort(([a], [b]) => (a < b ? -1 : 1))
     return left.length === 0 ? undefined : Object.fromEntries(left)
   }
   return value === null || value === '' || value === 0n || value === 0 || value === false ? undefined : value
 }
 
-/** What the records of each type say, whatever their order: neither servers nor maps agree on one. */
+/** The records of each type, normalized and sorted, since their order varies between servers. */
 export function meaningOfState(state: Uint8Array): Map<number, unknown[]> {
   const found = new Map<number, { text: string; value: unknown }[]>()
   for (const record of looseRecords(state)) {
     const value = said(record.value)
-    const text = JSON.stringify(value, (_, held) => (typeof held === 'bigint' ? `${held}n` : held))
+    const text = JSON.stringify(value, (_, child) => (typeof child === 'bigint' ? `${child}n` : child))
     found.set(record.type, [...(found.get(record.type) ?? []), { text, value }])
   }
   const sorted = (all: { text: string; value: unknown }[]) =>

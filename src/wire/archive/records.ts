@@ -1,6 +1,6 @@
 /**
- * The records of a state, type by type: how the rows of each are written, and what becomes of a record that is read. They
- * stand in the order in which Consul 1.8.7 writes them. What they make together is told in snapshot.ts.
+ * The record types of a state snapshot, in the order in which Consul 1.8.7 writes them, and how each is written and
+ * restored. snapshot.ts has the overall format.
  */
 import { BOOTSTRAP_COUNTER, tokenOfLegacy, withHash } from '../../core/store/acl/acl.ts'
 import { labelled } from '../../core/store/catalog/catalog.ts'
@@ -38,41 +38,41 @@ import { session } from '../structs/session.ts'
 import { systemMetadata } from '../structs/system-metadata.ts'
 import { freeVirtualIp, serviceVirtualIp } from '../structs/virtual-ip.ts'
 
-/** What one reading of a state has to remember between its records. */
+/** State shared between the records of one restore. */
 export interface Loading {
   readonly txn: WriteTxn
-  /** Key of the node that was put last: it stands before each of its services and checks, and is put once. */
+  /** Key of the last node stored. A node is repeated with each of its services and checks, but stored once. */
   node: string
-  /** Counters that were read as this cluster's own, apart from those of its peers. */
+  /** Table indexes for which the local cluster's own value (`peer.~:`) has been read. */
   readonly ownCounters: Set<string>
 }
 
-/** Writes records of one sort. */
+/** Writes one group of records. */
 export interface Section {
-  /** One between any two yields. */
+  /** Yields after each record. */
   write(w: Writer, rows: ReadTxn): Iterable<void>
 }
 
 export interface RecordKind extends Section {
-  /** The byte before it. A command of the log with the same byte mostly says the same. */
+  /** The type byte, which usually equals that of the corresponding log command. */
   readonly type: number
   /** Consul's name for it (agent/structs/structs.go). */
   readonly name: string
   readonly shape: Shape
-  /** Reads one wholly before it puts anything. */
+  /** Decodes one record completely before storing anything. */
   read(from: Reader, to: Loading): void
 }
 
-/** @param only which rows are told in this way, where others are told otherwise or follow from others */
+/** @param filter selects the rows to write; the others are derived or written elsewhere */
 function table<T extends TableName>(
   type: number,
   name: string,
   of: T,
   codec: Codec<Tables[T]>,
   put: (txn: WriteTxn, row: Tables[T]) => void = (txn, row) => txn.put(of, row),
-  only: (row: Tables[T]) => boolean = () => true,
+  filter: (row: Tables[T]) => boolean = () => true,
 ): RecordKind {
-  return recordKind(type, name, codec, (rows) => rows.prefix(of, ''), put, only)
+  return recordKind(type, name, codec, (rows) => rows.prefix(of, ''), put, filter)
 }
 
 function recordKind<T>(
@@ -81,7 +81,7 @@ function recordKind<T>(
   codec: Codec<T>,
   all: (rows: ReadTxn) => Iterable<T>,
   put: (txn: WriteTxn, value: T) => void,
-  only: (value: T) => boolean = () => true,
+  filter: (value: T) => boolean = () => true,
 ): RecordKind {
   return {
     type,
@@ -89,7 +89,7 @@ function recordKind<T>(
     shape: codec.shape,
     *write(w, rows) {
       for (const value of all(rows)) {
-        if (!only(value)) continue
+        if (!filter(value)) continue
         w.byte(type)
         yield codec.write(w, value)
       }
@@ -98,14 +98,14 @@ function recordKind<T>(
   }
 }
 
-/** What only earlier versions of Consul wrote. */
+/** A record type that only older Consul versions write. */
 function legacy<T>(type: number, name: string, codec: Codec<T>, put: (txn: WriteTxn, value: T) => void): RecordKind {
   return recordKind(type, name, codec, () => [], put)
 }
 
 const REGISTER = 0
 
-/** A node, then each of its services and checks with the node around it. */
+/** Writes each node, followed by its services and checks, each wrapped in a registration of the node. */
 const registrations: RecordKind = {
   type: REGISTER,
   name: 'Register',
@@ -115,15 +115,15 @@ const registrations: RecordKind = {
       w.byte(REGISTER)
       registerRequest.write(w, body)
     }
-    // Consul's order: first those of other clusters.
+    // As in Consul, imported nodes come first.
     for (const table of ['imported-nodes', 'nodes'] as const) {
       for (const node of rows.prefix(table, '')) {
         const prefix = nodePrefix(node.Node)
-        const around = registration(node)
+        const nodeRequest = registration(node)
         const catalog = catalogOf(rows, node.PeerName)
-        yield write(around)
-        for (const { Service } of catalog.prefix('services', prefix)) yield write({ ...around, Service })
-        for (const Check of catalog.prefix('checks', prefix)) yield write({ ...around, Check })
+        yield write(nodeRequest)
+        for (const { Service } of catalog.prefix('services', prefix)) yield write({ ...nodeRequest, Service })
+        for (const Check of catalog.prefix('checks', prefix)) yield write({ ...nodeRequest, Check })
       }
     }
   },
@@ -150,10 +150,10 @@ const coordinates: Codec<NodeCoordinate[]> = filled(list<NodeCoordinate>(nodeCoo
 const indexEntry = struct<{ Key: string; Value: number }>({ Key: text, Value: int })
 
 /**
- * Since 1.16, a counter without a peer's name may be that of all clusters together; then the one of this cluster has `~` for
- * a name.
+ * Since Consul 1.16, a table index without a peer name may be the maximum over all peers. The local value then has the
+ * peer name `~`.
  */
-const counters: RecordKind = {
+const tableIndexes: RecordKind = {
   ...recordKind(16, 'Index', indexEntry, ofAllClusters, () => {}),
   read(from, { txn, ownCounters }) {
     const { Key, Value } = indexEntry.read(from)
@@ -180,22 +180,25 @@ function* ofAllClusters(rows: ReadTxn): Generator<Tables['index']> {
   }
 }
 
-/** The most frequent ones, with a reader of their own. */
+/** The most frequent record type, so it has a specialized reader. */
 const keys: RecordKind = {
   ...table(2, 'KVS', 'kvs', dirEntry),
   read: (from, { txn }) => txn.put('kvs', dirEntry.read(from)),
 }
 
-function* eachAlone<T>(rows: Iterable<T>): Generator<T[]> {
+function* asSingletons<T>(rows: Iterable<T>): Generator<T[]> {
   for (const row of rows) yield [row]
 }
 
-/** Of types that only later versions know. @param leads those that stand before all nodes, or those after */
-function unknown(leads: boolean): Section {
+/**
+ * Writes the preserved records of unknown types.
+ * @param beforeNodes selects those that came before the nodes, or those that came after
+ */
+function unknown(beforeNodes: boolean): Section {
   return {
     *write(w, rows) {
       for (const { Type, Leads, Data } of rows.prefix('unknown-records', '')) {
-        if (Leads !== leads) continue
+        if (Leads !== beforeNodes) continue
         w.byte(Type)
         yield w.append(Data)
       }
@@ -203,7 +206,7 @@ function unknown(leads: boolean): Section {
   }
 }
 
-/** What must be known before nodes and entries are read, for which addresses would otherwise be given out anew. */
+/** Virtual IPs must be restored before nodes and config entries, which would otherwise be assigned new ones. */
 const LEADING: readonly RecordKind[] = [
   table(32, 'ServiceVirtualIP', 'service-virtual-ips', serviceVirtualIp),
   table(33, 'FreeVirtualIP', 'free-virtual-ips', freeVirtualIp),
@@ -215,7 +218,7 @@ const FOLLOWING: readonly RecordKind[] = [
     6,
     'CoordinateBatchUpdate',
     coordinates,
-    (rows) => eachAlone(rows.prefix('coordinates', '')),
+    (rows) => asSingletons(rows.prefix('coordinates', '')),
     (txn, read) => {
       for (const row of read) txn.put('coordinates', row)
     },
@@ -267,8 +270,8 @@ const FOLLOWING: readonly RecordKind[] = [
     },
   ),
   table(31, 'SystemMetadata', 'system-metadata', systemMetadata),
-  counters,
-  // What follows, 1.8.7 does not know.
+  tableIndexes,
+  // The remaining types are unknown to Consul 1.8.7.
   recordKind(
     35,
     'Peering',
@@ -281,12 +284,12 @@ const FOLLOWING: readonly RecordKind[] = [
   table(42, 'Resource', 'resources', resourceRecord),
 ]
 
-/** A state, in the order in which it is written. */
+/** The sections of a state, in write order. */
 export const SECTIONS: readonly Section[] = [...LEADING, unknown(true), ...FOLLOWING, unknown(false)]
 
 export const RECORD_KINDS: readonly RecordKind[] = [...LEADING, ...FOLLOWING]
 
-/** Whether records of this type may stand before all nodes. */
+/** Whether records of this type precede the nodes. */
 export function isLeading(type: number): boolean {
   return LEADING.some((kind) => kind.type === type)
 }

@@ -1,6 +1,6 @@
 /**
- * What a snapshot is of: its place in the log and the servers then. One line of JSON, as `meta.json` in Consul's archives
- * (docs/internals/fsm-and-snapshots.md) and beside the state on our own disk.
+ * Snapshot metadata: the log position and the Raft configuration at that point. It is one line of JSON, stored as
+ * `meta.json` in Consul's archives (docs/internals/fsm-and-snapshots.md) and next to the state on our disk.
  */
 import { Buffer } from 'node:buffer'
 import type { WallMs } from '../../base/units.ts'
@@ -8,7 +8,7 @@ import type { SnapshotMeta } from '../../core/raft/messages.ts'
 import { encodePeers, serverOf, wireServer } from '../raft/log.ts'
 import { SnapshotError } from './snapshot.ts'
 
-/** Of the library's snapshots; 0 had no configuration but a list of addresses. */
+/** hashicorp/raft's snapshot version. Version 0 had an address list instead of a configuration. */
 const VERSION = 1
 
 /** `term-index-milliseconds`, as Consul names snapshots. */
@@ -16,7 +16,7 @@ export function snapshotId(meta: SnapshotMeta, now: WallMs): string {
   return `${meta.term}-${meta.index}-${Math.floor(now)}`
 }
 
-/** @param size bytes of `state.bin`, 0 where it is not known yet */
+/** @param size size of `state.bin`, or 0 if not yet known */
 export function encodeMeta(meta: SnapshotMeta, id: string, size = 0): Uint8Array {
   const line = JSON.stringify({
     Version: VERSION,
@@ -31,23 +31,24 @@ export function encodeMeta(meta: SnapshotMeta, id: string, size = 0): Uint8Array
   return Buffer.from(`${line}\n`)
 }
 
-/** @throws SnapshotError when these are not the meta data of a snapshot, or of a version without a configuration */
+/** @throws SnapshotError if the metadata is malformed or has an unsupported version */
 export function decodeMeta(bytes: Uint8Array): SnapshotMeta & { id: string; size: number } {
-  const meta = object(parse(bytes), 'the whole')
-  if (meta.Version !== VERSION) throw new SnapshotError(`snapshot: meta data of version ${String(meta.Version)}`)
+  const meta = object(parse(bytes), 'top-level value')
+  if (meta.Version !== VERSION)
+    throw new SnapshotError(`snapshot: unsupported metadata version ${String(meta.Version)}`)
   const servers = object(meta.Configuration, 'Configuration').Servers ?? []
-  if (!Array.isArray(servers)) throw wrong('Servers')
+  if (!Array.isArray(servers)) throw invalid('Servers')
   return {
     id: typeof meta.ID === 'string' ? meta.ID : '',
-    index: whole(meta.Index, 'Index'),
-    term: whole(meta.Term, 'Term'),
-    configurationIndex: whole(meta.ConfigurationIndex, 'ConfigurationIndex'),
-    size: whole(meta.Size ?? 0, 'Size'),
+    index: integer(meta.Index, 'Index'),
+    term: integer(meta.Term, 'Term'),
+    configurationIndex: integer(meta.ConfigurationIndex, 'ConfigurationIndex'),
+    size: integer(meta.Size ?? 0, 'Size'),
     configuration: {
       servers: servers.map((each: unknown) => {
-        const { Address, ID, Suffrage } = object(each, 'a server')
-        if (typeof Address !== 'string' || typeof ID !== 'string') throw wrong('a server')
-        return serverOf({ Address, ID, Suffrage: whole(Suffrage ?? 0, 'Suffrage') })
+        const { Address, ID, Suffrage } = object(each, 'server')
+        if (typeof Address !== 'string' || typeof ID !== 'string') throw invalid('server')
+        return serverOf({ Address, ID, Suffrage: integer(Suffrage ?? 0, 'Suffrage') })
       }),
     },
   }
@@ -57,20 +58,20 @@ function parse(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString())
   } catch (error) {
-    throw new SnapshotError('snapshot: the meta data are not JSON', { cause: error })
+    throw new SnapshotError('snapshot: the metadata is not valid JSON', { cause: error })
   }
 }
 
 function object(value: unknown, what: string): Record<string, unknown> {
-  if (typeof value !== 'object' || value === null) throw wrong(what)
+  if (typeof value !== 'object' || value === null) throw invalid(what)
   return value as Record<string, unknown>
 }
 
-function whole(value: unknown, what: string): number {
-  if (!Number.isSafeInteger(value) || (value as number) < 0) throw wrong(what)
+function integer(value: unknown, what: string): number {
+  if (!Number.isSafeInteger(value) || (value as number) < 0) throw invalid(what)
   return value as number
 }
 
-function wrong(what: string): SnapshotError {
-  return new SnapshotError(`snapshot: ${what} in the meta data is not as it should be`)
+function invalid(what: string): SnapshotError {
+  return new SnapshotError(`snapshot: invalid ${what} in the metadata`)
 }

@@ -13,8 +13,8 @@ import { encodeState, readState, SnapshotError } from './snapshot.ts'
 import { decodeMeta, encodeMeta, snapshotId } from './snapshot-meta.ts'
 import { boundaries, load, NEWER, REAL, records, sampleRows, snapshot } from './states.testing.ts'
 
-suite('a state as bytes', () => {
-  test('of a real server is read, and written again record for record', () => {
+suite('an encoded state', () => {
+  test('of a Consul server re-encodes record for record', () => {
     const state = REAL['state.bin']!
     const { rows, summary } = load([state])
     assert.equal(summary.lastIndex, 250)
@@ -22,25 +22,25 @@ suite('a state as bytes', () => {
     const want = records(state)
     const got = records(again)
     assert.equal(got.length, want.length)
-    // Maps stand in Go's random order, so records are compared by what they say, and by their length.
+    // Go encodes maps in random order, so compare records by value and length.
     for (let i = 0; i < want.length; i++) assert.deepEqual(got[i], want[i])
     assert.equal(again.length, state.length)
   })
 
-  test('of Consul 1.16.4, with entries of every kind and virtual addresses, is read, and the same once written', () => {
+  test('of Consul 1.16.4, with config entries of all kinds and virtual IPs, round-trips', () => {
     const { rows, summary } = load([NEWER['state.bin']!])
     const { rows: again } = load(encodeState(snapshot(rows), summary.lastIndex, summary.pending))
     assert.deepEqual(contents(again), contents(rows))
     const kinds = new Set(rows.read((txn) => [...txn.prefix('config-entries', '')]).map(({ Kind }) => Kind as string))
-    // These two were not written into it.
-    const none = ['terminating-gateway', 'inline-certificate']
-    assert.deepEqual([...kinds].sort(), CONFIG_KINDS.filter((kind) => !none.includes(kind)).sort())
+    // The fixture lacks these two kinds.
+    const absent = ['terminating-gateway', 'inline-certificate']
+    assert.deepEqual([...kinds].sort(), CONFIG_KINDS.filter((kind) => !absent.includes(kind)).sort())
     assert.ok(rows.read((txn) => [...txn.prefix('service-virtual-ips', '')]).length > 3)
-    // Intentions are read from their entries.
+    // Intentions are derived from their config entries.
     assert.ok(rows.read((txn) => [...txn.prefix('intentions', '')]).every(({ fromEntry }) => fromEntry))
   })
 
-  test('comes back as it was: every table, counters, and pieces of commands', () => {
+  test('round-trips every table, the table indexes and pending chunks', () => {
     const rows = sampleRows()
     const pending: PendingChunk[] = [
       { operation: 2n ** 63n, sequence: 1, count: 3, term: 4, data: Uint8Array.of(1, 2) },
@@ -52,15 +52,15 @@ suite('a state as bytes', () => {
     assert.ok(contents(read)['session-checks']!.length > 0)
   })
 
-  test('tells what is counted for other clusters, and here, as Consul 1.16 does', () => {
+  test('stores local and per-peer table indexes as Consul 1.16 does', () => {
     const rows = memoryRows()
     const peers = store(rows)
     peers.apply(5, { type: 'Register', body: { Node: 'n', Address: '10.0.0.1' } })
     peers.apply(6, { type: 'Register', body: { Node: 'n', Address: '10.9.0.1', PeerName: 'West' } })
     const state = Buffer.concat([...encodeState(snapshot(rows), 6)])
-    const told = records(state).filter(({ type }) => type === 16)
+    const indexRecords = records(state).filter(({ type }) => type === 16)
     assert.deepEqual(
-      told.map(({ value }) => value),
+      indexRecords.map(({ value }) => value),
       [
         { Key: 'node.n', Value: 5n },
         { Key: 'nodes', Value: 6n },
@@ -71,9 +71,9 @@ suite('a state as bytes', () => {
     )
     const { rows: again } = load([state])
     assert.deepEqual(contents(again), contents(rows))
-    // As a real server has them, in the order of their names.
+    // Consul writes them sorted by key.
     const w = new Writer()
-    const said = {
+    const indexes = {
       nodes: 9,
       'peer.~:node.n': 5,
       'peer.~:nodes': 5,
@@ -81,7 +81,7 @@ suite('a state as bytes', () => {
       'peer.~:services': 4,
       services: 9,
     }
-    for (const [Key, Value] of Object.entries(said)) {
+    for (const [Key, Value] of Object.entries(indexes)) {
       w.byte(16)
       w.mapHeader(2)
       w.text('Key')
@@ -101,7 +101,7 @@ suite('a state as bytes', () => {
     )
   })
 
-  test('does not depend on how it is cut up', () => {
+  test('decodes the same however it is split into chunks', () => {
     const state = Buffer.concat([...encodeState(snapshot(sampleRows()), 5)])
     const want = contents(load([state]).rows)
     assert.deepEqual(contents(load(Array.from(state, (byte) => Uint8Array.of(byte))).rows), want)
@@ -116,7 +116,7 @@ suite('a state as bytes', () => {
     )
   })
 
-  test('is written in pieces of about 64 KiB', () => {
+  test('is written in chunks of about 64 KiB', () => {
     const rows = memoryRows()
     rows.write((txn) => {
       for (let i = 0; i < 3000; i++) txn.put('kvs', sampleEntry(`k${i}`, { Value: new Uint8Array(100) }))
@@ -126,12 +126,12 @@ suite('a state as bytes', () => {
     for (const chunk of chunks) assert.ok(chunk.length < 66_000)
   })
 
-  test('of nothing is a header and the empty chunking state', () => {
+  test('that is empty consists of the header and an empty chunking state', () => {
     const state = Buffer.concat([...encodeState(snapshot(memoryRows()), 0)])
     assert.equal(state.toString('hex'), `81a9${hex('LastIndex')}00` + `1d81a8${hex('ChunkMap')}80`)
   })
 
-  test('cut off anywhere but between records is refused', () => {
+  test('is rejected if truncated inside a record', () => {
     const state = Buffer.concat([...encodeState(snapshot(sampleRows()), 5)])
     const edges = new Set(boundaries(state))
     for (let end = 0; end < state.length; end++) {
@@ -140,7 +140,7 @@ suite('a state as bytes', () => {
     }
   })
 
-  test('with a record that cannot be read is refused, naming type and place', () => {
+  test('with a malformed record is rejected, with its type and offset', () => {
     const state = Buffer.concat([...encodeState(snapshot(memoryRows()), 0)])
     const bad = Buffer.concat([state, Buffer.from([17, 0xa1, 0x61])])
     assert.throws(() => load([bad]), {
@@ -148,7 +148,7 @@ suite('a state as bytes', () => {
     })
   })
 
-  test('random bytes and changed bytes are refused as a bad snapshot, and as nothing else', () => {
+  test('with random or mutated bytes causes only SnapshotError', () => {
     const state = Buffer.concat([...encodeState(snapshot(sampleRows()), 5)])
     const attempt = (bytes: Uint8Array) => {
       try {
@@ -182,7 +182,7 @@ suite('a state as bytes', () => {
   })
 })
 
-test('pieces of a command survive in the snapshot between them', () => {
+test('a chunked command survives a snapshot between its chunks', () => {
   const before = new ChunkAssembler()
   before.add(3, { operation: 9n, sequence: 0, count: 2 }, Uint8Array.of(1))
   const { summary } = load(encodeState(snapshot(memoryRows()), 1, before.pending()))
@@ -191,8 +191,8 @@ test('pieces of a command survive in the snapshot between them', () => {
   assert.deepEqual(after.add(3, { operation: 9n, sequence: 1, count: 2 }, Uint8Array.of(2)), Uint8Array.of(1, 2))
 })
 
-suite('meta data', () => {
-  test('of a real archive is read', () => {
+suite('snapshot metadata', () => {
+  test('of a Consul archive is decoded', () => {
     const meta = decodeMeta(REAL['meta.json']!)
     assert.equal(meta.id, '4-250-1795352308871')
     assert.deepEqual(
@@ -206,7 +206,7 @@ suite('meta data', () => {
     })
   })
 
-  test('is written as a real archive has it', () => {
+  test('is encoded exactly as Consul does', () => {
     const meta = decodeMeta(REAL['meta.json']!)
     assert.equal(
       Buffer.from(encodeMeta(meta, meta.id, meta.size)).toString(),
@@ -219,7 +219,7 @@ suite('meta data', () => {
     assert.equal(snapshotId(meta, 1795352308871.9), meta.id)
   })
 
-  test('anything else is refused', () => {
+  test('is rejected if invalid', () => {
     const good = JSON.parse(Buffer.from(REAL['meta.json']!).toString())
     const bad = [
       { Version: 0 },

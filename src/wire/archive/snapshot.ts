@@ -1,10 +1,10 @@
 /**
- * The state as bytes: the content of Consul's `state.bin` (docs/internals/fsm-and-snapshots.md), which is also what
- * our own snapshots hold. A header, then records, each a type byte and a msgpack value, in the order in which 1.8.7
- * writes them.
+ * Encodes and decodes the state as Consul's `state.bin` (docs/internals/fsm-and-snapshots.md), which our own snapshots
+ * use too. It is a header followed by records, each a type byte and a msgpack value, in the order that Consul 1.8.7
+ * writes.
  *
- * Both directions work in pieces of some 64 KiB, so that nobody waits long for the event loop: the writer is a
- * generator, the reader is pushed chunks of any size.
+ * Both directions are incremental, to avoid blocking the event loop: the writer yields chunks of about 64 KiB, and the
+ * reader accepts chunks of any size.
  */
 
 import { Buffer } from 'node:buffer'
@@ -20,19 +20,19 @@ import { type UnknownPart, UnknownParts } from './unknown-parts.ts'
 
 const KINDS: (RecordKind | undefined)[] = []
 for (const kind of RECORD_KINDS) KINDS[kind.type] = kind
-/** Pieces of commands, which are no rows. Always written, and last. */
+/** The record with the chunks of incomplete commands. It is always written, and comes last. */
 const CHUNKING_STATE = 29
 
 const CHUNK_BYTES = 64 * 1024
-/** The largest real records are the pieces of unfinished commands, each at most 512 KiB. */
+/** The largest real record is the chunking state, whose chunks are at most 512 KiB each. */
 const RECORD_BYTES_MAX = 256 << 20
 
 const header = struct<{ LastIndex: number }>({ LastIndex: int })
 
 /**
- * @param rows a view that stays as it is until the generator is done
- * @param lastIndex of the last command that `rows` show
- * @param pending pieces of commands that were incomplete at that index
+ * @param rows a view that must not change until the generator finishes
+ * @param lastIndex index of the last command included in `rows`
+ * @param pending chunks of commands that were incomplete at that index
  */
 export function* encodeState(rows: ReadTxn, lastIndex: Index, pending: PendingChunk[] = []): Generator<Uint8Array> {
   const w = new Writer(CHUNK_BYTES * 2)
@@ -43,16 +43,16 @@ export function* encodeState(rows: ReadTxn, lastIndex: Index, pending: PendingCh
   yield w.take()
 }
 
-/** The bytes are no state that Consul could have written, or not all of it. */
+/** A snapshot is malformed or truncated. */
 export class SnapshotError extends Error {
   override name = 'SnapshotError'
 }
 
 export interface StateSummary {
   lastIndex: Index
-  /** Pieces of commands that were incomplete when the snapshot was taken. */
+  /** Chunks of commands that were incomplete when the snapshot was taken. */
   pending: PendingChunk[]
-  /** What is kept and has no effect here. */
+  /** Data that this version preserves but does not interpret. */
   unknown: UnknownPart[]
 }
 
@@ -60,32 +60,32 @@ export function unknownName(type: number): string {
   return `Unknown(${type})`
 }
 
-/** Puts the rows of a state into a transaction as its bytes come in. */
+/** Incrementally decodes a state into a transaction. */
 export class StateReader {
   readonly #to: Loading
   readonly #scanner = new ValueScanner(RECORD_BYTES_MAX)
-  /** Type of the record that is coming; undefined before its type byte. The header has none. */
+  /** Type of the current record, or undefined before its type byte. The header has no type byte. */
   #type: number | 'header' | undefined = 'header'
-  /** Earlier parts of that record. */
+  /** The bytes of the current record from earlier chunks. */
   #parts: Uint8Array[] = []
-  /** Offset in the whole input at which the record begins. */
+  /** Input offset of the current record. */
   #recordAt = 0
   #lastIndex: Index = 0
   #pending: PendingChunk[] = []
-  /** No record has come yet that stands behind the first node. */
-  #leads = true
-  /** How many records were kept without being known. */
-  #kept = 0
+  /** True until the first known record that does not precede the nodes. */
+  #beforeNodes = true
+  /** Number of preserved records of unknown types. */
+  #unknownCount = 0
   readonly #unknown = new UnknownParts()
 
-  /** @param txn of an empty state */
+  /** @param txn a transaction on an empty state */
   constructor(txn: WriteTxn) {
     this.#to = { txn, node: '', ownCounters: new Set() }
   }
 
   /**
-   * @param chunk given away: values may be views of it, which bounds what they keep alive to the size of the state
-   * @throws SnapshotError, after which the transaction must be thrown away
+   * @param chunk must not be reused, since values may be views of it
+   * @throws SnapshotError, after which the transaction must be discarded
    */
   push(chunk: Uint8Array): void {
     const bytes = Buffer.isBuffer(chunk) ? chunk : Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length)
@@ -105,9 +105,9 @@ export class StateReader {
           this.#parts.push(new Uint8Array(part))
           return
         }
-        const whole = Buffer.concat([...this.#parts, part])
-        this.#guard(() => this.#read(type, new Reader(whole, 0, whole.length, true)))
-        this.#recordAt += whole.length
+        const record = Buffer.concat([...this.#parts, part])
+        this.#guard(() => this.#read(type, new Reader(record, 0, record.length, true)))
+        this.#recordAt += record.length
         this.#parts = []
       } else this.#recordAt += end - at
       this.#type = undefined
@@ -116,8 +116,8 @@ export class StateReader {
   }
 
   /**
-   * Nearly every record lies within its chunk, and is then read without looking for its end first.
-   * @returns the offset after it; -1 when it goes on in the next chunk, and then nothing was put
+   * Fast path for a record that fits in the chunk, which avoids scanning for its end first.
+   * @returns the offset after the record, or -1 without storing anything if it continues in the next chunk
    */
   #readWithin(type: number | 'header', bytes: Buffer, at: number): number {
     const from = new Reader(bytes, at, bytes.length, true)
@@ -130,13 +130,13 @@ export class StateReader {
     }
   }
 
-  /** @throws SnapshotError when the input ended too early */
+  /** @throws SnapshotError if the input is truncated */
   finish(): StateSummary {
-    if (this.#type !== undefined) throw this.#error('the input ends inside it')
+    if (this.#type !== undefined) throw this.#error('unexpected end of input')
     return { lastIndex: this.#lastIndex, pending: this.#pending, unknown: this.#unknown.list() }
   }
 
-  /** Reads the one record that is next, wholly before anything of it is put. */
+  /** Decodes the next record completely before storing any of it. */
   #read(type: number | 'header', from: Reader): void {
     if (type === 'header') this.#lastIndex = header.read(from).LastIndex
     else if (type === CHUNKING_STATE) this.#pending = pendingChunks.read(from)
@@ -144,18 +144,18 @@ export class StateReader {
       const kind = KINDS[type]
       this.#unknown.begin()
       from.onOther = this.#unknown.see
-      if (kind === undefined) this.#keep(type, from)
+      if (kind === undefined) this.#preserveUnknown(type, from)
       else kind.read(from, this.#to)
       this.#unknown.end(kind?.name ?? unknownName(type))
-      this.#leads &&= kind === undefined || isLeading(type)
+      this.#beforeNodes &&= kind === undefined || isLeading(type)
     }
   }
 
-  /** As it stands: whoever knows the type may want it back. */
-  #keep(Type: number, from: Reader): void {
+  /** Stores the raw record, so that later snapshots include it for versions that know the type. */
+  #preserveUnknown(Type: number, from: Reader): void {
     const Data = from.encoded()
     this.#unknown.see('')
-    this.#to.txn.put('unknown-records', { Place: this.#kept++, Type, Leads: this.#leads, Data })
+    this.#to.txn.put('unknown-records', { Place: this.#unknownCount++, Type, Leads: this.#beforeNodes, Data })
   }
 
   #guard<T>(run: () => T): T {
@@ -167,15 +167,15 @@ export class StateReader {
     }
   }
 
-  #error(why: string, cause?: unknown): SnapshotError {
+  #error(reason: string, cause?: unknown): SnapshotError {
     const what = this.#type === 'header' ? 'header' : `record of type ${this.#type}`
-    return new SnapshotError(`snapshot: ${what} at byte ${this.#recordAt}: ${why}`, { cause })
+    return new SnapshotError(`snapshot: ${what} at byte ${this.#recordAt}: ${reason}`, { cause })
   }
 }
 
 /**
- * Reads a whole state. Rows are put in slices, between which the event loop turns as often as the chunks make it.
- * @throws SnapshotError, or what the chunks throw
+ * Reads a whole state from a stream of chunks.
+ * @throws SnapshotError, or any error from `chunks`
  */
 export async function readState(chunks: AsyncIterable<Uint8Array>, txn: WriteTxn): Promise<StateSummary> {
   const reader = new StateReader(txn)

@@ -1,4 +1,4 @@
-/** States to read and write in tests: two that real servers wrote, and one of ours with rows in every table. */
+/** Test fixtures: states written by Consul servers, and a sample with rows in every table. */
 import { readFileSync } from 'node:fs'
 import { gunzipSync } from 'node:zlib'
 import { setCounter } from '../../core/store/engine/counters.ts'
@@ -14,11 +14,11 @@ import { StateReader, type StateSummary } from './snapshot.ts'
 
 const SESSION = '5ff4f2ea-6e3a-4a8b-9a0b-57b6a8f9a4d1'
 
-/** The members of a snapshot that a server of Consul 1.8.7 wrote: all record types but the legacy ones. */
+/** The files of a Consul 1.8.7 snapshot, with all record types except the legacy ones. */
 export const REAL = archived('snapshot-a')
-/** The same of Consul 1.16.4. */
+/** The files of a Consul 1.16.4 snapshot. */
 export const NEWER = archived('snapshot-1.16.4')
-/** The same of a cluster that is peered with another, and secured. */
+/** The files of a snapshot of a secured, peered cluster. */
 export const PEERED = archived('snapshot-peered')
 
 function archived(name: string): Record<string, Uint8Array> {
@@ -66,14 +66,14 @@ export function sampleRows(): Rows {
       ModifyIndex: 8,
     })
     for (const [table, list] of Object.entries({ ...sampleMeshRows(), ...samplePeeringRows() })) {
-      // Derived anew from the entries when a snapshot is read.
+      // These tables are filled by `putConfigEntry` below, as they are on restore.
       if (table !== 'gateway-services' && table !== 'config-entries')
         for (const row of list) txn.put(table as TableName, row)
     }
     for (const entry of sampleConfigEntries()) putConfigEntry(txn, entry.ModifyIndex, entry)
-    const lent = sampleService('n1', 'web')
+    const imported = sampleService('n1', 'web')
     txn.put('imported-nodes', sampleNode('n1', { PeerName: 'West' }))
-    txn.put('imported-services', { ...lent, Service: { ...lent.Service, PeerName: 'West' } })
+    txn.put('imported-services', { ...imported, Service: { ...imported.Service, PeerName: 'West' } })
     txn.put('imported-checks', sampleCheck('n1', 'serfHealth', { PeerName: 'West' }))
     setCounter(txn, 'kvs', 44)
     setCounter(txn, 'service.web', 9)
@@ -102,12 +102,12 @@ export function records(state: Uint8Array): { type: number | undefined; value: u
     const from = edges[i - 1] ?? 0
     const value = new Reader(state, i === 0 ? 0 : from + 1)
     const type = i === 0 ? undefined : state[from]
-    // Integer keys, which no untyped map has.
+    // The chunking state has integer keys, which an untyped map cannot hold.
     return { type, value: type === 29 ? undefined : value.any(), length: edge - from }
   })
 }
 
-/** Where the header and each record end. */
+/** The end offsets of the header and of each record. */
 export function boundaries(state: Uint8Array): number[] {
   const reader = new Reader(state)
   const out: number[] = []

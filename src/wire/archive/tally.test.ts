@@ -19,7 +19,7 @@ function tally(parts: Iterable<Uint8Array>, keysBy?: { depth: number; prefix: st
   return counter.finish()
 }
 
-test('every byte of a state belongs to a record, and the largest type stands first', () => {
+test('attributes every byte to a record type, and sorts the largest first', () => {
   const { records, bytes, keys } = tally([STATE])
   assert.equal(bytes, STATE.length)
   assert.deepEqual(keys, [])
@@ -35,7 +35,7 @@ test('every byte of a state belongs to a record, and the largest type stands fir
   )
 })
 
-test('keys are counted by the folders that they are in', () => {
+test('groups keys by prefix', () => {
   const all = tally([STATE], { depth: 1, prefix: '' })
   const kvs = all.records.find(({ name }) => name === 'KVS')!
   assert.deepEqual([all.keyBytes, all.keys.reduce((sum, { count }) => sum + count, 0)], [kvs.bytes, kvs.count])
@@ -45,18 +45,18 @@ test('keys are counted by the folders that they are in', () => {
   assert.ok(below.keys.length > 0 && below.keyBytes <= all.keyBytes)
 })
 
-test('however the state is cut, the count is the same', () => {
-  const whole = tally([STATE], { depth: 2, prefix: '' })
+test('gives the same counts however the state is split', () => {
+  const expected = tally([STATE], { depth: 2, prefix: '' })
   fc.assert(
     fc.property(fc.array(fc.nat(STATE.length), { maxLength: 12 }), (at) => {
       const edges = [0, ...at.sort((a, b) => a - b), STATE.length]
       const parts = edges.slice(1).map((edge, i) => STATE.subarray(edges[i], edge))
-      assert.deepEqual(tally(parts, { depth: 2, prefix: '' }), whole)
+      assert.deepEqual(tally(parts, { depth: 2, prefix: '' }), expected)
     }),
   )
 })
 
-test('what is no state, or not all of one, is refused', () => {
+test('rejects a malformed or truncated state', () => {
   for (const part of [STATE.subarray(0, -1), Buffer.from([0xc1]), Buffer.alloc(0)]) {
     assert.throws(() => tally([part]), SnapshotError)
   }

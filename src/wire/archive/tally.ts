@@ -1,6 +1,6 @@
 /**
- * What takes the room in a state: its records counted and measured by type, and its keys by the folders they are in. The
- * state is only passed over; nothing of it is built, whatever its size. What a record is: snapshot.ts.
+ * Statistics for `consul snapshot inspect`: the count and size of records by type, and of keys by prefix. The state is
+ * scanned without being loaded. snapshot.ts describes the format.
  */
 import { Buffer } from 'node:buffer'
 import { MsgpackError, Reader } from '../msgpack/msgpack.ts'
@@ -8,7 +8,7 @@ import { ValueScanner } from '../msgpack/stream.ts'
 import { dirEntry } from '../structs/kv.ts'
 import { SnapshotError, unknownName } from './snapshot.ts'
 
-/** Consul's names of the records by their type byte (agent/structs/structs.go); a command has the same byte and name. */
+/** Consul's record names by type byte (agent/structs/structs.go). */
 const NAMES: Readonly<Record<number, string>> = {
   ...{
     0: 'Register',
@@ -38,29 +38,29 @@ export interface StateTally {
   /** Largest first. */
   records: Tally[]
   bytes: number
-  /** Empty unless they were asked for. */
+  /** Empty unless `keysBy` was given. */
   keys: Tally[]
   keyBytes: number
 }
 
-/** Counts a state as its bytes come in. */
+/** Counts the records of a state incrementally. */
 export class StateCounter {
   readonly #scanner = new ValueScanner(RECORD_BYTES_MAX)
   readonly #keysBy: { depth: number; prefix: string } | undefined
   readonly #records = new Map<string, Tally>()
   readonly #keys = new Map<string, Tally>()
-  /** Type of the record that is coming; undefined before its type byte. The header has none, and counts with the first record. */
+  /** Type of the current record, or undefined before its type byte. The header's size is added to the first record. */
   #type: number | 'header' | undefined = 'header'
   #size = 0
-  /** Of a record whose content is wanted. */
+  /** The bytes of the current record, if it must be decoded. */
   #parts: Uint8Array[] = []
 
-  /** @param keysBy so many parts of a key, between slashes, name its folder; keys without the prefix are left out */
+  /** @param keysBy groups the keys that start with `prefix` by their first `depth` path segments */
   constructor(keysBy?: { depth: number; prefix: string }) {
     this.#keysBy = keysBy
   }
 
-  /** @throws SnapshotError when these bytes belong to no state */
+  /** @throws SnapshotError if the state is malformed */
   push(chunk: Uint8Array): void {
     for (let at = 0; at < chunk.length; ) {
       if (this.#type === undefined) {
@@ -77,7 +77,7 @@ export class StateCounter {
     }
   }
 
-  /** @throws SnapshotError when the state ended too early */
+  /** @throws SnapshotError if the state is truncated */
   finish(): StateTally {
     if (this.#type !== undefined) throw new SnapshotError('the state ends inside a record')
     const sorted = (tallies: Map<string, Tally>) =>

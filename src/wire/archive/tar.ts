@@ -1,16 +1,16 @@
 /**
- * Just enough of tar for Consul's snapshot archives and for packages, by POSIX ustar headers (IEEE 1003.1, pax). Headers
- * are made here, and archives read, pushed in chunks of any size; nothing is gathered but a header. Reading refuses links,
- * folders and extended headers: nothing that comes from an archive ever names a place on our disk.
+ * Minimal POSIX ustar support (IEEE 1003.1, pax) for Consul's snapshot archives and for packages. It builds headers,
+ * and reads archives incrementally, buffering only one header. The reader rejects links, directories and extended
+ * headers, and no name from an archive is ever used as a path on disk.
  */
 import { Buffer } from 'node:buffer'
 
 const BLOCK = 512
-/** Two blocks of zeros, and nothing after them: Consul refuses archives that are filled up further. */
+/** Exactly two zero blocks: Consul rejects archives with further padding. */
 export const TAR_END = new Uint8Array(2 * BLOCK)
 const ZEROS = new Uint8Array(BLOCK)
 
-/** Places in a header: offset and length. */
+/** Header fields, as offset and length. */
 const NAME = [0, 100] as const
 const MODE = [100, 8] as const
 const UID = [108, 8] as const
@@ -33,22 +33,22 @@ export class TarError extends Error {
 const TYPES = { file: 0x30, link: 0x32, folder: 0x35 }
 
 export interface TarFile {
-  /** ASCII: at most 100 characters, or 255 with a slash in the right place. */
+  /** ASCII, at most 100 characters, or 255 if a slash allows splitting it into prefix and name. */
   name: string
-  /** A plain file, if not told otherwise; a link is a symbolic one. */
+  /** Defaults to a regular file. `link` is a symbolic link. */
   type?: keyof typeof TYPES
-  /** Where a link leads: at most 100 characters. */
+  /** The link's target, at most 100 characters. */
   link?: string
   size: number
   mode: number
-  /** Seconds since 1970. */
+  /** Unix time in seconds. */
   mtime: number
-  /** Root, if not told otherwise. */
+  /** Defaults to root. */
   uid?: number
   gid?: number
 }
 
-/** @returns the file's header: its content follows, and then `tarPadding` */
+/** @returns the header, to be followed by the content and `tarPadding` */
 export function tarHeader({
   name,
   type = 'file',
@@ -59,11 +59,11 @@ export function tarHeader({
   uid = 0,
   gid = 0,
 }: TarFile): Uint8Array {
-  if (size > SIZE_MAX) throw new TarError(`${name}: ${size} bytes are too many for a tar header`)
-  // The first slash that leaves little enough behind it parts a long name.
+  if (size > SIZE_MAX) throw new TarError(`${name}: ${size} bytes exceed the size limit of a tar header`)
+  // Split a long name at the first slash that makes the remainder fit.
   const cut = name.length > NAME[1] ? name.indexOf('/', name.length - NAME[1] - 1) : -1
   if (name.length - cut - 1 > NAME[1] || cut > PREFIX[1] || cut === name.length - 1 || link.length > LINK[1]) {
-    throw new TarError(`${name}: too long a name for a tar header`)
+    throw new TarError(`${name}: name too long for a tar header`)
   }
   const out = Buffer.alloc(BLOCK)
   out.write(name.slice(cut + 1), NAME[0], 'latin1')
@@ -81,7 +81,7 @@ export function tarHeader({
   return out
 }
 
-/** What fills up the last block of a file. */
+/** The zeros that pad a file to a block boundary. */
 export function tarPadding(size: number): Uint8Array {
   return ZEROS.subarray(0, (BLOCK - (size % BLOCK)) % BLOCK)
 }
@@ -94,12 +94,15 @@ export type TarPart =
 export class TarReader {
   #header = Buffer.alloc(BLOCK)
   #held = 0
-  /** Bytes of the current file, and of its padding, still to come. */
+  /** Remaining bytes of the current file. */
   #left = 0
   #padding = 0
   #zeroBlocks = 0
 
-  /** The input is over. @throws TarError when the archive is not */
+  /**
+   * Call at the end of the input.
+   * @throws TarError if the archive is incomplete
+   */
   finish(): void {
     if (this.#zeroBlocks < 2) throw new TarError('unexpected EOF')
   }
@@ -144,7 +147,7 @@ export class TarReader {
     const prefix = textAt(header, PREFIX)
     const name = prefix === '' ? textAt(header, NAME) : `${prefix}/${textAt(header, NAME)}`
     const type = header[TYPE_AT]!
-    if (type !== 0x30 && type !== 0) throw new TarError(`${JSON.stringify(name)} is no plain file`)
+    if (type !== 0x30 && type !== 0) throw new TarError(`${JSON.stringify(name)} is not a regular file`)
     this.#left = size
     this.#padding = tarPadding(size).length
     return { kind: 'file', name, size }
@@ -159,9 +162,9 @@ function octal(out: Buffer, [at, length]: readonly [number, number], value: numb
   out.write(`${value.toString(8).padStart(length - 1, '0')}\0`, at, 'latin1')
 }
 
-/** Octal text, as every writer of such small files puts numbers; undefined for anything else. */
-function numberAt(header: Buffer, place: readonly [number, number]): number | undefined {
-  const text = textAt(header, place).trim()
+/** Parses an octal field. Returns undefined for anything else, such as the base-256 form of very large files. */
+function numberAt(header: Buffer, field_: readonly [number, number]): number | undefined {
+  const text = textAt(header, field_).trim()
   return /^[0-7]+$/.test(text) ? Number.parseInt(text, 8) : undefined
 }
 
@@ -171,7 +174,7 @@ function textAt(header: Buffer, [at, length]: readonly [number, number]): string
   return field.toString('latin1', 0, end < 0 ? length : end)
 }
 
-/** The sum of all bytes, with spaces in the checksum's own place. */
+/** The sum of all header bytes, counting the checksum field as spaces. */
 function checksum(header: Buffer): number {
   let sum = 0
   for (let i = 0; i < BLOCK; i++) sum += i >= CHECKSUM[0] && i < CHECKSUM[0] + CHECKSUM[1] ? 0x20 : header[i]!

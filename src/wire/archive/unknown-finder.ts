@@ -1,39 +1,38 @@
-/** Looks through a state for what is not known here, without keeping anything of it. */
+/** Scans a state for data that this version does not know, without storing it. */
 import type { ReadTxn, WriteTxn } from '../../core/store/engine/rows.ts'
 import { SnapshotError, StateReader } from './snapshot.ts'
 import type { UnknownPart } from './unknown-parts.ts'
 
-const nothing: ReadTxn = {
+const emptyTxn: ReadTxn = {
   get: () => undefined,
   prefix: () => [],
   highestUnder: () => undefined,
   by: () => [],
   counter: () => 0,
 }
-/** Takes rows, and forgets them. */
-const nowhere: WriteTxn = { ...nothing, put: () => {}, delete: () => {}, deleteUnder: () => {} }
+const discardingTxn: WriteTxn = { ...emptyTxn, put: () => {}, delete: () => {}, deleteUnder: () => {} }
 
 export class UnknownFinder {
-  readonly #reader = new StateReader(nowhere)
-  #fault: string | undefined
+  readonly #reader = new StateReader(discardingTxn)
+  #error: string | undefined
 
   push(chunk: Uint8Array): void {
     this.#guard(() => this.#reader.push(chunk))
   }
 
-  /** @returns what is not known, and why this version could not restore the state at all, where that is so */
+  /** @returns the unknown parts, and in `fault` the error if this version cannot restore the state at all */
   finish(): { unknown: UnknownPart[]; fault: string | undefined } {
     const summary = this.#guard(() => this.#reader.finish())
-    return { unknown: summary?.unknown ?? [], fault: this.#fault }
+    return { unknown: summary?.unknown ?? [], fault: this.#error }
   }
 
   #guard<T>(run: () => T): T | undefined {
-    if (this.#fault !== undefined) return undefined
+    if (this.#error !== undefined) return undefined
     try {
       return run()
     } catch (error) {
       if (!(error instanceof SnapshotError)) throw error
-      this.#fault = error.message
+      this.#error = error.message
       return undefined
     }
   }

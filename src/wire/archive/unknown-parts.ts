@@ -1,24 +1,24 @@
 /**
- * What of a state is not known here: types of records, kinds of configuration entries, fields. All of it is kept and given
- * back; none of it has an effect. Operators are told before they rely on it.
+ * Tracks the record types, config entry kinds and fields of a state that this version does not know. They are preserved
+ * in later snapshots but have no effect, so operators are warned about them.
  */
 
 export interface UnknownPart {
-  /** Name of the type of record. */
+  /** Name of the record type. */
   record: string
-  /** A field, or a kind of entry; "" for the whole record. */
+  /** A field or a config entry kind; "" if the whole record is unknown. */
   what: string
-  /** Records that have it. */
+  /** Number of affected records. */
   count: number
 }
 
-/** Counts them while a state is read. */
+/** Counts unknown parts while a state is read. */
 export class UnknownParts {
   readonly #counts = new Map<string, UnknownPart>()
-  /** Of the record that is being read. */
+  /** Unknown parts of the current record. */
   readonly #seen = new Set<string>()
 
-  /** A record begins, or is begun anew. */
+  /** Call when decoding of a record starts or restarts. */
   begin(): void {
     if (this.#seen.size > 0) this.#seen.clear()
   }
@@ -27,13 +27,13 @@ export class UnknownParts {
     this.#seen.add(what)
   }
 
-  /** The record is read. */
+  /** Call when a record has been decoded. */
   end(record: string): void {
     for (const what of this.#seen) {
       const key = `${record}\0${what}`
-      const known = this.#counts.get(key)
-      if (known === undefined) this.#counts.set(key, { record, what, count: 1 })
-      else known.count += 1
+      const existing = this.#counts.get(key)
+      if (existing === undefined) this.#counts.set(key, { record, what, count: 1 })
+      else existing.count += 1
     }
   }
 
@@ -42,7 +42,7 @@ export class UnknownParts {
   }
 }
 
-/** What stands before a kind of entry (wire/structs/config-entry.ts); no field has a space in its name. */
+/** Prefix that marks a config entry kind (wire/structs/config-entry.ts). Field names never contain a space. */
 const KIND = 'kind '
 
 export function isField({ what }: UnknownPart): boolean {

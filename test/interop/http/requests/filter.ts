@@ -1,4 +1,4 @@
-/** `?filter=` on every endpoint that has it: what it lets through, what it refuses, and in which words. */
+/** `?filter=` on every endpoint that supports it: matches, rejections and error messages. */
 import { type Random, seededRandom } from '../../../../src/base/random.ts'
 import { ask, get, put, type Request } from '../../harness/request-table.ts'
 
@@ -49,12 +49,12 @@ const CATALOG: Request[] = [
   put('/v1/agent/check/register', { ID: 'own-check', Name: 'own check', TTL: '10m', Notes: 'n', ServiceID: 'own-1' }),
 ]
 
-interface Place {
+interface Endpoint {
   url: string
   selectors: string[]
 }
 
-/** Without the id, which is another one on each agent: what it contains is chance. */
+/** Omits ID, which is random on each agent. */
 const NODE = ['Node', 'Address', 'Datacenter', 'TaggedAddresses', 'TaggedAddresses.lan', 'Meta', 'Meta.rack']
 const SERVICE = [
   ...['Kind', 'ID', 'Service', 'Tags', 'Address', 'TaggedAddresses', 'TaggedAddresses.wan.Port', 'Meta'],
@@ -76,7 +76,7 @@ const CHECK = [
 ]
 const below = (name: string, selectors: string[]) => selectors.map((selector) => `${name}.${selector}`)
 
-const PLACES: Place[] = [
+const ENDPOINTS: Endpoint[] = [
   { url: '/v1/catalog/nodes', selectors: [...NODE, 'Meta["a.b"]', 'CreateIndex'] },
   {
     url: '/v1/catalog/service/flt',
@@ -98,7 +98,7 @@ const PLACES: Place[] = [
     url: '/v1/health/service/flt',
     selectors: [...below('Node', NODE), ...below('Service', SERVICE), ...below('Checks', CHECK), 'Checks', 'Node'],
   },
-  // The real one falls over what only proxies and natives have.
+  // Consul fails on the selectors that only proxies and Connect-native services have.
   { url: '/v1/agent/services', selectors: SERVICE.filter((selector) => !/^(Proxy|Connect)/.test(selector)) },
   { url: '/v1/agent/checks', selectors: CHECK },
 ]
@@ -142,8 +142,8 @@ const OPERATORS = [
   ...['=', ' > ', ' is ', ' in '],
 ]
 
-/** Texts that are wrong somewhere, or nearly. */
-const ODD = [
+/** Invalid and borderline expressions. */
+const EDGE_CASES = [
   ...[
     '',
     ' ',
@@ -221,8 +221,8 @@ const ODD = [
 
 export const FILTER_REQUESTS: Request[] = [
   ...CATALOG,
-  ...ODD.map((filter) => ask('GET', filterUrl('/v1/catalog/nodes', filter))),
-  ...PLACES.flatMap(({ url, selectors }) =>
+  ...EDGE_CASES.map((filter) => ask('GET', filterUrl('/v1/catalog/nodes', filter))),
+  ...ENDPOINTS.flatMap(({ url, selectors }) =>
     selectors.flatMap((selector) =>
       [
         `${selector} == flt`,
@@ -243,11 +243,11 @@ function filterUrl(url: string, filter: string): string {
   return `${url}${url.includes('?') ? '&' : '?'}filter=${encodeURIComponent(filter).replaceAll('%C3%BF', '%ff')}`
 }
 
-/** Expressions by chance, mostly sound. */
+/** Generates random expressions, most of them valid. */
 export function randomFilters(seed: number, count: number): Request[] {
   const random = seededRandom(seed)
   return Array.from({ length: count }, () => {
-    const { url, selectors } = one(random, PLACES)
+    const { url, selectors } = pick(random, ENDPOINTS)
     return ask('GET', filterUrl(url, expression(random, selectors, 3)))
   })
 }
@@ -255,7 +255,7 @@ export function randomFilters(seed: number, count: number): Request[] {
 function expression(random: Random, selectors: readonly string[], depth: number): string {
   const kind = depth === 0 ? 0 : random.int(10)
   const inner = () => expression(random, selectors, depth - 1)
-  const space = () => one(random, [' ', ' ', ' ', '  ', '\n'])
+  const space = () => pick(random, [' ', ' ', ' ', '  ', '\n'])
   switch (kind) {
     case 6:
       return `${inner()}${space()}and${space()}${inner()}`
@@ -264,24 +264,24 @@ function expression(random: Random, selectors: readonly string[], depth: number)
     case 8:
       return `not${space()}${inner()}`
     case 9:
-      return random.int(20) === 0 ? `(${inner()}` : `(${one(random, ['', ' '])}${inner()}${one(random, ['', ' '])})`
+      return random.int(20) === 0 ? `(${inner()}` : `(${pick(random, ['', ' '])}${inner()}${pick(random, ['', ' '])})`
     default:
       return match(random, selectors)
   }
 }
 
 function match(random: Random, selectors: readonly string[]): string {
-  const selector = random.int(25) === 0 ? one(random, ['Nope', 'Meta.x.y', 'meta', 'Tags.x']) : one(random, selectors)
+  const selector = random.int(25) === 0 ? pick(random, ['Nope', 'Meta.x.y', 'meta', 'Tags.x']) : pick(random, selectors)
   switch (random.int(5)) {
     case 0:
-      return `${selector} is ${one(random, ['', 'not '])}empty`
+      return `${selector} is ${pick(random, ['', 'not '])}empty`
     case 1:
-      return `${one(random, VALUES)} ${one(random, ['', 'not '])}in ${selector}`
+      return `${pick(random, VALUES)} ${pick(random, ['', 'not '])}in ${selector}`
     default:
-      return `${selector}${one(random, OPERATORS)}${one(random, VALUES)}`
+      return `${selector}${pick(random, OPERATORS)}${pick(random, VALUES)}`
   }
 }
 
-function one<T>(random: Random, items: readonly T[]): T {
+function pick<T>(random: Random, items: readonly T[]): T {
   return items[random.int(items.length)]!
 }

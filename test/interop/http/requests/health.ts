@@ -1,4 +1,4 @@
-/** Checks by node, service and state; services with their health; and what wakes who waits for them. */
+/** Health endpoints: checks by node, service and state, service health, and blocking queries. */
 import { ask, get, put, type Request } from '../../harness/request-table.ts'
 
 function instance(node: string, service: string, status: string, more: object = {}): Request {
@@ -39,7 +39,7 @@ const CATALOG: Request[] = [
   }),
 ]
 
-const LOOKS = [
+const PATHS = [
   'service/api',
   'service/bare',
   'checks/api',
@@ -51,13 +51,13 @@ const LOOKS = [
   'state/critical',
 ]
 
-/** The second time the answer is there already; a write between them is seen by and by. */
+/** The second request is a cache hit. A write in between becomes visible eventually. */
 const CACHED: Request[] = [
-  ...['health/service/api', 'catalog/service/api', 'catalog/services', 'catalog/datacenters'].flatMap((look) => [
-    ...get('/v1/', [`${look}?cached`, `${look}?cached`, `${look}?cached&pretty`, `${look}?cached&stale`]),
-    ask('GET', `/v1/${look}?cached`, { headers: { 'Cache-Control': 'max-age=60, stale-if-error=10' } }),
-    ask('GET', `/v1/${look}?cached`, { headers: { 'Cache-Control': 'must-revalidate' } }),
-    ...get('/v1/', [`${look}?cached&stale&max_stale=1h`, `${look}?cached&index=1&wait=1s`]),
+  ...['health/service/api', 'catalog/service/api', 'catalog/services', 'catalog/datacenters'].flatMap((path) => [
+    ...get('/v1/', [`${path}?cached`, `${path}?cached`, `${path}?cached&pretty`, `${path}?cached&stale`]),
+    ask('GET', `/v1/${path}?cached`, { headers: { 'Cache-Control': 'max-age=60, stale-if-error=10' } }),
+    ask('GET', `/v1/${path}?cached`, { headers: { 'Cache-Control': 'must-revalidate' } }),
+    ...get('/v1/', [`${path}?cached&stale&max_stale=1h`, `${path}?cached&index=1&wait=1s`]),
   ]),
   ...get('/v1/health/service/', ['api?cached&passing', 'api?cached&tag=all', 'nobody?cached', 'api?cached&passing=x']),
   ...get('/v1/health/service/', ['api?cached&dc=nowhere', 'api?cached&filter=x', 'api?cached&node-meta=kind:h']),
@@ -65,46 +65,46 @@ const CACHED: Request[] = [
 ]
 
 const READS: Request[] = [
-  ...get('/v1/health/', LOOKS),
-  ...LOOKS.flatMap((look) =>
+  ...get('/v1/health/', PATHS),
+  ...PATHS.flatMap((path) =>
     get('/v1/health/', [
       ...[
-        `${look}?passing`,
-        `${look}?passing=0`,
-        `${look}?passing=t`,
-        `${look}?passing=T&tag=all`,
-        `${look}?passing=yes`,
+        `${path}?passing`,
+        `${path}?passing=0`,
+        `${path}?passing=t`,
+        `${path}?passing=T&tag=all`,
+        `${path}?passing=yes`,
       ],
       ...[
-        `${look}?passing=`,
-        `${look}?passing=1&passing=0`,
-        `${look}?tag=passing`,
-        `${look}?tag=all&tag=warning`,
-        `${look}?tag=none`,
+        `${path}?passing=`,
+        `${path}?passing=1&passing=0`,
+        `${path}?tag=passing`,
+        `${path}?tag=all&tag=warning`,
+        `${path}?tag=none`,
       ],
       ...[
-        `${look}?node-meta=kind:h`,
-        `${look}?node-meta=kind:g&passing`,
-        `${look}?node-meta=kind:h&node-meta=x:y`,
-        `${look}?near=h1`,
+        `${path}?node-meta=kind:h`,
+        `${path}?node-meta=kind:g&passing`,
+        `${path}?node-meta=kind:h&node-meta=x:y`,
+        `${path}?near=h1`,
       ],
       ...[
-        `${look}?near=_agent&passing`,
-        `${look}?near=_ip`,
-        `${look}?stale`,
-        `${look}?consistent`,
-        `${look}?cached`,
-        `${look}?max_stale=1m`,
+        `${path}?near=_agent&passing`,
+        `${path}?near=_ip`,
+        `${path}?stale`,
+        `${path}?consistent`,
+        `${path}?cached`,
+        `${path}?max_stale=1m`,
       ],
       ...[
-        `${look}?cached&stale`,
-        `${look}?consistent&cached`,
-        `${look}?dc=dc1`,
-        `${look}?dc=other`,
-        `${look}?index=1`,
-        `${look}?wait=5`,
+        `${path}?cached&stale`,
+        `${path}?consistent&cached`,
+        `${path}?dc=dc1`,
+        `${path}?dc=other`,
+        `${path}?index=1`,
+        `${path}?wait=5`,
       ],
-      ...[`${look}?pretty=1`, `${look}?token=t`, `${look}/`, `${look}/deeper`],
+      ...[`${path}?pretty=1`, `${path}?token=t`, `${path}/`, `${path}/deeper`],
     ]),
   ),
   ...get('/v1/health/state/', ['maintenance', 'strange', 'unknown', 'Passing', 'any?passing', '%61ny', 'any%20']),

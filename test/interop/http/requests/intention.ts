@@ -1,4 +1,4 @@
-/** Intentions: made, changed, matched, checked, and refused in every form. */
+/** Intentions: creating, updating, matching and checking them, and invalid requests. */
 import { ask, del, get, put, type Request } from '../../harness/request-table.ts'
 
 const URL = '/v1/connect/intentions'

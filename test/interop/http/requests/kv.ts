@@ -1,7 +1,7 @@
-/** The key/value store: every verb and parameter, keys of any bytes, values up to the limit, locks, blocking. */
+/** The KV store: all verbs and parameters, binary keys, values up to the size limit, locks and blocking queries. */
 import { ask, del, get, put, puts, type Request } from '../../harness/request-table.ts'
 
-/** 512 KiB, the largest value that is taken. */
+/** The maximum value size. */
 const LARGEST = 512 * 1024
 
 const WRITES: Request[] = [

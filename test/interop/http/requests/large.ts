@@ -1,7 +1,7 @@
-/** Bodies of more than a MiB: those that the real one takes, in whatever size, and those that have bounds of their own. */
+/** Request bodies over 1 MiB, for endpoints where Consul accepts any size and for those with their own limit. */
 import { ask, put, type Request } from '../../harness/request-table.ts'
 
-/** Well over a MiB, in few values, which keeps the real one from taking seconds over them. */
+/** Well over 1 MiB in only a few values, which Consul processes quickly. */
 const OUTPUT = 'a line of "output", with é and <tags> in it\n'.repeat(32_000)
 const TAGS = Array.from({ length: 700 }, (_, i) => `${i} ${'x'.repeat(2000)}`)
 const CONFIG = Object.fromEntries(TAGS.map((tag, i) => [`key-${i}`, i % 2 === 0 ? tag : { at: i, of: [tag, i, true] }]))
@@ -13,7 +13,7 @@ const check = JSON.stringify(CHECK)
 export const LARGE_REQUESTS: Request[] = [
   put('/v1/catalog/register', CHECK),
   ask('GET', '/v1/health/node/large'),
-  // What is wrong stands behind the first MiB.
+  // The error comes after the first MiB.
   put('/v1/catalog/register', check.slice(0, -1)),
   put('/v1/catalog/register', `${check.slice(0, -2)}x`),
   put('/v1/catalog/register', `${check.slice(0, -1)},"Nonsense":1}`),
@@ -40,7 +40,7 @@ export const LARGE_REQUESTS: Request[] = [
     X: 1,
   }),
   ask('DELETE', '/v1/config/proxy-defaults/global'),
-  // Bounds that both have.
+  // Limits that Consul has too.
   put('/v1/kv/large', Buffer.alloc(1_200_000, 'v')),
   put('/v1/txn', [{ KV: { Verb: 'set', Key: 'large', Value: 'eA=='.repeat(300_000) } }]),
   put('/v1/event/fire/large', OUTPUT),

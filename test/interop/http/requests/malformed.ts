@@ -1,15 +1,15 @@
 /**
- * Bodies that say all that can be said, and then each of their fields malformed in turn: another type, another spelling of
- * its name, a name that nobody knows. One thing is wrong at a time, since which of two the real one complains of first is
- * chance. Left out is what the real one stumbles over: a null where its maps and lists hold structures.
+ * Takes bodies with every field set, and malforms one field at a time: a wrong type, another spelling or an unknown
+ * name. Only one field is wrong per request, because Consul reports multiple errors in random order. Nulls in maps and
+ * lists of structs are omitted, because Consul fails on them.
  */
 import { ask, del, get, put, type Request } from '../../harness/request-table.ts'
 
 type Json = string | number | boolean | null | Json[] | { [name: string]: Json }
 
 const VALUES: Json[] = ['', '7', -1, true, [], ['a'], {}, { a_b: 1 }]
-/** Of a number or text, what lies beyond 64 bits is all the same. */
-const BEYOND = 1e20
+/** A number beyond 64 bits; all such numbers behave alike. */
+const OUT_OF_RANGE = 1e20
 const SPELLINGS: ((name: string) => string)[] = [
   (name) => name.replace(/(?<=[a-z])(?=[A-Z])/g, '_').toLowerCase(),
   (name) => `${name}_x`,
@@ -17,19 +17,19 @@ const SPELLINGS: ((name: string) => string)[] = [
 
 type Path = (string | number)[]
 
-/** Of every value in a value, itself included; of a list, the first alone. */
+/** The paths of a value and all its descendants. Only the first element of a list is included. */
 function pathsOf(value: Json, path: Path = []): Path[] {
   if (typeof value !== 'object' || value === null) return [path]
   const inside = Array.isArray(value) ? value.slice(0, 1).entries() : Object.entries(value)
   return [path, ...[...inside].flatMap(([name, each]) => pathsOf(each, [...path, name]))]
 }
 
-/** The value with what is at the end of the path made into something else. */
-function changed(value: Json, [name, ...rest]: Path, into: Json): Json {
-  if (name === undefined) return into
-  if (Array.isArray(value)) return value.map((each, i) => (i === name ? changed(each, rest, into) : each))
+/** Returns a copy with the value at the path replaced. */
+function withValueAt(value: Json, [name, ...rest]: Path, replacement: Json): Json {
+  if (name === undefined) return replacement
+  if (Array.isArray(value)) return value.map((each, i) => (i === name ? withValueAt(each, rest, replacement) : each))
   const map = value as { [name: string]: Json }
-  return { ...map, [name]: changed(map[name]!, rest, into) }
+  return { ...map, [name]: withValueAt(map[name]!, rest, replacement) }
 }
 
 function renamed(value: Json, [name, ...rest]: Path, spell: (name: string) => string): Json {
@@ -46,21 +46,21 @@ interface Malformed {
   method?: string
   url: string
   body: Json
-  /** Asked after each, to see what became of it, and to begin anew. */
+  /** Requests sent after each variant, to inspect the result and reset the state. */
   after?: Request[]
-  /** Besides those of all. */
+  /** Values to try in addition to `VALUES`. */
   values?: Json[]
 }
 
 function malformed({ method = 'PUT', url, body, after = [], values = [] }: Malformed): Request[] {
   const bodies = pathsOf(body).flatMap((path) => [
-    ...[...VALUES, ...values].map((value) => changed(body, path, value)),
+    ...[...VALUES, ...values].map((value) => withValueAt(body, path, value)),
     ...(typeof path.at(-1) === 'string' ? SPELLINGS.map((spell) => renamed(body, path, spell)) : []),
   ])
   return [body, ...bodies].flatMap((each) => [ask(method, url, { body: JSON.stringify(each) }), ...after])
 }
 
-/** It is run when it pleases: what came of it is not looked at. */
+/** This check runs at an unpredictable time, so its result is not compared. */
 const CHECK = {
   Name: 'spoilt',
   Notes: 'n',
@@ -99,13 +99,13 @@ const AGENT: Request[] = [
       Connect: { Native: false },
     },
     after: get('/v1/agent/', ['service/spoilt']),
-    values: [null, BEYOND],
+    values: [null, OUT_OF_RANGE],
   }),
   ...['spoilt', '7', 'x'].map((id) => put(`/v1/agent/service/deregister/${id}`)),
   ...malformed({
     url: '/v1/agent/check/register',
     body: { ID: 'spoilt', ServiceID: '', Token: 't', ...CHECK },
-    values: [null, BEYOND],
+    values: [null, OUT_OF_RANGE],
   }),
   put('/v1/agent/check/register', { ID: 'spoilt', Name: 'spoilt', TTL: '1h' }),
   ...malformed({
@@ -262,15 +262,15 @@ const MESH: Request[] = [
       ...del(url, names),
     ]
   }),
-  // Numbers that wrap around, durations that cannot be, and maps in pieces.
-  ...[-1, -0.5, BEYOND, 2 ** 32, '-1', `${2 ** 32}`, true, null].flatMap((value) => [
+  // Numbers that overflow, invalid durations, and maps given as lists of maps.
+  ...[-1, -0.5, OUT_OF_RANGE, 2 ** 32, '-1', `${2 ** 32}`, true, null].flatMap((value) => [
     ...[{ NumRetries: value }, { RetryOnStatusCodes: [value, 1] }].map((Destination) =>
       put('/v1/config', { Kind: 'service-router', Name: 'spoilt', Routes: [{ Destination }] }),
     ),
     ask('GET', '/v1/config/service-router/spoilt'),
   ]),
   ask('DELETE', '/v1/config/service-router/spoilt'),
-  put('/v1/config', { ...resolver, ConnectTimeout: BEYOND }),
+  put('/v1/config', { ...resolver, ConnectTimeout: OUT_OF_RANGE }),
   ...[[], [[], { a: 'b' }], [{ a: 'b' }, { a: 'c', d: 'e' }]].flatMap((Meta) => [
     put('/v1/config', { Kind: 'service-defaults', Name: 'spoilt', Protocol: 'http', Meta }),
     ask('GET', '/v1/config/service-defaults/spoilt'),
@@ -280,7 +280,7 @@ const MESH: Request[] = [
     method: 'POST',
     url: '/v1/discovery-chain/spoilt',
     body: { OverrideProtocol: 'http', OverrideMeshGateway: { Mode: 'local' }, OverrideConnectTimeout: '5s' },
-    values: [null, BEYOND],
+    values: [null, OUT_OF_RANGE],
   }),
   ...malformed({
     url: '/v1/connect/intentions/exact?source=a&destination=b',
