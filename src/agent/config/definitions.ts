@@ -3,21 +3,16 @@
  * registers at start and at each reload. Their faults are found here, so that a broken file is refused before anything
  * changes. Source: agent/config/builder.go (serviceVal, checkVal), agent/structs/service_definition.go.
  */
+
 import { quoteGo } from '../../base/go-quote.ts'
-import type {
-  ConnectProxyConfig,
-  ExposePath,
-  NodeService,
-  ServiceAddress,
-  ServiceKind,
-  Upstream,
-} from '../../model/catalog.ts'
-import { type CheckRun, NO_RUN } from '../../model/check-run.ts'
-import { omitEmpty } from '../../model/omit-empty.ts'
+import type { ConnectProxyConfig, NodeService, ServiceKind, Upstream } from '../../model/catalog.ts'
+import { checkRun } from '../../model/check-run.ts'
+import { connectProxyConfig, upstream } from '../../model/proxy.ts'
 import { metaFault, weightsFault } from '../../model/registration-rules.ts'
+import { NO_SERVICE, SERVICE_SETTINGS } from '../../model/service.ts'
 import type { CheckDefinition, ServiceDefinition } from '../../serve/http/decode/definitions.ts'
 import type { Setting, Settings } from './decode.ts'
-import { readDuration } from './duration.ts'
+import { fromSettings } from './definition-fields.ts'
 
 export interface ConfiguredCheck extends CheckDefinition {
   token: string
@@ -41,39 +36,11 @@ const OUTPUT_MAX_SIZE = 4096
 
 function buildCheck(given: Settings, problems: string[]): ConfiguredCheck {
   const id = text(given.id)
-  const duration = (key: string) =>
-    given[key] === undefined ? 0 : readDuration(`check[${id}].${key}`, text(given[key]), problems)
-  const run: CheckRun = {
-    ...NO_RUN,
-    HTTP: text(given.http),
-    TLSSkipVerify: given.tls_skip_verify === true,
-    Header: given.header === undefined ? null : (given.header as Record<string, string[]>),
-    Method: text(given.method),
-    Body: text(given.body),
-    TCP: text(given.tcp),
-    UDP: text(given.udp),
-    H2PING: text(given.h2ping),
-    H2PingUseTLS: given.h2ping_use_tls !== false,
-    OSService: text(given.os_service),
-    TCPUseTLS: given.tcp_use_tls === true,
-    TLSServerName: text(given.tls_server_name),
-    DisableRedirects: given.disable_redirects === true,
-    Interval: duration('interval'),
-    OutputMaxSize: given.output_max_size === undefined ? OUTPUT_MAX_SIZE : whole(given.output_max_size),
-    Timeout: duration('timeout'),
-    DeregisterCriticalServiceAfter: duration('deregister_critical_service_after'),
-    ScriptArgs: textsOf(given.args),
-    DockerContainerID: text(given.docker_container_id),
-    Shell: text(given.shell),
-    GRPC: text(given.grpc),
-    GRPCUseTLS: given.grpc_use_tls === true,
-    AliasNode: text(given.alias_node),
-    AliasService: text(given.alias_service),
-    TTL: duration('ttl'),
-    SuccessBeforePassing: whole(given.success_before_passing),
-    FailuresBeforeWarning: whole(given.failures_before_warning),
-    FailuresBeforeCritical: whole(given.failures_before_critical),
-  }
+  const run = fromSettings(
+    checkRun.fields,
+    { output_max_size: OUTPUT_MAX_SIZE, ...given },
+    { path: `check[${id}]`, problems },
+  )
   return {
     id,
     name: text(given.name),
@@ -105,25 +72,23 @@ function buildService(given: Settings, problems: string[]): ServiceDefinition {
   const proxy = buildProxy((given.proxy ?? {}) as Settings, problems)
   const connect = given.connect as Settings | undefined
   const sidecar = buildSidecar(connect?.sidecar_service as Settings | undefined, problems)
-  const service: NodeService = {
-    Kind,
-    ID: text(given.id) || Service,
-    Service,
-    Tags: textsOf(given.tags),
-    Address: text(given.address),
-    TaggedAddresses: buildAddresses(given.tagged_addresses as Record<string, Settings> | undefined),
-    Meta: badMeta === undefined ? Meta : {},
-    Port: whole(given.port),
-    Weights,
-    EnableTagOverride: given.enable_tag_override === true,
-    Proxy: proxy,
-    // What the sidecar may not say was looked at; beside the service it stands in `sidecar`.
-    Connect: { Native: connect?.native === true, SidecarService: sidecar === undefined ? null : {} },
-    LocallyRegisteredAsSidecar: false,
-    CreateIndex: 0,
-    ModifyIndex: 0,
-    ...omitEmpty({ SocketPath: text(given.socket_path) }),
-  }
+  const settings = fromSettings(
+    SERVICE_SETTINGS,
+    given,
+    { path: `service[${Service}]`, problems },
+    {
+      Kind,
+      ID: text(given.id) || Service,
+      Service,
+      Meta: badMeta === undefined ? Meta : {},
+      Weights,
+      Proxy: proxy,
+      // Only marks that there is a sidecar; its definition is returned separately.
+      Connect: { Native: connect?.native === true, SidecarService: sidecar === undefined ? null : {} },
+    },
+  )
+  const service: NodeService = { ...NO_SERVICE, ...settings }
+  if (Object.keys(service.TaggedAddresses ?? {}).length === 0) service.TaggedAddresses = null
   return { service, checks: built, token: text(given.token), sidecar }
 }
 
@@ -135,59 +100,31 @@ function buildSidecar(given: Settings | undefined, problems: string[]): ServiceD
   return buildService({ ...given, id: '', connect: { ...inner, sidecar_service: undefined as never } }, problems)
 }
 
-function buildAddresses(given: Record<string, Settings> | undefined): Record<string, ServiceAddress> | null {
-  const entries = Object.entries(given ?? {})
-  if (entries.length === 0) return null
-  return Object.fromEntries(entries.map(([tag, at]) => [tag, { Address: text(at.address), Port: whole(at.port) }]))
-}
-
 function buildProxy(given: Settings, problems: string[]): ConnectProxyConfig {
-  const expose = (given.expose ?? {}) as Settings
-  const redirected = given.transparent_proxy as Settings | undefined
-  return {
-    DestinationServiceName: text(given.destination_service_name),
-    DestinationServiceID: text(given.destination_service_id),
-    LocalServiceAddress: text(given.local_service_address),
-    LocalServicePort: whole(given.local_service_port),
-    Config: (given.config as Record<string, unknown> | undefined) ?? null,
-    Upstreams:
-      given.upstreams === undefined ? null : listOf(given.upstreams).map((one) => buildUpstream(one, problems)),
-    MeshGateway: { Mode: meshGatewayMode(given.mesh_gateway, problems) },
-    Expose: {
-      Checks: expose.checks === true,
-      Paths: expose.paths === undefined ? null : listOf(expose.paths).map(buildPath),
-    },
-    ...omitEmpty({
+  return fromSettings(
+    connectProxyConfig.fields,
+    given,
+    { path: 'proxy', problems },
+    {
+      Upstreams:
+        given.upstreams === undefined ? null : listOf(given.upstreams).map((one) => buildUpstream(one, problems)),
+      MeshGateway: { Mode: meshGatewayMode(given.mesh_gateway, problems) },
       Mode: proxyMode(given.mode, problems),
-      LocalServiceSocketPath: text(given.local_service_socket_path),
-    }),
-    ...(redirected !== undefined && {
-      TransparentProxy: {
-        OutboundListenerPort: whole(redirected.outbound_listener_port),
-        DialedDirectly: redirected.dialed_directly === true,
-      },
-    }),
-  }
+    },
+  )
 }
 
 function buildUpstream(given: Settings, problems: string[]): Upstream {
-  return {
-    DestinationType: text(given.destination_type) || 'service',
-    DestinationNamespace: text(given.destination_namespace),
-    DestinationName: text(given.destination_name),
-    Datacenter: text(given.datacenter),
-    LocalBindAddress: text(given.local_bind_address),
-    LocalBindPort: whole(given.local_bind_port),
-    Config: (given.config as Record<string, unknown> | undefined) ?? null,
-    MeshGateway: { Mode: meshGatewayMode(given.mesh_gateway, problems) },
-    IngressHosts: null,
-    ...omitEmpty({
-      DestinationPartition: text(given.destination_partition),
-      DestinationPeer: text(given.destination_peer),
-      LocalBindSocketPath: text(given.local_bind_socket_path),
+  return fromSettings(
+    upstream.fields,
+    given,
+    { path: 'proxy.upstreams', problems },
+    {
+      DestinationType: text(given.destination_type) || 'service',
+      MeshGateway: { Mode: meshGatewayMode(given.mesh_gateway, problems) },
       LocalBindSocketMode: socketMode(given.local_bind_socket_mode, problems),
-    }),
-  }
+    },
+  )
 }
 
 function proxyMode(given: Setting | undefined, problems: string[]): string {
@@ -202,16 +139,6 @@ function socketMode(given: Setting | undefined, problems: string[]): string {
   if (/^[0-7]*$/.test(mode)) return mode
   problems.push(`local_bind_socket_mode: invalid mode: ${mode}`)
   return ''
-}
-
-function buildPath(given: Settings): ExposePath {
-  return {
-    ListenerPort: whole(given.listener_port),
-    Path: text(given.path),
-    LocalPathPort: whole(given.local_path_port),
-    Protocol: text(given.protocol),
-    ParsedFromCheck: false,
-  }
 }
 
 const MODES = new Set(['', 'none', 'local', 'remote'])
@@ -233,8 +160,4 @@ function text(setting: Setting | undefined): string {
 
 function whole(setting: Setting | undefined): number {
   return typeof setting === 'number' ? setting : 0
-}
-
-function textsOf(setting: Setting | undefined): string[] | null {
-  return (setting as string[] | undefined) ?? null
 }

@@ -5,6 +5,7 @@
  * A decoder is a pure function of a value and its place. One that has many values to look at can be left in their midst
  * and called again, to go on where it was (base/resumable.ts): so long bodies are decoded in slices.
  */
+import { decodeBase64 } from '../../base/base64.ts'
 import { goDurationFault, parseGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { nearestName } from '../../base/nearest.ts'
@@ -79,7 +80,22 @@ export const bool: Decode<boolean> = (value, at) => {
 
 export const int: Decode<number> = integer('int', -(2n ** 63n), 2n ** 63n - 1n)
 export const uint: Decode<number> = integer('uint', 0n, 2n ** 64n - 1n)
+export const uint32: Decode<number> = integer('uint32', 0n, 2n ** 32n - 1n)
 export const uint64: Decode<number> = integer('uint64', 0n, 2n ** 64n - 1n)
+
+/** Keeps all 64 bits. */
+export const exactUint64: Decode<bigint> = (value, at) => {
+  if (uint64(value, at) === undefined) return undefined
+  return value instanceof JsonNumber ? BigInt(value.text) : undefined
+}
+
+/** Base64. The empty string decodes to no bytes, which differs from null. */
+export const bytes: Decode<Uint8Array | null> = (value, at) => {
+  if (value === null) return null
+  const decoded = decodeBase64(textOf('[]uint8')(value, at) ?? '')
+  if (!decoded.ok) throw new JsonError(decoded.problem)
+  return decoded.bytes
+}
 
 /** Values beyond 2^53 are rounded: the fields read so are ports, limits and indexes. */
 function integer(type: string, min: bigint, max: bigint): Decode<number> {
@@ -226,11 +242,6 @@ export function sparse<T>(decode: Decode<T>): Decode<T> {
     const given = decode(value, at)
     return saysNothing(given) ? undefined : given
   }
-}
-
-/** Without the properties that are undefined. */
-export function only<T extends object>(given: T): Partial<T> {
-  return Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined)) as Partial<T>
 }
 
 /** The fields of a structure: for each name, what its value is decoded by. */

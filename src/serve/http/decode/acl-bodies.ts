@@ -1,34 +1,24 @@
 /** Bodies of `/v1/acl/…`: from JSON to tokens, policies, roles, binding rules and auth methods, whole. */
-import type {
-  AclAuthMethod,
-  AclBindingRule,
-  AclLink,
-  AclNodeIdentity,
-  AclPolicy,
-  AclRole,
-  AclServiceIdentity,
-  AclToken,
+
+import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../../model/acl.ts'
+import {
+  aclAuthMethod,
+  aclBindingRule,
+  aclLink,
+  aclNodeIdentity,
+  aclPolicy,
+  aclRole,
+  aclServiceIdentity,
+  aclToken,
 } from '../../../model/acl.ts'
 import type { AclAuthorization } from '../../../model/acl-methods.ts'
-import { type GoTime, isZeroTime, ZERO_TIME } from '../../../model/time.ts'
-import {
-  bool,
-  type Decode,
-  duration,
-  list,
-  struct,
-  text,
-  texts,
-  time,
-  uint64,
-  untypedMap,
-} from '../../../wire/json/decode.ts'
+import { type GoTime, isZeroTime } from '../../../model/time.ts'
+import { type Decode, list, struct, text, time } from '../../../wire/json/decode.ts'
+import { decoderOf } from '../../../wire/json/decode-fields.ts'
 import { HttpError } from '../framework/errors.ts'
 import type { Exchange } from '../framework/exchange.ts'
 import { readJson } from './json-body.ts'
 
-const INDEXES = { CreateIndex: uint64, ModifyIndex: uint64 }
-const NO_INDEXES = { CreateIndex: 0, ModifyIndex: 0 }
 /** Who sends back what was read has it; it is the servers' to set. */
 const hash: Decode<null> = (value, at) => {
   text(value, at)
@@ -43,28 +33,13 @@ export function whole<T extends object>(blank: T, decode: Decode<Partial<T>>): D
   }
 }
 
-function links(type: string) {
-  const link = whole<AclLink>({ ID: '', Name: '' }, struct<AclLink>({ ID: text, Name: text }, { type }))
-  return list(link, `[]${type}`)
-}
+/** Null elements of these lists are skipped. */
+const links = (type: string) => list(decoderOf(aclLink, { type }), `[]${type}`)
 const GRANTS = {
   Policies: links('structs.ACLTokenPolicyLink'),
-  ServiceIdentities: list(
-    whole<AclServiceIdentity>(
-      { ServiceName: '', Datacenters: null },
-      struct<AclServiceIdentity>({ ServiceName: text, Datacenters: texts }, { type: 'structs.ACLServiceIdentity' }),
-    ),
-    '[]*structs.ACLServiceIdentity',
-  ),
-  NodeIdentities: list(
-    whole<AclNodeIdentity>(
-      { NodeName: '', Datacenter: '' },
-      struct<AclNodeIdentity>({ NodeName: text, Datacenter: text }, { type: 'structs.ACLNodeIdentity' }),
-    ),
-    '[]*structs.ACLNodeIdentity',
-  ),
+  ServiceIdentities: list(decoderOf(aclServiceIdentity), '[]*structs.ACLServiceIdentity'),
+  NodeIdentities: list(decoderOf(aclNodeIdentity), '[]*structs.ACLNodeIdentity'),
 }
-const NO_GRANTS = { Policies: null, ServiceIdentities: null, NodeIdentities: null }
 
 /** One that was never set is none. */
 const expiration: Decode<GoTime | null> = (value, at) => {
@@ -72,67 +47,14 @@ const expiration: Decode<GoTime | null> = (value, at) => {
   return given === undefined || isZeroTime(given) ? null : given
 }
 
-const NO_TOKEN: AclToken = {
-  ...{ AccessorID: '', SecretID: '', Description: '', ...NO_GRANTS, Roles: null, Type: '', Rules: '', Local: false },
-  ...{ AuthMethod: '', ExpirationTime: null, ExpirationTTL: 0, CreateTime: ZERO_TIME, Hash: null, ...NO_INDEXES },
-}
-type GivenToken = Omit<AclToken, 'Type' | 'Rules'>
-const token = whole<AclToken>(
-  NO_TOKEN,
-  struct<GivenToken>(
-    {
-      ...{
-        AccessorID: text,
-        SecretID: text,
-        Description: text,
-        ...GRANTS,
-        Roles: links('structs.ACLTokenRoleLink'),
-        Local: bool,
-        AuthMethod: text,
-      },
-      ...{ ExpirationTime: expiration, ExpirationTTL: duration, CreateTime: time, Hash: hash, ...INDEXES },
-    },
-    { type: 'structs.ACLToken', own: true },
-  ),
-)
-
-const policy = whole<AclPolicy>(
-  { ID: '', Name: '', Description: '', Rules: '', Syntax: 0, Datacenters: null, Hash: null, ...NO_INDEXES },
-  struct<Omit<AclPolicy, 'Syntax'>>(
-    { ID: text, Name: text, Description: text, Rules: text, Datacenters: texts, Hash: hash, ...INDEXES },
-    { type: 'structs.ACLPolicy', own: true },
-  ),
-)
-
-const role = whole<AclRole>(
-  { ID: '', Name: '', Description: '', ...NO_GRANTS, Hash: null, ...NO_INDEXES },
-  struct<AclRole>(
-    { ID: text, Name: text, Description: text, ...GRANTS, Hash: hash, ...INDEXES },
-    { type: 'structs.ACLRole', own: true },
-  ),
-)
-
-const bindingRule = whole<AclBindingRule>(
-  { ID: '', Description: '', AuthMethod: '', Selector: '', BindType: '', BindName: '', ...NO_INDEXES },
-  struct<AclBindingRule>(
-    { ID: text, Description: text, AuthMethod: text, Selector: text, BindType: text, BindName: text, ...INDEXES },
-    { type: 'structs.ACLBindingRule' },
-  ),
-)
-
-const authMethod = whole<AclAuthMethod>(
-  {
-    ...{ Name: '', Type: '', DisplayName: '', Description: '', MaxTokenTTL: 0, TokenLocality: '', Config: null },
-    ...NO_INDEXES,
-  },
-  struct<AclAuthMethod>(
-    {
-      ...{ Name: text, Type: text, DisplayName: text, Description: text, MaxTokenTTL: duration, TokenLocality: text },
-      ...{ Config: untypedMap, ...INDEXES },
-    },
-    { type: 'structs.ACLAuthMethod', own: true },
-  ),
-)
+const token: Decode<AclToken> = decoderOf(aclToken, {
+  own: true,
+  overrides: { ...GRANTS, Roles: links('structs.ACLTokenRoleLink'), ExpirationTime: expiration, Hash: hash },
+})
+const policy: Decode<AclPolicy> = decoderOf(aclPolicy, { own: true, overrides: { Hash: hash } })
+const role: Decode<AclRole> = decoderOf(aclRole, { own: true, overrides: { ...GRANTS, Hash: hash } })
+const bindingRule: Decode<AclBindingRule> = decoderOf(aclBindingRule)
+const authMethod: Decode<AclAuthMethod> = decoderOf(aclAuthMethod, { own: true })
 
 const questions = list(
   whole<AclAuthorization>(

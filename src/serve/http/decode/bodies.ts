@@ -2,30 +2,18 @@
  * Bodies of the catalog's and the sessions' writes: from JSON to the arguments of their methods, with the defaults that
  * Consul's HTTP layer fills in. Definitions of services and checks on the agent are in definitions.ts.
  */
+
 import { NANOS_PER_SECOND } from '../../../base/units.ts'
-import {
-  type DeregisterRequest,
-  type Locality,
-  NO_SERVICE,
-  type NodeService,
-  type RegisterRequest,
-  type ServiceKind,
-  type Weights,
-} from '../../../model/catalog.ts'
-import {
-  type HealthCheck,
-  type HealthCheckDefinition,
-  NO_CHECK,
-  NO_DEFINITION,
-  SERF_HEALTH,
-} from '../../../model/health.ts'
+import type { DeregisterRequest, RegisterRequest } from '../../../model/catalog.ts'
+import { healthCheckDefinition, healthCheck as healthCheckStruct, SERF_HEALTH } from '../../../model/health.ts'
+import { locality as localityStruct } from '../../../model/node.ts'
 import type { RaftIndex } from '../../../model/query.ts'
+import { nodeService as nodeServiceStruct, serviceConnect } from '../../../model/service.ts'
 import type { Session } from '../../../model/session.ts'
 import {
   bool,
   type Decode,
   duration,
-  int,
   list,
   sparse,
   struct,
@@ -33,14 +21,15 @@ import {
   textMap,
   textOf,
   texts,
-  textsMap,
   uint,
   uint64,
+  untyped,
 } from '../../../wire/json/decode.ts'
+import { decoderOf } from '../../../wire/json/decode-fields.ts'
 import { HttpError } from '../framework/errors.ts'
 import type { Exchange } from '../framework/exchange.ts'
 import { readJson } from './json-body.ts'
-import { connect, proxy, serviceAddresses, weights } from './proxy-bodies.ts'
+import { proxy } from './proxy-bodies.ts'
 
 /** Of services, in whichever request. */
 export const LATER_SERVICE_FIELDS = { Ports: '1.22' }
@@ -62,104 +51,31 @@ async function decodeNamespaced<T>(exchange: Exchange, decode: Decode<T>): Promi
 
 const RAFT_INDEX = { CreateIndex: uint64, ModifyIndex: uint64 }
 
-const localityFields = struct<Locality>({ Region: text, Zone: text }, { type: 'structs.Locality' })
-export const locality: Decode<Locality> = (value, at) => {
-  const given = localityFields(value, at)
-  return given && { Region: '', Zone: '', ...given }
-}
+const locality = decoderOf(localityStruct)
 
-/** Where a service is, beside its address; and whose. */
-const PLACED = { SocketPath: sparse(text), Locality: sparse(locality), PeerName: sparse(text) }
-
-const nodeServiceFields = struct<Omit<NodeService, 'Weights' | 'LocallyRegisteredAsSidecar'> & WeightsField>(
-  {
-    Kind: textOf<ServiceKind>('structs.ServiceKind'),
-    ID: text,
-    Service: text,
-    Tags: texts,
-    Address: text,
-    TaggedAddresses: serviceAddresses,
-    Meta: textMap,
-    Port: int,
-    Weights: weights,
-    EnableTagOverride: bool,
+const nodeService = decoderOf(nodeServiceStruct, {
+  later: LATER_SERVICE_FIELDS,
+  overrides: {
     Proxy: proxy,
-    Connect: connect,
-    ...PLACED,
-    ...RAFT_INDEX,
+    // The catalog only checks whether a sidecar definition is present.
+    Connect: decoderOf(serviceConnect, {
+      own: true,
+      ignoreUnknown: true,
+      snakeCase: ['SidecarService'],
+      overrides: { SidecarService: untyped },
+    }),
   },
-  { type: 'structs.NodeService', later: LATER_SERVICE_FIELDS },
-)
+})
 
-export interface WeightsField {
-  Weights: Partial<Weights>
-}
-
-const nodeService: Decode<NodeService> = (value, at) => {
-  const given = nodeServiceFields(value, at)
-  if (given === undefined) return undefined
-  const Weights = given.Weights === undefined ? null : { Passing: 0, Warning: 0, ...given.Weights }
-  return { ...NO_SERVICE, ...given, Weights }
-}
-
-const definition = struct<HealthCheckDefinition>(
-  {
-    HTTP: text,
-    TLSSkipVerify: bool,
-    Header: textsMap,
-    Method: text,
-    Body: text,
-    TCP: text,
-    Interval: duration,
-    OutputMaxSize: uint,
-    Timeout: duration,
-    DeregisterCriticalServiceAfter: duration,
-    ScriptArgs: texts,
-    DockerContainerID: text,
-    Shell: text,
-    GRPC: text,
-    GRPCUseTLS: bool,
-    AliasNode: text,
-    AliasService: text,
-    TTL: duration,
-    UDP: sparse(text),
-    H2PING: sparse(text),
-    H2PingUseTLS: sparse(bool),
-    OSService: sparse(text),
-    TCPUseTLS: sparse(bool),
-    TLSServerName: sparse(text),
-    DisableRedirects: sparse(bool),
+const healthCheck = decoderOf(healthCheckStruct, {
+  overrides: {
+    Definition: decoderOf(healthCheckDefinition, {
+      own: true,
+      ignoreUnknown: true,
+      overrides: { OutputMaxSize: uint },
+    }),
   },
-  { type: 'structs.HealthCheckDefinition', own: true, ignoreUnknown: true },
-)
-
-const healthCheckFields = struct<Omit<HealthCheck, 'Definition'> & { Definition: Partial<HealthCheckDefinition> }>(
-  {
-    Node: text,
-    CheckID: textOf('types.CheckID'),
-    Name: text,
-    Status: text,
-    Notes: text,
-    Output: text,
-    ServiceID: text,
-    ServiceName: text,
-    ServiceTags: texts,
-    Type: text,
-    Definition: definition,
-    Interval: sparse(text),
-    Timeout: sparse(text),
-    ExposedPort: sparse(int),
-    PeerName: sparse(text),
-    ...RAFT_INDEX,
-  },
-  { type: 'structs.HealthCheck' },
-)
-
-const healthCheck: Decode<HealthCheck> = (value, at) => {
-  const given = healthCheckFields(value, at)
-  if (given === undefined) return undefined
-  return { ...NO_CHECK, ...given, Definition: { ...NO_DEFINITION, ...given.Definition } }
-}
+})
 
 const registerRequest = struct<RegisterRequest & RaftIndex>(
   {

@@ -3,42 +3,25 @@
  * (agent/structs/{service,check}_definition.go, check_type.go), validation with its complaints, and the registrations
  * that come of them. What a service may not say of proxies and gateways is in model/service-rules.ts.
  */
+
 import { formatGoDuration } from '../../../base/go-duration.ts'
-import {
-  type Locality,
-  NO_SERVICE,
-  type NodeService,
-  type ServiceAddress,
-  type ServiceConnect,
-  type ServiceKind,
-} from '../../../model/catalog.ts'
-import { type CheckRun, NO_RUN } from '../../../model/check-run.ts'
+import { NO_SERVICE, type NodeService, type ServiceConnect } from '../../../model/catalog.ts'
+import { type CheckRun, checkRun } from '../../../model/check-run.ts'
+import { omit } from '../../../model/field-tables.ts'
+import type { Values } from '../../../model/fields.ts'
 import { type HealthCheck, NO_CHECK } from '../../../model/health.ts'
 import { metaFault, runFault, taggedAddressFault, weightsFault } from '../../../model/registration-rules.ts'
+import { SERVICE_SETTINGS } from '../../../model/service.ts'
 import { serviceFault } from '../../../model/service-rules.ts'
 import { expandSidecar, type PortRange } from '../../../model/sidecar.ts'
-import {
-  bool,
-  type Decode,
-  duration,
-  type Fields,
-  int,
-  list,
-  only,
-  sparse,
-  struct,
-  text,
-  textMap,
-  textOf,
-  texts,
-  textsMap,
-} from '../../../wire/json/decode.ts'
+import { bool, type Decode, type Fields, list, struct, text, textOf, texts } from '../../../wire/json/decode.ts'
+import { type Decoding, decodingOf } from '../../../wire/json/decode-fields.ts'
 import type { CheckRegistration, ServiceRegistration } from '../../backend.ts'
 import { HttpError } from '../framework/errors.ts'
-import { LATER_SERVICE_FIELDS, locality, type WeightsField } from './bodies.ts'
-import { proxy, serviceAddresses, weights } from './proxy-bodies.ts'
+import { LATER_SERVICE_FIELDS } from './bodies.ts'
+import { proxy } from './proxy-bodies.ts'
 
-/** How a check is run, and what it is called: the common part of both forms. */
+/** The fields that embedded and standalone checks have in common. */
 interface CheckFields extends CheckRun {
   Name: string
   Notes: string
@@ -46,70 +29,43 @@ interface CheckFields extends CheckRun {
   ServiceID: string
   args: string[] | null
   script_args: string[] | null
-  deregister_critical_service_after: number
-  docker_container_id: string
-  tls_server_name: string
-  tls_skip_verify: boolean
-  tcp_use_tls: boolean
-  grpc_use_tls: boolean
-  h2ping_use_tls: boolean
   service_id: string
 }
 
-const CHECK_FIELDS: Fields<CheckFields> = {
-  Name: text,
-  Notes: text,
-  Status: text,
-  ScriptArgs: texts,
-  HTTP: text,
-  Header: textsMap,
-  Method: text,
-  Body: text,
-  TCP: text,
-  Interval: duration,
-  DockerContainerID: text,
-  Shell: text,
-  GRPC: text,
-  GRPCUseTLS: bool,
-  TLSSkipVerify: bool,
-  AliasNode: text,
-  AliasService: text,
-  Timeout: duration,
-  TTL: duration,
-  SuccessBeforePassing: int,
-  FailuresBeforeWarning: int,
-  FailuresBeforeCritical: int,
-  UDP: text,
-  H2PING: text,
-  H2PingUseTLS: bool,
-  TLSServerName: text,
-  DisableRedirects: bool,
-  TCPUseTLS: bool,
-  OSService: text,
-  DeregisterCriticalServiceAfter: duration,
-  OutputMaxSize: int,
-  ServiceID: text,
-  args: texts,
-  script_args: texts,
-  deregister_critical_service_after: duration,
-  docker_container_id: text,
-  tls_server_name: text,
-  tls_skip_verify: bool,
-  tcp_use_tls: bool,
-  grpc_use_tls: bool,
-  h2ping_use_tls: bool,
-  service_id: text,
+const SNAKE_CASE = [
+  'DeregisterCriticalServiceAfter',
+  'DockerContainerID',
+  'TLSServerName',
+  'TLSSkipVerify',
+  'TCPUseTLS',
+  'GRPCUseTLS',
+  'H2PingUseTLS',
+] as const
+const embeddedRun = decodingOf(checkRun.fields, { snakeCase: SNAKE_CASE })
+const standaloneRun = decodingOf(checkRun.fields, { snakeCase: [...SNAKE_CASE, 'DisableRedirects'] })
+
+function checkFields({ decoders }: Decoding<CheckRun>): Fields<CheckFields> {
+  return {
+    Name: text,
+    Notes: text,
+    Status: text,
+    ...decoders,
+    ServiceID: text,
+    args: texts,
+    script_args: texts,
+    service_id: text,
+  }
 }
 
-/** A check inside a service's definition. */
+/** A check embedded in a service definition. */
 const checkOfService = struct<CheckFields & { CheckID: string; ProxyHTTP: string; ProxyGRPC: string }>(
-  { ...CHECK_FIELDS, CheckID: textOf('types.CheckID'), ProxyHTTP: text, ProxyGRPC: text },
+  { ...checkFields(embeddedRun), CheckID: textOf('types.CheckID'), ProxyHTTP: text, ProxyGRPC: text },
   { type: 'structs.CheckType', own: true },
 )
 
-/** A check on its own. */
-const checkAlone = struct<CheckFields & { ID: string; Token: string; disable_redirects: boolean }>(
-  { ...CHECK_FIELDS, ID: textOf('types.CheckID'), Token: text, disable_redirects: bool },
+/** A standalone check. */
+const checkAlone = struct<CheckFields & { ID: string; Token: string }>(
+  { ...checkFields(standaloneRun), ID: textOf('types.CheckID'), Token: text },
   { type: 'structs.CheckDefinition', own: true },
 )
 
@@ -125,41 +81,9 @@ export interface CheckDefinition {
   empty: boolean
 }
 
-function checkDefinition(given: Partial<CheckFields>, id: string): CheckDefinition {
-  const firstNotEmpty = (...lists: (string[] | null | undefined)[]) => lists.find((args) => args?.length) ?? null
-  const run: CheckRun = {
-    ...NO_RUN,
-    HTTP: given.HTTP ?? '',
-    TLSSkipVerify: given.TLSSkipVerify || given.tls_skip_verify || false,
-    Header: given.Header ?? null,
-    Method: given.Method ?? '',
-    Body: given.Body ?? '',
-    TCP: given.TCP ?? '',
-    Interval: given.Interval ?? 0,
-    OutputMaxSize: given.OutputMaxSize ?? 0,
-    Timeout: given.Timeout ?? 0,
-    DeregisterCriticalServiceAfter:
-      given.DeregisterCriticalServiceAfter ?? given.deregister_critical_service_after ?? 0,
-    ScriptArgs: firstNotEmpty(given.ScriptArgs, given.args, given.script_args),
-    DockerContainerID: given.DockerContainerID || given.docker_container_id || '',
-    Shell: given.Shell ?? '',
-    GRPC: given.GRPC ?? '',
-    GRPCUseTLS: given.GRPCUseTLS || given.grpc_use_tls || false,
-    AliasNode: given.AliasNode ?? '',
-    AliasService: given.AliasService ?? '',
-    TTL: given.TTL ?? 0,
-    SuccessBeforePassing: given.SuccessBeforePassing ?? 0,
-    FailuresBeforeWarning: given.FailuresBeforeWarning ?? 0,
-    FailuresBeforeCritical: given.FailuresBeforeCritical ?? 0,
-    UDP: given.UDP ?? '',
-    H2PING: given.H2PING ?? '',
-    // One that says no is enough.
-    H2PingUseTLS: (given.H2PingUseTLS ?? true) && (given.h2ping_use_tls ?? true),
-    TLSServerName: given.TLSServerName || given.tls_server_name || '',
-    DisableRedirects: given.DisableRedirects ?? false,
-    TCPUseTLS: given.TCPUseTLS || given.tcp_use_tls || false,
-    OSService: given.OSService ?? '',
-  }
+function checkDefinition(given: Partial<CheckFields>, id: string, { build }: Decoding<CheckRun>): CheckDefinition {
+  const run = build(given)
+  run.ScriptArgs = [given.ScriptArgs, given.args, given.script_args].find((args) => args?.length) ?? null
   return {
     id,
     name: given.Name ?? '',
@@ -181,59 +105,35 @@ function saysNothing(given: Partial<CheckFields>): boolean {
 
 export const checkDefinitionBody: Decode<CheckDefinition & { token: string }> = (value, at) => {
   const given = checkAlone(value, at) ?? {}
-  const DisableRedirects = given.DisableRedirects || given.disable_redirects || false
-  return { ...checkDefinition({ ...given, DisableRedirects }, given.ID ?? ''), token: given.Token ?? '' }
+  return { ...checkDefinition(given, given.ID ?? '', standaloneRun), token: given.Token ?? '' }
 }
 
 const serviceCheck: Decode<CheckDefinition> = (value, at) => {
   const given = checkOfService(value, at)
-  return given === undefined ? undefined : checkDefinition(given, given.CheckID ?? '')
+  return given === undefined ? undefined : checkDefinition(given, given.CheckID ?? '', embeddedRun)
 }
 
-interface ServiceFields extends WeightsField {
-  Kind: ServiceKind
-  ID: string
+const SETTINGS = omit(SERVICE_SETTINGS, 'Service', 'Connect')
+const settings = decodingOf(SETTINGS, { snakeCase: ['EnableTagOverride', 'SocketPath'], overrides: { Proxy: proxy } })
+
+interface ServiceFields extends Values<typeof SETTINGS> {
   Name: string
-  Tags: string[] | null
-  Address: string
-  TaggedAddresses: Record<string, ServiceAddress> | null
-  Meta: Record<string, string> | null
-  Port: number
   Check: CheckDefinition
   Checks: CheckDefinition[] | null
   Token: string
-  EnableTagOverride: boolean
-  Proxy: NodeService['Proxy']
   Connect: { Native?: boolean; SidecarService?: ServiceDefinition; sidecar_service?: ServiceDefinition }
-  enable_tag_override: boolean
-  tagged_addresses: Record<string, ServiceAddress> | null
-  SocketPath: string
-  socket_path: string
-  Locality: Locality
+  tagged_addresses: NodeService['TaggedAddresses']
 }
 
 const serviceFields = struct<ServiceFields>(
   {
-    Kind: textOf<ServiceKind>('structs.ServiceKind'),
-    ID: text,
     Name: text,
-    Tags: texts,
-    Address: text,
-    TaggedAddresses: serviceAddresses,
-    Meta: textMap,
-    Port: int,
+    ...settings.decoders,
     Check: serviceCheck,
     Checks: list(serviceCheck, 'structs.CheckTypes'),
-    Weights: weights,
     Token: text,
-    EnableTagOverride: bool,
-    Proxy: proxy,
     Connect: (value, at) => connectBlock(value, at),
-    enable_tag_override: bool,
-    tagged_addresses: serviceAddresses,
-    SocketPath: sparse(text),
-    socket_path: sparse(text),
-    Locality: sparse(locality),
+    tagged_addresses: settings.decoders.TaggedAddresses,
   },
   { type: 'structs.ServiceDefinition', own: true, later: LATER_SERVICE_FIELDS },
 )
@@ -266,18 +166,11 @@ export const serviceDefinitionBody: Decode<ServiceDefinition> = (value, at) => {
   const addresses = given.TaggedAddresses
   const service: NodeService = {
     ...NO_SERVICE,
-    Kind: given.Kind ?? '',
+    ...settings.build(given),
     ID: given.ID || Name,
     Service: Name,
-    Tags: given.Tags ?? null,
-    Address: given.Address ?? '',
     TaggedAddresses:
       addresses && Object.keys(addresses).length > 0 ? addresses : (given.tagged_addresses ?? addresses ?? null),
-    Meta: given.Meta ?? null,
-    Port: given.Port ?? 0,
-    Weights: given.Weights === undefined ? null : { Passing: 0, Warning: 0, ...given.Weights },
-    EnableTagOverride: given.EnableTagOverride || given.enable_tag_override || false,
-    ...only({ SocketPath: given.SocketPath ?? given.socket_path, Locality: given.Locality }),
   }
   const sidecar = given.Connect?.SidecarService ?? given.Connect?.sidecar_service
   if (given.Connect !== undefined) {
@@ -286,9 +179,12 @@ export const serviceDefinitionBody: Decode<ServiceDefinition> = (value, at) => {
       SidecarService: sidecar === undefined ? null : nested(sidecar),
     }
   }
-  if (given.Proxy !== undefined) {
-    service.Proxy = given.Proxy
-    for (const upstream of service.Proxy.Upstreams ?? []) upstream.DestinationType ||= 'service'
+  if (service.Proxy.Upstreams !== null) {
+    const Upstreams = service.Proxy.Upstreams.map((each) => ({
+      ...each,
+      DestinationType: each.DestinationType || 'service',
+    }))
+    service.Proxy = { ...service.Proxy, Upstreams }
   }
   const checks = [...(given.Check === undefined || given.Check.empty ? [] : [given.Check]), ...(given.Checks ?? [])]
   return { service, checks, token: given.Token ?? '', sidecar }

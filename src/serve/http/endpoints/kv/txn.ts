@@ -2,19 +2,11 @@
  * `PUT /v1/txn`: transactions (agent/txn_endpoint.go). One that only looks is a read, which any server may answer; all
  * others go into the log. A transaction that failed is a conflict, with the reasons in the body of the answer.
  */
-import { decodeBase64 } from '../../../../base/base64.ts'
+
 import { quoteGo } from '../../../../base/go-flags.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import {
-  type ConnectProxyConfig,
-  type Locality,
-  NO_SERVICE,
-  type Node,
-  type NodeService,
-  type ServiceKind,
-  type Weights,
-} from '../../../../model/catalog.ts'
-import { type HealthCheck, type HealthCheckDefinition, NO_CHECK, NO_DEFINITION } from '../../../../model/health.ts'
+import type { Node, NodeService } from '../../../../model/catalog.ts'
+import type { HealthCheck } from '../../../../model/health.ts'
 import {
   TXN_OPS_MAX,
   type TxnCatalogVerb,
@@ -24,30 +16,11 @@ import {
   type TxnResponse,
   type TxnResult,
 } from '../../../../model/txn.ts'
-import {
-  bool,
-  type Decode,
-  duration,
-  int,
-  JsonError,
-  JsonNumber,
-  list,
-  only,
-  sparse,
-  struct,
-  text,
-  textMap,
-  textOf,
-  texts,
-  textsMap,
-  uint64,
-  untyped,
-} from '../../../../wire/json/decode.ts'
+import { bytes, exactUint64, list, struct, text, textOf, uint64 } from '../../../../wire/json/decode.ts'
 import { jsonText } from '../../../../wire/json/json.ts'
 import { bareCheckJson, bareServiceJson, kvJson, nodeJson } from '../../../../wire/json/rows.ts'
-import { LATER_SERVICE_FIELDS, locality } from '../../decode/bodies.ts'
 import { readJson } from '../../decode/json-body.ts'
-import { proxy, serviceAddresses } from '../../decode/proxy-bodies.ts'
+import { checkOf, nodeOf, serviceOf, txnCheck, txnNode, txnService } from '../../decode/txn-bodies.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, jsonCompact, metaFields } from '../../framework/exchange.ts'
 import { datacenter, readOptions, token } from '../../framework/options.ts'
@@ -77,69 +50,19 @@ interface GivenKV {
   Namespace: string
 }
 
-interface GivenService {
-  Kind: ServiceKind
-  ID: string
-  Service: string
-  Tags: string[] | null
-  Meta: Record<string, string> | null
-  Port: number
-  Address: string
-  TaggedAddresses: NodeService['TaggedAddresses']
-  Weights: Partial<Weights>
-  EnableTagOverride: boolean
-  CreateIndex: number
-  ModifyIndex: number
-  ContentHash: string
-  Proxy: ConnectProxyConfig
-  SocketPath: string
-  Locality: Locality
-  PeerName: string
-  Connect: unknown
-  Namespace: string
-}
-
-interface GivenDefinition extends Omit<HealthCheckDefinition, 'OutputMaxSize' | 'ScriptArgs' | 'TTL'> {
-  Interval: number
-  Timeout: number
-  DeregisterCriticalServiceAfter: number
-  IntervalDuration: number
-  TimeoutDuration: number
-  DeregisterCriticalServiceAfterDuration: number
-}
-
-interface GivenCheck extends Omit<HealthCheck, 'Definition'> {
-  Definition: Partial<GivenDefinition>
-  Namespace: string
-}
-
 interface GivenOp {
   KV: Partial<GivenKV>
-  Node: { Verb?: TxnCatalogVerb; Node?: Partial<Node> }
-  Service: { Verb?: TxnCatalogVerb; Node?: string; Service?: Partial<GivenService> }
-  Check: { Verb?: TxnCatalogVerb; Check?: Partial<GivenCheck> }
-}
-
-/** Base 64; an empty one is no value, but not the same as none. */
-const base64: Decode<Uint8Array | null> = (value, at) => {
-  if (value === null) return null
-  const given = textOf('[]uint8')(value, at)
-  const decoded = decodeBase64(given ?? '')
-  if (!decoded.ok) throw new JsonError(decoded.problem)
-  return decoded.bytes
-}
-
-const flags: Decode<bigint> = (value, at) => {
-  if (uint64(value, at) === undefined) return undefined
-  return value instanceof JsonNumber ? BigInt(value.text) : undefined
+  Node: { Verb?: TxnCatalogVerb; Node?: Node }
+  Service: { Verb?: TxnCatalogVerb; Node?: string; Service?: NodeService }
+  Check: { Verb?: TxnCatalogVerb; Check?: HealthCheck }
 }
 
 const kvOp = struct<GivenKV>(
   {
     Verb: textOf<TxnKVVerb>('api.KVOp'),
     Key: text,
-    Value: base64,
-    Flags: flags,
+    Value: bytes,
+    Flags: exactUint64,
     Index: uint64,
     Session: text,
     Namespace: text,
@@ -147,116 +70,19 @@ const kvOp = struct<GivenKV>(
   { type: 'api.KVTxnOp' },
 )
 
-const node = struct<Node>(
-  {
-    ID: text,
-    Node: text,
-    Address: text,
-    Datacenter: text,
-    TaggedAddresses: textMap,
-    Meta: textMap,
-    PeerName: sparse(text),
-    Locality: sparse(locality),
-    CreateIndex: uint64,
-    ModifyIndex: uint64,
-  },
-  { type: 'api.Node' },
-)
-
-const service = struct<GivenService>(
-  {
-    Kind: textOf<ServiceKind>('api.ServiceKind'),
-    ID: text,
-    Service: text,
-    Tags: texts,
-    Meta: textMap,
-    Port: int,
-    Address: text,
-    TaggedAddresses: serviceAddresses,
-    Weights: struct<Weights>({ Passing: int, Warning: int }, { type: 'api.AgentWeights' }),
-    EnableTagOverride: bool,
-    CreateIndex: uint64,
-    ModifyIndex: uint64,
-    ContentHash: text,
-    SocketPath: sparse(text),
-    Locality: sparse(locality),
-    PeerName: sparse(text),
-    Proxy: proxy,
-    // Taken, and then left out of the transaction, as the real one does.
-    Connect: untyped,
-    Namespace: text,
-  },
-  { type: 'api.AgentService', later: LATER_SERVICE_FIELDS },
-)
-
-const definition = struct<GivenDefinition>(
-  {
-    HTTP: text,
-    Header: textsMap,
-    Method: text,
-    Body: text,
-    TLSServerName: sparse(text),
-    TLSSkipVerify: bool,
-    DisableRedirects: sparse(bool),
-    TCP: text,
-    TCPUseTLS: sparse(bool),
-    UDP: sparse(text),
-    GRPC: text,
-    GRPCUseTLS: bool,
-    H2PING: sparse(text),
-    H2PingUseTLS: sparse(bool),
-    OSService: sparse(text),
-    DockerContainerID: text,
-    Shell: text,
-    AliasNode: text,
-    AliasService: text,
-    Interval: duration,
-    Timeout: duration,
-    DeregisterCriticalServiceAfter: duration,
-    IntervalDuration: duration,
-    TimeoutDuration: duration,
-    DeregisterCriticalServiceAfterDuration: duration,
-  },
-  { type: 'api.HealthCheckDefinition', own: true, ignoreUnknown: true },
-)
-
-const check = struct<GivenCheck>(
-  {
-    Node: text,
-    CheckID: text,
-    Name: text,
-    Status: text,
-    Notes: text,
-    Output: text,
-    ServiceID: text,
-    ServiceName: text,
-    ServiceTags: texts,
-    Type: text,
-    Namespace: text,
-    Definition: definition,
-    ExposedPort: sparse(int),
-    PeerName: sparse(text),
-    Interval: sparse(text),
-    Timeout: sparse(text),
-    CreateIndex: uint64,
-    ModifyIndex: uint64,
-  },
-  { type: 'api.HealthCheck' },
-)
-
 const op = struct<GivenOp>(
   {
     KV: kvOp,
     Node: struct<Required<GivenOp['Node']>>(
-      { Verb: textOf<TxnCatalogVerb>('api.NodeOp'), Node: node },
+      { Verb: textOf<TxnCatalogVerb>('api.NodeOp'), Node: txnNode },
       { type: 'api.NodeTxnOp' },
     ),
     Service: struct<Required<GivenOp['Service']>>(
-      { Verb: textOf<TxnCatalogVerb>('api.ServiceOp'), Node: text, Service: service },
+      { Verb: textOf<TxnCatalogVerb>('api.ServiceOp'), Node: text, Service: txnService },
       { type: 'api.ServiceTxnOp' },
     ),
     Check: struct<Required<GivenOp['Check']>>(
-      { Verb: textOf<TxnCatalogVerb>('api.CheckOp'), Check: check },
+      { Verb: textOf<TxnCatalogVerb>('api.CheckOp'), Check: txnCheck },
       { type: 'api.CheckTxnOp' },
     ),
   },
@@ -291,18 +117,18 @@ function convert(exchange: Exchange, given: readonly Partial<GivenOp>[]): { ops:
     } else if (Node !== undefined) {
       const Verb = Node.Verb ?? ('' as TxnCatalogVerb)
       writes ||= Verb !== 'get'
-      converted.push({ ...NO_OP, Node: { Verb, Node: nodeOf(exchange, Node.Node ?? {}) } })
+      converted.push({ ...NO_OP, Node: { Verb, Node: nodeOf(Node.Node, exchange.backend.self.datacenter) } })
     } else if (Service !== undefined) {
       const Verb = Service.Verb ?? ('' as TxnCatalogVerb)
       writes ||= Verb !== 'get'
       converted.push({
         ...NO_OP,
-        Service: { Verb, Node: Service.Node ?? '', Service: serviceOf(Service.Service ?? {}) },
+        Service: { Verb, Node: Service.Node ?? '', Service: serviceOf(Service.Service) },
       })
     } else if (Check !== undefined) {
       const Verb = Check.Verb ?? ('' as TxnCatalogVerb)
       writes ||= Verb !== 'get'
-      converted.push({ ...NO_OP, Check: { Verb, Check: checkOf(Check.Check ?? {}) } })
+      converted.push({ ...NO_OP, Check: { Verb, Check: checkOf(Check.Check) } })
     }
   }
   return { ops: converted, writes }
@@ -325,55 +151,6 @@ function kvOf({ door }: Exchange, given: Partial<GivenKV>): NonNullable<TxnOp['K
     ModifyIndex: given.Index ?? 0,
   }
   return { Verb: given.Verb ?? ('' as TxnKVVerb), DirEnt }
-}
-
-function nodeOf({ backend }: Exchange, given: Partial<Node>): Node {
-  return {
-    ID: given.ID ?? '',
-    Node: given.Node ?? '',
-    Address: given.Address ?? '',
-    Datacenter: given.Datacenter || backend.self.datacenter,
-    TaggedAddresses: given.TaggedAddresses ?? null,
-    Meta: given.Meta ?? null,
-    CreateIndex: 0,
-    ModifyIndex: given.ModifyIndex ?? 0,
-    ...only({ PeerName: given.PeerName, Locality: given.Locality }),
-  }
-}
-
-function serviceOf(given: Partial<GivenService>): NodeService {
-  return {
-    ...NO_SERVICE,
-    ID: given.ID ?? '',
-    Service: given.Service ?? '',
-    Tags: given.Tags ?? null,
-    Address: given.Address ?? '',
-    Meta: given.Meta ?? null,
-    Port: given.Port ?? 0,
-    Weights: { Passing: given.Weights?.Passing ?? 0, Warning: given.Weights?.Warning ?? 0 },
-    EnableTagOverride: given.EnableTagOverride ?? false,
-    ModifyIndex: given.ModifyIndex ?? 0,
-    ...only({ Kind: given.Kind, Proxy: given.Proxy, SocketPath: given.SocketPath }),
-    ...only({ Locality: given.Locality, PeerName: given.PeerName }),
-  }
-}
-
-function checkOf(given: Partial<GivenCheck>): HealthCheck {
-  const { Namespace: _, Definition, Type: __, ...rest } = given
-  const { IntervalDuration, TimeoutDuration, DeregisterCriticalServiceAfterDuration, ...said } = Definition ?? {}
-  return {
-    ...NO_CHECK,
-    ...rest,
-    CreateIndex: 0,
-    Definition: {
-      ...NO_DEFINITION,
-      ...said,
-      Interval: said.Interval || IntervalDuration || 0,
-      Timeout: said.Timeout || TimeoutDuration || 0,
-      DeregisterCriticalServiceAfter:
-        said.DeregisterCriticalServiceAfter || DeregisterCriticalServiceAfterDuration || 0,
-    },
-  }
 }
 
 function readAnswer(exchange: Exchange, reply: TxnReadResponse): HttpResponse {

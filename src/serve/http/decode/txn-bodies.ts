@@ -1,0 +1,76 @@
+/**
+ * Decodes the nodes, services and checks of transactions. Consul decodes them into its client's types and then copies only
+ * some of their fields (agent/txn_endpoint.go).
+ */
+import { omit } from '../../../model/field-tables.ts'
+import { nanos, plainStruct, zeroOf } from '../../../model/fields.ts'
+import {
+  type HealthCheck,
+  type HealthCheckDefinition,
+  healthCheck,
+  healthCheckDefinition,
+  NO_CHECK,
+  NO_DEFINITION,
+} from '../../../model/health.ts'
+import { type Node, node } from '../../../model/node.ts'
+import { NO_CONNECT, NO_SERVICE, type NodeService, nodeService, weights } from '../../../model/service.ts'
+import { type Decode, text, textOf } from '../../../wire/json/decode.ts'
+import { decoderOf } from '../../../wire/json/decode-fields.ts'
+import { LATER_SERVICE_FIELDS } from './bodies.ts'
+import { proxy } from './proxy-bodies.ts'
+
+export const txnNode: Decode<Node> = decoderOf(node, { type: 'api.Node' })
+
+export const txnService: Decode<NodeService> = decoderOf(nodeService, {
+  type: 'api.AgentService',
+  later: LATER_SERVICE_FIELDS,
+  overrides: {
+    Kind: textOf('api.ServiceKind'),
+    Weights: decoderOf(weights, { type: 'api.AgentWeights' }),
+    Proxy: proxy,
+    Connect: () => NO_CONNECT,
+  },
+  ignored: { ContentHash: text, Namespace: text },
+})
+
+const apiDefinition = decoderOf(
+  plainStruct(healthCheckDefinition.name, {
+    ...omit(healthCheckDefinition.fields, 'OutputMaxSize', 'ScriptArgs', 'TTL'),
+    IntervalDuration: nanos,
+    TimeoutDuration: nanos,
+    DeregisterCriticalServiceAfterDuration: nanos,
+  }),
+  { type: 'api.HealthCheckDefinition', own: true, ignoreUnknown: true },
+)
+
+const definition: Decode<HealthCheckDefinition> = (value, at) => {
+  const given = apiDefinition(value, at)
+  if (given === undefined) return undefined
+  const { IntervalDuration, TimeoutDuration, DeregisterCriticalServiceAfterDuration, ...rest } = given
+  return {
+    ...NO_DEFINITION,
+    ...rest,
+    Interval: rest.Interval || IntervalDuration,
+    Timeout: rest.Timeout || TimeoutDuration,
+    DeregisterCriticalServiceAfter: rest.DeregisterCriticalServiceAfter || DeregisterCriticalServiceAfterDuration,
+  }
+}
+
+export const txnCheck: Decode<HealthCheck> = decoderOf(healthCheck, {
+  type: 'api.HealthCheck',
+  overrides: { CheckID: text, Definition: definition },
+  ignored: { Namespace: text },
+})
+
+/** @param datacenter for a node that names none */
+export function nodeOf(given: Node | undefined, datacenter: string): Node {
+  return { ...(given ?? zeroOf(node)), Datacenter: given?.Datacenter || datacenter, CreateIndex: 0 }
+}
+
+export function serviceOf(given: NodeService = NO_SERVICE): NodeService {
+  return { ...given, TaggedAddresses: null, Weights: given.Weights ?? zeroOf(weights), CreateIndex: 0 }
+}
+
+export function checkOf(given: HealthCheck = NO_CHECK): HealthCheck {
+  return { ...given, Type: '', CreateIndex: 0 }
+}
