@@ -2,11 +2,14 @@
  * Configured services and checks in `DebugConfig`, with Consul's field names (agent/structs/service_definition.go,
  * check_type.go) and secrets redacted.
  */
+import { omit } from '../model/field-tables.ts'
+import { type Field, type FieldTable, type Values, zeroOf } from '../model/fields.ts'
+import { SERVICE_SETTINGS } from '../model/service.ts'
 import { formatGoDuration } from '../base/go-duration.ts'
-import type { CheckRun } from '../model/check-run.ts'
+import { type CheckRun, checkRun } from '../model/check-run.ts'
 import type { CheckDefinition, ServiceDefinition } from '../serve/http/decode/definitions.ts'
 import type { ConfiguredCheck } from './config/definitions.ts'
-import { HIDDEN, shownValue } from './config/secrets.ts'
+import { HIDDEN, isSecret, shownValue } from './config/secrets.ts'
 
 type DebugFields = Record<string, unknown>
 
@@ -25,35 +28,31 @@ export function shownCheck(check: ConfiguredCheck): DebugFields {
 }
 
 function runFields(run: CheckRun): DebugFields {
-  return {
-    AliasNode: run.AliasNode,
-    AliasService: run.AliasService,
-    Body: run.Body,
-    DeregisterCriticalServiceAfter: formatGoDuration(run.DeregisterCriticalServiceAfter),
-    DisableRedirects: run.DisableRedirects,
-    DockerContainerID: run.DockerContainerID,
-    FailuresBeforeCritical: run.FailuresBeforeCritical,
-    FailuresBeforeWarning: run.FailuresBeforeWarning,
-    GRPC: run.GRPC,
-    GRPCUseTLS: run.GRPCUseTLS,
-    H2PING: run.H2PING,
-    H2PingUseTLS: run.H2PingUseTLS,
-    HTTP: shownValue(run.HTTP),
-    Header: shownValue(run.Header ?? {}),
-    Interval: formatGoDuration(run.Interval),
-    Method: run.Method,
-    OSService: run.OSService,
-    OutputMaxSize: run.OutputMaxSize,
-    ScriptArgs: run.ScriptArgs ?? [],
-    Shell: run.Shell,
-    SuccessBeforePassing: run.SuccessBeforePassing,
-    TCP: run.TCP,
-    TCPUseTLS: run.TCPUseTLS,
-    TLSServerName: run.TLSServerName,
-    TLSSkipVerify: run.TLSSkipVerify,
-    TTL: formatGoDuration(run.TTL),
-    Timeout: formatGoDuration(run.Timeout),
-    UDP: run.UDP,
+  return { ...debugFields(checkRun.fields, run), HTTP: shownValue(run.HTTP), Header: shownValue(run.Header ?? {}) }
+}
+
+/** Every field of a table, including the empty ones. Strings whose name suggests a secret are redacted. */
+function debugFields<F extends FieldTable>(fields: F, values: Values<F>): DebugFields {
+  const entries = Object.entries(fields).map(([name, field]) => {
+    const value = debugValue(field, (values as DebugFields)[name])
+    return [name, isSecret(name) ? shownValue(value, name) : value]
+  })
+  return Object.fromEntries(entries)
+}
+
+function debugValue(field: Field, value: unknown): unknown {
+  switch (field.kind) {
+    case 'nanos':
+    case 'duration':
+      return formatGoDuration((value ?? 0) as number)
+    case 'list':
+      return value ?? []
+    case 'map':
+      return value ?? {}
+    case 'struct':
+      return value ?? null
+    default:
+      return value ?? zeroOf(field)
   }
 }
 
@@ -64,7 +63,7 @@ function debugServiceCheck({ id, name, notes, status, run }: CheckDefinition): D
 export function shownService({ service, checks, sidecar }: ServiceDefinition): DebugFields {
   const { Proxy: proxy, Connect, Kind } = service
   return {
-    Address: service.Address,
+    ...debugFields(omit(SERVICE_SETTINGS, 'Service'), service),
     Checks: checks.map(debugServiceCheck),
     Connect:
       Connect.Native || sidecar !== undefined
@@ -74,19 +73,11 @@ export function shownService({ service, checks, sidecar }: ServiceDefinition): D
             SidecarService: sidecar === undefined ? null : shownService(sidecar),
           }
         : null,
-    EnableTagOverride: service.EnableTagOverride,
     EnterpriseMeta: {},
     ID: service.ID === service.Service ? '' : service.ID,
-    Kind,
-    Locality: null,
     Meta: shownValue(service.Meta ?? {}),
     Name: service.Service,
-    Port: service.Port,
     Proxy: Kind === '' ? null : shownValue(proxy),
-    SocketPath: service.SocketPath ?? '',
-    TaggedAddresses: service.TaggedAddresses ?? {},
-    Tags: service.Tags ?? [],
     Token: HIDDEN,
-    Weights: service.Weights,
   }
 }

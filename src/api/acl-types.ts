@@ -1,4 +1,6 @@
 /** Tokens, policies, roles, auth methods and binding rules in the shapes of Consul's HTTP API: times are RFC 3339, hashes base64. */
+import type * as model from '../model/acl.ts'
+import type { Covers } from '../model/field-tables.ts'
 import type { Index } from '../base/units.ts'
 
 interface Stored {
@@ -107,6 +109,13 @@ export interface AclAuthMethod extends Stored {
 }
 
 export type AclAuthMethodListed = Omit<AclAuthMethod, 'Config'>
+
+// A new field of a table in model/acl.ts must be added to the types above, or be listed here as not exposed.
+true satisfies Covers<model.AclToken, keyof AclToken | 'Type'>
+true satisfies Covers<model.AclPolicy, keyof AclPolicy | 'Syntax'>
+true satisfies Covers<model.AclRole, keyof AclRole>
+true satisfies Covers<model.AclBindingRule, keyof AclBindingRule>
+true satisfies Covers<model.AclAuthMethod, keyof AclAuthMethod>
 
 export interface AclReplicationStatus {
   Enabled: boolean

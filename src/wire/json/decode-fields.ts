@@ -86,7 +86,7 @@ export function decodingOf<F extends FieldTable>(fields: F, options: FieldDecodi
     const built = { ...zero }
     for (const { name, alias, unset } of slots) {
       let value = given[name]
-      if (alias !== undefined && (value === undefined || value === unset)) value = given[alias]
+      if (alias !== undefined && (value === undefined || value === null || value === unset)) value = given[alias]
       if (value !== undefined) built[name] = value
     }
     return built

@@ -2,6 +2,7 @@
  * Hashes of the user-settable fields of tokens, policies and roles. Replication compares these hashes, so they must
  * match Consul's.
  */
+import type { Covers } from '../../../model/field-tables.ts'
 import { blake2b256 } from '../../../base/blake2b.ts'
 import { bytesFromText } from '../../../base/text.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../../model/acl.ts'
@@ -31,3 +32,10 @@ export function policyHash({ Name, Description, Rules, Datacenters }: AclPolicy)
 export function roleHash(role: AclRole): Uint8Array {
   return hashOf([role.Name, role.Description, ...ids(role.Policies), ...identityParts(role)])
 }
+
+// A new field must be hashed above as Consul hashes it, or be excluded on purpose; then list it here.
+type NotHashed = 'ID' | 'Hash' | 'CreateIndex' | 'ModifyIndex'
+type TokenIdentity = 'AccessorID' | 'SecretID' | 'AuthMethod' | 'ExpirationTime' | 'ExpirationTTL' | 'CreateTime'
+true satisfies Covers<AclToken, 'Description' | 'Type' | 'Rules' | 'Local' | 'Roles' | keyof Grants | TokenIdentity | NotHashed>
+true satisfies Covers<AclPolicy, 'Name' | 'Description' | 'Rules' | 'Datacenters' | 'Syntax' | NotHashed>
+true satisfies Covers<AclRole, 'Name' | 'Description' | keyof Grants | NotHashed>
