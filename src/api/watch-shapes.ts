@@ -1,124 +1,96 @@
 /**
- * What a watch's handler is given: answers of the HTTP API in the order of fields, and with the omissions, that Consul's
- * own client gives them when it writes them down again. Scripts in use parse that. Source: Consul's api package.
+ * The input of watch handlers: HTTP responses re-encoded with the field order and omissions of Consul's Go client, which
+ * existing scripts parse. Source: Consul's api package.
  */
+import {
+  always,
+  bytes,
+  type Field,
+  integer,
+  list,
+  map,
+  plainStruct,
+  pointer,
+  string,
+  uint64,
+  untyped,
+} from '../model/fields.ts'
+import { apiHealthCheck } from '../model/health.ts'
+import { apiNode, RAFT_INDEX_FIELDS, TENANCY_FIELDS } from '../model/node.ts'
+import { apiService } from '../model/service.ts'
 
 /** A number too large for JavaScript's comes as a bigint. */
 export type Plain = null | boolean | number | bigint | string | Plain[] | { [key: string]: Plain }
 
-/** A field with its shape, and whether it is left out when empty: a `?` behind its name. */
-type Field = [name: string, of: Shape, omitEmpty: boolean]
-export type Shape =
-  | 'any'
-  | { kind: 'list'; of: Shape }
-  | { kind: 'map'; of: Shape }
-  | { kind: 'struct'; fields: Field[] }
-
-function struct(names: string, inner: Record<string, Shape> = {}): Shape {
-  const fields = names
-    .trim()
-    .split(/\s+/)
-    .map((given): Field => {
-      const name = given.replace('?', '')
-      return [name, inner[name] ?? 'any', given.endsWith('?')]
-    })
-  return { kind: 'struct', fields }
-}
-
-const list = (of: Shape): Shape => ({ kind: 'list', of })
-const map = (of: Shape): Shape => ({ kind: 'map', of })
-
-const ADDRESS = struct('Address Port')
-const MESH_GATEWAY = struct('Mode?')
-const UPSTREAM = struct(
-  `DestinationType? DestinationNamespace? DestinationName Datacenter? LocalBindAddress? LocalBindPort? Config?
-    MeshGateway`,
-  { Config: map('any'), MeshGateway: MESH_GATEWAY },
+export const PAIR = pointer(
+  plainStruct('KVPair', {
+    Key: always(string),
+    ...RAFT_INDEX_FIELDS,
+    LockIndex: always(integer),
+    Flags: always(uint64),
+    Value: always(bytes),
+    Session: always(string),
+    ...TENANCY_FIELDS,
+  }),
 )
-const PROXY = struct(
-  `DestinationServiceName? DestinationServiceID? LocalServiceAddress? LocalServicePort? Config? Upstreams? MeshGateway
-    Expose`,
-  {
-    Config: map('any'),
-    Upstreams: list(UPSTREAM),
-    MeshGateway: MESH_GATEWAY,
-    Expose: struct('Checks? Paths?', {
-      Paths: list(struct('ListenerPort? Path? LocalPathPort? Protocol? ParsedFromCheck')),
-    }),
-  },
-)
-export const SERVICE = struct(
-  `Kind? ID Service Tags Meta Port Address TaggedAddresses? Weights EnableTagOverride CreateIndex? ModifyIndex?
-    ContentHash? Proxy? Connect? Namespace?`,
-  {
-    Meta: map('any'),
-    TaggedAddresses: map(ADDRESS),
-    Weights: struct('Passing Warning'),
-    Proxy: PROXY,
-    Connect: struct('Native?'),
-  },
-)
-const NODE = struct('ID Node Address Datacenter TaggedAddresses Meta CreateIndex ModifyIndex', {
-  TaggedAddresses: map('any'),
-  Meta: map('any'),
-})
-const CHECK = struct(
-  `Node CheckID Name Status Notes Output ServiceID ServiceName ServiceTags Type Namespace? Definition CreateIndex
-    ModifyIndex`,
-  {
-    Definition: struct('Interval Timeout DeregisterCriticalServiceAfter HTTP Header Method Body TLSSkipVerify TCP', {
-      Header: map('any'),
-    }),
-  },
-)
-export const PAIR = struct('Key CreateIndex ModifyIndex LockIndex Flags Value Session Namespace?')
 export const PAIRS = list(PAIR)
-export const SERVICES = map('any')
-export const NODES = list(NODE)
-export const CHECKS = list(CHECK)
-export const INSTANCES = list(struct('Node Service Checks', { Node: NODE, Service: SERVICE, Checks: CHECKS }))
-export const EVENTS = list(struct('ID Name Payload NodeFilter ServiceFilter TagFilter Version LTime'))
+export const SERVICE = pointer(apiService)
+export const SERVICES = map(untyped)
+export const NODES = list(apiNode)
+export const CHECKS = list(apiHealthCheck)
+export const INSTANCES = list(
+  plainStruct('ServiceEntry', { Node: always(pointer(apiNode)), Service: always(SERVICE), Checks: always(CHECKS) }),
+)
+export const EVENTS = list(
+  plainStruct('UserEvent', {
+    ID: always(string),
+    Name: always(string),
+    Payload: always(bytes),
+    NodeFilter: always(string),
+    ServiceFilter: always(string),
+    TagFilter: always(string),
+    Version: always(integer),
+    LTime: always(uint64),
+  }),
+)
 
-/** Values that Go's client has where the answer says nothing. */
-const ZEROES: Record<string, Plain> = {
-  Session: '',
-  Interval: '0s',
-  Timeout: '0s',
-  DeregisterCriticalServiceAfter: '0s',
-  HTTP: '',
-  Method: '',
-  Body: '',
-  TCP: '',
-  TLSSkipVerify: false,
-  Definition: {},
+/** The JSON of zero values, where it is not null. */
+const ZEROS: Partial<Record<Field['kind'], Plain>> = {
+  string: '',
+  boolean: false,
+  integer: 0,
+  uint32: 0,
+  uint64: 0,
+  float32: 0,
+  nanos: 0,
+  duration: '0s',
 }
 
-export function shaped(value: Plain | undefined, shape: Shape, name = ''): Plain {
+/** The result of decoding `value` into the Go type that `field` describes and encoding it again. */
+export function shaped(value: Plain | undefined, field: Field): Plain {
   if (value === undefined || value === null) {
-    const zero = ZEROES[name] ?? null
-    return zero !== null && typeof zero === 'object' ? shaped(zero, shape) : zero
+    return field.kind === 'struct' && !field.sparse ? shaped({}, field) : (ZEROS[field.kind] ?? null)
   }
-  if (shape === 'any' || typeof value !== 'object') return value
-  if (Array.isArray(value)) return shape.kind === 'list' ? value.map((item) => shaped(item, shape.of)) : value
-  if (shape.kind === 'list') return value
-  if (shape.kind === 'map') {
-    return Object.fromEntries(
-      Object.keys(value)
-        .sort()
-        .map((key) => [key, shaped(value[key], shape.of)]),
-    )
+  if (field.kind === 'pointer') return shaped(value, field.of)
+  if (typeof value !== 'object') return value
+  if (Array.isArray(value)) return field.kind === 'list' ? value.map((item) => shaped(item, field.of)) : value
+  if (field.kind === 'map') {
+    const keys = Object.keys(value).sort()
+    return Object.fromEntries(keys.map((key) => [key, shaped(value[key], field.of)]))
   }
-  const out: [string, Plain][] = []
-  for (const [field, of, omitEmpty] of shape.fields) {
-    const made = shaped(value[field], of, field)
-    if (!omitEmpty || !isEmpty(made)) out.push([field, made])
+  if (field.kind !== 'struct') return value
+  const entries: [string, Plain][] = []
+  for (const [name, each] of Object.entries(field.fields)) {
+    const result = shaped(value[name], each)
+    if (!each.skipJson && (each.always || !isEmpty(result, each))) entries.push([name, result])
   }
-  return Object.fromEntries(out)
+  return Object.fromEntries(entries)
 }
 
-function isEmpty(value: Plain): boolean {
-  if (value === null || value === '' || value === 0 || value === false) return true
-  return typeof value === 'object' && Object.keys(value).length === 0 && Array.isArray(value)
+/** Go's `omitempty`: a struct is never empty. */
+function isEmpty(value: Plain, { kind }: Field): boolean {
+  if (value === null || value === ZEROS[kind]) return true
+  return (kind === 'list' || kind === 'map') && Object.keys(value).length === 0
 }
 
 export function parsePlain(text: string): Plain {

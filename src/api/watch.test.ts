@@ -1,5 +1,7 @@
 /** Watches against an agent that is played: what they ask for, what is handed on, and when. */
+
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { suite, test } from 'node:test'
 import { makeCaller } from './client.ts'
 import { parseWatch, runWatch, type WatchPlan, writePlain } from './watch.ts'
@@ -103,4 +105,23 @@ suite('a watch', () => {
     }
     assert.deepEqual(parseWatch({ type: 'nodes', args: ['y'], token: 't' }, ['args']).rest, { args: ['y'] })
   })
+})
+
+suite('handler input', () => {
+  /** A response of Consul 1.16.4, and what its `consul watch` printed for it. */
+  const { response, handlerInput } = JSON.parse(
+    readFileSync(new URL('testdata/watch-service-1.16.4.json', import.meta.url), 'utf8'),
+  )
+  const CASES = [
+    [{ type: 'service', service: 'px' }, response, handlerInput],
+    [{ type: 'checks' }, response[0].Checks, handlerInput[0].Checks],
+    [{ type: 'nodes' }, [response[0].Node], [handlerInput[0].Node]],
+    [{ type: 'agent_service', service_id: 'px' }, response[0].Service, handlerInput[0].Service],
+  ]
+  for (const [params, body, expected] of CASES) {
+    test(`of type ${params.type} has the fields of Consul 1.16.4, in its order`, async () => {
+      const { seen } = await play(parseWatch(params), [{ index: '1', body: JSON.stringify(body) }])
+      assert.equal(seen[0]?.[1], JSON.stringify(expected))
+    })
+  }
 })

@@ -3,6 +3,7 @@
  * kinds of watches with the parameters that each takes, and the loop; what happens at a change is the caller's.
  * Source: Consul's api/watch.
  */
+import type { Field } from '../model/fields.ts'
 import { ApiError, bodyText, type Caller, escapePath, type Parameters } from './client.ts'
 import {
   CHECKS,
@@ -15,7 +16,6 @@ import {
   parsePlain,
   SERVICE,
   SERVICES,
-  type Shape,
   shaped,
   writePlain,
 } from './watch-shapes.ts'
@@ -85,7 +85,7 @@ class Taken {
   }
 }
 
-const as = (shape: Shape) => (body: Plain) => shaped(body, shape)
+const as = (shape: Field) => (body: Plain) => shaped(body, shape)
 
 /** What those that list rows have in common. */
 function listed(taken: Taken): Parameters {
