@@ -2,12 +2,17 @@
  * Converts service definitions in HCL or JSON configuration files to API registrations, using the agent's loader
  * (agent/config). Source: Consul's command/services/config.go.
  */
+
 import { loadConfig } from '../agent/config/build.ts'
 import type { Definitions } from '../agent/config/definitions.ts'
 import type { CheckDefinition as ApiCheck, ServiceDefinition as ApiService } from '../api/agent.ts'
+import { deepEqual } from '../base/deep-equal.ts'
 import { formatGoDuration } from '../base/go-duration.ts'
 import { makeLog } from '../base/log.ts'
 import { nodeHost } from '../host/node.ts'
+import { checkRun } from '../model/check-run.ts'
+import { apiProxyConfig, NO_PROXY } from '../model/proxy.ts'
+import { jsonOf } from '../wire/json/fields.ts'
 
 type ServiceDefinition = Definitions['services'][number]
 type CheckDefinition = ServiceDefinition['checks'][number]
@@ -30,24 +35,16 @@ export function servicesOfFiles(paths: readonly string[]): { services: ApiServic
   return { services: config.services.map(apiService), warnings }
 }
 
+const proxyJson = jsonOf(apiProxyConfig)
+
 function apiService({ service, checks, sidecar }: ServiceDefinition): ApiService {
-  const { Service: Name, ID, Connect, Proxy: proxy, Weights } = service
+  const { Service: Name, ID, Connect, Proxy: proxy, ...settings } = service
   const hasConnect = Connect.Native || sidecar !== undefined
   return omitEmpty({
     Name,
     ID: ID === Name ? undefined : ID,
-    Kind: service.Kind,
-    Tags: service.Tags,
-    Port: service.Port,
-    Address: service.Address,
-    TaggedAddresses: service.TaggedAddresses,
-    Meta: service.Meta,
-    Weights,
-    EnableTagOverride: service.EnableTagOverride,
-    Proxy:
-      service.Kind === '' && proxy.DestinationServiceName === '' && proxy.Config === null
-        ? undefined
-        : omitEmpty(proxy),
+    ...settings,
+    Proxy: deepEqual(proxy, NO_PROXY) ? undefined : JSON.parse(proxyJson(proxy)),
     Connect: hasConnect
       ? omitEmpty({ Native: Connect.Native, SidecarService: sidecar && apiService(sidecar) })
       : undefined,
@@ -55,7 +52,11 @@ function apiService({ service, checks, sidecar }: ServiceDefinition): ApiService
   }) as unknown as ApiService
 }
 
-const DURATIONS = new Set(['Interval', 'Timeout', 'TTL', 'DeregisterCriticalServiceAfter'])
+const DURATIONS = new Set(
+  Object.entries(checkRun.fields)
+    .filter(([, { kind }]) => kind === 'duration' || kind === 'nanos')
+    .map(([name]) => name),
+)
 /** Defaults to true, so it is sent only for H2PING checks; Consul 1.8.7 does not know the field. */
 const ON_BY_DEFAULT = 'H2PingUseTLS'
 

@@ -81,6 +81,17 @@ test('registers from an HCL file, with a sidecar', async () => {
   })
 })
 
+test('registers the socket path of a service and the upstreams of its sidecar', async () => {
+  const proxy = { upstreams: [{ destination_name: 'db', local_bind_port: 9191 }] }
+  const service = { name: 'api', socket_path: '/run/api.sock', connect: { sidecar_service: { proxy } } }
+  assert.equal((await services(['register', file('socket.json', { service })])).code, 0)
+  const { SocketPath, Connect } = JSON.parse(agent.asked.at(-1)!.body)
+  assert.equal(SocketPath, '/run/api.sock')
+  assert.deepEqual(Connect.SidecarService.Proxy.Upstreams, [
+    { DestinationType: 'service', DestinationName: 'db', LocalBindPort: 9191, MeshGateway: {} },
+  ])
+})
+
 test('deregisters by file and by ID', async () => {
   assert.equal((await services(['deregister', both()])).out, 'Deregistered service: db\nDeregistered service: web-1\n')
   assert.equal((await services(['deregister', '-id=db'])).out, 'Deregistered service: db\n')
