@@ -2,11 +2,12 @@
  * Configured services and checks in `DebugConfig`, with Consul's field names (agent/structs/service_definition.go,
  * check_type.go) and secrets redacted.
  */
+
+import { formatGoDuration } from '../base/go-duration.ts'
+import { type CheckRun, checkRun } from '../model/check-run.ts'
 import { omit } from '../model/field-tables.ts'
 import { type Field, type FieldTable, type Values, zeroOf } from '../model/fields.ts'
 import { SERVICE_SETTINGS } from '../model/service.ts'
-import { formatGoDuration } from '../base/go-duration.ts'
-import { type CheckRun, checkRun } from '../model/check-run.ts'
 import type { CheckDefinition, ServiceDefinition } from '../serve/http/decode/definitions.ts'
 import type { ConfiguredCheck } from './config/definitions.ts'
 import { HIDDEN, isSecret, shownValue } from './config/secrets.ts'

@@ -1,7 +1,8 @@
 /** Tokens, policies, roles, auth methods and binding rules in the shapes of Consul's HTTP API: times are RFC 3339, hashes base64. */
+
+import type { Index } from '../base/units.ts'
 import type * as model from '../model/acl.ts'
 import type { Covers } from '../model/field-tables.ts'
-import type { Index } from '../base/units.ts'
 
 interface Stored {
   CreateIndex: Index

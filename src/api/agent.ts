@@ -1,11 +1,12 @@
 /** The agent that answers: itself, its members, its own services and checks. */
-import type { CheckRun } from '../model/check-run.ts'
-import type { Covers } from '../model/field-tables.ts'
-import type { ConnectProxyConfig, Upstream } from '../model/proxy.ts'
-import type { ServiceSettings } from '../model/service.ts'
+
 import type { Millis } from '../base/units.ts'
 import type { NodeService, ServiceAddress, Weights } from '../model/catalog.ts'
+import type { CheckRun } from '../model/check-run.ts'
+import type { Covers } from '../model/field-tables.ts'
 import type { CheckStatus, HealthCheck } from '../model/health.ts'
+import type { ConnectProxyConfig, Upstream } from '../model/proxy.ts'
+import type { ServiceSettings } from '../model/service.ts'
 import { bodyText, type Caller, decodeJson, escapePath, expectOk, type RequestOptions } from './client.ts'
 
 /** A member of the gossip pool. */
@@ -91,9 +92,44 @@ export interface ServiceDefinition {
 
 // A new field of a table in src/model must be added to the definitions above, or be listed here as not exposed.
 true satisfies Covers<ServiceSettings, keyof ServiceDefinition | 'Service' | 'Locality'>
-true satisfies Covers<ConnectProxyConfig, keyof ProxyDefinition | 'MeshGateway' | 'Expose' | 'Mode' | 'MutualTLSMode' | 'TransparentProxy' | 'LocalServiceSocketPath' | 'EnvoyExtensions' | 'AccessLogs'>
-true satisfies Covers<Upstream, keyof NonNullable<ProxyDefinition['Upstreams']>[number] | 'DestinationNamespace' | 'DestinationPartition' | 'DestinationPeer' | 'LocalBindSocketPath' | 'LocalBindSocketMode' | 'MeshGateway' | 'IngressHosts' | 'CentrallyConfigured'>
-true satisfies Covers<CheckRun, keyof CheckDefinition | 'ScriptArgs' | 'OutputMaxSize' | 'FailuresBeforeWarning' | 'UDP' | 'H2PING' | 'H2PingUseTLS' | 'OSService' | 'TCPUseTLS' | 'TLSServerName' | 'DisableRedirects'>
+true satisfies Covers<
+  ConnectProxyConfig,
+  | keyof ProxyDefinition
+  | 'MeshGateway'
+  | 'Expose'
+  | 'Mode'
+  | 'MutualTLSMode'
+  | 'TransparentProxy'
+  | 'LocalServiceSocketPath'
+  | 'EnvoyExtensions'
+  | 'AccessLogs'
+>
+true satisfies Covers<
+  Upstream,
+  | keyof NonNullable<ProxyDefinition['Upstreams']>[number]
+  | 'DestinationNamespace'
+  | 'DestinationPartition'
+  | 'DestinationPeer'
+  | 'LocalBindSocketPath'
+  | 'LocalBindSocketMode'
+  | 'MeshGateway'
+  | 'IngressHosts'
+  | 'CentrallyConfigured'
+>
+true satisfies Covers<
+  CheckRun,
+  | keyof CheckDefinition
+  | 'ScriptArgs'
+  | 'OutputMaxSize'
+  | 'FailuresBeforeWarning'
+  | 'UDP'
+  | 'H2PING'
+  | 'H2PingUseTLS'
+  | 'OSService'
+  | 'TCPUseTLS'
+  | 'TLSServerName'
+  | 'DisableRedirects'
+>
 
 /** As the agent holds it: a little less than the catalog has. */
 export type AgentService = Omit<NodeService, 'CreateIndex' | 'ModifyIndex'> & { ContentHash: string }

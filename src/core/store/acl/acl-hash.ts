@@ -2,10 +2,11 @@
  * Hashes of the user-settable fields of tokens, policies and roles. Replication compares these hashes, so they must
  * match Consul's.
  */
-import type { Covers } from '../../../model/field-tables.ts'
+
 import { blake2b256 } from '../../../base/blake2b.ts'
 import { bytesFromText } from '../../../base/text.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../../model/acl.ts'
+import type { Covers } from '../../../model/field-tables.ts'
 
 const hashOf = (parts: readonly string[]): Uint8Array => blake2b256(parts.map(bytesFromText))
 
@@ -36,6 +37,9 @@ export function roleHash(role: AclRole): Uint8Array {
 // A new field must be hashed above as Consul hashes it, or be excluded on purpose; then list it here.
 type NotHashed = 'ID' | 'Hash' | 'CreateIndex' | 'ModifyIndex'
 type TokenIdentity = 'AccessorID' | 'SecretID' | 'AuthMethod' | 'ExpirationTime' | 'ExpirationTTL' | 'CreateTime'
-true satisfies Covers<AclToken, 'Description' | 'Type' | 'Rules' | 'Local' | 'Roles' | keyof Grants | TokenIdentity | NotHashed>
+true satisfies Covers<
+  AclToken,
+  'Description' | 'Type' | 'Rules' | 'Local' | 'Roles' | keyof Grants | TokenIdentity | NotHashed
+>
 true satisfies Covers<AclPolicy, 'Name' | 'Description' | 'Rules' | 'Datacenters' | 'Syntax' | NotHashed>
 true satisfies Covers<AclRole, 'Name' | 'Description' | keyof Grants | NotHashed>
