@@ -1,6 +1,6 @@
 /**
- * Snapshots carry the certificate authority from one kind of server to the other: the next one has the same root, and signs
- * with its key.
+ * A snapshot carries the CA between Consul and Proconsul: the restoring server has the same root and signs with its
+ * key.
  */
 
 import assert from 'node:assert/strict'
@@ -15,7 +15,9 @@ import { ARGS, COMMANDS, type Kind, pause } from './proxy-processes.ts'
 
 const skip = NO_CONSUL
 
-/** Consul 1.8 keeps its root when another kind of key is asked for, and does not find the keys of one that was made so. */
+/**
+ * Consul 1.8 keeps its root when the key type changes, and cannot find the keys of a root that was rotated that way.
+ */
 const CHANGES_KEYS = process.env.REAL_CONSUL_1_16 !== undefined
 
 interface Roots {
@@ -24,14 +26,14 @@ interface Roots {
   Roots: { ID: string; RootCert: string }[]
 }
 
-suite('a snapshot with a certificate authority', { skip, timeout: 120_000 }, () => {
+suite('a snapshot with a CA', { skip, timeout: 120_000 }, () => {
   for (const [from, to] of [
     ['ours', 'real'],
     ['real', 'ours'],
   ] as const) {
-    // It does not know what a leader of ours writes for the mesh.
+    // Consul 1.8 cannot read the mesh records that a Proconsul leader writes.
     const unreadable = from === 'ours' && NO_CONSUL_1_16
-    test(`of ${from} at ${to}`, { skip: unreadable }, async () => {
+    test(`from ${from} to ${to}`, { skip: unreadable }, async () => {
       const folder = mkdtempSync(join(tmpdir(), 'proconsul-authority-'))
       const agents: AgentProcess[] = []
       const start = async (kind: Kind) => {
@@ -44,8 +46,8 @@ suite('a snapshot with a certificate authority', { skip, timeout: 120_000 }, () 
       try {
         const [first, second] = await Promise.all([start(from), start(to)])
         if (CHANGES_KEYS) {
-          const wish = { Provider: 'consul', Config: { PrivateKeyType: 'ec', PrivateKeyBits: 384 } }
-          const changed = await first.http('PUT', '/v1/connect/ca/configuration', JSON.stringify(wish))
+          const body = { Provider: 'consul', Config: { PrivateKeyType: 'ec', PrivateKeyBits: 384 } }
+          const changed = await first.http('PUT', '/v1/connect/ca/configuration', JSON.stringify(body))
           assert.equal(changed.status, 200, changed.body)
         }
         const roots = await rootsAt(first)

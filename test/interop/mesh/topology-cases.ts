@@ -1,8 +1,8 @@
-/** A small mesh, in steps, and what is asked of its topology after each. */
+/** A small mesh, built in steps, and the topology queries that follow each step. */
 
 export interface Step {
   does: string
-  /** Configuration entries, registrations and deregistrations of the catalog, in this order. */
+  /** Config entries, catalog registrations and deregistrations are applied in this order. */
   entries?: object[]
   register?: object[]
   deregister?: object[]
@@ -16,7 +16,7 @@ const SERVICES = [
 export const QUESTIONS: string[] = [
   ...SERVICES.map((name) => `${name}?kind=`),
   ...['gate?kind=ingress-gateway', 'nobody?kind=ingress-gateway'],
-  // These are refused.
+  // These are rejected.
   ...['web', 'web?kind=mesh-gateway', '?kind='],
 ]
 
@@ -26,12 +26,12 @@ function instance(Node: string, Service: Record<string, unknown>, status = 'pass
   return { Node, Address: `10.0.0.${Node.length}`, Service, Checks: [Check] }
 }
 
-function proxied(Node: string, name: string, upstreams: string[], more: object = {}, status?: string): object {
+function proxied(Node: string, name: string, upstreams: string[], extra: object = {}, status?: string): object {
   const Upstreams = upstreams.map((each, i) => {
     const [DestinationName, DestinationType = 'service'] = each.split(':')
     return { DestinationName, DestinationType, LocalBindPort: 9000 + i }
   })
-  const proxy = { DestinationServiceName: name, Upstreams, ...more }
+  const proxy = { DestinationServiceName: name, Upstreams, ...extra }
   const head = { Service: `${name}-sidecar-proxy`, Kind: 'connect-proxy', Port: 21000 }
   return instance(Node, { ...head, Proxy: proxy }, status)
 }

@@ -1,7 +1,7 @@
 /**
- * Who calls whom in the mesh, told by ours as the real Consul 1.16.4 tells it. Its answers are recorded
- * (testdata/topology-1.16.4.json.gz, written anew with RECORD=1); where REAL_CONSUL_1_16 names its binary it is asked anew, and
- * agents of either kind ask servers of the other.
+ * The service topology endpoint must match Consul 1.16.4, whose responses are recorded in
+ * testdata/topology-1.16.4.json.gz (set RECORD=1 to update them). If REAL_CONSUL_1_16 is set, Consul is queried live,
+ * and each kind of client agent also queries the other's server.
  */
 
 import assert from 'node:assert/strict'
@@ -25,8 +25,8 @@ const NO_PORT = '-hcl=ports { grpc_tls = -1 }'
 const ARGS = ['-dev', '-node=x', '-log-level=err', NO_PORT]
 const MODES = { allowed: ARGS, denied: [...ARGS, DENIED] }
 type Mode = keyof typeof MODES
-/** By step, by question. */
-type Told = Record<string, Record<string, unknown>>
+/** Responses by step and query. */
+type Topologies = Record<string, Record<string, unknown>>
 
 const headers = { 'X-Consul-Token': TOKEN }
 
@@ -35,7 +35,7 @@ async function put(agent: AgentProcess, path: string, body: object): Promise<voi
   assert.equal(status, 200, `${path}: ${text}`)
 }
 
-async function take(
+async function applyStep(
   agent: AgentProcess,
   { entries = [], register = [], deregister = [], drop = [] }: Step,
 ): Promise<void> {
@@ -46,16 +46,16 @@ async function take(
     assert.equal((await agent.http('DELETE', `/v1/config/${path}`, undefined, headers)).status, 200)
 }
 
-interface End {
+interface Neighbor {
   Name: string
 }
 
-async function tell(agent: AgentProcess, question: string): Promise<unknown> {
-  const { status, body } = await agent.http('GET', `/v1/internal/ui/service-topology/${question}`, undefined, headers)
+async function getTopology(agent: AgentProcess, query: string): Promise<unknown> {
+  const { status, body } = await agent.http('GET', `/v1/internal/ui/service-topology/${query}`, undefined, headers)
   if (status !== 200) return `${status} ${body.trim()}`
-  const found = JSON.parse(body) as { Upstreams: End[]; Downstreams: End[] }
-  // Neighbours without instances come in any order from the real one.
-  for (const ends of [found.Upstreams, found.Downstreams]) ends.sort((a, b) => (a.Name < b.Name ? -1 : 1))
+  const found = JSON.parse(body) as { Upstreams: Neighbor[]; Downstreams: Neighbor[] }
+  // Consul returns neighbors without instances in random order.
+  for (const neighbors of [found.Upstreams, found.Downstreams]) neighbors.sort((a, b) => (a.Name < b.Name ? -1 : 1))
   return found
 }
 
@@ -63,65 +63,71 @@ function startServer(args: string[], command: string | undefined): Promise<Agent
   return startAgentProcess(args, { token: TOKEN, ...(command !== undefined && { command }) })
 }
 
-async function tellAll(mode: Mode, command?: string): Promise<Told> {
+async function runSteps(mode: Mode, command?: string): Promise<Topologies> {
   const agent = await startServer(MODES[mode], command)
   try {
-    const told: Told = {}
+    const topologies: Topologies = {}
     for (const step of STEPS) {
-      await take(agent, step)
-      const answers: Record<string, unknown> = {}
-      for (const question of QUESTIONS) answers[question] = await tell(agent, question)
-      told[step.does] = answers
+      await applyStep(agent, step)
+      const responses: Record<string, unknown> = {}
+      for (const query of QUESTIONS) responses[query] = await getTopology(agent, query)
+      topologies[step.does] = responses
     }
-    return told
+    return topologies
   } finally {
     await agent.kill()
   }
 }
 
-suite('who calls whom in the mesh', () => {
+suite('service topology', () => {
   const recording = process.env.RECORD === '1' && real !== undefined
-  const recorded = (recording ? {} : JSON.parse(gunzipSync(readFileSync(RECORDED)).toString())) as Record<Mode, Told>
+  const recorded = (recording ? {} : JSON.parse(gunzipSync(readFileSync(RECORDED)).toString())) as Record<
+    Mode,
+    Topologies
+  >
 
   for (const mode of ['allowed', 'denied'] as const) {
-    test(`where calls are ${mode} by default`, async () => {
-      const theirs = real === undefined ? recorded[mode] : await tellAll(mode, real)
+    test(`with connections ${mode} by default`, async () => {
+      const theirs = real === undefined ? recorded[mode] : await runSteps(mode, real)
       if (recording) {
         recorded[mode] = theirs
         writeFileSync(RECORDED, gzipSync(JSON.stringify(recorded)))
       }
-      const ours = await tellAll(mode)
-      for (const [step, answers] of Object.entries(theirs)) {
-        for (const [question, answer] of Object.entries(answers)) {
-          assert.deepEqual(ours[step]?.[question], answer, `${question} after: ${step}`)
+      const ours = await runSteps(mode)
+      for (const [step, responses] of Object.entries(theirs)) {
+        for (const [query, response] of Object.entries(responses)) {
+          assert.deepEqual(ours[step]?.[query], response, `${query} after: ${step}`)
         }
       }
     })
   }
 
   for (const [who, server, client] of [
-    ['an agent of Consul asks our server', undefined, real],
-    ['our agent asks a server of Consul', real, undefined],
+    ['a Consul client agent queries a Proconsul server', undefined, real],
+    ['a Proconsul client agent queries a Consul server', real, undefined],
   ] as const) {
     test(who, { skip }, async () => {
       const agents: AgentProcess[] = []
       const folder = mkdtempSync(join(tmpdir(), 'proconsul-topology-'))
       try {
-        const asked = await startServer(ARGS, server)
-        agents.push(asked)
-        for (const step of STEPS) await take(asked, step)
+        const serverAgent = await startServer(ARGS, server)
+        agents.push(serverAgent)
+        for (const step of STEPS) await applyStep(serverAgent, step)
         const args = ['-node=y', '-bind=127.0.0.1', `-data-dir=${folder}`, NO_PORT]
-        args.push(`-retry-join=127.0.0.1:${asked.ports.serfLan}`)
-        const asker = await startAgentProcess(args, { wait: false, ...(client !== undefined && { command: client }) })
-        agents.push(asker)
-        for (const question of QUESTIONS) {
-          const expected = await tell(asked, question)
-          let got = await tell(asker, question).catch(String)
+        args.push(`-retry-join=127.0.0.1:${serverAgent.ports.serfLan}`)
+        const clientAgent = await startAgentProcess(args, {
+          wait: false,
+          ...(client !== undefined && { command: client }),
+        })
+        agents.push(clientAgent)
+        for (const query of QUESTIONS) {
+          const expected = await getTopology(serverAgent, query)
+          let got = await getTopology(clientAgent, query).catch(String)
           while (/leader|servers|ECONNREFUSED/.test(String(got))) {
             await new Promise((done) => setTimeout(done, POLL_MS))
-            got = await tell(asker, question).catch(String)
+            got = await getTopology(clientAgent, query).catch(String)
           }
-          assert.deepEqual(got, expected, question)
+          assert.deepEqual(got, expected, query)
         }
       } finally {
         await Promise.all(agents.map((agent) => agent.kill()))

@@ -1,6 +1,6 @@
 /**
- * Three servers of Consul become ours by their data directories and by a snapshot, while an application writes and reads:
- * one after the other, and all at once; and back. No acknowledged write may be lost on the way.
+ * Migrates three Consul servers to Proconsul and back while an application reads and writes: by data directory, one at
+ * a time and all at once, and by snapshot. No acknowledged write may be lost.
  */
 
 import assert from 'node:assert/strict'
@@ -20,16 +20,16 @@ import {
 import { missingConsul } from '../../support/real-consul.ts'
 import { makeUntil } from '../../support/until.ts'
 
-/** A server of 1.8 ends at what the mesh of ours writes; one of 1.16 has a port more by itself. */
+/** A 1.8 server crashes on the mesh records that Proconsul writes; a 1.16 server opens an extra port by default. */
 const VERSIONS = {
   '1.8.7': { real: realConsul(), settings: 'connect { enabled = false }' },
   '1.16.4': { real: process.env.REAL_CONSUL_1_16, settings: 'ports { grpc_tls = -1 }' },
 }
 const WAIT_MS = 90_000
-const LOOK_MS = 50
+const POLL_MS = 50
 const WRITES_EACH = 30
-const SAID_CHARS = 6000
-/** So that snapshots are taken on the way, and whoever was away for seconds still has the log to follow. */
+const LOG_TAIL_CHARS = 6000
+/** Takes snapshots during the test, but retains enough log for a server that was down for a few seconds. */
 const SETTINGS = 'raft_snapshot_threshold = 50 raft_snapshot_interval = "1s" raft_trailing_logs = 10000'
 const FAST = 'performance { raft_multiplier = 1 }'
 
@@ -42,7 +42,7 @@ interface Server {
 
 const until = makeUntil(WAIT_MS)
 
-/** Writes and reads at whatever server answers, until it is told to stop. */
+/** Writes and reads on whichever server responds, until stopped. */
 function startApplication(servers: readonly Server[]) {
   const acknowledged: string[] = []
   let running = true
@@ -50,15 +50,15 @@ function startApplication(servers: readonly Server[]) {
     for (let n = 0; running; n++) {
       const key = `app/${worker}-${n}`
       const { agent } = servers[(worker + n) % servers.length]!
-      const answer = await agent.http('PUT', `/v1/kv/${key}`, key).catch(() => undefined)
-      if (answer?.body.trim() !== 'true') {
-        await new Promise((done) => setTimeout(done, LOOK_MS))
+      const response = await agent.http('PUT', `/v1/kv/${key}`, key).catch(() => undefined)
+      if (response?.body.trim() !== 'true') {
+        await new Promise((done) => setTimeout(done, POLL_MS))
         continue
       }
       acknowledged.push(key)
       const read = await agent.http('GET', `/v1/kv/${key}?raw&consistent`).catch(() => undefined)
       if (read?.status === 200) assert.equal(read.body, key)
-      // Plain reads can be a little old where a real server has just come to lead.
+      // Only consistent reads are checked: default ones can be slightly stale just after a Consul server is elected.
       assert.notEqual(read?.status, 404, `${key} was acknowledged, and is not there`)
     }
   }
@@ -66,7 +66,7 @@ function startApplication(servers: readonly Server[]) {
   work.catch(() => {})
   return {
     acknowledged,
-    /** Whatever has become of it. */
+    /** Stops without waiting for the outcome. */
     end: () => {
       running = false
     },
@@ -83,7 +83,7 @@ function startApplication(servers: readonly Server[]) {
 
 for (const [version, { real, settings }] of Object.entries(VERSIONS)) {
   const skip = missingConsul(version)
-  suite(`servers of Consul ${version} become ours`, { skip, timeout: 500_000 }, () => {
+  suite(`migrating Consul ${version} servers`, { skip, timeout: 500_000 }, () => {
     let root = ''
     before(() => {
       root = mkdtempSync(join(tmpdir(), 'proconsul-takeover-'))
@@ -109,16 +109,16 @@ for (const [version, { real, settings }] of Object.entries(VERSIONS)) {
       )
 
     const settles = makeUntil(WAIT_MS, () =>
-      servers.map(({ name, agent }) => `${name}:\n${agent.output().slice(-SAID_CHARS)}`).join('\n'),
+      servers.map(({ name, agent }) => `${name}:\n${agent.output().slice(-LOG_TAIL_CHARS)}`).join('\n'),
     )
 
     async function startCluster(command: string): Promise<void> {
       const kind = `${clusters++}`
-      const places = await Promise.all([freePorts(), freePorts(), freePorts()])
+      const serverPorts = await Promise.all([freePorts(), freePorts(), freePorts()])
       servers = await Promise.all(
-        places.map(async (ports, n) => {
+        serverPorts.map(async (ports, n) => {
           const server = { name: `s${n}`, ports, folder: join(root, `${kind}-${n}`) }
-          return { ...server, agent: await start(server, command, places) }
+          return { ...server, agent: await start(server, command, serverPorts) }
         }),
       )
       await until('the cluster takes writes', async () =>
@@ -132,24 +132,24 @@ for (const [version, { real, settings }] of Object.entries(VERSIONS)) {
       return application
     }
 
-    const places = () => servers.map(({ ports }) => ports)
+    const serverPorts = () => servers.map(({ ports }) => ports)
 
-    /** As an operator does: stop the program, move its directory aside, take that over. */
-    async function takeOver(server: Server): Promise<string> {
+    /** As an operator would: stop the server, move its directory aside, and migrate it. */
+    async function migrate(server: Server): Promise<string> {
       await server.agent.kill('SIGTERM')
       renameSync(server.folder, `${server.folder}.before`)
       const { code, stdout, stderr } = await runCommand(['migrate', 'data', `${server.folder}.before`, server.folder])
       assert.equal(code, 0, stderr)
-      server.agent = await start(server, CONSUL, places())
+      server.agent = await start(server, CONSUL, serverPorts())
       return stdout
     }
 
-    async function holdsAll(keys: readonly string[]): Promise<void> {
+    async function assertHasKeys(keys: readonly string[]): Promise<void> {
       for (const { name, agent } of servers) {
         let missing: string[] = []
         await until(`${name} has all that was acknowledged`, async () => {
-          const there = new Set(JSON.parse((await agent.http('GET', '/v1/kv/app/?keys&stale')).body) as string[])
-          missing = keys.filter((key) => !there.has(key))
+          const present = new Set(JSON.parse((await agent.http('GET', '/v1/kv/app/?keys&stale')).body) as string[])
+          missing = keys.filter((key) => !present.has(key))
           return missing.length === 0
         }).catch((error: Error) => assert.fail(`${error.message}: ${missing.length} of ${keys.length}, ${missing[0]}`))
       }
@@ -163,14 +163,14 @@ for (const [version, { real, settings }] of Object.entries(VERSIONS)) {
         .sort()
     }
 
-    test('one after the other, each with its data directory, under load', async () => {
+    test('one at a time by data directory, under load', async () => {
       await startCluster(real!)
       const application = run()
       await application.goesOn()
       for (const server of servers) {
         const had = application.acknowledged.length
-        const said = await takeOver(server)
-        const last = Number(/up to index (\d+)/.exec(said)?.[1])
+        const output = await migrate(server)
+        const last = Number(/up to index (\d+)/.exec(output)?.[1])
         assert.ok(last > had, `it has ${last} entries, and ${had} writes had been acknowledged`)
         await settles(`${server.name} follows`, async () => {
           const { body } = await server.agent.http('GET', '/v1/agent/self')
@@ -180,45 +180,45 @@ for (const [version, { real, settings }] of Object.entries(VERSIONS)) {
         assert.doesNotMatch(server.agent.output(), /Installed remote snapshot/)
         await application.goesOn()
       }
-      // Whoever was away for long is let go, and votes again a little later.
+      // A server that was down for long is removed, and becomes a voter again shortly after.
       await settles('all vote', async () => (await voters(servers[0]!)).join() === 's0,s1,s2')
 
-      // And one of them back: it leaves, and Consul joins with an empty directory.
+      // Roll one back: it leaves, and Consul joins with an empty directory.
       const server = servers[0]!
       await server.agent.http('PUT', '/v1/agent/leave').catch(() => {})
       await server.agent.exited
       server.folder += '.again'
-      server.agent = await start(server, real!, places())
+      server.agent = await start(server, real!, serverPorts())
       await settles('it votes again', async () => (await voters(servers[1]!)).join() === 's0,s1,s2')
       await application.goesOn()
       await application.stop()
-      await holdsAll(application.acknowledged)
+      await assertHasKeys(application.acknowledged)
     })
 
-    test('all at once, with their data directories, and back', async () => {
+    test('all at once by data directory, and back', async () => {
       await startCluster(real!)
       const before = run()
       await before.goesOn()
       await Promise.all(servers.map(({ agent }) => agent.kill('SIGTERM')))
       await before.stop()
-      await Promise.all(servers.map(takeOver))
-      const here = run()
-      await here.goesOn()
-      await here.stop()
-      await holdsAll([...before.acknowledged, ...here.acknowledged])
+      await Promise.all(servers.map(migrate))
+      const during = run()
+      await during.goesOn()
+      await during.stop()
+      await assertHasKeys([...before.acknowledged, ...during.acknowledged])
 
       await Promise.all(servers.map(({ agent }) => agent.kill('SIGTERM')))
       for (const server of servers) {
         server.folder += '.before'
-        server.agent = await start(server, real!, places())
+        server.agent = await start(server, real!, serverPorts())
       }
       await settles('Consul takes writes again', async () =>
         (await servers[0]!.agent.http('PUT', '/v1/kv/last', 'x')).body.includes('true'),
       )
-      await holdsAll(before.acknowledged)
+      await assertHasKeys(before.acknowledged)
     })
 
-    test('by a snapshot that is taken under load, and back', async () => {
+    test('by a snapshot taken under load, and back', async () => {
       for (const [from, to] of [
         [real!, CONSUL],
         [CONSUL, real!],
@@ -239,7 +239,7 @@ for (const [version, { real, settings }] of Object.entries(VERSIONS)) {
         await Promise.all(old.map(({ agent }) => agent.kill()))
         await startCluster(to)
         await snapshot('restore', to, servers[0]!)
-        await holdsAll(known)
+        await assertHasKeys(known)
         await Promise.all(servers.map(({ agent }) => agent.kill()))
       }
     })

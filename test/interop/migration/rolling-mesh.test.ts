@@ -1,7 +1,7 @@
 /**
- * A secured datacenter of Consul 1.16 with the mesh on becomes ours, server by server, and again one of Consul, while an
- * application writes, has certificates signed and watches through real client agents as they are by default: nothing
- * acknowledged is lost, nobody is refused, and no watch is left behind. With PROCONSUL_LONG_TESTS also the way back.
+ * Migrates a secured Consul 1.16 datacenter with Connect to Proconsul, one server at a time, while an application
+ * writes, requests certificates and watches through Consul client agents with default settings. No acknowledged write
+ * is lost, no request is denied, and no watch goes stale. With PROCONSUL_LONG_TESTS it also migrates back.
  */
 import assert from 'node:assert/strict'
 import { after, suite, test } from 'node:test'
@@ -9,10 +9,13 @@ import { RULES, startMeshLoad } from '../../support/mesh-load.ts'
 import { type Kind, missing, type SecuredAgent, secured } from '../../support/secured.ts'
 
 const LONG = process.env.PROCONSUL_LONG_TESTS !== undefined
-/** An election takes a second or two; a busy machine takes its time. */
+/** An election takes a second or two, and longer on a busy machine. */
 const PAUSE_MS_MAX = 10_000
 
-suite('a mesh of Consul 1.16 becomes ours', { skip: missing('1.16.4'), timeout: LONG ? 900_000 : 400_000 }, () => {
+suite('a rolling migration of a Consul 1.16 mesh', {
+  skip: missing('1.16.4'),
+  timeout: LONG ? 900_000 : 400_000,
+}, () => {
   const all = secured()
   after(() => all.stop())
   let servers: SecuredAgent[] = []
@@ -23,7 +26,7 @@ suite('a mesh of Consul 1.16 becomes ours', { skip: missing('1.16.4'), timeout: 
     return Servers.filter(({ Voter }) => Voter).map(({ Node }) => Node)
   }
 
-  /** As operators do it: the new server votes before the old one leaves. */
+  /** As operators do it: the new server becomes a voter before the old one leaves. */
   async function replace(old: SecuredAgent, kind: Kind, name: string): Promise<void> {
     const fresh = await all.start({ kind, name, server: true, expect: 0, lan: servers })
     await all.until(`${name} votes`, async () => (await voters()).includes(name))
@@ -32,12 +35,12 @@ suite('a mesh of Consul 1.16 becomes ours', { skip: missing('1.16.4'), timeout: 
     void old.agent.exited.then(() => {
       isGone = true
     })
-    // On a busy machine a real one may give up to tell that it leaves, and stay.
-    await all.until(`${old.name} ends`, async () => {
+    // On a busy machine, a Consul server's leave can time out and leave it running.
+    await all.until(`${old.name} exits`, async () => {
       if (!isGone) await old.ask('PUT', '/v1/agent/leave').catch(() => {})
       return isGone
     })
-    await all.until(`${old.name} is let go`, async () => !(await voters()).includes(old.name))
+    await all.until(`${old.name} is removed`, async () => !(await voters()).includes(old.name))
   }
 
   test(`server by server${LONG ? ', and back again' : ''}, under load`, async (context) => {

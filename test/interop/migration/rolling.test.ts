@@ -1,6 +1,6 @@
 /**
- * A whole real datacenter, three servers and three client agents, becomes ours one node at a time, while an application
- * writes and discovers all the while: no acknowledged write may be lost, and no lookup may fail or come back empty.
+ * Migrates a Consul datacenter of three servers and three client agents to Proconsul, one node at a time, while an
+ * application writes and discovers services. No acknowledged write may be lost, and no lookup may fail or be empty.
  */
 
 import assert from 'node:assert/strict'
@@ -26,19 +26,19 @@ const real = realConsul()
 const skip = NO_CONSUL
 
 const WAIT_MS = 60_000
-const LOOK_MS = 50
+const POLL_MS = 50
 /**
- * News of who came back goes by gossip, which misses a node now and then (in one of some three hundred returns to a pool
- * of six, with the real one's rules). What it has missed a node learns when it next tells another all it knows, and is
- * told: every 30 seconds, and perhaps the other has missed it, too.
+ * A rejoin is announced by gossip, which occasionally misses a node (about one in 300 rejoins in a pool of six, with
+ * Consul's settings). That node catches up at a push/pull, every 30 seconds, unless its partner has missed the rejoin
+ * too.
  */
-const KNOWN_MS = 120_000
+const CONVERGE_MS = 120_000
 const WRITES_EACH = 25
-/** A member's status. */
+/** Serf's member status. */
 const ALIVE = 1
 
 const SETTINGS = {
-  // An election takes its time on a busy machine: who looks up meanwhile waits for as long as it may take.
+  // An election can be slow on a busy machine, so lookups must be held for as long as it may take.
   performance: { raft_multiplier: 1, leave_drain_time: '100ms', rpc_hold_timeout: '30s' },
   autopilot: { server_stabilization_time: '200ms' },
   retry_interval: '500ms',
@@ -53,7 +53,7 @@ interface Node {
 
 const until = makeUntil(WAIT_MS)
 
-suite('a real datacenter becomes ours, node by node', { skip, timeout: 580_000 }, () => {
+suite('a rolling migration of a Consul datacenter', { skip, timeout: 580_000 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-rolling-'))
   const settings = join(folder, 'settings.json')
   writeFileSync(settings, JSON.stringify(SETTINGS))
@@ -81,19 +81,19 @@ suite('a real datacenter becomes ours, node by node', { skip, timeout: 580_000 }
 
   const clients = () => nodes.filter(({ server }) => !server)
 
-  /** Nodes that were told to leave, or are not back yet: what they say or do not say meanwhile is nobody's answer. */
+  /** Nodes that are leaving or not back yet; their errors are ignored. */
   const away = new Set<Node>()
 
-  /** Asks a client agent that is there, and the next one when it goes away while it is asked. */
-  async function ask<T>(turn: number, run: (agent: AgentProcess) => Promise<T>, good: (answer: T) => boolean) {
+  /** Sends a request to an available client agent, and retries on the next if that one leaves meanwhile. */
+  async function onClient<T>(offset: number, run: (agent: AgentProcess) => Promise<T>, good: (response: T) => boolean) {
     for (let tries = 0; ; tries++) {
-      const there = clients().filter((each) => !away.has(each))
-      const node = there[(turn + tries) % there.length]!
+      const available = clients().filter((each) => !away.has(each))
+      const node = available[(offset + tries) % available.length]!
       const { agent } = node
-      const answer = await run(agent).catch((error: Error) => error)
+      const response = await run(agent).catch((error: Error) => error)
       const stayed = !away.has(node) && node.agent === agent
-      if (!(answer instanceof Error) && (stayed || good(answer))) return answer
-      if (stayed) throw answer
+      if (!(response instanceof Error) && (stayed || good(response))) return response
+      if (stayed) throw response
     }
   }
 
@@ -115,8 +115,8 @@ suite('a real datacenter becomes ours, node by node', { skip, timeout: 580_000 }
     for (let n = 0; running; n++) {
       const key = `rolling/${worker}-${n}`
       const good = ({ status, body }: Answer) => status === 200 && body.trim() === 'true'
-      const answer = await ask(worker + n, (agent) => agent.http('PUT', `/v1/kv/${key}`, key), good)
-      if (good(answer)) acknowledged.push(key)
+      const response = await onClient(worker + n, (agent) => agent.http('PUT', `/v1/kv/${key}`, key), good)
+      if (good(response)) acknowledged.push(key)
     }
   }
 
@@ -124,20 +124,23 @@ suite('a real datacenter becomes ours, node by node', { skip, timeout: 580_000 }
     const found = ({ status, body }: Answer) => status === 200 && body.includes('web-')
     const resolved = ({ answers }: DecodedPacket) => answers !== undefined && answers.length > 0
     for (let n = 0; running; n++) {
-      const health = await ask(worker + n, (agent) => agent.http('GET', '/v1/health/service/web?passing'), found)
+      const health = await onClient(worker + n, (agent) => agent.http('GET', '/v1/health/service/web?passing'), found)
       if (!found(health)) failed.push(`health: ${health.status} ${health.body}`)
-      const dns = await ask(worker + n, (agent) => askDns(agent.ports.dns, 'web.service.consul'), resolved)
+      const dns = await onClient(worker + n, (agent) => askDns(agent.ports.dns, 'web.service.consul'), resolved)
       if (!resolved(dns)) failed.push(`dns: ${JSON.stringify(dns)}`)
     }
   }
 
-  /** Until the application has gone on for a while with the nodes as they are now. */
-  async function goesOn(): Promise<void> {
+  /** Waits until the application has made progress with the current nodes. */
+  async function waitForWrites(): Promise<void> {
     const before = acknowledged.length
     await until('writes are acknowledged', async () => acknowledged.length >= before + WRITES_EACH)
   }
 
-  /** @returns what resolves when it does its part again; another may be replaced meanwhile, since it is up */
+  /**
+   * @returns a function that waits until the node is fully back; another node may be replaced meanwhile, since this one
+   *   is up
+   */
   async function replace(node: Node): Promise<() => Promise<void>> {
     const others = nodes.filter((each) => each !== node)
     away.add(node)
@@ -157,16 +160,16 @@ suite('a real datacenter becomes ours, node by node', { skip, timeout: 580_000 }
       })
   }
 
-  /** Until every node counts all of them as alive. Rejects with what each node says of the others otherwise. */
+  /** Waits until every node sees all nodes as alive. Otherwise rejects with each node's member list. */
   async function allKnown(names: readonly string[]): Promise<void> {
-    const end = Date.now() + KNOWN_MS
+    const end = Date.now() + CONVERGE_MS
     const wanted = [...names].sort().join(' ')
     for (;;) {
-      const said = await Promise.all(
+      const views = await Promise.all(
         nodes.map(async ({ name, agent }) => {
-          const answer = await agent.http('GET', '/v1/agent/members').catch((error: Error) => error)
-          if (answer instanceof Error || answer.status !== 200) return { name, alive: '', text: inspect(answer) }
-          const members = JSON.parse(answer.body) as { Name: string; Status: number }[]
+          const response = await agent.http('GET', '/v1/agent/members').catch((error: Error) => error)
+          if (response instanceof Error || response.status !== 200) return { name, alive: '', text: inspect(response) }
+          const members = JSON.parse(response.body) as { Name: string; Status: number }[]
           const alive = members.filter(({ Status }) => Status === ALIVE).map(({ Name }) => Name)
           const text = members
             .map(({ Name, Status }) => `${Name} ${Status}`)
@@ -175,17 +178,17 @@ suite('a real datacenter becomes ours, node by node', { skip, timeout: 580_000 }
           return { name, alive: alive.sort().join(' '), text }
         }),
       )
-      if (said.every(({ alive }) => alive === wanted)) return
+      if (views.every(({ alive }) => alive === wanted)) return
       if (Date.now() > end) {
-        assert.fail(`not all are known as alive (1):\n${said.map(({ name, text }) => `${name}: ${text}`).join('\n')}`)
+        assert.fail(`not all are known as alive (1):\n${views.map(({ name, text }) => `${name}: ${text}`).join('\n')}`)
       }
-      await new Promise((done) => setTimeout(done, LOOK_MS))
+      await new Promise((done) => setTimeout(done, POLL_MS))
     }
   }
 
-  test('nothing is lost, and every lookup is answered', async () => {
+  test('no write is lost and no lookup fails', async () => {
     const names = ['s0', 's1', 's2', 'c0', 'c1', 'c2']
-    // Without a WAN, which has no part in this, real servers leave in half the time.
+    // The WAN is not needed here, and without it Consul servers leave in half the time.
     const ports = await Promise.all(names.map(async () => ({ ...(await freePorts()), serfWan: -1 })))
     const lan = ports.slice(0, 3).map(({ serfLan }) => serfLan)
     await Promise.all(
@@ -199,20 +202,20 @@ suite('a real datacenter becomes ours, node by node', { skip, timeout: 580_000 }
     for (const client of clients()) await register(client)
 
     const work = Promise.all([write(0), write(1), discover(0), discover(1)])
-    // Nobody may have to wait for it when something else fails first.
+    // Avoids an unhandled rejection if something else fails first.
     work.catch(() => {})
     for (const at of [0, 1, 2]) {
       const again = await replace(nodes[at]!)
       await (await replace(nodes[at + 3]!))()
       await again()
-      await goesOn()
+      await waitForWrites()
     }
     running = false
     await work
 
     assert.deepEqual(failed, [])
     for (const { agent } of nodes) {
-      await until('every node tells of all that was acknowledged', async () => {
+      await until('every node has all acknowledged writes', async () => {
         const keys = new Set(JSON.parse((await agent.http('GET', '/v1/kv/rolling/?keys')).body) as string[])
         return acknowledged.every((key) => keys.has(key))
       })

@@ -1,4 +1,4 @@
-/** The real Nomad (`REAL_NOMAD`) with workload identities, as `nomad setup consul` configures them, under default deny. */
+/** Nomad (`REAL_NOMAD`) with workload identities, as `nomad setup consul` configures them, under default deny. */
 
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -47,7 +47,7 @@ job "shop" {
   }
 }`
 
-/** Without the update check, the cloud fingerprinters and the other drivers, Nomad talks to Consul alone. */
+/** Without the update check, the cloud fingerprinters and the other drivers, Nomad talks only to Consul. */
 const nomadConfig = (folder: string, ports: Ports, consulPort: number, token: string) => `
 data_dir             = "${folder}/data"
 bind_addr            = "127.0.0.1"

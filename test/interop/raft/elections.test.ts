@@ -1,7 +1,7 @@
 /**
- * Elections among our servers and real ones, as processes and under load: each is told to stand at once, as a leader that
- * hands over tells it, a stopped follower comes back, and leaders leave. Nothing acknowledged may be lost, and no real
- * server may have got a message that it does not know.
+ * Elections among Proconsul and Consul server processes under load: each server gets a TimeoutNow, as in a leadership
+ * transfer, a paused follower resumes, and leaders leave. No acknowledged write may be lost, and no Consul server may
+ * receive a message that it does not understand.
  */
 
 import assert from 'node:assert/strict'
@@ -13,24 +13,24 @@ import { ANSWER_MS, type Kind, type Quorum, type QuorumServer, SERVER_PORT, star
 import { NO_CONSUL } from '../../support/real-consul.ts'
 
 const skip = NO_CONSUL
-/** After each change among the servers at least so many writes more must be acknowledged. */
+/** Minimum number of writes to be acknowledged after each change in the cluster. */
 const WRITES_EACH = 20
-/** Longer than any wait for a leader. */
+/** Longer than any election timeout. */
 const STOPPED_MS = 3000
 const ROUNDS_MAX = 6
 
-/** As the leader's last message says it: ours has the term in it, which real servers must pass over. */
-async function tellToStand(server: QuorumServer): Promise<void> {
+/** Sends TimeoutNow. Ours includes the term, which Consul must ignore. */
+async function sendTimeoutNow(server: QuorumServer): Promise<void> {
   const request = encodeRequest({ type: 'timeout-now', term: Number(await termOf(server)) })
   const socket = connect(SERVER_PORT, server.host)
   await once(socket, 'connect')
   socket.write(Buffer.concat([Buffer.from([1]), request]))
-  // Its answer, or the end of a server that gives connections up as it changes its office.
+  // Wait for the response, or for the close of a server that drops connections when its role changes.
   await Promise.race([once(socket, 'data'), once(socket, 'close')])
   socket.destroy()
 }
 
-/** Writes at all servers in turn until stopped. */
+/** Writes to all servers in rotation until stopped. */
 function load({ servers, until }: Quorum) {
   const acknowledged: string[] = []
   let running = true
@@ -38,14 +38,14 @@ function load({ servers, until }: Quorum) {
     for (let n = 0; running; n++) {
       const up = servers.filter((server) => server.up)
       const key = `load/${writer}/${n}`
-      const answer = await up[(writer + n) % up.length]!.ask('PUT', `/v1/kv/${key}`, key, 5000).catch(() => undefined)
-      if (answer?.status === 200 && answer.body.trim() === 'true') acknowledged.push(key)
+      const response = await up[(writer + n) % up.length]!.ask('PUT', `/v1/kv/${key}`, key, 5000).catch(() => undefined)
+      if (response?.status === 200 && response.body.trim() === 'true') acknowledged.push(key)
       await new Promise((done) => setTimeout(done, 5))
     }
   }
   const writers = [0, 1, 2].map(write)
   return {
-    /** Until the servers as they are now have taken some writes. */
+    /** Waits until the current servers have accepted some writes. */
     async goesOn(): Promise<void> {
       const before = acknowledged.length
       await until('writes are acknowledged', () => acknowledged.length >= before + WRITES_EACH)
@@ -58,9 +58,9 @@ function load({ servers, until }: Quorum) {
   }
 }
 
-async function allThere(quorum: Quorum, keys: string[]): Promise<void> {
+async function assertHasKeys(quorum: Quorum, keys: string[]): Promise<void> {
   let found = new Set<string>()
-  await quorum.until('a leader tells of all keys for certain', async () => {
+  await quorum.until('a consistent read returns the keys', async () => {
     const { status, body } = await (await quorum.leader()).ask('GET', '/v1/kv/load/?keys&consistent')
     found = new Set(JSON.parse(body) as string[])
     return status === 200
@@ -76,33 +76,33 @@ async function termOf(server: QuorumServer): Promise<string> {
   return (JSON.parse(body) as { Stats: { raft: { term: string } } }).Stats.raft.term
 }
 
-function understoodAll({ servers }: Quorum): void {
-  // A connection that broke in the middle is no message that it does not know.
+function assertNoUnknownMessages({ servers }: Quorum): void {
+  // A connection that broke in mid-message is not an unknown message.
   const unknown = /unknown rpc type|failed to decode incoming command: error="(?!read tcp )/
   for (const { kind, name, output } of servers) {
     if (kind === 'real') assert.doesNotMatch(output(), unknown, name)
   }
 }
 
-const casts: Kind[][] = [
+const mixes: Kind[][] = [
   ['ours', 'ours', 'real'],
   ['real', 'real', 'ours'],
 ]
-for (const cast of casts) {
-  suite(`elections among ${cast.join(', ')}`, { skip, timeout: 300_000 }, () => {
-    test('each leads when it is told to stand, then leaders leave, and nothing is lost', async () => {
-      const quorum = await startQuorum(cast)
+for (const mix of mixes) {
+  suite(`elections among ${mix.join(', ')}`, { skip, timeout: 300_000 }, () => {
+    test('each wins an election after TimeoutNow, then leaders leave, and nothing is lost', async () => {
+      const quorum = await startQuorum(mix)
       try {
         const writing = load(quorum)
         for (const server of quorum.servers) {
           await quorum.until(`${server.name} leads`, async () => {
             if ((await quorum.leader()) === server) return true
-            await tellToStand(server)
+            await sendTimeoutNow(server)
             return false
           })
           await writing.goesOn()
         }
-        // Ours loses its leader and must ask both kinds before it stands.
+        // When the leader dies, a Proconsul server must get pre-votes from both kinds.
         for (const server of quorum.servers) {
           if ((await quorum.leader()) !== server) continue
           await server.kill()
@@ -115,20 +115,20 @@ for (const cast of casts) {
         await leaving.leave()
         await quorum.until('another leads', async () => (await quorum.leader()) !== leaving)
         await writing.goesOn()
-        await allThere(quorum, await writing.stop())
+        await assertHasKeys(quorum, await writing.stop())
       } finally {
         await quorum.stop()
       }
-      // They have said all that they will.
-      understoodAll(quorum)
+      // Their output is complete now.
+      assertNoUnknownMessages(quorum)
     })
   })
 }
 
-test('a follower that stood still comes back without deposing the leader', { timeout: 180_000 }, async () => {
+test('a paused follower resumes without deposing the leader', { timeout: 180_000 }, async () => {
   const quorum = await startQuorum(['ours', 'ours', 'ours'])
   try {
-    // A leader may also lose its office because the machine is busy: the same must not come about each time.
+    // A leader can also step down because the machine is busy, so allow several rounds.
     let kept = 0
     for (let round = 0; kept < 2; round++) {
       assert.ok(round < ROUNDS_MAX, `the leader stayed in ${kept} of ${round} rounds`)

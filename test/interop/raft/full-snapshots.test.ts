@@ -1,6 +1,6 @@
 /**
- * Snapshots of all that Consul 1.16.4 can be brought to write down (secured, with a mesh, virtual addresses and every kind
- * of configuration entry) go whole from one kind of server to the other and back: record for record.
+ * A snapshot with everything that Consul 1.16.4 can store (ACLs, mesh, virtual IPs, every config entry kind) goes from
+ * Consul to Proconsul and back, and the reverse, unchanged record for record.
  */
 
 import assert from 'node:assert/strict'
@@ -36,12 +36,15 @@ const KINDS = {
 } as const
 type Kind = keyof typeof KINDS
 
-/** Types that a server changes of itself as soon as it leads: its own node, roots that it signs with, its token, counters. */
-const OWN = [0, 6, 16, 31]
+/**
+ * Record types that a server changes as soon as it leads: its own node, its signing roots, its token and the table
+ * indexes.
+ */
+const SELF_MODIFIED = [0, 6, 16, 31]
 const PROVIDER_STATE = 14
 const CONFIG_ENTRY = 22
-/** Kinds to which a real leader adds what it thinks of them. */
-const JUDGED = ['api-gateway', 'http-route', 'tcp-route']
+/** Kinds to which a Consul leader adds a status. */
+const WITH_STATUS = ['api-gateway', 'http-route', 'tcp-route']
 
 async function start(kind: Kind): Promise<AgentProcess> {
   const { command, args } = KINDS[kind]
@@ -49,26 +52,26 @@ async function start(kind: Kind): Promise<AgentProcess> {
     ...(command !== undefined && { command }),
   })
   while ((await agent.http('GET', '/v1/connect/ca/roots')).status !== 200) await pause()
-  while ((await ask(agent, 'GET', '/v1/acl/tokens')).status !== 200) await pause()
+  while ((await send(agent, 'GET', '/v1/acl/tokens')).status !== 200) await pause()
   return agent
 }
 
 const pause = () => new Promise((done) => setTimeout(done, 100))
 
-function ask(agent: AgentProcess, method: string, path: string, body: unknown = '') {
+function send(agent: AgentProcess, method: string, path: string, body: unknown = '') {
   const text = typeof body === 'string' ? body : JSON.stringify(body)
   return agent.http(method, path, text, { 'X-Consul-Token': MANAGEMENT })
 }
 
 async function fill(agent: AgentProcess): Promise<void> {
-  const made = async (method: string, path: string, body: unknown) => {
-    const { status, body: answer } = await ask(agent, method, path, body)
-    assert.equal(status, 200, `${method} ${path}: ${answer}`)
-    return answer.trim().startsWith('{') ? (JSON.parse(answer) as Record<string, string>) : {}
+  const must = async (method: string, path: string, body: unknown) => {
+    const { status, body: text } = await send(agent, method, path, body)
+    assert.equal(status, 200, `${method} ${path}: ${text}`)
+    return text.trim().startsWith('{') ? (JSON.parse(text) as Record<string, string>) : {}
   }
-  const policy = await made('PUT', '/v1/acl/policy', { Name: 'keys', Rules: 'key_prefix "" { policy = "read" }' })
-  const role = await made('PUT', '/v1/acl/role', { Name: 'role', Policies: [{ ID: policy.ID }] })
-  await made('PUT', '/v1/acl/token', { Roles: [{ ID: role.ID }], ServiceIdentities: [{ ServiceName: 'web' }] })
+  const policy = await must('PUT', '/v1/acl/policy', { Name: 'keys', Rules: 'key_prefix "" { policy = "read" }' })
+  const role = await must('PUT', '/v1/acl/role', { Name: 'role', Policies: [{ ID: policy.ID }] })
+  await must('PUT', '/v1/acl/token', { Roles: [{ ID: role.ID }], ServiceIdentities: [{ ServiceName: 'web' }] })
   const proxy = {
     Kind: 'connect-proxy',
     Proxy: { DestinationServiceName: 'web', Upstreams: [{ DestinationName: 'db', LocalBindPort: 9 }] },
@@ -78,21 +81,21 @@ async function fill(agent: AgentProcess): Promise<void> {
     { Service: 'web-proxy', Port: 81, ...proxy },
     { Service: 'native', Port: 82, Connect: { Native: true } },
   ]) {
-    await made('PUT', '/v1/catalog/register', { Node: 'elsewhere', Address: '10.0.0.1', Service })
+    await must('PUT', '/v1/catalog/register', { Node: 'elsewhere', Address: '10.0.0.1', Service })
   }
   for (const { method, url, body } of ENTRY_REQUESTS) {
-    if (method === 'PUT' || method === 'POST') await ask(agent, method, url, body === undefined ? '' : String(body))
+    if (method === 'PUT' || method === 'POST') await send(agent, method, url, body === undefined ? '' : String(body))
   }
-  await made('PUT', '/v1/config', { Kind: 'terminating-gateway', Name: 'out', Services: [{ Name: 'billing' }] })
+  await must('PUT', '/v1/config', { Kind: 'terminating-gateway', Name: 'out', Services: [{ Name: 'billing' }] })
   const inline = { Kind: 'inline-certificate', Name: 'cert' }
-  const leaf = await made('GET', '/v1/agent/connect/ca/leaf/web', '')
+  const leaf = await must('GET', '/v1/agent/connect/ca/leaf/web', '')
   const nameless = { ...inline, Certificate: leaf.CertPEM, PrivateKey: leaf.PrivateKeyPEM }
-  assert.match((await ask(agent, 'PUT', '/v1/config', nameless)).body, /host "" must be a valid DNS hostname/)
+  assert.match((await send(agent, 'PUT', '/v1/config', nameless)).body, /host "" must be a valid DNS hostname/)
   const { cert: Certificate, key: PrivateKey } = await selfSigned({ names: ['a.b'] })
-  await made('PUT', '/v1/config', { ...inline, Certificate, PrivateKey })
-  await made('PUT', '/v1/connect/intentions/exact?source=api&destination=db', { Action: 'deny' })
-  await made('POST', '/v1/query', { Name: 'q', Service: { Service: 'web', Failover: { NearestN: 2 } } })
-  await made('PUT', '/v1/kv/a/b?flags=18446744073709551615', 'value')
+  await must('PUT', '/v1/config', { ...inline, Certificate, PrivateKey })
+  await must('PUT', '/v1/connect/intentions/exact?source=api&destination=db', { Action: 'deny' })
+  await must('POST', '/v1/query', { Name: 'q', Service: { Service: 'web', Failover: { NearestN: 2 } } })
+  await must('PUT', '/v1/kv/a/b?flags=18446744073709551615', 'value')
 }
 
 async function snapshot(command: 'save' | 'restore', agent: AgentProcess, file: string): Promise<void> {
@@ -101,32 +104,33 @@ async function snapshot(command: 'save' | 'restore', agent: AgentProcess, file: 
   assert.equal(code, 0, stderr)
 }
 
-function told(file: string): Map<number, unknown[]> {
+function comparableRecords(file: string): Map<number, unknown[]> {
   const found = meaningOfState(untar(gunzipSync(readFileSync(file)))['state.bin']!)
-  for (const type of OWN) found.delete(type)
+  for (const type of SELF_MODIFIED) found.delete(type)
   for (const record of found.get(CONFIG_ENTRY) ?? []) {
     const { kind, request } = record as { kind: string; request: { Entry: Record<string, unknown> } }
-    // A real server itself makes another one at each restore.
+    // Consul itself computes a different hash at each restore.
     delete request.Entry.Hash
-    if (!JUDGED.includes(kind)) continue
+    if (!WITH_STATUS.includes(kind)) continue
     delete request.Entry.Status
     delete request.Entry.ModifyIndex
   }
-  // It is named after the configuration, by each version in its own way: whoever takes it over names it anew.
+  // The provider state's ID derives from the configuration, differently in each version, and is renamed after a
+  // restore.
   const states = found.get(PROVIDER_STATE) as { ID: string; CreateIndex: bigint; ModifyIndex: bigint }[]
   found.set(
     PROVIDER_STATE,
-    states.map(({ ID: _id, CreateIndex: _created, ModifyIndex: _modified, ...says }) => says),
+    states.map(({ ID: _id, CreateIndex: _created, ModifyIndex: _modified, ...rest }) => rest),
   )
   return found
 }
 
-suite('a whole state', { skip, timeout: 200_000 }, () => {
+suite('a complete state', { skip, timeout: 200_000 }, () => {
   for (const [from, to] of [
     ['Consul 1.16.4', 'ours'],
     ['ours', 'Consul 1.16.4'],
   ] as const) {
-    test(`of ${from}, restored by ${to}, and by ${from} again`, async () => {
+    test(`saved by ${from}, restored by ${to}, and by ${from} again`, async () => {
       const agents: AgentProcess[] = []
       try {
         const [first, second] = await Promise.all([start(from), start(to)])
@@ -138,7 +142,7 @@ suite('a whole state', { skip, timeout: 200_000 }, () => {
         await snapshot('save', second, files[1]!)
         await snapshot('restore', first, files[1]!)
         await snapshot('save', first, files[2]!)
-        const [before, there, back] = files.map(told)
+        const [before, there, back] = files.map(comparableRecords)
         const kinds = new Set(before!.get(22)!.map((record) => (record as { kind: string }).kind))
         const written = CONFIG_KINDS.filter((kind) => kind !== 'bound-api-gateway')
         assert.deepEqual([...kinds].sort(), written.sort())

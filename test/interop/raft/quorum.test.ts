@@ -1,7 +1,7 @@
 /**
- * Proconsul and the real Consul in one quorum: two of them and one of ours, one and two, each kind leading in turn, with
- * the same data on every server; and three real servers replaced by ours one by one under writes, and back again.
- * The way back takes as long as the way there, so it is gone only with PROCONSUL_LONG_TESTS set.
+ * Proconsul and Consul in one Raft cluster, in both ratios and with each kind leading, have the same data on every
+ * server. Also replaces three Consul servers with Proconsul one by one under writes. The way back takes as long again,
+ * so it runs only with PROCONSUL_LONG_TESTS.
  */
 
 import assert from 'node:assert/strict'
@@ -16,11 +16,11 @@ const skip = NO_CONSUL
 const LONG = process.env.PROCONSUL_LONG_TESTS !== undefined
 const QUICK_AUTOPILOT = { autopilot: { server_stabilization_time: '200ms', cleanup_dead_servers: true } }
 
-/** Everything that a server has, by its own state. */
+/** Reads that cover a server's local state. */
 const ALL = ['/v1/kv/?recurse', '/v1/catalog/nodes', '/v1/catalog/services', '/v1/session/list', '/v1/health/state/any']
 
 async function sameEverywhere(quorum: Quorum): Promise<void> {
-  let told: unknown[] = []
+  let lastStates: unknown[] = []
   await quorum
     .until('all servers show the same', async () => {
       const states = await Promise.all(
@@ -31,30 +31,30 @@ async function sameEverywhere(quorum: Quorum): Promise<void> {
           return replies.map(({ index, body }) => [index, meaningOf(body)])
         }),
       )
-      told = states
+      lastStates = states
       return states.every((state) => isDeepStrictEqual(state, states[0]))
     })
     .catch((error: unknown) => {
-      for (const state of told) assert.deepEqual(state, told[0])
+      for (const state of lastStates) assert.deepEqual(state, lastStates[0])
       throw error
     })
 }
 
-/** One of each sort of write, asked of each server in turn. */
+/** Sends one write of each kind to every server. */
 async function writeAll(quorum: Quorum, mark: string): Promise<void> {
   for (const server of quorum.servers) {
     const at = `${mark}/${server.name}`
     const send = async (method: string, path: string, body: unknown, expected: string | RegExp) => {
       const text = typeof body === 'string' ? body : JSON.stringify(body)
       const wanted = typeof expected === 'string' ? new RegExp(expected) : expected
-      // On a busy machine the leader may change at any moment: then it is asked again.
-      let told = { status: 0, body: '' }
+      // On a busy machine the leader can change at any time, so retry.
+      let response = { status: 0, body: '' }
       await quorum.until(`${method} ${path} is answered`, async () => {
-        told = await server.ask(method, path, text)
-        return told.status === 200 || !/leader/.test(told.body)
+        response = await server.ask(method, path, text)
+        return response.status === 200 || !/leader/.test(response.body)
       })
-      assert.match(`${told.status} ${told.body}`, wanted, path)
-      return told.body
+      assert.match(`${response.status} ${response.body}`, wanted, path)
+      return response.body
     }
     const put = (path: string, body: unknown, expected: string | RegExp) => send('PUT', path, body, expected)
     await put(`/v1/kv/${at}/a?flags=18446744073709551615`, 'a value', '200 true')
@@ -110,13 +110,13 @@ suite('three servers replaced one by one under writes', { skip, timeout: LONG ? 
       fresh.start()
       await quorum!.until(`${fresh.name} votes`, async () => (await voters(quorum!)).includes(fresh.name))
       await old.leave()
-      await quorum!.until(`${old.name} is let go`, async () => !(await voters(quorum!)).includes(old.name))
+      await quorum!.until(`${old.name} is removed`, async () => !(await voters(quorum!)).includes(old.name))
       await untilWritable(quorum!)
       await load!.goesOn()
     }
   }
 
-  test(`real ones by ours${LONG ? ', and back' : ''}: no acknowledged write is lost`, async (context) => {
+  test(`Consul by Proconsul${LONG ? ', and back' : ''}: no acknowledged write is lost`, async (context) => {
     quorum = await startQuorum(['real', 'real', 'real'], { settings: QUICK_AUTOPILOT })
     load = startLoad(quorum, 4, true)
     await load.goesOn()

@@ -1,4 +1,4 @@
-/** Server RPC and Raft against the real Consul: our calls to its server, and its server as a follower of ours. */
+/** Server RPC and Raft against Consul: our RPC client with its server, and mixed clusters with either kind leading. */
 
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -30,7 +30,7 @@ interface Side {
   session: string
 }
 
-suite('calls to a real server, and to ours', { skip, timeout: 400_000 }, () => {
+suite('RPCs to Consul and Proconsul servers', { skip, timeout: 400_000 }, () => {
   let agents: AgentProcess[] = []
   let pool: Pool
   let sides: Side[] = []
@@ -38,7 +38,7 @@ suite('calls to a real server, and to ours', { skip, timeout: 400_000 }, () => {
   before(async () => {
     pool = makePool(nodeHost(silentLog))
     agents = await Promise.all([
-      // With the mesh, intentions of ours would soon be kept as Consul 1.16 does it.
+      // With Connect enabled, Proconsul would migrate intentions to config entries, as Consul 1.16 does.
       startAgentProcess(['-dev', '-node=same', '-hcl=connect { enabled = false }']),
       startAgentProcess(['-dev', '-node=same', '-log-level=err'], { command: consul! }),
     ])
@@ -53,16 +53,16 @@ suite('calls to a real server, and to ours', { skip, timeout: 400_000 }, () => {
     await Promise.all(agents.map((agent) => agent.kill()))
   })
 
-  /** Asks both and compares what must be equal: indexes, ids and times of their own are left out. */
+  /** Calls both servers and compares the replies, without server-specific indexes, IDs and times. */
   async function same<M extends Method>(method: M, args: Args<M> | ((side: Side) => Args<M>)): Promise<unknown> {
     const [ours, theirs] = await Promise.all(
       sides.map(async (side) => {
-        const asked = typeof args === 'function' ? (args as (side: Side) => Args<M>)(side) : args
-        const answer = await side.call(method, asked).catch((error: Error) => {
-          // Later versions say so before the reason.
+        const request = typeof args === 'function' ? (args as (side: Side) => Args<M>)(side) : args
+        const response = await side.call(method, request).catch((error: Error) => {
+          // Later versions add this prefix.
           return `error: ${error.message.replace(/^raft apply failed: /, '')}`
         })
-        return comparable(answer, side)
+        return comparable(response, side)
       }),
     )
     assert.deepEqual(ours, theirs, method)
@@ -185,34 +185,34 @@ suite('calls to a real server, and to ours', { skip, timeout: 400_000 }, () => {
 
   test('intentions within transactions', async () => {
     const ID = '5e0ff3d2-0000-1111-2222-333344445557'
-    const op = (Op: IntentionOp, more: Partial<Intention> = {}): TxnOp => ({
+    const op = (Op: IntentionOp, extra: Partial<Intention> = {}): TxnOp => ({
       ...NO_OP,
       Intention: {
         ...{ Datacenter, Op },
         Intention: {
           ...NO_INTENTION,
           ...{ ID, SourceNS: 'default', SourceName: 'txn-a', DestinationNS: 'default', DestinationName: 'txn-b' },
-          ...{ SourceType: 'consul', Action: 'allow', Meta: {}, Precedence: 9, ...more },
+          ...{ SourceType: 'consul', Action: 'allow', Meta: {}, Precedence: 9, ...extra },
         },
       },
     })
     const key: TxnOp = { ...NO_OP, KV: { Verb: 'get', DirEnt: anEntry({ Key: 'txn/none' }) } }
     const check = { SourceNS: 'default', SourceName: 'txn-a', DestinationNS: 'default', DestinationName: 'txn-b' }
-    const look = async () => {
+    const compareReads = async () => {
       await same('Intention.Get', { Datacenter, IntentionID: ID })
       await same('Intention.Check', { Datacenter, Check: { ...check, SourceType: 'consul' } })
     }
     await same('Txn.Apply', { Datacenter, Ops: [op('create')] })
-    await look()
+    await compareReads()
     await same('Txn.Apply', { Datacenter, Ops: [op('update', { Action: 'deny', Description: 'd' })] })
-    await look()
-    // Nothing of it happens.
+    await compareReads()
+    // The whole transaction is rolled back.
     await same('Txn.Apply', { Datacenter, Ops: [op('delete'), key] })
-    await look()
+    await compareReads()
     await same('Txn.Apply', { Datacenter, Ops: [op('create', { ID: '' })] })
     await same('Txn.Apply', { Datacenter, Ops: [op('nonsense' as IntentionOp)] })
     await same('Txn.Apply', { Datacenter, Ops: [op('delete'), op('delete')] })
-    await look()
+    await compareReads()
   })
 
   test('prepared queries', async () => {
@@ -268,7 +268,7 @@ suite('calls to a real server, and to ours', { skip, timeout: 400_000 }, () => {
   })
 })
 
-/** Without the mesh, for which leaders of ours write what servers of 1.8 do not know. */
+/** Connect is disabled, because a Proconsul leader would write records that 1.8 servers do not know. */
 const SETTINGS = {
   connect: { enabled: false },
   performance: { raft_multiplier: 3 },
@@ -278,15 +278,18 @@ const SETTINGS = {
 }
 const WRITES = 200
 const WAIT_MS = 60_000
-const LOOK_MS = 50
+const POLL_MS = 50
 
-/** A transaction that succeeds and one that fails, queries that stay, change and go: on each server alike. */
+/**
+ * A successful and a failing transaction, and queries that are created, updated and deleted. All servers must apply
+ * them identically.
+ */
 async function writeQueriesAndTransactions(agent: AgentProcess, name: string): Promise<void> {
   const send = async (method: string, path: string, body?: unknown) => {
-    const answer = await agent.http(method, path, body === undefined ? undefined : JSON.stringify(body))
-    return { status: answer.status, body: answer.body, id: /"ID": ?"([^"]+)"/.exec(answer.body)?.[1] ?? '' }
+    const response = await agent.http(method, path, body === undefined ? undefined : JSON.stringify(body))
+    return { status: response.status, body: response.body, id: /"ID": ?"([^"]+)"/.exec(response.body)?.[1] ?? '' }
   }
-  const kv = (Verb: string, Key: string, more = {}) => ({ KV: { Verb, Key: `${name}/${Key}`, ...more } })
+  const kv = (Verb: string, Key: string, extra = {}) => ({ KV: { Verb, Key: `${name}/${Key}`, ...extra } })
   const done = await send('PUT', '/v1/txn', [
     kv('set', 'a', { Value: 'MQ==', Flags: 7 }),
     kv('cas', 'b', { Value: 'Mg==' }),
@@ -297,11 +300,11 @@ async function writeQueriesAndTransactions(agent: AgentProcess, name: string): P
   assert.equal(done.status, 200)
   const failed = await send('PUT', '/v1/txn', [kv('set', 'never'), kv('delete-tree', ''), kv('get', 'none')])
   assert.equal(failed.status, 409)
-  // The leader puts a server into the catalog once it has met it.
+  // Retry until the leader has registered this server's node in the catalog.
   let session = await send('PUT', '/v1/session/create', {})
   for (const end = Date.now() + WAIT_MS; session.status !== 200; ) {
     assert.ok(Date.now() < end, `no session on the node of ${name}: ${session.body}`)
-    await new Promise((done) => setTimeout(done, LOOK_MS))
+    await new Promise((done) => setTimeout(done, POLL_MS))
     session = await send('PUT', '/v1/session/create', {})
   }
   await send('POST', '/v1/query', { Session: session.id, Service: { Service: 'bound' } })
@@ -320,24 +323,24 @@ async function writeQueriesAndTransactions(agent: AgentProcess, name: string): P
     DNS: { TTL: '10s' },
   }
   assert.equal((await send('PUT', `/v1/query/${changed.id}`, update)).status, 200)
-  const gone = await send('POST', '/v1/query', { Name: `${name}-gone`, Service: { Service: 'x' } })
-  assert.equal((await send('DELETE', `/v1/query/${gone.id}`)).status, 200)
+  const deleted = await send('POST', '/v1/query', { Name: `${name}-gone`, Service: { Service: 'x' } })
+  assert.equal((await send('DELETE', `/v1/query/${deleted.id}`)).status, 200)
   if (name === 'late') assert.equal((await send('PUT', `/v1/session/destroy/${session.id}`)).status, 200)
 }
 
-/** Two of one kind begin a cluster and shorten their log; one of the other kind then follows them from a snapshot. */
+/** Two servers of one kind bootstrap and compact their log; one of the other kind then catches up from a snapshot. */
 for (const [leaders, newcomer] of [
   ['ours', 'theirs'],
   ['theirs', 'ours'],
 ] as const) {
-  test(`a cluster that ${leaders} lead, joined by one of ${newcomer}`, { skip, timeout: 400_000 }, async () => {
+  test(`a cluster led by ${leaders}, joined by one of ${newcomer}`, { skip, timeout: 400_000 }, async () => {
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-mixed-'))
     const agents: AgentProcess[] = []
     const until = makeUntil(WAIT_MS, () => agents.map((a) => a.output()).join('\n'))
     const settings = join(folder, 'settings.json')
     writeFileSync(settings, JSON.stringify(SETTINGS))
     const ports = await Promise.all([freePorts(), freePorts(), freePorts()])
-    const start = (n: number, kind: 'ours' | 'theirs', more: string[] = []) =>
+    const start = (n: number, kind: 'ours' | 'theirs', extra: string[] = []) =>
       startAgentProcess(
         [
           '-server',
@@ -346,7 +349,7 @@ for (const [leaders, newcomer] of [
           `-data-dir=${join(folder, String(n))}`,
           `-config-file=${settings}`,
           ...(n === 0 ? [] : [`-retry-join=127.0.0.1:${ports[0]!.serfLan}`, '-retry-interval=1s']),
-          ...more,
+          ...extra,
         ],
         { ports: ports[n]!, wait: false, ...(kind === 'theirs' && { command: consul! }) },
       )
@@ -356,13 +359,13 @@ for (const [leaders, newcomer] of [
       await until('two have a leader', async () => (await first!.http('PUT', '/v1/kv/first', 'x')).status === 200)
       await writeQueriesAndTransactions(first!, 'early')
       for (let n = 0; n < WRITES; n++) {
-        // On a busy machine the leader may change at any moment: then it is asked again.
+        // On a busy machine the leader can change at any time, so retry.
         await until('a write succeeds', async () => {
           return (await first!.http('PUT', `/v1/kv/many/${n}`, `value ${n}`)).status === 200
         })
       }
       for (const agent of agents) {
-        await until('each shortened its log', async () => /compacting logs/i.test(agent.output()))
+        await until('each has compacted its log', async () => /compacting logs/i.test(agent.output()))
       }
 
       const last = await start(2, newcomer)
@@ -380,7 +383,7 @@ for (const [leaders, newcomer] of [
           return (await agent.http('GET', '/v1/kv/through?raw')).body === 'the newcomer'
         })
       }
-      await until('it stands in the catalog with the others', async () => {
+      await until('it is in the catalog with the others', async () => {
         const { body } = await first!.http('GET', '/v1/health/service/consul?passing')
         return (JSON.parse(body) as unknown[]).length === 3
       })
@@ -391,11 +394,11 @@ for (const [leaders, newcomer] of [
         '/v1/query',
         '/v1/internal/ui/nodes',
       ]) {
-        await until(`all tell the same at ${path}`, async () => {
+        await until(`all agree on ${path}`, async () => {
           const [a, b, c] = await Promise.all(
             agents.map((agent) => agent.http('GET', `${path}${path.includes('?') ? '&' : '?'}stale`)),
           )
-          return [b, c].every((answer) => isDeepStrictEqual(meaningOf(answer!.body), meaningOf(a!.body)))
+          return [b, c].every((response) => isDeepStrictEqual(meaningOf(response!.body), meaningOf(a!.body)))
         })
       }
     } finally {

@@ -1,4 +1,4 @@
-/** Snapshot archives both ways: ours restored by the real Consul, its by us, and each by a cluster of both kinds. */
+/** Snapshot archives in both directions between Proconsul and Consul, and restored by mixed clusters. */
 
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -23,7 +23,7 @@ const consul = realConsul()
 const skip = NO_CONSUL
 const NODE_ID = '5b8e2c1a-0000-4000-8000-0000000000aa'
 
-/** What the data endpoints tell, indexes and all; of what each agent writes of itself, nothing. */
+/** The responses of the data endpoints, including indexes, without what each agent writes about itself. */
 async function dump(agent: AgentProcess): Promise<Record<string, unknown>> {
   const paths = [
     '/v1/kv/?recurse',
@@ -41,7 +41,7 @@ async function dump(agent: AgentProcess): Promise<Record<string, unknown>> {
     const { status, body } = await agent.http('GET', path)
     assert.equal(status, 200, `${path}: ${body}`)
     const value = meaningOf(body)
-    // The real one gathers tags in a map, and tells them in any order.
+    // Consul collects tags in a map and returns them in random order.
     if (path === '/v1/catalog/services')
       for (const tags of Object.values(value as Record<string, string[]>)) tags.sort()
     found[path] =
@@ -52,9 +52,9 @@ async function dump(agent: AgentProcess): Promise<Record<string, unknown>> {
 
 async function fill(agent: AgentProcess): Promise<void> {
   const put = async (path: string, body: string | Uint8Array) => {
-    const { status, body: answer } = await agent.http('PUT', path, body)
-    assert.equal(status, 200, `${path}: ${answer}`)
-    return answer
+    const { status, body: text } = await agent.http('PUT', path, body)
+    assert.equal(status, 200, `${path}: ${text}`)
+    return text
   }
   for (let n = 0; n < 300; n++) await put(`/v1/kv/many/${n}?flags=${n}`, `value ${n}`.repeat(n % 7))
   await put('/v1/kv/binary', Buffer.from([0, 1, 2, 0xff, 0xfe]))
@@ -87,13 +87,13 @@ async function fill(agent: AgentProcess): Promise<void> {
   await put(`/v1/kv/locked?acquire=${ID}`, 'held')
 }
 
-suite('archives go both ways', { skip, timeout: 400_000 }, () => {
+suite('snapshot archives', { skip, timeout: 400_000 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-snapshots-'))
   let ours: AgentProcess
   let theirs: AgentProcess
   before(async () => {
     const args = ['-dev', '-node=same', `-node-id=${NODE_ID}`]
-    // With it, our leader would write what servers of 1.8 cannot read.
+    // With Connect, our leader would write records that 1.8 servers cannot read.
     ours = await startAgentProcess([...args, '-hcl=connect { enabled = false }'])
     theirs = await startAgentProcess([...args, '-log-level=err'], { command: consul! })
   })
@@ -115,7 +115,7 @@ suite('archives go both ways', { skip, timeout: 400_000 }, () => {
     ['ours', 'theirs'],
     ['theirs', 'ours'],
   ] as const) {
-    test(`from ${from} to ${to}, and the dump is the same`, async () => {
+    test(`restore from ${from} to ${to} with identical data`, async () => {
       const [source, target] = from === 'ours' ? [ours, theirs] : [theirs, ours]
       const [saving, restoring] = from === 'ours' ? [CONSUL, consul!] : [consul!, CONSUL]
       const file = join(folder, `${from}.snap`)
@@ -123,15 +123,15 @@ suite('archives go both ways', { skip, timeout: 400_000 }, () => {
       await cli(saving, source, 'snapshot', 'save', file)
       const before = await dump(source)
       await source.http('PUT', '/v1/kv/later', 'x')
-      // Later versions go on with what is in it.
-      const said = (await cli(CONSUL, ours, 'snapshot', 'inspect', file)).split('\n').map((line) => line.trim())
+      // Later versions go on to list the contents.
+      const lines = (await cli(CONSUL, ours, 'snapshot', 'inspect', file)).split('\n').map((line) => line.trim())
       assert.equal(
-        said.slice(0, 6).join('\n'),
+        lines.slice(0, 6).join('\n'),
         `${(await cli(consul!, ours, 'snapshot', 'inspect', file)).trimEnd()}\n`,
       )
       assert.equal(await cli(restoring, target, 'snapshot', 'restore', file), 'Restored snapshot\n')
       assert.deepEqual(await dump(target), before)
-      // What was restored by the other comes back to us the same, and with it what we keep without knowing it.
+      // The state survives the round trip, including records that we preserve without interpreting them.
       await cli(restoring, target, 'snapshot', 'save', join(folder, 'back.snap'))
       await cli(saving, source, 'snapshot', 'restore', join(folder, 'back.snap'))
       assert.deepEqual(await dump(source), before)
@@ -139,7 +139,7 @@ suite('archives go both ways', { skip, timeout: 400_000 }, () => {
     })
   }
 
-  test('records that we have no use for are kept for those who have', async () => {
+  test('preserve records that Proconsul does not use', async () => {
     const archive = join(folder, 'vector.snap')
     writeFileSync(archive, vectorFile('snapshot', 'snapshot-a.tgz'))
     await cli(CONSUL, theirs, 'snapshot', 'restore', archive)
@@ -166,14 +166,14 @@ suite('archives go both ways', { skip, timeout: 400_000 }, () => {
     return found
   }
 
-  test('a damaged archive is refused by both in the same words, and nothing changes', async () => {
+  test('are rejected by both with the same message if corrupt, and nothing changes', async () => {
     const good = readFileSync(join(folder, 'ours.snap'))
     const before = await dump(ours)
     for (const archive of [Buffer.alloc(0), Buffer.from('no archive at all'), good.subarray(0, good.length / 2)]) {
       const [a, b] = await Promise.all([ours, theirs].map((agent) => agent.http('PUT', '/v1/snapshot', archive)))
       assert.equal(a!.status, 500)
       assert.equal(b!.status, 500)
-      // Where the archive stopped making sense depends on how much of it is taken at once.
+      // Which step detects the corruption depends on the read size.
       assert.match(a!.body, /^failed to (decompress|read) snapshot/)
       assert.match(b!.body, /^failed to (decompress|read) snapshot/)
     }
@@ -185,7 +185,7 @@ for (const kinds of [
   ['ours', 'ours', 'theirs'],
   ['theirs', 'theirs', 'ours'],
 ] as const) {
-  test(`a cluster of ${kinds.join(', ')} restores as one`, { skip, timeout: 400_000 }, async () => {
+  test(`a cluster of ${kinds.join(', ')} restores on all servers`, { skip, timeout: 400_000 }, async () => {
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-restore-'))
     const agents: AgentProcess[] = []
     const until = makeUntil(60_000, () => agents.map((a) => a.output()).join('\n'))
@@ -211,7 +211,7 @@ for (const kinds of [
         async () => (await first!.http('GET', '/v1/operator/autopilot/health')).status === 200,
       )
       for (const [n, agent] of agents.entries()) {
-        // On a busy machine the leader may change at any moment: then it is asked again.
+        // On a busy machine the leader can change at any time, so retry.
         const put = (key: string, value: string) =>
           until(`${key} is written`, async () => (await agent.http('PUT', key, value)).body.trim() === 'true')
         const run = (command: 'save' | 'restore') =>
@@ -236,9 +236,9 @@ for (const kinds of [
           })
         }
       }
-      await until('all tell of the same peers', async () => {
-        const told = await Promise.all(agents.map((agent) => agent.http('GET', '/v1/operator/raft/configuration')))
-        const peers = told.map(({ body }) => meaningOf(body, /^LastIndex$/))
+      await until('all report the same peers', async () => {
+        const responses = await Promise.all(agents.map((agent) => agent.http('GET', '/v1/operator/raft/configuration')))
+        const peers = responses.map(({ body }) => meaningOf(body, /^LastIndex$/))
         return peers.every((each) => isDeepStrictEqual(each, peers[0]))
       })
     } finally {

@@ -1,7 +1,7 @@
 /**
- * The state of a real Consul, of every kind that 1.8.7 has, followed by one of ours: a real server leads and is given
- * tokens, policies, roles, rules, auth methods, configuration entries, intentions, a certificate authority, queries and
- * the rest; ours follows, applies the same log, and its snapshot says the same record for record. The real one takes it.
+ * Every kind of state that Consul 1.8.7 has, replicated to Proconsul. A Consul leader gets tokens, policies, roles,
+ * binding rules, auth methods, config entries, intentions, a CA, queries and more. A Proconsul follower applies the
+ * same log, and its snapshot must match record for record. Consul then restores that snapshot.
  */
 
 import assert from 'node:assert/strict'
@@ -30,7 +30,7 @@ ADoqiZ1e6RahHgpjR9yagrluvUP0z+lJKK+HLRJS5dbspCS+ujTjKjpvgw==
 type Records = Map<number, unknown[]>
 
 interface Saved {
-  /** Of the last command in it, by the archive's meta.json. */
+  /** The last applied index, from the archive's meta.json. */
   index: number
   records: Records
 }
@@ -42,8 +42,8 @@ function read(archive: Uint8Array): Saved {
 }
 
 /**
- * Records of a state by type; of the chunking state, whose keys are numbers, nothing, and nothing of the header: the
- * real one says the last index of its tables there, among which autopilot's does not count.
+ * The state's records by type. Omits the chunking state, whose keys are numbers, and the header, in which Consul writes
+ * the highest table index without counting autopilot's.
  */
 function recordsOf(state: Uint8Array): Records {
   const reader = new Reader(state)
@@ -52,13 +52,13 @@ function recordsOf(state: Uint8Array): Records {
     const type = at === 0 ? undefined : state[at]!
     reader.at = at === 0 ? 0 : at + 1
     if (type === undefined || type === 29) reader.skip()
-    else found.set(type, [...(found.get(type) ?? []), opened(reader.any())])
+    else found.set(type, [...(found.get(type) ?? []), decodeNested(reader.any())])
   }
   return found
 }
 
-/** Go writes maps in any order, also those within the bytes that a record may consist of. */
-function opened(record: unknown): unknown {
+/** Decodes nested msgpack too, because Go writes maps in random order there as well. */
+function decodeNested(record: unknown): unknown {
   if (typeof record !== 'string' && !(record instanceof Uint8Array)) return record
   const bytes = typeof record === 'string' ? bytesFromText(record) : record
   const inner = new Reader(bytes)
@@ -77,31 +77,31 @@ function memberOf(tar: Buffer, wanted: string): Buffer {
   throw new Error(`the archive has no ${wanted}`)
 }
 
-/** Everything that the API of a real server can be brought to write down. What is refused is refused by all alike. */
+/** Writes everything that Consul's API can store. Rejected requests are rejected by all servers alike. */
 async function fill(agent: AgentProcess): Promise<void> {
   const send = async (method: string, path: string, body: unknown = '') => {
     const text = typeof body === 'string' ? body : JSON.stringify(body)
-    const { body: answer } = await agent.http(method, path, text, { 'X-Consul-Token': MASTER })
-    return answer
+    const { body: response } = await agent.http(method, path, text, { 'X-Consul-Token': MASTER })
+    return response
   }
-  const made = async (path: string, body: unknown, method = 'PUT') => {
-    const answer = await send(method, path, body)
-    assert.match(answer, /^\s*\{/, `${method} ${path}: ${answer}`)
-    return JSON.parse(answer) as Record<string, string>
+  const create = async (path: string, body: unknown, method = 'PUT') => {
+    const response = await send(method, path, body)
+    assert.match(response, /^\s*\{/, `${method} ${path}: ${response}`)
+    return JSON.parse(response) as Record<string, string>
   }
-  const policy = await made('/v1/acl/policy', {
+  const policy = await create('/v1/acl/policy', {
     Name: 'Ops',
     Rules: 'key_prefix "" { policy = "read" }',
     Datacenters: ['dc1'],
   })
-  const gone = await made('/v1/acl/policy', { Name: 'gone', Rules: '' })
-  const role = await made('/v1/acl/role', {
+  const deletedPolicy = await create('/v1/acl/policy', { Name: 'gone', Rules: '' })
+  const role = await create('/v1/acl/role', {
     Name: 'r1',
-    Policies: [{ ID: policy.ID }, { ID: gone.ID }],
+    Policies: [{ ID: policy.ID }, { ID: deletedPolicy.ID }],
     ServiceIdentities: [{ ServiceName: 'web', Datacenters: ['dc1'] }],
     NodeIdentities: [{ NodeName: 'n', Datacenter: 'dc1' }],
   })
-  const token = await made('/v1/acl/token', {
+  const token = await create('/v1/acl/token', {
     Description: 't',
     Policies: [{ Name: 'Ops' }],
     Roles: [{ ID: role.ID }],
@@ -109,42 +109,42 @@ async function fill(agent: AgentProcess): Promise<void> {
     ExpirationTTL: '2h',
     Local: true,
   })
-  await made(`/v1/acl/token/${token.AccessorID}`, { ...token, Description: 'changed', ExpirationTTL: undefined })
-  const dropped = await made('/v1/acl/token', { Description: 'dropped' })
+  await create(`/v1/acl/token/${token.AccessorID}`, { ...token, Description: 'changed', ExpirationTTL: undefined })
+  const dropped = await create('/v1/acl/token', { Description: 'dropped' })
   await send('DELETE', `/v1/acl/token/${dropped.AccessorID}`)
-  await send('DELETE', `/v1/acl/policy/${gone.ID}`)
-  await made('/v1/acl/policy/00000000-0000-0000-0000-000000000001', {
+  await send('DELETE', `/v1/acl/policy/${deletedPolicy.ID}`)
+  await create('/v1/acl/policy/00000000-0000-0000-0000-000000000001', {
     ...(JSON.parse(await send('GET', '/v1/acl/policy/00000000-0000-0000-0000-000000000001')) as object),
     Description: 'all',
   })
-  const legacy = await made('/v1/acl/create', { Name: 'old', Type: 'client', Rules: 'key "" { policy = "read" }' })
+  const legacy = await create('/v1/acl/create', { Name: 'old', Type: 'client', Rules: 'key "" { policy = "read" }' })
   await send('PUT', '/v1/acl/update', { ID: legacy.ID, Name: 'older', Type: 'client', Rules: '' })
-  const legacyGone = await made('/v1/acl/create', { Name: 'old', Type: 'management' })
-  await send('PUT', `/v1/acl/destroy/${legacyGone.ID}`)
+  const deletedLegacy = await create('/v1/acl/create', { Name: 'old', Type: 'management' })
+  await send('PUT', `/v1/acl/destroy/${deletedLegacy.ID}`)
   const method = {
     Type: 'jwt',
     Config: { JWTValidationPubKeys: [RSA_KEY], ClaimMappings: { sub: 'sub' } },
     MaxTokenTTL: '1h',
   }
-  await made('/v1/acl/auth-method', { ...method, Name: 'passing' })
-  await made('/v1/acl/binding-rule', { AuthMethod: 'passing', BindType: 'service', BindName: 'x' })
+  await create('/v1/acl/auth-method', { ...method, Name: 'passing' })
+  await create('/v1/acl/binding-rule', { AuthMethod: 'passing', BindType: 'service', BindName: 'x' })
   await send('DELETE', '/v1/acl/auth-method/passing')
-  await made('/v1/acl/auth-method', { ...method, Name: 'jwt', TokenLocality: 'global', DisplayName: 'J' })
-  const rule = await made('/v1/acl/binding-rule', {
+  await create('/v1/acl/auth-method', { ...method, Name: 'jwt', TokenLocality: 'global', DisplayName: 'J' })
+  const rule = await create('/v1/acl/binding-rule', {
     AuthMethod: 'jwt',
     BindType: 'role',
     BindName: 'r1',
     Selector: 'value.sub==web',
   })
-  await made(`/v1/acl/binding-rule/${rule.ID}`, { ...rule, Description: 'changed' })
-  await made('/v1/acl/binding-rule', { AuthMethod: 'jwt', BindType: 'service', BindName: 'svc' })
+  await create(`/v1/acl/binding-rule/${rule.ID}`, { ...rule, Description: 'changed' })
+  await create('/v1/acl/binding-rule', { AuthMethod: 'jwt', BindType: 'service', BindName: 'svc' })
 
   for (const request of CONFIG_REQUESTS) {
-    // The last deletions of the table are left out, so that something of each kind stays.
+    // Skip the table's final deletions, so that entries of every kind remain.
     if (request.method === 'GET' || request.wokenBy !== undefined) continue
     if (request.method === 'DELETE' && /router\/web|splitter|resolver\/(web|r1)|defaults/.test(request.url)) continue
     if (request.method === 'DELETE' && /gateway\/in/.test(request.url)) continue
-    // Consul 1.8 refuses it for the protocols of other entries, later versions do not.
+    // Consul 1.8 rejects this entry because of other entries' protocols; later versions do not.
     if (/"zero":5/.test(String(request.body))) continue
     await send(
       request.method,
@@ -153,20 +153,20 @@ async function fill(agent: AgentProcess): Promise<void> {
     )
   }
   const intention = { SourceName: 'web', DestinationName: 'db', Action: 'allow', Meta: { a: '1' } }
-  const first = await made('/v1/connect/intentions', intention, 'POST')
-  await made(`/v1/connect/intentions/${first.ID}`, { ...intention, Action: 'deny' })
-  const second = await made('/v1/connect/intentions', { ...intention, SourceName: '*' }, 'POST')
-  await made('/v1/connect/intentions', { ...intention, DestinationName: '*' }, 'POST')
+  const first = await create('/v1/connect/intentions', intention, 'POST')
+  await create(`/v1/connect/intentions/${first.ID}`, { ...intention, Action: 'deny' })
+  const second = await create('/v1/connect/intentions', { ...intention, SourceName: '*' }, 'POST')
+  await create('/v1/connect/intentions', { ...intention, DestinationName: '*' }, 'POST')
   await send('DELETE', `/v1/connect/intentions/${second.ID}`)
   await send('PUT', '/v1/agent/service/register', { Name: 'web', Port: 80, Connect: { SidecarService: {} } })
   await send('GET', '/v1/agent/connect/ca/leaf/web')
-  // Another kind of key is another root: the old one stays, no longer active.
+  // Changing the key type rotates the root; the old one remains, inactive.
   await send('PUT', '/v1/connect/ca/configuration', {
     Provider: 'consul',
     Config: { LeafCertTTL: '48h', PrivateKeyType: 'rsa', PrivateKeyBits: 2048 },
   })
-  await made('/v1/query', { Name: 'q', Service: { Service: 'web', Failover: { NearestN: 2 } } }, 'POST')
-  const { ID: session } = await made('/v1/session/create', { Name: 's', LockDelay: '1s' })
+  await create('/v1/query', { Name: 'q', Service: { Service: 'web', Failover: { NearestN: 2 } } }, 'POST')
+  const { ID: session } = await create('/v1/session/create', { Name: 's', LockDelay: '1s' })
   await send('PUT', `/v1/kv/locked?acquire=${session}`, 'x')
   await send('PUT', '/v1/kv/large', 'x'.repeat(500_000))
   await send('DELETE', '/v1/kv/locked')
@@ -174,26 +174,26 @@ async function fill(agent: AgentProcess): Promise<void> {
   await send('PUT', '/v1/operator/autopilot/configuration', { MaxTrailingLogs: 300 })
 }
 
-const OTHER_COUNTERS = /^(?:nodes|node[._].*|checks|gateway-services)$/
+const VERSION_SPECIFIC_INDEXES = /^(?:nodes|node[._].*|checks|gateway-services)$/
 
-/** Since Consul 1.16, `proxy-defaults` tell beside their configuration which protocol that comes to. */
+/** Since Consul 1.16, `proxy-defaults` also store the protocol derived from their configuration. */
 function withoutProtocol(record: unknown): unknown {
   if (!Array.isArray(record) || record[0] !== 'proxy-defaults') return record
   const [kind, request] = record as [string, { Entry: string }]
   const field = '\udca8Protocol\udca3tcp'
   if (!request.Entry.includes(field)) return record
-  // Its first byte counts the fields.
+  // The first byte holds the number of fields.
   const count = String.fromCharCode(request.Entry.charCodeAt(0) - 1)
   return [kind, { ...request, Entry: count + request.Entry.slice(1).replace(field, '') }]
 }
 
-/** What must be there, or the test would prove little. */
-const WANTED = [0, 2, 3, 5, 7, 9, 12, 13, 14, 15, 16, 17, 19, 22, 23, 25, 27, 30]
-/** What a server writes of itself by and by is not compared where it was restored. */
-const KEPT = [7, 12, 14, 17, 19, 22, 23, 25, 27]
+/** Record types that must be present for the test to be meaningful. */
+const REQUIRED_TYPES = [0, 2, 3, 5, 7, 9, 12, 13, 14, 15, 16, 17, 19, 22, 23, 25, 27, 30]
+/** Record types compared after the restore; servers update the others in the background. */
+const STABLE_TYPES = [7, 12, 14, 17, 19, 22, 23, 25, 27]
 
-suite('the state of a real Consul', { skip, timeout: 400_000 }, () => {
-  test('of every kind is followed by ours, and told again record for record', async () => {
+suite('the state of a Consul server', { skip, timeout: 400_000 }, () => {
+  test('is replicated to Proconsul, whose snapshot matches record for record', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-state-'))
     const agents: AgentProcess[] = []
     const until = makeUntil(WAIT_MS, () => agents.map((a) => a.output()).join('\n'))
@@ -236,22 +236,23 @@ suite('the state of a real Consul', { skip, timeout: 400_000 }, () => {
         return (JSON.parse(body) as { Servers: { Voter: boolean }[] }).Servers.filter(({ Voter }) => Voter).length === 2
       })
       await fill(theirs)
-      // A leader gives legacy tokens an accessor in its own time, as would the one to which all is restored.
+      // A leader gives legacy tokens an accessor in the background, and so would the server that restores the snapshot.
       await until('legacy tokens are upgraded', async () => {
         const { body } = await theirs.http('GET', `/v1/acl/tokens?token=${MASTER}`)
         return (JSON.parse(body) as { AccessorID: string }[]).every(({ AccessorID }) => AccessorID !== '')
       })
       let [wanted, found]: [Records, Records] = [new Map(), new Map()]
-      // Both snapshots must be of the same moment: what servers write of themselves may come between.
-      await until('both stand at one index', async () => {
+      // Both snapshots must have the same index; background writes can come between them.
+      await until('both are at the same index', async () => {
         const saved = [await save(theirs, 'theirs.snap'), await save(ours, 'ours.snap', '-stale')] as const
         ;[wanted, found] = [saved[0].records, saved[1].records]
         return saved[0].index === saved[1].index
       })
-      for (const type of WANTED) assert.ok((wanted.get(type)?.length ?? 0) > 0, `no record of type ${type}`)
+      for (const type of REQUIRED_TYPES) assert.ok((wanted.get(type)?.length ?? 0) > 0, `no record of type ${type}`)
       assert.deepEqual([...found.keys()].sort(), [...wanted.keys()].sort())
-      // Later versions keep some counters more, and move others at other times.
-      const isOther = (record: unknown) => OTHER_COUNTERS.test(String((record as { Key?: unknown } | null)?.Key))
+      // Later versions have additional table indexes, and update others at different times.
+      const isOther = (record: unknown) =>
+        VERSION_SPECIFIC_INDEXES.test(String((record as { Key?: unknown } | null)?.Key))
       const common = (records: unknown[]) => records.filter((record) => !isOther(record)).map(withoutProtocol)
       for (const [type, records] of wanted)
         assert.deepEqual(common(found.get(type)!), common(records), `records of type ${type}`)
@@ -265,7 +266,8 @@ suite('the state of a real Consul', { skip, timeout: 400_000 }, () => {
       const restored = await runCommand(['snapshot', 'restore', where, `-token=${MASTER}`, file], { command: consul })
       assert.equal(restored.code, 0, restored.stderr)
       const { records: again } = await save(third, 'third.snap')
-      for (const type of KEPT) assert.deepEqual(again.get(type), wanted.get(type), `restored records of type ${type}`)
+      for (const type of STABLE_TYPES)
+        assert.deepEqual(again.get(type), wanted.get(type), `restored records of type ${type}`)
       assert.equal((await runCommand(['snapshot', 'inspect', file], { command: CONSUL })).code, 0)
     } finally {
       await Promise.all(agents.map((agent) => agent.kill()))

@@ -1,4 +1,4 @@
-/** `transfer-leader` in a secured datacenter of both kinds: through every agent, whichever kind leads. */
+/** `transfer-leader` in a secured, mixed datacenter: through every agent, whichever kind leads. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -39,7 +39,7 @@ test('leadership moves between Proconsul and Consul', { skip: missing('1.16.4'),
       const path = `/v1/operator/raft/transfer-leader?id=${ID}`
       const anonymous = await agent.ask('POST', path, undefined, '')
       assert.match(anonymous.body, /Permission denied/)
-      // A Consul server sometimes drops the request to stand for election, and another wins.
+      // A Consul server sometimes drops the TimeoutNow request, and another server wins.
       await all.until(`${target} leads, by way of ${agent.name}`, async () => {
         if ((await servers(agent)).some(({ Node, Leader }) => Node === target && Leader)) return true
         assert.deepEqual(await agent.must('POST', path), { Success: true })

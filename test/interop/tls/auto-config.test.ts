@@ -1,6 +1,7 @@
 /**
- * Client agents that know a server's address, a CA file and a token that somebody has signed: all else they have from the
- * servers, and keep it. Both ways between Proconsul and Consul 1.8.7, and 1.16.4 where REAL_CONSUL_1_16 names it.
+ * `auto_config`: client agents that have only a server address, a CA file and a signed intro token get the rest from
+ * the servers, and persist it. Runs in both directions between Proconsul and Consul 1.8.7, and 1.16.4 if
+ * REAL_CONSUL_1_16 is set.
  */
 
 import assert from 'node:assert/strict'
@@ -29,15 +30,15 @@ const AUDIENCE = 'agents'
 for (const [at, [name, real]] of Object.entries(REAL).entries()) {
   const skip = missingConsul(name)
   for (const [side, command] of [CONSUL, real].entries()) {
-    suite(`agents configured by a server of ${side === 0 ? 'Proconsul' : name}`, { skip, timeout: 300_000 }, () =>
-      configured(command!, real!, `127.87.${30 + 2 * at + side}`),
+    suite(`agents configured by a ${side === 0 ? 'Proconsul' : name} server`, { skip, timeout: 300_000 }, () =>
+      defineTests(command!, real!, `127.87.${30 + 2 * at + side}`),
     )
   }
 }
 
-function configured(serverCommand: string, real: string, network: string): void {
+function defineTests(serverCommand: string, real: string, network: string): void {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-auto-config-'))
-  const shown = { 'X-Consul-Token': SECRET }
+  const auth = { 'X-Consul-Token': SECRET }
   const keys = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   let server: AgentProcess
   const clients: AgentProcess[] = []
@@ -54,7 +55,7 @@ function configured(serverCommand: string, real: string, network: string): void 
     node: string,
     command: string,
     settings: object,
-    more: object = {},
+    extra: object = {},
     ports?: Ports,
   ): Promise<AgentProcess> {
     const path = join(folder, `${node}.json`)
@@ -62,7 +63,7 @@ function configured(serverCommand: string, real: string, network: string): void 
       ...{ node_name: node, data_dir: join(folder, node), log_level: 'debug', ca_file: join(folder, 'ca.pem') },
       ...{ bind_addr: `${network}.${2 + clients.length}`, client_addr: '127.0.0.1', verify_outgoing: true },
       auto_config: { enabled: true, server_addresses: [`${network}.1:${server.ports.server}`], ...settings },
-      ...more,
+      ...extra,
     }
     writeFileSync(path, JSON.stringify(all))
     const client = await startAgentProcess([`-config-file=${path}`], {
@@ -73,10 +74,10 @@ function configured(serverCommand: string, real: string, network: string): void 
     return client
   }
 
-  /** The token that it was given lets it into the catalog. */
+  /** Waits until the agent has registered itself with the token that it received. */
   async function joins(client: AgentProcess, node: string): Promise<void> {
     for (const end = Date.now() + 60_000; ; await new Promise((done) => setTimeout(done, 50))) {
-      const { body } = await server.http('GET', `/v1/catalog/node/${node}`, undefined, shown)
+      const { body } = await server.http('GET', `/v1/catalog/node/${node}`, undefined, auth)
       if (body.includes('consul-network-segment')) return
       assert.ok(Date.now() < end, `${node} is not in the catalog:\n${client.output().slice(-5000)}`)
     }
@@ -115,7 +116,7 @@ function configured(serverCommand: string, real: string, network: string): void 
     rmSync(folder, { recursive: true, force: true })
   })
 
-  test('join, speak in secret and have a token; and start again, as the other kind too, from what they have kept', async () => {
+  test('join with encryption and a token, and restart from the persisted file as either kind', async () => {
     for (const [node, commands] of [
       ['ours', [CONSUL, real]],
       ['theirs', [real, CONSUL]],
@@ -123,25 +124,25 @@ function configured(serverCommand: string, real: string, network: string): void 
       const [first, second] = commands
       const client = await startClient(node, first, { intro_token: await sign({ host: node }) })
       await joins(client, node)
-      const kept = JSON.parse(readFileSync(join(folder, node, 'auto-config.json'), 'utf8'))
-      assert.equal(kept.Config.Gossip.Encryption.Key, KEY)
-      assert.match(kept.Certificate.PrivateKeyPEM, /PRIVATE KEY/)
+      const persisted = JSON.parse(readFileSync(join(folder, node, 'auto-config.json'), 'utf8'))
+      assert.equal(persisted.Config.Gossip.Encryption.Key, KEY)
+      assert.match(persisted.Certificate.PrivateKeyPEM, /PRIVATE KEY/)
       await client.kill('SIGINT')
-      // The token is of no use any more, and nobody asks for it.
+      // The intro token is not needed again.
       const again = await startClient(node, second, { intro_token: 'x' })
       await again.printed(/read persisted configuration/)
       await joins(again, node)
     }
   })
 
-  test('are told that this server signs for nobody who brings no token', async () => {
-    const more = { auto_config: {}, auto_encrypt: { tls: true }, retry_join: [`${network}.1`] }
+  test('are denied auto_encrypt by a server that allows only auto_config', async () => {
+    const extra = { auto_config: {}, auto_encrypt: { tls: true }, retry_join: [`${network}.1`] }
     const ports = { ...(await freePorts()), server: server.ports.server }
-    const client = await startClient('plain', CONSUL, {}, { ...more, connect: { enabled: true } }, ports)
+    const client = await startClient('plain', CONSUL, {}, { ...extra, connect: { enabled: true } }, ports)
     await client.printed(/AutoEncrypt\.AllowTLS must be enabled in order to use this endpoint/)
   })
 
-  test('are refused as others than the token says, and with none that is good; and go on trying', async () => {
+  test("are rejected with an invalid token or another node's, and keep retrying", async () => {
     const file = join(folder, 'token')
     writeFileSync(file, 'a.b.c')
     const client = await startClient('late', CONSUL, { intro_token_file: file })

@@ -1,6 +1,6 @@
 /**
- * Client agents that have a CA file and no certificate, with servers that let nobody in without one, of both kinds, with
- * access control. With Consul 1.8.7, and with 1.16.4 where REAL_CONSUL_1_16 names it.
+ * `auto_encrypt`: client agents with a CA file but no certificate, and servers that require one, with ACLs. Runs in
+ * both directions between Proconsul and Consul 1.8.7, and 1.16.4 if REAL_CONSUL_1_16 is set.
  */
 
 import assert from 'node:assert/strict'
@@ -31,13 +31,13 @@ for (const [at, [name, real]] of Object.entries(REAL).entries()) {
   ] as const) {
     const who = (command: string | undefined) => (command === CONSUL ? 'Proconsul' : name)
     if (side === 2 && at > 0) continue
-    suite(`a client of ${who(client)} at a server of ${who(server)}`, { skip, timeout: 300_000 }, () =>
-      certified(server!, client!, `127.87.${10 + 3 * at + side}`),
+    suite(`a ${who(client)} client agent with a ${who(server)} server`, { skip, timeout: 300_000 }, () =>
+      defineTests(server!, client!, `127.87.${10 + 3 * at + side}`),
     )
   }
 }
 
-suite('a server that does not lead', { skip: NO_CONSUL, timeout: 300_000 }, () => {
+suite('a follower', { skip: NO_CONSUL, timeout: 300_000 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-auto-encrypt-'))
   const network = '127.87.20'
   let quorum: Quorum
@@ -46,8 +46,8 @@ suite('a server that does not lead', { skip: NO_CONSUL, timeout: 300_000 }, () =
     const authority = await makeAuthority()
     const { cert, key } = await authority.issue(serverNames())
     const files = writeAll(folder, { ca: authority.cert, cert, key })
-    const papers = { ca_file: files.ca, cert_file: files.cert, key_file: files.key, ...VERIFY }
-    const settings = { ...papers, connect: { enabled: true }, auto_encrypt: { allow_tls: true } }
+    const tlsSettings = { ca_file: files.ca, cert_file: files.cert, key_file: files.key, ...VERIFY }
+    const settings = { ...tlsSettings, connect: { enabled: true }, auto_encrypt: { allow_tls: true } }
     quorum = await startQuorum(['ours', 'real', 'ours'], { network, settings })
   })
   after(async () => {
@@ -56,10 +56,12 @@ suite('a server that does not lead', { skip: NO_CONSUL, timeout: 300_000 }, () =
     rmSync(folder, { recursive: true, force: true })
   })
 
-  test('has its leader sign, whichever kind that is; and the certificate is for HTTPS too', async () => {
+  test('forwards signing to a leader of either kind, and the certificate also serves HTTPS', async () => {
     for (const kind of ['real', 'ours'] as const) {
       const leader = await letLead(quorum, kind)
-      const asked = quorum.servers.find((server) => server !== leader && (kind === 'ours' || server.kind === 'ours'))!
+      const follower = quorum.servers.find(
+        (server) => server !== leader && (kind === 'ours' || server.kind === 'ours'),
+      )!
       const path = join(folder, `${kind}.json`)
       const ports = { ...(await freePorts()), server: SERVER_PORT }
       const https = (await freePorts()).http
@@ -67,7 +69,7 @@ suite('a server that does not lead', { skip: NO_CONSUL, timeout: 300_000 }, () =
         ...{ node_name: `of-${kind}`, data_dir: join(folder, kind), ca_file: join(folder, 'ca.pem') },
         ...{ bind_addr: `${network}.${100 + clients.length}`, client_addr: '127.0.0.1', log_level: 'debug' },
         ...{ ports: { https }, verify_outgoing: true, auto_encrypt: { tls: true, dns_san: ['agent.test'] } },
-        retry_join: [`${asked.host}:${LAN_PORT}`],
+        retry_join: [`${follower.host}:${LAN_PORT}`],
       }
       writeFileSync(path, JSON.stringify(settings))
       const client = await startAgentProcess([`-config-file=${path}`], { ports })
@@ -85,9 +87,9 @@ suite('a server that does not lead', { skip: NO_CONSUL, timeout: 300_000 }, () =
   })
 })
 
-function certified(serverCommand: string, clientCommand: string, network: string): void {
+function defineTests(serverCommand: string, clientCommand: string, network: string): void {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-auto-encrypt-'))
-  const shown = { 'X-Consul-Token': SECRET }
+  const auth = { 'X-Consul-Token': SECRET }
   let authority: Authority
   let server: AgentProcess
   const clients: AgentProcess[] = []
@@ -100,11 +102,11 @@ function certified(serverCommand: string, clientCommand: string, network: string
 
   async function until(what: string, holds: () => Promise<boolean> | boolean, agent = server): Promise<void> {
     for (const end = Date.now() + 60_000; !(await holds()); await new Promise((done) => setTimeout(done, 50))) {
-      assert.ok(Date.now() < end, `waited in vain: ${what}\n${agent.output().slice(-5000)}`)
+      assert.ok(Date.now() < end, `timed out waiting until ${what}\n${agent.output().slice(-5000)}`)
     }
   }
 
-  /** Gossip goes by the server's own port: that of its RPC is the client's `ports.server`. */
+  /** The join address has the server's gossip port; its RPC port comes from the client's `ports.server`. */
   async function startClient(node: string, settings: object, wait = false): Promise<AgentProcess> {
     const ports = { ...(await freePorts()), server: server.ports.server }
     const ca = join(folder, 'ca.pem')
@@ -141,16 +143,16 @@ function certified(serverCommand: string, clientCommand: string, network: string
     rmSync(folder, { recursive: true, force: true })
   })
 
-  test('has a certificate from the server, and is served with it', async () => {
+  test('gets a certificate from the server and uses it for RPC', async () => {
     const client = await startClient('first', VERIFY)
     await client.printed(/automatically upgraded to TLS/)
-    const write = async () => (await client.http('PUT', '/v1/kv/a', 'x', shown).catch(() => undefined))?.status === 200
+    const write = async () => (await client.http('PUT', '/v1/kv/a', 'x', auth).catch(() => undefined))?.status === 200
     await until('it writes', write, client)
-    const node = async () => (await server.http('GET', '/v1/catalog/node/first', undefined, shown)).body
+    const node = async () => (await server.http('GET', '/v1/catalog/node/first', undefined, auth)).body
     await until('it is in the catalog', async () => (await node()).includes('"first"'), client)
   })
 
-  test('goes on when the mesh has another root', async () => {
+  test('keeps working after a root rotation', async () => {
     const client = clients[0]!
     const before = client.output().length
     const PrivateKey = generateKeyPairSync('ec', {
@@ -160,18 +162,18 @@ function certified(serverCommand: string, clientCommand: string, network: string
     }).privateKey
     const Config = { LeafCertTTL: '72h', PrivateKey }
     const body = JSON.stringify({ Provider: 'consul', Config })
-    const changed = await server.http('PUT', '/v1/connect/ca/configuration', body, shown)
+    const changed = await server.http('PUT', '/v1/connect/ca/configuration', body, auth)
     assert.equal(changed.status, 200, changed.body)
     await until(
       'it has another certificate',
       () => /leaf certificate watch fired/.test(client.output().slice(before)),
       client,
     )
-    const { status } = await client.http('PUT', '/v1/kv/b', 'x', shown)
+    const { status } = await client.http('PUT', '/v1/kv/b', 'x', auth)
     assert.equal(status, 200)
   })
 
-  test('is told why it gets none, tries again, and ends when it is told to', async () => {
+  test('logs why it gets no certificate, retries, and exits on SIGINT', async () => {
     const wrong = await makeAuthority('Another Authority')
     const { strange } = writeAll(folder, { strange: wrong.cert })
     const cases: [string, object, RegExp][] = [
@@ -184,9 +186,9 @@ function certified(serverCommand: string, clientCommand: string, network: string
       ['lonely', { retry_join: [`${network}.99`] }, /connection refused/],
       ['nobody', { acl: { enabled: true, default_policy: 'deny' } }, /Permission denied/],
     ]
-    for (const [node, settings, why] of cases) {
+    for (const [node, settings, reason] of cases) {
       const client = await startClient(node, settings)
-      await client.printed(why)
+      await client.printed(reason)
       await client.printed(
         /No servers successfully responded to the auto-encrypt request[\s\S]*AutoEncrypt\.Sign RPC failed/,
       )
