@@ -1,6 +1,7 @@
 /**
- * `node bench/streams-scale.ts`: how long streams of changes hold the event loop of a server, with a service of 10,000
- * instances, a node that runs 1,000, and 500 subscribers of each: when they come, all at once, and when something changes.
+ * `node bench/streams-scale.ts`: measures how long streaming stalls a server's event loop, with a service of 10,000
+ * instances, a node with 1,000 instances, and 500 subscribers to each: when they all subscribe at once, and when
+ * something changes.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -28,7 +29,7 @@ async function write(agent: Agent, count: number, make: (n: number) => Buffer): 
   await pipeline(agent.port, 8, 4, () => (n < count ? make(n++) : undefined)).finished
 }
 
-/** Until nothing comes any more. */
+/** Waits until no more data arrives. */
 async function settled(readers: readonly StreamReader[]): Promise<number> {
   for (let before = 0; ; await wait(QUIET_MS)) {
     const bytes = readers.reduce((sum, reader) => sum + reader.bytes, 0)
@@ -40,13 +41,13 @@ async function settled(readers: readonly StreamReader[]): Promise<number> {
 async function measure(agent: Agent, what: string, work: () => Promise<StreamReader[]>): Promise<StreamReader[]> {
   await wait(QUIET_MS)
   await agent.stalls('reset')
-  const began = performance.now()
+  const startedAt = performance.now()
   const readers = await work()
   const bytes = await settled(readers)
   const { processorMs, clockMs, busyMs, residentMb } = await agent.stalls('read')
-  const seconds = (performance.now() - began - QUIET_MS) / 1000
+  const seconds = (performance.now() - startedAt - QUIET_MS) / 1000
   console.log(
-    `${what.padEnd(48)} stall ${processorMs.toFixed(1)} ms processor, ${clockMs.toFixed(1)} ms clock; ${busyMs.toFixed(0)} ms busy in ${seconds.toFixed(1)} s; ${(bytes / 1e6).toFixed(0)} MB told in all; ${residentMb.toFixed(0)} MB resident`,
+    `${what.padEnd(48)} stall ${processorMs.toFixed(1)} ms CPU, ${clockMs.toFixed(1)} ms wall clock; ${busyMs.toFixed(0)} ms busy in ${seconds.toFixed(1)} s; ${(bytes / 1e6).toFixed(0)} MB sent in total; ${residentMb.toFixed(0)} MB resident`,
   )
   return readers
 }
@@ -59,11 +60,11 @@ try {
   await write(agent, CROWD, (n) => register('crowded', '10.0.0.1', 'many', `many-${n}`))
   const follow = (count: number, service: string) => async () =>
     Array.from({ length: count }, () => readStream(ports[2]!, service))
-  // The first connection loads what speaks HTTP/2.
-  const first = await measure(agent, `one comes to ${INSTANCES} instances`, follow(1, 'web'))
+  // The first connection also loads the HTTP/2 module.
+  const first = await measure(agent, `one subscribes to ${INSTANCES} instances`, follow(1, 'web'))
   const crowd = await measure(
     agent,
-    `${SUBSCRIBERS} come to the ${CROWD} instances of a node`,
+    `${SUBSCRIBERS} subscribe to the ${CROWD} instances of a node`,
     follow(SUBSCRIBERS, 'many'),
   )
   await measure(agent, 'that node changes its address', async () => {
@@ -71,8 +72,12 @@ try {
     return crowd
   })
   for (const reader of crowd) reader.stop()
-  const all = await measure(agent, `${SUBSCRIBERS} come to them at once`, follow(SUBSCRIBERS, 'web'))
-  await measure(agent, 'one of them changes', async () => {
+  const all = await measure(
+    agent,
+    `${SUBSCRIBERS} subscribe to ${INSTANCES} instances at once`,
+    follow(SUBSCRIBERS, 'web'),
+  )
+  await measure(agent, 'one instance changes', async () => {
     await write(agent, 1, () => register('node-7', '10.0.0.2', 'web'))
     return all
   })

@@ -1,6 +1,6 @@
 /**
- * The two things that are measured: the real Consul and Proconsul, started the same way on the same machine, each on
- * free ports of 127.0.0.1 and, when durable, on a fresh directory.
+ * Starts the benchmark targets, Consul and Proconsul, in the same way: on free ports of 127.0.0.1 and, in durable mode,
+ * with a fresh data directory.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
@@ -22,19 +22,22 @@ export interface Target {
   httpPort: number
   dnsPort: number
   pid: number
-  /** From the start of the process until a leader answered a read. */
+  /** Time from process start until a leader served a read. */
   startMs: number
   stop(): Promise<void>
 }
 
-/** The path of the real Consul: given, or installed by `npm run test:setup`. */
+/** Path of the Consul binary: the given one, or the one installed by `npm run test:setup`. */
 export function findConsul(given: string | undefined): string {
   const found = given ?? realConsul()
-  if (found === undefined) throw new Error('no real Consul to compare with: give its path with --consul PATH')
+  if (found === undefined) throw new Error('no Consul binary to compare with: pass its path with --consul PATH')
   return found
 }
 
-/** Proconsul as its users have it: the published package's files, built from this checkout. @returns the command */
+/**
+ * Builds the published package from this checkout.
+ * @returns the path of its command
+ */
 export function stagePackage(): string {
   execFileSync('npm', ['run', 'build'], { cwd: ROOT, stdio: ['ignore', 'ignore', 'inherit'] })
   const folder = join(ROOT, '.cache/package')
@@ -44,7 +47,10 @@ export function stagePackage(): string {
   return join(folder, 'bin/consul')
 }
 
-/** The single executable, built from this checkout. @returns the command */
+/**
+ * Builds the single executable from this checkout.
+ * @returns its path
+ */
 export function stageExecutable(): string {
   execFileSync('npm', ['run', 'package', '--', 'zip'], { cwd: ROOT, stdio: ['ignore', 'ignore', 'inherit'] })
   const folder = join(ROOT, '.cache/executable')
@@ -55,7 +61,7 @@ export function stageExecutable(): string {
   return join(folder, 'consul')
 }
 
-/** One agent of a kind, its ports with it. */
+/** A running agent and its ports. */
 export interface StartedAgent extends Target {
   serverPort: number
   serfLanPort: number
@@ -81,8 +87,8 @@ export async function startTarget(name: TargetName, command: string, mode: Mode)
 }
 
 /**
- * @param args without the ports; the name of the node has "bench" in it
- * @param token may read the catalog, where not everybody may
+ * @param args flags without the ports; the node name must contain "bench"
+ * @param token a token that can read the catalog, if ACLs are enabled
  */
 export async function startAgent(name: TargetName, command: string, args: string[], token = ''): Promise<StartedAgent> {
   const ports = await freePorts(5)
@@ -100,14 +106,14 @@ export async function startAgent(name: TargetName, command: string, args: string
 
 export interface Launched {
   child: ChildProcess
-  /** From the start of the process until a leader answered a read. */
+  /** Time from process start until a leader served a read. */
   startMs: number
   output(): string
 }
 
 /**
- * An agent that can only be reached from this machine.
- * @param program what is run, without "agent"; a program of Node.js has a channel to this one
+ * Starts an agent that listens only on loopback.
+ * @param program the command line before "agent"; a Node.js program gets an IPC channel
  * @param ports HTTP, DNS, server, LAN and WAN
  */
 export async function launch(
@@ -120,30 +126,30 @@ export async function launch(
   const usual = [
     ...names.map((name, i) => `-${name}-port=${ports[i]}`),
     ...['-grpc-port=-1', '-bind=127.0.0.1', '-client=127.0.0.1'],
-    // Outside of dev mode the real one would ask its makers for news.
+    // Outside dev mode, Consul would check for updates over the network.
     '-hcl=disable_update_check = true',
   ]
-  const began = performance.now()
+  const startedAt = performance.now()
   const child = spawn(command, [...words, 'agent', ...usual, ...args], {
     stdio: ['ignore', 'pipe', 'pipe', ...(words.length === 0 ? [] : ['ipc' as const])],
   })
-  // However the measuring ends (an interrupt, an error), what it started ends with it.
+  // Kill the agent however the benchmark exits, including on an interrupt or error.
   const end = () => child.kill('SIGKILL')
   process.once('exit', end)
   child.once('exit', () => process.off('exit', end))
   let output = ''
   for (const stream of [child.stdout!, child.stderr!]) stream.on('data', (data) => (output += data))
-  while (!(await leaderAnswers(`http://127.0.0.1:${ports[0]}`, token))) {
-    if (child.exitCode !== null || performance.now() - began > START_TIMEOUT_MS) {
+  while (!(await leaderResponds(`http://127.0.0.1:${ports[0]}`, token))) {
+    if (child.exitCode !== null || performance.now() - startedAt > START_TIMEOUT_MS) {
       await stopChild(child)
       throw new Error(`${command} did not start:\n${output}`)
     }
     await new Promise((done) => setTimeout(done, 2))
   }
-  return { child, startMs: performance.now() - began, output: () => output }
+  return { child, startMs: performance.now() - startedAt, output: () => output }
 }
 
-function leaderAnswers(base: string, token: string): Promise<boolean> {
+function leaderResponds(base: string, token: string): Promise<boolean> {
   return new Promise((done) => {
     get(
       `${base}/v1/catalog/nodes`,
@@ -166,17 +172,17 @@ export function stopChild(child: ChildProcess): Promise<void> {
   })
 }
 
-/** Resident memory in MB: all of it, and the part that is not mapped from files. */
+/** Resident memory in MB: the total, and the part that is not file-backed. */
 export function residentMb(pid: number): { all: number; anonymous: number } {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8')
   const field = (name: string) => Number(new RegExp(`${name}:\\s+(\\d+) kB`).exec(status)?.[1] ?? 0) / 1024
   return { all: field('VmRSS'), anonymous: field('RssAnon') }
 }
 
-/** Linux counts processor time in hundredths of a second. */
+/** Linux counts CPU time in hundredths of a second. */
 const MS_PER_TICK = 10
 
-/** Processor time of the process so far. */
+/** CPU time of the process so far. */
 export function cpuMs(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ')
   return (Number(fields[11]) + Number(fields[12])) * MS_PER_TICK

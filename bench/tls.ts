@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- --only tls`: HTTPS of one server in dev mode, over kept connections and over new ones, and writes at the
- * leader of three durable servers that speak nothing but TLS to each other. Certificates are of P-256. Beside the rates
- * stands what a request costs the agent, which differs little however busy the machine is.
+ * `npm run bench -- --only tls`: measures HTTPS on one dev-mode server, with keep-alive and with new connections, and
+ * writes at the leader of three durable servers that use TLS between them. Certificates use P-256. Each rate comes with
+ * the agent's CPU time per request, which varies little with machine load.
  */
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -24,20 +24,20 @@ export const TLS_METRICS = [
 
 const CONNECTIONS = 32
 
-/** @param puts the script of a load that writes */
+/** @param puts path of the wrk script that writes keys */
 export async function measureTls(
   name: TargetName,
   command: string,
   seconds: string,
   puts: string,
 ): Promise<Map<string, number>> {
-  const own = mkdtempSync(join(CACHE, 'tls-'))
-  const closing = join(own, 'close.lua')
+  const folder = mkdtempSync(join(CACHE, 'tls-'))
+  const closing = join(folder, 'close.lua')
   writeFileSync(closing, 'wrk.headers["Connection"] = "close"\n')
-  const authority = await makeAuthority()
-  const server = await authority.issue(serverNames())
-  const files = writeAll(own, { ca: authority.cert, cert: server.cert, key: server.key })
-  // Consul 1.8.7 knows no such port, and later ones open it unless told not to.
+  const ca = await makeAuthority()
+  const server = await ca.issue(serverNames())
+  const files = writeAll(folder, { ca: ca.cert, cert: server.cert, key: server.key })
+  // Consul 1.8.7 has no gRPC TLS port, and later versions open it by default.
   const knowsGrpcTls = /v1\.(?:1[4-9]|2\d)/.test(execFileSync(command, ['version'], { encoding: 'utf8' }))
   const agents: StartedAgent[] = []
   const found = new Map<string, number>()
@@ -48,9 +48,9 @@ export async function measureTls(
     found.set(costOf(name), ((cpuMs(pid) - before) * 1000) / (rate * Number(seconds)))
   }
   async function start(args: string[], more: object, ports: object): Promise<StartedAgent> {
-    const path = join(own, `${agents.length}.json`)
-    const papers = { ca_file: files.ca, cert_file: files.cert, key_file: files.key }
-    const settings = { ...papers, ...more, ports: { ...ports, ...(knowsGrpcTls && { grpc_tls: -1 }) } }
+    const path = join(folder, `${agents.length}.json`)
+    const tlsFiles = { ca_file: files.ca, cert_file: files.cert, key_file: files.key }
+    const settings = { ...tlsFiles, ...more, ports: { ...ports, ...(knowsGrpcTls && { grpc_tls: -1 }) } }
     writeFileSync(path, JSON.stringify(settings))
     const agent = await startAgent(name, command, [`-node=bench-${agents.length}`, `-config-file=${path}`, ...args])
     agents.push(agent)
@@ -63,7 +63,7 @@ export async function measureTls(
     await fetch(`${one.http}/v1/kv/bench/get`, { method: 'PUT', body: 'x'.repeat(100) })
     const secured = { ...one, http: `https://127.0.0.1:${https}` }
     const get = (script?: string) => wrk(secured, seconds, '/v1/kv/bench/get', CONNECTIONS, script)
-    // The first seconds compile.
+    // Warm up the JIT.
     await get()
     await measure(RATES.get, one.pid, get)
     await measure(RATES.fresh, one.pid, () => get(closing))
@@ -71,7 +71,7 @@ export async function measureTls(
 
     const verify = { verify_incoming: true, verify_outgoing: true, verify_server_hostname: true }
     const quick = { autopilot: { server_stabilization_time: '200ms' }, performance: { raft_multiplier: 1 } }
-    const durable = (at: number) => ['-server', `-data-dir=${join(own, `data-${at}`)}`, '-bind=127.0.0.1']
+    const durable = (at: number) => ['-server', `-data-dir=${join(folder, `data-${at}`)}`, '-bind=127.0.0.1']
     const leader = await start([...durable(0), '-bootstrap'], { ...verify, ...quick }, {})
     const join0 = `-retry-join=127.0.0.1:${leader.serfLanPort}`
     for (const at of [1, 2]) await start([...durable(at), join0], { ...verify, ...quick }, {})
@@ -82,13 +82,13 @@ export async function measureTls(
     return found
   } finally {
     await Promise.all(agents.map((agent) => agent.stop()))
-    rmSync(own, { recursive: true, force: true })
+    rmSync(folder, { recursive: true, force: true })
   }
 }
 
 async function voters({ http }: StartedAgent): Promise<number> {
-  const answer = await fetch(`${http}/v1/operator/raft/configuration`)
-  if (!answer.ok) return 0
-  const { Servers } = (await answer.json()) as { Servers: { Voter: boolean }[] }
+  const response = await fetch(`${http}/v1/operator/raft/configuration`)
+  if (!response.ok) return 0
+  const { Servers } = (await response.json()) as { Servers: { Voter: boolean }[] }
   return Servers.filter(({ Voter }) => Voter).length
 }

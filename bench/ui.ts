@@ -1,7 +1,7 @@
 /**
- * What somebody in front of the web UI waits for: `npx node --conditions=proconsul-source bench/ui.ts`,
- * after `npm run build:ui` and with a chromium on the PATH. The agent has 5,000 services,
- * a flat folder of 100,000 keys, and a million keys in a thousand folders if `--million` is given.
+ * Measures web UI latencies in a browser: `npx node --conditions=proconsul-source bench/ui.ts`, after `npm run
+ * build:ui` and with chromium on the PATH. The agent has 5,000 services, a flat folder of 100,000 keys, and with
+ * `--million` a million keys in a thousand folders.
  */
 import { parseArgs } from 'node:util'
 import { chromium, type Page } from 'playwright-core'
@@ -9,7 +9,7 @@ import { startAgentProcess } from '../test/support/process.ts'
 import { BROWSER, QUIET } from '../test/system/ui/browser.ts'
 
 const OPS_MAX = 128
-const AT_A_TIME = 16
+const CONCURRENCY = 16
 
 const { values: flags } = parseArgs({ options: { million: { type: 'boolean', default: false } } })
 const agent = await startAgentProcess(['-dev', '-node=x', '-log-level=error'])
@@ -17,15 +17,15 @@ const root = `http://127.0.0.1:${agent.ports.http}`
 const browser = await chromium.launch({ executablePath: BROWSER!, args: QUIET })
 
 async function put(path: string, body: unknown): Promise<void> {
-  const answer = await fetch(root + path, { method: 'PUT', body: JSON.stringify(body) })
-  if (!answer.ok) throw new Error(`${path}: ${await answer.text()}`)
-  await answer.arrayBuffer()
+  const response = await fetch(root + path, { method: 'PUT', body: JSON.stringify(body) })
+  if (!response.ok) throw new Error(`${path}: ${await response.text()}`)
+  await response.arrayBuffer()
 }
 
 async function each(count: number, run: (n: number) => Promise<void>): Promise<void> {
   let next = 0
   await Promise.all(
-    Array.from({ length: AT_A_TIME }, async () => {
+    Array.from({ length: CONCURRENCY }, async () => {
       while (next < count) await run(next++)
     }),
   )
@@ -41,7 +41,10 @@ async function putKeys(count: number, name: (n: number) => string): Promise<void
   })
 }
 
-/** Goes down the list by a screen at each frame. @returns the longest time between two frames, in ms */
+/**
+ * Scrolls down by one screen per frame.
+ * @returns the longest time between two frames, in ms
+ */
 async function longestFrame(page: Page): Promise<number> {
   return page.evaluate<number>(`new Promise((done) => {
     let frames = 0, longest = 0, last = performance.now()
@@ -70,7 +73,7 @@ async function open(path: string): Promise<{ page: Page; ms: number }> {
 }
 
 const median = (all: number[]) => all.sort((a, b) => a - b)[all.length >> 1]!
-const told = (what: string, value: number, unit: string) =>
+const report = (what: string, value: number, unit: string) =>
   console.log(`${what}: ${Math.round(value * 10) / 10} ${unit}`)
 
 try {
@@ -82,46 +85,46 @@ try {
       const bytes = await page.evaluate<number>(
         `performance.getEntries().reduce((sum, { encodedBodySize = 0 }) => sum + encodedBodySize, 0)`,
       )
-      told('first page, compressed', bytes / 1000, 'KB')
+      report('first page, compressed', bytes / 1000, 'KB')
     }
     await page.context().close()
   }
-  told('until services are shown, median of 7', median(few), 'ms')
+  report('until services are shown, median of 7', median(few), 'ms')
 
   await put('/v1/agent/service/register', { Name: 'aa', Check: { TTL: '1h', Status: 'passing' } })
   await each(5000, (n) =>
     put('/v1/catalog/register', { Node: `n${n % 50}`, Address: '127.0.0.1', Service: { Service: `service-${n}` } }),
   )
   const services = await open('/ui/')
-  told('until 5,000 services are shown', services.ms, 'ms')
+  report('until 5,000 services are shown', services.ms, 'ms')
   const seen = []
   for (const status of ['fail', 'pass', 'fail', 'pass', 'fail']) {
-    const began = performance.now()
+    const startedAt = performance.now()
     await put(`/v1/agent/check/${status}/service:aa`, undefined)
     const name = status === 'fail' ? /1 critical/ : /^2 passing/
     await services.page.getByRole('link', { name: /^.*aa/ }).getByRole('img', { name }).waitFor()
-    seen.push(performance.now() - began)
+    seen.push(performance.now() - startedAt)
   }
-  told('from a change of a check until it is on the screen, longest of 5', Math.max(...seen), 'ms')
-  told('scrolling 5,000 services, longest frame', await longestFrame(services.page), 'ms')
+  report('from a change of a check until it is on the screen, longest of 5', Math.max(...seen), 'ms')
+  report('scrolling 5,000 services, longest frame', await longestFrame(services.page), 'ms')
 
   await putKeys(100_000, (n) => `flat/key-${n}`)
   const flat = await open('/ui/dc1/kv/flat/')
-  told('until 100,000 keys are shown', flat.ms, 'ms')
-  told('scrolling 100,000 keys, longest frame', await longestFrame(flat.page), 'ms')
+  report('until 100,000 keys are shown', flat.ms, 'ms')
+  report('scrolling 100,000 keys, longest frame', await longestFrame(flat.page), 'ms')
 
   if (flags.million) {
     await flat.page.context().close()
     await putKeys(1_000_000, (n) => `tree/${n % 1000}/${n}`)
     const tree = await open('/ui/dc1/kv/tree/')
-    told('until a folder with a million keys below is shown', tree.ms, 'ms')
+    report('until a folder with a million keys below is shown', tree.ms, 'ms')
     const waits = []
     for (let n = 0; n < 200; n++) {
-      const began = performance.now()
+      const startedAt = performance.now()
       await put(`/v1/kv/tree/1/${n}`, n)
-      waits.push(performance.now() - began)
+      waits.push(performance.now() - startedAt)
     }
-    told('a write below it, with the folder on the screen, longest of 200', Math.max(...waits), 'ms')
+    report('a write below it, with the folder on the screen, longest of 200', Math.max(...waits), 'ms')
   }
 } finally {
   await browser.close()

@@ -1,4 +1,4 @@
-/** A durable one-server agent as a process of its own, that tells how long anything held its event loop (stalls.ts). */
+/** Runs a durable single-server agent as a separate process that reports its event loop stalls (stalls.ts). */
 import type { ChildProcess } from 'node:child_process'
 import { join, resolve } from 'node:path'
 import type { StallFigures } from './stalls.ts'
@@ -9,14 +9,14 @@ const ROOT = resolve(import.meta.dirname, '..')
 export interface Agent {
   port: number
   child: ChildProcess
-  /** From the start of the process until a leader answered. */
+  /** Time from process start until a leader responded. */
   startMs: number
   output(): string
   stalls(request: 'reset' | 'read'): Promise<StallFigures>
   kill(): Promise<void>
 }
 
-/** @param flags of the agent, besides the usual ones */
+/** @param flags additional agent flags */
 export async function start(folder: string, ports: number[], flags: string[] = []): Promise<Agent> {
   const program = ['--import', join(import.meta.dirname, 'stalls.ts'), join(ROOT, 'src/cli/main.ts')]
   const args = ['-server', '-bootstrap', `-data-dir=${folder}`, '-node=bench', ...flags]
@@ -28,7 +28,7 @@ export async function start(folder: string, ports: number[], flags: string[] = [
     stalls(request) {
       child.send(request)
       if (request === 'reset') return Promise.resolve({ clockMs: 0, processorMs: 0, busyMs: 0, residentMb: 0 })
-      return new Promise((done) => child.once('message', (figures) => done(figures as StallFigures)))
+      return new Promise((done) => child.once('message', (stats) => done(stats as StallFigures)))
     },
     kill: () => stopChild(child),
   }

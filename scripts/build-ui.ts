@@ -1,11 +1,11 @@
-/** Builds the web UI into a folder: each file has a hash of its content in its name, but for the page that names them. */
+/** Builds the web UI into a folder. Every file except index.html has a content hash in its name. */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import { build } from 'esbuild'
 
 const ROOT = resolve(import.meta.dirname, '..')
 
-/** @param out emptied first */
+/** @param out the output folder, which is emptied first */
 export async function buildUi(out: string): Promise<void> {
   rmSync(out, { recursive: true, force: true })
   mkdirSync(out, { recursive: true })
@@ -24,9 +24,9 @@ export async function buildUi(out: string): Promise<void> {
     loader: { '.svg': 'copy' },
     logLevel: 'warning',
   })
-  const made = Object.keys(metafile.outputs).map((path) => basename(path))
-  const named = (start: string) => made.find((name) => name.startsWith(`${start}-`))!
-  /** What the program begins with: asked for at once, not after it was read. */
+  const outputs = Object.keys(metafile.outputs).map((path) => basename(path))
+  const named = (start: string) => outputs.find((name) => name.startsWith(`${start}-`))!
+  /** Preload the entry point's static imports, so that the browser fetches them in parallel. */
   const main = Object.entries(metafile.outputs).find(([path]) => basename(path) === named('main'))![1]
   const first = main.imports
     .filter(({ kind }) => kind === 'import-statement')

@@ -1,8 +1,9 @@
 /**
- * Builds what is published: `dist/` with a bundle for each face of the package, the command (command.ts), and the types.
+ * Builds the published `dist/`: a bundle for each entry point of the package, the CLI (command.ts), and the type
+ * declarations.
  *
- * A checkout never needs this, since Node.js runs its TypeScript as it stands. The bundle is for users: an agent that is
- * loaded from a few files instead of some two hundred starts in half the processor time and holds less memory.
+ * A checkout does not need this, because Node.js runs its TypeScript directly. Loading an agent from a few bundles
+ * instead of hundreds of files takes half the CPU time and less memory.
  */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -16,9 +17,9 @@ const ROOT = resolve(import.meta.dirname, '..')
 const OUT = join(ROOT, 'dist')
 
 /**
- * An `import` of one of Node's own modules evaluates all that it exports, and some exports load half of Node: `node:http`
- * its fetch, `node:fs` its promises and streams. The bundle asks for the module itself and takes only the names it uses:
- * esbuild drops those that nobody imports.
+ * Importing a Node builtin evaluates all its exports, some of which are expensive: `node:http` loads fetch, and
+ * `node:fs` its promises and streams. This plugin uses `process.getBuiltinModule` instead and reads only the names that
+ * are imported; esbuild drops the rest.
  */
 const builtins: Plugin = {
   name: 'builtins',
@@ -49,7 +50,7 @@ await build({
   outdir: OUT,
   outbase: join(ROOT, 'src'),
   bundle: true,
-  // What is imported when it is needed (a command, the data directory's engine) stays in files of its own.
+  // Dynamically imported modules, such as commands and the storage engine, become separate chunks.
   splitting: true,
   chunkNames: 'chunks/[name]-[hash]',
   format: 'esm',
@@ -63,7 +64,7 @@ await build({
 await buildCommand(join(OUT, 'cli'))
 await buildUi(join(OUT, 'ui'))
 
-// npm puts them where `man` looks when the package is installed for all (`directories.man` in package.json).
+// On a global install, npm links these where `man` finds them (`directories.man` in package.json).
 const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string }
 const manual = join(OUT, 'man')
 mkdirSync(manual)

@@ -1,7 +1,7 @@
 /**
- * Builds the command as a few scripts (src/cli/pieces.ts), each with all that it imports: one that starts, one with most commands,
- * one with those that need much of the agent, one that makes certificates, and one for regular expressions. With each goes what V8
- * has compiled of it after a while of work, for this platform.
+ * Builds the CLI as a few self-contained bundles (src/cli/pieces.ts): the entry point, the common commands, the
+ * commands with large dependencies, the certificate signer, and the regular expression engine. Each gets a V8 code
+ * cache for this platform, recorded after a warm-up run.
  */
 import { execFileSync } from 'node:child_process'
 import { readFileSync, statSync, writeFileSync } from 'node:fs'
@@ -15,7 +15,7 @@ import { type Piece, START } from '../src/cli/pieces.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
 
-/** What each piece stands for. */
+/** Entry module of each bundle. */
 const ENTRIES: Record<Piece, string> = {
   commands: 'src/cli/main.ts',
   large: 'src/cli/large.ts',
@@ -23,20 +23,23 @@ const ENTRIES: Record<Piece, string> = {
   regexps: relative(ROOT, createRequire(import.meta.url).resolve('re2js')),
 }
 
-/** Most commands are short, and take longer to start than to work: what is in their script costs each of them. */
+/**
+ * Size limit of the common bundle. Most commands spend more time starting than working, so each byte here slows all of
+ * them.
+ */
 const COMMANDS_BYTES_MAX = 450_000
 
 const COMPILING_MS_MAX = 120_000
 
-/** What bin/consul tells Node.js. V8 reads compiled code only where its flags are those that it was compiled with. */
+/** The flags that bin/consul passes to Node.js. V8 accepts a code cache only under the flags it was created with. */
 export const NODE_FLAGS = [
   '--max-semi-space-size=8',
   `--max-old-space-size-percentage=${MEMORY_SHARE * 100}`,
   '--disable-warning=ExperimentalWarning',
 ]
 
-/** What is loaded once it is needed, and large. */
-const apart: Plugin = {
+/** Keeps large, lazily loaded modules in separate bundles. */
+const lazyBundles: Plugin = {
   name: 'apart',
   setup(context) {
     context.onResolve({ filter: /^\.\/large\.ts$/ }, () => ({ path: './large.cjs', external: true }))
@@ -51,7 +54,7 @@ const apart: Plugin = {
   },
 }
 
-/** What users install beside the package (src/host/process/libraries.ts). */
+/** Bundles the optional libraries that users otherwise install next to the package (src/host/process/libraries.ts). */
 const libraries: Plugin = {
   name: 'libraries',
   setup(context) {
@@ -67,13 +70,13 @@ const SCRIPT = {
   format: 'cjs',
   platform: 'node',
   target: 'node22',
-  // Names stay as they are, for profiles and reports of errors.
+  // Identifiers are not minified, so that profiles and stack traces stay readable.
   minifyWhitespace: true,
   minifySyntax: true,
   logLevel: 'warning',
 } satisfies BuildOptions
 
-const PIECE = {
+const BUNDLE = {
   ...SCRIPT,
   supported: { 'dynamic-import': false },
   define: { 'import.meta.url': 'ownUrl', 'import.meta.resolve': 'ownResolve', 'import.meta.filename': '""' },
@@ -82,21 +85,21 @@ const PIECE = {
   },
 } satisfies BuildOptions
 
-/** All of them, with all that they can hold. */
+/** Build options that cover all bundles, including the optional libraries. */
 export const SCRIPTS = {
-  ...PIECE,
+  ...BUNDLE,
   entryPoints: Object.values(ENTRIES).map((entry) => join(ROOT, entry)),
-  plugins: [apart, libraries],
+  plugins: [lazyBundles, libraries],
 } satisfies BuildOptions
 
 export interface Place {
-  /** The sources lie beside it, and may change. */
+  /** The build is next to its sources, which may change. */
   inCheckout?: boolean
-  /** Nothing can lie beside the program, so optional libraries are in it. */
+  /** The build is a single executable, so optional libraries are bundled into it. */
   alone?: boolean
 }
 
-/** The script that the others are started by. */
+/** Builds the entry bundle, which loads the others. */
 export async function buildStart(folder: string, inCheckout: boolean): Promise<void> {
   await build({
     ...SCRIPT,
@@ -111,19 +114,21 @@ export async function buildCommand(folder: string, { inCheckout = false, alone =
   for (const [name, entry] of Object.entries(ENTRIES)) {
     const outfile = join(folder, `${name}.cjs`)
     const { metafile } = await build({
-      ...PIECE,
+      ...BUNDLE,
       entryPoints: [join(ROOT, entry)],
       outfile,
-      plugins: [apart, ...(alone ? [libraries] : [])],
+      plugins: [lazyBundles, ...(alone ? [libraries] : [])],
       external: alone ? [] : ['@opentelemetry/*'],
       metafile: true,
     })
     writeFileSync(outfile, toAscii(readFileSync(outfile, 'utf8')))
     const { size } = statSync(outfile)
     if (name === 'commands' && size > COMMANDS_BYTES_MAX) {
-      throw new Error(`${size} bytes of commands that are to start fast: which has become one for src/cli/large.ts?`)
+      throw new Error(
+        `the commands bundle has ${size} bytes, too many to start quickly: move the command that grew to src/cli/large.ts`,
+      )
     }
-    if (inCheckout) writeFileSync(join(folder, `${name}.json`), JSON.stringify(originOf(entry, metafile, folder)))
+    if (inCheckout) writeFileSync(join(folder, `${name}.json`), JSON.stringify(sourcesOf(entry, metafile, folder)))
   }
   const compiler = join(import.meta.dirname, 'compile.ts')
   try {
@@ -133,17 +138,20 @@ export async function buildCommand(folder: string, { inCheckout = false, alone =
     })
   } catch (error) {
     console.error(
-      `The command will start more slowly, since no agent could run here to compile it: ${messageOf(error)}`,
+      `The CLI will start more slowly, because the warm-up run for its code cache failed: ${messageOf(error)}`,
     )
   }
 }
 
-/** Scripts are read a byte a character, for speed. esbuild escapes what is in strings, but not in regular expressions. */
+/**
+ * Bundles are read as Latin-1 for speed. esbuild escapes non-ASCII characters in strings, but not in regular
+ * expressions.
+ */
 function toAscii(script: string): string {
   return script.replace(/[^\0-\x7f]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }
 
-function originOf(entry: string, { inputs }: Metafile, folder: string): Origin {
+function sourcesOf(entry: string, { inputs }: Metafile, folder: string): Origin {
   const files = Object.keys(inputs).map((name): Origin['files'][number] => {
     const path = resolve(name)
     const { size, mtimeMs } = statSync(path)

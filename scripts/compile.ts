@@ -1,6 +1,6 @@
 /**
- * What V8 has compiled of the command after a while of work, written beside its scripts (command.ts): an agent on 127.0.0.1, and a few
- * commands that ask it. Functions that none of it called are compiled when they are.
+ * Writes a V8 code cache next to each CLI bundle (command.ts) after a warm-up: an agent on 127.0.0.1 and a few commands
+ * against it. Functions that the warm-up does not call are compiled on first use.
  *
  *   node FLAGS compile.ts FOLDER
  */
@@ -38,17 +38,17 @@ const io: Io = {
   env: {},
 }
 
-async function workAsAgent(): Promise<void> {
+async function warmUpAgent(): Promise<void> {
   const { main: run } = load('commands') as typeof main
   const [http, ...others] = await freePorts(5)
   const ports = ['dns', 'server', 'serf-lan', 'serf-wan'].map((name, i) => `-${name}-port=${others[i]}`)
   const local = ['-bind=127.0.0.1', '-client=127.0.0.1', '-node=built', `-http-port=${http}`, '-grpc-port=-1', ...ports]
   const ended = run(['agent', '-dev', ...local], io).then((code) => {
-    throw new Error(`the agent ended with ${code}:\n${output.join('\n')}`)
+    throw new Error(`the agent exited with ${code}:\n${output.join('\n')}`)
   })
-  const ask = (...words: string[]) => run(words, { ...io, env: { CONSUL_HTTP_ADDR: `127.0.0.1:${http}` } })
+  const runCommand = (...words: string[]) => run(words, { ...io, env: { CONSUL_HTTP_ADDR: `127.0.0.1:${http}` } })
   const put = async () => {
-    while ((await ask('kv', 'put', 'colour', 'green')) !== 0) await wait(PAUSE_MS)
+    while ((await runCommand('kv', 'put', 'colour', 'green')) !== 0) await wait(PAUSE_MS)
   }
   await Promise.race([put(), ended])
   for (const words of [
@@ -58,30 +58,30 @@ async function workAsAgent(): Promise<void> {
     ['event', '-name=built', '-service=.'],
     ['version'],
   ]) {
-    await Promise.race([ask(...words), ended])
+    await Promise.race([runCommand(...words), ended])
   }
 }
 
-/** It answers the process that has started it, and here this one. */
-async function workAsCertifier(): Promise<void> {
+/** The signer normally replies to its parent over IPC; here that is emulated in-process. */
+async function warmUpSigner(): Promise<void> {
   process.argv = [process.execPath, start, PROGRAM]
   const made = new Promise<{ fault?: string }>((done) => {
-    process.send = (answer: object) => {
-      done(answer)
+    process.send = (response: object) => {
+      done(response)
       return true
     }
   })
   load('certifier')
-  const wish: RootWish = {
+  const options: RootWish = {
     ...{ keyType: 'ec', keyBits: 256, privateKey: '', certificate: '' },
     ...{ clusterId: 'built', serial: 1, lifeMs: DAY_MS, now: Date.now() as WallMs },
   }
-  process.emit('message', { id: 1, task: 'makeRoot', wish }, undefined)
+  process.emit('message', { id: 1, task: 'makeRoot', wish: options }, undefined)
   const { fault } = await made
   if (fault !== undefined) throw new Error(fault)
 }
 
-await workAsAgent()
-await workAsCertifier()
+await warmUpAgent()
+await warmUpSigner()
 for (const [piece, script] of scripts) writeFileSync(join(folder, codeOf(piece)), script.createCachedData())
 process.exit()

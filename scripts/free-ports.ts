@@ -1,4 +1,4 @@
-/** Ports of 127.0.0.1 on which nobody listens. */
+/** Finds free ports on 127.0.0.1. */
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 

@@ -1,10 +1,13 @@
-/** Manual pages, made of what the commands say of themselves: `consul(1)`, and one for each command with all below it. */
+/**
+ * Generates manual pages from the commands' help: `consul(1)`, and one page for each top-level command with its
+ * subcommands.
+ */
 import { flagValueName } from '../src/base/go-flags.ts'
 import type { Command } from '../src/cli/command-types.ts'
 import { HTTP_FLAG_NAMES } from '../src/cli/http-flags.ts'
 import { TABLE } from '../src/cli/table.ts'
 
-/** @returns the text of each page by the name of its file */
+/** @returns the text of each page by file name */
 export async function manualPages(version: string): Promise<Record<string, string>> {
   const names = Object.keys(TABLE)
   const commands = new Map<string, Command>()
@@ -22,10 +25,10 @@ export async function manualPages(version: string): Promise<Record<string, strin
       '.SH SYNOPSIS',
       ...synopsis('consul [--version] [--help] <command> [<args>]'),
       '.SH COMMANDS',
-      'Each has a manual page of its own, \\fBconsul\\-COMMAND\\fR(1), and says the same with \\fB\\-help\\fR.',
+      'Each command has its own manual page, \\fBconsul\\-COMMAND\\fR(1), and prints the same text with \\fB\\-help\\fR.',
       ...top.flatMap((name) => ['.TP', `\\fB${plain(name)}\\fR`, line(TABLE[name]!.synopsis)]),
       '.SH ENVIRONMENT',
-      'Commands that ask an agent take its address from \\fBCONSUL_HTTP_ADDR\\fR and a token from \\fBCONSUL_HTTP_TOKEN\\fR, unless flags name them.',
+      'Commands that contact an agent take its address from \\fBCONSUL_HTTP_ADDR\\fR and a token from \\fBCONSUL_HTTP_TOKEN\\fR, unless flags override them.',
     ]),
   }
   for (const name of top) {
@@ -53,19 +56,19 @@ export async function manualPages(version: string): Promise<Record<string, strin
 const page = (lines: string[]) => `${lines.join('\n')}\n`
 const isGroup = (name: string, names: readonly string[]) => names.some((other) => other.startsWith(`${name} `))
 
-/** Text of a line that roff takes for nothing else. */
+/** Escapes text for roff. */
 function plain(text: string): string {
   return text.replaceAll('\\', '\\e').replaceAll('-', '\\-').replaceAll("'", '\\(aq').replaceAll('`', '\\(ga')
 }
 
-/** The same where the line begins with it. */
+/** Escapes text for the start of a roff line. */
 function line(text: string): string {
   return plain(text).replace(/^\./, '\\&.')
 }
 
 const synopsis = (usage: string) => [`.B ${plain(usage).replaceAll('"', '\\(dq')}`, '.br']
 
-/** Paragraphs; what is indented stays as it is. */
+/** Formats paragraphs, leaving indented blocks unfilled. */
 function prose(about: string): string[] {
   return about.split(/\n\n+/).flatMap((part) => {
     const lines = part.split('\n')

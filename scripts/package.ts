@@ -1,9 +1,8 @@
 /**
- * `npm run package`: the command as one file that needs nothing else, in packages/, with the licences of all that is in it and
- * the SHA-256 sums beside it.
- * Without arguments it makes the zip file of this platform. Arguments name platforms (`linux_arm64`) and kinds of package
- * (`zip`, `deb`, `image`); `--all` makes every kind for every platform. `--out=FOLDER` writes to that folder, and leaves
- * packages/ alone.
+ * `npm run package`: builds the self-contained executable into packages/, with the licences of everything in it and
+ * SHA-256 sums. Without arguments it builds the zip file for this platform. Arguments select platforms (`linux_arm64`)
+ * and package kinds (`zip`, `deb`, `image`); `--all` builds every kind for every platform. `--out=FOLDER` writes to
+ * that folder instead of packages/.
  */
 import { createHash } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -15,25 +14,27 @@ import { licences } from './package/licences.ts'
 import { isHere, MANIFEST, PLATFORMS, ROOT } from './package/platforms.ts'
 import { buildParts, buildProgram } from './package/program.ts'
 
-const { values, positionals: asked } = parseArgs({
+const { values, positionals } = parseArgs({
   options: { all: { type: 'boolean', default: false }, out: { type: 'string' } },
   allowPositionals: true,
 })
 const { all } = values
 const OUT = resolve(values.out ?? join(ROOT, 'packages'))
-const unknown = asked.filter((word) => ![...PLATFORMS, ...KINDS].some(({ name }) => name === word))
-const platforms = named(PLATFORMS, PLATFORMS.filter(isHere))
-const kinds = named(KINDS, KINDS.slice(0, 1))
+const unknown = positionals.filter((word) => ![...PLATFORMS, ...KINDS].some(({ name }) => name === word))
+const platforms = selected(PLATFORMS, PLATFORMS.filter(isHere))
+const kinds = selected(KINDS, KINDS.slice(0, 1))
 const wanted = platforms.filter((platform) => kinds.some((kind) => kind.isFor(platform)))
 if (unknown.length > 0 || wanted.length === 0) {
   const names = [...PLATFORMS, ...KINDS].map(({ name }) => name)
-  console.error(`${unknown[0] ?? 'this'} cannot be packed: name platforms and kinds of ${names.join(', ')}, or --all`)
+  console.error(
+    `${unknown[0] ?? 'this'} cannot be packaged: choose platforms and kinds from ${names.join(', ')}, or pass --all`,
+  )
   process.exit(1)
 }
 
-const lacking = kinds.map((kind) => kind.lacks?.()).find((sentence) => sentence !== undefined)
-if (lacking !== undefined) {
-  console.error(lacking)
+const missingTool = kinds.map((kind) => kind.lacks?.()).find((message) => message !== undefined)
+if (missingTool !== undefined) {
+  console.error(missingTool)
   process.exit(1)
 }
 
@@ -62,9 +63,9 @@ function sumOf(path: string): string {
   return createHash('sha256').update(readFileSync(path)).digest('hex')
 }
 
-/** @returns those that the arguments name, or else the others given */
-function named<T extends { name: string }>(list: readonly T[], otherwise: readonly T[]): readonly T[] {
-  const found = list.filter(({ name }) => asked.includes(name))
+/** @returns the entries named in the arguments, or else the defaults */
+function selected<T extends { name: string }>(list: readonly T[], defaults: readonly T[]): readonly T[] {
+  const found = list.filter(({ name }) => positionals.includes(name))
   if (found.length > 0) return found
-  return all ? list : otherwise
+  return all ? list : defaults
 }

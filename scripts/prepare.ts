@@ -1,6 +1,6 @@
 /**
- * What npm runs after it has installed a checkout. That needs nothing built but the web UI, and starts faster with the command. For
- * somebody's dependency on a git URL npm installs a checkout too, and packs what lies there: then all is built.
+ * npm's `prepare` script. In a checkout it builds the web UI, and the CLI bundles for faster startup. When the package
+ * is installed as a git dependency, npm packs the checkout afterwards, so it runs the full build.
  */
 import { existsSync, renameSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -9,13 +9,13 @@ import { buildCommand } from './command.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
 
-/** npm tells itself by this that it is at such a dependency. */
+/** npm sets this variable while it prepares a git dependency. */
 const isDependency = process.env._PACOTE_NO_PREPARE_ !== undefined
 
 if (isDependency) await import('./build.ts')
 else {
   await buildUi(join(ROOT, 'dist/ui'))
-  // Commands may run meanwhile.
+  // Build in a new folder and swap it in, because commands may be running.
   const [built, fresh, former] = ['', '-new', '-old'].map((end) => join(ROOT, `.cache/command${end}`)) as [
     string,
     string,

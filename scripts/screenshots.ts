@@ -1,6 +1,6 @@
 /**
- * Takes the pictures of docs/web-ui.md from an agent that runs, with an invented shop in it:
- * `node --conditions=proconsul-source scripts/screenshots.ts`, after `npm run build:ui` and with a chromium on the PATH.
+ * Takes the screenshots for docs/web-ui.md from a running agent with sample data: `node --conditions=proconsul-source
+ * scripts/screenshots.ts`, after `npm run build:ui` and with chromium on the PATH.
  */
 import { mkdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -10,7 +10,7 @@ import { BROWSER, QUIET } from '../test/system/ui/browser.ts'
 
 const OUT = resolve(import.meta.dirname, '../docs/images')
 
-/** Instances by their nodes, tags, port, and the state of each. */
+/** For each service: its nodes, tags, port, and the status of each instance. */
 const SERVICES: Readonly<Record<string, [nodes: string[], tags: string[], port: number, states: string[]]>> = {
   cart: [['app-1', 'app-2'], ['v41'], 8081, ['passing', 'passing']],
   checkout: [['app-1', 'app-2', 'app-3'], ['v12', 'canary'], 8080, ['passing', 'passing', 'critical']],

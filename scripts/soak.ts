@@ -1,7 +1,7 @@
 /**
- * Simulated clusters under faults, for as many seeds as wanted: `npm run soak -- --from 1 --count 10000`. Prints what happened in each
- * thousand, stops at the first violation, and reduces it to the fewest faults. `--shrink no` only prints the seed, and
- * goes on.
+ * Runs simulated clusters with fault injection over a range of seeds: `npm run soak -- --from 1 --count 10000`. Prints
+ * totals every thousand seeds, stops at the first violation, and shrinks it to a minimal set of faults. With `--shrink
+ * no` it only prints the seed and continues.
  */
 import { parseArgs } from 'node:util'
 import { type Outcome, simulate } from '../src/sim/run.ts'
@@ -19,7 +19,7 @@ const end = from + Number(values.count)
 const REPORT_EVERY = 1000
 
 const totals: Partial<Record<keyof Outcome['counts'], number>> = {}
-let broken = 0
+let violations = 0
 for (let seed = from; seed < end; seed++) {
   const { violation, counts } = await simulate({ seed })
   for (const [name, count] of Object.entries(counts)) {
@@ -28,7 +28,7 @@ for (let seed = from; seed < end; seed++) {
   }
   if (counts.undecided > 0) console.log(`seed ${seed}: the clients’ history is too large to check`)
   if (violation !== undefined) {
-    broken++
+    violations++
     console.log(`seed ${seed}: ${violation}`)
     if (values.shrink === 'yes') {
       const short = await shrink({ seed })
@@ -37,12 +37,13 @@ for (let seed = from; seed < end; seed++) {
       break
     }
   }
-  if ((seed - from + 1) % REPORT_EVERY === 0) console.log(`${seed - from + 1} seeds, ${broken} violations: ${told()}`)
+  if ((seed - from + 1) % REPORT_EVERY === 0)
+    console.log(`${seed - from + 1} seeds, ${violations} violations: ${formatTotals()}`)
 }
-console.log(`done from ${from} to ${end - 1}, ${broken} violations: ${told()}`)
-process.exitCode = broken > 0 ? 1 : 0
+console.log(`done from ${from} to ${end - 1}, ${violations} violations: ${formatTotals()}`)
+process.exitCode = violations > 0 ? 1 : 0
 
-function told(): string {
+function formatTotals(): string {
   return Object.entries(totals)
     .map(([name, count]) => `${name} ${count}`)
     .join(', ')

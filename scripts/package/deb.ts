@@ -1,4 +1,4 @@
-/** A package for Debian and Ubuntu that takes the place of Consul's: its service, user and folders have the same names. */
+/** Builds a Debian and Ubuntu package that replaces Consul's, with the same service, user and directory names. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
@@ -12,7 +12,10 @@ import { MANIFEST, type Platform, ROOT } from './platforms.ts'
 
 const AUTHORS = "Proconsul's authors"
 const COMMAND = '/usr/bin/consul'
-/** Of Debian's packages, which one has a library. What can read the archive has all but the C library new enough. */
+/**
+ * The Debian package of each shared library. Only libc needs a version constraint: any system that can read the archive
+ * has new enough versions of the others.
+ */
 const PACKAGES: readonly [RegExp, string][] = [
   [/^(lib(c|dl|m|pthread|rt)|ld-linux.*)\.so/, 'libc6'],
   [/^libstdc\+\+\.so/, 'libstdc++6'],
@@ -20,31 +23,31 @@ const PACKAGES: readonly [RegExp, string][] = [
   [/^libatomic\.so/, 'libatomic1'],
 ]
 
-const own = (name: string) => readFileSync(join(import.meta.dirname, 'debian', name), 'utf8')
+const debianFile = (name: string) => readFileSync(join(import.meta.dirname, 'debian', name), 'utf8')
 
 export async function deb({ name }: Platform, program: string, folder: string): Promise<string> {
   const architecture = name.replace('linux_', '')
-  // Of two versions, what follows a tilde is the earlier one; npm has a hyphen for that.
+  // Debian marks a prerelease with a tilde, where npm uses a hyphen.
   const version = MANIFEST.version.replace('-', '~')
   const executable = readFileSync(program)
   const files: Contents = {
     [COMMAND]: executable,
-    '/usr/sbin/proconsul-take-over': own('proconsul-take-over'),
-    '/usr/lib/systemd/system/consul.service': own('consul.service'),
-    '/usr/share/proconsul/consul.service': own('consul.service'),
-    '/usr/share/proconsul/consul.hcl': own('consul.hcl'),
-    '/etc/needrestart/conf.d/consul.conf': own('needrestart.conf'),
+    '/usr/sbin/proconsul-take-over': debianFile('proconsul-take-over'),
+    '/usr/lib/systemd/system/consul.service': debianFile('consul.service'),
+    '/usr/share/proconsul/consul.service': debianFile('consul.service'),
+    '/usr/share/proconsul/consul.hcl': debianFile('consul.hcl'),
+    '/etc/needrestart/conf.d/consul.conf': debianFile('needrestart.conf'),
     '/usr/share/bash-completion/completions/consul': `complete -C ${COMMAND} consul\n`,
-    '/usr/share/zsh/vendor-completions/_consul': own('completion.zsh'),
+    '/usr/share/zsh/vendor-completions/_consul': debianFile('completion.zsh'),
     '/usr/share/fish/vendor_completions.d/consul.fish': fishScript(COMMAND),
     '/usr/share/doc/proconsul/copyright': await licences(),
     '/usr/share/doc/proconsul/changelog.gz': gzipSync(changes(version)),
-    '/usr/share/doc/proconsul/examples/hardening.conf': own('hardening.conf'),
+    '/usr/share/doc/proconsul/examples/hardening.conf': debianFile('hardening.conf'),
   }
   for (const [page, text] of Object.entries(await manualPages(MANIFEST.version))) {
     files[`/usr/share/man/man1/${page}.gz`] = gzipSync(text)
   }
-  files['/usr/share/man/man8/proconsul-take-over.8.gz'] = gzipSync(own('proconsul-take-over.8'))
+  files['/usr/share/man/man8/proconsul-take-over.8.gz'] = gzipSync(debianFile('proconsul-take-over.8'))
   const [summary, details] = MANIFEST.description.split(/: (?=a )/)
   const archive = debianArchive({
     fields: {
@@ -62,9 +65,9 @@ export async function deb({ name }: Platform, program: string, folder: string): 
     },
     files,
     control: {
-      postinst: own('postinst'),
-      prerm: own('prerm'),
-      postrm: own('postrm'),
+      postinst: debianFile('postinst'),
+      prerm: debianFile('prerm'),
+      postrm: debianFile('postrm'),
       triggers: 'interest-noawait /etc/consul.d\n',
     },
   })
@@ -73,7 +76,7 @@ export async function deb({ name }: Platform, program: string, folder: string): 
   return file
 }
 
-/** What is new in this version, in the form that apt's tools read (deb-changelog(5)). */
+/** The newest changelog section, in Debian's format (deb-changelog(5)). */
 function changes(version: string): string {
   const [, newest] = readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8').split(/^## .*$/m)
   const text = newest!.trim().replaceAll(/^(?=.)/gm, '  ')
@@ -81,7 +84,7 @@ function changes(version: string): string {
   return `proconsul (${version}) stable; urgency=medium\n\n${text}\n\n -- ${AUTHORS} <>  ${date}\n`
 }
 
-/** @param libraries with the versions of their symbols */
+/** @param libraries the required symbol versions by library */
 function packagesOf(libraries: Map<string, string[]>): string[] {
   const versions = [...libraries.values()].flat()
   const [newest] = versions
@@ -90,7 +93,7 @@ function packagesOf(libraries: Map<string, string[]>): string[] {
     .sort((a, b) => b - a)
   const names = [...libraries.keys()].map((library) => {
     const found = PACKAGES.find(([pattern]) => pattern.test(library))
-    if (found === undefined) throw new Error(`Debian's package with ${library} is not known here`)
+    if (found === undefined) throw new Error(`no known Debian package provides ${library}`)
     return found[1]
   })
   return [...new Set(names)].sort().map((name) => (name === 'libc6' ? `libc6 (>= 2.${newest})` : name))

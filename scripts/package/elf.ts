@@ -1,6 +1,6 @@
 /**
- * Programs of Linux (ELF, 64 bits): without what only debuggers read, a fifth of Node.js; and which libraries they need. Layout:
- * elf(5), and the chapter on symbol versions of the Linux Standard Base.
+ * Works on 64-bit ELF executables: strips debug data, which is a fifth of Node.js, and lists the required shared
+ * libraries. Layout: elf(5), and the symbol versioning chapter of the Linux Standard Base.
  */
 
 const MAGIC = 0x7f454c46
@@ -12,23 +12,23 @@ const HEADER_SIZE_AT = 54
 const HEADER_COUNT_AT = 56
 const SECTION_COUNTS_AT = 58
 
-/** Kinds of parts, and of what the dynamic one tells. */
-const LOADED = 1
-const DYNAMIC = 2
-const NEEDED = 1
-const STRINGS = 5
-const VERSIONS = 0x6ffffffe
+/** Segment types (PT_*) and dynamic section tags (DT_*). */
+const PT_LOAD = 1
+const PT_DYNAMIC = 2
+const DT_NEEDED = 1
+const DT_STRTAB = 5
+const DT_VERNEED = 0x6ffffffe
 const DYNAMIC_ENTRY_SIZE = 16
 
-interface Part {
+interface Segment {
   kind: number
   offset: number
   address: number
   size: number
 }
 
-/** Of the table that tells what is loaded into memory. */
-function partsOf(program: Buffer): Part[] {
+/** Reads the program header table. */
+function segmentsOf(program: Buffer): Segment[] {
   const headers = at(program, HEADERS_AT)
   const size = program.readUInt16LE(HEADER_SIZE_AT)
   return Array.from({ length: program.readUInt16LE(HEADER_COUNT_AT) }, (_, i) => {
@@ -42,38 +42,40 @@ function partsOf(program: Buffer): Part[] {
   })
 }
 
-/** @returns the program up to the end of what is loaded, without the table of sections; anything else as it is */
+/** @returns the executable cut off after its last segment, without a section header table; other files unchanged */
 export function withoutSymbols(program: Buffer): Buffer {
   const isElf = program.readUInt32BE(0) === MAGIC && program[4] === CLASS_64 && program[5] === LITTLE_ENDIAN
   if (!isElf) return program
-  const end = Math.max(...partsOf(program).map(({ offset, size }) => offset + size))
-  const kept = Buffer.from(program.subarray(0, end))
-  kept.writeBigUInt64LE(0n, SECTIONS_AT)
-  // Size of an entry is left; count, and which one has the names, are none.
-  kept.writeUInt32LE(0, SECTION_COUNTS_AT + 2)
-  return kept
+  const end = Math.max(...segmentsOf(program).map(({ offset, size }) => offset + size))
+  const stripped = Buffer.from(program.subarray(0, end))
+  stripped.writeBigUInt64LE(0n, SECTIONS_AT)
+  // Clear e_shnum and e_shstrndx; e_shentsize is left unchanged.
+  stripped.writeUInt32LE(0, SECTION_COUNTS_AT + 2)
+  return stripped
 }
 
-/** @returns the versions of its symbols that the program wants, as `GLIBC_2.28`, by the name of each library that it is linked to */
+/** @returns the required symbol versions, such as `GLIBC_2.28`, by library name */
 export function librariesOf(program: Buffer): Map<string, string[]> {
-  const parts = partsOf(program)
-  const dynamic = parts.find(({ kind }) => kind === DYNAMIC)!
+  const segments = segmentsOf(program)
+  const dynamic = segments.find(({ kind }) => kind === PT_DYNAMIC)!
   const entries: { tag: number; value: number }[] = []
   for (let i = dynamic.offset; i < dynamic.offset + dynamic.size; i += DYNAMIC_ENTRY_SIZE) {
     entries.push({ tag: at(program, i), value: at(program, i + 8) })
   }
-  const place = (tag: number) => {
+  const fileOffsetOf = (tag: number) => {
     const address = entries.find((entry) => entry.tag === tag)!.value
-    const part = parts.find(
-      (each) => each.kind === LOADED && address >= each.address && address < each.address + each.size,
+    const segment = segments.find(
+      (each) => each.kind === PT_LOAD && address >= each.address && address < each.address + each.size,
     )!
-    return address - part.address + part.offset
+    return address - segment.address + segment.offset
   }
-  const strings = place(STRINGS)
+  const strings = fileOffsetOf(DT_STRTAB)
   const text = (offset: number) => program.toString('latin1', strings + offset, program.indexOf(0, strings + offset))
 
-  const found = new Map(entries.filter(({ tag }) => tag === NEEDED).map(({ value }) => [text(value), [] as string[]]))
-  for (let library = place(VERSIONS), next = -1; next !== 0; library += next) {
+  const found = new Map(
+    entries.filter(({ tag }) => tag === DT_NEEDED).map(({ value }) => [text(value), [] as string[]]),
+  )
+  for (let library = fileOffsetOf(DT_VERNEED), next = -1; next !== 0; library += next) {
     const versions: string[] = []
     let version = library + program.readUInt32LE(library + 8)
     for (let left = program.readUInt16LE(library + 2); left > 0; left--) {

@@ -1,4 +1,7 @@
-/** The program in a container image that is used as Consul's: the same entry point, variables, user, folders and ports. */
+/**
+ * Builds a container image that is compatible with Consul's: the same entry point, variables, user, directories and
+ * ports.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -33,7 +36,7 @@ export async function image({ name }: Platform, program: string, folder: string)
       names: [`proconsul:${version}`, 'proconsul:latest'],
       architecture,
       config: CONFIG,
-      // The system changes less often than the program, so it is fetched less often.
+      // The base system is a separate layer, because it changes less often than the program.
       layers: [
         { from: 'packages of Debian', members: systemMembers(architecture, work) },
         { from: `proconsul ${version}`, members: await programMembers(program) },

@@ -1,4 +1,4 @@
-/** What the program can be packed as. */
+/** The package formats. */
 import { deb } from './deb.ts'
 import { lacksDebian } from './image/debian.ts'
 import { image } from './image.ts'
@@ -8,11 +8,11 @@ import { zip } from './zip.ts'
 export interface Kind {
   name: string
   isFor(platform: Platform): boolean
-  /** @returns what this machine would need to make it, if that is missing */
+  /** @returns an error message if this machine lacks a tool needed for the format */
   lacks?(): string | undefined
   /**
-   * @param program the path of the platform's executable
-   * @returns the name of the file that it has made in the folder
+   * @param program path of the platform's executable
+   * @returns the name of the file created in `folder`
    */
   pack(platform: Platform, program: string, folder: string): Promise<string>
 }

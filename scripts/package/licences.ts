@@ -1,4 +1,4 @@
-/** What is to be said with the program of those who wrote parts of it: Node.js, and the libraries that are in it. */
+/** Collects the licence notices to ship with the executable: those of Node.js and the bundled libraries. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'esbuild'
@@ -22,13 +22,13 @@ export async function licences(): Promise<string> {
   })
   return [
     licenceOf('Proconsul', MANIFEST.license, ROOT),
-    // Of some there are two versions.
+    // Some libraries are bundled in two versions.
     ...new Set(ofLibraries.sort()),
     licenceOf('Node.js and the libraries in it', 'MIT and others', nodeHere()),
   ].join('\n')
 }
 
-/** Some have no file for it, and say no more than its name. */
+/** Some packages have no licence file, only a licence name. */
 function licenceOf(name: string, license: string, folder: string): string {
   const files = readdirSync(folder).filter((file) => /^(licen[cs]e|notice|copyright)/i.test(file))
   const texts = files.sort().map((file) => `\n${readFileSync(join(folder, file), 'utf8').trim()}\n`)

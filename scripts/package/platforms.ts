@@ -1,4 +1,4 @@
-/** The systems that the command is packed for, and where their Node.js comes from. */
+/** The target platforms, and the source of their Node.js binaries. */
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -6,9 +6,9 @@ import { join, resolve } from 'node:path'
 export const ROOT = resolve(import.meta.dirname, '../..')
 
 export interface Platform {
-  /** Go's names of the system and the processor, which Consul's packages have. */
+  /** GOOS_GOARCH, as in the names of Consul's packages. */
   name: string
-  /** The npm package with its Node.js. */
+  /** The npm package that contains its Node.js. */
   node: string
   program: string
 }
@@ -32,10 +32,10 @@ export const MANIFEST: Manifest = JSON.parse(readFileSync(join(ROOT, 'package.js
 const installed = ({ node }: Platform) => join(ROOT, 'node_modules', node)
 export const isHere = (platform: Platform) => existsSync(installed(platform))
 
-/** @returns the folder of the Node.js that npm has installed */
+/** @returns the folder of the Node.js package that npm installed */
 export const nodeHere = () => installed(PLATFORMS.find(isHere)!)
 
-/** @returns the path of that platform's Node.js: what npm has installed, or a copy in the folder */
+/** @returns the path of the platform's Node.js binary: the installed one, or one downloaded into `work` */
 export function nodeOf(platform: Platform, work: string): string {
   const program = join('bin', platform.program === 'consul' ? 'node' : 'node.exe')
   if (isHere(platform)) return join(installed(platform), program)

@@ -1,4 +1,4 @@
-/** The command as one file: Node.js with our program in it (a "single executable application"). */
+/** Builds the CLI as a Node.js single executable application. */
 import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
@@ -9,9 +9,9 @@ import { withoutSymbols } from './elf.ts'
 import { signed } from './mach-o.ts'
 import { isHere, nodeOf, type Platform } from './platforms.ts'
 
-/** What is the same on every platform. */
+/** The platform-independent assets. */
 export interface Parts {
-  /** The folder of the command's scripts. */
+  /** The folder of the CLI bundles. */
   command: string
   ui: string
 }
@@ -22,7 +22,7 @@ export async function buildParts(work: string): Promise<Parts> {
   return { command, ui: await packedUi(work) }
 }
 
-/** The web UI as one file: each of its own in base 64, by name. */
+/** Packs the web UI into one JSON file, with base64 contents by file name. */
 async function packedUi(work: string): Promise<string> {
   const folder = join(work, 'ui')
   await buildUi(folder)
@@ -32,22 +32,22 @@ async function packedUi(work: string): Promise<string> {
   return packed
 }
 
-/** @returns the path of the program for that platform */
+/** @returns the path of the executable for the platform */
 export function buildProgram(platform: Platform, { command, ui }: Parts, work: string): string {
   const node = join(work, `${platform.name}-node`)
   writeFileSync(node, withoutSymbols(readFileSync(nodeOf(platform, work))), { mode: 0o755 })
   const output = join(work, platform.name)
-  // Compiled code is for the processor and the version that have compiled it.
+  // A code cache is valid only for the architecture and Node.js version that created it.
   const scripts = readdirSync(command).filter((name) => isHere(platform) || !name.endsWith('.code'))
   const settings = {
-    // It stands in the file, and the folder has another name each time.
+    // Use a relative path: it is embedded in the executable, and the temporary folder's name changes with each build.
     main: relative(work, join(command, START)),
     output,
     executable: node,
     disableExperimentalSEAWarning: true,
     assets: { 'ui.json': ui, ...Object.fromEntries(scripts.map((name) => [name, join(command, name)])) },
     execArgv: NODE_FLAGS,
-    // Whatever the user has in NODE_OPTIONS is for programs of his own.
+    // Ignore NODE_OPTIONS, which users set for their own programs.
     execArgvExtension: 'none',
   }
   const file = join(work, `${platform.name}.json`)

@@ -1,17 +1,17 @@
-/** Tar archives that have the same bytes each time: everything in them is of the day of the release. */
+/** Writes reproducible tar archives: all timestamps are the release date. */
 import { BUILD_DATE } from '../../src/agent/version.ts'
 import { TAR_END, tarHeader, tarPadding } from '../../src/wire/archive/tar.ts'
 
-/** What has neither content nor link is a folder. */
+/** A member without content or link is a directory. */
 export interface Member {
-  /** Without a slash at either end. */
+  /** Without a leading or trailing slash. */
   path: string
   content?: Uint8Array | string
-  /** Where a symbolic link leads. */
+  /** Target of a symbolic link. */
   link?: string
-  /** If not told otherwise, all may read it, and enter folders. */
+  /** Defaults to 0644 for files and 0755 for directories. */
   mode?: number
-  /** Root, if not told otherwise. */
+  /** Defaults to root. */
   uid?: number
   gid?: number
 }
@@ -35,7 +35,7 @@ export function tar(members: Iterable<Member>): Buffer {
   return Buffer.concat([...chunks, TAR_END])
 }
 
-/** @returns all by name, each after the folder that it is in */
+/** @returns the members and their parent directories, sorted by path */
 export function withFolders(files: Map<string, Member>): Member[] {
   const members = new Map(files)
   for (const path of files.keys()) {

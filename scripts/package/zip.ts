@@ -1,11 +1,11 @@
-/** The program alone, zipped as Consul's users know it: proconsul_VERSION_OS_ARCH.zip. */
+/** Zips the executable in the same form as Consul's releases: proconsul_VERSION_OS_ARCH.zip. */
 import { createWriteStream } from 'node:fs'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { ZipFile } from 'yazl'
 import { MANIFEST, type Platform } from './platforms.ts'
 
-/** What zip files have no earlier day than; so the same sources give the same file. */
+/** The earliest date that zip supports, used so that builds are reproducible. */
 const EPOCH = new Date(1980, 0, 1)
 
 export async function zip(platform: Platform, program: string, folder: string): Promise<string> {

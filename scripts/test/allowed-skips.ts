@@ -7,7 +7,7 @@ import { ROOT } from './tiers.ts'
 export const ALLOWED_SKIPS = '.ci/allowed-skips.json'
 
 export interface AllowedSkip {
-  /** Exactly as the test gives it. */
+  /** The skip reason, exactly as the test states it. */
   reason: string
   /** Why CI cannot run these tests, or not on every machine. */
   why: string

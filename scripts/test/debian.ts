@@ -1,4 +1,4 @@
-/** Unpacks Debian packages into a folder. It needs no root, and changes nothing of the machine's own apt state. */
+/** Unpacks Debian packages into a folder, without root and without changing the machine's apt state. */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

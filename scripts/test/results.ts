@@ -4,14 +4,14 @@ import type { TestEvent } from 'node:test/reporters'
 import { ROOT } from './tiers.ts'
 
 export interface Skip {
-  /** The file that declares the test, from the root. */
+  /** The file that declares the test, relative to the repository root. */
   file: string
   reason: string
 }
 
 export interface Results {
   passed: number
-  /** File and title of each. */
+  /** File and title of each failure. */
   failures: string[]
   /** A skipped suite counts once, because its tests are never declared. */
   skips: Skip[]
@@ -23,13 +23,13 @@ export function record(results: Results, event: TestEvent): void {
   if (event.type !== 'test:pass' && event.type !== 'test:fail') return
   const { name, details, skip, todo } = event.data
   const file = relative(ROOT, event.data.file ?? name)
-  const excuse = skip ?? todo
+  const skipReason = skip ?? todo
   if (event.type === 'test:fail' && !todo) {
     // A parent that fails only because of its subtests is not a further failure.
     const { failureType } = event.data.details.error as { failureType?: string }
     if (failureType !== 'subtestsFailed') results.failures.push(`${file}: ${name}`)
-  } else if (excuse !== undefined && excuse !== false) {
-    results.skips.push({ file, reason: excuse === true ? 'no reason given' : excuse })
+  } else if (skipReason !== undefined && skipReason !== false) {
+    results.skips.push({ file, reason: skipReason === true ? 'no reason given' : skipReason })
   } else if (details.type !== 'suite') results.passed++
 }
 

@@ -1,6 +1,7 @@
 /**
- * `npm run test:setup -- [NAME]...` installs the third-party programs of the interop and system tiers into `.cache/programs`
- * (or PROCONSUL_TEST_PROGRAMS). Without names it installs all that those tiers use. What is there already is kept.
+ * `npm run test:setup -- [NAME]...` installs the third-party programs of the interop and system tiers into
+ * `.cache/programs` (or PROCONSUL_TEST_PROGRAMS). Without names it installs all that those tiers use. Programs that are
+ * already installed are skipped.
  */
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -15,7 +16,7 @@ import { unpackDebian } from './debian.ts'
 import { ROOT } from './tiers.ts'
 
 interface Recipe {
-  /** What is installed. A change makes the next set-up install the program again. */
+  /** The packages to install. A change triggers a reinstall. */
   contents: string[]
   install(folder: string, contents: string[]): void
   /** Installed only when named. */

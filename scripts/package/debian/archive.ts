@@ -1,23 +1,21 @@
-/**
- * Writes packages of Debian, in place of dpkg-deb: on any system, and with the same bytes each time. Layout: deb(5), ar(5).
- */
+/** Writes Debian packages without dpkg-deb, reproducibly and on any system. Layout: deb(5), ar(5). */
 import { createHash } from 'node:crypto'
 import { constants, gzipSync, zstdCompressSync } from 'node:zlib'
 import { BUILD_DATE } from '../../../src/agent/version.ts'
 import { type Member, tar, withFolders } from '../tar.ts'
 
-/** By their paths. What begins with `#!` may be run, and so may programs. */
+/** File contents by path. Scripts and ELF files become executable. */
 export type Contents = Record<string, string | Buffer>
 
 export interface Package {
   fields: Record<string, string>
-  /** All in /etc is configuration: an upgrade keeps what was changed there. */
+  /** Files in /etc are conffiles, whose local changes survive upgrades. */
   files: Contents
-  /** What else dpkg is told: what to run, and when (deb-postinst(5), deb-triggers(5)). */
+  /** Maintainer scripts and triggers (deb-postinst(5), deb-triggers(5)). */
   control: Record<string, string>
 }
 
-/** Smaller packages take several times as long to make. */
+/** Higher levels take several times as long. */
 const COMPRESSION = { params: { [constants.ZSTD_c_compressionLevel]: 9 } }
 const KIB = 1024
 
@@ -25,7 +23,7 @@ export function debianArchive({ fields, files, control }: Package): Buffer {
   const each = Object.entries(files)
   const size = each.reduce((sum, [, content]) => sum + Math.ceil(Buffer.byteLength(content) / KIB), 0)
   const md5 = (content: string | Buffer) => createHash('md5').update(content).digest('hex')
-  const told = {
+  const controlFiles = {
     '/control': lines(
       Object.entries({ ...fields, 'Installed-Size': size }).map(([name, value]) => `${name}: ${value}`),
     ),
@@ -35,8 +33,8 @@ export function debianArchive({ fields, files, control }: Package): Buffer {
   }
   return ar({
     'debian-binary': Buffer.from('2.0\n'),
-    // The tools of repositories read this part alone, and some do not know zstd yet.
-    'control.tar.gz': gzipSync(tar(members(told))),
+    // Repository tools read only this member, and some do not support zstd.
+    'control.tar.gz': gzipSync(tar(members(controlFiles))),
     'data.tar.zst': zstdCompressSync(tar(members(files)), COMPRESSION),
   })
 }
@@ -54,7 +52,7 @@ function members(files: Contents): Member[] {
 function ar(files: Record<string, Buffer>): Buffer {
   const released = Date.parse(BUILD_DATE) / 1000
   const chunks = Object.entries(files).flatMap(([name, content]) => {
-    // Name, time, owner, group, mode and size, each as wide as its place.
+    // Name, mtime, owner, group, mode and size, each padded to its field width.
     const values = [name, released, 0, 0, 100644, content.length]
     const header = values.map((value, i) => String(value).padEnd([16, 12, 6, 6, 8, 10][i]!))
     return [Buffer.from(`${header.join('')}\`\n`), content, Buffer.alloc(content.length % 2, '\n')]

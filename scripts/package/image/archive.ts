@@ -1,6 +1,6 @@
 /**
- * An image as one file, which `docker load`, `podman load` and containerd take: layers, settings, and a list that names them.
- * Source: Docker's image specification 1.2 (moby: docs).
+ * Writes an image archive for `docker load`, `podman load` and containerd: layers, configuration and manifest. Source:
+ * Docker's image specification 1.2 (moby: docs).
  */
 import { createHash } from 'node:crypto'
 import { promisify } from 'node:util'
@@ -12,9 +12,9 @@ const compress = promisify(gzip)
 
 export interface Image {
   names: readonly string[]
-  /** Go's name of the processor. */
+  /** The GOARCH name. */
   architecture: string
-  /** How containers of it are started, in Docker's words. */
+  /** The container configuration, in Docker's format. */
   config: object
   layers: readonly { from: string; members: readonly Member[] }[]
 }
@@ -28,9 +28,9 @@ export async function imageArchive({ names, architecture, config, layers }: Imag
     history: layers.map(({ from }) => ({ created: BUILD_DATE, created_by: from })),
   })
   const parts = packed.map((content) => ({ path: `${sha256(content)}.tar.gz`, content }))
-  const described = { path: `${sha256(settings)}.json`, content: settings }
-  const list = [{ Config: described.path, RepoTags: names, Layers: parts.map(({ path }) => path) }]
-  return tar([{ path: 'manifest.json', content: json(list) }, described, ...parts])
+  const configFile = { path: `${sha256(settings)}.json`, content: settings }
+  const manifest = [{ Config: configFile.path, RepoTags: names, Layers: parts.map(({ path }) => path) }]
+  return tar([{ path: 'manifest.json', content: json(manifest) }, configFile, ...parts])
 }
 
 const json = (value: unknown) => Buffer.from(JSON.stringify(value))

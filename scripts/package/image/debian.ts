@@ -1,7 +1,7 @@
 /**
- * The parts of a Linux system that the program needs around it, from Debian's packages: the newest that the sources of this
- * machine's apt offer, for either processor. Everything that apt writes is in a folder of ours. For a build without
- * a network, PROCONSUL_IMAGE_PACKAGES names a folder that has the .deb files in one subfolder per architecture.
+ * Assembles the image's base system from the newest Debian packages in this machine's apt sources, for either
+ * architecture. apt writes only to our own folder. For offline builds, PROCONSUL_IMAGE_PACKAGES names a folder that has
+ * the .deb files in one subfolder per architecture.
  */
 import { execFileSync } from 'node:child_process'
 import { lstatSync, mkdirSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs'
@@ -9,16 +9,16 @@ import { join } from 'node:path'
 import type { Member } from '../tar.ts'
 
 export const PACKAGES = [
-  // What Node.js is linked to.
+  // Libraries that Node.js links to.
   ...['libc6', 'libstdc++6', 'libatomic1'],
-  // What users, their checks and the entry point call.
+  // Tools used by the entry point, health checks and users.
   ...['busybox-static', 'curl', 'jq', 'dumb-init', 'libcap2-bin'],
   ...['base-files', 'ca-certificates', 'tzdata'],
 ]
-/** What those depend on only for an installation, or for what nobody does here. */
+/** Dependencies that are needed only during installation, or for features that the image does not use. */
 const LEFT_OUT = ['awk', 'debconf', 'openssl', 'libsasl2-modules-db']
 
-/** Of a package's files, only licences stay of what is there to be read. */
+/** Files to omit. Of the documentation, only licences are kept. */
 const DROPPED = [
   /^usr\/share\/(?!ca-certificates|common-licenses|doc\/[^/]+\/copyright$|zoneinfo)/,
   /^usr\/share\/zoneinfo\/(posix|right)\//,
@@ -26,20 +26,20 @@ const DROPPED = [
   /^etc\/(?!debian_version|os-release)/,
 ]
 
-/** @returns why there are no packages to be had, if so */
+/** @returns an error message if the Debian tools are missing */
 export function lacksDebian(): string | undefined {
   try {
     for (const program of ['apt-get', 'dpkg-deb']) execFileSync(program, ['--version'], { stdio: 'ignore' })
     return undefined
   } catch {
-    return 'image takes the system around the program from Debian packages, so it needs apt-get and dpkg-deb, as Debian and Ubuntu have them'
+    return 'building an image needs apt-get and dpkg-deb, as on Debian and Ubuntu, because its base system comes from Debian packages'
   }
 }
 
 /**
- * @param architecture Debian's name, which is also Go's
+ * @param architecture the Debian architecture name, which equals GOARCH
  * @param work an empty folder
- * @returns files and links, without their folders; all programs are in usr/bin, all libraries in usr/lib
+ * @returns files and links, without their directories; all programs are in usr/bin and all libraries in usr/lib
  */
 export function debianFiles(architecture: string, work: string): Map<string, Member> {
   const files = new Map<string, Member>()
@@ -55,7 +55,7 @@ export function debianFiles(architecture: string, work: string): Map<string, Mem
       const member = memberOf(folder, path)
       if (!DROPPED.some((pattern) => pattern.test(member.path))) files.set(member.path, member)
     }
-    // Scanners for vulnerabilities look here for what an image without dpkg consists of.
+    // Vulnerability scanners read the package list of an image without dpkg from here.
     const control = execFileSync('dpkg-deb', ['--field', archive], { encoding: 'utf8' })
     const path = `var/lib/dpkg/status.d/${/^Package: (\S+)/m.exec(control)![1]}`
     files.set(path, { path, content: control })
@@ -72,12 +72,12 @@ export function downloadPackages(architecture: string, work: string): string {
   )
   writeFileSync(join(work, 'status'), status.join('\n'))
   const settings = [
-    // The machine may have something else done after each update.
+    // Disable the machine's own post-update hooks.
     ...['#clear APT::Update::Post-Invoke;', '#clear APT::Update::Post-Invoke-Success;'],
     ...['#clear Acquire::IndexTargets::deb::DEP-11;', 'Acquire::Languages "none";'],
     ...['#clear APT::Architectures;', `APT::Architecture "${architecture}";`, `APT::Architectures "${architecture}";`],
     ...[`Dir::State "${work}";`, `Dir::State::status "${work}/status";`, `Dir::Cache "${work}";`],
-    // Only this process knows the folder; whoever is not root may use it too.
+    // The folder is private to this process, so no lock is needed and root is not required.
     ...['Debug::NoLocking "true";', 'APT::Sandbox::User "root";', 'APT::Install-Recommends "false";'],
   ]
   writeFileSync(join(work, 'apt.conf'), settings.join('\n'))

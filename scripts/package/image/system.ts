@@ -1,8 +1,8 @@
-/** The root folder of the image: Debian's files, and around them what an installation would have made. */
+/** The image's root file system: Debian's files, plus what their installation would have created. */
 import { type Member, withFolders } from '../tar.ts'
 import { debianFiles } from './debian.ts'
 
-/** As in Consul's image: volumes and settings of clusters name these numbers. */
+/** The same IDs as in Consul's image, because existing volumes and deployments refer to them. */
 export const CONSUL = { uid: 100, gid: 1000 }
 
 const PASSWD = `root:x:0:0:root:/root:/bin/sh
@@ -20,7 +20,7 @@ export function systemMembers(architecture: string, work: string): Member[] {
   const files = debianFiles(architecture, work)
   const add = (member: Member) => files.set(member.path, member)
   for (const [path, link] of Object.entries(LINKS)) add({ path, link })
-  for (const name of toolsOf(files.get('usr/bin/busybox')!)) {
+  for (const name of appletsOf(files.get('usr/bin/busybox')!)) {
     const path = `usr/bin/${name}`
     if (!files.has(path)) add({ path, link: 'busybox' })
   }
@@ -39,16 +39,16 @@ export function systemMembers(architecture: string, work: string): Member[] {
   for (const path of ['dev', 'proc', 'run', 'sys', 'usr/lib64']) add({ path })
   add({ path: 'home/consul', ...CONSUL })
   add({ path: 'consul', ...CONSUL })
-  // Containers can be started as any user, and a tmpfs that is mounted there takes over this mode, but not the owner.
+  // Containers can run as any user, and a tmpfs mounted here inherits the mode but not the owner.
   for (const path of ['consul/config', 'consul/data']) add({ path, mode: 0o1777, ...CONSUL })
   return withFolders(files)
 }
 
-/** The names that BusyBox can be called by stand in it, one after the other: it may be for another processor than ours. */
-function toolsOf({ content }: Member): string[] {
+/** Reads BusyBox's applet names from its binary, which may be for another architecture and so cannot be run. */
+function appletsOf({ content }: Member): string[] {
   const program = content as Buffer
   const start = program.indexOf('\0[\0[[\0') + 1
   const names = program.toString('latin1', start, program.indexOf('\0\0', start)).split('\0')
-  if (!names.includes('sh')) throw new Error('this BusyBox does not tell what it can do')
+  if (!names.includes('sh')) throw new Error('cannot find the applet list in the BusyBox binary')
   return names
 }

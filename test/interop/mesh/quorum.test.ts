@@ -1,17 +1,17 @@
 /**
- * A mesh whose servers are of several kinds: what is written while one kind leads counts at each server, and virtual
- * addresses, which each works out for itself, are the same everywhere. Of three kinds, as on the way up from Consul 1.8,
- * nobody ends at what another writes.
+ * A mesh with a mix of Consul and Proconsul servers. Writes made under any leader apply on every server, and virtual
+ * IPs, which each server computes itself, agree. With three versions, as during an upgrade from Consul 1.8, no server
+ * crashes on another's writes.
  */
 import assert from 'node:assert/strict'
 import { after, suite, test } from 'node:test'
 import { type Kind, missing, type Secured, type SecuredAgent, secured } from '../../support/secured.ts'
 
-/** Longer than an election takes to begin. */
+/** Longer than the election timeout. */
 const STOPPED_MS = 3_000
 
-/** What leaders of 1.16 say of intentions while a server of 1.8 is there. */
-const HOLDS_BACK = /read only while being upgraded/
+/** The error of 1.16 leaders for intention writes while a 1.8 server is present. */
+const UPGRADE_IN_PROGRESS = /read only while being upgraded/
 
 interface RaftServer {
   ID: string
@@ -21,17 +21,20 @@ interface RaftServer {
 
 const MESH = { settings: { connect: { enabled: true } } }
 
-async function begin(all: Secured, kinds: readonly Kind[], acl: object): Promise<SecuredAgent[]> {
+async function startServers(all: Secured, kinds: readonly Kind[], acl: object): Promise<SecuredAgent[]> {
   const servers: SecuredAgent[] = []
   for (const [n, kind] of kinds.entries()) {
-    const wish = { kind, name: `s${n}-${kind}`, server: true, expect: kinds.length, lan: servers }
-    servers.push(await all.start({ ...wish, ...MESH, acl: { ...acl } }))
+    const options = { kind, name: `s${n}-${kind}`, server: true, expect: kinds.length, lan: servers }
+    servers.push(await all.start({ ...options, ...MESH, acl: { ...acl } }))
   }
   return servers
 }
 
-/** Those of 1.8 cannot be told to hand over: they are stopped until somebody else leads. */
-async function letLead(all: Secured, servers: readonly SecuredAgent[], kind: Kind): Promise<void> {
+/**
+ * Makes a server of the given kind the leader. Consul 1.8 cannot transfer leadership, so it is paused until another
+ * server takes over.
+ */
+async function makeLeader(all: Secured, servers: readonly SecuredAgent[], kind: Kind): Promise<void> {
   await all.until(`one of ${kind} leads`, async () => {
     const path = '/v1/operator/raft/configuration?stale'
     const { Servers } = await servers.at(-1)!.must<{ Servers: RaftServer[] }>('GET', path)
@@ -51,25 +54,28 @@ async function letLead(all: Secured, servers: readonly SecuredAgent[], kind: Kin
   })
 }
 
-/** A service with its proxy, an intention by name and one by ID, an entry and a certificate: asked of each server. */
+/**
+ * Through each server, writes a proxy service, a config entry and intentions by name and by ID, and requests a leaf
+ * certificate.
+ */
 async function writeAll(all: Secured, servers: readonly SecuredAgent[], mark: string): Promise<void> {
   for (const [n, at] of servers.entries()) {
     const name = `${mark}-${n}`
     const put = async (path: string, body: unknown, method = 'PUT') => {
-      let told = ''
+      let summary = ''
       await all.until(`${method} ${path} at ${at.name}`, async () => {
-        const answer = await at.ask(method, path, body)
-        told = `${answer.status} ${answer.body}`
-        return answer.status === 200 || HOLDS_BACK.test(answer.body)
+        const response = await at.ask(method, path, body)
+        summary = `${response.status} ${response.body}`
+        return response.status === 200 || UPGRADE_IN_PROGRESS.test(response.body)
       })
-      return told
+      return summary
     }
-    const ofWhom = { Proxy: { DestinationServiceName: name } }
-    const Service = { Service: `${name}-proxy`, Kind: 'connect-proxy', Port: 80, ...ofWhom }
+    const proxyFields = { Proxy: { DestinationServiceName: name } }
+    const Service = { Service: `${name}-proxy`, Kind: 'connect-proxy', Port: 80, ...proxyFields }
     await put('/v1/catalog/register', { Node: `node-${name}`, Address: '10.0.0.9', Service })
     await put('/v1/config', { Kind: 'service-defaults', Name: name, Protocol: 'tcp' })
-    await put('/v1/connect/intentions', { ...ENDS, DestinationName: name, Action: 'deny' }, 'POST')
-    // Leaders of 1.8 know no such change.
+    await put('/v1/connect/intentions', { ...SOURCE, DestinationName: name, Action: 'deny' }, 'POST')
+    // Consul 1.8 leaders do not support this operation.
     if (servers.every(({ kind }) => kind !== '1.8.7')) {
       await put(`/v1/connect/intentions/exact?source=by-name&destination=named-${name}`, { Action: 'allow' })
     }
@@ -77,9 +83,9 @@ async function writeAll(all: Secured, servers: readonly SecuredAgent[], mark: st
   }
 }
 
-const ENDS = { SourceName: 'web', SourceType: 'consul' }
+const SOURCE = { SourceName: 'web', SourceType: 'consul' }
 
-/** What each server says by its own state, without what only one of them works out. */
+/** The intentions and proxy addresses in a server's own state. */
 async function stateOf(at: SecuredAgent): Promise<unknown> {
   const intentions = await at.must<Record<string, unknown>[]>('GET', '/v1/connect/intentions?stale')
   const services = await at.must<Record<string, unknown>>('GET', '/v1/catalog/services?stale')
@@ -102,7 +108,7 @@ async function stateOf(at: SecuredAgent): Promise<unknown> {
 async function sameEverywhere(all: Secured, servers: readonly SecuredAgent[]): Promise<string> {
   let states: unknown[] = []
   await all
-    .until('all servers say the same', async () => {
+    .until('all servers agree', async () => {
       states = await Promise.all(servers.map(stateOf))
       return states.every((state) => state === states[0])
     })
@@ -121,15 +127,15 @@ for (const kinds of [
     const all = secured()
     after(() => all.stop())
 
-    test('is the same at each server, whichever leads', async () => {
-      const servers = await begin(all, kinds, {})
+    test('has the same state on every server under any leader', async () => {
+      const servers = await startServers(all, kinds, {})
       let state = ''
       for (const kind of ['1.16.4', 'ours', '1.16.4'] as const) {
-        await letLead(all, servers, kind)
+        await makeLeader(all, servers, kind)
         await writeAll(all, servers, `by-${kind.replaceAll('.', '')}-${Math.random().toString(36).slice(2, 6)}`)
         state = await sameEverywhere(all, servers)
       }
-      // Real leaders turn them on some time after their election.
+      // Consul leaders enable virtual IPs some time after their election.
       assert.match(state, /240\.0\.0\.1"/)
     })
   })
@@ -139,18 +145,18 @@ suite('the mesh of three kinds of servers', { skip: missing('1.8.7', '1.16.4'), 
   const all = secured()
   after(() => all.stop())
 
-  test('goes on while each leads, and has addresses once the old one has left', async () => {
-    // Secured, those of 1.8 end at what leaders of 1.16 write, with ours or without.
-    const servers = await begin(all, ['1.8.7', '1.16.4', 'ours'], { enabled: false })
+  test('works under each leader, and assigns virtual IPs once the 1.8 server has left', async () => {
+    // With ACLs enabled, 1.8 servers crash on writes of 1.16 leaders, even without Proconsul.
+    const servers = await startServers(all, ['1.8.7', '1.16.4', 'ours'], { enabled: false })
     for (const kind of ['ours', '1.8.7', 'ours'] as const) {
-      await letLead(all, servers, kind)
+      await makeLeader(all, servers, kind)
       await writeAll(all, servers, `by-${kind.replaceAll('.', '')}-${Math.random().toString(36).slice(2, 6)}`)
       assert.doesNotMatch(await sameEverywhere(all, servers), /240\.0\.0\./)
     }
-    await letLead(all, servers, '1.16.4')
+    await makeLeader(all, servers, '1.16.4')
     for (const { name, agent } of servers) assert.equal(agent.child.exitCode, null, name)
     const [old, ...others] = servers
-    await letLead(all, servers, 'ours')
+    await makeLeader(all, servers, 'ours')
     await old!.ask('PUT', '/v1/agent/leave').catch(() => {})
     await all.until('there are addresses', async () => /240\.0\.0\./.test(await sameEverywhere(all, others)))
   })

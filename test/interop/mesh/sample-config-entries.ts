@@ -1,8 +1,8 @@
-/** A configuration entry of every kind that users write, in the order in which they build on each other. */
+/** One config entry of every user-writable kind, in dependency order. */
 import type { Pair } from '../../support/certificates.ts'
 
 export type Said = Record<string, unknown>
-/** There is but one of kind `mesh`, which is written without its name. */
+/** The `mesh` entry is a singleton and is written without a name. */
 export type Entry = Said & { Kind: string; Name?: string }
 
 export function entriesOfAllKinds(certificate: Pair): Entry[] {
