@@ -1,4 +1,4 @@
-/** Every link in the README, the changelog and the pages under docs/ leads to a file that is there, and to a heading in it. */
+/** Checks that every link in the README, the changelog and docs/ points to an existing file and heading. */
 import assert from 'node:assert/strict'
 import { existsSync, globSync, readFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
@@ -7,10 +7,10 @@ import { test } from 'node:test'
 const ROOT = resolve(import.meta.dirname, '../..')
 const LINK = /\]\(([^)\s]+)\)/g
 
-/** Fenced code has neither links nor headings. */
+/** Strips fenced code, which has neither links nor headings. */
 const prose = (path: string) => readFileSync(path, 'utf8').replace(/^ *```[\s\S]*?^ *```$/gm, '')
 
-/** The names that GitHub gives headings: lower case, without punctuation, with dashes for spaces, numbered when repeated. */
+/** GitHub's heading anchors: lower case, without punctuation, with dashes for spaces, and numbered when repeated. */
 function anchors(path: string): Set<string> {
   const seen = new Map<string, number>()
   const names = [...prose(path).matchAll(/^#+ (.+)$/gm)].map(([, heading]) => {

@@ -1,7 +1,7 @@
 /**
- * A server between peers that say anything: requests that are well formed but make no sense, and streams of real requests
- * that were damaged on the way, read by the real decoder and given to a real core. It may refuse, and break the connection;
- * it never breaks itself, and what it took for committed stays.
+ * Fuzzes a Raft core with well-formed but nonsensical requests, and with corrupted request streams passed through the
+ * real decoder. The server may reject requests or close the connection, but it must not crash or lose committed
+ * entries.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,8 +15,8 @@ import { encodeReply, encodeRequest, RequestReader } from '../../src/wire/raft/r
 const SERVERS = [1, 2, 3].map((n) => ({ id: `s${n}`, address: `10.0.0.${n}:8300`, suffrage: 'voter' as const }))
 const TIMING = { heartbeatTimeoutMs: 1000, electionTimeoutMs: 1000, leaderLeaseTimeoutMs: 500, commitTimeoutMs: 50 }
 
-/** One server, its effects performed at once: its disk is quick and its snapshots always arrive whole. */
-class Victim {
+/** A single server whose effects complete immediately: writes are instant and snapshots always arrive intact. */
+class FuzzedServer {
   readonly committed: Entry[] = []
   answers = 0
   commits = 0
@@ -87,7 +87,7 @@ class Victim {
   }
 }
 
-/** Small numbers meet more often than large ones; now and then one that is out of all bounds. */
+/** Mostly a number close to `near`, sometimes a small one, and rarely a huge one. */
 function someNumber(random: Random, near: number): number {
   const draw = random.float()
   if (draw < 0.7) return Math.max(0, near + random.int(9) - 4)
@@ -95,13 +95,13 @@ function someNumber(random: Random, near: number): number {
   return Math.floor(random.float() * Number.MAX_SAFE_INTEGER)
 }
 
-function someRequest(random: Random, victim: Victim): RaftRequest {
-  const { term: own, lastIndex: last, lastTerm: newest } = victim.status
-  const sound = random.float() < 0.4
-  const term = sound ? own : someNumber(random, own)
+function someRequest(random: Random, server: FuzzedServer): RaftRequest {
+  const { term: own, lastIndex: last, lastTerm: newest } = server.status
+  const plausible = random.float() < 0.4
+  const term = plausible ? own : someNumber(random, own)
   const candidate = SERVERS[random.int(3)]!.address
-  const lastIndex = sound ? last : someNumber(random, last)
-  const lastTerm = sound ? newest : someNumber(random, own)
+  const lastIndex = plausible ? last : someNumber(random, last)
+  const lastTerm = plausible ? newest : someNumber(random, own)
   const configuration = { servers: SERVERS.slice(0, random.int(4)) }
   switch (random.int(6)) {
     case 0:
@@ -137,12 +137,12 @@ const TYPES: EntryType[] = ['command', 'command', 'noop', 'barrier', 'configurat
 function someEntries(random: Random, after: number, term: number): Entry[] {
   return Array.from({ length: random.int(4) }, (_, n) => {
     const type = TYPES[random.int(TYPES.length)]!
-    const sound = type === 'configuration' && random.float() < 0.7
+    const plausible = type === 'configuration' && random.float() < 0.7
     return {
       index: random.float() < 0.95 ? after + 1 + n : someNumber(random, after),
       term: random.float() < 0.8 ? term : someNumber(random, term),
       type,
-      data: sound
+      data: plausible
         ? encodeConfiguration({ servers: SERVERS.slice(0, 1 + random.int(3)) })
         : random.bytes(random.int(20)),
       extensions: null,
@@ -150,7 +150,7 @@ function someEntries(random: Random, after: number, term: number): Entry[] {
   })
 }
 
-function damaged(random: Random, bytes: Uint8Array): Uint8Array {
+function corrupt(random: Random, bytes: Uint8Array): Uint8Array {
   const out = [...bytes]
   for (let n = random.int(3); n >= 0; n--) {
     const at = random.int(out.length + 1)
@@ -163,40 +163,40 @@ function damaged(random: Random, bytes: Uint8Array): Uint8Array {
   return Uint8Array.from(out)
 }
 
-/** Whatever was committed is there still, unless a snapshot took its place. */
-function keeps(victim: Victim, before: readonly Entry[]): void {
-  if (victim.committed.length < before.length) return
-  for (const [n, entry] of before.entries()) assert.equal(victim.committed[n], entry, 'a committed entry was replaced')
+/** Asserts that committed entries are unchanged, unless a snapshot has replaced them. */
+function assertCommittedKept(server: FuzzedServer, before: readonly Entry[]): void {
+  if (server.committed.length < before.length) return
+  for (const [n, entry] of before.entries()) assert.equal(server.committed[n], entry, 'a committed entry was replaced')
 }
 
-test('requests that make no sense are refused or followed, and break nothing', () => {
-  let answers = 0
+test('nonsensical requests do not crash the server or replace committed entries', () => {
+  let responses = 0
   let commits = 0
   for (let seed = 1; seed <= 150; seed++) {
     const random = seededRandom(seed)
-    const victim = new Victim(random)
+    const server = new FuzzedServer(random)
     for (let n = 0; n < 120; n++) {
-      const before = victim.committed.slice()
-      victim.now += random.int(300)
-      if (random.float() < 0.1) victim.tell({ kind: 'tick' })
-      victim.hear(someRequest(random, victim))
-      keeps(victim, before)
+      const before = server.committed.slice()
+      server.now += random.int(300)
+      if (random.float() < 0.1) server.tell({ kind: 'tick' })
+      server.hear(someRequest(random, server))
+      assertCommittedKept(server, before)
     }
-    answers += victim.answers
-    commits += victim.commits
+    responses += server.answers
+    commits += server.commits
   }
-  assert(answers > 10_000, `only ${answers} answers`)
+  assert(responses > 10_000, `only ${responses} answers`)
   assert(commits > 300, `only ${commits} commits`)
 })
 
-test('a damaged stream ends in a broken connection or in requests, whatever they say', () => {
+test('a corrupted stream yields a decoding error or requests that the server survives', () => {
   let read = 0
   let broken = 0
   for (let seed = 1; seed <= 400; seed++) {
     const random = seededRandom(seed * 31)
-    const victim = new Victim(random)
-    const stream = Buffer.concat(Array.from({ length: 6 }, () => encodeRequest(someRequest(random, victim))))
-    const bytes = damaged(random, stream)
+    const server = new FuzzedServer(random)
+    const stream = Buffer.concat(Array.from({ length: 6 }, () => encodeRequest(someRequest(random, server))))
+    const bytes = corrupt(random, stream)
     const reader = new RequestReader()
     try {
       for (let at = 0; at < bytes.length; ) {
@@ -204,7 +204,7 @@ test('a damaged stream ends in a broken connection or in requests, whatever they
         for (const incoming of reader.push(bytes.subarray(at, at + size))) {
           if (incoming.kind !== 'request') continue
           read++
-          victim.hear(incoming.body)
+          server.hear(incoming.body)
         }
         at += size
       }

@@ -1,6 +1,7 @@
 /**
- * A crash may come after a leader's snapshot was stored, and before the log gave way to it. Whether what is left of the
- * log goes with the snapshot is to be told by the terms: else the server would take itself for older than it has said.
+ * Tests a restart after a crash between storing a leader's snapshot and truncating the log. The terms decide whether
+ * the remaining log belongs with the snapshot; otherwise the server would start with an older log than it has
+ * acknowledged.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -22,8 +23,8 @@ const SNAPSHOT_INDEX = 20
 const FIRST = 1
 const LAST = 30
 
-interface Found {
-  /** Of the entries in the log. */
+interface DiskState {
+  /** The term of each log entry. */
   termOf(index: number): number
   first?: number
   floor?: LogEnd | null
@@ -32,8 +33,8 @@ const configuration = {
   servers: [1, 2, 3].map((n) => ({ id: `s${n}`, address: `10.0.0.${n}:8300`, suffrage: 'voter' as const })),
 }
 
-/** @returns the core that starts from it, and what it writes first */
-async function startFrom({ termOf, first = FIRST, floor = null }: Found) {
+/** @returns the status of a core started from this disk, and its first write */
+async function startFrom({ termOf, first = FIRST, floor = null }: DiskState) {
   const world = new World()
   const random = seededRandom(1)
   const disk = new SimDisk(world, random)
@@ -71,23 +72,23 @@ async function startFrom({ termOf, first = FIRST, floor = null }: Found) {
   return { status: raft.status(0), write, disk }
 }
 
-test('what a snapshot of another history took the place of is dropped, also after a restart', async () => {
+test('a log that conflicts with the snapshot is dropped after a restart', async () => {
   const { status, write } = await startFrom({ termOf: (index) => (index < 10 ? 1 : 2) })
   assert.deepEqual([status.lastIndex, status.lastTerm], [SNAPSHOT_INDEX, 3])
   assert.deepEqual([write?.truncateFrom, write?.compactTo], [SNAPSHOT_INDEX, SNAPSHOT_INDEX])
 })
 
-test('what follows a snapshot of the same history stays', async () => {
+test('log entries after a matching snapshot are kept', async () => {
   const { status, write } = await startFrom({ termOf: (index) => (index < SNAPSHOT_INDEX ? 1 : 3) })
   assert.deepEqual([status.lastIndex, status.lastTerm, write], [LAST, 3, undefined])
 })
 
-test('what begins after the snapshot was given up for it, or something is missing', async () => {
-  const given = { first: SNAPSHOT_INDEX + 2, termOf: () => 4 }
-  const { status, disk } = await startFrom({ ...given, floor: { index: LAST, term: 4 } })
+test('a log that starts after a gap is dropped if the floor covers it, and is an error otherwise', async () => {
+  const gapped = { first: SNAPSHOT_INDEX + 2, termOf: () => 4 }
+  const { status, disk } = await startFrom({ ...gapped, floor: { index: LAST, term: 4 } })
   assert.deepEqual([status.lastIndex, status.lastTerm], [SNAPSHOT_INDEX, 3])
   assert.equal(disk.last, SNAPSHOT_INDEX, 'the next entry follows')
   for (const floor of [null, { index: LAST - 1, term: 4 }, { index: LAST, term: 3 }]) {
-    await assert.rejects(startFrom({ ...given, floor }), /the data directory is incomplete/)
+    await assert.rejects(startFrom({ ...gapped, floor }), /the data directory is incomplete/)
   }
 })

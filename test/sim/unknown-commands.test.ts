@@ -1,6 +1,6 @@
 /**
- * A leader of a later version writes a command that one of three servers does not know. That one keeps its state, goes on
- * storing the log and voting for the others, never leads, and is itself again once it knows the command.
+ * A leader of a newer version writes a command that one of three servers does not know. That server stops applying but
+ * keeps storing the log and voting, never becomes leader, and recovers once it is upgraded.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -13,7 +13,7 @@ import type { Settings, SimServer } from '../../src/sim/server.ts'
 
 const LATER = COMMAND_NUMBERS.SystemMetadata
 
-/** Of a version that came before the command. */
+/** The decoder of a version that predates the command. */
 const OLDER: Reading = {
   knows: (type) => type !== LATER && READING.knows(type),
   decode: (data) =>
@@ -32,7 +32,7 @@ function key(Key: string): Command {
   return { type: 'KVS', body: { Op: 'set', DirEnt } }
 }
 
-test('a server that does not know a command stands aside, and the others go on', async () => {
+test('a server stalls on an unknown command, and the cluster keeps working', async () => {
   const settings: Settings = {
     ...{ preVote: 'all', trailingLogs: 1000, snapshotThreshold: 1000, snapshotIntervalMs: 60_000 },
     ...{ appendEntriesMax: 64, readings: { s3: OLDER } },
@@ -40,7 +40,7 @@ test('a server that does not know a command stands aside, and the others go on',
   const cluster = new Cluster({ seed: 5, size: 3, spares: 0, settings, makeRaft })
   const { world } = cluster
   const [s1, s2, s3] = cluster.servers as [SimServer, SimServer, SimServer]
-  const led = async (by: SimServer) => {
+  const makeLeader = async (by: SimServer) => {
     for (let waited = 0; cluster.leader() !== by; waited += 500) {
       assert.ok(waited < 60_000, `${by.id} does not lead`)
       await world.run(world.now + 500)
@@ -57,7 +57,7 @@ test('a server that does not know a command stands aside, and the others go on',
     return (await done).index
   }
   for (const server of cluster.servers) cluster.start(server)
-  await led(s1)
+  await makeLeader(s1)
 
   const index = await commit(s1, later)
   await world.run(world.now + 1000)
@@ -65,27 +65,27 @@ test('a server that does not know a command stands aside, and the others go on',
   assert.match(s3.running!.replica.stalled()!.message, /a command of type 31, which this version does not know/)
   assert.equal(s3.running!.store.applied, index - 1)
 
-  // Its log still makes a majority.
+  // Its log still counts towards the quorum.
   s2.crash()
   await commit(s1, key('with two logs'))
   cluster.start(s2)
   await world.run(world.now + 2000)
 
-  // Whoever asks it is answered by the leader.
+  // It forwards reads to the leader.
   const read = s3.running!.dispatch.call('KVS.Get', { Key: 'with two logs', AllowStale: true })
   await world.run(world.now + 1000)
   assert.equal((await read).Entries?.length, 1)
 
-  // It votes, and does not stand, not even after a restart.
+  // It votes but never becomes a candidate, even after a restart.
   s3.crash()
   cluster.start(s3)
   await world.run(world.now + 2000)
   s1.crash()
-  await led(s2)
+  await makeLeader(s2)
   await commit(s2, key('after an election'))
   assert.equal(s3.running!.replica.stalled()?.index, index)
 
-  // A later version takes its place, with the same disk.
+  // Upgrade it, keeping its disk.
   s3.crash()
   settings.readings = {}
   cluster.start(s3)

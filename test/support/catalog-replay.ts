@@ -1,4 +1,4 @@
-/** Carries out the operations of a catalog transcript on a cluster of ours, and looks at it through the same reads. */
+/** Replays the operations of a catalog transcript on a test cluster and runs the transcript's reads. */
 import { textFromBytes } from '../../src/base/text.ts'
 import type { Node, NodeService } from '../../src/model/catalog.ts'
 import type { HealthCheck } from '../../src/model/health.ts'
@@ -17,15 +17,15 @@ export class Replay {
   private readonly sessions = new Map<string, string>()
   private readonly names = new Map<string, string>()
 
-  /** @returns as `Step.outcome` */
+  /** @returns the outcome, in the form of `Step.outcome` */
   perform(at: number, operation: Operation): string {
     try {
       return this.attempt(operation)
     } catch (error) {
-      // The transcripts are of 1.8.7, which did not say whose refusal it is.
+      // The transcripts are from Consul 1.8.7, whose errors lack this prefix.
       return withoutSessionIds((error as Error).message.replace(/^(raft )?apply failed: /, ''))
     } finally {
-      // What needed no log entry leaves its index to nobody.
+      // An operation without a log entry still consumes its index.
       if (this.cluster.store.applied < BASE + at) this.cluster.store.advance(BASE + at)
     }
   }

@@ -1,9 +1,9 @@
 /**
- * A conversation with a catalog: operations, and what a fixed set of reads answers after each. Recorded from the real
- * Consul (record-catalog-transcript.ts), replayed on our store (core/methods/transcript.test.ts).
+ * A catalog transcript: a sequence of operations, with the results of a fixed set of reads after each. It is recorded
+ * from Consul (record-catalog-transcript.ts) and replayed on Proconsul's store (core/methods/transcript.test.ts).
  *
- * Raft indexes differ from run to run, so every index is written as a label: the number of the operation that it came
- * from, or -1 for all before the first. Session ids are written as the names that the script gives them.
+ * Raft indexes differ between runs, so each is stored as a label: the number of the operation that produced it, or -1
+ * if it predates the first. Session IDs are stored as the names that the script gives them.
  */
 import { seededRandom } from '../../src/base/random.ts'
 
@@ -42,7 +42,7 @@ export interface CheckBody {
   ServiceID?: string
 }
 
-/** What a read answered: its index, and its rows cut down to what matters here. */
+/** The result of a read: its index and the relevant fields of its rows. */
 export interface View {
   index: number
   rows: unknown
@@ -50,9 +50,9 @@ export interface View {
 
 export interface Step {
   operation: Operation
-  /** "" when it was taken, "false" when it was declined, else the error's text. */
+  /** "" on success, "false" if a condition failed, and otherwise the error text. */
   outcome: string
-  /** The views that are not as they were after the step before. */
+  /** The views that changed in this step. */
   views: Record<string, View>
 }
 
@@ -64,7 +64,7 @@ const SESSIONS = ['s1', 's2', 's3']
 const KEYS = ['k', 'k/1', 'k/2', 'l']
 const TAGS = [[], ['t1'], ['T1', 't2'], ['t2', 't1']]
 
-/** Reads by name; `{...}` stands for each of a list. */
+/** The names of the reads. */
 export const READS = [
   'nodes',
   'nodes?meta=rack:1',
@@ -88,17 +88,17 @@ export const READS = [
   'list ',
 ]
 
-/** @param seed any number; the same seed gives the same operations */
+/** Generates random operations, deterministically for a seed. */
 export function script(seed: number, length: number): Operation[] {
   const random = seededRandom(seed)
   const pick = <T>(items: readonly T[]): T => items[random.int(items.length)]!
   const chance = (probability: number) => random.float() < probability
 
   const check = (): CheckBody => {
-    const wanted: CheckBody = { CheckID: pick(['c1', 'c2', 'serfHealth']), Status: pick(STATUSES) }
-    if (chance(0.3)) wanted.Output = pick(['fine', 'bad'])
-    if (chance(0.5) && wanted.CheckID !== 'serfHealth') wanted.ServiceID = pick(['web', 'db', 'web2'])
-    return wanted
+    const body: CheckBody = { CheckID: pick(['c1', 'c2', 'serfHealth']), Status: pick(STATUSES) }
+    if (chance(0.3)) body.Output = pick(['fine', 'bad'])
+    if (chance(0.5) && body.CheckID !== 'serfHealth') body.ServiceID = pick(['web', 'db', 'web2'])
+    return body
   }
 
   const register = (): Operation => {
@@ -139,24 +139,24 @@ export function script(seed: number, length: number): Operation[] {
 
   const operations: Operation[] = []
   for (let at = 0; at < length; at++) {
-    const dice = random.float()
-    if (dice < 0.5) operations.push(register())
-    else if (dice < 0.6) operations.push(deregister())
-    else if (dice < 0.7) {
+    const draw = random.float()
+    if (draw < 0.5) operations.push(register())
+    else if (draw < 0.6) operations.push(deregister())
+    else if (draw < 0.7) {
       const NodeChecks = chance(0.5) ? [pick(['c1', 'c2'])] : []
       operations.push({
         do: 'session',
         name: pick(SESSIONS),
         body: { Node: pick(NODES), Behavior: pick(['release', 'delete']), NodeChecks },
       })
-    } else if (dice < 0.74) operations.push({ do: 'destroy', name: pick(SESSIONS) })
-    else if (dice < 0.94) operations.push(put(at))
+    } else if (draw < 0.74) operations.push({ do: 'destroy', name: pick(SESSIONS) })
+    else if (draw < 0.94) operations.push(put(at))
     else operations.push({ do: 'delete', key: pick(KEYS), recurse: chance(0.3) })
   }
   return operations
 }
 
-/** Only what changed since the last step. */
+/** The views that differ from the previous step. */
 export function difference(before: Record<string, View>, after: Record<string, View>): Record<string, View> {
   const changed: Record<string, View> = {}
   for (const [name, view] of Object.entries(after)) {
@@ -165,7 +165,7 @@ export function difference(before: Record<string, View>, after: Record<string, V
   return changed
 }
 
-/** An error's text without the session ids in it, which are random. */
+/** Removes the random session IDs from an error text. */
 export function withoutSessionIds(text: string): string {
   return text.trim().replace(/(invalid session ")[^"]*/, '$1')
 }

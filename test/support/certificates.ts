@@ -1,5 +1,5 @@
 /**
- * Certificates for tests: an authority, and whatever it is to sign, good or bad. Made by @peculiar/x509 within the process,
+ * Test certificates: CAs and the valid or invalid certificates that they sign. Generated in process by @peculiar/x509,
  * in a few milliseconds each.
  */
 import 'reflect-metadata'
@@ -24,43 +24,50 @@ export interface Pair {
 }
 
 export interface Wish {
-  /** DNS names, and addresses. */
+  /** DNS and IP subject alternative names. */
   names?: string[]
   ips?: string[]
-  /** When it begins and ends to hold, from now. */
+  /** Validity period, in days from now. */
   fromDays?: number
   untilDays?: number
-  /** What it may be used for: both unless said otherwise. */
+  /** Extended key usages; both by default. */
   uses?: ('server' | 'client')[]
   key?: keyof typeof ALGORITHMS
-  /** It may sign others. */
+  /** Whether it is a CA certificate. */
   authority?: boolean
 }
 
 export interface Authority extends Pair {
-  issue(wish?: Wish): Promise<Pair>
-  /** An authority below this one; its `cert` is its own alone. */
+  issue(options?: Wish): Promise<Pair>
+  /** Creates an intermediate CA. Its `cert` does not include the chain. */
   intermediate(name: string): Promise<Authority>
 }
 
-export async function makeAuthority(name = 'Test Authority', wish: Wish = {}): Promise<Authority> {
-  return signed(`CN=${name}`, { untilDays: 3650, ...wish, authority: true })
+export async function makeAuthority(name = 'Test Authority', options: Wish = {}): Promise<Authority> {
+  return signed(`CN=${name}`, { untilDays: 3650, ...options, authority: true })
 }
 
-/** Signed by itself, and no authority. */
-export async function selfSigned(wish: Wish = {}): Promise<Pair> {
-  const { cert, key } = await signed('CN=alone', wish)
+/** A self-signed leaf certificate. */
+export async function selfSigned(options: Wish = {}): Promise<Pair> {
+  const { cert, key } = await signed('CN=alone', options)
   return { cert, key }
 }
 
 async function signed(
   subject: string,
-  wish: Wish,
-  by?: { certificate: x509.X509Certificate; signingKey: webcrypto.CryptoKey; algorithm: object },
+  options: Wish,
+  issuer?: { certificate: x509.X509Certificate; signingKey: webcrypto.CryptoKey; algorithm: object },
 ): Promise<Authority> {
-  const algorithm = ALGORITHMS[wish.key ?? 'ec']
+  const algorithm = ALGORITHMS[options.key ?? 'ec']
   const keys = (await webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify'])) as webcrypto.CryptoKeyPair
-  const { names = [], ips = [], fromDays = -1, untilDays = 365, uses = ['server', 'client'], authority = false } = wish
+  const {
+    names = [],
+    ips = [],
+    fromDays = -1,
+    untilDays = 365,
+    uses = ['server', 'client'],
+    authority = false,
+  } = options
   const alternatives = [
     ...names.map((value) => ({ type: 'dns', value }) as const),
     ...ips.map((value) => ({ type: 'ip', value }) as const),
@@ -71,12 +78,12 @@ async function signed(
       .toString('hex')
       .replace(/^./, '1'),
     subject,
-    issuer: by?.certificate.subject ?? subject,
+    issuer: issuer?.certificate.subject ?? subject,
     notBefore: new Date(Date.now() + fromDays * DAY_MS),
     notAfter: new Date(Date.now() + untilDays * DAY_MS),
     publicKey: keys.publicKey,
-    signingKey: by?.signingKey ?? keys.privateKey,
-    signingAlgorithm: (by?.algorithm ?? algorithm) as webcrypto.EcdsaParams,
+    signingKey: issuer?.signingKey ?? keys.privateKey,
+    signingAlgorithm: (issuer?.algorithm ?? algorithm) as webcrypto.EcdsaParams,
     extensions: [
       new x509.BasicConstraintsExtension(authority, undefined, true),
       new x509.KeyUsagesExtension(
@@ -99,17 +106,17 @@ async function signed(
   return {
     cert: new X509Certificate(Buffer.from(certificate.rawData)).toString(),
     key: `-----BEGIN PRIVATE KEY-----\n${lines}\n-----END PRIVATE KEY-----\n`,
-    issue: (asked = {}) => signed(`CN=${asked.names?.[0] ?? 'somebody'}`, asked, own),
+    issue: (requested = {}) => signed(`CN=${requested.names?.[0] ?? 'somebody'}`, requested, own),
     intermediate: (name) => signed(`CN=${name}`, { untilDays: 3650, authority: true }, own),
   }
 }
 
-/** Names that a server's certificate has, as `consul tls cert create -server` gives them. */
+/** The names of a server certificate, as issued by `consul tls cert create -server`. */
 export function serverNames(datacenter = 'dc1'): Wish {
   return { names: [`server.${datacenter}.consul`, 'localhost'], ips: ['127.0.0.1'] }
 }
 
-/** Writes each text into the folder, and makes that if need be. @returns the paths, by the same names */
+/** Writes each text to `NAME.pem` in the folder, creating it if needed. @returns the paths by name */
 export function writeAll<K extends string>(folder: string, texts: Record<K, string>): Record<K, string> {
   mkdirSync(folder, { recursive: true })
   const paths = {} as Record<K, string>

@@ -1,6 +1,6 @@
 /**
- * What is done to a cluster of processes while clients write down what they see, and what must hold afterwards: each key's
- * history has an order that explains it, and what was acknowledged is there on every server.
+ * Helpers for fault injection tests on a cluster of processes. Clients record their history under load; afterwards each
+ * key's history must be linearizable, and every acknowledged write must be on every server.
  */
 import assert from 'node:assert/strict'
 import { describe, History } from '../../src/sim/history.ts'
@@ -10,19 +10,19 @@ import { ANSWER_MS, HistoryClient, type Kind, type Quorum, type QuorumServer, SE
 export const pause = (ms: number) => new Promise<void>((done) => setTimeout(done, ms))
 
 let loads = 0
-/** What each stage of a test must have seen at least, however slow the machine: too little would prove nothing. */
-const ANSWERS_EACH = 60
-const ACKNOWLEDGED_EACH = 6
+/** Minimum progress in each phase of a test, however slow the machine, so that the test proves something. */
+const RESPONSES_MIN = 60
+const ACKNOWLEDGED_MIN = 6
 
 export interface Load {
-  /** Waits until clients were answered for a while longer. */
+  /** Waits until the clients have made further progress. */
   goesOn(): Promise<void>
   stop(): Promise<void>
-  /** Stops the clients, waits until all is well, and judges. @returns how much was asked and acknowledged */
+  /** Stops the clients, waits for a leader and verifies the history. @returns the operation counts */
   judge(): Promise<{ operations: number; unknown: number; acknowledged: number }>
 }
 
-/** @param clients each asks one thing at a time */
+/** @param clients number of clients, each with one request in flight */
 export function startLoad(quorum: Quorum, clients: number, onlyConsistent = false): Load {
   const history = new History()
   const pick = (): QuorumServer => {
@@ -45,7 +45,7 @@ export function startLoad(quorum: Quorum, clients: number, onlyConsistent = fals
   return {
     stop,
     async goesOn() {
-      const [answeredMin, acknowledgedMin] = [answered() + ANSWERS_EACH, acknowledged() + ACKNOWLEDGED_EACH]
+      const [answeredMin, acknowledgedMin] = [answered() + RESPONSES_MIN, acknowledged() + ACKNOWLEDGED_MIN]
       await quorum.until('clients are answered', () => answered() >= answeredMin && acknowledged() >= acknowledgedMin)
     },
     async judge() {
@@ -55,16 +55,18 @@ export function startLoad(quorum: Quorum, clients: number, onlyConsistent = fals
       await reader.readAll(new Set(history.operations.map(({ key }) => key)))
       const verdict = checkLinearizable(history.operations)
       if (verdict.kind === 'violated') {
-        const told = verdict.operations.map(describe).join('\n')
-        assert.fail(`no order explains what ${verdict.key} showed; stuck at\n${verdict.stuck.join('\n')}\nof\n${told}`)
+        const operations = verdict.operations.map(describe).join('\n')
+        assert.fail(
+          `the history of ${verdict.key} is not linearizable; stuck at\n${verdict.stuck.join('\n')}\nof\n${operations}`,
+        )
       }
       assert.equal(verdict.kind, 'linearizable')
       const acknowledged = all.flatMap((client) => client.acknowledged)
       for (const server of quorum.servers.filter(({ up }) => up)) {
         await quorum.until(`${server.name} has all that was acknowledged`, async () => {
           const { body } = await server.ask('GET', '/v1/kv/acknowledged/?keys&stale')
-          const there = new Set(JSON.parse(body) as string[])
-          return acknowledged.every((key) => there.has(key))
+          const stored = new Set(JSON.parse(body) as string[])
+          return acknowledged.every((key) => stored.has(key))
         })
       }
       const unknown = history.operations.filter(({ answer }) => answer === undefined).length
@@ -73,10 +75,10 @@ export function startLoad(quorum: Quorum, clients: number, onlyConsistent = fals
   }
 }
 
-/** A server that is stopped or cut off is passed over after it. */
+/** Timeout for asking a server for the leader, after which a frozen or partitioned one is skipped. */
 const LEADER_MS = 2_000
 
-/** Writes succeed: the cluster has found a leader among those that run. */
+/** Waits until a write succeeds on any running server. */
 export async function untilWritable(quorum: Quorum): Promise<void> {
   await quorum.until('writes succeed', () =>
     anyTakes(
@@ -86,17 +88,17 @@ export async function untilWritable(quorum: Quorum): Promise<void> {
   )
 }
 
-/** @returns whether one of them has taken a write, without waiting for those that do not answer then */
+/** @returns true as soon as a write succeeds on any of the servers */
 export function anyTakes(servers: readonly QuorumServer[], key: string): Promise<boolean> {
-  const takes = async (server: QuorumServer) => {
+  const write = async (server: QuorumServer) => {
     const { body } = await server.ask('PUT', `/v1/kv/${key}`, 'x', ANSWER_MS)
     if (body.trim() !== 'true') throw new Error(body)
     return true
   }
-  return Promise.any(servers.map(takes)).catch(() => false)
+  return Promise.any(servers.map(write)).catch(() => false)
 }
 
-/** The one that leads as far as anybody says, asked at any that runs. */
+/** The leader according to any running server. */
 export async function anyLeader(quorum: Quorum): Promise<QuorumServer> {
   let found: QuorumServer | undefined
   await quorum.until('somebody names a leader', async () => {
@@ -111,7 +113,7 @@ export async function anyLeader(quorum: Quorum): Promise<QuorumServer> {
   return found!
 }
 
-/** Stops leaders of the other kind until one of this kind leads. */
+/** Freezes leaders of the other implementation until one of this kind is elected. */
 export async function letLead(quorum: Quorum, kind: Kind): Promise<QuorumServer> {
   for (;;) {
     const leader = await quorum.leader()

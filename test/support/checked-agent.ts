@@ -1,6 +1,6 @@
 /**
- * Agents in the test's own process, with the checks of leaks.ts. `startAgent` and `startTestAgent` take the options of the
- * library's functions of those names.
+ * Starts in-process agents with the leak checks of leaks.ts. `startAgent` and `startTestAgent` take the same options as
+ * the library functions of those names.
  */
 import { subscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
@@ -22,7 +22,7 @@ export interface CheckedAgentOptions extends AgentOptions, LeakOptions {
 }
 
 export interface HostChecks {
-  /** To run the agent on. */
+  /** The instrumented host for the agent. */
   host: Host
   measuring(latest: () => Interval): void
   /** Checks the running agent, stops it, and checks what remains. Later calls share the first one's result. */
@@ -31,7 +31,7 @@ export interface HostChecks {
 
 const FREE_PORTS = { http: 0, dns: 0, server: 0, serf_lan: 0, serf_wan: 0, grpc: -1 }
 
-/** The open connections that this process has accepted, with their local port, which tells whose they are. */
+/** The open connections that this process has accepted, with the local port that identifies their agent. */
 const accepted = new Map<Socket, { fd: number; port: number }>()
 subscribe('net.server.socket', (message) => {
   const { socket } = message as { socket: Socket & { _handle: { fd: number } } }
@@ -52,13 +52,13 @@ export async function startAgent(options: CheckedAgentOptions = {}): Promise<Age
   const agent = await startAgentOn(config, options.wrapHost?.(host) ?? host, {
     measuring,
     reread: (given) => loadConfig({ ...sources, given }).config,
-    reloaded: (fresh) => (level = fresh.logLevel),
+    reloaded: (reloadedConfig) => (level = reloadedConfig.logLevel),
   })
   const stopAgent = agent.stop
   return Object.assign(agent, { stop: () => stop(stopAgent) })
 }
 
-/** A dev agent on free ports; resolves once it leads. */
+/** Starts a dev agent on free ports and resolves once it is the leader. */
 export async function startTestAgent(options: CheckedAgentOptions = {}): Promise<Agent> {
   const ports = { ...FREE_PORTS, ...(options.config?.ports as object) }
   const agent = await startAgent({ ...options, config: { ...options.config, ports } })
@@ -71,17 +71,17 @@ export function checkHost(name: string, host: Host, options: LeakOptions): HostC
   let latest: (() => Interval) | undefined
   let logged = ''
   const untap = host.log.tap('warn', (record) => (logged += `${textLine(record, Date.now())}\n`))
-  const look = (judge: typeof heldAfterStop) => () => {
+  const inspect = (findLeaks: typeof heldAfterStop) => () => {
     const resources = tracker.report(latest?.())
-    return judge(resources, acceptedBy(resources))
+    return findLeaks(resources, acceptedBy(resources))
   }
 
   async function checkAround(stopAgent: () => Promise<void>): Promise<void> {
-    // A clean agent begins to stop in the caller's tick, as it does without the checks.
-    const suspect = look(heldWhileRunning)().length > 0
-    const before = suspect ? await persistent(look(heldWhileRunning), options) : []
+    // An agent without findings starts stopping in the caller's tick, as it would without the checks.
+    const suspect = inspect(heldWhileRunning)().length > 0
+    const before = suspect ? await persistent(inspect(heldWhileRunning), options) : []
     await stopAgent()
-    const after = await persistent(look(heldAfterStop), options)
+    const after = await persistent(inspect(heldAfterStop), options)
     untap()
     failTest(name, [...before, ...after, ...loggedExceptions(logged)], options)
   }

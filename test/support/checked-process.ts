@@ -15,10 +15,10 @@ import {
 } from './leaks.ts'
 import { isFrozen, socketsOf } from './sockets.ts'
 
-/** Given first, so that a test's own configuration takes precedence. */
+/** Passed first, so that a test's own configuration takes precedence. */
 const CONSUL_1_16_DEFAULTS = join(import.meta.dirname, 'consul-1.16-defaults.hcl')
 const REPORT_FD = 3
-/** An agent that does not report is frozen or wedged, which is for its test to judge. */
+/** Timeout for a resource report. An agent that misses it is frozen or hung, which its test has to detect. */
 const REPORT_TIMEOUT_MS = 10_000
 
 export interface SpawnOptions extends LeakOptions {
@@ -29,7 +29,7 @@ export interface SpawnOptions extends LeakOptions {
 
 export interface CheckedProcess {
   child: ChildProcess
-  /** Fails the test if the agent holds anything for clients that have gone. Its log is checked when it exits. */
+  /** Fails the test if the agent holds resources for disconnected clients. Its log is checked when it exits. */
   checkLeaks(): Promise<void>
 }
 
@@ -49,7 +49,7 @@ export function spawnAgent(command: string, args: string[], options: SpawnOption
   const requestReport = openReports(child)
   child.once('close', () => failTest(name, loggedExceptions(output.join('\n')), options))
 
-  async function look(): Promise<Finding[]> {
+  async function inspect(): Promise<Finding[]> {
     const resources = await requestReport()
     return resources === undefined ? [] : heldWhileRunning(resources, socketsOf(child.pid!))
   }
@@ -58,13 +58,13 @@ export function spawnAgent(command: string, args: string[], options: SpawnOption
   return {
     child,
     checkLeaks() {
-      checking ??= persistent(look, options).then((findings) => failTest(name, findings, options))
+      checking ??= persistent(inspect, options).then((findings) => failTest(name, findings, options))
       return checking
     },
   }
 }
 
-/** @returns a function that asks for a report; it gives undefined when the agent cannot send one */
+/** @returns a function that requests a report, and resolves to undefined if the agent cannot send one */
 function openReports(child: ChildProcess): () => Promise<Resources | undefined> {
   let listening = false
   let deliver: ((resources?: Resources) => void) | undefined
@@ -92,7 +92,7 @@ function parse(line: string): Resources | undefined {
   try {
     return JSON.parse(line)
   } catch {
-    // A kill has cut the line short.
+    // The line was truncated by a kill.
     return undefined
   }
 }

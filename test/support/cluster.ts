@@ -1,6 +1,6 @@
 /**
- * A cluster without agents for tests of rules and methods: a store, and the method table called as the dispatcher calls
- * it, each write applied at once under the next index.
+ * A cluster without agents, for testing the store and the methods. It calls the method table as the dispatcher does,
+ * and applies each write immediately at the next index.
  */
 
 import { seededRandom } from '../../src/base/random.ts'
@@ -25,31 +25,31 @@ export interface TestCluster {
   /** Keys that are in their lock delay. */
   resting: Set<string>
   /** @throws ConsulError */
-  call<M extends Method>(method: M, args: Args<M>, can?: Authorizer): Reply<M>
-  /** What the method would put into the log; undefined when it answers without. */
-  propose<M extends Method>(method: M, args: Args<M>, can?: Authorizer): Command | undefined
+  call<M extends Method>(method: M, args: Args<M>, authorizer?: Authorizer): Reply<M>
+  /** The command that the method would propose; undefined if it responds without one. */
+  propose<M extends Method>(method: M, args: Args<M>, authorizer?: Authorizer): Command | undefined
   apply(command: Command): Commit
-  /** Other datacenters, nearest first, and what a call to one of them finds: its reply, or an error thrown. */
+  /** The other datacenters, nearest first. `remote` fakes calls to them by returning a reply or throwing. */
   others: string[]
   remote(method: Method, args: unknown): unknown
-  /** When set, reads are traced and their footprints told. */
-  traced: ((footprint: Footprint) => void) | undefined
+  /** If set, called with the watch set of each read. */
+  traced: ((watchSet: Footprint) => void) | undefined
 }
 
 export function makeCluster(options: { applied?: number } = {}): TestCluster {
   const store = makeStore(memoryRows())
   if (options.applied !== undefined) store.advance(options.applied)
-  const resting = new Set<string>()
+  const lockDelayed = new Set<string>()
   let ids = 0
   const env: Env = {
     now: 0,
     uuid: () => `00000000-0000-4000-8000-${String(++ids).padStart(12, '0')}`,
-    lockDelayed: (key) => resting.has(key),
+    lockDelayed: (key) => lockDelayed.has(key),
     datacenter: 'dc1',
     node: 'server',
   }
 
-  const around: Surroundings = {
+  const context: Surroundings = {
     ...env,
     random: seededRandom(1),
     datacenters: () => [env.datacenter, ...cluster.others],
@@ -58,66 +58,66 @@ export function makeCluster(options: { applied?: number } = {}): TestCluster {
 
   const apply = (command: Command): Commit => store.apply(store.applied + 1, command)
 
-  function proposal<M extends Method>(method: M, args: Args<M>, can: Authorizer) {
-    const meaning = methods[method] as Write<M>
-    return store.read((txn) => meaning.propose(txn, args, can, env))
+  function proposal<M extends Method>(method: M, args: Args<M>, authorizer: Authorizer) {
+    const definition = methods[method] as Write<M>
+    return store.read((txn) => definition.propose(txn, args, authorizer, env))
   }
 
   const cluster: TestCluster = {
     store,
     env,
-    resting,
+    resting: lockDelayed,
     apply,
     others: [],
     remote: () => {
       throw new ConsulError('no-path-to-datacenter')
     },
     traced: undefined,
-    propose(method, args, can = allowAll) {
-      const proposed = proposal(method, args, can)
+    propose(method, args, authorizer = allowAll) {
+      const proposed = proposal(method, args, authorizer)
       return 'command' in proposed ? proposed.command : undefined
     },
-    call<M extends Method>(method: M, args: Args<M>, can: Authorizer = allowAll): Reply<M> {
-      const meaning = methods[method]
-      if (meaning.kind === 'read') {
-        const { value, footprint } = store.trace((txn) => (meaning as Read<M>).run(txn, args, can))
-        cluster.traced?.(footprint)
+    call<M extends Method>(method: M, args: Args<M>, authorizer: Authorizer = allowAll): Reply<M> {
+      const definition = methods[method]
+      if (definition.kind === 'read') {
+        const { value, footprint: watchSet } = store.trace((txn) => (definition as Read<M>).run(txn, args, authorizer))
+        cluster.traced?.(watchSet)
         return value as Reply<M>
       }
-      if (meaning.kind === 'once') {
+      if (definition.kind === 'once') {
         const { Token = '' } = args as { Token?: string }
-        const authorize = (token: string) => (token === Token ? can : allowAll)
-        const found = store.read((txn) => (meaning as Once<M>).run(txn, args, can, { ...around, authorize }))
-        // As the dispatcher completes it, unless another datacenter's reply is complete.
+        const authorize = (token: string) => (token === Token ? authorizer : allowAll)
+        const found = store.read((txn) => (definition as Once<M>).run(txn, args, authorizer, { ...context, authorize }))
+        // Add the query metadata as the dispatcher does. A remote reply brings its own.
         const meta = { Index: 0, LastContact: 0, KnownLeader: true }
         return { ...meta, ...(finish(found, cluster) as object) } as Reply<M>
       }
-      if (meaning.kind === 'handler') throw new Error(`${method} is not of the state`)
-      const proposed = proposal(method, args, can)
+      if (definition.kind === 'handler') throw new Error(`${method} is a handler, which this cluster cannot run`)
+      const proposed = proposal(method, args, authorizer)
       if ('response' in proposed) return proposed.response
       const { result, index } = apply(proposed.command)
       if (result.kind === 'failed')
-        throw new ConsulError('refused', `${(meaning as Write<M>).refusal ?? ''}${result.message}`)
-      return proposed.done ?? (meaning as Write<M>).reply(result, proposed.command, index, can, store)
+        throw new ConsulError('refused', `${(definition as Write<M>).refusal ?? ''}${result.message}`)
+      return proposed.done ?? (definition as Write<M>).reply(result, proposed.command, index, authorizer, store)
     },
   }
   return cluster
 }
 
-/** Plays the other datacenters to a search that asks them. */
+/** Runs the remote part of a query against the fake datacenters. */
 function finish(found: unknown, { remote }: TestCluster): unknown {
   if (typeof found !== 'object' || found === null || !(Symbol.iterator in found)) return found
-  const search = found as Generator<{ method: Method; args: unknown }, unknown, unknown>
-  let step = search.next()
+  const query = found as Generator<{ method: Method; args: unknown }, unknown, unknown>
+  let step = query.next()
   while (step.done !== true) {
     let reply: unknown
     try {
       reply = remote(step.value.method, step.value.args)
     } catch (error) {
-      step = search.throw(error)
+      step = query.throw(error)
       continue
     }
-    step = search.next(reply)
+    step = query.next(reply)
   }
   return step.value
 }

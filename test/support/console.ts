@@ -1,11 +1,11 @@
 /**
- * The `console` blocks of a page: commands after `$ `, each with what it prints. A line `...` stands for any lines that the
- * page leaves out. What differs from run to run (ids, times, indexes, the width of columns) is not compared.
+ * Parses the `console` blocks of a documentation page: commands after `$ `, each followed by its output. A line `...`
+ * matches any number of lines. Values that vary between runs (IDs, times, indexes, column widths) are not compared.
  */
 
 export interface Step {
   command: string
-  /** "" when the page shows nothing. */
+  /** The documented output; "" if there is none. */
   shown: string
 }
 
@@ -21,22 +21,22 @@ export function consoleSteps(page: string): Step[] {
   )
 }
 
-const CHANGING: [RegExp, string][] = [
+const VOLATILE: [RegExp, string][] = [
   [/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, '<id>'],
   [/\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d{4})/g, '<time>'],
   [/((?:Create|Modify)Index"?:?\s+|\bindex |, id: )\d+/g, '$1<n>'],
   [/[ \t]+/g, ' '],
 ]
 
-function settled(text: string): string {
-  return `${CHANGING.reduce((sofar, [pattern, word]) => sofar.replace(pattern, word), text).trimEnd()}\n`
+function normalize(text: string): string {
+  return `${VOLATILE.reduce((sofar, [pattern, word]) => sofar.replace(pattern, word), text).trimEnd()}\n`
 }
 
-/** Whether `printed` is what the page shows. */
+/** Whether the actual output matches the documented one. */
 export function isShown(shown: string, printed: string): boolean {
   if (shown === '') return true
-  const parts = settled(shown)
+  const parts = normalize(shown)
     .split(/^\.\.\.\n/m)
     .map((part) => part.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'))
-  return new RegExp(`^${parts.join('(?:.*\\n)*')}$`).test(settled(printed))
+  return new RegExp(`^${parts.join('(?:.*\\n)*')}$`).test(normalize(printed))
 }

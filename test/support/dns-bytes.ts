@@ -1,19 +1,19 @@
-/** Asks DNS servers with the bytes of a question as they are, and gives back the bytes of the answer. */
+/** Sends raw DNS queries and returns the raw responses. */
 import { createSocket } from 'node:dgram'
 import { connect } from 'node:net'
 import { makeFrames } from '../../src/host/net/net.ts'
 import type { TableQuestion } from '../../src/serve/dns-questions.testing.ts'
 
-/** How long an answer may take before there is none. */
+/** Response timeout. */
 const WAIT_MS = 5000
 
 /** @param dns `address:port` */
 export function askOver(dns: string, question: TableQuestion): Promise<Uint8Array | undefined> {
   const [host, port] = [dns.slice(0, dns.lastIndexOf(':')), Number(dns.slice(dns.lastIndexOf(':') + 1))]
-  return question.network === 'tcp' ? askTcp(host, port, question.bytes) : askUdp(host, port, question.bytes)
+  return question.network === 'tcp' ? queryTcp(host, port, question.bytes) : queryUdp(host, port, question.bytes)
 }
 
-function askUdp(host: string, port: number, bytes: Uint8Array): Promise<Uint8Array | undefined> {
+function queryUdp(host: string, port: number, bytes: Uint8Array): Promise<Uint8Array | undefined> {
   return new Promise((resolve) => {
     const socket = createSocket('udp4')
     const timer = setTimeout(() => done(undefined), WAIT_MS)
@@ -27,7 +27,7 @@ function askUdp(host: string, port: number, bytes: Uint8Array): Promise<Uint8Arr
   })
 }
 
-function askTcp(host: string, port: number, bytes: Uint8Array): Promise<Uint8Array | undefined> {
+function queryTcp(host: string, port: number, bytes: Uint8Array): Promise<Uint8Array | undefined> {
   return new Promise((resolve) => {
     const socket = connect(port, host)
     const timer = setTimeout(() => done(undefined), WAIT_MS)

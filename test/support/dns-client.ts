@@ -1,11 +1,11 @@
-/** A DNS client for tests, on a codec that is not ours: what it understands, the world understands. */
+/** A DNS client for tests. It uses a third-party codec, which checks Proconsul's encoding independently. */
 import { createSocket } from 'node:dgram'
 import dnsPacket, { type DecodedPacket, type RecordType } from 'dns-packet'
 
-/** Past it the question or the answer is lost; on loopback that does not happen. */
+/** Response timeout. Packets are not lost on loopback, so it can be generous. */
 const WAIT_MS = 30_000
 
-/** Asks as `dig` does: one question over UDP, recursion desired. */
+/** Queries like `dig`: one question over UDP, with recursion desired. */
 export function askDns(port: number, name: string, type: RecordType = 'A', host = '127.0.0.1'): Promise<DecodedPacket> {
   const question = dnsPacket.encode({
     type: 'query',

@@ -1,16 +1,16 @@
 /**
- * Malformed requests: valid ones with their path, query, headers, body or filter changed at random, from a seed.
- * What they do to an agent may be anything, except to harm it. Left out is only what stops an agent by design, what
- * reaches beyond this machine, and what streams without an end.
+ * Generates malformed HTTP requests by mutating the path, query, headers, body or filter of valid ones, from a seed.
+ * The agent may respond in any way but must stay healthy. Requests that stop the agent by design, contact other hosts,
+ * or stream forever are excluded.
  */
 import type { Random } from '../../src/base/random.ts'
 import type { RawRequest } from '../interop/harness/raw-http.ts'
 
-/** Stops the agent or its membership, calls out, follows its log, or throws its state away. */
+/** Endpoints that stop the agent, change its membership, dial out, stream, or replace its state. */
 const FORBIDDEN = /leave|join|monitor|pprof|profile|\/v1\/snapshot|raft\/peer/i
-/** Checks that would be carried out, on whatever address chance makes of theirs. */
+/** Check definitions, which would run against whatever address a mutation produces. */
 const CALLS_OUT = /"?(http|tcp|grpc|args|script|docker\w*|shell|proxy|webhook|sidecar)"?\s*[:=]/i
-/** A query waits no longer than this, whatever it asks for. */
+/** Upper bound on the wait time of blocking queries. */
 const WAIT = 'wait=20ms'
 
 const METHODS = [
@@ -103,7 +103,7 @@ const HEADER_WORDS = [
     'a, b,, c',
   ],
 ]
-/** What stands in for a value within a JSON body. */
+/** Replacements for a value in a JSON body. */
 const VALUES = [
   ...[
     'null',
@@ -169,7 +169,7 @@ export class Fuzzer {
   readonly #random: Random
   readonly #seeds: readonly RawRequest[]
 
-  /** @param seeds sound requests; those that must not be sent are left out here */
+  /** @param seeds valid requests; the forbidden ones are filtered out */
   constructor(random: Random, seeds: readonly RawRequest[]) {
     this.#random = random
     this.#seeds = seeds.filter((seed) => isHarmless(seed))
@@ -177,18 +177,18 @@ export class Fuzzer {
 
   request(): RawRequest {
     while (true) {
-      const made = this.#malformed()
-      if (isHarmless(made)) return bounded(made)
+      const request = this.#malformed()
+      if (isHarmless(request)) return bounded(request)
     }
   }
 
   #malformed(): RawRequest {
-    const seed = this.#one(this.#seeds)
+    const seed = this.#pick(this.#seeds)
     let { method, url, body, headers } = seed
     for (let times = 1 + this.#random.int(3); times > 0; times--) {
       switch (this.#random.int(8)) {
         case 0:
-          method = this.#one(METHODS)
+          method = this.#pick(METHODS)
           break
         case 1:
         case 2:
@@ -199,30 +199,30 @@ export class Fuzzer {
           url = this.#query(url)
           break
         case 5:
-          headers = { ...headers, [this.#one(HEADERS)]: this.#one(HEADER_WORDS) }
+          headers = { ...headers, [this.#pick(HEADERS)]: this.#pick(HEADER_WORDS) }
           break
         default:
-          body = this.#body(body ?? this.#one(this.#seeds).body ?? '{}')
+          body = this.#body(body ?? this.#pick(this.#seeds).body ?? '{}')
       }
     }
     return { method, url, ...(body !== undefined && { body }), ...(headers !== undefined && { headers }) }
   }
 
-  #one<T>(items: readonly T[]): T {
+  #pick<T>(items: readonly T[]): T {
     return items[this.#random.int(items.length)]!
   }
 
-  /** A segment lost, doubled, replaced or filled with something. */
+  /** Drops, duplicates, replaces or extends a path segment. */
   #path(url: string): string {
     const [path = '', query] = url.split('?', 2)
     const parts = path.split('/')
     const at = this.#random.int(parts.length)
-    const put = this.#one<() => string[]>([
+    const put = this.#pick<() => string[]>([
       () => [],
       () => [parts[at]!, parts[at]!],
-      () => [this.#one(WORDS)],
+      () => [this.#pick(WORDS)],
       () => [this.#malformedText(parts[at]!)],
-      () => [parts[at]!, ...Array.from({ length: this.#random.int(50) }, () => this.#one(WORDS))],
+      () => [parts[at]!, ...Array.from({ length: this.#random.int(50) }, () => this.#pick(WORDS))],
     ])()
     parts.splice(at, 1, ...put)
     const joined = parts.join('/')
@@ -236,35 +236,35 @@ export class Fuzzer {
       const at = this.#random.int(params.length)
       params[at] = this.#malformedText(params[at]!)
     } else {
-      const name = this.#one(PARAMS)
+      const name = this.#pick(PARAMS)
       params.push(
-        `${name}${this.#random.int(5) === 0 ? '' : `=${name === 'filter' ? this.#filter() : this.#one(WORDS)}`}`,
+        `${name}${this.#random.int(5) === 0 ? '' : `=${name === 'filter' ? this.#filter() : this.#pick(WORDS)}`}`,
       )
     }
     return `${path}?${params.join('&')}`
   }
 
   #filter(): string {
-    const words = Array.from({ length: 1 + this.#random.int(12) }, () => this.#one(FILTER_WORDS))
-    return encodeURIComponent(words.join(this.#one(['', ' '])))
+    const words = Array.from({ length: 1 + this.#random.int(12) }, () => this.#pick(FILTER_WORDS))
+    return encodeURIComponent(words.join(this.#pick(['', ' '])))
   }
 
   #body(body: string | Uint8Array): string {
     const text = typeof body === 'string' ? body : Buffer.from(body).toString('latin1')
     const values = [...text.matchAll(/"(?:[^"\\]|\\.)*"(?!\s*:)|-?\d+(?:\.\d+)?|true|false|null/g)]
     if (values.length === 0 || this.#random.int(3) === 0) return this.#malformedText(text)
-    const { 0: found, index } = this.#one(values)
-    return text.slice(0, index) + this.#one(VALUES) + text.slice(index + found.length)
+    const { 0: found, index } = this.#pick(values)
+    return text.slice(0, index) + this.#pick(VALUES) + text.slice(index + found.length)
   }
 
-  /** One place of it lost, doubled, replaced, or given a byte at random. */
+  /** Drops, duplicates or replaces a few characters, or inserts a random byte. */
   #malformedText(text: string): string {
     const at = this.#random.int(text.length + 1)
     const length = this.#random.int(4)
-    const put = this.#one<() => string>([
+    const put = this.#pick<() => string>([
       () => '',
       () => text.slice(at, at + length).repeat(2),
-      () => this.#one(WORDS),
+      () => this.#pick(WORDS),
       () => String.fromCharCode(this.#random.int(256)),
     ])()
     return text.slice(0, at) + put + text.slice(at + length)
@@ -277,15 +277,15 @@ function isHarmless({ url, body }: RawRequest): boolean {
   try {
     path = decodeURIComponent(url.split('?')[0]!)
   } catch {
-    // As it is.
+    // Use the URL undecoded.
   }
   return !FORBIDDEN.test(url) && !FORBIDDEN.test(path) && !CALLS_OUT.test(text)
 }
 
-/** Answered within moments, and no line break that would make two requests of one. */
+/** Bounds the request's wait time, and escapes line breaks that would split it into two requests. */
 function bounded({ url, headers, ...rest }: RawRequest): RawRequest {
   const line = url.replace(/[\r\n ]/g, '%20').replace(/wait=[^&]*/g, WAIT)
   const waits = /[?&](index|hash)=/.test(line) && !line.includes(WAIT)
-  const sound = Object.entries(headers ?? {}).filter(([, value]) => !value.includes('event-stream'))
-  return { ...rest, url: waits ? `${line}&${WAIT}` : line, headers: Object.fromEntries(sound) }
+  const allowed = Object.entries(headers ?? {}).filter(([, value]) => !value.includes('event-stream'))
+  return { ...rest, url: waits ? `${line}&${WAIT}` : line, headers: Object.fromEntries(allowed) }
 }

@@ -1,6 +1,6 @@
 /**
- * Follows a service's health as client agents since Consul 1.10 do: by a stream of changes from a server, which it folds
- * into a view of its own.
+ * Subscribes to a service's health like a client agent since Consul 1.10, and materializes the server's event stream
+ * into a view.
  */
 
 import { makeLog } from '../../src/base/log.ts'
@@ -13,13 +13,16 @@ import { decode, encode } from '../../src/wire/protobuf/protobuf.ts'
 
 export interface Following {
   readonly events: SubscribeEvent[]
-  /** Node and service id of each instance, with the state of its worst check; undefined until the first snapshot is whole. */
+  /**
+   * The first non-passing check status (or passing) by node and service ID; undefined until the first snapshot is
+   * complete.
+   */
   readonly view: Map<string, string> | undefined
   readonly index: number
-  /** Resolves with what the server ended it with. */
+  /** Resolves with the trailers of the stream. */
   readonly ended: Promise<Record<string, string> | undefined>
-  /** Resolves once `holds`, which is asked at each event. */
-  until(what: string, holds: (following: Following) => boolean): Promise<void>
+  /** Resolves once the condition is true. It is checked after each event. */
+  until(what: string, condition: (subscription: Following) => boolean): Promise<void>
   pause(): void
   resume(): void
   stop(): void
@@ -31,7 +34,7 @@ const EVENT_BYTES_MAX = 16 << 20
 export async function followHealth(
   to: { host: string; port: number },
   service: string,
-  asked: Partial<SubscribeRequest> = {},
+  overrides: Partial<SubscribeRequest> = {},
 ): Promise<Following> {
   const host = nodeHost(
     makeLog(
@@ -44,33 +47,33 @@ export async function followHealth(
   const request: SubscribeRequest = {
     ...{ Topic: SERVICE_HEALTH, Token: '', Index: 0, Datacenter: 'dc1', WildcardSubject: false, Key: '', PeerName: '' },
     NamedSubject: { Key: service, Namespace: '', Partition: '', PeerName: '' },
-    ...asked,
+    ...overrides,
   }
   const events: SubscribeEvent[] = []
-  const looks = new Set<() => void>()
+  const waiters = new Set<() => void>()
   const unframe = makeUnframe(EVENT_BYTES_MAX)
   let view: Map<string, string> | undefined
-  let coming: Map<string, string> | undefined = new Map()
+  let incoming: Map<string, string> | undefined = new Map()
   let index = 0
 
-  function take(event: SubscribeEvent): void {
+  function apply(event: SubscribeEvent): void {
     events.push(event)
     if (event.NewSnapshotToFollow) {
-      coming = new Map()
+      incoming = new Map()
       return
     }
     if (event.EndOfSnapshot) {
-      view = coming
-      coming = undefined
+      view = incoming
+      incoming = undefined
     }
     if (event.Index > 0) index = event.Index
     for (const { ServiceHealth } of event.EventBatch?.Events ?? [event]) {
       if (!ServiceHealth) continue
       const { Node, Service, Checks } = ServiceHealth.CheckServiceNode
-      const known = (coming ?? view)!
-      if (ServiceHealth.Op === DEREGISTER) known.delete(`${Node.Node}/${Service.ID}`)
+      const target = (incoming ?? view)!
+      if (ServiceHealth.Op === DEREGISTER) target.delete(`${Node.Node}/${Service.ID}`)
       else
-        known.set(`${Node.Node}/${Service.ID}`, Checks.find(({ Status }) => Status !== 'passing')?.Status ?? 'passing')
+        target.set(`${Node.Node}/${Service.ID}`, Checks.find(({ Status }) => Status !== 'passing')?.Status ?? 'passing')
     }
   }
 
@@ -78,14 +81,14 @@ export async function followHealth(
   const ended = new Promise<Record<string, string> | undefined>((done) => {
     settle = done
   })
-  const answer = peer.call(
+  const stream = peer.call(
     SUBSCRIBE_PATH,
     { ...GRPC_HEADERS, te: 'trailers' },
     frame(encode(subscribeRequest, request)),
     {
       data(chunk) {
-        for (const message of unframe(chunk)) take(decode(subscribeEvent, message))
-        for (const look of looks) look()
+        for (const message of unframe(chunk)) apply(decode(subscribeEvent, message))
+        for (const check of waiters) check()
       },
       close(trailers) {
         peer.destroy()
@@ -93,7 +96,7 @@ export async function followHealth(
       },
     },
   )
-  const following: Following = {
+  const subscription: Following = {
     events,
     ended,
     get view() {
@@ -102,22 +105,22 @@ export async function followHealth(
     get index() {
       return index
     },
-    until: (what, holds) =>
+    until: (what, condition) =>
       new Promise((done, fail) => {
-        const told = () => `waited in vain: ${what}; ${JSON.stringify([...(view ?? [])])}`
-        const timer = setTimeout(() => fail(new Error(told())), WAIT_MS)
-        const look = () => {
-          if (!holds(following)) return
+        const timeoutMessage = () => `timed out waiting for: ${what}; ${JSON.stringify([...(view ?? [])])}`
+        const timer = setTimeout(() => fail(new Error(timeoutMessage())), WAIT_MS)
+        const check = () => {
+          if (!condition(subscription)) return
           clearTimeout(timer)
-          looks.delete(look)
+          waiters.delete(check)
           done()
         }
-        looks.add(look)
-        look()
+        waiters.add(check)
+        check()
       }),
-    pause: () => answer.pause(),
-    resume: () => answer.resume(),
-    stop: () => answer.cancel(),
+    pause: () => stream.pause(),
+    resume: () => stream.resume(),
+    stop: () => stream.cancel(),
   }
-  return following
+  return subscription
 }

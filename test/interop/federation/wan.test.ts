@@ -186,16 +186,16 @@ function ask(version: string, real: string | undefined): void {
 
   test('DNS names with a datacenter are resolved there', async () => {
     for (const { agent, other, who } of callers()) {
-      const ask = (name: string) => askDns(agent.ports.dns, name, 'A')
+      const query = (name: string) => askDns(agent.ports.dns, name, 'A')
       for (const name of [`client-${other.name}.node.${other.name}.consul`, `consul.service.${other.name}.consul`]) {
-        const { answers } = await ask(name)
+        const { answers } = await query(name)
         assert.deepEqual(
           answers?.map((response) => 'data' in response && response.data),
           ['127.0.0.1'],
           `${who}: ${name}`,
         )
       }
-      assert.equal((await ask('consul.service.nowhere.consul')).answers?.length, 0, who)
+      assert.equal((await query('consul.service.nowhere.consul')).answers?.length, 0, who)
     }
   })
 

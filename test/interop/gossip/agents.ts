@@ -158,7 +158,7 @@ export async function eventually(what: string, condition: () => Promise<boolean>
 
 /** Waits for a log line, which may arrive later than the HTTP responses. */
 export async function says(agent: TestAgent, pattern: RegExp): Promise<void> {
-  await eventually(`${agent.name} to say ${pattern}`, async () => pattern.test(agent.output()))
+  await eventually(`${agent.name} to log ${pattern}`, async () => pattern.test(agent.output()))
 }
 
 export async function allSee(agents: TestAgent[], expected: Record<string, string>): Promise<void> {

@@ -1,6 +1,7 @@
 /**
- * Datacenters that let nobody in without a certificate, with agents of both kinds: servers in one quorum, each kind leading
- * in turn, and client agents of each before them. With Consul 1.8.7, and with 1.16.4 where REAL_CONSUL_1_16 names it.
+ * Tests datacenters that require mutual TLS, with Consul and Proconsul agents: servers in one quorum, led by each
+ * implementation in turn, and client agents of both. Runs against Consul 1.8.7, and against 1.16.4 if REAL_CONSUL_1_16
+ * is set.
  */
 
 import assert from 'node:assert/strict'
@@ -18,26 +19,26 @@ import { switchOver } from '../../support/tls-switch.ts'
 const REAL = { 'Consul 1.8.7': realConsul(), 'Consul 1.16.4': process.env.REAL_CONSUL_1_16 }
 
 for (const [at, [name, real]] of Object.entries(REAL).entries()) {
-  suite(`a secured datacenter with ${name}`, { skip: missingConsul(name), timeout: 300_000 }, () => {
+  suite(`mutual TLS with ${name}`, { skip: missingConsul(name), timeout: 300_000 }, () => {
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-secured-'))
     const network = `127.86.${10 + at}`
-    let authority: Authority
+    let ca: Authority
     let quorum: Quorum
     const clients: AgentProcess[] = []
 
-    /** By the names that both versions know. */
-    async function secured(who: string, names: object): Promise<Record<string, unknown>> {
-      const pair = await authority.issue(names)
-      const files = writeAll(join(folder, who), { ca: authority.cert, cert: pair.cert, key: pair.key })
+    /** Uses the configuration keys that both Consul versions support. */
+    async function tlsSettings(who: string, names: object): Promise<Record<string, unknown>> {
+      const pair = await ca.issue(names)
+      const files = writeAll(join(folder, who), { ca: ca.cert, cert: pair.cert, key: pair.key })
       const verify = { verify_incoming: true, verify_outgoing: true, verify_server_hostname: true }
       return { ca_file: files.ca, cert_file: files.cert, key_file: files.key, ...verify }
     }
 
     before(async () => {
-      authority = await makeAuthority()
+      ca = await makeAuthority()
       quorum = await startQuorum(['ours', 'real', 'ours'], {
         network,
-        settings: { ...(await secured('server', serverNames())), log_level: 'debug' },
+        settings: { ...(await tlsSettings('server', serverNames())), log_level: 'debug' },
         within: (_, command, args) => ({ command: command === CONSUL ? command : real!, args }),
       })
     })
@@ -61,7 +62,7 @@ for (const [at, [name, real]] of Object.entries(REAL).entries()) {
       return client
     }
 
-    test('has one quorum, whichever kind leads', async () => {
+    test('replicates writes under a leader of either implementation', async () => {
       for (const kind of ['real', 'ours'] as const) {
         await letLead(quorum, kind)
         for (const server of quorum.servers) {
@@ -80,12 +81,12 @@ for (const [at, [name, real]] of Object.entries(REAL).entries()) {
       }
     })
 
-    test('serves client agents of both kinds, snapshots and watches too', async () => {
+    test('serves client agents of both implementations, including snapshots and blocking queries', async () => {
       for (const [who, command] of [
         ['ours', CONSUL],
         ['theirs', real!],
       ] as const) {
-        const client = await startClient(who, command, await secured(who, { names: ['client.dc1.consul'] }))
+        const client = await startClient(who, command, await tlsSettings(who, { names: ['client.dc1.consul'] }))
         const registered = await client.http('PUT', '/v1/agent/service/register', JSON.stringify({ Name: `of-${who}` }))
         assert.equal(registered.status, 200)
         const path = `/v1/health/service/of-${who}`
@@ -94,7 +95,7 @@ for (const [at, [name, real]] of Object.entries(REAL).entries()) {
         const waiting = client.http('GET', `${path}?index=${index}`)
         await client.http('PUT', `/v1/agent/service/deregister/of-${who}`)
         assert.equal((await waiting).body.trim(), '[]')
-        // Each half of such a connection ends on its own.
+        // Snapshot connections rely on half-close.
         const url = `http://127.0.0.1:${client.ports.http}/v1/snapshot`
         const archive = new Uint8Array(await (await fetch(url)).arrayBuffer())
         assert.ok(archive.length > 1000)
@@ -109,7 +110,7 @@ for (const [at, [name, real]] of Object.entries(REAL).entries()) {
       }
     })
 
-    test('keeps those out who have no certificate', async () => {
+    test('rejects agents without a certificate', async () => {
       const plain = await startClient('plain', CONSUL, { performance: { rpc_hold_timeout: '300ms' } }, false)
       await quorum.until('it is refused', () =>
         quorum.servers.some(({ output }) => /Non-TLS connection attempted with VerifyIncoming set/.test(output())),
@@ -118,35 +119,37 @@ for (const [at, [name, real]] of Object.entries(REAL).entries()) {
     })
   })
 
-  test(`two datacenters, one of ${name}, ask each other in TLS`, { skip: missingConsul(name), timeout: 200_000 }, () =>
-    askEachOther(real!),
+  test(`cross-datacenter RPC with ${name} works over TLS`, { skip: missingConsul(name), timeout: 200_000 }, () =>
+    testCrossDatacenter(real!),
   )
 
-  test(`servers of ours and ${name} are switched to TLS and back, one by one`, { skip: missingConsul(name) }, () =>
-    switchOver(['ours', 'real', 'ours'], `127.86.${20 + at}`, real),
+  test(
+    `a mixed quorum with ${name} switches to TLS and back, one server at a time`,
+    { skip: missingConsul(name) },
+    () => switchOver(['ours', 'real', 'ours'], `127.86.${20 + at}`, real),
   )
 }
 
-/** Each server expects the other to be certified for its own datacenter. */
-async function askEachOther(real: string): Promise<void> {
+/** Each server verifies that its peer's certificate names the peer's datacenter. */
+async function testCrossDatacenter(real: string): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-datacenters-'))
-  const authority = await makeAuthority()
+  const ca = await makeAuthority()
   const start = async (datacenter: string, command: string, names = serverNames(datacenter)) => {
-    const pair = await authority.issue(names)
-    const files = writeAll(join(folder, datacenter), { ca: authority.cert, cert: pair.cert, key: pair.key })
+    const pair = await ca.issue(names)
+    const files = writeAll(join(folder, datacenter), { ca: ca.cert, cert: pair.cert, key: pair.key })
     const path = join(folder, `${datacenter}.json`)
     const verify = { verify_incoming: true, verify_outgoing: true, verify_server_hostname: true }
-    const papers = { ca_file: files.ca, cert_file: files.cert, key_file: files.key }
-    // In dev mode a third of a second of silence is a death: too little on a busy machine.
+    const tlsFiles = { ca_file: files.ca, cert_file: files.cert, key_file: files.key }
+    // Dev mode declares a member failed after a third of a second, which is too short on a busy machine.
     const gossip_wan = { probe_interval: '500ms', probe_timeout: '500ms', suspicion_mult: 6 }
-    writeFileSync(path, JSON.stringify({ ...papers, ...verify, gossip_wan, gossip_lan: gossip_wan }))
+    writeFileSync(path, JSON.stringify({ ...tlsFiles, ...verify, gossip_wan, gossip_lan: gossip_wan }))
     const args = ['-dev', `-datacenter=${datacenter}`, '-bind=127.0.0.1', `-node=${datacenter}`, `-config-file=${path}`]
     return startAgentProcess(args, { command })
   }
   const agents = await Promise.all([
     start('ours', CONSUL),
     start('theirs', real),
-    // Its own server takes it, and nobody else does.
+    // Its certificate names another datacenter, so only this server itself accepts it.
     start('strange', CONSUL, serverNames('other')),
   ])
   try {
@@ -154,9 +157,9 @@ async function askEachOther(real: string): Promise<void> {
     for (const { ports } of [theirs!, strange!]) {
       await ours!.http('PUT', `/v1/agent/join/127.0.0.1:${ports.serfWan}?wan=1`)
     }
-    const until = async (what: string, holds: () => Promise<boolean>) => {
-      for (const end = Date.now() + 60_000; !(await holds()); await new Promise((done) => setTimeout(done, 100))) {
-        assert.ok(Date.now() < end, `waited in vain: ${what}\n${ours!.output().slice(-3000)}`)
+    const until = async (what: string, condition: () => Promise<boolean>) => {
+      for (const end = Date.now() + 60_000; !(await condition()); await new Promise((done) => setTimeout(done, 100))) {
+        assert.ok(Date.now() < end, `timed out waiting for: ${what}\n${ours!.output().slice(-3000)}`)
       }
     }
     for (const [from, to] of [

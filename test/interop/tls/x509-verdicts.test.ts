@@ -1,4 +1,4 @@
-/** Chain verification against Go's crypto/x509 itself. Its verdicts differ between Go releases. */
+/** Compares chain verification with a live run of Go's crypto/x509, whose verdicts differ between Go releases. */
 import { spawnSync } from 'node:child_process'
 import { suite } from 'node:test'
 import { verdictTests } from '../../e2e/x509/verdicts.suite.ts'

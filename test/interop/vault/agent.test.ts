@@ -1,4 +1,4 @@
-/** An agent process whose CA moves to a real Vault cluster, which it reaches through a standby node. */
+/** Tests an agent process that switches its CA to a Vault cluster, reached through a standby node. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
@@ -54,7 +54,7 @@ suite('an agent with Vault as its CA', { timeout: 200_000, skip: NO_VAULT }, () 
     rmSync(folder, { recursive: true, force: true })
   })
 
-  test('refuses credential files outside the configured directories', async () => {
+  test('rejects credential files outside the configured directories', async () => {
     const { status, body } = await configure('elsewhere')
     assert.deepEqual([status, /outside the directories allowed/.test(body)], [500, true], body)
   })
@@ -69,7 +69,7 @@ suite('an agent with Vault as its CA', { timeout: 200_000, skip: NO_VAULT }, () 
     await until('the leaf is from Vault', async () => chainsTo((await leaf('web')).CertPEM, root))
   })
 
-  test('issues leaves that OpenSSL verifies against the old root and the new one', async () => {
+  test('issues leaf certificates that OpenSSL verifies against both the old and the new root', async () => {
     const roots = { old: oldRoot, current: await activeRoot() }
     assert.notEqual(roots.current, roots.old)
     const { chain, ...anchors } = writeAll(folder, { chain: (await leaf('web')).CertPEM, ...roots })

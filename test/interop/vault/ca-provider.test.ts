@@ -1,4 +1,4 @@
-/** The leader's CA against the real Vault: credential files, token renewal, rotations and the environment. */
+/** Tests the leader's CA against Vault: credential files, token renewal, rotations and environment variables. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -43,13 +43,13 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
     rmSync(folder, { recursive: true, force: true })
   })
 
-  /** With mounts of its own. */
-  const configWith = (more: CaConfig = {}): CaConfig => ({
+  /** A configuration with its own PKI mounts. */
+  const configWith = (overrides: CaConfig = {}): CaConfig => ({
     ...{ Address: vault.address, RootPKIPath: `root-${++serial}`, IntermediatePKIPath: `intermediate-${serial}` },
-    // The rate limit would wait for a timer.
+    // Disable the rate limit, which would wait for a timer.
     CSRMaxPerSecond: 0,
-    ...('AuthMethod' in more ? {} : { Token: vault.token }),
-    ...more,
+    ...('AuthMethod' in overrides ? {} : { Token: vault.token }),
+    ...overrides,
   })
 
   async function newRole(options: object = {}) {
@@ -67,7 +67,7 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
     return { role_id_file_path: files.role_id, secret_id_file_path: files.secret_id }
   }
 
-  async function leading(options?: Parameters<ReturnType<typeof makeCaServer>['start']>[0]) {
+  async function startLeader(options?: Parameters<ReturnType<typeof makeCaServer>['start']>[0]) {
     const server = makeCaServer()
     await server.start(options)
     const signs = async () => assert.ok(chainsTo(await server.leaf(), server.activeRoot().RootCert))
@@ -75,18 +75,18 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
     return { ...server, signs, sentTo }
   }
 
-  suite('reads files', () => {
+  suite('credential files', () => {
     const OUTSIDE = /is outside the directories allowed for Vault credentials: .*proconsul\.vault_credential_dirs/
 
-    test('from no other directory, whichever setting names them and however', async () => {
-      const server = await leading({ dirs: [secrets] })
+    test('are rejected outside the allowed directories, by any setting or path', async () => {
+      const server = await startLeader({ dirs: [secrets] })
       const inside = await appRoleFilesIn(secrets)
       const { sibling } = writeAll(`${secrets}-sibling`, { sibling: 'private' })
       symlinkSync(tls.key, join(secrets, 'file-link'))
       symlinkSync(dirname(tls.key), join(secrets, 'directory-link'))
       const indirect = ['../tls/key.pem', 'file-link', 'directory-link/key.pem', 'directory-link/missing']
       for (const path of [tls.key, sibling, join(folder, 'missing'), ...indirect.map((each) => `${secrets}/${each}`)]) {
-        for (const more of [
+        for (const overrides of [
           appRole({ role_id_file_path: path }),
           appRole({ ...inside, secret_id_file_path: path }),
           { AuthMethod: { Type: 'jwt', Params: { role: 'r', path } } },
@@ -96,14 +96,14 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
           { CertFile: path, KeyFile: inside.role_id_file_path },
           { CertFile: inside.role_id_file_path, KeyFile: path },
         ]) {
-          await assert.rejects(server.configure(configWith(more)), OUTSIDE, JSON.stringify(more))
+          await assert.rejects(server.configure(configWith(overrides)), OUTSIDE, JSON.stringify(overrides))
         }
       }
       await assert.rejects(server.configure(configWith({ CAPath: secrets })), OUTSIDE, 'a link among its files')
       assert.deepEqual([server.requests, server.state().config!.Provider], [[], 'consul'])
     })
 
-    test('from an allowed directory, through the symlinks of a Kubernetes volume', async () => {
+    test('are read from an allowed directory, through the symlinks of a Kubernetes volume', async () => {
       const volume = join(folder, 'volume')
       const material = { ...(await newRole()), ca: pem.ca, cert: pem.cert, key: pem.key }
       writeAll(join(volume, '..2026'), material)
@@ -111,7 +111,7 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       for (const name of Object.keys(material)) symlinkSync(`..data/${name}.pem`, join(volume, name))
       symlinkSync(volume, join(folder, 'mount'))
       const at = (name: string) => join(folder, 'mount', name)
-      const server = await leading({ dirs: [at('')] })
+      const server = await startLeader({ dirs: [at('')] })
       const login = appRole({ role_id_file_path: at('role_id'), secret_id_file_path: at('secret_id') })
       const secured = { Address: tlsAddress, TLSServerName: 'vault.test', CertFile: at('cert'), KeyFile: at('key') }
       await server.configure(configWith({ ...login, ...secured, CAPath: at('') }))
@@ -119,14 +119,18 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
 
       execFileSync('mkfifo', [at('fifo')])
       writeFileSync(at('large'), Buffer.alloc(5 << 20))
-      for (const [name, why] of Object.entries({ fifo: /not a regular/, large: /larger than/, 'no/file': /ENOENT/ })) {
-        await assert.rejects(server.configure(configWith(appRole({ role_id_file_path: at(name) }))), why)
+      for (const [name, expected] of Object.entries({
+        fifo: /not a regular/,
+        large: /larger than/,
+        'no/file': /ENOENT/,
+      })) {
+        await assert.rejects(server.configure(configWith(appRole({ role_id_file_path: at(name) }))), expected)
       }
     })
 
-    test('under the same rule at each login', async () => {
+    test('are checked again at each login', async () => {
       const files = await appRoleFilesIn(secrets)
-      const server = await leading({ dirs: [secrets] })
+      const server = await startLeader({ dirs: [secrets] })
       await server.configure(configWith(appRole(files)))
       rmSync(files.secret_id_file_path)
       symlinkSync(tls.key, files.secret_id_file_path)
@@ -137,10 +141,10 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
     })
 
     for (const source of ['stored', 'local'] as const) {
-      test(`that the ${source} configuration names, for its own Vault alone`, async () => {
+      test(`named by the ${source} configuration are allowed only for the same Vault`, async () => {
         const files = await appRoleFilesIn(folder)
         const config = configWith(appRole(files))
-        const server = await leading(source === 'local' ? { local: config } : { dirs: [folder] })
+        const server = await startLeader(source === 'local' ? { local: config } : { dirs: [folder] })
         if (source === 'stored') {
           await server.configure(config)
           await server.start({ dirs: [secrets] })
@@ -169,19 +173,19 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       })
     }
 
-    test('but not by a path that was stored without being used', async () => {
-      const server = await leading()
+    test('are not allowed by a path that was stored but never used', async () => {
+      const server = await startLeader()
       const config = configWith(appRole({ ...(await newRole()), role_id_file_path: tls.key }))
       await server.configure(config)
       await assert.rejects(server.configure({ ...config, ...appRole({ role_id_file_path: tls.key }) }), OUTSIDE)
     })
   })
 
-  suite('keeps its token', () => {
-    test('from a single-use secret ID through renewals, outages, reconfiguration and elections', async () => {
+  suite('the Vault token', () => {
+    test('from a single-use secret ID survives renewals, outages, reconfiguration and elections', async () => {
       const files = writeAll(secrets, await newRole({ secret_id_num_uses: 1, token_ttl: '10m' }))
       const local = configWith(appRole({ role_id_file_path: files.role_id, secret_id_file_path: files.secret_id }))
-      const server = await leading({ local })
+      const server = await startLeader({ local })
       await server.tick()
       server.network.down = true
       await server.tick()
@@ -199,23 +203,23 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       assert.equal(server.timers.size, 0)
     })
 
-    test('at its full TTL, even if it was partly used up before', async () => {
+    test('is renewed to its full TTL, even if partly used up before', async () => {
       const created = { policies: ['ca'], ttl: '10m' }
       const { auth } = await vault.api<{ auth: { client_token: string } }>('POST', 'auth/token/create', created)
       const token = auth.client_token
       await vault.api('POST', 'auth/token/renew', { token, increment: '5m' })
-      const server = await leading({ local: configWith({ Token: token }) })
+      const server = await startLeader({ local: configWith({ Token: token }) })
       assert.ok((await server.tick()) <= 200_000)
-      // Two thirds of ten minutes, where the remaining five would give half of that.
+      // Two thirds of the full ten minutes; the remaining five would give half of that.
       for (let i = 0; i < 2; i++) assert.ok((await server.tick()) > 350_000)
       assert.ok(Number((await vault.api('POST', 'auth/token/lookup', { token })).data.ttl) > 500)
     })
 
-    test('until its maximum TTL is near, and beyond a failed login', async () => {
+    test('is replaced near its maximum TTL, and stays in use if the login fails', async () => {
       const files = writeAll(secrets, await newRole({ token_ttl: '20m' }))
       const role = `auth/approle/role/role-${serial}`
       const login = appRole({ role_id_file_path: files.role_id, secret_id_file_path: files.secret_id })
-      const server = await leading({ local: configWith(login) })
+      const server = await startLeader({ local: configWith(login) })
       await vault.api('POST', role, { token_ttl: '5m', token_max_ttl: '5m' })
       writeFileSync(files.secret_id, 'expired')
       await server.tick()
@@ -227,13 +231,13 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       await server.signs()
     })
 
-    test('unless it is revoked or cannot be renewed: then it logs in again', async () => {
-      const revoked = await leading({ local: configWith(appRole(await newRole())) })
+    test('is replaced by a new login if it is revoked or not renewable', async () => {
+      const revoked = await startLeader({ local: configWith(appRole(await newRole())) })
       await vault.api('POST', 'auth/token/revoke', { token: revoked.requests.at(-1)!.headers['X-Vault-Token'] })
       await Promise.all([revoked.signs(), revoked.signs()])
       assert.equal(revoked.sentTo('/login').length, 2)
 
-      const batch = await leading({
+      const batch = await startLeader({
         local: configWith(appRole(await newRole({ token_type: 'batch', token_ttl: '10m' }))),
       })
       await batch.tick()
@@ -242,10 +246,10 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
     })
   })
 
-  suite('goes on signing', () => {
+  suite('keeps signing', () => {
     test('when only IntermediatePKIPath changes', async () => {
       const local = configWith()
-      const server = await leading({ local })
+      const server = await startLeader({ local })
       const { ID, RootCert } = server.activeRoot()
       for (const IntermediatePKIPath of ['moved', local.IntermediatePKIPath]) {
         await server.configure({ ...local, IntermediatePKIPath })
@@ -263,7 +267,7 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       const builtIn = { RootCert: cert, PrivateKey: key, CSRMaxPerSecond: 0 }
       await vault.api('POST', `sys/mounts/${inVault.RootPKIPath}`, { type: 'pki', config: { max_lease_ttl: '87600h' } })
       await vault.api('POST', `${inVault.RootPKIPath}/config/ca`, { pem_bundle: cert + key })
-      const server = await leading()
+      const server = await startLeader()
       await server.configure(builtIn, 'consul')
       const { ID, SigningKeyID } = server.activeRoot()
       await server.configure(inVault)
@@ -293,7 +297,7 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       await vault.api('PUT', 'sys/policies/acl/rotation', { policy: rules.join('\n') })
       const role = await newRole({ token_policies: ['rotation'] })
       Object.assign(local, { Token: '', ...appRole(role) })
-      const server = await leading({ local })
+      const server = await startLeader({ local })
       const triggers = {
         'the hourly check': server.tick,
         'an election': server.reelect,
@@ -312,9 +316,9 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       }
     })
 
-    test('with its root while that is missing in Vault, and with a new one if the intermediate is lost too', async () => {
+    test('with its root while that is missing in Vault, and with a new root if the intermediate is lost too', async () => {
       const local = configWith()
-      const server = await leading({ local })
+      const server = await startLeader({ local })
       const { ID } = server.activeRoot()
       for (const mount of [local.RootPKIPath, local.IntermediatePKIPath]) {
         await vault.api('DELETE', `sys/mounts/${mount}`)
@@ -324,9 +328,9 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       }
     })
 
-    test('with an intermediate as the new root, which Vault cannot cross-sign, only by force', async () => {
+    test('when a new root that Vault cannot cross-sign is rejected without force', async () => {
       const [local, next] = [configWith(), configWith()]
-      const server = await leading({ local })
+      const server = await startLeader({ local })
       await vault.api('POST', `sys/mounts/${next.RootPKIPath}`, { type: 'pki' })
       const generated = await vault.api('POST', `${next.RootPKIPath}/intermediate/generate/internal`, {
         common_name: 'Issuing CA',
@@ -338,9 +342,9 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       await server.signs()
     })
 
-    test('with a warning for a rotated root of the same name', async () => {
+    test('with a warning if a rotated root has the same name', async () => {
       const local = configWith()
-      const server = await leading({ local })
+      const server = await startLeader({ local })
       for (const _ of ['first', 'second']) {
         assert.ok(!server.logged.some((line) => line.includes('its own common name')))
         const rotated = await vault.api('POST', `${local.RootPKIPath}/root/rotate/internal`, { common_name: 'Root' })
@@ -352,7 +356,7 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
 
     test('with a rotated root whose predecessor was deleted', async () => {
       const local = configWith()
-      const server = await leading({ local })
+      const server = await startLeader({ local })
       const { data } = await vault.api('GET', `${local.RootPKIPath}/config/issuers`)
       const next = await rotateInVault(local)
       await vault.api('DELETE', `${local.RootPKIPath}/issuer/${data.default}`)
@@ -363,10 +367,10 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
     })
   })
 
-  suite('takes from the environment', () => {
+  suite('environment variables', () => {
     const clientEnv = () => ({ VAULT_ADDR: tlsAddress, VAULT_CLIENT_CERT: tls.cert, VAULT_CLIENT_KEY: tls.key })
 
-    test('the address and the TLS settings', async () => {
+    test('set the address and TLS options', async () => {
       const local = configWith({ Address: '' })
       const named = { ...clientEnv(), VAULT_TLS_SERVER_NAME: 'vault.test' }
       for (const env of [
@@ -375,22 +379,25 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
         { ...named, VAULT_CAPATH: dirname(tls.ca) },
         { ...clientEnv(), VAULT_SKIP_VERIFY: 'true' },
       ]) {
-        await (await leading({ local, env })).signs()
+        await (await startLeader({ local, env })).signs()
       }
-      await assert.rejects(leading({ local, env: named }), /x509: /)
-      await assert.rejects(leading({ local, env: { ...named, VAULT_SKIP_VERIFY: 'maybe' } }), /parse VAULT_SKIP_VERIFY/)
+      await assert.rejects(startLeader({ local, env: named }), /x509: /)
+      await assert.rejects(
+        startLeader({ local, env: { ...named, VAULT_SKIP_VERIFY: 'maybe' } }),
+        /parse VAULT_SKIP_VERIFY/,
+      )
     })
 
-    test('nothing that the configuration sets, and never the token', async () => {
+    test('do not override the configuration, and never supply the token', async () => {
       const local = configWith({ Address: tlsAddress, CAFile: tls.ca, TLSServerName: 'vault.test' })
       const wrong = { VAULT_ADDR: 'http://127.0.0.1:1', VAULT_CACERT: tls.key, VAULT_TLS_SERVER_NAME: 'other.test' }
-      const server = await leading({ local, env: { ...clientEnv(), ...wrong, VAULT_TOKEN: vault.token } })
+      const server = await startLeader({ local, env: { ...clientEnv(), ...wrong, VAULT_TOKEN: vault.token } })
       await assert.rejects(server.configure({ ...local, Token: '' }), /must provide a Vault token/)
     })
 
-    // Namespaces need Vault Enterprise, so this looks at the requests.
-    test('the namespace, the timeout and the proxy', async () => {
-      const server = await leading({ env: { VAULT_NAMESPACE: 'root', VAULT_CLIENT_TIMEOUT: '45' } })
+    // Namespaces need Vault Enterprise, so only the requests are checked.
+    test('set the namespace, timeout and proxy', async () => {
+      const server = await startLeader({ env: { VAULT_NAMESPACE: 'root', VAULT_CLIENT_TIMEOUT: '45' } })
       await server.configure(configWith())
       const sent = () =>
         new Set(server.requests.splice(0).map((each) => `${each.headers['X-Vault-Namespace']} ${each.timeoutMs}`))
@@ -402,7 +409,7 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
     })
   })
 
-  test('sends its token neither from HTTPS to HTTP nor around in circles', async (t) => {
+  test('rejects redirects from HTTPS to HTTP, and redirect loops', async (t) => {
     let location = vault.address
     const standby = createServer({ cert: pem.cert, key: pem.key }, (request, response) => {
       response.writeHead(307, { Location: location + request.url }).end()
@@ -410,7 +417,7 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
     await once(standby.listen(0, '127.0.0.1'), 'listening')
     t.after(() => standby.close())
     const Address = `https://127.0.0.1:${(standby.address() as AddressInfo).port}`
-    const server = await leading()
+    const server = await startLeader()
     const config = configWith({ Address, TLSSkipVerify: true })
     await assert.rejects(server.configure(config), /refused Vault's redirect from HTTPS to http:/)
     location = Address
