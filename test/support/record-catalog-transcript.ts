@@ -1,10 +1,10 @@
 /**
- * Records what the real Consul 1.16.4 answers to the operations of catalog-transcript.ts.
+ * Records the responses of Consul 1.16.4 to the operations of catalog-transcript.ts.
  *
- * node test/support/record-catalog-transcript.ts HTTP-ADDRESS SEED LENGTH > transcript.json
+ *     node test/support/record-catalog-transcript.ts HTTP-ADDRESS SEED LENGTH > transcript.json
  *
- * The agent must be a fresh one in dev mode, less than a minute old: later its leader reaps nodes that only this script
- * knows of.
+ * Use a fresh dev agent that is less than a minute old. After that, its leader reaps the nodes that this script
+ * registers.
  */
 import {
   difference,
@@ -28,51 +28,55 @@ const labels = new Map<number, number>()
 let highest = 0
 let current = -1
 
-async function ask(
+async function request(
   method: string,
   path: string,
   body?: unknown,
 ): Promise<{ status: number; text: string; index: number }> {
-  const answer = await fetch(`http://${address}/v1/${path}`, {
+  const response = await fetch(`http://${address}/v1/${path}`, {
     method,
     body: body === undefined ? undefined : typeof body === 'string' ? body : JSON.stringify(body),
   })
-  return { status: answer.status, text: await answer.text(), index: Number(answer.headers.get('x-consul-index') ?? 0) }
+  return {
+    status: response.status,
+    text: await response.text(),
+    index: Number(response.headers.get('x-consul-index') ?? 0),
+  }
 }
 
 async function perform(operation: Operation): Promise<string> {
   switch (operation.do) {
     case 'register':
     case 'deregister':
-      return outcome(await ask('PUT', `catalog/${operation.do}`, operation.body))
+      return outcome(await request('PUT', `catalog/${operation.do}`, operation.body))
     case 'session': {
-      const answer = await ask('PUT', 'session/create', { ...operation.body, LockDelay: '0s' })
-      if (answer.status === 200) {
-        const id = JSON.parse(answer.text).ID
+      const response = await request('PUT', 'session/create', { ...operation.body, LockDelay: '0s' })
+      if (response.status === 200) {
+        const id = JSON.parse(response.text).ID
         sessions.set(operation.name, id)
         names.set(id, operation.name)
       }
-      return answer.status === 200 ? '' : answer.text.trim()
+      return response.status === 200 ? '' : response.text.trim()
     }
     case 'destroy':
-      return outcome(await ask('PUT', `session/destroy/${idOf(operation.name)}`))
+      return outcome(await request('PUT', `session/destroy/${idOf(operation.name)}`))
     case 'put': {
       const query = new URLSearchParams()
       if (operation.flags !== undefined) query.set('flags', String(operation.flags))
       if (operation.acquire !== undefined) query.set('acquire', idOf(operation.acquire))
       if (operation.release !== undefined) query.set('release', idOf(operation.release))
       if (operation.cas !== undefined) query.set('cas', String(operation.cas === 0 ? 0 : indexOf(operation.cas)))
-      return outcome(await ask('PUT', `kv/${operation.key}?${query}`, operation.value))
+      return outcome(await request('PUT', `kv/${operation.key}?${query}`, operation.value))
     }
     case 'delete':
-      return outcome(await ask('DELETE', `kv/${operation.key}${operation.recurse ? '?recurse' : ''}`))
+      return outcome(await request('DELETE', `kv/${operation.key}${operation.recurse ? '?recurse' : ''}`))
   }
 }
 
 const NO_SESSION = '99999999-9999-9999-9999-999999999999'
 const idOf = (name: string): string => sessions.get(name) ?? NO_SESSION
 
-/** The index that carries a label; one far in the future when the operation left none. */
+/** The index with this label, or a far-future index if that operation wrote nothing. */
 function indexOf(label: number): number {
   for (const [index, known] of labels) if (known === label) return index
   return 2 ** 40
@@ -103,19 +107,19 @@ async function view(read: string): Promise<{ index: number; rows: unknown }> {
   const [what, name = ''] = head!.split(' ')
   let path = PATHS[what!]!(name)
   if (query !== undefined) path += `?${query.replace('meta=', 'node-meta=')}`
-  const answer = await ask('GET', path)
-  const body = answer.status === 200 ? JSON.parse(answer.text) : null
-  return { index: answer.index, rows: rows(what!, body) }
+  const response = await request('GET', path)
+  const body = response.status === 200 ? JSON.parse(response.text) : null
+  return { index: response.index, rows: rows(what!, body) }
 }
 
-/** This agent's own node is none of the script's. */
-const foreign = (row: Row): boolean => row.Node !== 'oracle'
+/** Excludes the agent's own node. */
+const isScriptNode = (row: Row): boolean => row.Node !== 'oracle'
 
 function rows(what: string, body: unknown): unknown {
   if (body === null) return null
   switch (what) {
     case 'nodes':
-      return (body as Row[]).filter(foreign).map(node)
+      return (body as Row[]).filter(isScriptNode).map(node)
     case 'services':
       return Object.fromEntries(
         Object.entries(body as Record<string, string[]>)
@@ -151,7 +155,7 @@ function rows(what: string, body: unknown): unknown {
     case 'checks':
     case 'node-checks':
     case 'state':
-      return (body as Row[]).filter(foreign).map(check)
+      return (body as Row[]).filter(isScriptNode).map(check)
     case 'sessions':
     case 'node-sessions':
       return (body as Row[])
@@ -184,7 +188,7 @@ const check = (row: Row) => [
   row.ModifyIndex,
 ]
 
-/** Places of indexes in the rows of each read, from the end. */
+/** Number of trailing Raft indexes in the rows of each read. */
 const INDEXES_AT_END: Record<string, number> = {
   nodes: 2,
   service: 2,
@@ -205,11 +209,11 @@ function label(index: number): number {
   return labels.get(index) ?? -1
 }
 
-/** Replaces the indexes in a view by labels; the highest first, so that a new index is known as new. */
+/** Replaces the indexes in a view with labels. The highest goes first, so that a new index is recognized as new. */
 function labelled(read: string, found: { index: number; rows: unknown }): View {
   const what = read.split(/[ ?]/)[0]!
   const index = label(found.index)
-  const cut = (list: unknown[], count: number) =>
+  const labelTail = (list: unknown[], count: number) =>
     list.map((item, at) => (at >= list.length - count ? label(item as number) : item))
   let result = found.rows
   if (Array.isArray(result) && result.length > 0) {
@@ -217,13 +221,13 @@ function labelled(read: string, found: { index: number; rows: unknown }): View {
       result = (result as [string, number, unknown[], unknown[][]][]).map(([name, modified, instance, checks]) => [
         name,
         label(modified),
-        cut(instance, 2),
-        checks.map((item) => cut(item, 2)),
+        labelTail(instance, 2),
+        checks.map((item) => labelTail(item, 2)),
       ])
     } else if (what === 'node') {
       const [row, instances] = result as [unknown[], unknown[][]]
-      result = [cut(row, 2), instances.map((item) => cut(item, 2))]
-    } else result = (result as unknown[][]).map((item) => cut(item, INDEXES_AT_END[what] ?? 0))
+      result = [labelTail(row, 2), instances.map((item) => labelTail(item, 2))]
+    } else result = (result as unknown[][]).map((item) => labelTail(item, INDEXES_AT_END[what] ?? 0))
   }
   return { index, rows: result }
 }

@@ -1,6 +1,6 @@
 /**
- * A DNS server on loopback for tests of recursors, over UDP and TCP on one port. The first label of the name that is
- * asked says how it answers; what it was asked is kept.
+ * A fake DNS recursor on loopback, with UDP and TCP on the same port. The first label of the queried name selects its
+ * behaviour, and it records every question.
  */
 
 import { FLAG, type Message, RCODE, type Resource, TYPE } from '../../src/core/dns/message.ts'
@@ -34,12 +34,12 @@ export async function fakeRecursor(): Promise<FakeRecursor> {
   }
 }
 
-type Answer = (network: string, bytes: Uint8Array) => Uint8Array | undefined
+type Responder = (network: string, bytes: Uint8Array) => Uint8Array | undefined
 
-/** A port that is free for TCP may be taken for UDP: another is then looked for, so many times at most. */
+/** Maximum attempts to find a port that is free for both TCP and UDP. */
 const FREE_PORT_TRIES = 20
 
-async function openBoth(answer: Answer): Promise<{ udp: Listener; tcp: Listener }> {
+async function openBoth(answer: Responder): Promise<{ udp: Listener; tcp: Listener }> {
   for (let tries = 1; ; tries++) {
     const tcp = await listenMessages({ host: '127.0.0.1', port: 0 }, (bytes) => answer('tcp', bytes))
     try {
@@ -61,25 +61,25 @@ function answerTo(question: Message, overUdp: boolean): Uint8Array | undefined {
   const { name } = question.questions[0]!
   const flags = FLAG.response | FLAG.recursionAvailable | (question.flags & FLAG.recursionDesired)
   const empty: Message = { ...question, flags, answers: [], authority: [], additional: [] }
-  const told = (...answers: Resource[]) => encodeMessage({ ...empty, answers })
-  const refused = (rcode: number) => encodeMessage({ ...empty, flags: flags | rcode })
+  const withAnswers = (...answers: Resource[]) => encodeMessage({ ...empty, answers })
+  const withRcode = (rcode: number) => encodeMessage({ ...empty, flags: flags | rcode })
   switch (name.split('.')[0]!.toLowerCase()) {
     case 'one':
-      return told(address(name, 1))
+      return withAnswers(address(name, 1))
     case 'many':
-      return told(...Array.from({ length: 8 }, (_, i) => address(name, i)))
+      return withAnswers(...Array.from({ length: 8 }, (_, i) => address(name, i)))
     case 'chain':
-      return told({ type: 'CNAME', name, ttl: 70, target: 'end.example.' }, address('end.example.', 9))
+      return withAnswers({ type: 'CNAME', name, ttl: 70, target: 'end.example.' }, address('end.example.', 9))
     case 'text':
-      return told({ type: 'TXT', name, ttl: 7, texts: ['said', 'so'] })
+      return withAnswers({ type: 'TXT', name, ttl: 7, texts: ['said', 'so'] })
     case 'nobody':
-      return refused(RCODE.nameError)
+      return withRcode(RCODE.nameError)
     case 'failing':
-      return refused(RCODE.serverFailure)
+      return withRcode(RCODE.serverFailure)
     case 'refused':
-      return refused(RCODE.refused)
+      return withRcode(RCODE.refused)
     case 'cut':
-      return overUdp ? encodeMessage({ ...empty, flags: flags | FLAG.truncated }) : told(address(name, 2))
+      return overUdp ? encodeMessage({ ...empty, flags: flags | FLAG.truncated }) : withAnswers(address(name, 2))
     case 'other-id':
       return encodeMessage({ ...empty, id: question.id ^ 1, answers: [address(name, 3)] })
     case 'garbage':
@@ -90,7 +90,7 @@ function answerTo(question: Message, overUdp: boolean): Uint8Array | undefined {
       return undefined
     default:
       return question.questions[0]!.type === TYPE.PTR
-        ? told({ type: 'PTR', name, ttl: 5, target: 'outside.example.' })
-        : told()
+        ? withAnswers({ type: 'PTR', name, ttl: 5, target: 'outside.example.' })
+        : withAnswers()
   }
 }

@@ -1,7 +1,4 @@
-/**
- * Agents of secured datacenters, ours and real ones at will: where nobody may do anything but by a token. Each has an
- * address of its own.
- */
+/** Starts Proconsul and Consul agents with ACLs enabled and a default-deny policy. Each agent gets its own ports. */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,30 +9,30 @@ import { missingConsul } from './real-consul.ts'
 
 export type Kind = 'ours' | '1.8.7' | '1.16.4'
 
-/** Undefined where there is no such one here. */
+/** Path of each Consul binary; undefined for Proconsul or if it is not installed. */
 const COMMANDS: Record<Kind, string | undefined> = {
   ours: undefined,
   '1.8.7': realConsul(),
   '1.16.4': process.env.REAL_CONSUL_1_16,
 }
 
-/** @returns why a test of these cannot run, or false */
+/** @returns the skip reason if a binary is missing, or false */
 export function missing(...kinds: Kind[]): string | false {
   return kinds.map((kind) => kind !== 'ours' && missingConsul(kind)).find(Boolean) ?? false
 }
 
-/** The secret of the first token, which may do all. */
+/** Secret of the initial management token. */
 export const MANAGEMENT = '11111111-1111-1111-1111-111111111111'
 
 const WAIT_MS = 60_000
-const LOOK_MS = 50
+const POLL_MS = 50
 
 const SETTINGS = {
   performance: { raft_multiplier: 1, leave_drain_time: '100ms', rpc_hold_timeout: '30s' },
-  // Whom a test keeps away for long must not be removed.
+  // Servers that a test keeps down must not be removed.
   autopilot: { server_stabilization_time: '200ms', cleanup_dead_servers: false },
   retry_interval: '500ms',
-  // In dev mode a third of a second of silence is a death: too little on a busy machine.
+  // Dev mode declares a node failed after a third of a second, which is too fast for a busy machine.
   gossip_lan: { probe_interval: '500ms', probe_timeout: '500ms', suspicion_mult: 6 },
   gossip_wan: { probe_interval: '500ms', probe_timeout: '500ms', suspicion_mult: 6 },
 }
@@ -45,17 +42,17 @@ export interface Wish extends LeakOptions {
   name: string
   server?: boolean
   datacenter?: string
-  /** How many servers begin the datacenter together. */
+  /** The value of `-bootstrap-expect`. */
   expect?: number
-  /** Agents of the same datacenter, and of others. */
+  /** Agents to join on the LAN. `wan` lists those to join on the WAN. */
   lan?: readonly SecuredAgent[]
   wan?: readonly SecuredAgent[]
-  /** Of its `acl` block; `tokens` as a whole. */
+  /** Overrides for the `acl` block. `tokens` replaces the default tokens. */
   acl?: Record<string, unknown>
   settings?: Record<string, unknown>
-  /** Whose data directory it has; its own unless given. */
+  /** Name of the data directory, to reuse another agent's. Defaults to one of its own. */
   home?: string
-  /** Takes up the place of another: its ports. */
+  /** An earlier agent whose ports to reuse. */
   after?: SecuredAgent
 }
 
@@ -64,41 +61,44 @@ export interface SecuredAgent {
   readonly kind: Kind
   readonly ports: Ports
   readonly agent: AgentProcess
-  /** @param token the management token's secret unless given; "" for none */
+  /** @param token defaults to the management token; "" for none */
   ask(method: string, path: string, body?: unknown, token?: string): Promise<Answer>
-  /** The same; rejects unless the answer is 200. @returns the body, decoded */
+  /**
+   * Like `request`, but rejects unless the status is 200.
+   * @returns the decoded body
+   */
   must<T>(method: string, path: string, body?: unknown, token?: string): Promise<T>
 }
 
 export interface Secured {
-  start(wish: Wish): Promise<SecuredAgent>
-  /** Resolves once `holds`; who throws does not yet. */
-  until(what: string, holds: () => Promise<boolean>): Promise<void>
+  start(options: Wish): Promise<SecuredAgent>
+  /** Polls until the condition is true. An error counts as false. */
+  until(what: string, condition: () => Promise<boolean>): Promise<void>
   readonly folder: string
   stop(): Promise<void>
 }
 
 export function secured(): Secured {
-  /** Of a suite that is passed over nothing may stay behind. */
-  let made: string | undefined
+  /** Created lazily, so that a skipped suite leaves nothing behind. */
+  let folder: string | undefined
   const home = () => {
-    made ??= mkdtempSync(join(tmpdir(), 'proconsul-secured-'))
-    return made
+    folder ??= mkdtempSync(join(tmpdir(), 'proconsul-secured-'))
+    return folder
   }
   const started: SecuredAgent[] = []
 
-  async function until(what: string, holds: () => Promise<boolean>): Promise<void> {
+  async function until(what: string, condition: () => Promise<boolean>): Promise<void> {
     const end = Date.now() + WAIT_MS
     let last: unknown
     const failed = (error: unknown) => {
       last = error
     }
-    while (!(await holds().catch(failed))) {
+    while (!(await condition().catch(failed))) {
       if (Date.now() > end) {
-        const told = started.map(({ name, agent }) => `${name}:\n${agent.output().slice(-3000)}`)
-        throw new Error(`waited in vain: ${what} (${last})\n${told.join('\n')}`)
+        const logs = started.map(({ name, agent }) => `${name}:\n${agent.output().slice(-3000)}`)
+        throw new Error(`timed out waiting for: ${what} (${last})\n${logs.join('\n')}`)
       }
-      await new Promise((done) => setTimeout(done, LOOK_MS))
+      await new Promise((done) => setTimeout(done, POLL_MS))
     }
   }
 
@@ -107,17 +107,17 @@ export function secured(): Secured {
       return home()
     },
     until,
-    async start(wish) {
-      const { kind, name, server = false, datacenter = 'dc1', expect = 1, lan = [], wan = [], after } = wish
+    async start(options) {
+      const { kind, name, server = false, datacenter = 'dc1', expect = 1, lan = [], wan = [], after } = options
       const file = join(home(), `${name}-${started.length}.json`)
-      const { tokens = { agent: MANAGEMENT }, ...acl } = wish.acl ?? {}
+      const { tokens = { agent: MANAGEMENT }, ...acl } = options.acl ?? {}
       const first = server ? { master: MANAGEMENT } : {}
       writeFileSync(
         file,
         JSON.stringify({
           ...SETTINGS,
           ...(kind === '1.16.4' && { ports: { grpc_tls: -1 } }),
-          ...wish.settings,
+          ...options.settings,
           acl: { enabled: true, default_policy: 'deny', ...acl, tokens: { ...first, ...(tokens as object) } },
         }),
       )
@@ -129,33 +129,34 @@ export function secured(): Secured {
           ...[
             `-node=${name}`,
             `-datacenter=${datacenter}`,
-            `-data-dir=${join(home(), wish.home ?? `${name}-${kind}`)}`,
+            `-data-dir=${join(home(), options.home ?? `${name}-${kind}`)}`,
           ],
           ...(server ? ['-server'] : []),
           ...(server && expect > 0 ? [`-bootstrap-expect=${expect}`] : []),
           ...lan.map((other) => `-retry-join=127.0.0.1:${other.ports.serfLan}`),
           ...wan.map((other) => `-retry-join-wan=127.0.0.1:${other.ports.serfWan}`),
         ],
-        { ports, wait: false, provokes: wish.provokes, ...(command !== undefined && { command }) },
+        { ports, wait: false, provokes: options.provokes, ...(command !== undefined && { command }) },
       )
-      const one: SecuredAgent = {
+      const handle: SecuredAgent = {
         ...{ name, kind, ports, agent },
         ask: (method, path, body, token = MANAGEMENT) => {
           const text = body === undefined || typeof body === 'string' ? body : JSON.stringify(body)
           return agent.http(method, path, text as string | undefined, token === '' ? {} : { 'X-Consul-Token': token })
         },
         async must(method, path, body, token) {
-          const answer = await one.ask(method, path, body, token)
-          if (answer.status !== 200) throw new Error(`${name}: ${method} ${path}: ${answer.status} ${answer.body}`)
-          return JSON.parse(answer.body || 'null')
+          const response = await handle.ask(method, path, body, token)
+          if (response.status !== 200)
+            throw new Error(`${name}: ${method} ${path}: ${response.status} ${response.body}`)
+          return JSON.parse(response.body || 'null')
         },
       }
-      started.push(one)
-      return one
+      started.push(handle)
+      return handle
     },
     async stop() {
       await Promise.all(started.map(({ agent }) => agent.kill()))
-      if (made !== undefined) rmSync(made, { recursive: true, force: true })
+      if (folder !== undefined) rmSync(folder, { recursive: true, force: true })
     },
   }
 }

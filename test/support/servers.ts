@@ -1,6 +1,6 @@
 /**
- * Servers of one cluster in this process, over real sockets on 127.0.0.1 and, if asked for, real data directories. Their
- * configuration is fixed from the start, as a test's own word: nobody has to find anybody.
+ * An in-process cluster of servers, with real sockets on 127.0.0.1 and optionally real data directories. The Raft
+ * configuration is fixed from the start, so no discovery is needed.
  */
 
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -36,22 +36,22 @@ export interface Member {
   caller(): Caller
   start(): Promise<void>
   stop(): Promise<void>
-  /** Throws its disk away; it must be stopped. */
+  /** Deletes its data directory. The server must be stopped. */
   wipe(): void
   leads(): boolean
 }
 
 export interface Cluster {
   members: Member[]
-  /** Resolves with the one that leads and answers. */
+  /** Waits for a leader and returns it. */
   leader(): Promise<Member>
-  /** Resolves once `holds`, which is asked again and again. */
-  until(what: string, holds: () => boolean | Promise<boolean>): Promise<void>
+  /** Polls until the condition is true. */
+  until(what: string, condition: () => boolean | Promise<boolean>): Promise<void>
   stop(): Promise<void>
 }
 
 const WAIT_MS = 60_000
-const LOOK_MS = 10
+const POLL_MS = 10
 
 export interface ClusterOptions extends LeakOptions {
   /** False keeps everything in memory. */
@@ -71,11 +71,11 @@ export async function startCluster(size: number, options: ClusterOptions = {}): 
   const members = cluster.map((server, at) => makeMember(server, at, ports[at]!, folder, cluster, options))
   await Promise.all(members.map((member) => member.start()))
 
-  async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
+  async function until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     const end = Date.now() + WAIT_MS
-    while (!(await holds())) {
-      if (Date.now() > end) throw new Error(`waited in vain: ${what}\n${tail(members)}`)
-      await new Promise((done) => setTimeout(done, LOOK_MS))
+    while (!(await condition())) {
+      if (Date.now() > end) throw new Error(`timed out waiting for: ${what}\n${tail(members)}`)
+      await new Promise((done) => setTimeout(done, POLL_MS))
     }
   }
 
@@ -115,7 +115,7 @@ function makeMember(
   const name = `server-${at + 1}`
   const dataDir = join(folder, name)
   const log: LogRecord[] = []
-  const bare = nodeHost(
+  const baseHost = nodeHost(
     makeLog(
       'agent',
       (record) => log.push(record),
@@ -131,7 +131,7 @@ function makeMember(
       '-bind=127.0.0.1',
     ],
     settings: {
-      // All of them, and the test, share one event loop: what holds it up for a while shall not cost a leader its office.
+      // All servers share one event loop with the test, so allow for stalls without losing the leader.
       performance: { raft_multiplier: 2 },
       ports: { http: -1, dns: -1, server: ports.server, serf_lan: ports.serfLan, serf_wan: ports.serfWan },
       ...settings,
@@ -152,22 +152,22 @@ function makeMember(
     },
     call: (method, args) => member.caller().call(method, args),
     async start() {
-      const ends = new Ends()
+      const disposables = new Ends()
       const measured = new Registry(NAMING, 0)
-      const checks = checkHost(name, { ...bare, metrics: measured }, { provokes })
+      const checks = checkHost(name, { ...baseHost, metrics: measured }, { provokes })
       const { host } = checks
       checks.measuring(() => measured.latest())
       let running: RunningNode | undefined
       stop = () =>
         checks.stop(() => {
           running?.turnAway()
-          return ends.disposeAsync()
+          return disposables.disposeAsync()
         })
-      const held = ends.adopt(await host.disk(disk ? dataDir : ''), close)
+      const held = disposables.adopt(await host.disk(disk ? dataDir : ''), close)
       const tokens = await openTokens(config.acl, held, host.log)
       const tls = await openTls(config)
       running = await startServer({
-        ...{ config, nodeId: id, host, disk: held, tokens, tls, certifier: certifierHere, cluster, ends },
+        ...{ config, nodeId: id, host, disk: held, tokens, tls, certifier: certifierHere, cluster, ends: disposables },
         ...{ reloads: makeReloads(host.log, undefined), measured, stopAgent: () => {} },
       })
       running.opened()

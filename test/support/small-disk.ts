@@ -1,4 +1,4 @@
-/** Small file systems for tests of full disks. Only root may have them, and not everywhere. */
+/** Small file systems for disk-full tests. Mounting them requires root, and is not possible in every environment. */
 import { execFileSync } from 'node:child_process'
 import { rmSync, truncateSync, writeFileSync } from 'node:fs'
 
@@ -7,28 +7,34 @@ export const NO_MOUNTS = 'needs root, and permission to mount'
 
 const WAIT_MS = 60_000
 
-/** A file system in memory over an empty folder. @returns whether it could be had */
+/**
+ * Mounts a tmpfs on an empty directory.
+ * @returns whether it succeeded
+ */
 export function mountMemory(path: string, options: string): boolean {
-  return isRoot() && works(() => run('mount', '-t', 'tmpfs', '-o', options, 'tmpfs', path))
+  return isRoot() && succeeds(() => run('mount', '-t', 'tmpfs', '-o', options, 'tmpfs', path))
 }
 
-/** One in a file beside the folder. @returns whether it could be had */
+/**
+ * Mounts a loop device backed by an image file next to the directory.
+ * @returns whether it succeeded
+ */
 export function mountImage(path: string, kind: 'ext4' | 'btrfs', megabytes: number): boolean {
   const image = `${path}.image`
   const mounted =
     isRoot() &&
-    works(() => {
+    succeeds(() => {
       writeFileSync(image, '')
       truncateSync(image, megabytes << 20)
       run(`mkfs.${kind}`, '-q', image)
       run('mount', '-o', 'loop', image, path)
     })
-  // The mount holds it.
+  // The loop device keeps the file open.
   rmSync(image, { force: true })
   return mounted
 }
 
-/** A program that the agent had started has its files open, and may end a moment later. */
+/** Retries, because a child process of the agent may keep files open a little longer. */
 export async function unmount(path: string): Promise<void> {
   for (const end = Date.now() + WAIT_MS; ; ) {
     try {
@@ -49,9 +55,9 @@ function run(program: string, ...args: string[]): void {
   execFileSync(program, args, { stdio: 'pipe' })
 }
 
-function works(make: () => void): boolean {
+function succeeds(action: () => void): boolean {
   try {
-    make()
+    action()
     return true
   } catch {
     return false

@@ -1,4 +1,6 @@
-/** The sockets of a process, as Linux shows them in /proc. Elsewhere, and for a process that has ended, there are none. */
+/**
+ * Lists a process's sockets from Linux's /proc. The list is empty on other systems and for a process that has exited.
+ */
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 
 export interface SocketInfo {
@@ -18,11 +20,11 @@ interface TcpRow {
   inode: string
 }
 
-/** Standard streams and the report pipe come from the test, whose network namespace, and so whose tables, may be another. */
+/** The standard streams and the report pipe are inherited from the test, which may be in another network namespace. */
 const INHERITED_FD_MAX = 3
 const LISTEN = '0A'
 const CLOSE_WAIT = '08'
-/** Of a socket that no process holds any more. */
+/** The inode of a socket that no process holds any more. */
 const NO_INODE = '0'
 /** The tables of sockets other than TCP, with the column of the inode. */
 const OTHER_TABLES = { udp: 9, udp6: 9, netlink: 9, unix: 6 }
@@ -66,7 +68,7 @@ function table(pid: number, name: string): string[][] {
     .map((line) => line.trim().split(/\s+/))
 }
 
-/** Without the prefix of an IPv4-mapped address, so that both ends of a connection spell it alike. */
+/** Strips the prefix of an IPv4-mapped address, so that both ends of a connection match. */
 function address(hex: string): string {
   return hex.replace(/^0{16}FFFF0000/, '')
 }

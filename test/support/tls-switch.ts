@@ -1,6 +1,6 @@
 /**
- * Three servers that speak plainly are brought to TLS, each after the other by a reload, in the steps of docs/tls.md, and
- * back again, while clients write at each of them: no write may fail.
+ * Moves three servers from plaintext to TLS and back with rolling reloads, following docs/tls.md, while clients write
+ * to each. No write may fail.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -10,19 +10,19 @@ import { makeAuthority, serverNames, writeAll } from './certificates.ts'
 import { CONSUL } from './process.ts'
 import { type Kind, type QuorumServer, startQuorum } from './quorum.ts'
 
-/** At each server, after each reload. */
+/** Writes required on each server after each reload. */
 const WRITES_EACH = 5
-const PATIENCE_MS = 30_000
+const TIMEOUT_MS = 30_000
 
-/** @param real the binary of the real servers among them */
+/** @param real path of the Consul binary, for the Consul servers among them */
 export async function switchOver(kinds: Kind[], network: string, real?: string): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-switch-'))
-  const authority = await makeAuthority()
-  const server = await authority.issue(serverNames())
-  const { ca, cert, key } = writeAll(folder, { ca: authority.cert, cert: server.cert, key: server.key })
-  const papers = { ca_file: ca, cert_file: cert, key_file: key }
-  const speaks = { ...papers, verify_outgoing: true, verify_server_hostname: true }
-  const demands = { ...speaks, verify_incoming: true }
+  const testCa = await makeAuthority()
+  const server = await testCa.issue(serverNames())
+  const { ca, cert, key } = writeAll(folder, { ca: testCa.cert, cert: server.cert, key: server.key })
+  const certificatesOnly = { ca_file: ca, cert_file: cert, key_file: key }
+  const verifyOutgoing = { ...certificatesOnly, verify_outgoing: true, verify_server_hostname: true }
+  const verifyIncoming = { ...verifyOutgoing, verify_incoming: true }
   const pathOf = (host: string) => join(folder, `${host}.json`)
   const write = (host: string, settings: object) => writeFileSync(pathOf(host), JSON.stringify(settings))
 
@@ -38,29 +38,31 @@ export async function switchOver(kinds: Kind[], network: string, real?: string):
   let running = true
   const writeAt = async (at: QuorumServer) => {
     for (let n = 0; running; n++) {
-      const answer = await at.ask('PUT', `/v1/kv/${at.name}/${n}`, 'x', PATIENCE_MS).catch((error: Error) => error)
-      const taken = !(answer instanceof Error) && answer.body.trim() === 'true'
-      if (taken) written.set(at.name, written.get(at.name)! + 1)
-      else failed.push(`${at.name}: ${answer instanceof Error ? answer.message : answer.body}`)
+      const response = await at.ask('PUT', `/v1/kv/${at.name}/${n}`, 'x', TIMEOUT_MS).catch((error: Error) => error)
+      const succeeded = !(response instanceof Error) && response.body.trim() === 'true'
+      if (succeeded) written.set(at.name, written.get(at.name)! + 1)
+      else failed.push(`${at.name}: ${response instanceof Error ? response.message : response.body}`)
       await new Promise((done) => setTimeout(done, 5))
     }
   }
   const writers = quorum.servers.map(writeAt)
-  const goesOn = async () => {
+  const awaitProgress = async () => {
     const before = new Map(written)
-    await quorum.until('writes go on', () => [...written].every(([name, n]) => n >= before.get(name)! + WRITES_EACH))
+    await quorum.until('writes make progress', () =>
+      [...written].every(([name, n]) => n >= before.get(name)! + WRITES_EACH),
+    )
   }
 
   try {
-    for (const step of [papers, speaks, demands, speaks, papers, {}]) {
-      for (const one of quorum.servers) {
-        write(one.host, step)
-        const { status, body } = await one.ask('PUT', '/v1/agent/reload')
+    for (const step of [certificatesOnly, verifyOutgoing, verifyIncoming, verifyOutgoing, certificatesOnly, {}]) {
+      for (const member of quorum.servers) {
+        write(member.host, step)
+        const { status, body } = await member.ask('PUT', '/v1/agent/reload')
         assert.equal(status, 200, body)
-        await goesOn()
+        await awaitProgress()
       }
-      if (step !== demands) continue
-      // What is open may stay as it is. Who comes anew finds no way but TLS.
+      if (step !== verifyIncoming) continue
+      // Existing connections may stay plaintext, so restart a follower to check that new ones work over TLS.
       const leader = await quorum.leader()
       const follower = quorum.servers.find((each) => each !== leader && each.kind === 'ours')!
       running = false

@@ -1,17 +1,17 @@
-/** Waits for what a test cannot be told of: it looks again and again. */
+/** Polling helper for conditions that have no event to await. */
 
-const LOOK_MS = 50
+const POLL_MS = 50
 
-/** Resolves once it holds. Whatever goes wrong meanwhile only means: not yet. */
-export type Until = (what: string, holds: () => Promise<boolean>) => Promise<void>
+/** Resolves once the condition is true. An error counts as false. */
+export type Until = (what: string, condition: () => Promise<boolean>) => Promise<void>
 
-/** @param told what to read in the report when it was in vain, such as the output of agents */
-export function makeUntil(waitMs: number, told: () => string = () => ''): Until {
-  return async (what, holds) => {
+/** @param diagnostics extra text for the timeout error, such as agent output */
+export function makeUntil(waitMs: number, diagnostics: () => string = () => ''): Until {
+  return async (what, condition) => {
     const end = Date.now() + waitMs
-    while (!(await holds().catch(() => false))) {
-      if (Date.now() > end) throw new Error(`waited in vain: ${what}\n${told()}`)
-      await new Promise((done) => setTimeout(done, LOOK_MS))
+    while (!(await condition().catch(() => false))) {
+      if (Date.now() > end) throw new Error(`timed out waiting for: ${what}\n${diagnostics()}`)
+      await new Promise((done) => setTimeout(done, POLL_MS))
     }
   }
 }

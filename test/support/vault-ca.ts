@@ -1,4 +1,4 @@
-/** A leader's CA in this process. It talks to Vault over real HTTP, while the test fires its timers. */
+/** Runs a leader's CA in this process. It talks to Vault over real HTTP, while the test fires its timers. */
 
 import { X509Certificate } from 'node:crypto'
 import { type Authority, makeAuthority } from '../../src/agent/authority/authority.ts'

@@ -1,4 +1,4 @@
-/** The real Vault (`REAL_VAULT`) on 127.0.0.1, with telemetry off. */
+/** Runs a real Vault (`REAL_VAULT`) on 127.0.0.1, with telemetry off. */
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -17,7 +17,10 @@ export interface VaultServer {
   address: string
   /** The root token. */
   token: string
-  /** Calls the API with the root token. @returns the response body; rejects for an error status */
+  /**
+   * Calls the API with the root token.
+   * @returns the response body; rejects for an error status
+   */
   api<T = { data: Record<string, string> }>(method: string, path: string, body?: object): Promise<T>
   stop(): Promise<void>
 }
@@ -28,7 +31,10 @@ const COMMON = {
   telemetry: { disable_hostname: true, prometheus_retention_time: '0s', usage_gauge_period: 'none' },
 }
 
-/** In dev mode. @param listeners in addition to the plain HTTP one */
+/**
+ * Starts Vault in dev mode.
+ * @param listeners in addition to the plain HTTP one
+ */
 export async function startVault(listeners: object[] = []): Promise<VaultServer> {
   const address = `127.0.0.1:${(await freePorts()).http}`
   const args = ['-dev', '-dev-no-store-token', `-dev-root-token-id=${DEV_TOKEN}`, `-dev-listen-address=${address}`]

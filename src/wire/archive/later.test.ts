@@ -33,13 +33,13 @@ function assertPreserved(state: Uint8Array): void {
 }
 
 suite('a snapshot', () => {
-  for (const [whose, state] of Object.entries(STATES)) {
+  for (const [origin, state] of Object.entries(STATES)) {
     test(`of ${origin} round-trips`, () => assertPreserved(state))
   }
 })
 
 suite('a snapshot of a newer version', () => {
-  for (const [whose, state] of Object.entries(STATES)) {
+  for (const [origin, state] of Object.entries(STATES)) {
     test(`derived from one of ${origin} round-trips with all unknown data`, () => assertPreserved(laterState(state)))
   }
 

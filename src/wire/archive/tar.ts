@@ -163,8 +163,8 @@ function octal(out: Buffer, [at, length]: readonly [number, number], value: numb
 }
 
 /** Parses an octal field. Returns undefined for anything else, such as the base-256 form of very large files. */
-function numberAt(header: Buffer, field_: readonly [number, number]): number | undefined {
-  const text = textAt(header, field_).trim()
+function numberAt(header: Buffer, span: readonly [number, number]): number | undefined {
+  const text = textAt(header, span).trim()
   return /^[0-7]+$/.test(text) ? Number.parseInt(text, 8) : undefined
 }
 

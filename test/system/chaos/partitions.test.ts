@@ -1,63 +1,61 @@
 /**
- * Three servers in network namespaces of their own, under load, while ways between them are cut, both ways and one way;
- * what clients saw must have been possible. Clients reach a server that is cut off no more than its peers do.
+ * Runs three servers under load in separate network namespaces, and cuts the links between them in one or both
+ * directions. The clients' history must be linearizable. An isolated server is unreachable for clients too.
  */
 import { after, suite, test } from 'node:test'
 import { anyLeader, anyTakes, type Load, pause, startLoad, untilWritable } from '../../support/chaos.ts'
 import { makeNamespaces, type Namespaces, whyNoNamespaces } from '../../support/namespaces.ts'
 import { type Quorum, startQuorum } from '../../support/quorum.ts'
 
-suite('three servers between which the network breaks', { timeout: 400_000, skip: whyNoNamespaces() ?? false }, () => {
-  let spaces: Namespaces | undefined
+suite('three servers under network partitions', { timeout: 400_000, skip: whyNoNamespaces() ?? false }, () => {
+  let namespaces: Namespaces | undefined
   let quorum: Quorum | undefined
   let load: Load | undefined
   after(async () => {
     await load?.stop()
     await quorum?.stop()
-    spaces?.remove()
+    namespaces?.remove()
   })
 
-  test('go on where a majority is, and agree again', async (context) => {
-    spaces = makeNamespaces(3)
-    quorum = await startQuorum(['ours', 'ours', 'ours'], { network: spaces.network, within: spaces.within })
+  test('stay available with a quorum, and converge afterwards', async (context) => {
+    namespaces = makeNamespaces(3)
+    quorum = await startQuorum(['ours', 'ours', 'ours'], { network: namespaces.network, within: namespaces.within })
     load = startLoad(quorum, 12)
     await load.goesOn()
 
-    // The leader loses everybody, clients too.
-    const alone = await anyLeader(quorum)
-    spaces.unplug(alone.host)
+    // Isolate the leader from its peers and the clients.
+    const isolated = await anyLeader(quorum)
+    namespaces.unplug(isolated.host)
     await untilWritable(quorum)
     await load.goesOn()
-    spaces.plug(alone.host)
+    namespaces.plug(isolated.host)
     await load.goesOn()
     await pause(500)
 
-    // The leader hears the others, and clients reach it, but what it says to its peers does not arrive.
+    // One-way partition: the leader receives everything, but its packets to its peers are dropped.
     const mute = await anyLeader(quorum)
     const peers = quorum.servers.filter((server) => server !== mute)
-    for (const { host } of peers) spaces.deafen(mute.host, host)
+    for (const { host } of peers) namespaces.deafen(mute.host, host)
     await quorum.until('another leads', () => anyTakes(peers, 'other'))
     await load.goesOn()
-    for (const { host } of peers) spaces.hear(mute.host, host)
+    for (const { host } of peers) namespaces.hear(mute.host, host)
     await load.goesOn()
     await pause(500)
 
-    // Two do not hear each other; the third hears both.
+    // Two servers cannot reach each other, but the third can reach both.
     const bridge = await anyLeader(quorum)
     const [a, b] = quorum.servers.filter((server) => server !== bridge)
-    spaces.deafen(a!.host, b!.host)
-    spaces.deafen(b!.host, a!.host)
+    namespaces.deafen(a!.host, b!.host)
+    namespaces.deafen(b!.host, a!.host)
     await bridge.kill()
     bridge.start()
     await pause(2500)
-    spaces.hear(a!.host, b!.host)
-    spaces.hear(b!.host, a!.host)
+    namespaces.hear(a!.host, b!.host)
+    namespaces.hear(b!.host, a!.host)
     await untilWritable(quorum)
     await load.goesOn()
 
     const { operations, unknown, acknowledged } = await load.judge()
-    context.diagnostic(
-      `${operations} operations, ${unknown} of them without an answer; ${acknowledged} keys acknowledged`,
-    )
+    context.diagnostic(`${operations} operations, ${unknown} with unknown outcome; ${acknowledged} keys acknowledged`)
   })
 })

@@ -1,9 +1,9 @@
-/** Three servers as processes under load: killed, stopped and started again; what clients saw must have been possible. */
+/** Kills, pauses and restarts three server processes under load. The clients' history must be linearizable. */
 import { after, suite, test } from 'node:test'
 import { anyLeader, type Load, pause, startLoad, untilWritable } from '../../support/chaos.ts'
 import { type Quorum, startQuorum } from '../../support/quorum.ts'
 
-suite('three servers that are killed and stopped', { timeout: 400_000 }, () => {
+suite('three servers that are killed and paused', { timeout: 400_000 }, () => {
   let quorum: Quorum
   let load: Load | undefined
   after(async () => {
@@ -11,7 +11,7 @@ suite('three servers that are killed and stopped', { timeout: 400_000 }, () => {
     await quorum?.stop()
   })
 
-  test('lose nothing that was acknowledged, and answer in an order that makes sense', async (context) => {
+  test('lose no acknowledged write and stay linearizable', async (context) => {
     quorum = await startQuorum(['ours', 'ours', 'ours'])
     load = startLoad(quorum, 5)
     await load.goesOn()
@@ -22,7 +22,7 @@ suite('three servers that are killed and stopped', { timeout: 400_000 }, () => {
     killed.start()
     await load.goesOn()
 
-    // A leader that stands still does not know, when it goes on, that another was elected meanwhile.
+    // A paused leader resumes without knowing that another was elected.
     const stopped = await anyLeader(quorum)
     stopped.signal('SIGSTOP')
     await untilWritable(quorum)
@@ -43,8 +43,6 @@ suite('three servers that are killed and stopped', { timeout: 400_000 }, () => {
     await load.goesOn()
 
     const { operations, unknown, acknowledged } = await load.judge()
-    context.diagnostic(
-      `${operations} operations, ${unknown} of them without an answer; ${acknowledged} keys acknowledged`,
-    )
+    context.diagnostic(`${operations} operations, ${unknown} with unknown outcome; ${acknowledged} keys acknowledged`)
   })
 })

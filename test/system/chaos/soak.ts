@@ -1,8 +1,7 @@
 /**
- * The same as in the tests beside it, but for as long as one likes and in an order drawn at random: servers are killed,
- * stopped and cut off under load, and every round is judged. `npm run soak:processes`, with PROCONSUL_CHAOS_ROUNDS and
- * PROCONSUL_CHAOS_STEPS (faults in each round) in the environment; PROCONSUL_CHAOS_KINDS=ours,real,ours mixes real servers in.
- * Without root nothing is cut off.
+ * Soak test: kills, pauses and partitions servers in random order under load, and checks the history after each round.
+ * Run it with `npm run soak:processes`. PROCONSUL_CHAOS_ROUNDS and PROCONSUL_CHAOS_STEPS (faults per round) set the
+ * length, and PROCONSUL_CHAOS_KINDS=ours,real,ours mixes in Consul servers. Partitions require root.
  */
 import { after, suite, test } from 'node:test'
 import { anyLeader, pause, startLoad, untilWritable } from '../../support/chaos.ts'
@@ -12,66 +11,77 @@ import { type Kind, type Quorum, type QuorumServer, startQuorum } from '../../su
 const ROUNDS = Number(process.env.PROCONSUL_CHAOS_ROUNDS ?? 10)
 const STEPS = Number(process.env.PROCONSUL_CHAOS_STEPS ?? 12)
 const KINDS = (process.env.PROCONSUL_CHAOS_KINDS ?? 'ours,ours,ours').split(',') as Kind[]
-const unable = whyNoNamespaces()
+const skipNamespaces = whyNoNamespaces()
 
-type Step = (quorum: Quorum, spaces: Namespaces | undefined) => Promise<void>
+type Step = (quorum: Quorum, namespaces: Namespaces | undefined) => Promise<void>
 
-const some = (quorum: Quorum): QuorumServer => quorum.servers[Math.floor(Math.random() * quorum.servers.length)]!
-const either = async (quorum: Quorum) => (Math.random() < 0.6 ? anyLeader(quorum) : some(quorum))
-const span = (ms: number) => pause(Math.random() * ms)
+const randomServer = (quorum: Quorum): QuorumServer =>
+  quorum.servers[Math.floor(Math.random() * quorum.servers.length)]!
+const leaderOrRandom = async (quorum: Quorum) => (Math.random() < 0.6 ? anyLeader(quorum) : randomServer(quorum))
+const randomPause = (ms: number) => pause(Math.random() * ms)
 
 const restart: Step = async (quorum) => {
-  const server = await either(quorum)
+  const server = await leaderOrRandom(quorum)
   await server.kill()
-  await span(2500)
+  await randomPause(2500)
   server.start()
 }
 const restartAll: Step = async (quorum) => {
   await Promise.all(quorum.servers.map((server) => server.kill()))
   for (const server of quorum.servers) {
-    await span(300)
+    await randomPause(300)
     server.start()
   }
 }
 const stop: Step = async (quorum) => {
-  const server = await either(quorum)
+  const server = await leaderOrRandom(quorum)
   server.signal('SIGSTOP')
-  await span(5000)
+  await randomPause(5000)
   server.signal('SIGCONT')
 }
-const unplug: Step = async (quorum, spaces) => {
-  const { host } = await either(quorum)
-  spaces?.unplug(host)
-  await span(5000)
-  spaces?.plug(host)
+const unplug: Step = async (quorum, namespaces) => {
+  const { host } = await leaderOrRandom(quorum)
+  namespaces?.unplug(host)
+  await randomPause(5000)
+  namespaces?.plug(host)
 }
-const deafen: Step = async (quorum, spaces) => {
-  const from = await either(quorum)
+const deafen: Step = async (quorum, namespaces) => {
+  const from = await leaderOrRandom(quorum)
   const to = quorum.servers.filter((server) => server !== from && Math.random() < 0.7)
-  for (const { host } of to) spaces?.deafen(from.host, host)
-  await span(5000)
-  for (const { host } of to) spaces?.hear(from.host, host)
+  for (const { host } of to) namespaces?.deafen(from.host, host)
+  await randomPause(5000)
+  for (const { host } of to) namespaces?.hear(from.host, host)
 }
 
 suite('servers under random faults', { timeout: ROUNDS * (STEPS * 10_000 + 120_000) }, () => {
-  let spaces: Namespaces | undefined
+  let namespaces: Namespaces | undefined
   let quorum: Quorum | undefined
   after(async () => {
     await quorum?.stop()
-    spaces?.remove()
+    namespaces?.remove()
   })
 
   test(`${ROUNDS} rounds of ${STEPS} faults`, async (context) => {
-    if (unable === undefined) spaces = makeNamespaces(3)
-    else context.diagnostic(unable)
-    const steps = [restart, restart, stop, stop, restartAll, ...(spaces === undefined ? [] : [unplug, unplug, deafen])]
+    if (skipNamespaces === undefined) namespaces = makeNamespaces(3)
+    else context.diagnostic(skipNamespaces)
+    const steps = [
+      restart,
+      restart,
+      stop,
+      stop,
+      restartAll,
+      ...(namespaces === undefined ? [] : [unplug, unplug, deafen]),
+    ]
     const settings = { autopilot: { cleanup_dead_servers: true } }
-    quorum = await startQuorum(KINDS, { settings, ...(spaces && { network: spaces.network, within: spaces.within }) })
+    quorum = await startQuorum(KINDS, {
+      settings,
+      ...(namespaces && { network: namespaces.network, within: namespaces.within }),
+    })
     for (let round = 1; round <= ROUNDS; round++) {
       const load = startLoad(quorum, 8, KINDS.includes('real'))
       for (let n = 0; n < STEPS; n++) {
-        await span(1500)
-        await steps[Math.floor(Math.random() * steps.length)]!(quorum, spaces)
+        await randomPause(1500)
+        await steps[Math.floor(Math.random() * steps.length)]!(quorum, namespaces)
         if (Math.random() < 0.5) await untilWritable(quorum)
       }
       await untilWritable(quorum)

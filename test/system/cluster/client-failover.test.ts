@@ -1,6 +1,6 @@
 /**
- * A client agent and three servers as processes of their own, of which servers are killed, stopped and started again
- * while the client is asked: what is safe to ask again is answered, and what was registered stays.
+ * Runs a client agent and three servers as processes, and kills, pauses and restarts servers while the client serves
+ * requests. Idempotent requests must succeed, and registrations must survive.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -11,15 +11,15 @@ import { type AgentProcess, freePorts, type Ports, startAgentProcess } from '../
 import { makeUntil } from '../../support/until.ts'
 
 const WAIT_MS = 60_000
-/** Statuses of members. */
+/** Serf member statuses. */
 const LEFT = 3
 const FAILED = 4
 
 const SETTINGS = {
-  // An election takes its time on a busy machine: who reads meanwhile waits for as long as it may take.
+  // Elections can be slow on a busy machine, so hold RPCs long enough to outlast one.
   performance: { raft_multiplier: 2, rpc_hold_timeout: '30s' },
   retry_interval: '500ms',
-  // Quick to find a death, and not so quick that a busy machine looks dead.
+  // Detects failures quickly, but tolerates a busy machine.
   gossip_lan: { probe_interval: '300ms', probe_timeout: '300ms', suspicion_mult: 4 },
 }
 
@@ -48,14 +48,14 @@ suite('a client agent whose servers fail', { timeout: 400_000 }, () => {
   }
   const startServer = (at: number) => start(`s${at}`, ports[at]!, ['-server', '-bootstrap-expect=3'])
   const startClient = () => start('c', ports[3]!, [])
-  const ask = (method: string, path: string, body?: string) => client.http(method, path, body)
+  const request = (method: string, path: string, body?: string) => client.http(method, path, body)
 
   async function leader(): Promise<number> {
     let at = -1
     await until('a leader', async () => {
-      const { status, body } = await ask('GET', '/v1/status/leader')
+      const { status, body } = await request('GET', '/v1/status/leader')
       at = ports.findIndex(({ server }) => body.includes(`:${server}"`))
-      return status === 200 && at >= 0 && (await ask('PUT', '/v1/kv/led', 'x')).body.trim() === 'true'
+      return status === 200 && at >= 0 && (await request('PUT', '/v1/kv/led', 'x')).body.trim() === 'true'
     })
     return at
   }
@@ -66,9 +66,9 @@ suite('a client agent whose servers fail', { timeout: 400_000 }, () => {
     servers.push(...(await Promise.all([0, 1, 2].map(startServer))))
     client = await startClient()
     await leader()
-    await ask('PUT', '/v1/agent/service/register', JSON.stringify({ Name: 'web', ID: 'web', Port: 80 }))
+    await request('PUT', '/v1/agent/service/register', JSON.stringify({ Name: 'web', ID: 'web', Port: 80 }))
     await until('it is in the catalog', async () =>
-      (await ask('GET', '/v1/health/service/web?passing')).body.includes('"web"'),
+      (await request('GET', '/v1/health/service/web?passing')).body.includes('"web"'),
     )
   })
   after(async () => {
@@ -77,47 +77,50 @@ suite('a client agent whose servers fail', { timeout: 400_000 }, () => {
     rmSync(folder, { recursive: true, force: true })
   })
 
-  /** Reads without a pause until told to stop. @returns what went wrong, and how many went well */
-  function readAllTheWhile() {
+  /**
+   * Reads continuously.
+   * @returns a function that stops reading and reports the failures and the number of successes
+   */
+  function startReading() {
     const failed: string[] = []
-    let well = 0
+    let succeeded = 0
     let running = true
-    const over = (async () => {
+    const finished = (async () => {
       while (running) {
-        const { status, body } = await ask('GET', '/v1/health/service/web?passing')
-        if (status === 200 && body.includes('"web"')) well += 1
+        const { status, body } = await request('GET', '/v1/health/service/web?passing')
+        if (status === 200 && body.includes('"web"')) succeeded += 1
         else failed.push(`${status} ${body}`)
       }
     })()
     return async () => {
       running = false
-      await over
-      return { failed, well }
+      await finished
+      return { failed, well: succeeded }
     }
   }
 
-  test('reads are answered while the leader is killed, and a query that waits there is not lost', async () => {
+  test('reads and blocking queries survive the death of the leader', async () => {
     const at = await leader()
-    const { headers } = await ask('GET', '/v1/kv/watched')
-    const waiting = ask('GET', `/v1/kv/watched?raw&index=${headers['x-consul-index']}`)
-    const reads = readAllTheWhile()
+    const { headers } = await request('GET', '/v1/kv/watched')
+    const waiting = request('GET', `/v1/kv/watched?raw&index=${headers['x-consul-index']}`)
+    const reads = startReading()
     await servers[at]!.kill()
     await leader()
-    await until('it is written', async () => (await ask('PUT', '/v1/kv/watched', 'woken')).body.trim() === 'true')
+    await until('it is written', async () => (await request('PUT', '/v1/kv/watched', 'woken')).body.trim() === 'true')
     assert.equal((await waiting).body, 'woken')
-    const { failed, well } = await reads()
+    const { failed, well: succeeded } = await reads()
     assert.deepEqual(failed, [])
-    assert.ok(well > 0)
+    assert.ok(succeeded > 0)
     servers[at] = await startServer(at)
     await until('three servers again', async () => {
-      const { body } = await ask('GET', '/v1/health/service/consul?passing')
+      const { body } = await request('GET', '/v1/health/service/consul?passing')
       return (JSON.parse(body) as unknown[]).length === 3
     })
   })
 
-  test('a leader that only stops is left for another as soon as gossip has found out', async () => {
+  test('fails over from a paused leader once gossip detects it', async () => {
     const at = await leader()
-    const reads = readAllTheWhile()
+    const reads = startReading()
     servers[at]!.child.kill('SIGSTOP')
     await until('another leads', async () => {
       const other = servers[(at + 1) % 3]!
@@ -126,26 +129,26 @@ suite('a client agent whose servers fail', { timeout: 400_000 }, () => {
     })
     await leader()
     servers[at]!.child.kill('SIGCONT')
-    const { failed, well } = await reads()
+    const { failed, well: succeeded } = await reads()
     assert.deepEqual(failed, [])
-    assert.ok(well > 0)
+    assert.ok(succeeded > 0)
   })
 
-  test('when all servers only stop, whoever asks is told so as soon as gossip has found out', async () => {
+  test('requests fail fast once gossip detects that all servers are paused', async () => {
     for (const { child } of servers) child.kill('SIGSTOP')
     await until('all have failed', async () => {
-      const members = JSON.parse((await ask('GET', '/v1/agent/members')).body) as { Name: string; Status: number }[]
+      const members = JSON.parse((await request('GET', '/v1/agent/members')).body) as { Name: string; Status: number }[]
       return members.filter(({ Status }) => Status === FAILED).length === 3
     })
-    const answers = await Promise.all([ask('GET', '/v1/kv/led?index=1'), ask('PUT', '/v1/kv/led', 'y')])
-    for (const { status, body } of answers) assert.deepEqual([status, body.trim()], [500, 'No known Consul servers'])
+    const responses = await Promise.all([request('GET', '/v1/kv/led?index=1'), request('PUT', '/v1/kv/led', 'y')])
+    for (const { status, body } of responses) assert.deepEqual([status, body.trim()], [500, 'No known Consul servers'])
     for (const { child } of servers) child.kill('SIGCONT')
     await leader()
   })
 
-  test('a client that is killed and started again has what it had, and says so to the catalog', async () => {
+  test('a killed client restores its services and syncs them to the catalog', async () => {
     await client.kill()
-    // Somebody else takes it out of the catalog meanwhile.
+    // Deregister its service from the catalog meanwhile.
     await until('it is gone', async () => {
       const body = JSON.stringify({ Node: 'c', ServiceID: 'web' })
       const { status } = await servers[0]!.http('PUT', '/v1/catalog/deregister', body)
@@ -155,14 +158,14 @@ suite('a client agent whose servers fail', { timeout: 400_000 }, () => {
     await until('it is back', async () =>
       (await servers[0]!.http('GET', '/v1/health/service/web?passing')).body.includes('"web"'),
     )
-    assert.match((await ask('GET', '/v1/agent/services')).body, /"web"/)
+    assert.match((await request('GET', '/v1/agent/services')).body, /"web"/)
   })
 
-  test('told to end, it leaves, and its node leaves the catalog', async () => {
+  test('on SIGTERM it leaves, and its node is removed from the catalog', async () => {
     client.child.kill('SIGTERM')
     assert.equal(await client.exited, 0)
     await until('it is gone', async () => (await servers[0]!.http('GET', '/v1/catalog/node/c')).body.trim() === 'null')
-    // The leader, who took it out, may have heard of it before this one.
+    // The leader may have learned of the leave before this server.
     await until('it has left', async () => {
       const { body } = await servers[0]!.http('GET', '/v1/agent/members')
       const members = JSON.parse(body) as { Name: string; Status: number }[]

@@ -70,7 +70,7 @@ test('an upgraded cluster goes back to the previous release', options, async (t)
     return JSON.parse(response.body || 'null')
   }
 
-  /** Through the client agent, which may meet an election. */
+  /** Writes through the client agent, retrying during elections. */
   async function put(path: string, body: unknown) {
     let result = { SecretID: '' }
     await until(`PUT ${path}`, async () => {
@@ -133,7 +133,7 @@ test('an upgraded cluster goes back to the previous release', options, async (t)
     }
     await useFeatures(name)
     await assertComplete()
-    for (const agent of agents) assert.doesNotMatch(agent.output(), /lost entries|damaged|corrupt/i)
+    for (const agent of agents) assert.doesNotMatch(agent.output(), /lost entries|entries were lost|damaged|corrupt/i)
   }
   writing = false
   await writer

@@ -1,6 +1,6 @@
 /**
- * Many client agents in one process before three servers: how soon all that they register is in the catalog, and again
- * after all servers have lost everything and come back. CLIENTS sets how many; 200 is the full form:
+ * Runs many client agents and three servers in one process, and checks how quickly their services reach the catalog: at
+ * startup, and after the servers lose all data. CLIENTS sets the number of agents; the full test uses 200:
  *
  *   CLIENTS=200 npm test -- test/system/cluster/many-clients.test.ts
  */
@@ -14,9 +14,9 @@ import { startAgent } from '../../support/checked-agent.ts'
 import { freePorts, httpRequest, type Ports } from '../../support/process.ts'
 
 const CLIENTS = Number(process.env.CLIENTS ?? 16)
-/** Within it all must be in the catalog: far more than they take, and less than until each looks by itself whether it is. */
+/** Far longer than a sync takes, but shorter than the periodic anti-entropy interval. */
 const SYNC_MS = 40_000
-const LOOK_MS = 100
+const POLL_MS = 100
 
 suite(`${CLIENTS} client agents and three servers`, { timeout: 300_000 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-many-'))
@@ -69,20 +69,20 @@ suite(`${CLIENTS} client agents and three servers`, { timeout: 300_000 }, () => 
     assert.equal(status, 200)
   }
 
-  /** How many of the clients' services a server tells of. */
+  /** Number of the clients' services that a server reports as passing. */
   async function synced(): Promise<number> {
     const { status, body } = await httpRequest(ports[0]!.http, 'GET', '/v1/health/service/web?passing')
     return status === 200 ? (JSON.parse(body) as unknown[]).length : 0
   }
 
   async function allSynced(what: string): Promise<void> {
-    const began = performance.now()
+    const startedAt = performance.now()
     for (let found = 0; found < CLIENTS; ) {
       found = await synced().catch(() => 0)
-      if (performance.now() - began > SYNC_MS) throw new Error(`${what}: ${found} of ${CLIENTS} in ${SYNC_MS} ms`)
-      await new Promise((done) => setTimeout(done, LOOK_MS))
+      if (performance.now() - startedAt > SYNC_MS) throw new Error(`${what}: ${found} of ${CLIENTS} in ${SYNC_MS} ms`)
+      await new Promise((done) => setTimeout(done, POLL_MS))
     }
-    if (process.env.CLIENTS !== undefined) console.log(`${what}: ${Math.round(performance.now() - began)} ms`)
+    if (process.env.CLIENTS !== undefined) console.log(`${what}: ${Math.round(performance.now() - startedAt)} ms`)
   }
 
   after(async () => {
@@ -90,22 +90,22 @@ suite(`${CLIENTS} client agents and three servers`, { timeout: 300_000 }, () => 
     rmSync(folder, { recursive: true, force: true })
   })
 
-  test('all that the clients register comes into the catalog', async () => {
+  test('all client registrations reach the catalog', async () => {
     await startServers()
     await servers[0]!.ready
     for (let at = 0; at < CLIENTS; at += 20) {
       await Promise.all(Array.from({ length: Math.min(20, CLIENTS - at) }, (_, n) => startClient(at + n)))
     }
     await allSynced('synced after the start')
-    // The servers are put there by the leader, as it comes to know them.
-    for (let known = 0; known !== CLIENTS + 3; await new Promise((done) => setTimeout(done, LOOK_MS))) {
+    // The leader registers the servers as it discovers them.
+    for (let known = 0; known !== CLIENTS + 3; await new Promise((done) => setTimeout(done, POLL_MS))) {
       const { body } = await httpRequest(ports[0]!.http, 'GET', '/v1/catalog/nodes')
       known = (JSON.parse(body) as unknown[]).length
       assert.ok(known <= CLIENTS + 3, body)
     }
   })
 
-  test('and again, after all servers have come back with nothing', async () => {
+  test('the clients resync after all servers restart without data', async () => {
     await Promise.all(servers.map((agent) => agent.stop()))
     for (const at of servers.keys()) rmSync(join(folder, `server-${at}`, 'raft'), { recursive: true })
     await startServers()

@@ -1,4 +1,7 @@
-/** Clusters after a disaster: the quorum is gone for good, or all servers were down at once. Real processes, real disks. */
+/**
+ * Disaster recovery with real processes and disks: permanent loss of quorum, damaged logs, and all servers down at
+ * once.
+ */
 import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,7 +12,7 @@ import { type AgentProcess, freePorts, type Ports, runCommand, startAgentProcess
 
 const WAIT_MS = 60_000
 
-/** Three servers that know of one another; `start` starts one, on the disk that it had. */
+/** Three servers configured to join each other. `start` starts one on its existing data directory. */
 async function threeServers(settings: Record<string, unknown> = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-recovery-'))
   const ports: Ports[] = await Promise.all([freePorts(), freePorts(), freePorts()])
@@ -30,11 +33,13 @@ async function threeServers(settings: Record<string, unknown> = {}) {
       })
       return agents[n]
     },
-    async until(what: string, holds: () => Promise<boolean>) {
+    async until(what: string, condition: () => Promise<boolean>) {
       const end = Date.now() + WAIT_MS
-      while (!(await holds().catch(() => false))) {
+      while (!(await condition().catch(() => false))) {
         if (Date.now() > end) {
-          throw new Error(`waited in vain: ${what}\n${agents.map((each) => each?.output().slice(-3000)).join('\n')}`)
+          throw new Error(
+            `timed out waiting for: ${what}\n${agents.map((each) => each?.output().slice(-3000)).join('\n')}`,
+          )
         }
         await new Promise((done) => setTimeout(done, 30))
       }
@@ -52,7 +57,9 @@ async function threeServers(settings: Record<string, unknown> = {}) {
 
 const storedAt = async (agent: AgentProcess, key: string) => (await agent.http('GET', `/v1/kv/${key}?raw`)).body
 
-test('all servers down at once; then one alone, by peers.json', { timeout: 400_000 }, async () => {
+test('recovers after all servers were down, then as a single server with peers.json', {
+  timeout: 400_000,
+}, async () => {
   const cluster = await threeServers({ autopilot: { server_stabilization_time: '10ms' } })
   const { agents, ports, dataDir, start, until, kill } = cluster
   try {
@@ -69,15 +76,15 @@ test('all servers down at once; then one alone, by peers.json', { timeout: 400_0
     const id = readFileSync(join(dataDir(1), 'node-id'), 'utf8').trim()
     const peers = join(dataDir(1), 'raft', 'peers.json')
     writeFileSync(peers, '[{"id": 5}]')
-    const confused = await start(1)
-    assert.equal(await confused!.exited, 1)
-    assert.match(confused!.output(), /recovery failed to parse peers.json/)
-    assert.ok(existsSync(peers), 'what could not be read stays')
+    const misconfigured = await start(1)
+    assert.equal(await misconfigured!.exited, 1)
+    assert.match(misconfigured!.output(), /recovery failed to parse peers.json/)
+    assert.ok(existsSync(peers), 'an invalid peers.json is left in place')
 
     writeFileSync(peers, JSON.stringify([{ id, address: `127.0.0.1:${ports[1]!.server}`, non_voter: false }]))
     await start(1)
     await until('it leads alone', async () => (await storedAt(agents[1]!, 'b')) === 'after')
-    assert.ok(!existsSync(peers), 'what was used is gone')
+    assert.ok(!existsSync(peers), 'peers.json is removed after recovery')
     await agents[1]!.printed(/deleted peers.json file after successful recovery/)
     const { body } = await agents[1]!.http('GET', '/v1/operator/raft/configuration')
     assert.deepEqual(
@@ -85,7 +92,7 @@ test('all servers down at once; then one alone, by peers.json', { timeout: 400_0
       [['s1', true]],
     )
 
-    // A server whose disk was lost comes back under its old name, with a new id.
+    // A server that lost its disk rejoins with its old name and a new ID.
     rmSync(dataDir(2), { recursive: true })
     await start(2)
     await until('the newcomer votes', async () => {
@@ -93,13 +100,13 @@ test('all servers down at once; then one alone, by peers.json', { timeout: 400_0
       const servers = JSON.parse(listed).Servers as { Node: string; Voter: boolean }[]
       return servers.some(({ Node, Voter }) => Node === 's2' && Voter)
     })
-    await until('it tells what was stored', async () => (await storedAt(agents[2]!, 'a')) === 'before')
+    await until('it serves the stored value', async () => (await storedAt(agents[2]!, 'a')) === 'before')
   } finally {
     await cluster.end()
   }
 })
 
-test('a follower whose log is damaged has it again from the leader', { timeout: 180_000 }, async () => {
+test('a follower with a damaged log recovers it from the leader', { timeout: 180_000 }, async () => {
   const cluster = await threeServers()
   const { agents, dataDir, start, until, kill } = cluster
   try {
@@ -108,7 +115,7 @@ test('a follower whose log is damaged has it again from the leader', { timeout: 
     const ownCopy = async (key: string) => (await agents[2]!.http('GET', `/v1/kv/${key}?stale&raw`)).body
     await until('a leader', () => put('a'))
     for (const key of ['b', 'c', 'd']) assert.ok(await put(key))
-    await until('all is everywhere', async () => (await ownCopy('d')) === 'value of d')
+    await until('all writes are replicated', async () => (await ownCopy('d')) === 'value of d')
     await kill(2)
     damageLog(join(dataDir(2), 'raft', 'log'), 'value of b')
     assert.ok(await put('e'))
@@ -116,10 +123,13 @@ test('a follower whose log is damaged has it again from the leader', { timeout: 
     await agents[2]!.printed(
       /raft log entries were lost and must be replicated from the leader again: .*at byte \d+.* from=\d+ to=\d+/,
     )
-    // Its disk has all of it again: it could not lead the other one otherwise.
+    // With s0 killed, the quorum depends on this server's repaired log.
     await until('it has all', async () => (await ownCopy('e')) === 'value of e')
     await kill(0)
-    await until('two go on', async () => (await agents[2]!.http('PUT', '/v1/kv/f', 'value of f')).status === 200)
+    await until(
+      'the remaining two take writes',
+      async () => (await agents[2]!.http('PUT', '/v1/kv/f', 'value of f')).status === 200,
+    )
     await kill(2)
     await start(2)
     for (const key of ['a', 'b', 'c', 'd', 'e', 'f']) {
@@ -177,20 +187,20 @@ test('a server that lost its newest or its first segment recovers from the leade
   }
 })
 
-test('servers of Raft protocol 2 are known by their addresses', { timeout: 180_000 }, async () => {
+test('servers with Raft protocol 2 are identified by address', { timeout: 180_000 }, async () => {
   const cluster = await threeServers({ raft_protocol: 2 })
   const { agents, ports, dataDir, start, until, kill } = cluster
   try {
     for (const n of [0, 1, 2]) await start(n)
     await until('a leader', async () => (await agents[0]!.http('PUT', '/v1/kv/a', 'x')).status === 200)
-    // The leader tells of a server's version what it has heard by gossip.
+    // Poll, because the leader learns each server's protocol version through gossip.
     await until('all are known by their addresses', async () => {
       const { body } = await agents[0]!.http('GET', '/v1/operator/raft/configuration')
       const listed = JSON.parse(body).Servers as Record<string, unknown>[]
-      const told = listed.map(
+      const matches = listed.map(
         ({ ID, Address, ProtocolVersion, Voter }) => ID === Address && ProtocolVersion === '2' && Voter,
       )
-      return told.length === 3 && told.every((each) => each === true)
+      return matches.length === 3 && matches.every((each) => each === true)
     })
     const health = await agents[0]!.http('GET', '/v1/operator/autopilot/health')
     assert.match(health.body, /all servers must have raft_protocol set to 3 or higher to use this endpoint/)
@@ -203,7 +213,7 @@ test('servers of Raft protocol 2 are known by their addresses', { timeout: 180_0
   }
 })
 
-test('a leader that leaves hands on a cluster of two; a dead server is removed by hand', {
+test('a leaving leader leaves a working cluster of two, and a peer can be removed manually', {
   timeout: 180_000,
 }, async () => {
   const cluster = await threeServers()
@@ -228,20 +238,23 @@ test('a leader that leaves hands on a cluster of two; a dead server is removed b
     await until('two are left', async () => (await servers()).length === 2)
     await until('they take writes', async () => (await agents[other]!.http('PUT', '/v1/kv/b', 'y')).status === 200)
 
-    let stays = -1
+    let remaining = -1
     await until('one of them leads', async () => {
-      stays = await leaderAt(other)
-      return stays === other || stays === dead
+      remaining = await leaderAt(other)
+      return remaining === other || remaining === dead
     })
-    const gone = stays === dead ? other : dead
-    const address = `127.0.0.1:${ports[gone]!.server}`
+    const removedIndex = remaining === dead ? other : dead
+    const address = `127.0.0.1:${ports[removedIndex]!.server}`
     const removed = await runCommand([
       ...['operator', 'raft', 'remove-peer', `-address=${address}`],
-      `-http-addr=127.0.0.1:${ports[stays]!.http}`,
+      `-http-addr=127.0.0.1:${ports[remaining]!.http}`,
     ])
     assert.equal(removed.stdout, `Removed peer with address "${address}"\n`, removed.stderr)
-    await kill(gone)
-    await until('it takes writes alone', async () => (await agents[stays]!.http('PUT', '/v1/kv/c', 'z')).status === 200)
+    await kill(removedIndex)
+    await until(
+      'it takes writes alone',
+      async () => (await agents[remaining]!.http('PUT', '/v1/kv/c', 'z')).status === 200,
+    )
   } finally {
     await cluster.end()
   }

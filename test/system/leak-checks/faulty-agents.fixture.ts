@@ -38,7 +38,7 @@ const folder = mkdtempSync(join(tmpdir(), 'proconsul-faulty-'))
 const command = join(folder, 'consul')
 const program = [process.execPath, '--import', join(import.meta.dirname, 'faults.ts'), join(ROOT, 'src/cli/main.ts')]
 writeFileSync(command, `#!/bin/sh\nexec ${program.map((word) => `'${word}'`).join(' ')} "$@"\n`, { mode: 0o755 })
-/** Started outside any test, so what is found in its log fails the file. */
+/** Started outside any test, so findings in its log fail the whole file. */
 const faulty = await startAgentProcess(['-dev'], { command, checked: true })
 rmSync(folder, { recursive: true })
 

@@ -78,11 +78,11 @@ test('a half-closed connection counts as connected until its client closes it', 
   await until('it is abandoned', is('abandoned'))
 })
 
-test('what is released late is no leak, even while other clients come and go', async () => {
+test('resources released late are not leaks, even while other clients come and go', async () => {
   const finding = (key: string): Finding => ({ kind: 'sockets', key, detail: '' })
-  const looks = [[finding('a')], [finding('a'), finding('b')], [finding('b'), finding('c')]]
-  assert.deepEqual(await persistent(() => looks.shift()!, {}), [])
-  assert.equal(looks.length, 0)
+  const samples = [[finding('a')], [finding('a'), finding('b')], [finding('b'), finding('c')]]
+  assert.deepEqual(await persistent(() => samples.shift()!, {}), [])
+  assert.equal(samples.length, 0)
 })
 
 test('exceptions are recognized in text and JSON logs, and ordinary errors are not', () => {

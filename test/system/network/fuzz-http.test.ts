@@ -1,7 +1,7 @@
 /**
- * Thousands of malformed requests to a live agent, from a seed (PROCONSUL_FUZZ_SEED; PROCONSUL_FUZZ_COUNT for more): each
- * must get an answer that is HTTP, and afterwards the agent must be as before: alive, answering, no failure of its own in
- * its log, its memory bounded.
+ * Sends thousands of seeded, malformed requests to a live agent (PROCONSUL_FUZZ_SEED, PROCONSUL_FUZZ_COUNT). Each must
+ * get a valid HTTP response. Afterwards the agent must still be serving, with no internal errors in its log and bounded
+ * memory growth.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -28,9 +28,9 @@ import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 const SEED = Number(process.env.PROCONSUL_FUZZ_SEED ?? 1)
 const COUNT = Number(process.env.PROCONSUL_FUZZ_COUNT ?? 4000)
 const CONNECTIONS = 8
-/** Far above what any of these takes, and below what a test may take. */
-const ANSWER_MS = 60_000
-/** What an agent may have grown by, with all that was written meanwhile. */
+/** Far longer than any request takes, but below the test timeout. */
+const RESPONSE_TIMEOUT_MS = 60_000
+/** Maximum memory growth, including the data written during the test. */
 const GROWTH_BYTES_MAX = 300 << 20
 
 const BROKEN_QUERY = /\?[\s\S]*%(?![0-9a-f]{2})/i
@@ -48,8 +48,8 @@ const SEEDS: RawRequest[] = [
   ],
 ].flat()
 
-/** Sends one request and reads until the server has closed: what follows an answer is of no interest. */
-function answerTo(port: number, { method, url, body, headers = {} }: RawRequest): Promise<string> {
+/** Sends one request and reads until the server closes the connection. */
+function responseTo(port: number, { method, url, body, headers = {} }: RawRequest): Promise<string> {
   const bytes = Buffer.from(body ?? '')
   const lines = [`${method} ${url} HTTP/1.1`, 'Host: consul', 'Connection: close']
   for (const [name, value] of Object.entries(headers)) lines.push(`${name}: ${value}`)
@@ -58,11 +58,11 @@ function answerTo(port: number, { method, url, body, headers = {} }: RawRequest)
     const socket: Socket = connect(port, '127.0.0.1')
     const chunks: Buffer[] = []
     const timer = setTimeout(() => {
-      fail(new Error('no end of an answer'))
+      fail(new Error('timed out waiting for the response to end'))
       socket.destroy()
-    }, ANSWER_MS)
+    }, RESPONSE_TIMEOUT_MS)
     socket.on('data', (chunk: Buffer) => chunks.push(chunk))
-    // Refused in the middle of a body: what came before the reset counts.
+    // The server may reset the connection during the body. Use the data received until then.
     socket.on('error', () => {})
     socket.on('close', () => {
       clearTimeout(timer)
@@ -77,7 +77,7 @@ function residentBytes({ child }: AgentProcess): number {
   return Number(found![1]) * 1024
 }
 
-suite(`requests that nobody meant, seed ${SEED}`, {
+suite(`malformed requests, seed ${SEED}`, {
   skip: process.platform !== 'linux' && 'memory is read from /proc',
 }, () => {
   let agent: AgentProcess
@@ -86,39 +86,39 @@ suite(`requests that nobody meant, seed ${SEED}`, {
   })
   after(() => agent?.kill())
 
-  test(`${COUNT} of them harm nobody`, async () => {
+  test(`${COUNT} of them leave the agent healthy`, async () => {
     const fuzzer = new Fuzzer(seededRandom(SEED), SEEDS)
     const before = residentBytes(agent)
     await agent.http('PUT', '/v1/kv/kept', 'as it was')
-    const faults: string[] = []
+    const failures: string[] = []
     const statuses = new Map<string, number>()
     let left = COUNT
     const work = async () => {
       while (left-- > 0) {
         const request = fuzzer.request()
-        const told = JSON.stringify(request).slice(0, 2000)
-        const answer = await answerTo(agent.ports.http, request).catch((error: Error) => String(error))
-        const status = /^HTTP\/1\.1 (\d\d\d) /.exec(answer)?.[1]
+        const description = JSON.stringify(request).slice(0, 2000)
+        const response = await responseTo(agent.ports.http, request).catch((error: Error) => String(error))
+        const status = /^HTTP\/1\.1 (\d\d\d) /.exec(response)?.[1]
         statuses.set(status ?? 'none', (statuses.get(status ?? 'none') ?? 0) + 1)
-        if (status === undefined) faults.push(`no answer: ${answer.slice(0, 200)}\n  ${told}`)
-        // A handler that threw, which the host answers without a word. So does Consul when a query cannot be decoded.
-        const silent = status === '500' && /\r\nContent-Length: 0\r\n/i.test(answer)
-        if (silent && !BROKEN_QUERY.test(request.url)) faults.push(`an empty 500\n  ${told}`)
+        if (status === undefined) failures.push(`no response: ${response.slice(0, 200)}\n  ${description}`)
+        // An empty 500 means that a handler threw, except for an undecodable query, where Consul sends one too.
+        const silent = status === '500' && /\r\nContent-Length: 0\r\n/i.test(response)
+        if (silent && !BROKEN_QUERY.test(request.url)) failures.push(`an empty 500\n  ${description}`)
       }
     }
     await Promise.all(Array.from({ length: CONNECTIONS }, work))
-    assert.deepEqual(faults, [])
-    // Had all been refused alike, nothing would have been tried.
+    assert.deepEqual(failures, [])
+    // If all requests were rejected alike, the handlers would not be exercised.
     assert.equal((statuses.get('200') ?? 0) > COUNT / 20, true, JSON.stringify([...statuses]))
     assert.equal((statuses.get('400') ?? 0) > COUNT / 20, true, JSON.stringify([...statuses]))
     assert.equal(agent.child.exitCode, null)
-    // What it has to say of them comes by another way than the answers, in order: it all comes before this.
+    // Logs arrive asynchronously but in order, so wait for a marker line.
     assert.equal((await agent.http('PATCH', '/v1/agent/self?last-of-all')).status, 405)
     await agent.printed(/last-of-all/)
-    const own = agent
+    const errors = agent
       .output()
       .match(/^.*(Unexpected failure|\[ERR\] |TypeError|RangeError|ReferenceError|at .*\.ts:\d+).*$/gm)
-    assert.deepEqual(own?.slice(0, 10) ?? [], [])
+    assert.deepEqual(errors?.slice(0, 10) ?? [], [])
     assert.equal((await agent.http('GET', '/v1/status/leader')).status, 200)
     assert.equal((await agent.http('PUT', '/v1/kv/after', 'v')).body.trim(), 'true')
     assert.equal((await agent.http('GET', '/v1/catalog/nodes')).status, 200)

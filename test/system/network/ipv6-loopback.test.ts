@@ -1,6 +1,6 @@
 /**
- * A machine whose only IPv6 address is ::1, as containers often are, and a service that listens there alone: checks and
- * commands find it by the name `localhost`. Such a machine is made of namespaces, which needs root.
+ * On a machine whose only IPv6 address is ::1, as in many containers, checks and commands must reach a service that
+ * listens only there through the name `localhost`. The test builds such a machine with namespaces, which requires root.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -36,14 +36,14 @@ const PROGRAM = `
   console.log(JSON.stringify({ http, tcp, command }))
   process.exit()`
 
-const skip = process.platform === 'linux' ? (whyNoNamespaces() ?? false) : 'namespaces are of Linux'
+const skip = process.platform === 'linux' ? (whyNoNamespaces() ?? false) : 'namespaces require Linux'
 
-test('what listens on ::1 alone is found at localhost', { skip }, (t) => {
+test('a service that listens only on ::1 is reached through localhost', { skip }, (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-hosts-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const hosts = join(folder, 'hosts')
   writeFileSync(hosts, '127.0.0.1 localhost\n::1 localhost\n')
   const node = [process.execPath, '--conditions=proconsul-source', '--input-type=module', '--eval', PROGRAM]
-  const said = execFileSync('unshare', ['--mount', '--net', 'sh', '-c', MACHINE, 'sh', hosts, ...node])
-  assert.deepEqual(JSON.parse(said.toString()), { http: 'passing', tcp: 'passing', command: 200 })
+  const output = execFileSync('unshare', ['--mount', '--net', 'sh', '-c', MACHINE, 'sh', hosts, ...node])
+  assert.deepEqual(JSON.parse(output.toString()), { http: 'passing', tcp: 'passing', command: 200 })
 })
