@@ -1,6 +1,6 @@
 /**
- * The HTTP door over a store without agent, sockets or time: the method table answers at once, the agent's own services
- * are the local core's, and the node `x` stands in the catalog as a fresh server in dev mode puts it there.
+ * The HTTP API over a store, without an agent, sockets or real time. RPC methods run synchronously, the agent's
+ * services come from the local core, and node `x` is registered as a new dev server would register it.
  */
 import { type Log, makeLog } from '../../src/base/log.ts'
 import { Registry } from '../../src/base/metrics.ts'
@@ -32,20 +32,23 @@ export interface Call {
 export interface TestDoor {
   handle: HttpHandler
   readonly backend: Backend
-  /** What was asked of the backend by `call`. */
+  /** The RPCs made through the backend's `call`. */
   calls: Call[]
-  /** Takes the place of an answer, for methods that it names. */
+  /** Stubbed replies by method. */
   answers: Map<Method, (args: Record<string, unknown>) => unknown>
-  /** What the door logged as its own mistakes. */
+  /** Unexpected errors that the HTTP layer logged. */
   mistakes: unknown[]
-  /** When false, `peek` declines, as on an agent that must ask others. */
+  /** When false, `peek` declines, as on an agent that must forward its requests. */
   local: boolean
   log: Log
   measured: Registry
   ask(method: string, url: string, options?: AskOptions): Promise<HttpResponse & { text: string }>
-  /** The agent stops: nobody is answered any more. */
+  /** Simulates agent shutdown. */
   stop(): void
-  /** The answer whose body is still to come. @param onGone is given what tells the door that the asker has gone */
+  /**
+   * Returns a response whose body is still streaming. @param onGone receives the callback that signals a client
+   * disconnect
+   */
   stream(method: string, url: string, onGone: (run: () => void) => void): Promise<HttpResponse>
 }
 
@@ -62,8 +65,8 @@ export interface DoorOptions extends HttpOptions {
   profiler?: Backend['profiler']
 }
 
-export function makeDoor(given: DoorOptions = {}): TestDoor {
-  const { dev = true, authorize = () => allowAll, profiler, ...options } = given
+export function makeDoor(overrides: DoorOptions = {}): TestDoor {
+  const { dev = true, authorize = () => allowAll, profiler, ...options } = overrides
   const cluster = makeCluster({ applied: 9 })
   const calls: Call[] = []
   const answers: TestDoor['answers'] = new Map()
@@ -77,21 +80,21 @@ export function makeDoor(given: DoorOptions = {}): TestDoor {
     () => 'error',
   )
 
-  function answer<M extends Method>(method: M, args: Args<M>): Reply<M> {
+  function callMethod<M extends Method>(method: M, args: Args<M>): Reply<M> {
     const replaced = answers.get(method)
     if (replaced !== undefined) return replaced(args as Record<string, unknown>) as Reply<M>
     const { Datacenter } = args as { Datacenter?: string }
     if (Datacenter !== undefined && Datacenter !== '' && Datacenter !== 'dc1') {
       throw new ConsulError('no-path-to-datacenter')
     }
-    const reply = act(method, args) ?? cluster.call(method, args)
+    const reply = handleServerRpc(method, args) ?? cluster.call(method, args)
     if (typeof reply !== 'object' || reply === null || Array.isArray(reply) || !('Index' in reply))
       return reply as Reply<M>
     return { KnownLeader: true, LastContact: 0, ...reply, Index: Math.max(1, reply.Index as number) } as Reply<M>
   }
 
-  /** What servers do outside the state. */
-  function act(method: Method, args: unknown): unknown {
+  /** Handles the RPCs that do not run against the state store. */
+  function handleServerRpc(method: Method, args: unknown): unknown {
     switch (method) {
       case 'Status.Leader':
         return '127.0.0.1:8300'
@@ -108,7 +111,7 @@ export function makeDoor(given: DoorOptions = {}): TestDoor {
 
   const naming = { prefix: 'consul', host: '', allow: [], block: [], otherwise: true }
   const measured = new Registry(naming, 0)
-  const door: TestDoor = {
+  const api: TestDoor = {
     handle: () => ({ status: 500, headers: [] }),
     get backend() {
       return backend
@@ -121,35 +124,35 @@ export function makeDoor(given: DoorOptions = {}): TestDoor {
     measured,
     ask,
     stop: () => stopping.abort(),
-    stream: async (method, url, onGone) => door.handle(aRequest(method, url, { onGone })),
+    stream: async (method, url, onGone) => api.handle(aRequest(method, url, { onGone })),
   }
   let clock = 0
-  /** Nothing takes time here but waiting, and streams that nobody has left hold no test up. */
-  const pass = async (ms: number) => {
+  /** Only waiting advances the clock. The timer is unref'd, so that open streams do not keep the test running. */
+  const advance = async (ms: number) => {
     clock += ms
     await new Promise((done) => setTimeout(done, 0).unref())
   }
   const backend: Backend = {
     snapshot: () => Promise.reject(new Error('no state here')),
     leaf: () => Promise.reject(new Error('no certificates here')),
-    self: makeSelf(dev, pass),
+    self: makeSelf(dev, advance),
     now: () => clock,
     date: () => 0,
     stopping: stopping.signal,
     soon: (run) => void setImmediate(run),
     random: seededRandom(1),
     log,
-    cached: async (method, args) => ({ reply: answer(method, args), hit: true, ageMs: 2500 }),
+    cached: async (method, args) => ({ reply: callMethod(method, args), hit: true, ageMs: 2500 }),
     measured,
     authorize,
     ...(profiler === undefined ? {} : { profiler }),
     async call(method, args, context) {
       calls.push({ method, args: args as Record<string, unknown>, signal: context?.signal })
-      return answer(method, args)
+      return callMethod(method, args)
     },
-    peek: (method, args) => (door.local ? answer(method, args) : undefined),
+    peek: (method, args) => (api.local ? callMethod(method, args) : undefined),
   }
-  door.handle = makeHttpHandler(backend, options)
+  api.handle = makeHttpHandler(backend, options)
   cluster.call('Catalog.Register', {
     ...aRegistration({ Node: 'x', ID: '48093076-6b7b-b468-275e-4813c8c70c89', Address: '127.0.0.1' }),
     TaggedAddresses: { lan: '127.0.0.1', lan_ipv4: '127.0.0.1', wan: '127.0.0.1', wan_ipv4: '127.0.0.1' },
@@ -162,16 +165,20 @@ export function makeDoor(given: DoorOptions = {}): TestDoor {
       Output: 'Agent alive and reachable',
     }),
   })
-  return door
+  return api
 
-  async function ask(method: string, url: string, given: AskOptions = {}): Promise<HttpResponse & { text: string }> {
-    const response = await door.handle(aRequest(method, url, given))
+  async function ask(
+    method: string,
+    url: string,
+    overrides: AskOptions = {},
+  ): Promise<HttpResponse & { text: string }> {
+    const response = await api.handle(aRequest(method, url, overrides))
     const body = await wholeBody(response)
     return { ...response, ...(response.body === undefined ? {} : { body }), text: Buffer.from(body).toString() }
   }
 }
 
-/** The body in one piece, however it comes. */
+/** Collects a response's body, whether or not it is streamed. */
 export async function wholeBody({ body = '' }: HttpResponse): Promise<string | Uint8Array> {
   if (typeof body === 'string' || body instanceof Uint8Array) return body
   const chunks: Buffer[] = []
@@ -179,21 +186,21 @@ export async function wholeBody({ body = '' }: HttpResponse): Promise<string | U
   return Buffer.concat(chunks)
 }
 
-export function aRequest(method: string, url: string, given: AskOptions = {}): HttpRequest {
-  const bytes = typeof given.body === 'string' ? Buffer.from(given.body) : (given.body ?? new Uint8Array(0))
-  const headers = new Map(Object.entries(given.headers ?? {}).map(([name, value]) => [name.toLowerCase(), value]))
+export function aRequest(method: string, url: string, overrides: AskOptions = {}): HttpRequest {
+  const bytes = typeof overrides.body === 'string' ? Buffer.from(overrides.body) : (overrides.body ?? new Uint8Array(0))
+  const headers = new Map(Object.entries(overrides.headers ?? {}).map(([name, value]) => [name.toLowerCase(), value]))
   return {
     method,
     url,
     header: (name) => headers.get(name),
     body: bytes,
-    tooLarge: given.tooLarge ?? false,
+    tooLarge: overrides.tooLarge ?? false,
     remote: { host: '127.0.0.1', port: 40000 },
-    onGone: given.onGone ?? (() => {}),
+    onGone: overrides.onGone ?? (() => {}),
   }
 }
 
-function makeSelf(dev: boolean, pass: (ms: number) => Promise<void>): Self {
+function makeSelf(dev: boolean, advance: (ms: number) => Promise<void>): Self {
   const local = makeLocal({
     nodeId: '48093076-6b7b-b468-275e-4813c8c70c89',
     nodeName: 'x',
@@ -211,7 +218,7 @@ function makeSelf(dev: boolean, pass: (ms: number) => Promise<void>): Self {
     random: seededRandom(1),
   })
   let ticket = 0
-  /** One request to the core; the catalog never hears of it. */
+  /** Sends one input to the local core. Nothing is synced to the catalog. */
   async function ask(
     input: { [K in LocalInput['kind']]: Omit<Extract<LocalInput, { kind: K }>, 'ticket'> }[LocalInput['kind']],
   ) {
@@ -255,23 +262,23 @@ function makeSelf(dev: boolean, pass: (ms: number) => Promise<void>): Self {
     deregisterCheck: (id) => ask({ kind: 'deregister-check', id }),
     updateCheck: (id, status, output) => ask({ kind: 'update-check', id, status, output, date: 0 }),
     sidecarPorts: { min: 21000, max: 21255 },
-    maintain: (wish) => ask({ kind: 'maintain', ...wish }),
+    maintain: (request) => ask({ kind: 'maintain', ...request }),
     reload: async () => {},
     leave: async () => {},
     join: async () => {},
     forceLeave: async () => {},
-    fireEvent: async (wish) => ({ ...wish, ID: '00000000-0000-4000-8000-000000000001', Version: 1, LTime: 0 }),
+    fireEvent: async (request) => ({ ...request, ID: '00000000-0000-4000-8000-000000000001', Version: 1, LTime: 0 }),
     events: () => [],
     nextEvent: async () => {},
     inWan: true,
     noSegment: () => 'Network segments are not supported in this version of Consul',
-    nextChange: (timeoutMs) => pass(timeoutMs).then(() => false),
+    nextChange: (timeoutMs) => advance(timeoutMs).then(() => false),
     hostInfo: async () => ({ Memory: {}, CPU: [], Host: {}, Disk: {}, CollectionTime: 0, Errors: null }),
     stats: () => ({}),
   }
 }
 
-/** @param name in its case as sent */
+/** @param name case-sensitive */
 export function headerOf({ headers }: { headers: string[] }, name: string): string | undefined {
   const at = headers.findIndex((header, i) => i % 2 === 0 && header === name)
   return at < 0 ? undefined : headers[at + 1]

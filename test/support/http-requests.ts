@@ -1,25 +1,25 @@
 /**
- * Some hundred requests, in an order: each may depend on what those before it stored. The same are asked of real Consul
- * (test/interop/http/compare.ts), whose answers are the golden ones, and of the door with a store behind it.
+ * A sequence of several hundred requests, each of which may depend on earlier ones. They are sent to Consul to record
+ * the golden responses (test/interop/http/compare.ts), and to the HTTP API over a store to compare with them.
  */
 export interface HttpQuestion {
   method: string
-  /** `{name}` stands for an id that an earlier answer gave. */
+  /** `{name}` is replaced by an ID saved from an earlier response. */
   url: string
   body?: string
   headers?: Record<string, string>
-  /** The answer's `ID` is remembered under this name. */
+  /** Saves the response's `ID` under this name. */
   save?: string
 }
 
-const questions: HttpQuestion[] = []
+const requests: HttpQuestion[] = []
 
-function ask(method: string, urls: string[], extra: Partial<HttpQuestion> = {}): void {
-  for (const url of urls) questions.push({ method, url, ...extra })
+function add(method: string, urls: string[], extra: Partial<HttpQuestion> = {}): void {
+  for (const url of urls) requests.push({ method, url, ...extra })
 }
 
 function get(prefix: string, rests: string[], headers?: Record<string, string>): void {
-  ask(
+  add(
     'GET',
     rests.map((rest) => prefix + rest),
     { headers },
@@ -28,11 +28,11 @@ function get(prefix: string, rests: string[], headers?: Record<string, string>):
 
 function put(url: string, bodies: unknown[], extra: Partial<HttpQuestion> = {}): void {
   for (const body of bodies) {
-    questions.push({ method: 'PUT', url, body: typeof body === 'string' ? body : JSON.stringify(body), ...extra })
+    requests.push({ method: 'PUT', url, body: typeof body === 'string' ? body : JSON.stringify(body), ...extra })
   }
 }
 
-// The store: reads of what is not there, writes, reads in every form.
+// KV: reads of missing keys, writes, and every form of read.
 get('', ['/nope', '/v1', '/v1/', '/v1/kv', '/v1/kv/', '/v1/kv/?keys', '/v1/kv/?recurse'])
 get('/v1/kv/k1', ['', '?raw', '?keys', '?recurse'])
 put('/v1/kv/k1', ['hello'])
@@ -54,7 +54,7 @@ get('/v1/kv/k1', [
   ...['?index=18446744073709551616', '?wait=x', '?wait=10', '?wait=10s', '?index=999999&wait=10ms', '?index=0'],
   ...['?token=foo', '?ns=x', '?ns=', '?;raw', '?raw=1&raw=2', '#x', '?x=%zz', '?x=%'],
 ])
-// Paths that Go's mux redirects, refuses, or takes as they are.
+// Paths that Go's mux redirects, rejects or accepts unchanged.
 get('/v1/kv/', [
   ...['a//b', 'a/./b', 'a/../b', 'a/..', 'a/.', 'a%2Fb', 'a%2F%2Fb', 'a%zz', 'a%', 'a%01', 'a%7f', 'a%c2%a0b'],
   ...['a%e2%80%8bb', '%f0%9f%98%80', "a!*()'", "a!//*()'", 'a+b', 'a;b', '%2e%2e/x', '../../v1/kv/k1'],
@@ -73,7 +73,7 @@ put('/v1/kv/g?cas=1', ['v'])
 put('/v1/kv/g?cas=18446744073709551615', ['v'])
 put('/v1/kv/f/?flags=3', ['v'])
 put('/v1/kv/a//b', ['v'])
-ask('DELETE', [
+add('DELETE', [
   ...['/v1/kv/g?cas=x', '/v1/kv/g?cas=1', '/v1/kv/g?cas=0', '/v1/kv/g?recurse&cas=1', '/v1/kv/', '/v1/kv/nope'],
   ...['/v1/kv/nope?recurse', '/v1/kv/f', '/v1/kv/k1/?recurse', '/v1/kv/g?ns=1', '/v1/kv/g?dc=nope'],
 ])
@@ -81,12 +81,12 @@ get('/v1/kv/', ['?keys'])
 
 // Methods.
 for (const method of ['POST', 'HEAD', 'PATCH', 'OPTIONS']) {
-  ask(method, ['/v1/kv/x', '/v1/status/leader', '/v1/catalog/nodes'])
+  add(method, ['/v1/kv/x', '/v1/status/leader', '/v1/catalog/nodes'])
 }
-ask('OPTIONS', ['/v1/agent/service/register', '/v1/acl/tokens', '/v1/operator/keyring', '/v1/snapshot'])
+add('OPTIONS', ['/v1/agent/service/register', '/v1/acl/tokens', '/v1/operator/keyring', '/v1/snapshot'])
 get('', ['/v1/agent/service/register', '/v1/session/create', '/v1/catalog/register', '/v1/txn', '/v1/acl/login'])
 
-// Headers that are parameters.
+// Headers that act as parameters.
 get('/v1/kv/k1', [''], { 'Cache-Control': 'max-age=x' })
 get('/v1/kv/k1', [''], { 'Cache-Control': 'max-age=5, must-revalidate' })
 get('/v1/kv/k1', [''], { 'Cache-Control': 'stale-if-error=z' })
@@ -104,13 +104,13 @@ get('/v1/status', [
   '/peers?stale&consistent',
 ])
 
-// Bodies that are no JSON, or not of the right shape.
-const FAULTY = [
+// Bodies that are invalid JSON or have the wrong shape.
+const MALFORMED = [
   ...['', '{', '{"Foo":1}', '{"Namespace":1}', '{"Namespace":"x"}', '{"Node":1}', 'null', '{"Node":"a",}'],
   ...['{"Node" "a"}', '{"Node":"a"', '{"Node":"a"x', '{"Node":"a\\q"}', '{"Node":tru}', '{"Node":01}'],
 ]
 put('/v1/catalog/register', [
-  ...FAULTY,
+  ...MALFORMED,
   ...['[]', '"a"', '1', 'true', '{"Node":"a","Service":{"Port":"x"}}', '{"Node":"a","Service":{"Port":1.5}}'],
   ...['{"Node":"a","Checks":{}}', '{"Node":"a","NodeMeta":{"a":1}}', '{"Node":"a","NodeMeta":[]}'],
   ...['{"Node":"a","Service":{"Tags":[1]}}', '{"Node":"a","Service":{"Tags":{}}}', '{"Node":"a","Service":[]}'],
@@ -131,14 +131,14 @@ put('/v1/catalog/register', [
   '{"Node":"n0","Address":"1.1.1.1","Check":null,"Checks":null,"Service":null,"NodeMeta":null,"ID":null}',
 ])
 put('/v1/catalog/deregister', [
-  ...FAULTY,
+  ...MALFORMED,
   ...['{"Node":"zz","Foo":1}', '{"Node":"zz","Address":"x"}', '{"CheckID":1}', '{}', '{"Node":"zz"}', '{"node":"n0"}'],
   ...['{"Node":"n1","ServiceID":"nope"}', '{"Namespace":"a"}'],
 ])
 put('/v1/catalog/register?ns=x', ['{}'])
 put('/v1/catalog/deregister?ns=x', ['{}'])
 
-// A small catalog, and every way to look at it.
+// A small catalog and every way to query it.
 put('/v1/catalog/register', [
   {
     Node: 'n2',
@@ -271,7 +271,7 @@ for (const rest of ['{s1}', '{s2}', '{s3}', '{s4}', '{s5}', '', '48093076-6b7b-b
 put('/v1/session/create?dc=nope', ['{}'])
 put('/v1/session/create?ns=x', ['{}'])
 
-// The agent's own: definitions with every mistake that Consul names, then good ones.
+// Agent services and checks: every validation error of Consul, then valid definitions.
 get('/v1/agent/', ['members?segment=x', 'members?wan=1&segment=x', 'services', 'checks', 'service/nope', 'service/'])
 get('/v1/agent/', ['services?ns=1', 'checks?ns=1', 'service/x?ns=1', 'service/x?wait=z'])
 put('/v1/agent/service/register', [
@@ -377,16 +377,16 @@ get('/v1/agent/', ['services', 'checks'])
 for (const Node of ['n0', 'n1', 'n2', 'n3', 'n5', 'a', 'n']) put('/v1/catalog/deregister', [{ Node }])
 get('/v1/catalog/', ['services', 'nodes'])
 
-export const HTTP_QUESTIONS: readonly HttpQuestion[] = questions
+export const HTTP_QUESTIONS: readonly HttpQuestion[] = requests
 
 export interface HttpAnswer {
   status: number
-  /** `Name: value`, sorted; without those of the connection. */
+  /** Sorted `Name: value` lines, without connection-level headers. */
   headers: string[]
   body: string
 }
 
-/** What no two servers have in common becomes the same: ids, indexes, ports, hashes. */
+/** Masks the values that differ between servers: IDs, indexes, ports and hashes. */
 export function comparable({ status, headers, body }: HttpAnswer): HttpAnswer {
   return {
     status,
@@ -405,7 +405,7 @@ export function comparable({ status, headers, body }: HttpAnswer): HttpAnswer {
   }
 }
 
-/** Puts remembered ids in their places. */
+/** Substitutes the saved IDs into a template. */
 export function filledIn(template: string | undefined, ids: Record<string, string>): string | undefined {
   return template?.replace(/\{(s\d)\}/g, (_, name: string) => ids[name] ?? '')
 }

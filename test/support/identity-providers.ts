@@ -1,6 +1,6 @@
 /**
- * Whoever else knows who people and programs are, on 127.0.0.1: a server of keys that is an OpenID provider too, and the API of a
- * Kubernetes cluster. Each tells what it was asked, and can be made to fail.
+ * Fake identity providers on 127.0.0.1: a JWKS server that is also an OIDC provider, and a Kubernetes API server. Tests
+ * can inspect their requests and make them fail.
  */
 import { createHash, createPublicKey, generateKeyPairSync, type KeyObject, randomBytes } from 'node:crypto'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
@@ -15,7 +15,7 @@ export interface SigningKey {
   id: string
   secret: KeyObject
   algorithm: string
-  /** As `JWTValidationPubKeys` takes it. */
+  /** The public key, in the format of `JWTValidationPubKeys`. */
   pem: string
 }
 
@@ -29,10 +29,10 @@ export function newKey(id = 'one', algorithm: 'ES256' | 'RS256' = 'ES256'): Sign
 
 export type Said = Record<string, unknown>
 
-/** A token that holds for five minutes, unless it says otherwise. */
-export function sign(key: SigningKey, said: Said): Promise<string> {
+/** Signs a JWT that expires in five minutes unless the claims override that. */
+export function sign(key: SigningKey, overrides: Said): Promise<string> {
   const now = Math.floor(Date.now() / 1000)
-  const claims = { iat: now, exp: now + 300, ...said }
+  const claims = { iat: now, exp: now + 300, ...overrides }
   return new SignJWT(claims).setProtectedHeader({ alg: key.algorithm, kid: key.id }).sign(key.secret)
 }
 
@@ -61,24 +61,24 @@ export interface Provider {
   url: string
   keysUrl: string
   client: { id: string; secret: string }
-  /** Those that it publishes, the first of which signs; may be replaced. */
+  /** The published keys, of which the first signs. Tests may replace them. */
   keys: SigningKey[]
-  /** What it says of who logs in, over what it always says. */
+  /** Claims that are added to the ID token's defaults. */
   claims: Said
-  /** What it says on top of that where it is asked for more. */
+  /** Additional claims of the userinfo endpoint. */
   info: Said
-  /** It lets nobody in. */
+  /** Whether it denies every login. */
   refuses: boolean
-  /** Paths, in order. */
+  /** The paths requested, in order. */
   asked: string[]
   close(): Promise<void>
 }
 
-/** Whoever comes to it is logged in at once. */
+/** Starts an OIDC provider that logs every user in without interaction. */
 export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
   const codes = new Map<string, { nonce: string; redirect: string; challenge: string }>()
   const server = createServer((request, response) => {
-    answer(request, response).catch((error: unknown) => json(response, { error: String(error) }, 500))
+    handle(request, response).catch((error: unknown) => json(response, { error: String(error) }, 500))
   })
   const url = `http://${host}:${await listening(server, host)}`
   const provider: Provider = {
@@ -93,7 +93,7 @@ export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
     close: () => closed(server),
   }
 
-  async function answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async function handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { pathname, searchParams } = new URL(request.url ?? '', url)
     provider.asked.push(pathname)
     switch (pathname) {
@@ -116,11 +116,11 @@ export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
         const [nonce, redirect, challenge] = ['nonce', 'redirect_uri', 'code_challenge'].map(
           (name) => searchParams.get(name)!,
         )
-        const back = new URL(redirect!)
+        const callback = new URL(redirect!)
         codes.set(code, { nonce: nonce!, redirect: redirect!, challenge: challenge! })
-        const said = provider.refuses ? 'error=access_denied&error_description=not+today' : `code=${code}`
-        back.search = `${said}&state=${searchParams.get('state')}`
-        response.writeHead(302, { Location: back.href }).end()
+        const result = provider.refuses ? 'error=access_denied&error_description=not+today' : `code=${code}`
+        callback.search = `${result}&state=${searchParams.get('state')}`
+        response.writeHead(302, { Location: callback.href }).end()
         return
       }
       case '/token': {
@@ -128,8 +128,10 @@ export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
         const code = codes.get(body.get('code') ?? '')
         codes.delete(body.get('code') ?? '')
         const { id, secret } = provider.client
-        const who = Buffer.from(`${encodeURIComponent(id)}:${encodeURIComponent(secret)}`.replaceAll('%20', '+'))
-        if (request.headers.authorization !== `Basic ${who.toString('base64')}`) {
+        const credentials = Buffer.from(
+          `${encodeURIComponent(id)}:${encodeURIComponent(secret)}`.replaceAll('%20', '+'),
+        )
+        if (request.headers.authorization !== `Basic ${credentials.toString('base64')}`) {
           return json(response, { error: 'invalid_client' }, 401)
         }
         const challenge = createHash('sha256')
@@ -138,8 +140,8 @@ export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
         if (code?.redirect !== body.get('redirect_uri') || code?.challenge !== challenge) {
           return json(response, { error: 'invalid_grant', error_description: 'no such code' }, 400)
         }
-        const said = { iss: url, aud: id, sub: 'someone', nonce: code!.nonce, ...provider.claims }
-        const id_token = await sign(provider.keys[0]!, said)
+        const claims = { iss: url, aud: id, sub: 'someone', nonce: code!.nonce, ...provider.claims }
+        const id_token = await sign(provider.keys[0]!, claims)
         return json(response, { access_token: 'for the rest', token_type: 'Bearer', id_token })
       }
       case '/userinfo':
@@ -154,29 +156,29 @@ export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
 
 export interface KubernetesApi {
   host: string
-  /** Of its certificate. */
+  /** The PEM of its CA certificate. */
   authority: string
-  /** Which the API itself is asked with. */
+  /** The bearer token that the API requires. */
   ownToken: string
-  /** By the tokens that it has given. */
+  /** Service accounts by their tokens. */
   accounts: Map<string, { namespace: string; name: string; uid: string; annotations?: Record<string, string> }>
   close(): Promise<void>
 }
 
 export async function startKubernetes(host = '127.0.0.1'): Promise<KubernetesApi> {
   const key = await newPrivateKey()
-  const authority = await makeCertificate({
+  const caCert = await makeCertificate({
     ...{ subject: 'kubernetes', serial: newSerial(), publicKey: createPublicKey(key), signer: { key } },
     ...{ use: 'authority', purposes: ['server'] },
     ...{ notBefore: Date.now() - 60_000, notAfter: Date.now() + 3_600_000, names: [{ type: 'ip', value: host }] },
   })
   const ownToken = await sign(newKey(), { sub: 'system:serviceaccount:consul:auth-method' })
   const accounts: KubernetesApi['accounts'] = new Map()
-  const server = createSecureServer({ key: pemOfKey(key), cert: authority }, (request, response) => {
-    answer(request, response).catch((error: unknown) => json(response, { message: String(error) }, 500))
+  const server = createSecureServer({ key: pemOfKey(key), cert: caCert }, (request, response) => {
+    handle(request, response).catch((error: unknown) => json(response, { message: String(error) }, 500))
   })
 
-  async function answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async function handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const body = await text(request)
     const failed = (code: number, message: string) =>
       json(response, { kind: 'Status', apiVersion: 'v1', status: 'Failure', message, code }, code)
@@ -199,5 +201,5 @@ export async function startKubernetes(host = '127.0.0.1'): Promise<KubernetesApi
   }
 
   const port = await listening(server, host)
-  return { host: `https://${host}:${port}`, authority, ownToken, accounts, close: () => closed(server) }
+  return { host: `https://${host}:${port}`, authority: caCert, ownToken, accounts, close: () => closed(server) }
 }

@@ -1,6 +1,6 @@
 /**
- * The checks that the harness applies to each agent when a test is done with it: nothing is held for clients that have
- * gone, and no exception was logged. A clean agent passes at the first look; only a suspect one is waited for.
+ * Checks that the harness applies to each agent at the end of a test: no resources are held for disconnected clients,
+ * and no exception was logged. A clean agent passes immediately; only a suspect one is polled.
  */
 import { getTestContext } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -16,7 +16,7 @@ export interface LeakOptions {
 
 export interface Finding {
   kind: Kind
-  /** The same in each look for as long as the resource is held. */
+  /** Stable across polls for as long as the resource is held. */
   key: string
   detail: string
 }
@@ -25,10 +25,10 @@ export interface Finding {
 export const CHECKS_ENABLED = /\.(test|fixture)\.ts$/.test(process.argv[1] ?? '')
 
 const POLL_MS = 20
-/** Longer than any handshake or RPC timeout. It is counted in looks, so a stalled machine extends it. */
-const PATIENCE_MS = Number(process.env.PROCONSUL_LEAK_PATIENCE_MS ?? 45_000)
+/** Longer than any handshake or RPC timeout. It is counted in polls, so a stalled machine extends it. */
+const GRACE_MS = Number(process.env.PROCONSUL_LEAK_PATIENCE_MS ?? 45_000)
 const POLL_MS_MAX = 500
-/** An agent without clients runs its own: checks, session TTLs, cache refreshes, replication. */
+/** Allowance for an idle agent's own work: checks, session TTLs, cache refreshes, replication. */
 const OWN_TIMERS_MAX = 128
 const OWN_BLOCKING_QUERIES_MAX = 64
 /** A stopped agent may finish a short pause; a longer timer keeps the embedding process alive. */
@@ -50,7 +50,7 @@ export function loggedExceptions(output: string): Finding[] {
   return [{ kind: 'exceptions', key: 'log', detail }]
 }
 
-/** What a running agent holds although nobody needs it. */
+/** Returns the resources that a running agent holds for no client. */
 export function heldWhileRunning(resources: Resources, sockets: SocketInfo[]): Finding[] {
   const { ports, timers, abandonedReads, blockingQueries, subscriptions } = resources
   const findings: Finding[] = [
@@ -59,7 +59,7 @@ export function heldWhileRunning(resources: Resources, sockets: SocketInfo[]): F
       ({ id, url }): Finding => ({ kind: 'watches', key: `read ${id}`, detail: `GET ${url} still waits` }),
     ),
   ]
-  // Port 0 stands for a Unix socket, whose clients cannot be told from the process's pipes.
+  // Port 0 stands for a Unix socket, whose clients cannot be distinguished from the process's pipes.
   const hasClients =
     ports.includes(0) || sockets.some((each) => each.state === 'connected' && ports.includes(each.localPort))
   if (hasClients) return findings
@@ -72,7 +72,7 @@ export function heldWhileRunning(resources: Resources, sockets: SocketInfo[]): F
   return findings
 }
 
-/** What a stopped agent in this process still holds. */
+/** Returns the resources that a stopped in-process agent still holds. */
 export function heldAfterStop({ timers, blockingQueries, subscriptions }: Resources, sockets: SocketInfo[]): Finding[] {
   const findings = sockets.map((socket) => socketFinding(socket, 'open after the stop'))
   for (const { id, dueInMs, callback } of timers) {
@@ -90,23 +90,23 @@ function socketFinding({ inode, description }: SocketInfo, problem: string): Fin
   return { kind: 'sockets', key: `socket ${inode}`, detail: `${description}: ${problem}` }
 }
 
-/** @returns the findings of the first look that every later look has too; clients may come and go meanwhile */
+/** @returns the findings of the first poll that persist in all later ones, since clients may come and go */
 export async function persistent(
-  look: () => Finding[] | Promise<Finding[]>,
+  poll: () => Finding[] | Promise<Finding[]>,
   { provokes = {} }: LeakOptions,
 ): Promise<Finding[]> {
-  let suspects = (await look()).filter(({ kind }) => !provokes[kind])
-  for (let waitedMs = 0; suspects.length > 0 && waitedMs < PATIENCE_MS; ) {
+  let suspects = (await poll()).filter(({ kind }) => !provokes[kind])
+  for (let waitedMs = 0; suspects.length > 0 && waitedMs < GRACE_MS; ) {
     const pauseMs = Math.min(POLL_MS + waitedMs / 4, POLL_MS_MAX)
     await sleep(pauseMs)
     waitedMs += pauseMs
     const keys = new Set(suspects.map(({ key }) => key))
-    suspects = (await look()).filter(({ key }) => keys.has(key))
+    suspects = (await poll()).filter(({ key }) => keys.has(key))
   }
   return suspects
 }
 
-/** Failures that no test has taken: they fail the test file. */
+/** Failures that no test has reported. They fail the test file. */
 const unreported = new Set<Error>()
 process.on('exit', () => {
   for (const { message } of unreported) console.error(message)

@@ -1,51 +1,51 @@
 /**
- * What an application of a secured mesh asks of its client agents all the time: it writes keys and intentions, has
- * certificates signed, and watches the health of a service that changes. And what must be true of the answers.
+ * Continuous application load on the client agents of a secured mesh: it writes keys and intentions, requests leaf
+ * certificates, and watches a changing service. It also verifies the results.
  */
 import assert from 'node:assert/strict'
 import { performance } from 'node:perf_hooks'
 import type { SecuredAgent } from './secured.ts'
 
-/** May do what the load does. */
+/** ACL rules that permit this load. */
 export const RULES = `key_prefix "app/" { policy = "write" } node_prefix "" { policy = "write" }
   service_prefix "" { policy = "write" intentions = "write" }`
 
 const WATCHED = 'ticker'
-/** Writes, of all sorts together, and as many changes that each watcher has seen. */
+/** Number of KV writes that count as progress. Other operations need a sixth of that. */
 const EACH = 30
-const REST_MS = 50
+const PAUSE_MS = 50
 
 export interface MeshLoad {
-  /** Resolves when all has gone on for a while. Rejects as soon as somebody was refused. */
+  /** Resolves once every kind of operation has made progress. Rejects as soon as a request is denied. */
   goesOn(): Promise<void>
   stop(): Promise<void>
-  /** Every server must have all that was acknowledged. */
+  /** Verifies that every server has all acknowledged writes. */
   judge(servers: readonly SecuredAgent[]): Promise<void>
-  /** The longest times between two answers, and from a change to its watchers. */
+  /** The longest gaps between two successes, and the longest delay from a change to its watchers. */
   longest: { write: number; intention: number; certificate: number; news: number }
   counts(): Record<string, number>
 }
 
-const rest = (ms = REST_MS) => new Promise<void>((done) => setTimeout(done, ms))
+const pause = (ms = PAUSE_MS) => new Promise<void>((done) => setTimeout(done, ms))
 
 export function startMeshLoad(clients: readonly SecuredAgent[], secret: string): MeshLoad {
   const longest = { write: 0, intention: 0, certificate: 0, news: 0 }
   const last = { write: performance.now(), intention: performance.now(), certificate: performance.now() }
   const done = { write: [] as string[], intention: [] as string[], certificate: [] as string[] }
-  const refused: string[] = []
-  /** When each value was acknowledged; what each watcher has seen last. */
-  const told: number[] = []
+  const denied: string[] = []
+  /** When each value was acknowledged, and the last value that each watcher saw. */
+  const acknowledgedAt: number[] = []
   const seen = clients.map(() => -1)
   let running = true
 
-  const ask = async (at: SecuredAgent, method: string, path: string, body?: unknown) => {
-    const answer = await at
+  const request = async (at: SecuredAgent, method: string, path: string, body?: unknown) => {
+    const response = await at
       .ask(method, path, body, secret)
       .catch((error: Error) => ({ status: 0, body: error.message }))
-    // Who finds no leader may ask again; who is refused has lost a right.
-    if (answer.status !== 200 && answer.status !== 500)
-      refused.push(`${method} ${path}: ${answer.status} ${answer.body}`)
-    return { ...answer, at: performance.now() }
+    // A 500, such as for no leader, may be retried. Any other error means that permissions were lost.
+    if (response.status !== 200 && response.status !== 500)
+      denied.push(`${method} ${path}: ${response.status} ${response.body}`)
+    return { ...response, at: performance.now() }
   }
 
   async function work(
@@ -60,58 +60,58 @@ export function startMeshLoad(clients: readonly SecuredAgent[], secret: string):
       longest[kind] = Math.max(longest[kind], at - last[kind])
       last[kind] = at
       done[kind].push(name)
-      await rest()
+      await pause()
     }
   }
 
   const put = async (at: SecuredAgent, path: string, body: unknown) => {
-    const answer = await ask(at, 'PUT', path, body)
-    return answer.status === 200 && answer.body.trim() === 'true' ? answer.at : 0
+    const response = await request(at, 'PUT', path, body)
+    return response.status === 200 && response.body.trim() === 'true' ? response.at : 0
   }
   const write = (name: string, at: SecuredAgent) => put(at, `/v1/kv/app/${name}`, name)
-  const intend = (name: string, at: SecuredAgent) =>
+  const writeIntention = (name: string, at: SecuredAgent) =>
     put(at, `/v1/connect/intentions/exact?source=web&destination=${name}`, { Action: 'allow' })
-  const certify = async (name: string, at: SecuredAgent) => {
-    const answer = await ask(at, 'GET', `/v1/agent/connect/ca/leaf/${name}`)
-    return answer.status === 200 && answer.body.includes('BEGIN CERTIFICATE') ? answer.at : 0
+  const requestLeaf = async (name: string, at: SecuredAgent) => {
+    const response = await request(at, 'GET', `/v1/agent/connect/ca/leaf/${name}`)
+    return response.status === 200 && response.body.includes('BEGIN CERTIFICATE') ? response.at : 0
   }
 
-  /** A service whose metadata count up. */
+  /** Keeps incrementing a counter in a service's metadata. */
   async function tick(): Promise<void> {
     while (running) {
-      const Meta = { n: String(told.length) }
+      const Meta = { n: String(acknowledgedAt.length) }
       const Service = { Service: WATCHED, Port: 80, Meta }
       const at = await put(clients[0]!, '/v1/catalog/register', { Node: 'outside', Address: '10.0.0.9', Service })
-      if (at !== 0) told.push(at)
-      await rest(4 * REST_MS)
+      if (at !== 0) acknowledgedAt.push(at)
+      await pause(4 * PAUSE_MS)
     }
   }
 
-  async function watch(who: number): Promise<void> {
+  async function watch(watcher: number): Promise<void> {
     let index = '1'
     while (running) {
       const path = `/v1/health/service/${WATCHED}?wait=5s&index=${index}`
-      const answer = await clients[who]!.ask('GET', path, undefined, secret).catch(() => undefined)
-      if (answer?.status !== 200) {
-        await rest()
+      const response = await clients[watcher]!.ask('GET', path, undefined, secret).catch(() => undefined)
+      if (response?.status !== 200) {
+        await pause()
         continue
       }
-      index = String(answer.headers['x-consul-index'])
-      const [instance] = JSON.parse(answer.body) as { Service: { Meta: { n: string } } }[]
+      index = String(response.headers['x-consul-index'])
+      const [instance] = JSON.parse(response.body) as { Service: { Meta: { n: string } } }[]
       const n = Number(instance?.Service.Meta.n ?? -1)
-      for (let news = seen[who]! + 1; news <= n; news++) {
-        longest.news = Math.max(longest.news, performance.now() - (told[news] ?? performance.now()))
+      for (let value = seen[watcher]! + 1; value <= n; value++) {
+        longest.news = Math.max(longest.news, performance.now() - (acknowledgedAt[value] ?? performance.now()))
       }
-      seen[who] = Math.max(seen[who]!, n)
+      seen[watcher] = Math.max(seen[watcher]!, n)
     }
   }
 
   const all = Promise.all([
     ...[0, 1, 2].map((worker) => work('write', worker, write)),
-    work('intention', 0, intend),
-    work('certificate', 0, certify),
+    work('intention', 0, writeIntention),
+    work('certificate', 0, requestLeaf),
     tick(),
-    ...clients.map((_, who) => watch(who)),
+    ...clients.map((_, watcher) => watch(watcher)),
   ])
   all.catch(() => {})
 
@@ -119,10 +119,10 @@ export function startMeshLoad(clients: readonly SecuredAgent[], secret: string):
     longest,
     counts: () => ({
       ...Object.fromEntries(Object.entries(done).map(([kind, names]) => [kind, names.length])),
-      changes: told.length,
+      changes: acknowledgedAt.length,
     }),
     async goesOn() {
-      const goal = { write: done.write.length + EACH, seen: told.length + EACH / 6 }
+      const goal = { write: done.write.length + EACH, seen: acknowledgedAt.length + EACH / 6 }
       const certified = done.certificate.length + EACH / 6
       const intended = done.intention.length + EACH / 6
       const isMet = () =>
@@ -130,11 +130,11 @@ export function startMeshLoad(clients: readonly SecuredAgent[], secret: string):
         done.certificate.length >= certified &&
         done.intention.length >= intended &&
         seen.every((n) => n >= goal.seen)
-      for (const end = performance.now() + 60_000; !isMet() && refused.length === 0; await rest()) {
-        const state = JSON.stringify({ seen, told: told.length, done: this.counts() })
-        assert.ok(performance.now() < end, `somebody waits in vain: ${state}`)
+      for (const end = performance.now() + 60_000; !isMet() && denied.length === 0; await pause()) {
+        const state = JSON.stringify({ seen, told: acknowledgedAt.length, done: this.counts() })
+        assert.ok(performance.now() < end, `the load made no progress: ${state}`)
       }
-      assert.deepEqual(refused, [])
+      assert.deepEqual(denied, [])
     },
     async stop() {
       running = false
@@ -142,7 +142,7 @@ export function startMeshLoad(clients: readonly SecuredAgent[], secret: string):
     },
     async judge(servers) {
       await this.stop()
-      assert.deepEqual(refused, [])
+      assert.deepEqual(denied, [])
       for (const server of servers) {
         const keys = new Set(await server.must<string[]>('GET', '/v1/kv/app/?keys'))
         assert.deepEqual(

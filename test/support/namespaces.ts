@@ -1,19 +1,19 @@
 /**
- * Network namespaces on a bridge, one for each server, so that ways between them can be cut: both ways by taking an
- * interface down, one way by a route into nothing. Needs root and the `ip` command; everything made here is removed.
+ * One network namespace per server, on a bridge, for partition tests. Taking an interface down cuts both directions,
+ * and a blackhole route cuts one. Needs root and the `ip` command; `remove` cleans everything up.
  */
 import { execFileSync } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 
 export interface Namespaces {
-  /** The first three numbers of the addresses; servers get .1, .2, ... */
+  /** The first three octets of the addresses; servers get .1, .2, ... */
   network: string
-  /** Runs a command inside the namespace of that address. */
+  /** Wraps a command to run in the namespace of that address. */
   within(host: string, command: string, args: string[]): { command: string; args: string[] }
-  /** Cuts a server off from everybody. */
+  /** Disconnects a server from all others. */
   unplug(host: string): void
   plug(host: string): void
-  /** Nothing that `from` sends to `to` arrives. */
+  /** Drops all packets from `from` to `to`. */
   deafen(from: string, to: string): void
   hear(from: string, to: string): void
   remove(): void
@@ -25,7 +25,7 @@ function ip(...args: string[]): void {
   execFileSync('ip', args, { stdio: ['ignore', 'ignore', 'pipe'] })
 }
 
-/** @returns why there can be none here, or undefined */
+/** @returns why namespaces are unavailable, or undefined */
 export function whyNoNamespaces(): string | undefined {
   if (process.getuid?.() !== 0) return NO_NAMESPACES
   const name = `pcprobe${randomInt(1e6)}`
@@ -37,41 +37,41 @@ export function whyNoNamespaces(): string | undefined {
   } catch {
     return NO_NAMESPACES
   } finally {
-    quietly('netns', 'del', name)
+    tryIp('netns', 'del', name)
   }
 }
 
-function quietly(...args: string[]): void {
+function tryIp(...args: string[]): void {
   try {
     ip(...args)
   } catch {
-    // It was not there.
+    // It did not exist.
   }
 }
 
 export function makeNamespaces(count: number): Namespaces {
-  const mark = `pc${randomInt(1e6)}`
+  const prefix = `pc${randomInt(1e6)}`
   const network = `10.${randomInt(100, 250)}.${randomInt(1, 250)}`
-  const bridge = `${mark}b`
+  const bridge = `${prefix}b`
   const numberOf = (host: string) => host.slice(network.length + 1)
-  const spaceOf = (host: string) => `${mark}n${numberOf(host)}`
-  const endOf = (host: string) => `${mark}v${numberOf(host)}`
+  const namespaceOf = (host: string) => `${prefix}n${numberOf(host)}`
+  const vethOf = (host: string) => `${prefix}v${numberOf(host)}`
   const hosts = Array.from({ length: count }, (_, n) => `${network}.${n + 1}`)
-  const inside = (host: string, ...args: string[]) => ip('-n', spaceOf(host), ...args)
+  const inside = (host: string, ...args: string[]) => ip('-n', namespaceOf(host), ...args)
 
   const remove = () => {
-    for (const host of hosts) quietly('netns', 'del', spaceOf(host))
-    for (const host of hosts) quietly('link', 'del', endOf(host))
-    quietly('link', 'del', bridge)
+    for (const host of hosts) tryIp('netns', 'del', namespaceOf(host))
+    for (const host of hosts) tryIp('link', 'del', vethOf(host))
+    tryIp('link', 'del', bridge)
   }
   try {
     ip('link', 'add', bridge, 'type', 'bridge')
     ip('addr', 'add', `${network}.254/24`, 'dev', bridge)
     ip('link', 'set', bridge, 'up')
     for (const host of hosts) {
-      ip('netns', 'add', spaceOf(host))
-      ip('link', 'add', endOf(host), 'type', 'veth', 'peer', 'name', 'eth0', 'netns', spaceOf(host))
-      ip('link', 'set', endOf(host), 'master', bridge, 'up')
+      ip('netns', 'add', namespaceOf(host))
+      ip('link', 'add', vethOf(host), 'type', 'veth', 'peer', 'name', 'eth0', 'netns', namespaceOf(host))
+      ip('link', 'set', vethOf(host), 'master', bridge, 'up')
       inside(host, 'addr', 'add', `${host}/24`, 'dev', 'eth0')
       inside(host, 'link', 'set', 'eth0', 'up')
       inside(host, 'link', 'set', 'lo', 'up')
@@ -82,9 +82,9 @@ export function makeNamespaces(count: number): Namespaces {
   }
   return {
     network,
-    within: (host, command, args) => ({ command: 'ip', args: ['netns', 'exec', spaceOf(host), command, ...args] }),
-    unplug: (host) => ip('link', 'set', endOf(host), 'down'),
-    plug: (host) => ip('link', 'set', endOf(host), 'up'),
+    within: (host, command, args) => ({ command: 'ip', args: ['netns', 'exec', namespaceOf(host), command, ...args] }),
+    unplug: (host) => ip('link', 'set', vethOf(host), 'down'),
+    plug: (host) => ip('link', 'set', vethOf(host), 'up'),
     deafen: (from, to) => inside(from, 'route', 'replace', 'blackhole', `${to}/32`),
     hear: (from, to) => inside(from, 'route', 'del', 'blackhole', `${to}/32`),
     remove,

@@ -1,7 +1,7 @@
-/** JSON of two versions of Consul, made comparable: each shows some fields that are unset where the other leaves them out. */
+/** Normalizes JSON from different Consul versions, which differ in whether they omit unset fields. */
 import { saysNothing } from '../../src/wire/json/unset.ts'
 
-/** @param without fields that each server has values of its own for */
+/** @param without fields whose values differ between servers */
 export function meaningOf(body: string, without?: RegExp): unknown {
   return JSON.parse(body, (_, value: unknown) =>
     typeof value === 'object' && value !== null && !Array.isArray(value)

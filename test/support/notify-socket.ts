@@ -1,4 +1,4 @@
-/** A socket as systemd has one for units of `Type=notify`: where services say that they are ready. */
+/** A notification socket like systemd's for `Type=notify` units, on which services report readiness. */
 import assert from 'node:assert/strict'
 import { chmodSync } from 'node:fs'
 import { AF_UNIX, SOCK_DGRAM, systemLibrary, unixAddress } from '../../src/host/net/unix-datagram.ts'
@@ -17,7 +17,7 @@ export function listenForNotices(path: string): Notices {
   const fd = socket(AF_UNIX, SOCK_DGRAM, 0)
   const address = unixAddress(path)
   assert.equal(bind(fd, address, address.length), 0)
-  // For all users.
+  // Writable by all users.
   chmodSync(path, 0o666)
   return {
     async next() {
@@ -27,7 +27,7 @@ export function listenForNotices(path: string): Notices {
         if (length > 0) return Buffer.from(bytes.subarray(0, length)).toString()
         await new Promise((done) => setTimeout(done, POLL_MS))
       }
-      throw new Error('nothing was said')
+      throw new Error('timed out waiting for a notification')
     },
     close: () => void close(fd),
   }

@@ -1,7 +1,7 @@
 /**
- * Answers and bodies held against the OpenAPI description of the API: status, type of content, headers, and the JSON
- * itself. Read strictly: an object that names its properties may have no others, whatever JSON Schema would let pass, so
- * that a field which is missing in the description is found as well as one that is missing in the answer.
+ * Validates responses and request bodies against the API's OpenAPI document: status, content type, headers and JSON. It
+ * is stricter than JSON Schema: an object with declared properties may have no others, so that undocumented fields are
+ * found as well as missing ones.
  */
 
 type Json = null | boolean | number | string | Json[] | { [name: string]: Json }
@@ -26,55 +26,54 @@ export interface Answered {
   method: string
   url: string
   status: number
-  /** Names and values. */
   headers: [string, string][]
   body: Uint8Array | string
 }
 
 export interface Described {
-  /** All of them, as `operationOf` names them. */
+  /** Lists all operations, named as by `operationOf`. */
   operations(): string[]
-  /** `GET /v1/kv/{key}`; undefined for what is not described at all. */
+  /** Returns a name like `GET /v1/kv/{key}`, or undefined for an undocumented route. */
   operationOf(method: string, url: string): string | undefined
-  /** Whether a status has a meaning of its own there. */
+  /** Whether the operation documents this status explicitly. */
   tells(operation: string, status: number): boolean
-  /** What of an answer is not as described. */
+  /** Returns how a response deviates from the document, if it does. */
   answerFault(answered: Answered): string | undefined
-  /** Fields of a JSON body that are not described; names compare in any case, as Go's decoder has it. */
+  /** Returns the undocumented fields of a JSON body. Like Go's decoder, it matches names case-insensitively. */
   unknownIn(method: string, url: string, body: string): string[]
-  /** A body in which every field that is described says something, of each form that it may have. */
+  /** Returns request bodies with every documented field set, one per variant. */
   fullBodies(operation: string): Json[]
 }
 
-/** Headers that need no word: of HTTP itself, of this server's guard against guessed types. */
-const OF_HTTP =
+/** Headers that need no documentation: standard HTTP ones and the server's guard against content sniffing. */
+const STANDARD_HEADERS =
   /^(content-(type|length|encoding|security-policy|disposition)|date|vary|connection|transfer-encoding|allow|x-content-type-options|cache-control|location|warning)$/i
 
 export function describedBy(given: unknown): Described {
   const document = given as Document
   const routes = Object.entries(document.paths)
     .map(([path, methods]) => ({ path, methods, pattern: patternOf(path) }))
-    // Of several that match, the one with most that stands fast.
-    .sort((a, b) => fast(b.path) - fast(a.path))
+    // Prefer the route with the most literal characters.
+    .sort((a, b) => specificity(b.path) - specificity(a.path))
 
   function find(method: string, url: string): { name: string; operation: Operation } | undefined {
     const path = url.split(/[?#]/)[0]!
-    const asked = method === 'HEAD' ? 'get' : method.toLowerCase()
+    const verb = method === 'HEAD' ? 'get' : method.toLowerCase()
     const route = routes.find((each) => each.pattern.test(path))
-    const operation = route?.methods[asked]
-    return operation && { name: `${asked.toUpperCase()} ${route!.path}`, operation }
+    const operation = route?.methods[verb]
+    return operation && { name: `${verb.toUpperCase()} ${route!.path}`, operation }
   }
 
   function answerFault({ method, url, status, headers, body }: Answered): string | undefined {
     const found = find(method, url)
-    // What was moved is HTTP's affair, what nobody built says so.
+    // Redirects and unimplemented endpoints are not validated.
     if (found === undefined || status === 0 || status === 501 || (status >= 300 && status < 400)) return undefined
     const { responses } = found.operation
     const own = responses[status]
     const response = own ?? responses.default!
     const known = response.headers ?? {}
     for (const [name] of headers) {
-      if (own === undefined || OF_HTTP.test(name)) continue
+      if (own === undefined || STANDARD_HEADERS.test(name)) continue
       if (!Object.keys(known).some((each) => same(each, name))) return `header ${name} is not described`
     }
     for (const [name, { $ref }] of Object.entries(known)) {
@@ -85,15 +84,15 @@ export function describedBy(given: unknown): Described {
         continue
       }
       const read = schema.type === 'integer' && /^\d+$/.test(value) ? Number(value) : value
-      const fault = valueFault(schema, read, name, same)
-      if (fault !== undefined) return fault
+      const problem = valueError(schema, read, name, same)
+      if (problem !== undefined) return problem
     }
     if (method === 'HEAD') return undefined
-    return contentFault(response, status, headers.find(([name]) => same(name, 'content-type'))?.[1], body)
+    return contentError(response, status, headers.find(([name]) => same(name, 'content-type'))?.[1], body)
   }
 
-  function contentFault({ content }: Response, status: number, type: string | undefined, body: Answered['body']) {
-    if (body.length === 0) return content !== undefined && status === 200 ? emptyFault(content, type) : undefined
+  function contentError({ content }: Response, status: number, type: string | undefined, body: Answered['body']) {
+    if (body.length === 0) return content !== undefined && status === 200 ? emptyBodyError(content, type) : undefined
     if (content === undefined) return `status ${status} has a body`
     const [media] = (type ?? '').split(';')
     const described = content[media!]
@@ -105,7 +104,7 @@ export function describedBy(given: unknown): Described {
     } catch (error) {
       return `no JSON: ${String(error)}`
     }
-    return valueFault(described.schema, value, '', (a, b) => a === b)
+    return valueError(described.schema, value, '', (a, b) => a === b)
   }
 
   function bodySchema({ requestBody }: Operation): Schema | undefined {
@@ -127,7 +126,7 @@ export function describedBy(given: unknown): Described {
     const schema = resolved(given)
     if (typeof value !== 'object' || value === null) return []
     const choices = schema.oneOf as Schema[] | undefined
-    // Of several, the one that the value is nearest to is meant.
+    // Use the variant that fits the value best.
     if (choices !== undefined) return shortest(choices.filter(fits).map((each) => unknown(each, value)))
     if (Array.isArray(value))
       return value.flatMap((item) => (schema.items ? unknown(schema.items as Schema, item) : []))
@@ -140,8 +139,8 @@ export function describedBy(given: unknown): Described {
 
     function fits(each: Schema): boolean {
       const kind = (resolved(each).properties as Record<string, Schema> | undefined)?.Kind?.const
-      const said = Object.entries(value as object).find(([name]) => same(name, 'Kind'))?.[1] as Json
-      return resolved(each).type !== 'null' && (kind === undefined || kind === said)
+      const actual = Object.entries(value as object).find(([name]) => same(name, 'Kind'))?.[1] as Json
+      return resolved(each).type !== 'null' && (kind === undefined || kind === actual)
     }
   }
 
@@ -169,21 +168,21 @@ export function describedBy(given: unknown): Described {
     return Object.fromEntries(Object.entries(schema.properties as Record<string, Schema>).map(([n, s]) => [n, full(s)]))
   }
 
-  function valueFault(
+  function valueError(
     schema: Schema,
     value: Json,
     at: string,
     sameName: (a: string, b: string) => boolean,
   ): string | undefined {
     if (typeof schema.$ref === 'string') {
-      return valueFault(document.components.schemas[schema.$ref.split('/').at(-1)!]!, value, at, sameName)
+      return valueError(document.components.schemas[schema.$ref.split('/').at(-1)!]!, value, at, sameName)
     }
     const choices = (schema.oneOf ?? schema.anyOf) as Schema[] | undefined
     if (choices !== undefined) {
-      const faults = choices.map((each) => valueFault(each, value, at, sameName))
-      const fitting = faults.filter((fault) => fault === undefined).length
+      const problems = choices.map((each) => valueError(each, value, at, sameName))
+      const fitting = problems.filter((problem) => problem === undefined).length
       if (fitting === 1 || (fitting > 1 && schema.oneOf === undefined)) return undefined
-      return fitting > 1 ? `${at} fits several` : `${at} fits none: ${[...new Set(faults)].join('; ')}`
+      return fitting > 1 ? `${at} fits several` : `${at} fits none: ${[...new Set(problems)].join('; ')}`
     }
     if ('const' in schema && value !== schema.const) return `${at} is not ${String(schema.const)}`
     if (Array.isArray(schema.enum) && !schema.enum.includes(value)) return `${at} is none of ${schema.enum.join()}`
@@ -198,14 +197,14 @@ export function describedBy(given: unknown): Described {
     if (Array.isArray(value)) {
       if (typeof schema.maxItems === 'number' && value.length > schema.maxItems) return `${at} is too long`
       for (const [i, item] of value.entries()) {
-        const fault = schema.items && valueFault(schema.items as Schema, item, `${at}[${i}]`, sameName)
-        if (fault) return fault
+        const problem = schema.items && valueError(schema.items as Schema, item, `${at}[${i}]`, sameName)
+        if (problem) return problem
       }
-    } else if (typeof value === 'object' && value !== null) return objectFault(schema, value, at, sameName)
+    } else if (typeof value === 'object' && value !== null) return objectError(schema, value, at, sameName)
     return undefined
   }
 
-  function objectFault(
+  function objectError(
     schema: Schema,
     value: { [name: string]: Json },
     at: string,
@@ -222,8 +221,8 @@ export function describedBy(given: unknown): Described {
         if (properties !== undefined) return `${at}.${name} is not described`
         continue
       }
-      const fault = valueFault(inner, item, `${at}.${name}`, sameName)
-      if (fault !== undefined) return fault
+      const problem = valueError(inner, item, `${at}.${name}`, sameName)
+      if (problem !== undefined) return problem
     }
     return undefined
   }
@@ -266,13 +265,13 @@ function isOf(type: string, value: Json): boolean {
   }
 }
 
-/** A stretch of the path ends at the next slash if one of the path's own follows, and takes slashes otherwise. */
+/** A path parameter ends at the next slash if another parameter follows, and otherwise may contain slashes. */
 function patternOf(path: string): RegExp {
   const source = path.replaceAll(/\{\w+\}(?=\/\{)/g, '[^/]*').replaceAll(/\{\w+\}/g, '.*')
   return new RegExp(`^${source}$`)
 }
 
-const fast = (path: string) => path.replaceAll(/\{\w+\}/g, '').length + (path.match(/\{/g)?.length ?? 0)
+const specificity = (path: string) => path.replaceAll(/\{\w+\}/g, '').length + (path.match(/\{/g)?.length ?? 0)
 
 const same = (a: string, b: string) => a.toLowerCase() === b.toLowerCase()
 
@@ -280,6 +279,6 @@ function shortest(lists: string[][]): string[] {
   return lists.toSorted((a, b) => a.length - b.length)[0] ?? []
 }
 
-function emptyFault(content: Record<string, unknown>, type: string | undefined): string | undefined {
+function emptyBodyError(content: Record<string, unknown>, type: string | undefined): string | undefined {
   return 'text/plain' in content && type !== 'application/json' ? undefined : 'status 200 has no body'
 }

@@ -1,6 +1,7 @@
 /**
- * Scripted TCP peers, and what Linux shows of the socket at their other end, which must belong to this process. A peer cannot
- * otherwise tell a closed socket from one that was shut down or reset and still holds its descriptor.
+ * Scripted TCP peers that observe, through Linux's /proc, the socket at their other end, which must belong to this
+ * process. A peer cannot otherwise distinguish a closed socket from one that was shut down or reset but still holds its
+ * descriptor.
  */
 import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
@@ -16,7 +17,7 @@ const until = makeUntil(60_000)
 export const ENDINGS = ['FIN', 'RST', 'silence'] as const
 export type Ending = (typeof ENDINGS)[number]
 
-/** Latin-1 text to send, or something else to do. */
+/** Latin-1 text to send, or a function to run. */
 export type Step = string | ((peer: Peer) => Promise<unknown>)
 
 export class Peer {

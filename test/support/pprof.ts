@@ -1,12 +1,12 @@
 /**
- * Reads profiles in pprof's format, by the text of profile.proto alone, and refuses what Go's reader refuses: references
- * to what is not there, samples with too few values, a first string that is not empty, bytes left over.
+ * An independent reader of pprof profiles, written from profile.proto. It rejects what Go's reader rejects: dangling
+ * references, samples with too few values, a non-empty first string and trailing bytes.
  */
 import assert from 'node:assert/strict'
 
 export interface ReadProfile {
   types: [string, string][]
-  /** Functions as `name file:line`, the innermost first. */
+  /** Functions as `name file:line`, innermost first. */
   samples: { stack: string[]; values: number[] }[]
   period: [type: string, unit: string, every: number]
   nanos: bigint
@@ -36,12 +36,12 @@ function fields(bytes: Uint8Array): [number, Value][] {
 function varint(bytes: Uint8Array, at: { offset: number }): bigint {
   let value = 0n
   for (let shift = 0n; shift < 70n; shift += 7n) {
-    assert.ok(at.offset < bytes.length, 'a number is cut off')
+    assert.ok(at.offset < bytes.length, 'truncated varint')
     const byte = bytes[at.offset++]!
     value |= BigInt(byte & 127) << shift
     if (byte < 128) return value
   }
-  throw new Error('a number is too long')
+  throw new Error('varint is too long')
 }
 
 function numbers(bytes: Uint8Array): bigint[] {
@@ -51,7 +51,7 @@ function numbers(bytes: Uint8Array): bigint[] {
   return found
 }
 
-/** A message whose fields are numbers, each at most once. */
+/** Reads a message of numeric fields, each of which may occur once. */
 function record(value: Value): Map<number, bigint> {
   const found = new Map<number, bigint>()
   for (const [field, each] of fields(value as Uint8Array)) {
@@ -61,14 +61,14 @@ function record(value: Value): Map<number, bigint> {
   return found
 }
 
-/** @param bytes ungzipped */
+/** @param bytes the uncompressed profile */
 export function readPprof(bytes: Uint8Array): ReadProfile {
   const all = fields(bytes)
   const of = (field: number): Value[] => all.filter(([each]) => each === field).map(([, value]) => value)
   const strings = of(6).map((value) => new TextDecoder('utf-8', { fatal: true }).decode(value as Uint8Array))
   assert.equal(strings[0], '')
   const text = (index = 0n): string => {
-    assert.ok(index < strings.length, 'a string that is not there')
+    assert.ok(index < strings.length, 'reference to a missing string')
     return strings[Number(index)]!
   }
   const type = (value: Value): [string, string] => [text(record(value).get(1)), text(record(value).get(2))]
@@ -84,7 +84,7 @@ export function readPprof(bytes: Uint8Array): ReadProfile {
       const lines = fields(value as Uint8Array).filter(([field]) => field === 4)
       const line = record(lines[0]![1])
       const named = functions.get(line.get(1)!)
-      assert.ok(named !== undefined, 'a function that is not there')
+      assert.ok(named !== undefined, 'reference to a missing function')
       return [record(value).get(1)!, `${named}:${line.get(2) ?? 0n}`]
     }),
   )
@@ -95,7 +95,7 @@ export function readPprof(bytes: Uint8Array): ReadProfile {
     const values = numbers(parts.get(2) as Uint8Array).map(Number)
     assert.equal(values.length, types.length)
     const stack = numbers(parts.get(1) as Uint8Array).map((id) => {
-      assert.ok(locations.has(id), 'a location that is not there')
+      assert.ok(locations.has(id), 'reference to a missing location')
       return locations.get(id)!
     })
     return { stack, values }

@@ -4,10 +4,10 @@ import { mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT } from './process.ts'
 
-/** Moves on with each release, together with "Going back" in docs/operations.md. */
+/** Update with each release, together with "Going back" in docs/operations.md. */
 export const PREVIOUS_RELEASE = '575b3e4a6c285e3b6b3233dd1632a7b73e4e2291'
 
-/** @returns why a test of it cannot run, or false */
+/** @returns the skip reason if the release is not in the git history, otherwise false */
 export function previousReleaseMissing(): string | false {
   const { status } = spawnSync('git', ['cat-file', '-e', `${PREVIOUS_RELEASE}^{commit}`], { cwd: ROOT })
   return status !== 0 && 'needs the git history back to the previous release'

@@ -1,6 +1,6 @@
 /**
- * Agents as real processes on 127.0.0.1 with free ports: Proconsul's by `bin/consul`, the real Consul's by its binary.
- * Nothing here sleeps for a fixed time: a start is over when a leader answers, a stop when the process is gone.
+ * Runs agents as child processes on 127.0.0.1 with free ports: Proconsul through `bin/consul`, and Consul through its
+ * binary. There are no fixed sleeps: a start waits for a leader, and a stop for the process to exit.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
@@ -19,8 +19,8 @@ export const ROOT = resolve(import.meta.dirname, '../..')
 export const CONSUL = resolve(ROOT, 'bin/consul')
 const START_TIMEOUT_MS = 60_000
 const PRINTED_TIMEOUT_MS = 60_000
-/** Of what an agent printed, at most so much is told of it when it failed. */
-const TOLD_CHARS_MAX = 20_000
+/** Maximum length of an agent's output that is included in an error. */
+const OUTPUT_CHARS_MAX = 20_000
 const POLL_MS = 10
 
 export interface Ports {
@@ -40,30 +40,30 @@ export interface Answer {
 export interface AgentProcess {
   child: ChildProcess
   ports: Ports
-  /** Everything it printed so far, both streams. */
+  /** Its stdout and stderr so far. */
   output(): string
-  /** Resolves with its exit code, or the signal that ended it. */
+  /** Resolves with its exit code or the signal that killed it. */
   exited: Promise<number | NodeJS.Signals>
   http(method: string, path: string, body?: string | Uint8Array, headers?: Record<string, string>): Promise<Answer>
   /**
-   * Resolves when what it printed matches: what it prints comes by another way than its answers, and may come after them.
-   * Rejects when it has ended, or a minute has passed, without that.
+   * Resolves when its output matches. Output travels separately from HTTP responses and may arrive after them. Rejects
+   * if the process exits or a minute passes first.
    */
   printed(pattern: RegExp): Promise<void>
-  /** Without a signal: checks for leaks (leaks.ts), then sends SIGKILL. A signal that is named is sent at once. */
+  /** Without a signal, checks for leaks (leaks.ts) and then sends SIGKILL. A given signal is sent immediately. */
   kill(signal?: NodeJS.Signals): Promise<number | NodeJS.Signals>
 }
 
 /**
- * Below the range that the system takes for outgoing connections (32768 and up on Linux): of those, one may be gone again
- * by the time that the agent wants it.
+ * Below the ephemeral range (32768 and up on Linux), where an outgoing connection could take a port before the agent
+ * binds it.
  */
 const PORTS = { from: 12_000, to: 31_999 }
 
 /**
- * Test files run side by side, each in a process. Of so many ports in a row each process takes one alone, by its number,
- * and claims it from those with the like of its number: a port that was free when it was looked at must still be so when
- * the agent comes to it, or comes back to it.
+ * Test files run concurrently in separate processes. Each process uses only the ports congruent to its PID modulo this
+ * number, and claims them against processes with the same remainder, so that a port stays free until the agent binds or
+ * rebinds it.
  */
 const SHARES = 50
 const handedOut = new Set<number>()
@@ -75,19 +75,19 @@ export async function freePorts(): Promise<Ports> {
     const port = PORTS.from + randomInt(each) * SHARES + (process.pid % SHARES)
     if (handedOut.has(port)) continue
     handedOut.add(port)
-    if (isOurs(port) && (await isFree(port))) found.add(port)
+    if (claim(port) && (await isFree(port))) found.add(port)
     if (handedOut.size > each / 2) handedOut.clear()
   }
   const [http, dns, server, serfLan, serfWan] = found
   return { http: http!, dns: dns!, server: server!, serfLan: serfLan!, serfWan: serfWan! }
 }
 
-/** Whose port is whose among those that run at the same time, by a file each; one whose process has ended counts no more. */
+/** Holds one claim file per port with the owner's PID. Claims of exited processes are ignored. */
 const CLAIMS = join(tmpdir(), 'proconsul-ports')
 const claimed: string[] = []
 
-/** Takes a port for this process until it ends. */
-function isOurs(port: number): boolean {
+/** Claims a port for this process until it exits. */
+function claim(port: number): boolean {
   const path = join(CLAIMS, String(port))
   const own = String(process.pid)
   try {
@@ -107,7 +107,8 @@ function isOurs(port: number): boolean {
     claimed.push(path)
     return true
   } catch (error) {
-    // Another was quicker; or the folder is another user's, and nobody can be told.
+    // EEXIST means that another process won. Other errors mean that the folder is another user's, so proceed without a
+    // claim.
     return (error as NodeJS.ErrnoException).code !== 'EEXIST'
   }
 }
@@ -120,7 +121,7 @@ function isAlive(pid: number): boolean {
   }
 }
 
-/** For TCP and for UDP: DNS and gossip want both. */
+/** Checks both TCP and UDP, since DNS and gossip need both. */
 async function isFree(port: number): Promise<boolean> {
   const server = createServer()
   const socket = createSocket('udp4')
@@ -137,19 +138,19 @@ async function isFree(port: number): Promise<boolean> {
 }
 
 export interface AgentProcessOptions extends LeakOptions {
-  /** The program to run; `bin/consul` unless given. */
+  /** The program to run; defaults to `bin/consul`. */
   command?: string
-  /** Whether to apply the checks of leaks.ts; true for `bin/consul` unless given. */
+  /** Whether to apply the checks of leaks.ts; defaults to true for `bin/consul`. */
   checked?: boolean
   ports?: Ports
-  /** False: returns at once instead of waiting for a leader. */
+  /** If false, returns immediately instead of waiting for a leader. */
   wait?: boolean
   env?: Record<string, string>
   /** The ACL token for that wait. */
   token?: string
 }
 
-/** @param args after `agent`, without the port flags */
+/** @param args the arguments after `agent`, without the port flags */
 export async function startAgentProcess(
   args: string[],
   {
@@ -175,7 +176,7 @@ export async function startAgentProcess(
       `-serf-lan-port=${own.serfLan}`,
       `-serf-wan-port=${own.serfWan}`,
       '-grpc-port=-1',
-      // Outside of dev mode the real one would ask its makers for news.
+      // Outside dev mode, Consul would contact HashiCorp to check for updates.
       ...(command === CONSUL ? [] : ['-hcl=disable_update_check = true']),
       ...(folder === undefined ? [] : [`-data-dir=${folder}`]),
     ],
@@ -189,7 +190,7 @@ export async function startAgentProcess(
       for (const listener of listeners) listener()
     })
   }
-  // Its pipes may still hold what it said last when the process is gone: nothing more comes once they are closed.
+  // The pipes may still hold output after the process has exited, so wait for them to close.
   let closed = false
   const exited = new Promise<number | NodeJS.Signals>((done) =>
     child.once('close', (code, signal) => {
@@ -199,8 +200,8 @@ export async function startAgentProcess(
       for (const listener of listeners) listener()
     }),
   )
-  const tail = () => printedSoFar.slice(-TOLD_CHARS_MAX)
-  const gone = () => child.exitCode !== null || child.signalCode !== null
+  const tail = () => printedSoFar.slice(-OUTPUT_CHARS_MAX)
+  const hasExited = () => child.exitCode !== null || child.signalCode !== null
   const agent: AgentProcess = {
     child,
     ports: own,
@@ -210,31 +211,31 @@ export async function startAgentProcess(
     printed: (pattern) =>
       new Promise((done, fail) => {
         let late = false
-        const look = () => {
+        const check = () => {
           if (pattern.test(printedSoFar)) done()
           else if (closed || late)
             fail(new Error(`the agent ${closed ? 'ended without printing' : 'has not printed'} ${pattern}:\n${tail()}`))
           else return
           clearTimeout(timer)
-          listeners.delete(look)
+          listeners.delete(check)
         }
         const timer = setTimeout(() => {
           late = true
-          look()
+          check()
         }, PRINTED_TIMEOUT_MS)
-        listeners.add(look)
-        look()
+        listeners.add(check)
+        check()
       }),
     async kill(signal) {
       if (signal === undefined) await checkLeaks()
-      if (!gone()) child.kill(signal ?? 'SIGKILL')
+      if (!hasExited()) child.kill(signal ?? 'SIGKILL')
       return exited
     },
   }
   if (!wait) return agent
   const until = Date.now() + START_TIMEOUT_MS
-  while (!(await leads(agent, token))) {
-    if (gone() || Date.now() > until) {
+  while (!(await hasLeader(agent, token))) {
+    if (hasExited() || Date.now() > until) {
       await agent.kill('SIGKILL')
       throw new Error(`the agent did not come up:\n${tail()}`)
     }
@@ -243,10 +244,10 @@ export async function startAgentProcess(
   return agent
 }
 
-async function leads(agent: AgentProcess, token?: string): Promise<boolean> {
+async function hasLeader(agent: AgentProcess, token?: string): Promise<boolean> {
   try {
-    const shown: Record<string, string> = token === undefined ? {} : { 'X-Consul-Token': token }
-    const { status, body } = await agent.http('GET', '/v1/health/state/passing', undefined, shown)
+    const headers: Record<string, string> = token === undefined ? {} : { 'X-Consul-Token': token }
+    const { status, body } = await agent.http('GET', '/v1/health/state/passing', undefined, headers)
     return status === 200 && body.includes('serfHealth')
   } catch {
     return false
@@ -254,20 +255,23 @@ async function leads(agent: AgentProcess, token?: string): Promise<boolean> {
 }
 
 /**
- * Waits until an agent has told the catalog what only it knows of its node, and has a coordinate: until then it is shown
- * without addresses and meta, and afterwards lists near it are in another order.
- * @param agent a server of one node, in dev mode
+ * Waits until an agent has synced its node's addresses and metadata to the catalog and has a coordinate. Both affect
+ * responses, the coordinate through `near` ordering.
+ * @param agent a single dev server
  */
 export async function settled(agent: AgentProcess, node = 'x'): Promise<void> {
   const Coord = { Vec: Array(8).fill(0), Error: 1.5, Adjustment: 0, Height: 0.00001 }
   const { status, body } = await agent.http('PUT', '/v1/coordinate/update', JSON.stringify({ Node: node, Coord }))
   if (status !== 200) throw new Error(`no coordinate for ${node}: ${body}`)
-  const told = async () => (await agent.http('GET', `/v1/catalog/node/${node}`)).body.includes('consul-network-segment')
-  const placed = async () => (await agent.http('GET', `/v1/coordinate/node/${node}`)).status === 200
-  while (!(await told()) || !(await placed())) await new Promise((done) => setTimeout(done, POLL_MS))
+  const isSynced = async () =>
+    (await agent.http('GET', `/v1/catalog/node/${node}`)).body.includes('consul-network-segment')
+  const hasCoordinate = async () => (await agent.http('GET', `/v1/coordinate/node/${node}`)).status === 200
+  while (!(await isSynced()) || !(await hasCoordinate())) await new Promise((done) => setTimeout(done, POLL_MS))
 }
 
-/** The real one keeps services in dev mode too, and without a folder of its own takes up those of the agent before. */
+/**
+ * Consul persists services even in dev mode, and without its own data directory would load those of the previous agent.
+ */
 function folderFor(args: readonly string[]): string | undefined {
   if (!args.includes('-dev') || args.some((arg) => arg.startsWith('-data-dir'))) return undefined
   return mkdtempSync(join(tmpdir(), 'proconsul-real-'))
@@ -290,13 +294,15 @@ export function httpRequest(
       )
     })
     call.on('error', fail)
-    // Cut off in the middle: neither an end nor, at times, an error follows. Without effect once answered.
-    call.on('close', () => setImmediate(() => fail(new Error('the connection was closed before the answer was whole'))))
+    // A response that is cut off may emit neither `end` nor `error`. This has no effect once the promise is settled.
+    call.on('close', () =>
+      setImmediate(() => fail(new Error('the connection was closed before the response was complete'))),
+    )
     call.end(body)
   })
 }
 
-/** Runs a command to its end, or until its time is up. */
+/** Runs a command until it exits or times out. */
 export function runCommand(
   args: string[],
   {
@@ -315,7 +321,7 @@ export function runCommand(
     child.stderr.on('data', (data) => (stderr += data))
     child.on('error', fail)
     child.on('close', (code) => done({ code: code ?? -1, stdout, stderr }))
-    // It may end before it has read what it was given.
+    // The command may exit without reading its input.
     child.stdin.on('error', () => {})
     child.stdin.end(input ?? '')
   })

@@ -18,7 +18,7 @@ export type Program =
   | 'patroni'
   | 'arm64'
 
-/** The version of the official Go client whose tests we run: that of Consul 1.16.4. */
+/** The version of the official Go client whose tests are run: that of Consul 1.16.4. */
 export const GO_CLIENT = 'github.com/hashicorp/consul/api@v1.25.1'
 
 /** @returns the path of a file in the program's folder, or undefined if it is not installed */

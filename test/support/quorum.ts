@@ -1,7 +1,7 @@
 /**
- * Servers of one cluster as processes, ours and real ones mixed at will, each on an address of its own with a data
- * directory that outlives it: to be killed, stopped, cut off and started again. And clients that write down what they
- * saw, for the judges in src/sim.
+ * Runs a cluster of Proconsul and Consul server processes in any mix. Each has its own address and a data directory
+ * that survives restarts, so it can be killed, paused, partitioned and restarted. Also provides clients that record
+ * histories for the checkers in src/sim.
  */
 import type { ChildProcess } from 'node:child_process'
 import { randomInt } from 'node:crypto'
@@ -30,7 +30,7 @@ export interface QuorumServer {
   readonly up: boolean
   start(): void
   signal(signal: NodeJS.Signals): void
-  /** kill -9, and waits until it is gone. */
+  /** Sends SIGKILL and waits for the process to exit. */
   kill(): Promise<void>
   /** Closes the harness's own connections, and applies the checks of leaks.ts. */
   checkLeaks(): Promise<void>
@@ -43,29 +43,29 @@ export interface Quorum {
   servers: QuorumServer[]
   /** Adds a server that joins the others. */
   add(kind: Kind, name: string): QuorumServer
-  /** The one that all running servers name, once they agree. */
+  /** Waits until all running servers agree on a leader, and returns it. */
   leader(): Promise<QuorumServer>
-  until(what: string, holds: () => Promise<boolean> | boolean, timeoutMs?: number): Promise<void>
+  until(what: string, condition: () => Promise<boolean> | boolean, timeoutMs?: number): Promise<void>
   stop(): Promise<void>
 }
 
 export interface QuorumOptions extends LeakOptions {
-  /** The network's first three numbers, and which last ones servers get. Loopback unless given. */
+  /** The first three octets of the servers' addresses. Defaults to a loopback network. */
   network?: string
-  /** Wraps the command, to run it elsewhere. */
+  /** Wraps the command, e.g. to run it in a network namespace. */
   within?(host: string, command: string, args: string[]): { command: string; args: string[] }
-  /** The program of real servers, in place of `realConsul()`. */
+  /** Consul's binary; defaults to `realConsul()`. */
   real?: string | undefined
-  /** Override DEFAULTS, each key as a whole. */
+  /** Overrides top-level keys of DEFAULTS. */
   settings?: Record<string, unknown>
 }
 
 /**
- * Whom a test keeps away for long must not be removed unless it says so. Two voters would be left, also for a while after
- * the third is back, and of two neither can be spared: nobody could lead where the next one is cut off.
+ * Dead server cleanup is off by default. It would shrink the cluster to two voters, even for a while after the third
+ * returns, and the next partition would then leave no quorum.
  */
 const DEFAULTS = {
-  /** Else real agents would ask their makers for news. */
+  /** Otherwise Consul would contact HashiCorp to check for updates. */
   disable_update_check: true,
   performance: { raft_multiplier: 1 },
   autopilot: { cleanup_dead_servers: false },
@@ -75,12 +75,12 @@ const PORTS = { http: 24_000, dns: 24_001, server: 24_002, lan: 24_003, wan: 24_
 export const SERVER_PORT = PORTS.server
 export const LAN_PORT = PORTS.lan
 const WAIT_MS = 120_000
-const LOOK_MS = 20
-/** Far more than an answer takes that comes at all; one that does not come is asked for again. */
+const POLL_MS = 20
+/** Request timeout, far above any normal response time. Requests that time out are retried. */
 export const ANSWER_MS = 5_000
 const EXPECTED = 3
 
-/** @param kinds of the servers that begin the cluster, three of them */
+/** @param kinds the kinds of the three initial servers */
 export async function startQuorum(kinds: Kind[], options: QuorumOptions = {}): Promise<Quorum> {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-quorum-'))
   const settings = join(folder, 'settings.json')
@@ -118,19 +118,19 @@ export async function startQuorum(kinds: Kind[], options: QuorumOptions = {}): P
     return server
   }
 
-  async function until(what: string, holds: () => Promise<boolean> | boolean, timeoutMs = WAIT_MS): Promise<void> {
+  async function until(what: string, condition: () => Promise<boolean> | boolean, timeoutMs = WAIT_MS): Promise<void> {
     const end = performance.now() + timeoutMs
     for (;;) {
       try {
-        if (await holds()) return
+        if (await condition()) return
       } catch {
-        // Not yet.
+        // Retry.
       }
       if (performance.now() > end) {
         const tails = servers.map((server) => `${server.name}:\n${server.output().slice(-3000)}`)
-        throw new Error(`waited in vain: ${what}\n${tails.join('\n')}`)
+        throw new Error(`timed out waiting for: ${what}\n${tails.join('\n')}`)
       }
-      await new Promise((done) => setTimeout(done, LOOK_MS))
+      await new Promise((done) => setTimeout(done, POLL_MS))
     }
   }
 
@@ -221,22 +221,22 @@ function makeServer(
       return checkLeaks()
     },
     async leave() {
-      // Whether it still answers when all is done depends on who closes first.
+      // The response may be lost if the server closes the connection first.
       await this.ask('PUT', '/v1/agent/leave', undefined, 30_000).catch(() => {})
       await exited
     },
     ask: (method, path, body, timeoutMs = 10_000) =>
       new Promise((done, fail) => {
-        const call = request({ host, port: PORTS.http, method, path, agent }, (answer) => {
+        const call = request({ host, port: PORTS.http, method, path, agent }, (response) => {
           let text = ''
-          answer.setEncoding('utf8')
-          answer.on('data', (data) => {
+          response.setEncoding('utf8')
+          response.on('data', (data) => {
             text += data
           })
-          answer.on('error', fail)
-          answer.on('end', () => {
+          response.on('error', fail)
+          response.on('end', () => {
             clearTimeout(timer)
-            done({ status: answer.statusCode!, index: Number(answer.headers['x-consul-index'] ?? 0), body: text })
+            done({ status: response.statusCode!, index: Number(response.headers['x-consul-index'] ?? 0), body: text })
           })
         })
         const timer = setTimeout(() => call.destroy(new Error('timeout')), timeoutMs)
@@ -257,25 +257,25 @@ interface Read {
   index: number
 }
 
-/** Each waits this long for an answer, then turns elsewhere. */
-const PATIENCE_MS = 1500
+/** Request timeout, after which a client tries another server. */
+const CLIENT_TIMEOUT_MS = 1500
 const KEY_LIFE_MS = 1000
 const KEYS = 3
-/** After an answer, so that histories stay short enough to be judged and the machine is not worn out. */
+/** Mean think time between requests, which keeps histories short enough to check and limits CPU load. */
 const THINK_MS = 8
 
 export interface ClientOptions {
   name: string
   history: History
-  /** What the keys of this history begin with: another history of the same cluster has other keys. */
+  /** Key prefix, which separates histories of the same cluster. */
   keys: string
-  /** Whom it asks next. */
+  /** Chooses the server for the next request. */
   pick(): QuorumServer
-  /** All its reads ask a quorum: real leaders read by a lease that is not always good. */
+  /** Uses `?consistent` for all reads, because Consul's lease reads can be stale. */
   onlyConsistent?: boolean
 }
 
-/** A client of many servers; it writes down what it saw. */
+/** A client of several servers that records its operations in a history. */
 export class HistoryClient {
   stopped = false
   /** Keys whose write was acknowledged. */
@@ -358,7 +358,7 @@ export class HistoryClient {
     const reply = await this.ask(method, `/v1/kv/${key}${query}`, body)
     if (reply === 'refused') pending.refused()
     if (reply === 'refused' || reply === 'unknown') return false
-    pending.answered(method === 'GET' ? this.seenAt(key, reply) : answerOf(reply), performance.now())
+    pending.answered(method === 'GET' ? this.seenAt(key, reply) : resultOf(reply), performance.now())
     return true
   }
 
@@ -382,10 +382,10 @@ export class HistoryClient {
     if (typeof reply !== 'string') this.session = (JSON.parse(reply.body) as { ID: string }).ID
   }
 
-  /** An error tells nothing about a write, unless nobody listened at all. */
+  /** After an error the outcome of a write is unknown, unless the connection was refused. */
   private async ask(method: string, path: string, body?: string): Promise<Reply | 'refused' | 'unknown'> {
     try {
-      const reply = await this.options.pick().ask(method, path, body, PATIENCE_MS)
+      const reply = await this.options.pick().ask(method, path, body, CLIENT_TIMEOUT_MS)
       return reply.status === 200 || (method === 'GET' && reply.status === 404) ? reply : 'unknown'
     } catch (error) {
       return (error as NodeJS.ErrnoException).code === 'ECONNREFUSED' ? 'refused' : 'unknown'
@@ -393,6 +393,6 @@ export class HistoryClient {
   }
 }
 
-function answerOf({ body }: Reply): Answer {
+function resultOf({ body }: Reply): Answer {
   return body.trim() === 'true'
 }
