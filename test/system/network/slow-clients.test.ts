@@ -1,6 +1,6 @@
 /**
- * Clients that take what others need: many connections, answers that nobody reads, bodies that do not come, headers
- * without end. They get what Consul gives them, no more, and everybody else is served meanwhile.
+ * Clients that hog resources: many connections, unread responses, stalled bodies and endless headers. They get the same
+ * limits as in Consul, and other clients are served meanwhile.
  */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -8,11 +8,11 @@ import { connect, type Socket } from 'node:net'
 import { after, before, suite, test } from 'node:test'
 import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 
-/** `limits.http_max_conns_per_client` as it is without being set. */
+/** The default of `limits.http_max_conns_per_client`. */
 const CONNECTIONS_MAX = 200
-/** Another address of this machine: limits are by address, so that the crowd comes from here. */
-const CROWD = '127.0.0.2'
-const LOOK_MS = 10
+/** A second loopback address for the greedy clients, since limits are per address. */
+const GREEDY_ADDRESS = '127.0.0.2'
+const POLL_MS = 10
 const WAIT_MS = 60_000
 const MIB = 1 << 20
 
@@ -28,10 +28,10 @@ suite('greedy and slow clients', {
   })
   after(() => agent?.kill())
 
-  /** A connection from the crowd, and what came over it. */
+  /** Opens a connection from the greedy address and collects what it receives. */
   function open(): Promise<{ socket: Socket; got(): string; ended: Promise<void> }> {
     return new Promise((done, fail) => {
-      const socket = connect({ host: '127.0.0.1', port: agent.ports.http, localAddress: CROWD })
+      const socket = connect({ host: '127.0.0.1', port: agent.ports.http, localAddress: GREEDY_ADDRESS })
       opened.push(socket)
       let text = ''
       socket.on('data', (data: Buffer) => {
@@ -50,8 +50,8 @@ suite('greedy and slow clients', {
 
   async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
     for (const end = Date.now() + WAIT_MS; !(await holds()); ) {
-      if (Date.now() > end) throw new Error(`waited in vain: ${what}`)
-      await new Promise((done) => setTimeout(done, LOOK_MS))
+      if (Date.now() > end) throw new Error(`timed out waiting until ${what}`)
+      await new Promise((done) => setTimeout(done, POLL_MS))
     }
   }
 
@@ -59,17 +59,17 @@ suite('greedy and slow clients', {
   const files = () => readdirSync(`/proc/${agent.child.pid}/fd`).length
   const resident = () =>
     Number(/VmRSS:\s+(\d+) kB/.exec(readFileSync(`/proc/${agent.child.pid}/status`, 'utf8'))![1]) * 1024
-  const ask = (path: string) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`
+  const requestFor = (path: string) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`
 
-  test('a crowd beyond the limit is turned away by 429, wave after wave, and everybody else is served', async () => {
+  test('connections beyond the limit get a 429, repeatedly, while other clients are served', async () => {
     const before = files()
     for (let wave = 0; wave < 3; wave++) {
-      const crowd = await Promise.all(Array.from({ length: CONNECTIONS_MAX + 100 }, open))
-      for (const { socket } of crowd) socket.write(ask('/v1/status/leader'))
-      await until('all are answered', () => crowd.every(({ got }) => got() !== ''))
-      const refused = crowd.filter(({ got }) => got().startsWith('HTTP/1.1 429 Too Many Requests\r\n'))
+      const clients = await Promise.all(Array.from({ length: CONNECTIONS_MAX + 100 }, open))
+      for (const { socket } of clients) socket.write(requestFor('/v1/status/leader'))
+      await until('all are answered', () => clients.every(({ got }) => got() !== ''))
+      const refused = clients.filter(({ got }) => got().startsWith('HTTP/1.1 429 Too Many Requests\r\n'))
       assert.equal(refused.length, 100)
-      assert.equal(crowd.filter(({ got }) => got().startsWith('HTTP/1.1 200 OK\r\n')).length, CONNECTIONS_MAX)
+      assert.equal(clients.filter(({ got }) => got().startsWith('HTTP/1.1 200 OK\r\n')).length, CONNECTIONS_MAX)
       await Promise.all(refused.map(({ ended }) => ended))
       assert.equal(await isServed(), true)
       dropAll()
@@ -77,12 +77,12 @@ suite('greedy and slow clients', {
     }
   })
 
-  test('bodies that stop halfway keep nobody waiting, and their connections can be taken away', async () => {
+  test('stalled bodies block nobody, and their connections are released on disconnect', async () => {
     const before = files()
     const memory = resident()
     const half = Buffer.alloc(200_000, 'x')
-    const crowd = await Promise.all(Array.from({ length: CONNECTIONS_MAX }, open))
-    for (const { socket } of crowd) {
+    const clients = await Promise.all(Array.from({ length: CONNECTIONS_MAX }, open))
+    for (const { socket } of clients) {
       socket.write('PUT /v1/kv/never HTTP/1.1\r\nHost: x\r\nContent-Length: 400000\r\n\r\n')
       socket.write(half)
     }
@@ -93,21 +93,21 @@ suite('greedy and slow clients', {
     assert.equal((await agent.http('GET', '/v1/kv/never')).status, 404)
   })
 
-  test('large answers that nobody reads hold nobody up, and leave no memory behind', async () => {
+  test('large unread responses block nobody and leak no memory', async () => {
     const value = 'v'.repeat(400_000)
     for (let i = 0; i < 60; i++) await agent.http('PUT', `/v1/kv/large/${i}`, value)
     const grown: number[] = []
     for (let wave = 0; wave < 2; wave++) {
       const memory = resident()
-      // Each answer is 32 MB of JSON, of which the system takes a few, and the agent makes no more.
-      const crowd = await Promise.all(Array.from({ length: 30 }, open))
-      for (const { socket } of crowd) {
+      // Each response is 32 MB of JSON. The kernel buffers a few, and the agent generates no more.
+      const clients = await Promise.all(Array.from({ length: 30 }, open))
+      for (const { socket } of clients) {
         socket.pause()
-        socket.write(ask('/v1/kv/large/?recurse'))
+        socket.write(requestFor('/v1/kv/large/?recurse'))
       }
       for (let i = 0; i < 20; i++) assert.equal(await isServed(), true)
-      // One of them changes its mind.
-      const { socket, got } = crowd[0]!
+      // One client starts reading after all.
+      const { socket, got } = clients[0]!
       socket.resume()
       await until('it has all of it', () => got().endsWith('\r\n0\r\n\r\n'))
       assert.equal(got().length > 60 * value.length, true)
@@ -119,14 +119,14 @@ suite('greedy and slow clients', {
     await agent.http('DELETE', '/v1/kv/large/?recurse')
   })
 
-  test('a client that has closed its side is answered all the same', async () => {
+  test('a half-closed client still gets its response', async () => {
     const { socket, got, ended } = await open()
-    socket.end(ask('/v1/kv/kept?raw'))
+    socket.end(requestFor('/v1/kv/kept?raw'))
     await ended
     assert.match(got(), /^HTTP\/1\.1 200 OK\r\n[\s\S]*as it was$/)
   })
 
-  test('headers without end are cut off, many small ones are borne', async () => {
+  test('endless headers are cut off, but many small ones are accepted', async () => {
     const endless = await open()
     endless.socket.write('GET /v1/kv/kept HTTP/1.1\r\nHost: x\r\n')
     for (let i = 0; i < 40; i++) endless.socket.write(`X-${i}: ${'x'.repeat(64 * 1024)}\r\n`)
@@ -140,10 +140,12 @@ suite('greedy and slow clients', {
     assert.equal(await isServed(), true)
   })
 
-  test('thousands of requests in one breath are answered in order', async () => {
+  test('thousands of pipelined requests get their responses in order', async () => {
     const { socket, got } = await open()
     const count = 2000
-    socket.write(Array.from({ length: count }, (_, i) => ask(i % 2 === 0 ? '/v1/kv/kept?raw' : '/v1/nothing')).join(''))
+    socket.write(
+      Array.from({ length: count }, (_, i) => requestFor(i % 2 === 0 ? '/v1/kv/kept?raw' : '/v1/nothing')).join(''),
+    )
     const statuses = () => got().match(/HTTP\/1\.1 \d\d\d/g) ?? []
     await until('all are answered', () => statuses().length === count)
     assert.equal(

@@ -1,6 +1,7 @@
 /**
- * The executable for arm64 on another processor, by QEMU: `qemu-aarch64-static` on the PATH, and in ARM64_ROOT the folder with Debian's
- * libc6, libstdc++6, libgcc-s1 and libatomic1 for arm64, unpacked. Only the agent itself is tried: programs that it starts cannot run.
+ * Runs the arm64 executable under QEMU on another architecture. Needs `qemu-aarch64-static` in PATH, and ARM64_ROOT set
+ * to a directory with Debian's arm64 libc6, libstdc++6, libgcc-s1 and libatomic1 unpacked. Only the agent itself is
+ * tested, since its child processes cannot run.
  */
 
 import assert from 'node:assert/strict'
@@ -31,14 +32,14 @@ export function arm64(): void {
     })
     const archive = readdirSync(packages).find((name) => name.endsWith('.zip'))
     execFileSync('python3', ['-m', 'zipfile', '-e', join(packages, archive!), folder])
-    // This unpacker does not heed what may be run.
+    // Python's zipfile does not preserve the executable bit.
     execFileSync('chmod', ['755', join(folder, 'consul')])
     const emulated = `exec qemu-aarch64-static -L '${process.env.ARM64_ROOT}' '${folder}/consul' "$@"`
     writeFileSync(command, `#!/bin/sh\n${emulated}\n`, { mode: 0o755 })
   })
   after(() => rmSync(folder, { recursive: true, force: true }))
 
-  test('tells its version, and keeps a key', async () => {
+  test('prints its version and stores a key', async () => {
     assert.match((await runCommand(['version'], { command })).stdout, /^Consul v1\.16\.4\n/)
     const agent = await startAgentProcess(['-dev', '-node=arm'], { command })
     try {

@@ -1,4 +1,4 @@
-/** The command as a checkout has it built: what the sources say counts, and compiled code is only a matter of speed. */
+/** The prebuilt command of a checkout: the sources are authoritative, and the code cache only affects speed. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -10,15 +10,15 @@ import type { Origin } from '../../../src/cli/built.ts'
 import { codeOf } from '../../../src/cli/pieces.ts'
 import { runCommand } from '../../support/process.ts'
 
-const saying = (what: string) =>
+const scriptPrinting = (what: string) =>
   `exports.start = async (argv) => { console.log('${what}', ...argv); return 0 }; exports.url = require('./consul.cjs')`
 
-test('the command understands what is written in more than ASCII', async () => {
+test('the built command handles non-ASCII input', async () => {
   const { stderr } = await runCommand(['debug', '-duration=10µs'])
   assert.match(stderr, /duration must be longer than 10s/)
 })
 
-suite('the command that a checkout has built', () => {
+suite('the prebuilt command', () => {
   const root = mkdtempSync(join(tmpdir(), 'proconsul-built-'))
   const folder = join(root, 'built')
   const source = join(root, 'source.cjs')
@@ -26,8 +26,8 @@ suite('the command that a checkout has built', () => {
 
   before(async () => {
     mkdirSync(folder)
-    writeFileSync(source, saying('source').replace(/;[^;]*$/, ''))
-    writeFileSync(join(folder, 'commands.cjs'), saying('built'))
+    writeFileSync(source, scriptPrinting('source').replace(/;[^;]*$/, ''))
+    writeFileSync(join(folder, 'commands.cjs'), scriptPrinting('built'))
     const { size, mtimeMs } = statSync(source)
     const origin: Origin = { entry: '../source.cjs', files: [['../source.cjs', size, mtimeMs]] }
     writeFileSync(join(folder, 'commands.json'), JSON.stringify(origin))
@@ -35,13 +35,13 @@ suite('the command that a checkout has built', () => {
   })
   after(() => rmSync(root, { recursive: true }))
 
-  test('runs, with compiled code or without, or with some that is of no use', () => {
+  test('runs with a valid, missing or corrupt code cache', () => {
     assert.equal(run(), 'built a b\n')
     writeFileSync(join(folder, codeOf('commands')), 'nothing that V8 knows')
     assert.equal(run(), 'built a b\n')
   })
-  test('makes way for a source that has changed', () => {
-    writeFileSync(source, saying('changed').replace(/;[^;]*$/, ''))
+  test('falls back to the sources if one has changed', () => {
+    writeFileSync(source, scriptPrinting('changed').replace(/;[^;]*$/, ''))
     assert.equal(run(), 'changed a b\n')
   })
 })

@@ -1,6 +1,6 @@
 /**
- * The package for Debian, installed into a root folder of its own: this machine's, without Node.js, and with all changes in memory
- * (overlayfs in a mount namespace). No systemd runs there: the agent is started by what its unit says.
+ * Installs the Debian package into an isolated root: this machine's root without Node.js, with all changes in memory
+ * (overlayfs in a mount namespace). systemd does not run there, so the agent is started with the unit's ExecStart.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process'
@@ -16,7 +16,7 @@ import { askDns } from '../../support/dns-client.ts'
 import { listenForNotices } from '../../support/notify-socket.ts'
 import { type AgentProcess, freePorts, startAgentProcess } from '../../support/process.ts'
 
-/** The root folder is there until standard input ends. What is in the second folder is in its /mnt. */
+/** The root exists until stdin is closed. The second directory is mounted at its /mnt. */
 const ROOT = `set -e
 mount -t tmpfs none "$0"
 cd "$0"
@@ -39,7 +39,7 @@ eval "exec $(sed -n 's/^ExecStart=//p' $unit) \\"\\$@\\""
 `
 const SERVER = 'server = true\nbootstrap_expect = 1\nbind_addr = "127.0.0.1"\n'
 
-/** What HashiCorp's package has, as far as it meets ours. */
+/** The parts of HashiCorp's package that conflict with ours. */
 const CONSUL = debianArchive({
   fields: { Package: 'consul', Version: '1.16.4-1', Architecture: 'all', Maintainer: 'Nobody', Description: 'Consul' },
   files: {
@@ -53,12 +53,12 @@ const CONSUL = debianArchive({
   },
 })
 
-/** @param packages the folder that `npm run package` has filled */
+/** @param packages the output directory of `npm run package` */
 export function debian(packages: string): void {
   const folders = [mkdtempSync(join(tmpdir(), 'proconsul-root-')), mkdtempSync(join(tmpdir(), 'proconsul-shared-'))]
   const [root, shared] = folders as [string, string]
-  const tried = spawnSync('unshare', namespace(root, shared), { input: '', encoding: 'utf8' })
-  const skip = !tried.stdout?.startsWith('ready') && 'needs root, and permission to mount an overlay'
+  const probe = spawnSync('unshare', namespace(root, shared), { input: '', encoding: 'utf8' })
+  const skip = !probe.stdout?.startsWith('ready') && 'needs root, and permission to mount an overlay'
   const tidyUp = () => {
     for (const folder of folders) rmSync(folder, { recursive: true, force: true })
   }
@@ -77,12 +77,12 @@ export function debian(packages: string): void {
   }
   const valueAt = async (agent: AgentProcess, key: string) => (await agent.http('GET', `/v1/kv/${key}?raw`)).body
 
-  suite('in a root folder of its own', { skip }, () => {
+  suite('in an isolated root', { skip }, () => {
     before(async () => {
       holder = spawn('unshare', namespace(root, shared), { stdio: ['pipe', 'pipe', 'inherit'] })
       await once(holder.stdout!, 'readable')
       enter = ['--target', String(holder.pid), '--mount', 'chroot', join(root, 'root')]
-      // Manual pages would be indexed after each step.
+      // Otherwise man pages would be indexed after each step.
       sh('while node=$(command -v node); do rm "$node"; done; rm -f /var/lib/man-db/auto-update')
       chmodSync(shared, 0o755)
       writeFileSync(join(shared, 'service'), SERVICE)
@@ -102,7 +102,7 @@ export function debian(packages: string): void {
       tidyUp()
     })
 
-    test('is installed whole, and starts nothing', () => {
+    test('installs completely and starts nothing', () => {
       sh(`dpkg --install ${deb}`)
       assert.equal(sh('dpkg --verify proconsul'), '')
       assert.match(sh('consul version'), /^Consul v/)
@@ -112,7 +112,7 @@ export function debian(packages: string): void {
       assert.equal(sh('systemd-analyze verify consul.service'), '')
     })
 
-    test('serves as a unit of type notify, and has its data again after it was killed', async () => {
+    test('runs as a Type=notify unit, and keeps its data after being killed', async () => {
       sh(`printf '${SERVER.replaceAll('\n', '\\n')}' > /etc/consul.d/server.hcl; consul validate /etc/consul.d`)
       const notices = listenForNotices(join(shared, 'notify'))
       const ports = await freePorts()
@@ -127,17 +127,17 @@ export function debian(packages: string): void {
       assert.equal(await valueAt(await start(), 'colour'), 'green')
     })
 
-    test('an upgrade keeps what was changed, and the agent that runs', async () => {
+    test('an upgrade keeps local changes and the running agent', async () => {
       sh('echo "# mine" >> /etc/consul.d/consul.hcl')
       const agent = running.at(-1)!
       sh('dpkg --install /mnt/newer.deb')
       assert.match(sh('dpkg --status proconsul'), new RegExp(`^Version: ${NEWER}`, 'm'))
       assert.match(sh('tail -n 1 /etc/consul.d/consul.hcl'), /^# mine/)
       assert.equal(await valueAt(agent, 'colour'), 'green')
-      // A second process makes the authority's certificates: from the file that runs, not from what has its place now.
+      // The signing process must be spawned from the running binary, not from the file that has replaced it.
       sh('mv /usr/bin/consul /usr/bin/later; echo exit 1 > /usr/bin/consul; chmod 755 /usr/bin/consul')
-      const wish = { Provider: 'consul', Config: { PrivateKeyType: 'ec', PrivateKeyBits: 384 } }
-      const { status, body } = await agent.http('PUT', '/v1/connect/ca/configuration', JSON.stringify(wish))
+      const request = { Provider: 'consul', Config: { PrivateKeyType: 'ec', PrivateKeyBits: 384 } }
+      const { status, body } = await agent.http('PUT', '/v1/connect/ca/configuration', JSON.stringify(request))
       assert.equal(status, 200, body)
       sh('mv /usr/bin/later /usr/bin/consul')
       await agent.kill('SIGTERM')
@@ -158,7 +158,7 @@ export function debian(packages: string): void {
       sh('rm -r /opt/consul')
     })
 
-    test("takes over Consul's data when it is told to, and lets it have that again", async () => {
+    test("migrates Consul's data on request, and allows going back to Consul", async () => {
       const sums = () => sh('cd /opt/consul; find . -type f | sort | xargs sha256sum')
       unpackConsulData(join(shared, 'data'))
       sh('dpkg --install /mnt/consul.deb; cp -r /mnt/data/. /opt/consul; chown -R consul: /opt/consul')
@@ -177,13 +177,13 @@ export function debian(packages: string): void {
       assert.match(sh('proconsul-take-over --find || proconsul-take-over /opt/consul || true'), /taken over already/)
       assert.match(sh('proconsul-take-over 2>&1 || true'), /taken over already: the service runs on/)
 
-      // Its configuration and its user are in use here.
+      // Consul's configuration and user are still in use by our package.
       sh('dpkg --purge consul; getent passwd consul; dpkg --remove proconsul; dpkg --install /mnt/consul.deb')
       assert.equal(sh('ls /etc/consul.d'), 'consul.hcl\nserver.hcl')
       assert.equal(sh('consul; dpkg-divert --list "/etc/consul.d/*"'), 'the other')
       assert.equal(sums(), old)
 
-      // What it had before is out of date once Consul has run again.
+      // The migrated data is out of date once Consul has run again.
       assert.match(sh(`touch /opt/consul/raft/raft.db; dpkg --install ${deb}`), /sudo proconsul-take-over\n/)
       assert.equal(
         sh('ls /etc/default/proconsul || true; proconsul-take-over --find').split('\n').at(-1),
@@ -195,7 +195,7 @@ export function debian(packages: string): void {
 
 const NEWER = '9.9.9'
 
-/** @returns the package, which takes itself for a later version */
+/** @returns the package with a higher version number */
 function newer(archive: Buffer): Buffer {
   const header = archive.indexOf('control.tar.gz')
   const start = header + 60

@@ -1,6 +1,6 @@
 /**
- * The command as one file, where there is nothing else: no Node.js, no shell, no home; only the system's
- * libraries that it is linked to. Root may change the root folder; others try it without, and with an empty environment.
+ * The single executable in a bare environment: no Node.js, shell or home directory, only the system libraries that it
+ * links to. As root it runs in a chroot; otherwise just with a minimal environment.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -11,13 +11,13 @@ import { after, before, test } from 'node:test'
 import { askDns } from '../../support/dns-client.ts'
 import { type AgentProcess, freePorts, runCommand, startAgentProcess } from '../../support/process.ts'
 
-/** @param packages the folder that `npm run package` has filled */
+/** @param packages the output directory of `npm run package` */
 export function executable(packages: string): void {
   const root = mkdtempSync(join(tmpdir(), 'proconsul-alone-'))
   const program = join(root, 'consul')
   const isRoot = process.getuid?.() === 0
-  const entrance = `${root}-enter`
-  const command = isRoot ? entrance : program
+  const chrootWrapper = `${root}-enter`
+  const command = isRoot ? chrootWrapper : program
   const env = { PATH: process.env.PATH!, HOME: '', NODE_OPTIONS: '--no-such-flag' }
   const running: AgentProcess[] = []
 
@@ -25,7 +25,7 @@ export function executable(packages: string): void {
     const [archive] = readdirSync(packages).filter((name) => name.endsWith('.zip'))
     execFileSync('python3', ['-m', 'zipfile', '-e', join(packages, archive!), root])
     assert.deepEqual(readdirSync(root), ['consul'])
-    // This unpacker does not heed what may be run.
+    // Python's zipfile does not preserve the executable bit.
     execFileSync('chmod', ['755', program])
     if (!isRoot) return
     const linked = execFileSync('ldd', [program], { encoding: 'utf8' })
@@ -34,26 +34,26 @@ export function executable(packages: string): void {
       copyFileSync(library, join(root, library))
     }
     mkdirSync(join(root, 'data'))
-    // Processes are started with it in place of what they do not get.
+    // Spawning needs /dev/null for unused standard streams.
     mkdirSync(join(root, 'dev'))
     writeFileSync(join(root, 'dev/null'), '')
-    writeFileSync(entrance, `#!/bin/sh\nexec chroot '${root}' /consul "$@"\n`, { mode: 0o755 })
+    writeFileSync(chrootWrapper, `#!/bin/sh\nexec chroot '${root}' /consul "$@"\n`, { mode: 0o755 })
   })
   after(async () => {
     await Promise.all(running.map((agent) => agent.kill()))
-    for (const path of [root, entrance]) rmSync(path, { recursive: true, force: true })
+    for (const path of [root, chrootWrapper]) rmSync(path, { recursive: true, force: true })
   })
 
   const run = (...args: string[]) => runCommand(args, { command, env })
 
-  test('tells its version, and explains its commands', async () => {
+  test('prints its version and help', async () => {
     assert.match((await run('version')).stdout, /^Consul v1\.16\.4\n/)
     assert.match((await run('kv', 'get', '-help')).stdout, /^Usage: consul kv get/)
     const found = execFileSync('consul', ['version'], { cwd: '/', env: { PATH: root }, encoding: 'utf8' })
     assert.match(found, /^Consul v/, 'where the shell finds it on the PATH')
   })
 
-  test('serves keys, names and certificates, and has its data again after it was killed', async () => {
+  test('serves KV, DNS and certificates, and keeps its data after being killed', async () => {
     const ports = await freePorts()
     const data = isRoot ? '/data' : join(root, 'data')
     const start = async () => {
@@ -71,7 +71,7 @@ export function executable(packages: string): void {
     assert.ok((await askDns(ports.dns, 'consul.service.consul')).answers?.length)
     const filter = encodeURIComponent('ServiceName matches "^con.ul$"')
     assert.match((await first.http('GET', `/v1/catalog/service/consul?filter=${filter}`)).body, /"Node": *"alone"/)
-    // The authority makes its first certificate after the start.
+    // The CA initializes after startup.
     const leaf = () => first.http('GET', '/v1/agent/connect/ca/leaf/web')
     while ((await leaf()).status !== 200) await new Promise((done) => setTimeout(done, 50))
     await first.kill()

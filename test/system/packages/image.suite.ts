@@ -1,4 +1,4 @@
-/** The container image, as podman runs it: without a network, or in namespaces made here, with a storage of its own. */
+/** The container image under podman, with its own storage, and either no network or test namespaces. */
 
 import assert from 'node:assert/strict'
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
@@ -12,16 +12,16 @@ import { installed, needs } from '../../support/programs.ts'
 
 const NAME = 'localhost/proconsul:latest'
 
-/** @returns why no containers can be run here, or undefined */
+/** @returns why containers cannot run here, or undefined */
 export function whyNoContainers(): string | undefined {
   if (process.getuid?.() !== 0) return 'needs root to run containers'
-  if (!isHere('podman')) return 'needs podman'
+  if (!isInstalled('podman')) return 'needs podman'
   return installed('image') === undefined ? needs('image') : undefined
 }
 
-const isHere = (program: string) => spawnSync(program, ['--version']).status === 0
+const isInstalled = (program: string) => spawnSync(program, ['--version']).status === 0
 
-/** @param packages the folder that `npm run package` has filled */
+/** @param packages the output directory of `npm run package` */
 export function image(packages: string): void {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-containers-'))
   const storage = [`--root=${folder}/root`, `--runroot=${folder}/run`, '--log-level=error']
@@ -29,18 +29,18 @@ export function image(packages: string): void {
   const podman = (...args: string[]) => runCommand([...storage, ...args], { command: 'podman', env })
   let count = 0
 
-  /** In the foreground, with all that it prints, until it ends. */
+  /** Runs a container in the foreground and collects its output. */
   function start(options: string[], ...args: string[]) {
     const name = `c${++count}`
     const network = options.some((option) => option.startsWith('--network=')) ? [] : ['--network=none']
     const all = [...storage, 'run', '--rm', `--name=${name}`, ...network, ...options, NAME, ...args]
     const child = spawn('podman', all, { env: { ...process.env, ...env }, stdio: ['ignore', 'pipe', 'pipe'] })
     let output = ''
-    let look = () => {}
+    let check = () => {}
     for (const stream of [child.stdout, child.stderr]) {
       stream.on('data', (data) => {
         output += data
-        look()
+        check()
       })
     }
     const ended = new Promise<number | null>((done) => child.once('close', done))
@@ -49,8 +49,8 @@ export function image(packages: string): void {
       output: () => output,
       printed: (pattern: RegExp) =>
         new Promise<void>((done, fail) => {
-          look = () => pattern.test(output) && done()
-          look()
+          check = () => pattern.test(output) && done()
+          check()
           void ended.then(() => fail(new Error(`it ended without printing ${pattern}:\n${output}`)))
         }),
       exec: async (...command: string[]) => {
@@ -68,7 +68,7 @@ export function image(packages: string): void {
       },
     }
   }
-  /** Of one that is to end by itself. */
+  /** Runs a container that is expected to exit on its own. */
   async function outcome(options: string[], ...args: string[]) {
     const container = start(options, ...args)
     return { code: await container.ended, output: container.output() }
@@ -78,8 +78,8 @@ export function image(packages: string): void {
     const settings = [
       '[containers]\ndefault_ulimits = ["nofile=1024:1024", "nproc=1024:1024"]',
       '[engine]\ncgroup_manager = "cgroupfs"\nevents_logger = "none"',
-      // Of the two runtimes, only this one knows machines with both versions of control groups.
-      ...(isHere('runc') ? ['runtime = "runc"'] : []),
+      // Of the two runtimes, only runc supports hosts with both cgroup versions.
+      ...(isInstalled('runc') ? ['runtime = "runc"'] : []),
     ]
     writeFileSync(env.CONTAINERS_CONF, settings.join('\n'))
     const archive = readdirSync(packages).find((name) => /linux.*\.tar$/.test(name))!
@@ -92,7 +92,7 @@ export function image(packages: string): void {
     rmSync(folder, { recursive: true, force: true })
   })
 
-  test('without arguments, it is a server for development that answers like any', async () => {
+  test('without arguments, it runs a working dev server', async () => {
     const agent = start(['--env=CONSUL_ALLOW_PRIVILEGED_PORTS=', '--env=CONSUL_LOCAL_CONFIG={"ports": {"dns": 53}}'])
     await agent.printed(/New leader elected/)
     assert.match(agent.output(), /Client Addr: \[0\.0\.0\.0\] \(HTTP: 8500, .*DNS: 53\)/)
@@ -102,12 +102,12 @@ export function image(packages: string): void {
     assert.equal(await agent.exec('sh', '-c', script), 'green')
     assert.match(await agent.exec('ps', '-o', 'user,args'), /^consul +consul agent .*-dev/m)
     assert.match(await agent.exec('nslookup', 'consul.service.consul', '127.0.0.1'), /Address: 127\.0\.0\.1$/m)
-    // Servers do not leave the cluster when they are stopped, as Consul's do not.
+    // As in Consul, a server does not leave the cluster on SIGTERM, and exits with 1.
     assert.equal(await agent.stop(), 1)
     assert.match(agent.output(), /signal=terminated[\s\S]*shutdown complete/)
   })
 
-  test('a volume keeps what was written, for whichever user may write to it', async () => {
+  test('a volume keeps its data, for any user who may write to it', async () => {
     const server = ['-server', '-bootstrap', '-bind=127.0.0.1', '-node=durable']
     const volume = ['--volume=kept:/consul/data', '--read-only', '--cap-drop=ALL']
     const first = start(
@@ -124,14 +124,14 @@ export function image(packages: string): void {
     await second.kill()
   })
 
-  test('three servers find each other, each in a network of its own', { skip: whyNoNamespaces() }, async () => {
+  test('three servers in separate network namespaces form a cluster', { skip: whyNoNamespaces() }, async () => {
     const spaces = makeNamespaces(3)
     try {
       const hosts = [1, 2, 3].map((n) => `${spaces.network}.${n}`)
       const config = { server: true, bootstrap_expect: 3, retry_join: hosts, performance: { raft_multiplier: 1 } }
       const servers = hosts.map((host) => {
         const space = spaces.within(host, '', []).args[2]!
-        // Such a second address moves from machine to machine, with who answers for all.
+        // A secondary address, like a floating IP that moves between machines.
         if (host === hosts[0]) execFileSync('ip', ['-n', space, 'addr', 'add', `${spaces.network}.9/24`, 'dev', 'eth0'])
         const variables = ['--env=CONSUL_BIND_INTERFACE=eth0', `--env=CONSUL_LOCAL_CONFIG=${JSON.stringify(config)}`]
         return start([`--network=ns:/run/netns/${space}`, ...variables], 'agent', `-node=at-${host.split('.')[3]}`)
@@ -146,7 +146,7 @@ export function image(packages: string): void {
     }
   })
 
-  test('it runs commands, and says which variable it cannot follow', async () => {
+  test('it runs commands, and reports unusable environment variables', async () => {
     const [version, shell, ...refused] = await Promise.all([
       outcome([], 'version'),
       outcome(['--user=1234'], 'sh', '-c', 'exit 7'),
@@ -158,16 +158,16 @@ export function image(packages: string): void {
     ])
     assert.match(version.output, /^Consul v1\.16\.4\n/)
     assert.deepEqual(shell, { code: 7, output: '' })
-    const sentences = [
+    const messages = [
       /CONSUL_CLIENT_INTERFACE: there is no interface 'eth7', but lo\n$/,
       /CONSUL_LOCAL_CONFIG is not JSON: .* at line 1, column 17\n$/,
       /CONSUL_LOCAL_CONFIG cannot be written to \/consul\/config\/local\.json: mount a volume or a tmpfs there\n$/,
       /CONSUL_UID and CONSUL_GID must be numbers, not 'me' and '1000'\n$/,
       /CONSUL_ALLOW_PRIVILEGED_PORTS: this container lacks the capability NET_BIND_SERVICE\n$/,
     ]
-    for (const [n, sentence] of sentences.entries()) {
+    for (const [n, message] of messages.entries()) {
       assert.equal(refused[n]!.code, 1)
-      assert.match(refused[n]!.output, sentence)
+      assert.match(refused[n]!.output, message)
     }
   })
 }

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { suite, test } from 'node:test'
 import { signed } from '../../../scripts/package/mach-o.ts'
 
-/** A program of two segments, 10,001 bytes long. */
+/** A Mach-O executable with two segments and 10,001 bytes. */
 function aProgram(): Buffer {
   const program = Buffer.alloc(10_001, 'x')
   program.fill(0, 0, 32 + 72 * 2 + 16)
@@ -26,8 +26,8 @@ function aProgram(): Buffer {
   return program
 }
 
-suite('signatures of programs for macOS', () => {
-  test('hold the hash of every page, and are the end of the last segment', () => {
+suite('macOS code signatures', () => {
+  test('contain the hash of every page, and end the last segment', () => {
     const program = signed(aProgram(), 'consul')
     assert.deepEqual(
       [16, 20, 176, 180].map((at) => program.readUInt32LE(at)),
@@ -49,7 +49,7 @@ suite('signatures of programs for macOS', () => {
     }
   })
 
-  test('are for nothing else', () => {
+  test('are not added to other formats', () => {
     const other = Buffer.from('\x7fELF and so on')
     assert.equal(signed(other, 'consul'), other)
   })

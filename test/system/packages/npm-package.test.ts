@@ -1,8 +1,8 @@
 /**
- * The package as it is published: what `npm pack` puts into it, and that a project which has nothing but that can run the
- * command, import the three faces from JavaScript, and compile against their types.
+ * The published package: what `npm pack` includes, and that a project with only this package can run the command,
+ * import its entry points from JavaScript, and compile against their types.
  *
- * The project's other packages are links to ours, so that the test needs no registry.
+ * The project's other packages are symlinks to ours, so that the test needs no registry.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -28,7 +28,7 @@ import { type AgentProcess, ROOT, runCommand, startAgentProcess } from '../../su
 interface Manifest {
   version: string
   dependencies: Record<string, string>
-  /** Node.js, for each platform. */
+  /** The Node.js binary for each platform. */
   optionalDependencies: Record<string, string>
   devDependencies: Record<string, string>
   peerDependencies: Record<string, string>
@@ -38,7 +38,7 @@ const MANIFEST: Manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), '
 const NOT_COPIED = ['.git', '.cache', 'node_modules', 'dist', 'packages', 'coverage']
 const TSC = join(ROOT, 'node_modules/typescript/bin/tsc')
 
-/** Real paths: where a program lies is not where it was asked for, behind a link. */
+/** Resolves symlinks, since a program sees its real path. */
 const project = realpathSync(mkdtempSync(join(tmpdir(), 'proconsul-package-')))
 const modules = join(project, 'node_modules')
 const installed = join(modules, 'proconsul')
@@ -76,7 +76,7 @@ function files(folder: string): string[] {
 }
 
 describe('the published package', () => {
-  test('holds the command, the compiled code with its types, and the papers; nothing of the tests', () => {
+  test('contains the command, the compiled code with its types, and the docs, but no tests', () => {
     const all = files(installed)
     const known =
       /^(package\.json|README\.md|LICENSE|CHANGELOG\.md|bin\/consul|docs\/.*|dist\/.*\.(js|d\.ts)|dist\/cli\/[\w.-]+\.(cjs|code)|dist\/man\/consul.*\.1|dist\/ui\/.*)$/
@@ -99,14 +99,15 @@ describe('the published package', () => {
     ]) {
       assert.ok(all.includes(path), path)
     }
-    for (const face of ['index', 'testing', 'api/index']) assert.ok(all.includes(`dist/${face}.d.ts`), face)
+    for (const entryPoint of ['index', 'testing', 'api/index'])
+      assert.ok(all.includes(`dist/${entryPoint}.d.ts`), entryPoint)
     assert.ok((statSync(join(installed, 'bin/consul')).mode & 0o111) === 0o111, 'the command may be run')
   })
 
-  test('imports nothing but its own files, its dependencies and Node.js', () => {
+  test('imports only its own files, its dependencies and Node.js modules', () => {
     const all = new Set(files(installed))
     const allowed = new Set(Object.keys(MANIFEST.dependencies))
-    const astray: string[] = []
+    const unresolved: string[] = []
     for (const path of all) {
       if (!/^dist\/.*\.(js|d\.ts)$/.test(path)) continue
       const text = readFileSync(join(installed, path), 'utf8').replace(/\/\*[\s\S]*?\*\//g, '')
@@ -116,13 +117,13 @@ describe('the published package', () => {
         const found = name.startsWith('.')
           ? all.has(target) || (path.endsWith('.d.ts') && all.has(target.replace(/\.ts$/, '.d.ts')))
           : name.startsWith('node:') || allowed.has(name)
-        if (!found) astray.push(`${path}: ${name}`)
+        if (!found) unresolved.push(`${path}: ${name}`)
       }
     }
-    assert.deepEqual(astray, [])
+    assert.deepEqual(unresolved, [])
   })
 
-  test('has all that the command imports in its scripts, with compiled code for this platform', () => {
+  test('bundles everything that the command imports, with a code cache for this platform', () => {
     const all = new Set(files(installed))
     const scripts = [...all].filter((path) => path.endsWith('.cjs'))
     assert.ok(scripts.length > 1)
@@ -140,7 +141,7 @@ describe('the published package', () => {
     }
   })
 
-  test('brings the command, which runs on the pinned Node.js from anywhere', async () => {
+  test('provides the command, which runs on the pinned Node.js from any directory', async () => {
     const path = { PATH: '/usr/bin:/bin' }
     const { code, stdout } = await runCommand(['version'], { command, cwd: tmpdir(), env: path })
     assert.equal(code, 0)
@@ -156,7 +157,7 @@ describe('the published package', () => {
       assert.equal(Stats.runtime.version, `node ${pinnedVersion()}`)
       const env = { CONSUL_HTTP_ADDR: `127.0.0.1:${agent.ports.http}` }
       assert.match((await runCommand(['members'], { command, env })).stdout, /^packed {2}127\.0\.0\.1:\d+ {2}alive/m)
-      // A program of the package's own makes the root certificate.
+      // The root certificate comes from the package's signing process.
       const roots = () => agent.http('GET', '/v1/connect/ca/roots')
       while ((await roots()).status !== 200) await new Promise((done) => setTimeout(done, 50))
     } finally {
@@ -164,7 +165,7 @@ describe('the published package', () => {
     }
   })
 
-  test('brings its faces, for JavaScript', async () => {
+  test('provides its entry points to JavaScript', async () => {
     const program = join(project, 'user.js')
     writeFileSync(
       program,
@@ -184,14 +185,14 @@ describe('the published package', () => {
       await Promise.all(agents.map((agent) => agent.stop()))
       `,
     )
-    // The pinned one, and whatever else the machine has: a program that embeds an agent brings its own.
+    // The pinned Node.js and any other on this machine, since a program that embeds an agent uses its own.
     for (const command of new Set([process.execPath, ...otherNodes()])) {
       const result = await runCommand([program], { command })
       assert.deepEqual(result, { code: 0, stdout: 'hello\nhello\n', stderr: '' }, command)
     }
   })
 
-  test('tells TypeScript their types, in Node.js and, for the client, in browsers', async () => {
+  test('provides types for Node.js and, for the API client, for browsers', async () => {
     writeFileSync(
       join(project, 'node.ts'),
       `
@@ -206,7 +207,7 @@ describe('the published package', () => {
       const pair: KVPair | null = (await connect({ address: agent.http }).kv.get('a')).value
       // @ts-expect-error There is no such method.
       await agent.call('Catalog.NoSuchMethod', {})
-      // @ts-expect-error Its answer is no number.
+      // @ts-expect-error The result is not a number.
       const wrong: number = pair
       const secured: ConnectOptions = { caFile: 'ca.pem' }
       console.log(names, wrong, secured)
@@ -240,7 +241,7 @@ describe('the published package', () => {
   })
 })
 
-/** Every Node.js on the PATH outside of the package's own folders that the package says it runs on (20 and up). */
+/** Every supported Node.js (20 and later) in PATH, outside node_modules. */
 function otherNodes(): string[] {
   const folders = (process.env.PATH ?? '').split(delimiter).filter((folder) => !folder.includes('node_modules'))
   const found = folders.map((folder) => join(folder, 'node')).filter((path) => existsSync(path))

@@ -1,4 +1,4 @@
-/** Each kind of package that `npm run package` makes, installed where there is nothing else, above all no Node.js. */
+/** Installs each kind of package that `npm run package` builds in a bare environment, in particular without Node.js. */
 
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -25,7 +25,7 @@ suite('the packages', { skip: SKIP, timeout: 600_000 }, () => {
     execFileSync('npm', ['run', 'package', '--', `--out=${PACKAGES}`, ...kinds], { cwd: ROOT, env, stdio: 'pipe' })
   })
 
-  test('their sums are beside them', () => {
+  test('come with their checksums', () => {
     const sums = readdirSync(PACKAGES).find((name) => name.endsWith('SHA256SUMS'))
     const checked = execFileSync('sha256sum', ['--check', '--strict', sums!], { cwd: PACKAGES, encoding: 'utf8' })
     const others = readdirSync(PACKAGES).filter((name) => name !== sums)
@@ -34,7 +34,7 @@ suite('the packages', { skip: SKIP, timeout: 600_000 }, () => {
   })
 
   suite('the single executable', () => executable(PACKAGES))
-  suite('the package for Debian', () => debian(PACKAGES))
+  suite('the Debian package', () => debian(PACKAGES))
   suite('the container image', { skip: NO_CONTAINERS }, () => image(PACKAGES))
-  suite('the executable for arm64', { skip: whyNoArm64() }, arm64)
+  suite('the arm64 executable', { skip: whyNoArm64() }, arm64)
 })

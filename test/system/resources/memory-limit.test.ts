@@ -1,4 +1,7 @@
-/** A server whose state nears the memory limit refuses growth, keeps serving, and recovers when data is deleted. */
+/**
+ * A server whose state nears the memory limit rejects writes that grow it, keeps serving, and recovers when data is
+ * deleted.
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir, totalmem } from 'node:os'
@@ -70,7 +73,7 @@ test('KV data near proconsul.memory_limit_mb', { timeout: 400_000 }, async (t) =
       assert.equal((await agent.http('GET', '/v1/kv/big/0?raw')).body, value)
     })
 
-    await t.test('deleting the keys ends the refusals', async () => {
+    await t.test('writes are accepted again after the keys are deleted', async () => {
       assert.equal((await agent.http('DELETE', '/v1/kv/big/?recurse')).status, 200)
       await until('memory is free', async () => (await gauge(agent, 'memory_utilization')) < 0.6)
       assert.equal((await put('small', 'x')).status, 200)
@@ -99,18 +102,18 @@ test("a catalog that would outgrow V8's heap does not abort the server", { timeo
   }
 })
 
-test('the log that is kept for followers is dropped when memory is full', { timeout: 400_000 }, async (t) => {
+test('the log that is retained for followers is dropped when memory is full', { timeout: 400_000 }, async (t) => {
   const folder = tempFolder(t)
   const ports = [await freePorts(), await freePorts()]
   const agents = await Promise.all(
-    ports.map((own, n) =>
+    ports.map((agentPorts, n) =>
       startAgentProcess(
         [
           ...['-server', '-bootstrap-expect=2', '-bind=127.0.0.1', `-node=s${n}`, `-data-dir=${folder}/${n}`],
           ...[`-retry-join=127.0.0.1:${ports[1 - n]!.serfLan}`, '-retry-interval=500ms', TELEMETRY],
           '-hcl=performance { raft_multiplier = 3 } proconsul { memory_limit_mb = 200 }',
         ],
-        { ports: own },
+        { ports: agentPorts },
       ),
     ),
   )

@@ -1,4 +1,4 @@
-/** Reaping of orphaned processes, as process 1 of a PID namespace. */
+/** Reaping of orphaned processes, as PID 1 of a PID namespace. */
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -6,17 +6,17 @@ import { test } from 'node:test'
 import { systemLibrary } from '../../../src/host/net/unix-datagram.ts'
 import { endedChildren } from '../../../src/host/process/reap.ts'
 
-const alone = ['--pid', '--fork', '--mount-proc', '--kill-child']
-const canBeFirst = process.platform === 'linux' && spawnSync('unshare', [...alone, 'true']).status === 0
-const skip = (!canBeFirst || systemLibrary() === undefined) && 'needs root, and permission to create PID namespaces'
+const pidNamespace = ['--pid', '--fork', '--mount-proc', '--kill-child']
+const canBePid1 = process.platform === 'linux' && spawnSync('unshare', [...pidNamespace, 'true']).status === 0
+const skip = (!canBePid1 || systemLibrary() === undefined) && 'needs root, and permission to create PID namespaces'
 
-test('process 1 reaps orphans, and leaves its own children to Node.js', { skip }, async () => {
+test('PID 1 reaps orphans, and leaves its own children to Node.js', { skip }, async () => {
   const program = `
     import { spawn } from 'node:child_process'
     import { once } from 'node:events'
     import { endedChildren, reapOrphans } from ${JSON.stringify(import.meta.resolve('../../../src/host/process/reap.ts'))}
-    import { systemLibrary } from ${JSON.stringify(import.meta.resolve('../../../src/host/net/unix-datagram.ts'))}
-    const { waitpid } = systemLibrary()
+    import { loadLibc } from ${JSON.stringify(import.meta.resolve('../../../src/host/net/unix-datagram.ts'))}
+    const { waitpid } = loadLibc()
     await once(spawn('sh', ['-c', 'sleep 0.05 & exit 0']), 'close')
     let most = 0
     reapOrphans({
@@ -33,7 +33,7 @@ test('process 1 reaps orphans, and leaves its own children to Node.js', { skip }
       reap: (pid) => waitpid(pid, new Uint8Array(4), 1),
       after: (ms, run) => setTimeout(run, 20),
     })`
-  const child = spawn('unshare', [...alone, process.execPath, '--input-type=module', '-e', program])
+  const child = spawn('unshare', [...pidNamespace, process.execPath, '--input-type=module', '-e', program])
   let out = ''
   child.stdout.on('data', (bytes) => {
     out += bytes

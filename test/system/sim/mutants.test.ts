@@ -1,4 +1,7 @@
-/** Bugs that are known to break Raft, planted one at a time: the simulator finds each, within a bounded number of seeds. */
+/**
+ * Mutation tests: known Raft bugs are planted one at a time, and the simulator must find each within a bounded number
+ * of seeds.
+ */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { stormLog } from '../../../src/sim/log-storm.testing.ts'
@@ -15,7 +18,7 @@ import {
   mutantRaft,
 } from './mutants.ts'
 
-/** Most are found within a few; the rarest need a vote, a crash and a second candidate within a second of each other. */
+/** Most are found within a few seeds; the rarest need a vote, a crash and a second candidate within one second. */
 const SEEDS_MAX = 400
 
 suite('planted bugs are found', () => {
@@ -27,7 +30,7 @@ suite('planted bugs are found', () => {
       for (let seed = from; seed < from + SEEDS_MAX * step; seed += step) {
         const run = { seed, ...(mutant.faults && { faults: mutant.faults }) }
         const { violation } = await simulate({ ...run, makeRaft })
-        // What the sound core shows too, if anything, is not what was planted.
+        // A violation that the unmodified core shows too is not the planted bug.
         if (violation === undefined || (await simulate(run)).violation !== undefined) continue
         context.diagnostic(`seed ${seed}: ${violation.slice(0, 200)}`)
         return
@@ -37,7 +40,7 @@ suite('planted bugs are found', () => {
   }
 })
 
-suite('planted bugs of the log on disk are found', () => {
+suite('planted bugs in the on-disk log are found', () => {
   for (const name of Object.keys(LOG_MUTANTS) as LogMutantName[]) {
     test(`${name}: ${LOG_MUTANTS[name].about}`, async (context) => {
       const openLog = await mutantLog(name)
@@ -56,13 +59,16 @@ suite('planted bugs of the log on disk are found', () => {
   }
 })
 
-test('a failing run is made shorter, and fails still', async () => {
+test('a failing run is shrunk and still fails', async () => {
   const makeRaft = await mutantRaft('any-log-elected')
   let seed = 1
   while ((await simulate({ seed, makeRaft })).violation === undefined) seed++
-  const whole = await simulate({ seed, makeRaft })
+  const original = await simulate({ seed, makeRaft })
   const short = await shrink({ seed, makeRaft }, 60)
   assert.notEqual(short.violation, undefined)
-  assert(short.faults.length < whole.faults.length / 2, `${short.faults.length} of ${whole.faults.length} faults left`)
+  assert(
+    short.faults.length < original.faults.length / 2,
+    `${short.faults.length} of ${original.faults.length} faults left`,
+  )
   assert.equal((await simulate({ seed, makeRaft, faults: short.faults })).violation, short.violation)
 })

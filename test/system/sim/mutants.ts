@@ -1,7 +1,7 @@
 /**
- * Raft cores, and Raft logs on disk, with a known bug each, made from the real source: a few words of one file are replaced when it is loaded.
- * The source itself knows nothing of it. A mutant whose words are no longer found in the source fails to load, so that
- * the list cannot go stale in silence.
+ * Mutants of the Raft core and the on-disk log, each with one known bug. They are built from the real source by
+ * replacing a snippet at load time, so the source has no test hooks. A mutant whose snippet is no longer in the source
+ * fails to load, so that the list cannot silently go stale.
  */
 
 import { readFileSync } from 'node:fs'
@@ -13,11 +13,11 @@ import { type Fault, LEADER } from '../../../src/sim/faults.ts'
 import { RESTORES_EVERY } from '../../../src/sim/run.ts'
 
 export interface Mutant {
-  /** What goes wrong with it, and where that is written. */
+  /** The bug, with a reference where there is one. */
   about: string
-  /** Where the search begins, and how it goes on, where most runs could not show it. */
+  /** First seed and stride of the search, if most seeds cannot trigger the bug. */
   seeds?: { from: number; step: number }
-  /** Played instead of each seed's random faults, for a bug that those hardly ever show. */
+  /** Replaces each seed's random faults, for a bug that they rarely trigger. */
   faults?: Fault[]
   patches: Patch[]
 }
@@ -28,12 +28,12 @@ interface Patch {
   to: string
 }
 
-/** A leader that nobody answers goes on leading: by itself that breaks no promise. */
-const STAYS_IN_OFFICE = { file: 'leader.ts', from: 'if (raft.now - contactAt > leaseMs)', to: 'if (raft.term < 0)' }
+/** A leader without a quorum does not step down. By itself that violates no invariant. */
+const NEVER_STEPS_DOWN = { file: 'leader.ts', from: 'if (raft.now - contactAt > leaseMs)', to: 'if (raft.term < 0)' }
 
 export const MUTANTS = {
   'vote-not-saved': {
-    about: 'a vote is given without being written down, and forgotten by a crash',
+    about: 'a vote is granted without being persisted, and is lost in a crash',
     seeds: { from: 142, step: 1 },
     patches: [
       {
@@ -48,17 +48,17 @@ export const MUTANTS = {
     patches: [{ file: 'leader.ts', from: ' && log.termAt(reached) === raft.term)', to: ')' }],
   },
   'stale-lease': {
-    about: 'a leader reads by itself for as long as nobody tells it that it lost office',
-    patches: [{ file: 'leading.ts', from: 'if (this.leaseBroken) return false', to: 'return true' }, STAYS_IN_OFFICE],
+    about: 'a leader serves lease reads until it learns that it was deposed',
+    patches: [{ file: 'leading.ts', from: 'if (this.leaseBroken) return false', to: 'return true' }, NEVER_STEPS_DOWN],
   },
   'acknowledged-before-durable': {
-    about: 'a follower says that it has entries which are not on its disk yet',
+    about: 'a follower acknowledges entries that are not durable yet',
     patches: [
       { file: 'state.ts', from: 'if (!this.writes.waitsFor(index)) this.effects', to: 'if (index >= 0) this.effects' },
     ],
   },
   'committed-truncated': {
-    about: 'an append that comes late cuts off what came after it',
+    about: 'a delayed append truncates later entries',
     patches: [
       {
         file: 'follower.ts',
@@ -68,12 +68,12 @@ export const MUTANTS = {
     ],
   },
   'changes-at-once': {
-    about: 'a change of servers begins before the one before it is committed',
+    about: 'a configuration change starts before the previous one is committed',
     seeds: { from: 483, step: 1 },
     patches: [{ file: 'callers.ts', from: 'raft.commitIndex >= configurations.latestIndex', to: 'true' }],
   },
   'any-log-elected': {
-    about: 'a candidate is voted for although its log lacks entries of the voter',
+    about: 'a vote is granted to a candidate whose log is not up to date',
     patches: [
       {
         file: 'election.ts',
@@ -83,7 +83,7 @@ export const MUTANTS = {
     ],
   },
   'unverified-reads': {
-    about: 'a consistent read does not wait for the answers to its round',
+    about: 'a consistent read does not wait for its heartbeat round to be confirmed',
     seeds: { from: 56, step: 1 },
     patches: [
       {
@@ -91,13 +91,12 @@ export const MUTANTS = {
         from: 'if (leading.verifyNow.length === 0 || !leading.roundConfirmed(raft.configurations.voters)) return',
         to: 'if (leading.verifyNow.length === 0) return',
       },
-      STAYS_IN_OFFICE,
+      NEVER_STEPS_DOWN,
     ],
   },
   'late-word-to-stand': {
-    about:
-      'a word to stand for election from an earlier term is followed, whatever the leader of this one reads by its lease',
-    // Each second: several transfers, then the leader is cut off while late copies of their requests still arrive.
+    about: 'a TimeoutNow from an earlier term is obeyed, which breaks the lease of the current leader',
+    // Every second: several transfers, then the leader is isolated while delayed copies of their requests still arrive.
     faults: [2000, 3000, 4000, 5000, 6000].flatMap((at): Fault[] => [
       ...[0, 100, 200, 300, 400].map((ms): Fault => ({ at: at + ms, kind: 'transfer' })),
       { at: at + 500, kind: 'isolate', server: LEADER },
@@ -106,7 +105,7 @@ export const MUTANTS = {
     patches: [{ file: 'raft.ts', from: 'if (term === null || term >= raft.term) elect', to: 'if (true) elect' }],
   },
   'restored-read-too-soon': {
-    about: 'a restored state is read while nobody else has it',
+    about: 'a restored state is read before a quorum has it',
     seeds: { from: RESTORES_EVERY, step: RESTORES_EVERY },
     patches: [
       {
@@ -117,7 +116,7 @@ export const MUTANTS = {
     ],
   },
   'lost-state-kept': {
-    about: 'who holds a state that was lost waits for a snapshot that reaches beyond it, also where none can',
+    about: 'a server with a diverged state waits for a newer snapshot, even if none can exist',
     seeds: { from: RESTORES_EVERY, step: RESTORES_EVERY },
     patches: [
       { file: 'follower.ts', from: 'const astray = raft.astrayIn === raft.term', to: 'const astray = raft.term < 0' },
@@ -139,22 +138,21 @@ export type MutantName = keyof typeof MUTANTS
 
 export const LOG_MUTANTS = {
   'found-and-trusted': {
-    about: 'what a killed process wrote last counts after a restart, though no disk may have it',
+    about: 'the last write of a killed process is trusted after a restart, although it may not be durable',
     patches: [{ file: 'log.ts', from: 'await current.file.write(last.at, bytes)', to: '' }],
   },
   'rest-left-behind': {
-    about: 'what a cut short write left stays there, and the next one that is cut short passes for damage',
+    about: 'the remains of a torn write are not erased, so the next torn write looks like corruption',
     from: 103,
     patches: [{ file: 'log.ts', from: 'Buffer.alloc(dirtyUntil - last.at', to: 'Buffer.alloc(end - last.at' }],
   },
   'back-to-the-old': {
-    about:
-      'after a write to a new segment failed, the log goes on in the old one, and a restart takes the new one for it',
+    about: 'after a failed write to a new segment the log continues in the old one, but a restart uses the new one',
     from: 190,
     patches: [{ file: 'log.ts', from: "this.current.over ??= 'left'", to: '{}' }],
   },
   'tail-unchecked': {
-    about: 'a log without its newest segments passes for a complete one',
+    about: 'a log without its newest segments is accepted as complete',
     patches: [{ file: 'recover.ts', from: 'if (tail === undefined) return', to: 'return' }],
   },
   'marker-lags-term': {
@@ -176,14 +174,14 @@ export const LOG_MUTANTS = {
     ],
   },
   'half-a-batch': {
-    about: 'the records of a batch count one by one',
+    about: 'the records of a batch are not atomic',
     patches: [{ file: 'batch.ts', from: 'more: n < bodies.length - 1', to: 'more: false' }],
   },
 } satisfies Record<string, LogMutant>
 
 export interface LogMutant {
   about: string
-  /** Where the search begins. */
+  /** First seed of the search. */
   from?: number
   patches: Patch[]
 }
@@ -199,7 +197,7 @@ registerHooks({
   resolve(specifier, context, next) {
     const found = next(specifier, context)
     const mutant = context.parentURL === undefined ? null : new URL(context.parentURL).searchParams.get(MARK)
-    // The mutant's own files come from it too; what it stands on is shared.
+    // Modules in the mutated directory get the mutant's mark too; their other dependencies are shared.
     const own = FOLDERS.some((folder) => context.parentURL?.startsWith(folder) && found.url.startsWith(folder))
     return mutant !== null && own ? { ...found, url: `${found.url}?${MARK}=${mutant}` } : found
   },
@@ -211,20 +209,21 @@ registerHooks({
     let source = readFileSync(fileURLToPath(parsed), 'utf8')
     for (const { file, from, to } of PATCHES[name]!.patches) {
       if (!FOLDERS.includes(parsed.href.slice(0, -file.length)) || !parsed.href.endsWith(`/${file}`)) continue
-      if (source.split(from).length !== 2) throw new Error(`mutant ${name}: its words are not once in ${file}`)
+      if (source.split(from).length !== 2)
+        throw new Error(`mutant ${name}: its snippet does not occur exactly once in ${file}`)
       source = source.replace(from, () => to)
     }
     return { format: 'module', source: stripTypeScriptTypes(source), shortCircuit: true }
   },
 })
 
-/** The core with that bug in it. */
+/** Loads the Raft core with that bug. */
 export async function mutantRaft(name: MutantName): Promise<typeof makeRaft> {
   const loaded: { makeRaft: typeof makeRaft } = await import(`${RAFT}raft.ts?${MARK}=${name}`)
   return loaded.makeRaft
 }
 
-/** The log with that bug in it. */
+/** Loads the log with that bug. */
 export async function mutantLog(name: LogMutantName): Promise<typeof openLog> {
   const loaded: { openLog: typeof openLog } = await import(`${LOG}log.ts?${MARK}=${name}`)
   return loaded.openLog

@@ -1,4 +1,4 @@
-/** The programs that use the datacenter, none of them ours: curl, dig, and the official Go client (`goclient/`). */
+/** The third-party clients of the soak test: curl, dig, and the official Go client (`goclient/`). */
 import { type ChildProcessWithoutNullStreams, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
@@ -12,9 +12,9 @@ export interface CurlRequest {
   url: string
   /** Makes it a PUT. */
   body?: string
-  /** The management token unless given. */
+  /** Defaults to the management token. */
   token?: string
-  /** Any other status is an error; 200 unless given. */
+  /** The expected status; defaults to 200. */
   status?: number
 }
 
@@ -68,7 +68,8 @@ export class Clients {
   }
 
   /**
-   * Sends the requests in order from one curl process: over HTTP/1.1 on a connection each, over HTTP/2 on one per agent.
+   * Sends the requests in order from one curl process: over HTTP/1.1 with one connection each, over HTTP/2 with one per
+   * agent.
    * @returns the response bodies
    */
   async curl(version: '1.1' | '2', requests: CurlRequest[]): Promise<string[]> {
@@ -83,15 +84,18 @@ export class Clients {
     const output = await this.execute('curl', ['--disable', '--no-progress-meter', '--fail-early', ...args.slice(1)])
     const responses = output.split('\x1e').slice(0, -1)
     return responses.map((response, index) => {
-      const [body = '', status, spoken, connects, url] = response.split('\x1f')
+      const [body = '', status, negotiated, connects, url] = response.split('\x1f')
       this.count(`curl HTTP/${version}`, Number(connects))
       if (Number(status) !== (requests[index]!.status ?? 200)) throw new Error(`${url}: ${status} ${body}`)
-      if (spoken !== version) throw new Error(`${url}: expected HTTP/${version}, got HTTP/${spoken}`)
+      if (negotiated !== version) throw new Error(`${url}: expected HTTP/${version}, got HTTP/${negotiated}`)
       return body
     })
   }
 
-  /** @param questions a name and a type each, sent on a connection each over TCP @returns dig's output */
+  /**
+   * @param questions name and type of each query; over TCP each uses its own connection
+   * @returns dig's output
+   */
   async dig(agent: Agent, transport: 'udp' | 'tcp', questions: [name: string, type: string][]): Promise<string> {
     const server = [`@${agent.host}`, '-p', String(this.datacenter.ports.dns)]
     const options = [

@@ -19,7 +19,7 @@ export interface DaemonOptions {
 
 export class Daemon {
   readonly name: string
-  /** How often it was started. */
+  /** Number of times it was started. */
   starts = 0
   private readonly options: DaemonOptions
   private child: ChildProcess | undefined

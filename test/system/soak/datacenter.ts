@@ -14,7 +14,9 @@ import { freePorts, type Ports } from '../../support/process.ts'
 import { Daemon } from './daemon.ts'
 import type { ErrorLog } from './errors.ts'
 
-/** The source address of the operator's requests. Their caller judges their errors, many of which mean "not yet". */
+/**
+ * The source address of the operator's requests. Their errors, many of which mean "not yet", are handled by the caller.
+ */
 const OPERATOR_HOST = '127.0.0.2'
 const ACL = { enabled: true, default_policy: 'deny', enable_token_persistence: true }
 const WAIT_MS = 90_000
@@ -164,8 +166,8 @@ export class Datacenter {
   }
 
   /** The current leader, as one server sees it. */
-  async leader(asked = this.servers[0]!): Promise<Agent | undefined> {
-    const address = await this.call<string>(asked, 'GET', '/v1/status/leader')
+  async leader(server = this.servers[0]!): Promise<Agent | undefined> {
+    const address = await this.call<string>(server, 'GET', '/v1/status/leader')
     return this.servers.find(({ host }) => address.startsWith(`${host}:`))
   }
 

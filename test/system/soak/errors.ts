@@ -1,6 +1,6 @@
 /**
- * Every error that a client saw or a process logged, and which of them are unexpected. An error is tolerated only if a
- * window overlaps it in time and lists its text: a disruption opens one, and so does an election that nobody asked for,
+ * Collects every error that a client saw or a process logged, and finds the unexpected ones. An error is tolerated only
+ * if a window overlaps it in time and lists its text. A disruption opens a window, and so does a spontaneous election,
  * which an overloaded machine can cause at any time.
  */
 
@@ -12,7 +12,7 @@ export const ELECTION_ERRORS = [
   /CA is uninitialized|CA has not finished initializing/,
 ]
 
-/** What they may report in addition while a server is dead or frozen. */
+/** Additional errors while a server is dead or frozen. */
 export const OUTAGE_ERRORS = [
   ...ELECTION_ERRORS,
   /connection refused|connection reset|broken pipe|\bEOF\b|i\/o timeout|ECONNREFUSED|ECONNRESET|EPIPE/i,
@@ -74,7 +74,7 @@ export class ErrorLog {
     this.expectedLogs.push(...patterns)
   }
 
-  /** Opens a window. @returns what closes it, after a grace period */
+  /** Opens a window. @returns a function that closes it after a grace period */
   tolerate(patterns: RegExp[]): (graceMs: number) => void {
     const window = { from: this.now(), to: Number.POSITIVE_INFINITY, patterns }
     this.windows.push(window)

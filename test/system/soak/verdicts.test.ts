@@ -17,7 +17,7 @@ test('an acknowledged write must be stored, and a failed one may be', async () =
   assert.equal(ledger.missingFrom([...stored(0), { Key: `${LEDGER_PREFIX}2`, Value: btoa('1') }]).length, 1)
 })
 
-test('an error is tolerated only at the time and of the kind that a disruption or an election explains', () => {
+test('an error is tolerated only if a disruption or an election explains its time and kind', () => {
   let now = 0
   const errors = new ErrorLog(() => now)
   errors.add('before', 'connection refused')
