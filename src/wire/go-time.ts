@@ -1,5 +1,6 @@
 /**
- * Go's time value as it stands in msgpack: a raw string with the bytes of `Time.MarshalBinary` (docs/internals/msgpack.md). A version byte, seconds since the year 1, nanoseconds, the zone in minutes east of UTC.
+ * Msgpack codec for Go's time.Time: a raw string with the bytes of `Time.MarshalBinary` (docs/internals/msgpack.md).
+ * The layout is a version byte, seconds since year 1, nanoseconds, and the zone offset in minutes east of UTC.
  */
 import { Buffer } from 'node:buffer'
 import { type GoTime, ZERO_TIME } from '../model/time.ts'
@@ -8,7 +9,7 @@ import type { Codec } from './schema.ts'
 
 export { type GoTime, ZERO_TIME } from '../model/time.ts'
 
-/** From the year 1 to 1970. */
+/** Seconds from year 1 to the Unix epoch. */
 const EPOCH_SECONDS = 62_135_596_800
 const UTC = -1
 const BYTES = 15

@@ -28,8 +28,8 @@ const PROFILE: Profile = {
   durationMs: 1500.5,
 }
 
-suite("pprof's format", () => {
-  test('what is written is read by a reader that knows only the format', () => {
+suite('pprof encoding', () => {
+  test('round-trips through an independent decoder', () => {
     const { bytes } = encode(PROFILE)
     assert.deepEqual(readPprof(bytes), {
       types: PROFILE.types,
@@ -44,7 +44,7 @@ suite("pprof's format", () => {
     })
   })
 
-  test('its bytes are those of the protocol', () => {
+  test('produces the expected protobuf bytes', () => {
     const one: Profile = { types: [['a', 'b']], samples: [], period: ['a', 'b', 1], unixMs: 0, durationMs: 0 }
     assert.equal(
       Buffer.from(encode(one).bytes).toString('hex'),
@@ -52,7 +52,7 @@ suite("pprof's format", () => {
     )
   })
 
-  test('much of it is written in turns', () => {
+  test('yields while encoding large profiles', () => {
     const samples = Array.from({ length: 1000 }, () => ({ stack: [work, main], values: [1, 1] }))
     const { bytes, turns } = encode({ ...PROFILE, samples })
     assert.ok(turns > 3)

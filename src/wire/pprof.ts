@@ -1,39 +1,39 @@
 /**
- * Profiles as Go's tools read them: pprof's profile.proto (github.com/google/pprof, proto/profile.proto), before it is
- * gzipped. Stacks in, bytes out; what is measured, and how, is the host's affair.
+ * Encodes profiles in pprof's profile.proto format (github.com/google/pprof, proto/profile.proto), without the gzip
+ * layer. The host collects the samples.
  */
 
-/** One function in a stack. Shared objects are written once. */
+/** A stack frame. Frames that are the same object are written once. */
 export interface Frame {
   name: string
   file: string
-  /** From 1; 0 when unknown. */
+  /** 1-based; 0 if unknown. */
   line: number
 }
 
 export interface ProfileSample {
-  /** What ran first, its caller next. */
+  /** Innermost frame first. */
   stack: readonly Frame[]
-  /** One for each of the profile's types. Whole, not negative. */
+  /** One non-negative integer per sample type. */
   values: readonly number[]
 }
 
 export interface Profile {
-  /** Such as `['cpu', 'nanoseconds']`; the last is what is shown unless asked otherwise. */
+  /** Sample types such as `['cpu', 'nanoseconds']`; the last is the default. */
   types: readonly (readonly [type: string, unit: string])[]
   samples: readonly ProfileSample[]
-  /** What was counted to take a sample, and how much of it is between two. */
+  /** The sampled event, and the amount of it between two samples. */
   period: readonly [type: string, unit: string, every: number]
-  /** When it began. */
+  /** Start time. */
   unixMs: number
   durationMs: number
 }
 
 const utf8 = new TextEncoder()
-/** Samples between two pauses of `encodePprof`: about a millisecond. */
-const SAMPLES_A_TURN = 250
+/** Samples encoded between two yields of `encodePprof`, about a millisecond of work. */
+const SAMPLES_PER_SLICE = 250
 
-/** A generator, so that others have their turn in between: run it to its end for the bytes. */
+/** A generator that yields periodically so as not to block the event loop, and returns the bytes. */
 export function* encodePprof(profile: Profile): Generator<void, Uint8Array> {
   const out = new ProtoWriter()
   const strings = new Map([['', 0]])
@@ -43,14 +43,14 @@ export function* encodePprof(profile: Profile): Generator<void, Uint8Array> {
 
   for (const [type, unit] of profile.types) out.bytes(1, pair(type, unit))
   for (const [i, { stack, values }] of profile.samples.entries()) {
-    if (i % SAMPLES_A_TURN === SAMPLES_A_TURN - 1) yield
+    if (i % SAMPLES_PER_SLICE === SAMPLES_PER_SLICE - 1) yield
     const ids = stack.map((frame) => indexOf(functions, frame, functions.size + 1))
     out.bytes(2, [...bytesField(1, ids.flatMap(varint)), ...bytesField(2, values.flatMap(varint))])
   }
-  // A location is a function here: what a compiler has put together again, V8 takes apart itself.
+  // Each location is one function, because V8 already expands inlined frames.
   for (const [{ name, file, line }, id] of functions) {
-    const place = [...numberField(1, id), ...numberField(2, line)]
-    out.bytes(4, [...numberField(1, id), ...bytesField(4, place)])
+    const lineEntry = [...numberField(1, id), ...numberField(2, line)]
+    out.bytes(4, [...numberField(1, id), ...bytesField(4, lineEntry)])
     const [named, within] = [text(name), text(file)]
     const fields = [1, id, 2, named, 3, named, 4, within, 5, line]
     out.bytes(
@@ -67,14 +67,14 @@ export function* encodePprof(profile: Profile): Generator<void, Uint8Array> {
   return out.finish()
 }
 
-function indexOf<Key>(known: Map<Key, number>, key: Key, otherwise: number): number {
+function indexOf<Key>(known: Map<Key, number>, key: Key, next: number): number {
   const at = known.get(key)
   if (at !== undefined) return at
-  known.set(key, otherwise)
-  return otherwise
+  known.set(key, next)
+  return next
 }
 
-/** @param value whole, not negative; beyond 2^53 its lowest bits are zero */
+/** @param value a non-negative integer; above 2^53 its lowest bits are zero */
 function varint(value: number): number[] {
   const bytes: number[] = []
   for (let rest = value; ; rest = Math.floor(rest / 128)) {

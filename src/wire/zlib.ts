@@ -1,4 +1,4 @@
-/** Node's zlib, loaded when it is first needed: it brings a good deal along, and an agent may start without it. */
+/** Loads node:zlib on first use, because it is expensive to load and an agent may not need it at startup. */
 import type * as Zlib from 'node:zlib'
 
 let loaded: typeof Zlib | undefined
@@ -8,7 +8,10 @@ export function zlib(): typeof Zlib {
   return loaded
 }
 
-/** CRC-32 as in IEEE 802.3. @param before of the bytes that came earlier */
+/**
+ * CRC-32 as in IEEE 802.3.
+ * @param before the checksum of the preceding bytes
+ */
 export function crc32(bytes: Uint8Array, before = 0): number {
   return zlib().crc32(bytes, before)
 }

@@ -1,15 +1,15 @@
-/** The `acl` block: who may do what, and the agent's own tokens. */
+/** The `acl` block: ACL settings and the agent's own tokens. */
 
 import type { Millis } from '../../base/units.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
 import type { DefaultPolicy } from '../../core/acl/permissions.ts'
 import type { Reader } from './reader.ts'
 
-/** What an agent does where no server can tell it of a token. */
+/** Values of `acl.down_policy`, which applies when no server can resolve a token. */
 export const DOWN_POLICIES = ['allow', 'deny', 'extend-cache', 'async-cache'] as const
 export type DownPolicy = (typeof DOWN_POLICIES)[number]
 
-/** Tokens that an agent itself has, by what they are for. */
+/** The types of the agent's own tokens. */
 export const TOKEN_KINDS = [
   'default',
   'agent',
@@ -24,28 +24,28 @@ export interface AclConfig {
   enabled: boolean
   defaultPolicy: DefaultPolicy
   downPolicy: DownPolicy
-  /** How long an agent goes by what servers told it. */
+  /** How long resolved tokens, policies and roles are cached. */
   tokenTtl: Millis
   policyTtl: Millis
   roleTtl: Millis
-  /** To list keys needs a right of its own. */
+  /** Listing keys requires the `list` permission. */
   keyListPolicy: boolean
   /** `service:write` alone may add Envoy overrides, as in Consul 1.16. */
   envoyOverridesUnrestricted?: boolean
-  /** Servers of other datacenters keep the primary's tokens too. */
+  /** Servers in secondary datacenters replicate the primary's tokens. */
   tokenReplication: boolean
-  /** Tokens that were set over HTTP outlive a restart. */
+  /** Tokens set over HTTP persist across restarts. */
   tokenPersistence: boolean
-  /** The secret of the first management token; "" for none. */
+  /** Secret ID of the initial management token; "" for none. */
   initialManagement: string
-  /** Secrets, "" where there is none. */
+  /** Secret IDs; "" if not set. */
   tokens: Record<TokenKind, string>
 }
 
 export function buildAcl(read: Reader, problems: string[]): AclConfig {
   const ttl = (name: string) => read.duration(`acl.${name}`) / NANOS_PER_MS
   const enabled = read.isEnabled('acl.enabled')
-  const one = <T extends string>(key: string, what: string, known: readonly T[]): T => {
+  const readEnum = <T extends string>(key: string, what: string, known: readonly T[]): T => {
     const text = read.text(key) ?? ''
     const found = known.find((each) => each === text)
     if (found === undefined && enabled) {
@@ -56,8 +56,8 @@ export function buildAcl(read: Reader, problems: string[]): AclConfig {
   const secret = (kind: string) => read.text(`acl.tokens.${kind}`) ?? ''
   return {
     enabled,
-    defaultPolicy: one('acl.default_policy', 'default', ['allow', 'deny'] as const),
-    downPolicy: one('acl.down_policy', 'down', DOWN_POLICIES),
+    defaultPolicy: readEnum('acl.default_policy', 'default', ['allow', 'deny'] as const),
+    downPolicy: readEnum('acl.down_policy', 'down', DOWN_POLICIES),
     tokenTtl: ttl('token_ttl'),
     policyTtl: ttl('policy_ttl'),
     roleTtl: ttl('role_ttl'),

@@ -1,6 +1,6 @@
 /**
- * Addresses as configuration writes them: IP addresses, `unix://` sockets, and templates (sockaddr.ts); and which of this
- * machine's addresses to advertise when none is given. Sources: agent/config/builder.go (expandAddrs), ipaddr/detect.go.
+ * Parses configured addresses: IP addresses, `unix://` sockets and templates (sockaddr.ts). Also detects the address to
+ * advertise if none is configured. Sources: agent/config/builder.go (expandAddrs), ipaddr/detect.go.
  */
 import { isIP } from 'node:net'
 import { quoteGo } from '../../base/go-flags.ts'
@@ -11,11 +11,11 @@ export type { Interface } from './sockaddr.ts'
 
 export type ConfigAddress = { kind: 'ip'; ip: string } | { kind: 'unix'; path: string }
 
-/** Turns a setting's text into addresses; what is wrong is added to `problems`, and the list is then empty. */
+/** Parses a setting into addresses. On an error, adds it to `problems` and returns no addresses. */
 export interface AddressReader {
   /** Any number of addresses, separated by white space. */
   all(key: string, text: string | undefined): ConfigAddress[]
-  /** IP addresses alone. */
+  /** IP addresses only. */
   ips(key: string, text: string | undefined): string[]
   /** At most one IP address. */
   ip(key: string, text: string | undefined): string | undefined
@@ -72,10 +72,10 @@ export function isAnyAddress(text: string | undefined): boolean {
   return text === '0.0.0.0' || text === '::' || text === '[::]'
 }
 
-/** Addresses of private networks, of interfaces that lead out; of the loopback when there are no others. */
+/** Private IPv4 addresses of the non-loopback interfaces, or of loopback if there are no others. */
 export function privateIpv4(interfaces: readonly Interface[]): string[] {
-  const outward = interfaces.filter((one) => !one.internal)
-  return (outward.length > 0 ? outward : interfaces)
+  const external = interfaces.filter((one) => !one.internal)
+  return (external.length > 0 ? external : interfaces)
     .filter((one) => one.family === 4 && NOT_PUBLIC.check(one.address, 'ipv4'))
     .map((one) => one.address)
 }

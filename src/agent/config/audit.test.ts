@@ -4,8 +4,8 @@ import { file, load, refusal } from './build.testing.ts'
 
 const audit = (sink: object, enabled = true) => file({ data_dir: '/d', audit: { enabled, sink: { a: sink } } })
 
-suite('config: the audit log', () => {
-  test('as Consul Enterprise documents it, in HCL', () => {
+suite('config: audit log', () => {
+  test('accepts the HCL example of Consul Enterprise', () => {
     const text = `data_dir = "/d"
       audit {
         enabled = true
@@ -28,7 +28,7 @@ suite('config: the audit log', () => {
     )
   })
 
-  test('of sinks there may be several, each with its own rights', () => {
+  test('supports several sinks, each with its own file mode', () => {
     const sink = { one: { path: '/a' }, out: { path: '/dev/stdout', mode: '0640' } }
     const { config } = load(file({ data_dir: '/d', audit: { enabled: true, sink } }))
     assert.deepEqual(
@@ -40,20 +40,20 @@ suite('config: the audit log', () => {
     )
   })
 
-  test('is off unless it is turned on', () => {
+  test('is disabled by default', () => {
     assert.deepEqual(load(audit({ path: '/x', type: 'odd' }, false)).config.audit, [])
   })
 
-  test('one that cannot be written is refused, and told why', () => {
-    for (const [sink, why] of [
-      [{ type: 'syslog', path: '/x' }, /audit\.sink\["a"\]\.type cannot be "syslog": file is all there is/],
-      [{ format: 'text', path: '/x' }, /\.format cannot be "text": json is all there is/],
+  test('rejects unsupported sinks with the reason', () => {
+    for (const [sink, reason] of [
+      [{ type: 'syslog', path: '/x' }, /audit\.sink\["a"\]\.type cannot be "syslog": only file is supported/],
+      [{ format: 'text', path: '/x' }, /\.format cannot be "text": only json is supported/],
       [{ delivery_guarantee: 'enforced', path: '/x' }, /\.delivery_guarantee cannot be "enforced"/],
       [{}, /\.path cannot be empty/],
-      [{ path: '/x', mode: 'rw' }, /\.mode cannot be "rw": it is octal/],
+      [{ path: '/x', mode: 'rw' }, /\.mode cannot be "rw": must be octal/],
       [{ path: '/x', rotate_duration: 'daily' }, /\.rotate_duration: invalid duration: "daily"/],
     ] as const) {
-      assert.match(refusal(audit(sink)), why)
+      assert.match(refusal(audit(sink)), reason)
     }
   })
 })

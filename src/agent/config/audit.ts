@@ -1,6 +1,6 @@
 /**
- * The `audit` block: where events of the audit log go. The keys are those that Consul Enterprise documents. Whoever asks for
- * a log that cannot be written as asked is refused: he would learn of it only when he needs it.
+ * The `audit` block: the sinks of the audit log, with the keys that Consul Enterprise documents. Unsupported settings
+ * are errors, because otherwise a missing audit log would be noticed only when it is needed.
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
@@ -10,37 +10,38 @@ import { readDuration } from './duration.ts'
 export interface AuditSink {
   name: string
   path: string
-  /** Of the files, as `chmod` has it. */
+  /** File permission bits. */
   mode: number
-  /** 0: whatever the size. */
+  /** Size limit for rotation; 0 for none. */
   rotateBytes: number
-  /** 0: whatever the age. */
+  /** Age limit for rotation; 0 for none. */
   rotateMs: Millis
-  /** Old files that are kept: 0 for all, below 0 for none. */
+  /** Number of rotated files to keep: 0 keeps all, a negative number keeps none. */
   maxFiles: number
 }
 
-/** The only values that there are. */
-const ONLY = { type: 'file', format: 'json', delivery_guarantee: 'best-effort' }
+/** The only supported value of each of these fields. */
+const SUPPORTED = { type: 'file', format: 'json', delivery_guarantee: 'best-effort' }
 const MODE = '0600'
 
-/** @returns none where nothing is written */
+/** @returns no sinks if auditing is disabled */
 export function buildAudit(settings: Settings, problems: string[], warnings: string[]): AuditSink[] {
   if (settingAt(settings, 'audit.enabled') !== true) return []
   const sinks = Object.entries((settingAt(settings, 'audit.sink') ?? {}) as Record<string, Settings>)
-  if (sinks.length === 0) warnings.push('audit.enabled is on, but there is no audit.sink: no event is written')
+  if (sinks.length === 0)
+    warnings.push('audit.enabled is true, but no audit.sink is configured: no events will be written')
   return sinks.map(([name, sink]) => {
     const key = (field: string) => `audit.sink[${quoteGo(name)}].${field}`
     const text = (field: string) => String(sink[field] ?? '')
-    for (const [field, only] of Object.entries(ONLY)) {
-      const said = text(field)
-      if (said !== '' && said !== only)
-        problems.push(`${key(field)} cannot be ${quoteGo(said)}: ${only} is all there is`)
+    for (const [field, only] of Object.entries(SUPPORTED)) {
+      const value = text(field)
+      if (value !== '' && value !== only)
+        problems.push(`${key(field)} cannot be ${quoteGo(value)}: only ${only} is supported`)
     }
     if (text('path') === '') problems.push(`${key('path')} cannot be empty`)
     const mode = text('mode') || MODE
     if (!/^0?[0-7]{3}$/.test(mode))
-      problems.push(`${key('mode')} cannot be ${quoteGo(mode)}: it is octal, such as 0600`)
+      problems.push(`${key('mode')} cannot be ${quoteGo(mode)}: must be octal, such as 0600`)
     const duration = text('rotate_duration')
     return {
       name,

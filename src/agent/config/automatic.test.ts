@@ -1,4 +1,4 @@
-/** What client agents have from the servers, by configuration: whom to ask, by which names, and what the servers' word counts. */
+/** Configuration of auto-encrypt and auto-config: server addresses, requested names, precedence and authorization. */
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
 import { suite, test } from 'node:test'
@@ -8,14 +8,14 @@ import { withCertificates } from './whole-files.testing.ts'
 const LOCAL = ['localhost', '127.0.0.1', '::1']
 const key = String(generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey.export({ type: 'spki', format: 'pem' }))
 
-/** With the certificates that it names. */
+/** A configuration that includes the certificate files it refers to. */
 function secured(value: object): Given {
   const { args = [], files } = file({ data_dir: '/d', ca_file: 'tls/ca.pem', ...value })
   return { args, files: { ...withCertificates('first-steps.hcl'), ...files } }
 }
 
-suite('config: certificates from the servers', () => {
-  test('are asked for where the agent joins, on the port of the servers', () => {
+suite('config: auto-encrypt and auto-config', () => {
+  test('auto-encrypt uses the join addresses without their ports', () => {
     const { config, warnings } = load(
       file({
         data_dir: '/d',
@@ -33,7 +33,7 @@ suite('config: certificates from the servers', () => {
     assert.deepEqual(warnings, ['Cannot parse ip "x" from AutoEncrypt.IPSAN'])
   })
 
-  test('with a configuration, that counts less than what the agent says itself', () => {
+  test('local configuration takes precedence over auto-config', () => {
     const auto_config = { enabled: true, intro_token: 'x', server_addresses: ['10.0.0.1:1'] }
     const own = secured({
       verify_outgoing: true,
@@ -49,11 +49,11 @@ suite('config: certificates from the servers', () => {
     assert.ok(warnings.some((text) => text.includes('CONSUL_INTRO_TOKEN')))
   })
 
-  test('are given to whom the assertions fit, and these must make sense', () => {
+  test('validates the authorization method and claim assertions', () => {
     const server = (more: object) => {
       const authorization = { enabled: true, static: { jwt_validation_pub_keys: [key], ...more } }
-      const papers = { cert_file: 'tls/server.pem', key_file: 'tls/server-key.pem' }
-      return secured({ server: true, ...papers, auto_config: { authorization } })
+      const tlsFiles = { cert_file: 'tls/server.pem', key_file: 'tls/server-key.pem' }
+      return secured({ server: true, ...tlsFiles, auto_config: { authorization } })
     }
     const good = load(server({ claim_assertions: [`value.x == "\${node}"`], bound_audiences: ['a'] }))
     assert.equal(good.config.automatic.authorization?.assertions.length, 1)

@@ -1,6 +1,6 @@
 /**
- * The blocks `auto_encrypt` and `auto_config`: how a client agent comes to a certificate, and all else that it needs, from
- * the servers; and to whom a server gives that. Source: agent/config/builder.go (autoConfigVal, validateAutoConfig).
+ * The `auto_encrypt` and `auto_config` blocks: how a client agent obtains its certificate and configuration from the
+ * servers, and which clients a server authorizes. Source: agent/config/builder.go (autoConfigVal, validateAutoConfig).
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { filterFault } from '../../core/filter/filter.ts'
@@ -12,37 +12,37 @@ import { parseIp } from './addresses.ts'
 import { type Settings, settingAt } from './decode.ts'
 import type { Reader } from './reader.ts'
 
-/** By which a client agent asks to be known, beside its node's name. */
+/** A subject alternative name that a client agent requests in its certificate. */
 export interface AskedName {
   type: 'dns' | 'ip'
   value: string
 }
 
-/** Of a client agent that has its certificate from the servers. */
+/** Settings of a client agent that gets its certificate from the servers. */
 export interface AutomaticClient {
-  /** `auto_config` brings the rest of the configuration too. */
+  /** `auto_config` also provides configuration. */
   by: 'auto_encrypt' | 'auto_config'
   names: AskedName[]
-  /** Whom to ask: with a port or without. */
+  /** Server addresses, with optional ports. */
   servers: string[]
   introToken: string
   introTokenFile: string
 }
 
-/** Who is given a configuration. */
+/** How a server authorizes auto-config requests. */
 export interface Authorization {
-  /** Vouches for the tokens that agents show. */
+  /** The auth method that validates intro tokens. */
   method: Pick<AclAuthMethod, 'Name' | 'Type' | 'Config'>
-  /** Each must hold of the token's claims; `${node}` in them stands for the name that the agent wants. */
+  /** Assertions that the token's claims must all satisfy. `${node}` is replaced with the requested node name. */
   assertions: string[]
 }
 
 export interface AutomaticConfig {
-  /** This server signs certificates for client agents that have none. */
+  /** Whether this server signs certificates for auto-encrypt clients. */
   signs: boolean
-  /** Undefined: it configures none. */
+  /** Undefined if this server does not serve auto-config. */
   authorization: Authorization | undefined
-  /** Undefined: this agent has its certificate from its files, if it has one. */
+  /** Undefined unless this agent gets its certificate from the servers. */
   client: AutomaticClient | undefined
 }
 
@@ -76,7 +76,7 @@ export function buildAutomatic(read: Reader, settings: Settings): AutomaticConfi
   }
 }
 
-/** What is no address is told among the warnings (rules.ts). */
+/** Invalid IP addresses are skipped here, and reported as warnings by rules.ts. */
 function names(read: Reader, dns: string, ip: string): AskedName[] {
   return [
     ...LOCAL,
@@ -85,7 +85,7 @@ function names(read: Reader, dns: string, ip: string): AskedName[] {
   ]
 }
 
-/** It is that of gossip. */
+/** Strips the port of a join address, which is the gossip port and not the RPC port. */
 function withoutPort(address: string): string {
   return address.replace(/^\[(.*)\](:\d+)?$/, '$1').replace(/^([^:]*):\d+$/, '$1')
 }
@@ -118,22 +118,22 @@ function authorization(read: Reader, settings: Settings): Authorization {
   }
 }
 
-/** As far as it can be told before anybody comes. */
+/** Validates the auth method and assertions as far as is possible without a token. */
 export function authorizationFault({ method, assertions }: Authorization): string | undefined {
   const config = configOf(method)
   if (typeof config === 'string') return `auto_config.authorization.static has invalid configuration: ${config}`
   const { selectable } = blankIdentity(config)
   for (const assertion of assertions) {
-    const fault = assertionFault(assertion, (filled) => filterFault(filled, selectable))
-    if (fault === undefined) continue
-    return `auto_config.authorization.static.claim_assertion ${quoteGo(assertion)} is invalid: ${fault}`
+    const error = assertionError(assertion, (filled) => filterFault(filled, selectable))
+    if (error === undefined) continue
+    return `auto_config.authorization.static.claim_assertion ${quoteGo(assertion)} is invalid: ${error}`
   }
   return undefined
 }
 
-function assertionFault(assertion: string, faultOf: (filled: string) => string | undefined): string | undefined {
+function assertionError(assertion: string, validate: (filled: string) => string | undefined): string | undefined {
   try {
-    return faultOf(fillIn(assertion, { node: 'fake', segment: 'fake', partition: 'fake' }))
+    return validate(fillIn(assertion, { node: 'fake', segment: 'fake', partition: 'fake' }))
   } catch (error) {
     if (error instanceof TemplateFault) return error.message
     throw error

@@ -1,18 +1,21 @@
-/** Configuration entries that the first leader of a cluster shall write. Source: Consul's agent/config/builder.go. */
+/**
+ * `config_entries.bootstrap`: config entries that the cluster's first leader writes. Source: Consul's
+ * agent/config/builder.go.
+ */
 import type { ConfigEntry } from '../../model/config-entries/config-entry.ts'
 import { entryFault, normalizedEntry } from '../../model/config-entries/rules.ts'
 import { readEntry } from '../../serve/http/decode/config-bodies.ts'
 import { type Settings, settingAt } from './decode.ts'
 
-/** @returns what is wrong, with the place of the entry that is */
+/** @returns the entries, or an error message with the index of the invalid one */
 export function bootstrapEntries(settings: Settings): ConfigEntry[] | string {
   const found: ConfigEntry[] = []
   const given = (settingAt(settings, 'config_entries.bootstrap') ?? []) as Settings[]
   for (const [i, raw] of given.entries()) {
     const read = readEntry(raw)
     const entry = typeof read === 'string' ? read : normalizedEntry(read)
-    const fault = typeof entry === 'string' ? entry : entryFault(entry)
-    if (typeof entry === 'string' || fault !== undefined) return `config_entries.bootstrap[${i}]: ${fault}`
+    const error = typeof entry === 'string' ? entry : entryFault(entry)
+    if (typeof entry === 'string' || error !== undefined) return `config_entries.bootstrap[${i}]: ${error}`
     found.push(entry)
   }
   return found

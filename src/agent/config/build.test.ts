@@ -1,4 +1,4 @@
-/** Configurations that are taken: what they say, which source wins, and what is warned of. */
+/** Valid configurations: their values, source precedence and warnings. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -71,7 +71,7 @@ suite('config: modes', () => {
   })
 })
 
-suite('config: what wins', () => {
+suite('config: precedence', () => {
   test('flags over files, later files over earlier ones, files over dev mode', () => {
     const { config } = load({
       args: ['-dev', '-config-file=z.json', '-config-dir=conf', '-http-port=7000', '-datacenter=EAST'],
@@ -87,7 +87,7 @@ suite('config: what wins', () => {
     assert.deepEqual([config.ports.http, config.ports.dns], [7000, 3])
   })
 
-  test('lists are joined, those of flags first; maps are overlaid', () => {
+  test('lists are concatenated with flags first, and maps are merged', () => {
     const { config } = load({
       args: ['-dev', '-recursor=1.1.1.1', '-node-meta=a:flag', '-config-file=f.json', '-config-file=g.json'],
       files: {
@@ -99,18 +99,18 @@ suite('config: what wins', () => {
     assert.deepEqual(config.nodeMeta, { a: 'flag', b: 'g' })
   })
 
-  test('an embedding program has the last word, and may take any free port', () => {
+  test('embedder settings have the highest precedence, and may use port 0', () => {
     const { config } = load({ args: ['-dev', '-http-port=0'], settings: { ports: { dns: 0 }, node_name: 'inside' } })
     assert.deepEqual([config.ports.http, config.ports.dns, config.nodeName], [-1, 0, 'inside'])
   })
 
-  test('an empty file says nothing', () => {
+  test('an empty file is accepted', () => {
     assert.equal(load({ args: ['-dev', '-config-file=f.json'], files: { 'f.json': '' } }).config.dev, true)
   })
 })
 
 suite('config: values', () => {
-  test('everything that a file can say of DNS, limits and timing', () => {
+  test('DNS, limit and timing settings', () => {
     const { config } = load({
       ...file({
         data_dir: '/d',
@@ -140,13 +140,13 @@ suite('config: values', () => {
     assert.deepEqual(config.httpResponseHeaders, { 'X-Y': 'z' })
   })
 
-  test('keys in any case, lists of one, null for nothing', () => {
+  test('keys are case-insensitive, one-element lists are unwrapped, and null means unset', () => {
     const { config } = load(file({ Data_Dir: '/d', ports: [{ http: 1 }], node_name: null, client_addr: ['1.2.3.4'] }))
     assert.deepEqual([config.dataDir, config.ports.http, config.nodeName], ['/d', 1, 'host'])
     assert.deepEqual(config.clientAddrs, ['1.2.3.4'])
   })
 
-  test('addresses by template, and several for clients', () => {
+  test('address templates and multiple client addresses', () => {
     const wifi: Interface = { name: 'wlan0', address: '192.168.7.7', family: 4, internal: false }
     const { config } = load({
       args: ['-data-dir=/d', '-bind={{ GetInterfaceIP "wlan0" }}', '-client=127.0.0.1 {{ GetPrivateIP }} [::]'],
@@ -156,14 +156,14 @@ suite('config: values', () => {
     assert.deepEqual(config.clientAddrs, ['127.0.0.1', '10.1.2.3', '::'])
   })
 
-  test('doors may have addresses of their own', () => {
+  test('listeners may have their own addresses', () => {
     const { config } = load(file({ data_dir: '/d', addresses: { http: '10.1.2.3', dns: '0.0.0.0', grpc: '10.1.2.4' } }))
     const { http, dns, https, grpc, grpcTls } = config.addresses
     assert.deepEqual([http, dns, grpc], [['10.1.2.3'], ['0.0.0.0'], ['10.1.2.4']])
     assert.deepEqual([https, grpcTls], [['127.0.0.1'], ['127.0.0.1']])
   })
 
-  test('other addresses for the wide area, and of both families', () => {
+  test('separate WAN and IPv6 advertise addresses', () => {
     const { config } = load(
       file({ data_dir: '/d', bind_addr: '10.1.2.3', advertise_addr_wan: '5.6.7.8', advertise_addr_ipv6: 'FD00:0::1' }),
     )
@@ -176,13 +176,13 @@ suite('config: values', () => {
     })
   })
 
-  test('the loopback is advertised when there is nothing else', () => {
+  test('loopback is advertised if there is no other interface', () => {
     assert.equal(load({ args: ['-data-dir=/d'], interfaces: [LOOPBACK] }).config.advertiseAddr, '127.0.0.1')
   })
 })
 
 suite('config: warnings', () => {
-  test('names that DNS cannot carry', () => {
+  test('node names that are invalid in DNS', () => {
     const dotted = load({ args: ['-dev', '-node=a.b'] })
     assert.deepEqual(dotted.warnings, [
       'Node name "a.b" will not be discoverable via DNS due to invalid characters. Valid characters include all alpha-numerics and dashes.',
@@ -191,7 +191,7 @@ suite('config: warnings', () => {
     assert.match(long.warnings[0]!, /too long/)
   })
 
-  test('keys that do nothing yet, Enterprise keys, deprecated keys, files that are skipped', () => {
+  test('unimplemented, Enterprise and deprecated keys, and skipped files', () => {
     const { warnings } = load({
       args: ['-dev', '-ui', '-config-dir=c'],
       files: {
@@ -210,7 +210,7 @@ suite('config: warnings', () => {
     assert.deepEqual(warnings.sort(), [
       '"audit.rpc_enabled" is a Consul Enterprise configuration and will have no effect',
       'Proconsul has no sending of metrics to Circonus yet: telemetry.circonus_api_app has no effect',
-      'audit.enabled is on, but there is no audit.sink: no event is written',
+      'audit.enabled is true, but no audit.sink is configured: no events will be written',
       'config key "acl_enforce_version_8" is deprecated and should be removed',
       'proconsul.state_engine has no effect, since the state is always kept in memory: take it out',
       'skipping file c/b.txt, extension must be .hcl or .json, or config format must be set',
@@ -218,8 +218,8 @@ suite('config: warnings', () => {
   })
 })
 
-suite('config: files as people save them', () => {
-  test('two services in one JSON object: the last counts, and the file is told', () => {
+suite('config: duplicate keys', () => {
+  test('the last of two service keys in a JSON object wins, with a warning', () => {
     const text =
       '{"service": {"name": "a", "check": {"ttl": "1s"}},\n "service": {"name": "b", "check": {"ttl": "1s"}}}'
     const { config, warnings } = load({ args: ['-dev', '-config-file=f.json'], files: { 'f.json': text } })
@@ -231,10 +231,10 @@ suite('config: files as people save them', () => {
   })
 })
 
-suite('config: older names', () => {
+suite('config: deprecated names', () => {
   const warned = (value: object) => load(file({ data_dir: '/d', ...value })).warnings
 
-  test('each says what its newer name says, with a warning', () => {
+  test('each maps to its replacement, with a warning', () => {
     const { config, warnings } = load(
       file({ data_dir: '/d', start_join: ['a'], acl_token: 'x', tls_min_version: 'tls13' }),
     )
@@ -250,7 +250,7 @@ suite('config: older names', () => {
     )
   })
 
-  test('the newer name wins in one file, the later file among several', () => {
+  test('the new name wins within a file, and the later file wins across files', () => {
     const files = {
       'a.json': '{"data_dir":"/d","acl":{"tokens":{"agent":"new"}},"acl_agent_token":"old","ui":false}',
       'b.hcl': 'ui = true',
@@ -262,7 +262,7 @@ suite('config: older names', () => {
     assert.deepEqual(read('a.json', 'b.hcl').settings.ui_config, { enabled: true })
   })
 
-  test('of two older names for one token, the younger counts, whichever comes first', () => {
+  test('of two deprecated names for a token the more recent wins, in any order', () => {
     const { config } = load(
       file({
         data_dir: '/d',
@@ -274,7 +274,7 @@ suite('config: older names', () => {
     assert.deepEqual([config.acl.tokens.agent_recovery, config.acl.initialManagement], ['older', 'older'])
   })
 
-  test('a replication token turns replication on, whatever an older key says', () => {
+  test('a replication token enables replication, overriding the deprecated key', () => {
     const { config } = load(file({ data_dir: '/d', enable_acl_replication: false, acl_replication_token: 'x' }))
     assert.deepEqual([config.acl.tokenReplication, config.acl.tokens.replication], [true, 'x'])
   })
@@ -284,12 +284,12 @@ suite('config: older names', () => {
     assert.equal(config.acl.enabled, true)
   })
 
-  test('flags have older names too', () => {
+  test('deprecated flags cause a warning', () => {
     const { warnings } = load({ args: ['-dev', '-join=a'] })
     assert.deepEqual(warnings, ["The flag '-join' is deprecated. Use the '-retry-join' flag instead."])
   })
 
-  test('what works without being part of 1.16 goes on working, with a warning', () => {
+  test('settings removed in 1.16 still work, with a warning', () => {
     assert.equal(
       warned({ server: true, bootstrap: true, raft_protocol: 2 }).filter((text) => /raft_protocol/.test(text)).length,
       1,
@@ -298,20 +298,20 @@ suite('config: older names', () => {
     assert.equal(warned({ acl: { disabled_ttl: '5s' } }).filter((text) => /disabled_ttl/.test(text)).length, 1)
   })
 
-  test('whoever wants servers found by a cloud provider is told at once', () => {
-    const [told, ...others] = warned({ retry_join: ['10.0.0.1', 'provider=aws tag_key=a secret_access_key=b'] })
-    assert.match(told!, /cloud providers.*: retry_join should name them/)
+  test('cloud auto-join causes a warning', () => {
+    const [warning, ...others] = warned({ retry_join: ['10.0.0.1', 'provider=aws tag_key=a secret_access_key=b'] })
+    assert.match(warning!, /cloud providers.*: retry_join should name them/)
     assert.deepEqual(others, [])
   })
 
-  test('letters of an older encoding are pointed at', () => {
+  test('invalid UTF-8 is reported with its position', () => {
     const text = '{"data_dir": "/d",\n "datacenter": "d", "node_meta": {"a": "\u{1f600}\udceb"}}'
     const { warnings } = load({ args: ['-config-file=f.json'], files: { 'f.json': text } })
     assert.equal(warnings.length, 1)
     assert.match(warnings[0]!, /^f\.json: At 2:43: this letter is not in UTF-8/)
   })
 
-  test('turning off what there is not needs no warning', () => {
+  test('disabling an unimplemented feature causes no warning', () => {
     const off = {
       peering: { enabled: false },
       ui_config: { enabled: false },
@@ -322,7 +322,7 @@ suite('config: older names', () => {
 })
 
 suite('config: HCL', () => {
-  test('whatever a file in HCL says, the answer is a configuration or a refusal', () => {
+  test('any HCL file yields a configuration or a ConfigError', () => {
     const key = fc.constantFrom(...CONFIG_SHAPE.fields.keys(), 'name', 'check', 'port', 'bogus')
     const scalar = fc.constantFrom(
       '1',
@@ -352,7 +352,7 @@ suite('config: HCL', () => {
     )
   })
 
-  test('a file in HCL says what the same in JSON says', () => {
+  test('HCL and equivalent JSON give the same configuration', () => {
     const hcl = `
       node_name = "n" ports { http = 0x50 } node_meta { a = "b" } retry_join = ["x"]
       service { name = "web" tags = ["a"] check { ttl = "5s" } connect { sidecar_service { port = 3 } } }
@@ -381,7 +381,7 @@ suite('config: tables', () => {
     return at
   }
 
-  test('every flag stands for a key of its own kind', () => {
+  test('every flag maps to a key of the same type', () => {
     assert.equal(AGENT_FLAGS.length, 68)
     for (const flag of AGENT_FLAGS) {
       if (flag.key === null) continue
@@ -392,12 +392,12 @@ suite('config: tables', () => {
     }
   })
 
-  test('flags are listed in the order of their names', () => {
+  test('flags are sorted by name', () => {
     const names = AGENT_FLAGS.map((flag) => flag.name)
     assert.deepEqual(names, [...names].sort())
   })
 
-  test('each older name, and each newer, is a key', () => {
+  test('all deprecated names and their replacements are keys', () => {
     for (const key of [...RENAMED].flat()) assert.notEqual(shapeAt(key), undefined, key)
   })
 })

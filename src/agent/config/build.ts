@@ -1,6 +1,6 @@
 /**
- * The agent's configuration from all its sources (sources.ts): here they are turned into their final form and resolved to
- * addresses; whether the result makes sense is validate.ts's question. Source: agent/config/builder.go.
+ * Builds the runtime configuration from the merged sources (sources.ts), converting values and resolving addresses.
+ * validate.ts checks the result. Source: agent/config/builder.go.
  */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
@@ -32,24 +32,24 @@ import { buildUi } from './ui.ts'
 import { type Validation, validateConfig } from './validate.ts'
 
 export interface ConfigSources {
-  /** The command line after `agent`. */
+  /** The arguments after `agent`. */
   args: readonly string[]
   hostname: string
   interfaces: readonly Interface[]
-  /** As in a configuration file, but over all else; a port may be 0 here, for any that is free. */
+  /** Settings in configuration file format, with the highest precedence. Port 0 picks a free port. */
   settings?: Record<string, unknown>
-  /** The same, under all else but the defaults: what the servers have given (auto_config). */
+  /** Settings from the servers (auto_config), which override only the defaults. */
   given?: Record<string, unknown>
-  /** In place of `auto_config.intro_token`. */
+  /** Overrides `auto_config.intro_token`. */
   introToken?: string
   disk?: ConfigDisk
 }
 
 export interface LoadedConfig {
   config: RuntimeConfig
-  /** For people to read, in the order found. */
+  /** Warning messages, in the order found. */
   warnings: string[]
-  /** The files and folders that were named, and those with certificates. */
+  /** The configuration files and directories, and the certificate paths. */
   paths: readonly string[]
 }
 
@@ -97,7 +97,7 @@ function buildConfig(
   const entries = bootstrapEntries(settings)
   if (typeof entries === 'string') throw new ConfigError(entries)
   const clientAddrs = reader.ips('client_addr', read.text('client_addr'))
-  const door = (name: string) => doorAddresses(`addresses.${name}`, read, reader, clientAddrs)
+  const listenerAddrs = (name: string) => listenerAddresses(`addresses.${name}`, read, reader, clientAddrs)
   const ms = (key: string) => read.duration(key) / NANOS_PER_MS
   const nodeName = (read.text('node_name') || sources.hostname).trim()
   const datacenter = (read.text('datacenter') ?? '').toLowerCase()
@@ -123,11 +123,11 @@ function buildConfig(
     ...cluster,
     clientAddrs,
     addresses: {
-      http: door('http'),
-      https: door('https'),
-      dns: door('dns'),
-      grpc: door('grpc'),
-      grpcTls: door('grpc_tls'),
+      http: listenerAddrs('http'),
+      https: listenerAddrs('https'),
+      dns: listenerAddrs('dns'),
+      grpc: listenerAddrs('grpc'),
+      grpcTls: listenerAddrs('grpc_tls'),
     },
     ports,
     dns,
@@ -175,7 +175,7 @@ function buildConfig(
     rpcClientTimeout: ms('limits.rpc_client_timeout'),
     streaming: read.flag('rpc.enable_streaming') ?? server,
     streamingBackend: read.isEnabled('use_streaming_backend'),
-    serverRejoinAgeMax: atLeast('server_rejoin_age_max', REJOIN_AGE_LEAST, read, problems) / NANOS_PER_MS,
+    serverRejoinAgeMax: atLeast('server_rejoin_age_max', REJOIN_AGE_MIN, read, problems) / NANOS_PER_MS,
     autoReload: read.isEnabled('auto_reload_config'),
     sessionTtlMin: read.duration('session_ttl_min'),
     leaveOnTerminate: read.flag('leave_on_terminate') ?? !server,
@@ -234,24 +234,24 @@ function readCidr(given: string, problems: string[]): string[] {
   return []
 }
 
-/** As a count without a sign, a negative number is larger than any. */
+/** Consul converts the value to an unsigned integer, so a negative one is effectively unlimited. */
 function unlimitedBelowZero(count: number): number {
   return count < 0 ? Number.MAX_SAFE_INTEGER : count
 }
 
-/** Below 0 means without limit. */
+/** A negative rate means unlimited. */
 function readRate(perSecond: number): number {
   return perSecond < 0 ? Number.POSITIVE_INFINITY : perSecond
 }
 
 /** An explicit 0 selects the default too. */
 const MAX_HEADER_BYTES = Number(KEYS.get('http_config.max_header_bytes')!.fallback)
-const REJOIN_AGE_LEAST = 6 * 3600 * NANOS_PER_SECOND
+const REJOIN_AGE_MIN = 6 * 3600 * NANOS_PER_SECOND
 
-function atLeast(key: string, least: Nanos, read: Reader, problems: string[]): Nanos {
+function atLeast(key: string, min: Nanos, read: Reader, problems: string[]): Nanos {
   const nanos = read.duration(key)
-  if (nanos < least)
-    problems.push(`${key} cannot be ${formatGoDuration(nanos)}. Must be at least ${formatGoDuration(least)}`)
+  if (nanos < min)
+    problems.push(`${key} cannot be ${formatGoDuration(nanos)}. Must be at least ${formatGoDuration(min)}`)
   return nanos
 }
 
@@ -271,7 +271,7 @@ function readRequestLimits(read: Reader, problems: string[]): RequestLimits {
   }
 }
 
-function doorAddresses(key: string, read: Reader, reader: AddressReader, clientAddrs: string[]): string[] {
+function listenerAddresses(key: string, read: Reader, reader: AddressReader, clientAddrs: string[]): string[] {
   const own = reader.all(key, read.text(key))
   if (own.length === 0) return clientAddrs
   const ips: string[] = []

@@ -35,43 +35,43 @@ export function vectorFile(group: string, file: string): Uint8Array {
 
 /** Whether a decoded value equals the JSON of a vector, in the notation of README.md. */
 export function says(value: unknown, json: unknown): boolean {
-  if (value instanceof Uint8Array) return says(textFromBytes(value), json) || saysHex(value, json)
-  if (typeof value === 'bigint') return saysInt(value, json)
-  if (typeof value === 'number') return Object.is(value, json) || saysInt(value, json)
-  if (typeof value === 'string') return value === json || saysHex(Buffer.from(value, 'utf8'), json)
+  if (value instanceof Uint8Array) return says(textFromBytes(value), json) || matchesHex(value, json)
+  if (typeof value === 'bigint') return matchesInt(value, json)
+  if (typeof value === 'number') return Object.is(value, json) || matchesInt(value, json)
+  if (typeof value === 'string') return value === json || matchesHex(Buffer.from(value, 'utf8'), json)
   if (Array.isArray(value))
     return Array.isArray(json) && value.length === json.length && value.every((v, i) => says(v, json[i]))
   if (typeof value === 'object' && value !== null) {
     if (typeof json !== 'object' || json === null) return false
-    if ('$gotime' in json) return saysTime(value, json)
-    const [held, told] = [value as Record<string, unknown>, json as Record<string, unknown>]
-    // Fields that came later are held by us, and say nothing here.
-    if (!Object.keys(held).every((key) => key in told || saysNothing(held[key]))) return false
-    return Object.keys(told).every((key) => key in held && says(held[key], told[key]))
+    if ('$gotime' in json) return matchesTime(value, json)
+    const [actual, expected] = [value as Record<string, unknown>, json as Record<string, unknown>]
+    // Fields added after 1.8.7 are absent from the vector, and must have zero values.
+    if (!Object.keys(actual).every((key) => key in expected || isZero(actual[key]))) return false
+    return Object.keys(expected).every((key) => key in actual && says(actual[key], expected[key]))
   }
   return value === json
 }
 
-function saysNothing(value: unknown): boolean {
+function isZero(value: unknown): boolean {
   if (typeof value !== 'object') return value === '' || value === false || value === undefined || Number(value) === 0
-  return value === null || (!Array.isArray(value) && Object.values(value).every(saysNothing))
+  return value === null || (!Array.isArray(value) && Object.values(value).every(isZero))
 }
 
-/** A `GoTime` against RFC 3339 with nanoseconds, in UTC. */
-function saysTime(value: object, json: object): boolean {
+/** Compares a `GoTime` with an RFC 3339 UTC timestamp with nanoseconds. */
+function matchesTime(value: object, json: object): boolean {
   const { seconds, nanos, offsetMin } = value as { seconds: number; nanos: number; offsetMin: number | null }
   const shown = `${new Date(seconds * 1000).toISOString().slice(0, 19).replace(/^0+/, '')}.${String(nanos).padStart(9, '0')}Z`
   const { $gotime, offsetMin: zone } = json as { $gotime: string; offsetMin: number }
   return shown === $gotime && (offsetMin ?? -1) === zone
 }
 
-function saysInt(value: bigint | number, json: unknown): boolean {
+function matchesInt(value: bigint | number, json: unknown): boolean {
   if (typeof json === 'number') return Number(value) === json
   const text = (json as { $int?: string } | null)?.$int
   return text !== undefined && (typeof value === 'bigint' ? BigInt(text) === value : Number(text) === value)
 }
 
-function saysHex(value: Uint8Array, json: unknown): boolean {
+function matchesHex(value: Uint8Array, json: unknown): boolean {
   const hex = (json as { $hex?: string; $prefix?: string; $len?: number } | null)?.$hex
   return hex !== undefined && Buffer.from(value).toString('hex').startsWith(hex)
 }

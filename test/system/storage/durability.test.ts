@@ -1,4 +1,7 @@
-/** What an acknowledged write is worth: kill -9 at random moments under load, restart, and look for every one. */
+/**
+ * Durability of acknowledged writes: kill -9 at random moments under load, restart, and check that all of them
+ * survived.
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -58,7 +61,10 @@ async function writeUntilDead(
   await Promise.all(Array.from({ length: WRITERS }, (_, id) => writer(id)))
 }
 
-/** A write cut off by the kill may or may not have happened; it can only be newer than the acknowledged one. */
+/**
+ * A write interrupted by the kill may or may not be applied, so a value may be newer than the acknowledged one but
+ * never older.
+ */
 async function check(agent: AgentProcess, acknowledged: Map<string, string>, where: string): Promise<void> {
   if (acknowledged.size === 0) return
   const { body } = await agent.http('GET', '/v1/kv/crash/?recurse')

@@ -1,4 +1,4 @@
-/** A server whose disk fills up, on several kinds of file systems: they refuse at different moments. */
+/** A server whose disk fills up, on several file systems, which report ENOSPC at different points. */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,8 +8,8 @@ import { setTimeout } from 'node:timers/promises'
 import { type AgentProcess, freePorts, type Ports, startAgentProcess } from '../../support/process.ts'
 import { mountImage, mountMemory, NO_MOUNTS, unmount } from '../../support/small-disk.ts'
 
-/** Within it a disk that has room again is found out. */
-const ROOM_MS = 60_000
+/** Timeout for the server to notice that space is available again. */
+const RECOVERY_MS = 60_000
 
 const DISKS: Record<string, (path: string) => boolean> = {
   tmpfs: (path) => mountMemory(path, 'size=12m'),
@@ -18,7 +18,7 @@ const DISKS: Record<string, (path: string) => boolean> = {
 }
 
 for (const [kind, mount] of Object.entries(DISKS)) {
-  test(`${kind}: writes are refused clearly, reads served, and nothing acknowledged is lost`, async (t) => {
+  test(`${kind}: writes fail with a clear error, reads work, and no acknowledged write is lost`, async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-full-'))
     const mounted = join(folder, 'disk')
     mkdirSync(mounted)
@@ -32,7 +32,7 @@ for (const [kind, mount] of Object.entries(DISKS)) {
     try {
       const ports = await freePorts()
       const dataDir = join(mounted, 'data')
-      const begin = async () => {
+      const start = async () => {
         const agent = await startAgentProcess(
           ['-server', '-bootstrap', '-bind=127.0.0.1', '-node=full', `-data-dir=${dataDir}`],
           { ports },
@@ -41,42 +41,42 @@ for (const [kind, mount] of Object.entries(DISKS)) {
         return agent
       }
       const ballast = join(mounted, 'ballast')
-      let agent = await begin()
+      let agent = await start()
       const acknowledged: string[] = []
       const write = async (n: number) => {
-        const answer = await agent.http('PUT', `/v1/kv/full/${n}`, 'x'.repeat(20_000))
-        if (answer.status === 200) acknowledged.push(`full/${n}`)
-        return answer
+        const response = await agent.http('PUT', `/v1/kv/full/${n}`, 'x'.repeat(20_000))
+        if (response.status === 200) acknowledged.push(`full/${n}`)
+        return response
       }
       assert.equal((await write(0)).status, 200)
       fillUp(ballast)
       let n = 1
-      let answer = await write(n)
-      // What the log file has free in itself can still be used.
-      while (answer.status === 200 && n < 1000) answer = await write(++n)
-      assert.equal(answer.status, 500)
-      assert.match(answer.body, /no space|disk is full/i)
+      let response = await write(n)
+      // Preallocated space in the log can still be used.
+      while (response.status === 200 && n < 1000) response = await write(++n)
+      assert.equal(response.status, 500)
+      assert.match(response.body, /no space|disk is full/i)
       await agent.printed(/\[ERROR\] agent\S*: failed to .* the raft log: error=.*no space left/)
       const keys = async () => JSON.parse((await agent.http('GET', '/v1/kv/full/?keys')).body).sort()
       assert.deepEqual(await keys(), [...acknowledged].sort())
-      // There is room left for those who make room, also after a start.
+      // Deletes still succeed, even after a restart.
       const remove = async (key: string) => {
         assert.equal((await agent.http('DELETE', `/v1/kv/${key}`)).body.trim(), 'true')
         acknowledged.splice(acknowledged.indexOf(key), 1)
       }
       for (const key of acknowledged.slice(0, 3)) await remove(key)
       await agent.kill('SIGKILL')
-      agent = await begin()
+      agent = await start()
       assert.deepEqual(await keys(), [...acknowledged].sort())
       await remove(acknowledged[0]!)
       rmSync(ballast)
-      // The disk is looked at again after a moment, without being told.
-      const end = Date.now() + ROOM_MS
-      do answer = await write(++n)
-      while (answer.status !== 200 && Date.now() < end)
-      assert.equal(answer.status, 200, answer.body)
+      // The server retries the disk by itself after a short delay.
+      const end = Date.now() + RECOVERY_MS
+      do response = await write(++n)
+      while (response.status !== 200 && Date.now() < end)
+      assert.equal(response.status, 200, response.body)
       await agent.kill('SIGKILL')
-      agent = await begin()
+      agent = await start()
       const found = await keys()
       assert.deepEqual(
         acknowledged.filter((key) => !found.includes(key)),
@@ -91,7 +91,10 @@ for (const [kind, mount] of Object.entries(DISKS)) {
   })
 }
 
-/** Servers on data directories of that size each. @returns undefined where tmpfs cannot be mounted */
+/**
+ * Prepares servers that each have a tmpfs of the given size.
+ * @returns undefined if tmpfs cannot be mounted
+ */
 async function smallServers(t: TestContext, count: number, megabytes = 12) {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-full-'))
   const disks: string[] = []
@@ -119,8 +122,8 @@ async function smallServers(t: TestContext, count: number, megabytes = 12) {
     })
     return agents[n]
   }
-  async function until(what: string, holds: () => Promise<boolean>): Promise<void> {
-    for (const end = Date.now() + ROOM_MS; !(await holds().catch(() => false)); await setTimeout(50)) {
+  async function until(what: string, condition: () => Promise<boolean>): Promise<void> {
+    for (const end = Date.now() + RECOVERY_MS; !(await condition().catch(() => false)); await setTimeout(50)) {
       if (Date.now() > end)
         assert.fail(`timed out: ${what}\n${agents.map((each) => each.output().slice(-3000)).join('\n')}`)
     }
@@ -132,7 +135,7 @@ const LARGE = 'x'.repeat(300_000)
 const puts = async (agent: AgentProcess, key: string, value = LARGE) =>
   (await agent.http('PUT', `/v1/kv/${key}`, value)).status === 200
 
-test('a single server that filled its disk with keys takes writes again once they are deleted', async (t) => {
+test('a single server that filled its disk with keys accepts writes again once they are deleted', async (t) => {
   const servers = await smallServers(t, 1)
   if (servers === undefined) return t.skip(NO_MOUNTS)
   const { start, until, ballast } = servers
@@ -170,13 +173,13 @@ test('a log that fills its disk leaves space for a snapshot that exceeds the res
   const { start, until } = servers
   const agent = await start(0)
   for (let n = 0; n < 15; n++) assert.ok(await puts(agent, `kept/${n}`))
-  // Concurrent writes run past the end of a segment before the server begins to refuse them.
+  // Concurrent writes run past the end of a segment before the server starts rejecting them.
   for (let n = 0, written = true; written; n++) {
     written = (await Promise.all([0, 1, 2, 3, 4, 5].map((k) => puts(agent, `large/${n}/${k}`)))).includes(true)
   }
   const advice = /failed to take snapshot: .*no space left.*Free disk space, or delete more keys/
   await until('it logs the remedy', async () => {
-    // A refused batch may have left more than half of the last segment unused.
+    // A rejected batch may have left more than half of the last segment unused.
     await puts(agent, 'large/last')
     return advice.test(agent.output())
   })
@@ -185,7 +188,7 @@ test('a log that fills its disk leaves space for a snapshot that exceeds the res
   assert.equal(JSON.parse((await agent.http('GET', '/v1/kv/kept/?keys')).body).length, 15)
 })
 
-test('a leader with a full disk hands over, is reported unhealthy, and recovers', async (t) => {
+test('a leader with a full disk transfers leadership, is reported unhealthy, and recovers', async (t) => {
   const servers = await smallServers(t, 3)
   if (servers === undefined) return t.skip(NO_MOUNTS)
   const { agents, start, until, ballast } = servers
@@ -198,15 +201,15 @@ test('a leader with a full disk hands over, is reported unhealthy, and recovers'
     full = Number(all.find(({ Leader }) => Leader)!.Name.slice(1))
     return all.filter(({ Healthy }) => Healthy).length === 3
   })
-  const began = Date.now()
+  const startedAt = Date.now()
   fillUp(ballast(full))
-  // They fill the spare segment to more than half, and are too large for a snapshot in the reserve.
+  // These fill more than half of the spare segment, and make a snapshot too large for the reserve.
   for (let n = 0; n < 11; n++) await until(`key ${n} is written`, () => puts(agents[full]!, `large/${n}`))
   await until('writes go on under another leader', async () => {
     const { Healthy, Leader } = (await health()).find(({ Name }) => Name === `s${full}`)!
     return !Healthy && !Leader && (await puts(agents[full]!, 'small', 'value'))
   })
-  // Now a follower, it fails to store these, and the leader sends them again and again.
+  // As a follower it fails to store these, and the leader keeps retrying.
   for (let n = 0; n < 8; n++) await until(`key ${n} is written`, () => puts(agents[(full + 1) % 3]!, `more/${n}`))
   const summary = /failed to write the raft log: .*Free disk space.* count=([2-9]|\d\d)/
   await until('it logs several failures in one line', async () => summary.test(agents[full]!.output()))
@@ -214,11 +217,11 @@ test('a leader with a full disk hands over, is reported unhealthy, and recovers'
   await until('it is healthy again', async () => (await health()).every(({ Healthy }) => Healthy))
   for (const message of ['failed to write the raft log: ', 'failed to append to logs: ']) {
     const lines = agents[full]!.output().split(message).length - 1
-    assert.ok(lines <= 1 + (Date.now() - began) / 10_000, `${lines} lines of "${message}"`)
+    assert.ok(lines <= 1 + (Date.now() - startedAt) / 10_000, `${lines} lines of "${message}"`)
   }
 })
 
-/** Writes until nothing fits any more. */
+/** Writes to a file until the disk is full. */
 function fillUp(path: string): void {
   for (const bytes of [1 << 20, 4096]) {
     const block = Buffer.alloc(bytes)

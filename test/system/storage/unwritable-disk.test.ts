@@ -8,7 +8,7 @@ import { test } from 'node:test'
 import { startAgentProcess } from '../../support/process.ts'
 import { mountMemory, NO_MOUNTS, unmount } from '../../support/small-disk.ts'
 
-test('a read-only data directory is refused', async (t) => {
+test('a read-only data directory is rejected', async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'proconsul-read-only-'))
   const mounted = mountMemory(dataDir, 'ro')
   t.after(async () => {
@@ -22,7 +22,9 @@ test('a read-only data directory is refused', async (t) => {
   assert.match(agent.output(), new RegExp(`data directory "${dataDir}": the file system is read-only`))
 })
 
-test('on a full disk a restore fails, the state stays, and all goes on with room', { timeout: 180_000 }, async (t) => {
+test('a restore on a full disk fails without changing the state, and succeeds once there is space', {
+  timeout: 180_000,
+}, async (t) => {
   const mounted = mkdtempSync(join(tmpdir(), 'proconsul-full-'))
   if (!mountMemory(mounted, 'size=24m')) {
     rmSync(mounted, { recursive: true })
@@ -42,9 +44,9 @@ test('on a full disk a restore fails, the state stays, and all goes on with room
     const archive = new Uint8Array(await saving.arrayBuffer())
     await agent.http('PUT', '/v1/kv/later', 'x')
     fillUp(ballast)
-    const refused = await agent.http('PUT', '/v1/snapshot', archive)
-    assert.equal(refused.status, 500)
-    assert.match(refused.body, /no space left/)
+    const failed = await agent.http('PUT', '/v1/snapshot', archive)
+    assert.equal(failed.status, 500)
+    assert.match(failed.body, /no space left/)
     assert.equal((await agent.http('GET', '/v1/kv/later?raw')).body, 'x')
     assert.deepEqual(
       readdirSync(join(dataDir, 'raft', 'snapshots')).filter((name) => name.endsWith('.tmp')),
@@ -52,7 +54,7 @@ test('on a full disk a restore fails, the state stays, and all goes on with room
     )
     rmSync(ballast)
     let restored = await agent.http('PUT', '/v1/snapshot', archive)
-    // Had the server something of its own to write meanwhile, it waits a second before it tries the disk again.
+    // If one of the server's own writes failed meanwhile, it waits a second before retrying the disk.
     while (/no space left/.test(restored.body)) restored = await agent.http('PUT', '/v1/snapshot', archive)
     assert.equal(restored.status, 200, restored.body)
     assert.equal((await agent.http('GET', '/v1/kv/later')).status, 404)
@@ -72,7 +74,7 @@ test('on a full disk a restore fails, the state stays, and all goes on with room
   }
 })
 
-/** Text that gzip makes little shorter. */
+/** Text that compresses poorly. */
 function randomText(length: number, seed: number): string {
   let state = seed + 1
   let text = ''

@@ -1,4 +1,4 @@
-/** What reaches the disk for a write, and when: looked at from outside, by strace. */
+/** Uses strace to check which disk writes a put causes, and when. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -10,7 +10,7 @@ import { startAgentProcess } from '../../support/process.ts'
 
 const PUTS = 5
 
-test('a put is one write to the disk, which is durable before the answer', async (t) => {
+test('a put is a single disk write, which is durable before the response', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-write-'))
   const agent = await startAgentProcess([
     '-server',
@@ -35,18 +35,18 @@ test('a put is one write to the disk, which is durable before the answer', async
     tracer.kill('SIGINT')
     await once(tracer, 'close')
 
-    // Other entries may come in between, each with a write of its own.
+    // Other log entries may be interleaved, each with its own write.
     const lines = readFileSync(trace, 'utf8').split('\n')
     const find = (what: RegExp, from = 0) => lines.findIndex((line, at) => at >= from && what.test(line))
     for (let n = 1; n <= PUTS; n++) {
       const written = find(new RegExp(`pwrite64\\(.*raft/log/\\d+\\.log>.*value ${n}"?`))
       assert.ok(written >= 0, `value ${n} was not written`)
-      const answered = find(/HTTP\/1\.1 200 OK/, written)
+      const responded = find(/HTTP\/1\.1 200 OK/, written)
       const done = find(/= \d+$/, written)
-      assert.ok(done <= answered, 'the answer came first')
+      assert.ok(done <= responded, 'the response preceded the write')
       if (n > 1) continue
-      const between = lines.slice(written, answered)
-      assert.ok(!between.some((line) => /f(data)?sync\(.*raft\/log\//.test(line)), 'a sync besides')
+      const between = lines.slice(written, responded)
+      assert.ok(!between.some((line) => /f(data)?sync\(.*raft\/log\//.test(line)), 'unexpected extra fsync')
     }
     const writes = lines.filter((line) => /pwrite64\(.*raft\/log\//.test(line)).length
     assert.ok(writes <= PUTS + 3, `${writes} writes for ${PUTS} puts`)
@@ -63,9 +63,9 @@ function fdOf(lines: string[]): string {
   return /pwrite64\((\d+)<[^>]*raft\/log\//.exec(lines.find((line) => /pwrite64\(.*raft\/log\//.test(line))!)![1]!
 }
 
-/** Resolves with false when it ends or does not exist. */
+/** Resolves to false if strace exits or is not installed. */
 async function attached(tracer: ChildProcess): Promise<boolean> {
   const failed = Promise.race([once(tracer, 'error'), once(tracer, 'exit')]).then(() => false)
-  const there = once(tracer.stderr!, 'data').then(([text]) => /attached/.test(String(text)))
-  return Promise.race([failed, there])
+  const ready = once(tracer.stderr!, 'data').then(([text]) => /attached/.test(String(text)))
+  return Promise.race([failed, ready])
 }

@@ -1,4 +1,4 @@
-/** The rules of WCAG 2.1 AA that a program can check, by axe-core, on a page as it stands. */
+/** Checks a page against the automatable WCAG 2.1 AA rules with axe-core. */
 import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
 import type { Page } from 'playwright-core'
@@ -10,15 +10,15 @@ interface Result {
 const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js')
 
 export async function checkAccessible(page: Page): Promise<void> {
-  // The page lets no foreign script in; the browser's own door does.
+  // The page's content security policy blocks script tags, but not `page.evaluate`.
   const { readFileSync } = await import('node:fs')
   await page.evaluate(readFileSync(AXE, 'utf8'))
   const { violations } = await page.evaluate<Result>(
-    // It would copy style sheets into the page, whose policy forbids that.
+    // Preloading would copy style sheets into the page, which its content security policy forbids.
     "axe.run({ preload: false, runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa'] })",
   )
-  const told = violations.map(
+  const descriptions = violations.map(
     ({ id, help, nodes }) => `${id}: ${help}\n  ${nodes.map(({ html }) => html).join('\n  ')}`,
   )
-  assert.deepEqual(told, [], page.url())
+  assert.deepEqual(descriptions, [], page.url())
 }

@@ -1,15 +1,15 @@
 /**
- * A real browser on an agent that runs. Tests find things as people do, by role and name, and wait for what they expect to see.
- * `CHROMIUM` names the browser; without one on the PATH they are skipped.
+ * Drives a real browser against a running agent. Tests locate elements by role and name, and wait for the expected
+ * state. `CHROMIUM` gives the browser's path; without it or a browser on the PATH, the tests are skipped.
  */
 import { execFileSync } from 'node:child_process'
 import { after } from 'node:test'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 
-export const BROWSER = process.env.CHROMIUM ?? found()
+export const BROWSER = process.env.CHROMIUM ?? findBrowser()
 export const skip = BROWSER === undefined && 'needs chromium on the PATH, or its path in CHROMIUM'
 
-/** It would ask its makers' hosts, and there are none. */
+/** Flags that disable the browser's background network traffic. */
 export const QUIET = [
   '--disable-background-networking',
   '--disable-component-update',
@@ -18,23 +18,26 @@ export const QUIET = [
   '--no-first-run',
 ]
 
-function found(): string | undefined {
+function findBrowser(): string | undefined {
   for (const name of ['chromium', 'chromium-browser', 'google-chrome']) {
     try {
       return execFileSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' }).trim()
     } catch {
-      // The next one, then.
+      // Try the next name.
     }
   }
   return undefined
 }
 
-/** An agent that is away; and styles that chromium itself writes into an editable element as its text is replaced, and then forbids. */
+/**
+ * Expected console errors: an unreachable agent, and inline styles that Chromium itself inserts when editable text is
+ * replaced and then blocks.
+ */
 const HARMLESS = /Failed to load resource|ERR_|^Applying inline style/
 
 let browser: Promise<Browser> | undefined
 
-/** @returns opens a page; what goes wrong in any of them is in `faults` */
+/** @returns a function that opens pages, and the list of errors from all of them */
 export function browsing(): { open(url: string, options?: BrowserContextOptions): Promise<Page>; faults: string[] } {
   const faults: string[] = []
   after(async () => {

@@ -1,11 +1,13 @@
-/** Keys in the browser: made, edited by two people at once, moved, deleted and put back, whatever they are called and hold. */
+/**
+ * KV pages in a browser: creating, concurrent editing, renaming, deleting and undo, with arbitrary names and values.
+ */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { type AgentProcess, settled, startAgentProcess } from '../../support/process.ts'
 import { checkAccessible } from './accessibility.ts'
 import { browsing, skip } from './browser.ts'
 
-suite('the pages of keys and values', { skip, timeout: 180_000 }, () => {
+suite('KV pages', { skip, timeout: 180_000 }, () => {
   const { open, faults } = browsing()
   let agent: AgentProcess
   let root = ''
@@ -19,7 +21,7 @@ suite('the pages of keys and values', { skip, timeout: 180_000 }, () => {
   })
   after(() => agent?.kill())
 
-  test('a key is made and edited, and goes on being edited after it was saved', async () => {
+  test('creates and edits a key, and stays in the editor after saving', async () => {
     const page = await open(root)
     await page.getByLabel('New key, or folder/').fill('app/settings.json')
     await page.getByRole('button', { name: 'Create' }).click()
@@ -35,7 +37,7 @@ suite('the pages of keys and values', { skip, timeout: 180_000 }, () => {
     await checkAccessible(page)
   })
 
-  test('JSON, YAML and HCL are coloured, and checked while they are typed', async () => {
+  test('highlights and validates JSON, YAML and HCL while typing', async () => {
     const page = await open(root, { colorScheme: 'dark' })
     for (const [name, wrong, right] of [
       ['typed.yaml', 'a: [1', 'a:\n  - 1 # one\n  - "two"'],
@@ -47,7 +49,7 @@ suite('the pages of keys and values', { skip, timeout: 180_000 }, () => {
       await page.locator('.editor p.warning').waitFor()
       await page.getByLabel('Value').fill(right)
       await page.getByText(`${name.slice(6).toUpperCase()} · `).waitFor()
-      assert.ok((await page.getByLabel('Value').locator('span').count()) >= 3, 'its parts have colours')
+      assert.ok((await page.getByLabel('Value').locator('span').count()) >= 3, 'the text is highlighted')
       await checkAccessible(page)
       await page.getByRole('button', { name: 'Save' }).click()
       await page.getByText('Saved').waitFor()
@@ -55,7 +57,7 @@ suite('the pages of keys and values', { skip, timeout: 180_000 }, () => {
     }
   })
 
-  test('what a colleague saves meanwhile is shown beside, never overwritten', async () => {
+  test('shows a concurrent write as a conflict instead of overwriting it', async () => {
     await put('both', 'first')
     const [mine, theirs] = [await open(`${root}both?edit=1`), await open(`${root}both?edit=1`)]
     await mine.getByLabel('Value').fill('mine')
@@ -71,7 +73,7 @@ suite('the pages of keys and values', { skip, timeout: 180_000 }, () => {
     assert.equal(await stored('both'), 'mine')
   })
 
-  test('names and values may hold anything', async () => {
+  test('handles special characters in keys and values', async () => {
     const odd = 'odd/a b%20<i>/ü?#&😀'
     await put(odd, '<script>document.title = "run"</script>')
     await put('odd/bytes', '\u0000\u0001')
@@ -84,7 +86,7 @@ suite('the pages of keys and values', { skip, timeout: 180_000 }, () => {
     await page.getByText('2 bytes of binary data').waitFor()
   })
 
-  test('a folder too long to be followed is shown, scrolls, and is read anew', async () => {
+  test('a folder too large to stream is shown, scrolls, and can be refreshed', async () => {
     const put = async (from: number) => {
       const ops = Array.from({ length: 128 }, (_, n) => ({
         KV: { Verb: 'set', Key: `long/${String(from + n).padStart(5, '0')}${'x'.repeat(1000)}`, Value: '' },
@@ -96,7 +98,7 @@ suite('the pages of keys and values', { skip, timeout: 180_000 }, () => {
     await page.getByRole('link', { name: '00000x' }).waitFor()
     await page.keyboard.press('End')
     await page.getByRole('link', { name: '05119x' }).waitFor()
-    assert.ok((await page.getByRole('listitem').count()) < 100, 'only what is seen is in the page')
+    assert.ok((await page.getByRole('listitem').count()) < 100, 'only visible rows are rendered')
     await put(40 * 128)
     await page.getByRole('button', { name: 'Refresh' }).click()
     await page.locator('li[aria-setsize="5248"]').first().waitFor()
@@ -104,7 +106,7 @@ suite('the pages of keys and values', { skip, timeout: 180_000 }, () => {
     await page.getByRole('link', { name: '05247x' }).waitFor()
   })
 
-  test('a folder is found in, renamed, deleted and put back', async () => {
+  test('searches, renames, deletes and restores a folder', async () => {
     await put('old/one', 'needle')
     await put('old/two', 'hay')
     const page = await open(`${root}old/`)

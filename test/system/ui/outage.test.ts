@@ -1,17 +1,17 @@
-/** Pages stay open for days: over elections, and over restarts of the agent that serves them. Nothing that somebody types is lost. */
+/** Open pages survive elections and restarts of the agent that serves them, without losing typed text. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import type { Page } from 'playwright-core'
 import { type Quorum, type QuorumServer, startQuorum } from '../../support/quorum.ts'
 import { browsing, skip } from './browser.ts'
 
-suite('pages whose agent goes away', { skip, timeout: 240_000 }, () => {
+suite('pages during an outage', { skip, timeout: 240_000 }, () => {
   const { open, faults } = browsing()
   let quorum: Quorum
   let own: QuorumServer
   let editing: Page
   let watching: Page
-  /** Of something that does not change. */
+  /** A page that shows an unchanging key. */
   let reading: Page
   before(async () => {
     quorum = await startQuorum(['ours', 'ours', 'ours'], { settings: { ui_config: { enabled: true } } })
@@ -28,8 +28,8 @@ suite('pages whose agent goes away', { skip, timeout: 240_000 }, () => {
   })
   after(() => quorum?.stop())
 
-  /** Once it lists a key that was written after all that happened, and complains of nothing. */
-  const isAlive = async (key: string) => {
+  /** Waits until a new key is listed and no page shows an error. */
+  const assertRecovered = async (key: string) => {
     await quorum.until('writes work', async () => (await own.ask('PUT', `/v1/kv/${key}`, 'x')).body.trim() === 'true')
     await watching.getByRole('link', { name: key }).waitFor()
     for (const page of [editing, watching, reading]) {
@@ -39,12 +39,12 @@ suite('pages whose agent goes away', { skip, timeout: 240_000 }, () => {
     assert.equal(await editing.getByLabel('Value').textContent(), 'typed by hand')
   }
 
-  test('the leader dies', async () => {
+  test('recover after the leader is killed', async () => {
     await (await quorum.leader()).kill()
-    await isAlive('after-election')
+    await assertRecovered('after-election')
   })
 
-  test('the agent itself is restarted, and what was typed meanwhile is saved', async () => {
+  test('recover after the agent restarts, and save the text typed meanwhile', async () => {
     quorum.servers.find(({ up }) => !up)!.start()
     await quorum.leader()
     await own.kill()
@@ -52,7 +52,7 @@ suite('pages whose agent goes away', { skip, timeout: 240_000 }, () => {
     await watching.getByRole('link', { name: 'app' }).waitFor()
     await editing.getByRole('button', { name: 'Save' }).click()
     await editing.getByRole('alert').waitFor()
-    // A page whose program is not loaded yet.
+    // Navigate to a page whose module is not loaded yet.
     await reading.getByRole('link', { name: 'Nodes' }).click()
     own.start()
     await editing.getByText('The agent is not responding').waitFor({ state: 'detached' })
@@ -61,7 +61,7 @@ suite('pages whose agent goes away', { skip, timeout: 240_000 }, () => {
     await editing.getByText('Saved').waitFor()
     await quorum.until('it is stored', async () => (await own.ask('GET', '/v1/kv/app?raw')).body === 'typed by hand')
     await reading.getByRole('link', { name: own.name }).waitFor()
-    await isAlive('after-restart')
+    await assertRecovered('after-restart')
     assert.deepEqual(faults, [])
   })
 })

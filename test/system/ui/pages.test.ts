@@ -1,4 +1,4 @@
-/** Every page: there with a real agent behind it, to be read by everybody, in both languages and on a phone. */
+/** Every page renders against a real agent, is accessible, and works in both languages and at phone width. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import type { Page } from 'playwright-core'
@@ -9,14 +9,14 @@ import { browsing, skip } from './browser.ts'
 const ROOT_TOKEN = '11111111-1111-1111-1111-111111111111'
 const ACL = `acl { enabled = true default_policy = "deny" tokens { initial_management = "${ROOT_TOKEN}" agent = "${ROOT_TOKEN}" } }`
 
-suite('the pages of the web UI', { skip, timeout: 240_000 }, () => {
+suite('web UI pages', { skip, timeout: 240_000 }, () => {
   const { open, faults } = browsing()
   let agent: AgentProcess
   let root = ''
   const put = async (path: string, body: object, method = 'PUT') => {
-    const answer = await agent.http(method, path, JSON.stringify(body), { 'X-Consul-Token': ROOT_TOKEN })
-    assert.equal(answer.status, 200, `${path}: ${answer.body}`)
-    return JSON.parse(answer.body || 'null')
+    const response = await agent.http(method, path, JSON.stringify(body), { 'X-Consul-Token': ROOT_TOKEN })
+    assert.equal(response.status, 200, `${path}: ${response.body}`)
+    return JSON.parse(response.body || 'null')
   }
   before(async () => {
     agent = await startAgentProcess(['-dev', '-node=x', `-hcl=${ACL}`], { token: ROOT_TOKEN })
@@ -35,7 +35,7 @@ suite('the pages of the web UI', { skip, timeout: 240_000 }, () => {
     return page
   }
 
-  /** One for all: most of the time goes into new ones. */
+  /** Shared by all cases, because opening pages takes most of the time. */
   let shared: Page | undefined
   for (const [path, shown, chinese] of [
     ['services', 'web', '服务'],
@@ -70,7 +70,7 @@ suite('the pages of the web UI', { skip, timeout: 240_000 }, () => {
     })
   }
 
-  test('what a token may not do is not offered, and a refusal names what is missing', async () => {
+  test('hides actions that the token may not perform, and shows permission errors', async () => {
     const { ID } = await put('/v1/acl/policy', { Name: 'reader', Rules: 'key_prefix "app/" { policy = "read" }' })
     const { SecretID } = await put('/v1/acl/token', { Policies: [{ ID }] })
     await agent.http('PUT', '/v1/kv/app/a', 'told', { 'X-Consul-Token': ROOT_TOKEN })
@@ -84,7 +84,7 @@ suite('the pages of the web UI', { skip, timeout: 240_000 }, () => {
     await page.getByText('This needs a token with acl').waitFor()
   })
 
-  test('a policy is made', async () => {
+  test('creates a policy', async () => {
     const page = await logIn('acls/policies/new')
     await page.getByLabel('Name').fill('made-here')
     await page.getByLabel('Rules').fill('node "x" { policy = "read" }')

@@ -1,7 +1,4 @@
-/**
- * A server in the place of Prometheus: it answers the queries of the web UI as that does, with figures of its own, and keeps
- * what it was asked.
- */
+/** A fake Prometheus that responds to the web UI's queries with fixed data, and records the queries. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -33,7 +30,7 @@ export async function startPrometheus(): Promise<Prometheus> {
   return { port: (server.address() as AddressInfo).port, queries, close }
 }
 
-/** Requests are measured of `api` and `shop`, connections of `db`. */
+/** Returns request metrics for `api` and `shop`, and connection metrics for `db`. */
 function latestOf(promql: string): object[] {
   const figures = [...promql.matchAll(/"figure", "(\w+)"/g)].map(([, name]) => name!)
   const neighbours = (prefix: string, http: string, tcp: string) =>

@@ -1,11 +1,11 @@
-/** The list of services: live, searchable, quick with thousands, and to be read by everybody. */
+/** The service list: live updates, search and accessibility. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { type AgentProcess, settled, startAgentProcess } from '../../support/process.ts'
 import { checkAccessible } from './accessibility.ts'
 import { browsing, skip } from './browser.ts'
 
-suite('the page of services', { skip, timeout: 120_000 }, () => {
+suite('services page', { skip, timeout: 120_000 }, () => {
   const { open, faults } = browsing()
   let agent: AgentProcess
   let root = ''
@@ -23,7 +23,7 @@ suite('the page of services', { skip, timeout: 120_000 }, () => {
   })
   after(() => agent?.kill())
 
-  test('shows a change as it happens, and text as text', async () => {
+  test('shows changes live, and escapes HTML', async () => {
     const page = await open(root)
     assert.match(page.url(), /\/ui\/$/)
     await page.getByRole('link', { name: /web/ }).getByRole('img', { name: '2 passing' }).waitFor()
@@ -34,7 +34,7 @@ suite('the page of services', { skip, timeout: 120_000 }, () => {
     assert.deepEqual(faults, [])
   })
 
-  test('keeps the search in the address, in two languages', async () => {
+  test("keeps the search in the URL, and uses the browser's language", async () => {
     await register('other', 'passing')
     const page = await open(`${root}ui/dc1/services?filter=oth`, { locale: 'zh-CN', colorScheme: 'dark' })
     await page.getByText('1 / 3').waitFor()

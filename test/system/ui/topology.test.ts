@@ -1,4 +1,4 @@
-/** The page of a service in the mesh: who calls whom, whether they may, and the figures of their proxies. */
+/** The topology of a mesh service: its upstreams and downstreams, their intentions, and proxy metrics. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,8 +12,8 @@ import { type Prometheus, startPrometheus } from './prometheus.ts'
 const ROOT_TOKEN = '11111111-1111-1111-1111-111111111111'
 const ACL = `acl { enabled = true default_policy = "deny" tokens { initial_management = "${ROOT_TOKEN}" agent = "${ROOT_TOKEN}" } }`
 
-/** As operators write them for Consul's UI. */
-const OWN_PROVIDER = `(function () {
+/** A custom metrics provider written for Consul's UI. */
+const CUSTOM_PROVIDER = `(function () {
   var provider = {
     options: {},
     init: function (options) {
@@ -37,7 +37,7 @@ const OWN_PROVIDER = `(function () {
   window.consul.registerMetricsProvider('own', provider)
 })()`
 
-suite('the page of a service in the mesh', { skip, timeout: 240_000 }, () => {
+suite('mesh service page', { skip, timeout: 240_000 }, () => {
   const { open, faults } = browsing()
   let agent: AgentProcess
   let prometheus: Prometheus
@@ -45,9 +45,9 @@ suite('the page of a service in the mesh', { skip, timeout: 240_000 }, () => {
   let root = ''
   const headers = { 'X-Consul-Token': ROOT_TOKEN }
   const put = async (path: string, body: object) => {
-    const answer = await agent.http('PUT', path, JSON.stringify(body), headers)
-    assert.equal(answer.status, 200, `${path}: ${answer.body}`)
-    return JSON.parse(answer.body || 'null')
+    const response = await agent.http('PUT', path, JSON.stringify(body), headers)
+    assert.equal(response.status, 200, `${path}: ${response.body}`)
+    return JSON.parse(response.body || 'null')
   }
   const configure = (uiConfig: object) =>
     writeFileSync(join(folder, 'ui.json'), JSON.stringify({ ui_config: { enabled: true, ...uiConfig } }))
@@ -84,13 +84,13 @@ suite('the page of a service in the mesh', { skip, timeout: 240_000 }, () => {
     return page
   }
 
-  test('shows callers and called with their figures, and lets a missing intention be made', async () => {
+  test('shows downstreams and upstreams with their metrics, and can create a missing intention', async () => {
     const page = await openAs(ROOT_TOKEN, 'services/web')
     const [callers, self, called] = ['.callers', '.self', '.called'].map((part) => page.locator(part))
     await callers!.getByRole('link', { name: /shop/ }).waitFor()
     await callers!.getByText('✓ Allowed').waitFor()
     await called!.getByRole('listitem').filter({ hasText: 'db' }).getByText('✕ Denied').waitFor()
-    // Somebody has denied that very call.
+    // This pair has an explicit deny intention.
     assert.equal(await page.getByRole('button', { name: 'Allow web → db' }).count(), 0)
 
     await self!.getByText('1.23K/s').waitFor()
@@ -111,7 +111,7 @@ suite('the page of a service in the mesh', { skip, timeout: 240_000 }, () => {
     assert.deepEqual(faults, [])
   })
 
-  test('on a phone, in the dark and in Chinese', async () => {
+  test('works at phone width, in dark mode and in Chinese', async () => {
     const viewport = { width: 360, height: 700 }
     const page = await openAs(ROOT_TOKEN, 'services/db', { viewport, colorScheme: 'dark', locale: 'zh-CN' })
     await page.locator('.callers').getByText('已拒绝').waitFor()
@@ -121,18 +121,18 @@ suite('the page of a service in the mesh', { skip, timeout: 240_000 }, () => {
     assert.ok(overflow <= 0, `${overflow} pixels too wide`)
   })
 
-  test('offers no intention to who may not make it, and says what is hidden or missing', async () => {
+  test('hides the allow button without permission, and explains hidden or missing data', async () => {
     const rules =
       'service "web" { policy = "read" } service "api" { policy = "read" } node_prefix "" { policy = "read" }'
     const proxies = 'service "web-sidecar-proxy" { policy = "read" } service "plain" { policy = "read" }'
     const { ID } = await put('/v1/acl/policy', { Name: 'looks', Rules: `${rules} ${proxies}` })
     const { SecretID } = await put('/v1/acl/token', { Policies: [{ ID }] })
-    const made = await agent.http('DELETE', '/v1/connect/intentions/exact?source=web&destination=api', '', headers)
-    assert.equal(made.status, 200)
+    const deleted = await agent.http('DELETE', '/v1/connect/intentions/exact?source=web&destination=api', '', headers)
+    assert.equal(deleted.status, 200)
     const page = await openAs(SecretID, 'services/web')
     await page.locator('.called').getByText('✕ Denied').waitFor()
     await page.getByText('Some services are hidden by ACLs.').waitFor()
-    // Metrics tell of all services.
+    // The metrics proxy requires read access to all services.
     await page.getByText(/Failed to load metrics: Permission denied/).waitFor()
     assert.equal(await page.getByRole('button', { name: /^Allow/ }).count(), 0)
     await page.goto(`${root}services/plain`)
@@ -140,8 +140,8 @@ suite('the page of a service in the mesh', { skip, timeout: 240_000 }, () => {
     await checkAccessible(page)
   })
 
-  test("an operator's own provider works as in Consul's UI", async () => {
-    writeFileSync(join(folder, 'own.js'), OWN_PROVIDER)
+  test("a custom metrics provider works as in Consul's UI", async () => {
+    writeFileSync(join(folder, 'own.js'), CUSTOM_PROVIDER)
     configure({
       metrics_provider: 'own',
       metrics_provider_files: [join(folder, 'own.js')],

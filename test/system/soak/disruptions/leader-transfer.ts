@@ -1,4 +1,4 @@
-/** The leader hands over to another server. */
+/** Transfers leadership to another server. */
 import { ELECTION_ERRORS } from '../errors.ts'
 import { moveLeadership } from '../leadership.ts'
 import type { Disruption } from '../soak.ts'

@@ -1,6 +1,6 @@
 /**
- * Saves a snapshot, writes a key, and restores the snapshot, through a client agent. The load pauses meanwhile, since the
- * restore would rightly undo its writes; sidecars, subscriptions and pooled connections stay.
+ * Saves a snapshot, writes a key, and restores the snapshot, through a client agent. The load is paused because the
+ * restore would undo its writes; sidecars, subscriptions and pooled connections stay open.
  */
 import { ELECTION_ERRORS } from '../errors.ts'
 import { type Disruption, pick } from '../soak.ts'

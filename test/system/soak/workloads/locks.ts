@@ -1,4 +1,4 @@
-/** Sessions and locks, by the Go client. */
+/** Sessions and locks through the Go client. */
 import { pick, type Workload } from '../soak.ts'
 
 export const workload: Workload = {

@@ -1,4 +1,7 @@
-/** Service instances come and go on one client agent while the other follows their health through a subscription. */
+/**
+ * Registers and deregisters service instances on one client agent, while the other watches their health through a
+ * subscription.
+ */
 import { pick, type Workload } from '../soak.ts'
 
 const NAMES = 7

@@ -1,4 +1,4 @@
-/** Tokens are created, used within and beyond their policy, and deleted, by the Go client. */
+/** Uses the Go client to create tokens, make allowed and denied requests with them, and delete them. */
 import { pick, type Workload } from '../soak.ts'
 
 const POLICY = { Name: 'soak-writer', Rules: 'key_prefix "soak/allowed" { policy = "write" }' }

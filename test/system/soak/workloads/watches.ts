@@ -1,7 +1,7 @@
 /** Blocking queries on long-lived HTTP/2 connections of the Go client: one is woken by a write, the next is cancelled. */
 import { pick, type Workload } from '../soak.ts'
 
-/** Enough that no step finds its key overwritten by a later one. */
+/** Enough keys that no step's key is overwritten by a later step. */
 const KEYS = 512
 
 export const workload: Workload = {
