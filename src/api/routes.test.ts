@@ -1,6 +1,6 @@
 /**
- * The client against the table of routes: each route, with each of its methods, is what some method of the client asks
- * for. Whoever adds a route adds a typed method, or this fails; whoever adds a method says here what it asks.
+ * Checks the client against the route table: every method of every route must be requested by some client method. A new
+ * route needs a typed client method, and a new client method needs an entry in CALLS.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
@@ -10,10 +10,10 @@ import { PARAMETERS } from '../serve/http/openapi/descriptions/parameters.ts'
 import { ROUTES } from '../serve/http/routes.ts'
 import { type ApiRequest, type Consul, connect } from './index.ts'
 
-/** They ask through the other methods. */
+/** These are built on the other methods. */
 const COMPOSED = ['watch', 'hold', 'lock', 'semaphore', 'announce']
 
-/** By method, one call or several that ask for different routes or methods. */
+/** For each client method, one call, or several if it can request different routes or HTTP methods. */
 const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unknown>[]> = {
   'acl.bootstrap': ({ acl }) => acl.bootstrap(),
   'acl.replication': ({ acl }) => acl.replication(),
@@ -223,16 +223,18 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
 
 async function* nothing(): AsyncGenerator<Uint8Array> {}
 
-/** Every function of the client, by its name in dots. */
-function methodsOf(thing: object, prefix = ''): string[] {
-  return Object.entries(thing).flatMap(([name, value]) => {
+/** The dotted names of all the client's functions. */
+function methodsOf(object: object, prefix = ''): string[] {
+  return Object.entries(object).flatMap(([name, value]) => {
     if (typeof value === 'function') return [`${prefix}${name}`]
     return methodsOf(value as object, `${prefix}${name}.`)
   })
 }
 
 /** The route, method and parameters of each request that the calls make. */
-async function asked(calls: typeof CALLS): Promise<{ method: string; pattern: string; parameters: string[] }[]> {
+async function recordRequests(
+  calls: typeof CALLS,
+): Promise<{ method: string; pattern: string; parameters: string[] }[]> {
   const requests: ApiRequest[] = []
   const consul = connect({
     address: 'http://agent',
@@ -252,28 +254,28 @@ async function asked(calls: typeof CALLS): Promise<{ method: string; pattern: st
 }
 
 const OPERATIONS = ROUTES.flatMap(operationsOf)
-const WANTED = [...new Set(OPERATIONS.map(({ method, pattern }) => `${method} ${pattern}`))]
+const DESCRIBED = [...new Set(OPERATIONS.map(({ method, pattern }) => `${method} ${pattern}`))]
 
 suite('the client and the routes', () => {
-  test('every method of the client is tried here', () => {
-    const tried = [...Object.keys(CALLS), ...COMPOSED]
-    assert.deepEqual(methodsOf(connect()).sort(), tried.sort())
+  test('every client method is exercised here', () => {
+    const exercised = [...Object.keys(CALLS), ...COMPOSED]
+    assert.deepEqual(methodsOf(connect()).sort(), exercised.sort())
   })
 
   test('every route, with each of its methods, has a typed method', async () => {
-    const made = await asked(CALLS)
-    const done = new Set(made.map(({ method, pattern }) => `${method} ${pattern}`))
+    const requests = await recordRequests(CALLS)
+    const covered = new Set(requests.map(({ method, pattern }) => `${method} ${pattern}`))
     assert.deepEqual(
-      WANTED.filter((each) => !done.has(each)),
+      DESCRIBED.filter((each) => !covered.has(each)),
       [],
     )
-    const odd = [...done].filter((each) => !WANTED.includes(each))
-    assert.deepEqual(odd, [], 'asked for, but not described')
+    const undescribed = [...covered].filter((each) => !DESCRIBED.includes(each))
+    assert.deepEqual(undescribed, [], 'requested, but not described')
   })
 
-  test('the parameters that it sends are described', async () => {
+  test('every query parameter that the client sends is described', async () => {
     const known: Record<string, unknown> = PARAMETERS
-    const unknown = (await asked(CALLS)).flatMap(({ method, pattern, parameters }) => {
+    const unknown = (await recordRequests(CALLS)).flatMap(({ method, pattern, parameters }) => {
       const described = OPERATIONS.flatMap((each) =>
         each.pattern === pattern && each.method === method ? (each.operation.parameters ?? []) : [],
       )

@@ -1,28 +1,28 @@
-/** Sessions over HTTP: who holds locks, and when they are lost. */
+/** The session endpoints. Sessions hold locks, and release them when they are invalidated. */
 import type { Session } from '../model/session.ts'
 import type { ReadOptions, Reply, RequestOptions } from './client.ts'
 import { ApiError, bodyText, type Caller, decodeJson, escapePath, expectOk } from './client.ts'
 
 export type { Session } from '../model/session.ts'
 
-/** All optional. Durations are Go's text: "15s". */
+/** Durations use Go's syntax, such as "15s". */
 export interface SessionRequest {
   Name?: string
   Node?: string
   LockDelay?: string
-  /** What becomes of held keys when the session ends: `release` unless said otherwise. */
+  /** What happens to locked keys when the session is invalidated. Defaults to `release`. */
   Behavior?: 'release' | 'delete'
-  /** 10 s to 24 h; without one the session lives until it is destroyed or a check fails. */
+  /** Between 10 s and 24 h. Without a TTL, the session lasts until it is destroyed or a check fails. */
   TTL?: string
   NodeChecks?: string[]
   ServiceChecks?: { ID: string; Namespace?: string }[]
 }
 
 export interface Sessions {
-  /** @returns the id */
+  /** @returns the session ID */
   create(request?: SessionRequest, options?: RequestOptions): Promise<string>
   destroy(id: string, options?: RequestOptions): Promise<void>
-  /** @returns the session, or null when it has ended: then its locks are lost */
+  /** @returns the session, or null if it has been invalidated and its locks are lost */
   renew(id: string, options?: RequestOptions): Promise<Session | null>
   info(id: string, options?: ReadOptions): Promise<Reply<Session | null>>
   list(options?: ReadOptions): Promise<Reply<Session[]>>

@@ -1,11 +1,11 @@
-/** The whole state of a datacenter as one archive. Neither way is it held in memory whole. */
+/** Saves and restores the state of a datacenter as an archive. Both directions are streamed. */
 import type { Index } from '../base/units.ts'
 import { ApiError, bodyText, type Caller, type RequestOptions } from './client.ts'
 
 export interface Snapshots {
   /**
-   * @param options.stale any server may take it, of what it knows
-   * @returns the archive's bytes as they come, and the index that it goes up to
+   * @param options.stale lets any server take the snapshot from its local state
+   * @returns the archive as a stream, and the Raft index that it covers
    */
   save(options?: RequestOptions & { stale?: boolean }): Promise<{ index: Index; archive: AsyncIterable<Uint8Array> }>
   /** Replaces the whole state. */

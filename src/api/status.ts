@@ -1,4 +1,4 @@
-/** What the servers say of their cluster. */
+/** The status endpoints: the Raft leader and peers. */
 import { type Caller, decodeJson, expectOk, type RequestOptions } from './client.ts'
 
 export interface Status {

@@ -1,4 +1,4 @@
-/** Several operations at once, or none of them. At most 64; values of keys are bytes or text. */
+/** Atomic transactions of up to 64 operations. KV values may be bytes or strings. */
 import { type Caller, decodeJson, expectOk, type RequestOptions } from './client.ts'
 
 export interface KVOp {
@@ -23,7 +23,7 @@ export interface KVOp {
   Session?: string
 }
 
-/** Operations on the catalog, as Consul's documentation of `/v1/txn` has them. */
+/** A catalog operation, with the fields that Consul documents for `/v1/txn`. */
 export interface CatalogOp {
   Verb: 'get' | 'set' | 'cas' | 'delete' | 'delete-cas'
   [field: string]: unknown
@@ -32,13 +32,13 @@ export interface CatalogOp {
 export type TxnOp = { KV: KVOp } | { Node: CatalogOp } | { Service: CatalogOp } | { Check: CatalogOp }
 
 export interface TxnAnswer {
-  /** False: nothing was done, for these errors. */
+  /** False if the transaction was rolled back because of `errors`. */
   committed: boolean
   results: Record<string, Record<string, unknown>>[]
   errors: { OpIndex: number; What: string }[]
 }
 
-/** @throws ApiError for what is no transaction; one that was rolled back is an answer */
+/** @throws ApiError for an invalid request. A rolled-back transaction resolves with `committed: false`. */
 export type Txn = (ops: readonly TxnOp[], options?: RequestOptions) => Promise<TxnAnswer>
 
 const CONFLICT = 409

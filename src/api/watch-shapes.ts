@@ -19,7 +19,7 @@ import { apiHealthCheck } from '../model/health.ts'
 import { apiNode, RAFT_INDEX_FIELDS, TENANCY_FIELDS } from '../model/node.ts'
 import { apiService } from '../model/service.ts'
 
-/** A number too large for JavaScript's comes as a bigint. */
+/** Integers beyond the safe range are bigints. */
 export type Plain = null | boolean | number | bigint | string | Plain[] | { [key: string]: Plain }
 
 export const PAIR = pointer(
@@ -101,13 +101,16 @@ export function parsePlain(text: string): Plain {
   }) as Plain
 }
 
-/** JSON as Go writes it, which escapes what HTML would misread. @param indent before each level; "" for one line */
+/**
+ * Encodes JSON like Go, escaping HTML characters.
+ * @param indent the indentation per level; "" for a single line
+ */
 export function writePlain(value: Plain, indent = '', margin = '\n'): string {
   if (typeof value === 'bigint') return String(value)
   if (typeof value === 'string' || typeof value !== 'object' || value === null) {
     return JSON.stringify(value).replace(
       /[<>&\u2028\u2029]/g,
-      (mark) => `\\u${mark.charCodeAt(0).toString(16).padStart(4, '0')}`,
+      (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
     )
   }
   const inner = indent === '' ? '' : margin + indent

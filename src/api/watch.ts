@@ -1,7 +1,6 @@
 /**
- * Watches: one view of the cluster, read again after each change, handed on when it is another than before. Here are the
- * kinds of watches with the parameters that each takes, and the loop; what happens at a change is the caller's.
- * Source: Consul's api/watch.
+ * Watches: blocking queries in a loop, which call a handler whenever the result changes. This file has the watch types
+ * with their parameters, and the loop. Source: Consul's api/watch.
  */
 import type { Field } from '../model/fields.ts'
 import { ApiError, bodyText, type Caller, escapePath, type Parameters } from './client.ts'
@@ -27,12 +26,12 @@ export class WatchError extends Error {
   override name = 'WatchError'
 }
 
-/** One thing to look at, compiled from its parameters. */
+/** A watch, compiled from its parameters. */
 export interface WatchPlan {
   type: string
   datacenter?: string
   token?: string
-  /** What was said besides, of the names that the caller allows. */
+  /** The extra parameters that the caller allowed. */
   rest: Record<string, Plain>
   view: View
 }
@@ -40,18 +39,18 @@ export interface WatchPlan {
 interface View {
   path: string
   parameters: Parameters
-  /** What comes back, made into what handlers get. */
+  /** Converts the response body to the handler's input. */
   read(body: Plain): Plain
-  /** A key that is not there is an answer, too. */
+  /** If set, a 404 is a valid result with this value. */
   missing?: Plain
-  /** Waits by the content's hash, not by an index. */
+  /** Blocks on the content hash instead of the index. */
   byHash?: boolean
-  /** Each answer holds all of them: those up to the last one that was seen are cut off. */
+  /** Each response lists all events, so those already seen are removed. */
   events?: boolean
 }
 
-/** Parameters that are taken one by one; what is left at the end is wrong. */
-class Taken {
+/** Consumes parameters one by one. Any that remain are invalid. */
+class ParamReader {
   readonly left: Map<string, Plain>
   constructor(params: Readonly<Record<string, Plain>>) {
     this.left = new Map(Object.entries(params))
@@ -87,63 +86,63 @@ class Taken {
 
 const as = (shape: Field) => (body: Plain) => shaped(body, shape)
 
-/** What those that list rows have in common. */
-function listed(taken: Taken): Parameters {
-  return { stale: taken.flag('stale'), filter: taken.text('filter') || undefined }
+/** The parameters shared by list watches. */
+function listParameters(reader: ParamReader): Parameters {
+  return { stale: reader.flag('stale'), filter: reader.text('filter') || undefined }
 }
 
-const KINDS: Record<string, (taken: Taken) => View> = {
-  key(taken) {
-    const parameters = { stale: taken.flag('stale') }
-    const key = taken.text('key')
+const KINDS: Record<string, (reader: ParamReader) => View> = {
+  key(reader) {
+    const parameters = { stale: reader.flag('stale') }
+    const key = reader.text('key')
     if (key === '') throw new WatchError('Must specify a single key to watch')
     const first = (body: Plain) => shaped(Array.isArray(body) ? body[0] : null, PAIR)
     return { path: `/v1/kv/${escapePath(key)}`, parameters, read: first, missing: null }
   },
-  keyprefix(taken) {
-    const parameters = { stale: taken.flag('stale'), recurse: true }
-    const prefix = taken.text('prefix')
+  keyprefix(reader) {
+    const parameters = { stale: reader.flag('stale'), recurse: true }
+    const prefix = reader.text('prefix')
     if (prefix === '') throw new WatchError('Must specify a single prefix to watch')
     return { path: `/v1/kv/${escapePath(prefix)}`, parameters, read: as(PAIRS), missing: null }
   },
-  services: (taken) => ({
+  services: (reader) => ({
     path: '/v1/catalog/services',
-    parameters: listed(taken),
+    parameters: listParameters(reader),
     read: as(SERVICES),
   }),
-  nodes: (taken) => ({ path: '/v1/catalog/nodes', parameters: listed(taken), read: as(NODES) }),
-  service(taken) {
-    const common = listed(taken)
-    const service = taken.text('service')
+  nodes: (reader) => ({ path: '/v1/catalog/nodes', parameters: listParameters(reader), read: as(NODES) }),
+  service(reader) {
+    const common = listParameters(reader)
+    const service = reader.text('service')
     if (service === '') throw new WatchError('Must specify a single service to watch')
-    const tag = taken.texts('tag')
-    const passing = taken.flag('passingonly')
+    const tag = reader.texts('tag')
+    const passing = reader.flag('passingonly')
     const parameters = { ...common, tag: tag.length === 0 ? undefined : tag, passing: passing ? '1' : undefined }
     return { path: `/v1/health/service/${escapePath(service)}`, parameters, read: as(INSTANCES) }
   },
-  checks(taken) {
-    const parameters = listed(taken)
-    const service = taken.text('service')
-    const state = taken.text('state')
+  checks(reader) {
+    const parameters = listParameters(reader)
+    const service = reader.text('service')
+    const state = reader.text('state')
     if (service !== '' && state !== '') throw new WatchError('Cannot specify service and state')
     const path =
       service === '' ? `/v1/health/state/${escapePath(state || 'any')}` : `/v1/health/checks/${escapePath(service)}`
     return { path, parameters, read: as(CHECKS) }
   },
-  event: (taken) => ({
+  event: (reader) => ({
     path: '/v1/event/list',
-    parameters: { name: taken.text('name') || undefined },
+    parameters: { name: reader.text('name') || undefined },
     read: as(EVENTS),
     events: true,
   }),
   connect_roots: () => ({ path: '/v1/agent/connect/ca/roots', parameters: {}, read: (body) => body }),
-  connect_leaf: (taken) => ({
-    path: `/v1/agent/connect/ca/leaf/${escapePath(taken.text('service'))}`,
+  connect_leaf: (reader) => ({
+    path: `/v1/agent/connect/ca/leaf/${escapePath(reader.text('service'))}`,
     parameters: {},
     read: (body) => body,
   }),
-  agent_service: (taken) => ({
-    path: `/v1/agent/service/${escapePath(taken.text('service_id'))}`,
+  agent_service: (reader) => ({
+    path: `/v1/agent/service/${escapePath(reader.text('service_id'))}`,
     parameters: {},
     read: as(SERVICE),
     byHash: true,
@@ -151,25 +150,25 @@ const KINDS: Record<string, (taken: Taken) => View> = {
 }
 
 /**
- * @param allowed names that are the caller's to read, in `rest`
- * @throws WatchError for what cannot be watched
+ * @param allowed names of extra parameters to return in `rest`
+ * @throws WatchError for invalid parameters
  */
 export function parseWatch(params: Readonly<Record<string, Plain>>, allowed: readonly string[] = []): WatchPlan {
-  const taken = new Taken(params)
-  const datacenter = taken.text('datacenter') || undefined
-  const token = taken.text('token') || undefined
-  const type = taken.text('type')
+  const reader = new ParamReader(params)
+  const datacenter = reader.text('datacenter') || undefined
+  const token = reader.text('token') || undefined
+  const type = reader.text('type')
   if (type === '') throw new WatchError('Watch type must be specified')
   const kind = Object.hasOwn(KINDS, type) ? KINDS[type] : undefined
   if (kind === undefined) throw new WatchError(`Unsupported watch type: ${type}`)
-  const view = kind(taken)
+  const view = kind(reader)
   const rest: Record<string, Plain> = {}
   for (const name of allowed) {
-    const value = taken.left.get(name)
+    const value = reader.left.get(name)
     if (value !== undefined) rest[name] = value
-    taken.left.delete(name)
+    reader.left.delete(name)
   }
-  if (taken.left.size > 0) throw new WatchError(`Invalid parameters: [${[...taken.left.keys()].join(' ')}]`)
+  if (reader.left.size > 0) throw new WatchError(`Invalid parameters: [${[...reader.left.keys()].join(' ')}]`)
   return { type, datacenter, token, rest, view }
 }
 
@@ -178,35 +177,36 @@ const RETRY_MS_MAX = 180_000
 
 export interface WatchRun {
   signal: AbortSignal
-  /** A change. The next one is looked for once it is handled. */
+  /** Called on each change. The next query starts after it resolves. */
   changed(index: string, value: Plain): Promise<void>
   failed(error: unknown, retryMs: number): void
-  /** Resolves after so long, or at once when the signal aborts. */
+  /** Resolves after `ms`, or as soon as the signal aborts. */
   pause(ms: number, signal: AbortSignal): Promise<void>
 }
 
-/** Goes on until the signal aborts. */
+/** Runs until the signal aborts. */
 export async function runWatch(caller: Caller, plan: WatchPlan, run: WatchRun): Promise<void> {
   const { signal } = run
-  let mark = ''
+  let waitIndex = ''
   let last: string | undefined
   for (let failures = 0; !signal.aborted; ) {
     try {
-      const found = await look(caller, plan, mark, signal)
+      const found = await fetchView(caller, plan, waitIndex, signal)
       if (signal.aborted) return
       failures = 0
-      if (mark !== '' && found.mark === mark) continue
-      const first = mark === ''
-      // An index that went back means that the state was restored: the next read does not wait for the old one.
-      mark = found.mark
-      const written = writePlain(found.value)
-      if (!first && written === last) continue
-      last = written
-      await run.changed(plan.view.byHash ? '0' : mark, found.value)
+      if (waitIndex !== '' && found.waitIndex === waitIndex) continue
+      const first = waitIndex === ''
+      // Accept a lower index too: it means that the state was restored, and the next query must not wait for the old
+      // one.
+      waitIndex = found.waitIndex
+      const encoded = writePlain(found.value)
+      if (!first && encoded === last) continue
+      last = encoded
+      await run.changed(plan.view.byHash ? '0' : waitIndex, found.value)
     } catch (error) {
       if (signal.aborted) return
       failures += 1
-      mark = ''
+      waitIndex = ''
       const retryMs = Math.min(RETRY_MS * failures * failures, RETRY_MS_MAX)
       run.failed(error, retryMs)
       await run.pause(retryMs, signal)
@@ -214,14 +214,14 @@ export async function runWatch(caller: Caller, plan: WatchPlan, run: WatchRun): 
   }
 }
 
-/** Indexes are kept as text: those of events have all 64 bits. */
-async function look(
+/** Runs one blocking query. Indexes are strings, because event indexes use all 64 bits. */
+async function fetchView(
   caller: Caller,
   { view, datacenter, token }: WatchPlan,
-  mark: string,
+  waitIndex: string,
   signal: AbortSignal,
-): Promise<{ mark: string; value: Plain }> {
-  const waiting = mark === '' || mark === '0' ? {} : view.byHash ? { hash: mark } : { index: mark }
+): Promise<{ waitIndex: string; value: Plain }> {
+  const waiting = waitIndex === '' || waitIndex === '0' ? {} : view.byHash ? { hash: waitIndex } : { index: waitIndex }
   const response = await caller.send(
     'GET',
     view.path,
@@ -229,18 +229,18 @@ async function look(
     { ...view.parameters, ...waiting },
   )
   const found = response.header(view.byHash ? 'X-Consul-Contenthash' : 'X-Consul-Index') ?? '0'
-  if (response.status === 404 && view.missing !== undefined) return { mark: found, value: view.missing }
+  if (response.status === 404 && view.missing !== undefined) return { waitIndex: found, value: view.missing }
   if (response.status !== 200) throw new ApiError(response.status, bodyText(response))
   const value = view.read(parsePlain(bodyText(response)))
-  return { mark: found, value: view.events && Array.isArray(value) ? newEvents(value, mark) : value }
+  return { waitIndex: found, value: view.events && Array.isArray(value) ? newEvents(value, waitIndex) : value }
 }
 
-function newEvents(events: Plain[], mark: string): Plain[] {
-  const seen = events.findIndex((event) => eventIndex((event as { ID: string }).ID) === mark)
+function newEvents(events: Plain[], waitIndex: string): Plain[] {
+  const seen = events.findIndex((event) => eventIndex((event as { ID: string }).ID) === waitIndex)
   return events.slice(seen + 1)
 }
 
-/** The halves of the id, folded onto each other: so the agent makes an index of an event. */
+/** The agent derives an event's index by XORing the two halves of its ID. */
 function eventIndex(id: string): string {
   const digits = id.replaceAll('-', '')
   if (!/^[0-9a-f]{32}$/i.test(digits)) return ''

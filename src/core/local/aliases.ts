@@ -1,6 +1,6 @@
 /**
- * Checks that are as well as something else is: another service of this node, known from the state at hand, or what
- * another node has, for which the servers are asked and asked again. Source: Consul's agent/checks/alias.go.
+ * Alias checks, which mirror the health of another service or node. A local target is read from the local state, and a
+ * remote one is followed with blocking queries. Source: Consul's agent/checks/alias.go.
  */
 import { Deadlines } from '../../base/deadlines.ts'
 import { quoteGo } from '../../base/go-flags.ts'
@@ -9,21 +9,24 @@ import type { HealthCheck } from '../../model/health.ts'
 import type { LocalContext, NodeHealth } from './messages.ts'
 import type { LocalState } from './state.ts'
 
-/** A check of this node is looked at again after this time even if nothing seems to have changed. */
+/** A local alias is re-evaluated at this interval even without a change. */
 const REFRESH_MS = 60_000
-const AT_ONCE: Instant = 0
-/** So many questions may fail in a row before the next one waits; then twice as long each time, up to the longest. */
-const PROMPT_RETRIES = 3
+const IMMEDIATELY: Instant = 0
+/**
+ * Number of consecutive failures that are retried immediately. After that, exponential backoff applies, up to
+ * RETRY_MS_MAX.
+ */
+const IMMEDIATE_RETRIES = 3
 const RETRY_MS_MAX = 60_000
 
 interface Alias {
-  /** "" for this one. */
+  /** "" for the local node. */
   node: string
   service: string
   token: string
-  /** The question under way; 0 when there is none. */
+  /** ID of the request in flight; 0 for none. */
   question: number
-  /** What the servers' last answer is good for. */
+  /** Index of the last response, for the next blocking query. */
   index: number
   failures: number
 }
@@ -31,7 +34,7 @@ interface Alias {
 export interface Aliases {
   start(now: Instant, id: string, alias: { node: string; service: string; token: string }): void
   stop(id: string): void
-  /** A check of that service ("": of the node) came, went or changed its status, or the service itself did. */
+  /** Call when that service or one of its checks is added, removed or changes status; "" for a node check. */
   changed(service: string): void
   answered(now: Instant, question: number, health: NodeHealth): void
   failed(now: Instant, question: number, message: string): void
@@ -39,7 +42,7 @@ export interface Aliases {
   wakeAt(): Instant | null
 }
 
-/** @param update the check's status and output are now these */
+/** @param update sets a check's status and output */
 export function makeAliases(
   { emit }: Pick<LocalContext, 'emit'>,
   state: LocalState,
@@ -47,8 +50,8 @@ export function makeAliases(
 ): Aliases {
   const aliases = new Map<string, Alias>()
   const due = new Deadlines<string>()
-  const questions = new Map<number, string>()
-  let nextQuestion = 1
+  const idByRequest = new Map<number, string>()
+  let nextRequest = 1
 
   function stop(id: string): void {
     const alias = aliases.get(id)
@@ -56,47 +59,47 @@ export function makeAliases(
     aliases.delete(id)
     due.delete(id)
     if (alias.question === 0) return
-    questions.delete(alias.question)
+    idByRequest.delete(alias.question)
     emit({ kind: 'abandon-alias', question: alias.question })
   }
 
-  function lookHere(now: Instant, id: string, { node, service }: Alias): void {
-    const own: HealthCheck[] = []
+  function evaluateLocal(now: Instant, id: string, { node, service }: Alias): void {
+    const localChecks: HealthCheck[] = []
     for (const [other, { check, deleted }] of state.checks) {
-      if (other !== id && check !== null && !deleted) own.push(check)
+      if (other !== id && check !== null && !deleted) localChecks.push(check)
     }
     const exists = state.service(service) !== undefined
-    const [status, output] = verdict({ node, service }, own, exists)
+    const [status, output] = aggregate({ node, service }, localChecks, exists)
     update(now, id, status, output)
     due.set(id, now + REFRESH_MS)
   }
 
-  function ask(id: string, alias: Alias): void {
-    alias.question = nextQuestion++
-    questions.set(alias.question, id)
+  function queryServers(id: string, alias: Alias): void {
+    alias.question = nextRequest++
+    idByRequest.set(alias.question, id)
     const { question, node, service, index, token } = alias
     emit({ kind: 'ask-alias', question, node, service, index, token })
   }
 
   function settle(question: number): [string, Alias] | undefined {
-    const id = questions.get(question)
+    const id = idByRequest.get(question)
     const alias = id === undefined ? undefined : aliases.get(id)
     if (id === undefined || alias === undefined) return undefined
-    questions.delete(question)
+    idByRequest.delete(question)
     alias.question = 0
     return [id, alias]
   }
 
   return {
-    start(now, id, given) {
+    start(now, id, target) {
       stop(id)
-      aliases.set(id, { ...given, question: 0, index: 0, failures: 0 })
+      aliases.set(id, { ...target, question: 0, index: 0, failures: 0 })
       due.set(id, now)
     },
     stop,
     changed(service) {
       for (const [id, alias] of aliases) {
-        if (alias.node === '' && (service === '' || alias.service === service)) due.set(id, AT_ONCE)
+        if (alias.node === '' && (service === '' || alias.service === service)) due.set(id, IMMEDIATELY)
       }
     },
     answered(now, question, { index, checks, exists }) {
@@ -105,7 +108,7 @@ export function makeAliases(
       const [id, alias] = found
       alias.failures = 0
       alias.index = Math.max(1, index)
-      const [status, output] = verdict(alias, checks, exists)
+      const [status, output] = aggregate(alias, checks, exists)
       update(now, id, status, output)
       due.set(id, now)
     },
@@ -120,8 +123,8 @@ export function makeAliases(
     tick(now) {
       for (let id = due.takeDue(now); id !== undefined; id = due.takeDue(now)) {
         const alias = aliases.get(id)!
-        if (alias.node === '') lookHere(now, id, alias)
-        else ask(id, alias)
+        if (alias.node === '') evaluateLocal(now, id, alias)
+        else queryServers(id, alias)
       }
     },
     wakeAt: () => due.next(),
@@ -129,11 +132,11 @@ export function makeAliases(
 }
 
 function retryAfter(failures: number): Millis {
-  return failures <= PROMPT_RETRIES ? 0 : Math.min(RETRY_MS_MAX, 1000 * 2 ** (failures - PROMPT_RETRIES))
+  return failures <= IMMEDIATE_RETRIES ? 0 : Math.min(RETRY_MS_MAX, 1000 * 2 ** (failures - IMMEDIATE_RETRIES))
 }
 
-/** The worst of the node's own checks and those of the service, with the words of the one that says so. */
-function verdict(
+/** The worst status among the node's checks and the service's, with that check's output. */
+function aggregate(
   { node, service }: Pick<Alias, 'node' | 'service'>,
   checks: readonly HealthCheck[],
   exists: boolean,

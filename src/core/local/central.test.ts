@@ -1,4 +1,4 @@
-/** What configuration entries add to proxies and gateways, from the registration to the file that outlives the process. */
+/** Central configuration for proxies and gateways, from registration to persistence. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
@@ -7,7 +7,7 @@ import { type CentralDefaults, centralQuestion, mergedService } from '../../mode
 import { PLAIN, service } from './local.testing.ts'
 import { type LocalEffect, makeLocal, type PersistedFiles } from './local.ts'
 
-const NOTHING: CentralDefaults = {
+const NO_DEFAULTS: CentralDefaults = {
   ProxyConfig: null,
   UpstreamConfigs: null,
   UpstreamIDConfigs: null,
@@ -20,7 +20,7 @@ const NOTHING: CentralDefaults = {
   EnvoyExtensions: null,
 }
 
-function upstream(DestinationName: string, more: Partial<Upstream> = {}): Upstream {
+function upstream(DestinationName: string, overrides: Partial<Upstream> = {}): Upstream {
   return {
     DestinationType: 'service',
     DestinationNamespace: '',
@@ -31,39 +31,39 @@ function upstream(DestinationName: string, more: Partial<Upstream> = {}): Upstre
     Config: null,
     MeshGateway: { Mode: '' },
     IngressHosts: null,
-    ...more,
+    ...overrides,
   }
 }
 
-function sidecar(more: Partial<NodeService['Proxy']> = {}): NodeService {
+function sidecar(overrides: Partial<NodeService['Proxy']> = {}): NodeService {
   return service('web-proxy', {
     Kind: 'connect-proxy',
     ID: 'web-proxy',
     Port: 21000,
-    Proxy: { ...NO_PROXY, DestinationServiceName: 'web', DestinationServiceID: 'web', ...more },
+    Proxy: { ...NO_PROXY, DestinationServiceName: 'web', DestinationServiceID: 'web', ...overrides },
     Connect: NO_CONNECT,
   })
 }
 
-function play(files?: PersistedFiles) {
+function setUp(files?: PersistedFiles) {
   const local = makeLocal({ ...PLAIN, random: seededRandom(1) })
-  const say = (input: object): LocalEffect[] => {
+  const step = (input: object): LocalEffect[] => {
     local.step(0, input as never)
     return local.take().filter(({ kind }) => kind !== 'log')
   }
-  if (files !== undefined) say({ kind: 'restore', files, date: 0 })
+  if (files !== undefined) step({ kind: 'restore', files, date: 0 })
   const register = (service: NodeService, defaults?: CentralDefaults) =>
-    say({
+    step({
       kind: 'register-service',
       ticket: 1,
       registration: { service, checks: [], token: 't', replaceExistingChecks: false, defaults },
     })
   const registered = () => local.services()[0]?.service
-  return { say, register, service: registered, config: () => registered()?.Proxy.Config }
+  return { say: step, register, service: registered, config: () => registered()?.Proxy.Config }
 }
 
 suite('central configuration', () => {
-  test('a sidecar is asked for by its service, with its upstreams; a gateway by its own name', () => {
+  test('a sidecar requests defaults for its destination service and upstreams, a gateway for itself', () => {
     const Upstreams = [upstream('a'), upstream('q', { DestinationType: 'prepared_query' })]
     assert.deepEqual(centralQuestion(sidecar({ Upstreams }), 't', 'dc1'), {
       Name: 'web',
@@ -82,7 +82,7 @@ suite('central configuration', () => {
     assert.deepEqual(centralQuestion(gateway, '', 'dc1'), { Name: 'gw', Datacenter: 'dc1', Token: '' })
   })
 
-  test('of what a server of 1.8 answers, what was left empty is filled, in maps at every depth', () => {
+  test('defaults from a 1.8 server fill empty fields, in maps at every depth', () => {
     const own = sidecar({
       Config: { protocol: 'http', zero: 0, deep: { a: 1 }, list: [1] },
       MeshGateway: { Mode: '' },
@@ -94,7 +94,7 @@ suite('central configuration', () => {
     })
     const given = structuredClone(own)
     const { Proxy: proxy } = mergedService(own, {
-      ...NOTHING,
+      ...NO_DEFAULTS,
       ProxyConfig: { protocol: 'grpc', zero: 5, deep: { a: 2, b: 3 }, list: [2], more: 'x' },
       UpstreamIDConfigs: ['a', 'b', 'q'].map((ID) => ({ Upstream: { ID }, Config: { protocol: 'http2', x: 1 } })),
       MeshGateway: { Mode: 'remote' },
@@ -113,20 +113,20 @@ suite('central configuration', () => {
     assert.deepEqual(own, given)
   })
 
-  test('it is followed, taken over when it changes, and forgotten with its service', () => {
-    const local = play()
+  test('defaults are watched, applied when they change, and removed with their service', () => {
+    const local = setUp()
     const kinds = (effects: LocalEffect[]) =>
       effects.map((effect) => ('folder' in effect ? `${effect.kind} ${effect.folder}` : effect.kind))
-    const told = { ...NOTHING, ProxyConfig: { protocol: 'http' } }
-    assert.deepEqual(kinds(local.register(sidecar(), told)), [
+    const defaults = { ...NO_DEFAULTS, ProxyConfig: { protocol: 'http' } }
+    assert.deepEqual(kinds(local.register(sidecar(), defaults)), [
       'persist services/configs',
       'follow-defaults',
       'persist services',
       'done',
     ])
     assert.deepEqual(local.config(), { protocol: 'http' })
-    assert.deepEqual(kinds(local.say({ kind: 'central-defaults', id: 'web-proxy', defaults: told })), [])
-    const changed = { ...NOTHING, ProxyConfig: { other: 1 } }
+    assert.deepEqual(kinds(local.say({ kind: 'central-defaults', id: 'web-proxy', defaults })), [])
+    const changed = { ...NO_DEFAULTS, ProxyConfig: { other: 1 } }
     assert.deepEqual(kinds(local.say({ kind: 'central-defaults', id: 'web-proxy', defaults: changed })), [
       'persist services/configs',
     ])
@@ -137,50 +137,56 @@ suite('central configuration', () => {
       'forget services/configs',
       'done',
     ])
-    assert.deepEqual(kinds(local.say({ kind: 'central-defaults', id: 'web-proxy', defaults: told })), [])
+    assert.deepEqual(kinds(local.say({ kind: 'central-defaults', id: 'web-proxy', defaults })), [])
   })
 
-  test('after a restart what was known last holds until the servers say otherwise', () => {
+  test('after a restart, persisted defaults apply until the servers send new ones', () => {
     const files: PersistedFiles = { services: [], checks: [], states: [], configs: [] }
-    const effects = play().register(sidecar(), { ...NOTHING, ProxyConfig: { protocol: 'http' } })
+    const effects = setUp().register(sidecar(), { ...NO_DEFAULTS, ProxyConfig: { protocol: 'http' } })
     for (const effect of effects) {
       if (effect.kind !== 'persist') continue
       const list = effect.folder === 'services' ? files.services : files.configs
       list.push(JSON.parse(JSON.stringify(effect.value)))
     }
-    const later = play(files)
+    const later = setUp(files)
     assert.deepEqual(later.config(), { protocol: 'http' })
-    later.say({ kind: 'central-defaults', id: 'web-proxy', defaults: NOTHING })
+    later.say({ kind: 'central-defaults', id: 'web-proxy', defaults: NO_DEFAULTS })
     assert.equal(later.config(), null)
   })
 
-  test('files hold all that is said of a proxy, and whole numbers too', () => {
+  test('persisted files preserve all proxy fields, including bigint values', () => {
     const files: PersistedFiles = { services: [], checks: [], states: [], configs: [] }
-    const told: CentralDefaults = {
-      ...NOTHING,
+    const defaults: CentralDefaults = {
+      ...NO_DEFAULTS,
       ProxyConfig: { max_inbound_connections: 7n },
       UpstreamConfigs: [
         { Upstream: { ServiceName: { Name: 'b' }, Peer: 'east' }, Config: { connect_timeout_ms: 9n } },
         { Upstream: { ServiceName: { Name: 'a' }, Peer: '' }, Config: { limits: { MaxConnections: 5n } } },
       ],
-      ...{ MutualTLSMode: 'permissive', AccessLogs: { ...NOTHING.AccessLogs, Enabled: true } },
+      ...{ MutualTLSMode: 'permissive', AccessLogs: { ...NO_DEFAULTS.AccessLogs, Enabled: true } },
       TransparentProxy: { OutboundListenerPort: 15002, DialedDirectly: false },
       EnvoyExtensions: [{ Name: 'x', Required: true, Arguments: { a: 1 }, ConsulVersion: '', EnvoyVersion: '' }],
     }
-    const before = play()
+    const before = setUp()
     const given = { Mode: 'transparent', LocalServiceSocketPath: '/s', Upstreams: [upstream('a')] }
-    for (const effect of before.register({ ...sidecar(given), SocketPath: '/p' }, told)) {
+    for (const effect of before.register({ ...sidecar(given), SocketPath: '/p' }, defaults)) {
       if (effect.kind !== 'persist') continue
       const list = effect.folder === 'services' ? files.services : files.configs
       list.push(JSON.parse(JSON.stringify(effect.value)))
     }
     const plain = (service: NodeService | undefined) =>
       JSON.parse(JSON.stringify(service, (_, value: unknown) => (typeof value === 'bigint' ? Number(value) : value)))
-    const [was, is] = [before.service(), play(files).service()]
-    assert.deepEqual(plain(is), plain(was))
-    assert.deepEqual([is?.SocketPath, is?.Proxy.Mode, is?.Proxy.MutualTLSMode], ['/p', 'transparent', 'permissive'])
+    const [original, restored] = [before.service(), setUp(files).service()]
+    assert.deepEqual(plain(restored), plain(original))
     assert.deepEqual(
-      is?.Proxy.Upstreams?.map(({ DestinationName, CentrallyConfigured }) => [DestinationName, CentrallyConfigured]),
+      [restored?.SocketPath, restored?.Proxy.Mode, restored?.Proxy.MutualTLSMode],
+      ['/p', 'transparent', 'permissive'],
+    )
+    assert.deepEqual(
+      restored?.Proxy.Upstreams?.map(({ DestinationName, CentrallyConfigured }) => [
+        DestinationName,
+        CentrallyConfigured,
+      ]),
       [
         ['a', undefined],
         ['b', true],
@@ -188,21 +194,21 @@ suite('central configuration', () => {
     )
   })
 
-  test('an answer that says the same in another order changes nothing', () => {
-    const local = play()
+  test('the same defaults in a different order change nothing', () => {
+    const local = setUp()
     const UpstreamConfigs = ['b', 'a'].map((Name) => ({
       Upstream: { ServiceName: { Name }, Peer: '' },
       Config: { protocol: 'http' },
     }))
-    local.register(sidecar({ Mode: 'transparent' }), { ...NOTHING, UpstreamConfigs })
-    const again = { ...NOTHING, UpstreamConfigs: UpstreamConfigs.toReversed() }
+    local.register(sidecar({ Mode: 'transparent' }), { ...NO_DEFAULTS, UpstreamConfigs })
+    const again = { ...NO_DEFAULTS, UpstreamConfigs: UpstreamConfigs.toReversed() }
     assert.deepEqual(local.say({ kind: 'central-defaults', id: 'web-proxy', defaults: again }), [])
   })
 
-  test('files of earlier versions open', () => {
-    const first = play()
+  test('files from earlier versions are loaded', () => {
+    const first = setUp()
     const services = first
-      .register(sidecar({ Upstreams: [upstream('a')] }), NOTHING)
+      .register(sidecar({ Upstreams: [upstream('a')] }), NO_DEFAULTS)
       .flatMap((effect) =>
         effect.kind === 'persist' && effect.folder === 'services' ? [JSON.parse(JSON.stringify(effect.value))] : [],
       )
@@ -212,7 +218,7 @@ suite('central configuration', () => {
       ...{ MeshGateway: { Mode: 'local' }, Expose: { Checks: true, Paths: null } },
     }
     const configs = [{ ServiceID: 'web-proxy', Defaults }]
-    const proxy = play({ services, configs, checks: [], states: [] }).service()?.Proxy
+    const proxy = setUp({ services, configs, checks: [], states: [] }).service()?.Proxy
     assert.deepEqual(
       [proxy?.Config, proxy?.MeshGateway.Mode, proxy?.Expose.Checks],
       [{ protocol: 'http' }, 'local', true],

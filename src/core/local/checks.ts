@@ -1,7 +1,7 @@
 /**
- * This node's checks over time: TTL checks that their owners report and that expire, checks that are tried (probes.ts)
- * or follow others (aliases.ts), output that is sent late while the status stays, services that go when their check was
- * critical for too long. Sources: Consul's agent/local/state.go (UpdateCheck), agent/checks/check.go (CheckTTL).
+ * Runs this node's checks: TTL updates and expiry, probes (probes.ts) and aliases (aliases.ts). It also defers the sync
+ * of output-only changes, and deregisters services whose check has been critical for too long. Sources: Consul's
+ * agent/local/state.go (UpdateCheck), agent/checks/check.go (CheckTTL).
  */
 import { Deadlines } from '../../base/deadlines.ts'
 import { formatGoDuration } from '../../base/go-duration.ts'
@@ -15,32 +15,38 @@ import type { LocalContext } from './messages.ts'
 import { makeProbes, type Probes } from './probes.ts'
 import type { LocalState } from './state.ts'
 
-/** How often critical checks are looked through, and the least patience with them. Source: agent/config/default.go. */
+/**
+ * Interval of the scan for critical services, and the minimum `DeregisterCriticalServiceAfter`. Source:
+ * agent/config/default.go.
+ */
 const REAP_INTERVAL_MS = 30_000
 const REAP_AFTER_MS_MIN = 60_000
 
 export interface Checks {
-  /** The check is now in the state: arms what it needs. */
+  /** Starts a check that has been added to the state. */
   started(now: Instant, id: string): void
-  /** The check is gone from here: disarms it. */
+  /** Stops a check that has been removed. */
   stopped(id: string): void
-  /** A TTL check's owner reports. @returns the output as kept, or undefined for a check without TTL */
+  /**
+   * Updates a TTL check and resets its timer.
+   * @returns the output after truncation, or undefined if it is not a TTL check
+   */
   report(now: Instant, id: string, status: string, output: string): string | undefined
-  /** The status and output are now these. */
+  /** Sets a check's status and output. */
   update(now: Instant, id: string, status: string, output: string): void
-  /** Something else about the service than its checks is now different, perhaps that it is there at all. */
+  /** Call when a service is added, removed or changed, to re-evaluate its aliases. */
   serviceChanged(id: string): void
   probed: Probes['probed']
   aliasAnswered: Aliases['answered']
   aliasFailed: Aliases['failed']
-  /** Output of the check waits to be sent. */
+  /** Whether the check has an output change whose sync is deferred. */
   isDeferred(id: string): boolean
-  /** It was sent. */
+  /** Call when the check has been synced. */
   sent(id: string): void
-  /** @returns services to deregister, with the check that asks for it */
+  /** @returns the services to deregister, each with the check that caused it */
   tick(now: Instant): { service: string; check: string }[]
   wakeAt(): Instant | null
-  /** How many TTL checks there are. */
+  /** Number of TTL checks. */
   ttls(): number
 }
 
@@ -57,11 +63,11 @@ export function makeChecks(context: LocalContext, state: LocalState, random: Ran
   function update(now: Instant, id: string, status: string, output: string): void {
     const entry = state.check(id)
     if (entry === undefined) return
-    const kept = settings.discardCheckOutput ? '' : output
+    const stored = settings.discardCheckOutput ? '' : output
     entry.criticalSince = status === 'critical' ? (entry.criticalSince ?? now) : null
     const { Status, Output } = entry.check
-    if (Status === status && Output === kept) return
-    entry.check = { ...entry.check, Status: status, Output: kept }
+    if (Status === status && Output === stored) return
+    entry.check = { ...entry.check, Status: status, Output: stored }
     if (Status !== status) aliases.changed(entry.check.ServiceID)
     if (Status === status && settings.checkUpdateInterval > 0) {
       const wait = settings.checkUpdateInterval
@@ -129,13 +135,13 @@ export function makeChecks(context: LocalContext, state: LocalState, random: Ran
       const entry = state.check(id)
       if (entry === undefined || !ttlChecks.has(id)) return undefined
       log('debug', 'Check status updated', { check: id, status })
-      const own = entry.run.OutputMaxSize
-      const max = own > 0 ? Math.min(own, settings.checkOutputMaxSize) : settings.checkOutputMaxSize
-      const kept = truncated(output, max)
-      update(now, id, status, kept)
-      entry.lastOutput = kept
+      const checkMax = entry.run.OutputMaxSize
+      const max = checkMax > 0 ? Math.min(checkMax, settings.checkOutputMaxSize) : settings.checkOutputMaxSize
+      const stored = truncated(output, max)
+      update(now, id, status, stored)
+      entry.lastOutput = stored
       expiries.set(id, now + entry.run.TTL / NANOS_PER_MS)
-      return kept
+      return stored
     },
     serviceChanged: aliases.changed,
     probed: probes.probed,
@@ -155,15 +161,15 @@ export function makeChecks(context: LocalContext, state: LocalState, random: Ran
   }
 
   function reapAfter(id: string, run: CheckRun): Millis {
-    const wanted = run.DeregisterCriticalServiceAfter / NANOS_PER_MS
-    if (wanted <= 0) return 0
-    if (wanted >= REAP_AFTER_MS_MIN) return wanted
+    const configuredMs = run.DeregisterCriticalServiceAfter / NANOS_PER_MS
+    if (configuredMs <= 0) return 0
+    if (configuredMs >= REAP_AFTER_MS_MIN) return configuredMs
     log('warn', 'check has deregister interval below minimum', { check: id, minimum_interval: '1m0s' })
     return REAP_AFTER_MS_MIN
   }
 }
 
-/** The check as the catalog shall see it: nothing of how it is run. */
+/** The check as it is registered in the catalog, without its definition. */
 export function shownCheck(check: HealthCheck, run: CheckRun, nodeName: string, discardOutput: boolean): HealthCheck {
   return {
     ...check,
@@ -184,7 +190,7 @@ export function earliest(...times: (Instant | null)[]): Instant | null {
 }
 
 function truncated(output: string, bytesMax: number): string {
-  // A character is at most three bytes in UTF-8 for each of its UTF-16 units.
+  // Each UTF-16 code unit takes at most three bytes in UTF-8.
   if (output.length * 3 <= bytesMax) return output
   const bytes = bytesFromText(output)
   if (bytes.length <= bytesMax) return output

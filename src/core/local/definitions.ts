@@ -3,47 +3,56 @@ import type { NodeService, ServiceAddress } from '../../model/catalog.ts'
 import { type HealthCheck, serviceCheckId } from '../../model/health.ts'
 import type { LocalCheckRegistration, LocalServiceRegistration } from './messages.ts'
 
-/** Of two definitions with the same id the last one counts, with the checks of both. */
+/** If two definitions have the same ID, the last wins and gets the checks of both. */
 export function byId(services: readonly LocalServiceRegistration[]): Map<string, LocalServiceRegistration> {
   const found = new Map<string, LocalServiceRegistration>()
-  for (const one of services) {
-    const id = one.service.ID || one.service.Service
+  for (const current of services) {
+    const id = current.service.ID || current.service.Service
     const before = found.get(id)
     if (before === undefined) {
-      found.set(id, one)
+      found.set(id, current)
       continue
     }
-    const checks = new Map([...namedChecks(id, before.checks), ...namedChecks(id, one.checks)])
+    const checks = new Map([...namedChecks(id, before.checks), ...namedChecks(id, current.checks)])
     found.set(id, {
-      ...one,
-      checks: [...checks].map(([CheckID, given]) => ({ ...given, check: { ...given.check, CheckID } })),
+      ...current,
+      checks: [...checks].map(([CheckID, registration]) => ({
+        ...registration,
+        check: { ...registration.check, CheckID },
+      })),
     })
   }
   return found
 }
 
-/** A check of the configuration, with the service in whose definition it stands, if any. */
+/** A configured check, with the service whose definition contains it, if any. */
 export interface DefinedCheck {
   given: LocalCheckRegistration
   service?: string
 }
 
-/** Every check of the configuration by its id. Of two with the same id the last one counts, whichever service it is of. */
+/** All configured checks by ID. The last of duplicate IDs wins, even across services. */
 export function definedChecks(
   services: ReadonlyMap<string, LocalServiceRegistration>,
-  sole: readonly LocalCheckRegistration[],
+  standalone: readonly LocalCheckRegistration[],
 ): Map<string, DefinedCheck> {
   const found = new Map<string, DefinedCheck>()
   for (const [service, { checks, token }] of services) {
-    for (const [id, given] of namedChecks(service, checks)) found.set(id, { given: { ...given, token }, service })
+    for (const [id, registration] of namedChecks(service, checks))
+      found.set(id, { given: { ...registration, token }, service })
   }
-  for (const given of sole) found.set(given.check.CheckID, { given })
+  for (const registration of standalone) found.set(registration.check.CheckID, { given: registration })
   return found
 }
 
-/** A service's checks by their ids. Of two with the same id, the last one counts. */
+/** A service's checks by ID. The last of duplicate IDs wins. */
 export function namedChecks(service: string, checks: LocalCheckRegistration[]): Map<string, LocalCheckRegistration> {
-  return new Map(checks.map((given, i) => [serviceCheckId(service, given.check.CheckID, i, checks.length), given]))
+  return new Map(
+    checks.map((registration, i) => [
+      serviceCheckId(service, registration.check.CheckID, i, checks.length),
+      registration,
+    ]),
+  )
 }
 
 export function checkOfService(check: HealthCheck, CheckID: string, service: NodeService): HealthCheck {
@@ -54,7 +63,7 @@ export function ofService(check: HealthCheck, service: NodeService): HealthCheck
   return { ...check, ServiceID: service.ID, ServiceName: service.Service, ServiceTags: service.Tags }
 }
 
-/** With all that a registration may leave out. Source: agent/agent.go (validateService, addServiceInternal). */
+/** Fills in the fields that a registration may omit. Source: agent/agent.go (validateService, addServiceInternal). */
 export function completed(service: NodeService): NodeService {
   return {
     ...service,
@@ -67,7 +76,7 @@ export function completed(service: NodeService): NodeService {
 const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)(?:\.(?!$)|$)){4}$/
 const IPV6 = /^(?=.*:.*:)[0-9a-f:]+(?:\d+\.\d+\.\d+\.\d+)?$/i
 
-/** A service with an IP address of its own is also known by it under that family's tags. */
+/** If the service's address is an IP, adds it as the default LAN and WAN tagged address of its family. */
 function taggedAddresses({ Address, Port, TaggedAddresses }: NodeService): Record<string, ServiceAddress> {
   const family = IPV4.test(Address) ? 'ipv4' : IPV6.test(Address) ? 'ipv6' : undefined
   if (family === undefined) return TaggedAddresses ?? {}

@@ -1,4 +1,4 @@
-/** What the configuration defines: taken up, changed and dropped at reloads, beside what was registered over the API. */
+/** Loading and reloading configured services and checks, alongside those registered through the API. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
@@ -20,7 +20,7 @@ function registration(one: NodeService, ...checks: ReturnType<typeof check>[]): 
   return { service: one, checks, token: '', replaceExistingChecks: false }
 }
 
-function play() {
+function setUp() {
   const local = makeLocal({ ...PLAIN, random: seededRandom(1) })
   let ticket = 0
   const ask = (input: object): LocalEffect[] => {
@@ -28,8 +28,11 @@ function play() {
     local.step(0, { ...input, ticket } as never)
     return local.take().filter(({ kind }) => kind !== 'log')
   }
-  const load = (wish: Partial<LocalDefinitions>) =>
-    ask({ kind: 'load', definitions: { services: [], checks: [], meta: {}, discardCheckOutput: false, ...wish } })
+  const load = (definitions: Partial<LocalDefinitions>) =>
+    ask({
+      kind: 'load',
+      definitions: { services: [], checks: [], meta: {}, discardCheckOutput: false, ...definitions },
+    })
   return {
     ask,
     load,
@@ -40,9 +43,9 @@ function play() {
   }
 }
 
-suite('definitions of the configuration', () => {
-  test('they come, change and go, and nothing of them is stored', () => {
-    const local = play()
+suite('configured definitions', () => {
+  test('are added, changed and removed, and never persisted', () => {
+    const local = setUp()
     assert.deepEqual(local.load({ services: [registration(service('a'), check('')), registration(service('b'))] }), [
       { kind: 'done', ticket: 1 },
     ])
@@ -57,8 +60,8 @@ suite('definitions of the configuration', () => {
     assert.deepEqual(local.checks(), ['own=critical'])
   })
 
-  test('of two definitions of one service the later counts, with the checks of both', () => {
-    const local = play()
+  test('of the same service are merged: the later wins, with the checks of both', () => {
+    const local = setUp()
     const first = registration(service('a'), check('c'), check(''))
     const services = [first, registration(service('b')), registration(service('a', { Port: 81 }), check(''))]
     for (let times = 0; times < 2; times++) {
@@ -70,8 +73,8 @@ suite('definitions of the configuration', () => {
     assert.deepEqual(local.checks(), ['service:a=critical'])
   })
 
-  test('a check that stays keeps its status', () => {
-    const local = play()
+  test('keep the status of checks that remain', () => {
+    const local = setUp()
     const both = { services: [registration(service('a'), check('of-a'))], checks: [check('own')] }
     local.load(both)
     for (const id of ['of-a', 'own']) {
@@ -83,8 +86,8 @@ suite('definitions of the configuration', () => {
     assert.deepEqual(local.checks(), ['of-a=passing', 'own=passing'])
   })
 
-  test('a check id that another definition has copied goes back to its owner once that is corrected', () => {
-    const local = play()
+  test('return a duplicated check ID to its original service once the duplicate is fixed', () => {
+    const local = setUp()
     const owners = () => local.owners()
     const web = registration(service('web'), check('alive', { HTTP: 'http://127.0.0.1/500', Interval: 1e9 }))
     const copied = registration(service('api'), check('alive', { HTTP: 'http://127.0.0.1/200', Interval: 1e9 }))
@@ -94,30 +97,30 @@ suite('definitions of the configuration', () => {
     assert.deepEqual(owners(), ['alive of api'])
     local.load({ services: [web, corrected] })
     assert.deepEqual(owners().sort(), ['alive of web', 'api-alive of api'])
-    // The same between a service's check and one that stands by itself.
+    // The same applies between a service's check and a standalone one.
     local.load({ services: [web, corrected], checks: [check('alive')] })
     assert.deepEqual(owners().sort(), ['alive of ', 'api-alive of api'])
     local.load({ services: [web, corrected] })
     assert.deepEqual(owners().sort(), ['alive of web', 'api-alive of api'])
   })
 
-  test('what another service was found to be says nothing of the next that has the check', () => {
-    const local = play()
+  test('reset the status of a check that moves to another service', () => {
+    const local = setUp()
     local.load({ services: [registration(service('web'), check('alive'))] })
     local.ask({ kind: 'update-check', id: 'alive', status: 'passing', output: 'fine', date: 0 })
     local.load({ services: [registration(service('web')), registration(service('api'), check('alive'))] })
     assert.deepEqual(local.checks(), ['alive=critical'])
   })
 
-  test('a reload brings back what was deregistered or overwritten over the API', () => {
-    const local = play()
-    const wish = {
+  test('are restored by a reload after being deregistered or overwritten through the API', () => {
+    const local = setUp()
+    const definitions = {
       services: [registration(service('web'), check('of-web')), registration(service('api'), check('of-api'))],
       checks: [check('own')],
     }
     const services = ['web:80', 'api:80']
     const owners = ['of-web of web', 'of-api of api', 'own of ']
-    const malformed: Record<string, object> = {
+    const apiChanges: Record<string, object> = {
       'a check of a service is deregistered': { kind: 'deregister-check', id: 'of-web' },
       'a check by itself is deregistered': { kind: 'deregister-check', id: 'own' },
       'a service is deregistered': { kind: 'deregister-service', id: 'web' },
@@ -127,22 +130,22 @@ suite('definitions of the configuration', () => {
         registration: check('of-web', ttl(5), { ServiceID: 'api' }),
       },
     }
-    for (const [what, request] of Object.entries(malformed)) {
-      local.load(wish)
+    for (const [what, request] of Object.entries(apiChanges)) {
+      local.load(definitions)
       local.ask(request)
-      local.load(wish)
+      local.load(definitions)
       assert.deepEqual(local.services().sort(), [...services].sort(), what)
       assert.deepEqual(local.owners().sort(), [...owners].sort(), what)
       assert.deepEqual(
-        local.load(wish).map(({ kind }) => kind),
+        local.load(definitions).map(({ kind }) => kind),
         ['done'],
         `${what}: nothing is left to do`,
       )
     }
   })
 
-  test('what was registered over the API stays; where both name one, the configuration has it', () => {
-    const local = play()
+  test('leave API registrations alone, and take precedence for the same ID', () => {
+    const local = setUp()
     local.ask({ kind: 'register-service', registration: registration(service('api'), check('')) })
     local.ask({ kind: 'register-service', registration: registration(service('both')) })
     const effects = local.load({ services: [registration(service('both', { Port: 9 }))] })
@@ -156,8 +159,8 @@ suite('definitions of the configuration', () => {
     assert.deepEqual(local.checks(), ['service:api=critical'])
   })
 
-  test('a check of a service that there is not is refused, and changes nothing', () => {
-    const local = play()
+  test('with a check of an unknown service are rejected and change nothing', () => {
+    const local = setUp()
     local.load({ services: [registration(service('a'))] })
     const wrong = check('c', {}, { ServiceID: 'none' })
     assert.deepEqual(local.load({ checks: [wrong], services: [registration(service('b'))] }), [
@@ -170,8 +173,8 @@ suite('definitions of the configuration', () => {
     assert.deepEqual(local.services(), ['a:80'])
   })
 
-  test('a file of the data directory gives way to the configuration', () => {
-    const local = play()
+  test('take precedence over persisted files', () => {
+    const local = setUp()
     local.load({ services: [registration(service('a', { Port: 1 }))] })
     const files = { services: [{ Service: service('a', { Port: 2 }), Token: '' }], checks: [], states: [], configs: [] }
     const effects = local.ask({ kind: 'restore', files, date: 0 })
@@ -179,8 +182,8 @@ suite('definitions of the configuration', () => {
     assert.deepEqual(local.services(), ['a:1'])
   })
 
-  test('a sidecar goes with its service', () => {
-    const local = play()
+  test('a sidecar is deregistered with its service', () => {
+    const local = setUp()
     const sidecar = service('a-sidecar-proxy', { LocallyRegisteredAsSidecar: true, Port: 21000 })
     local.ask({ kind: 'register-service', registration: registration(service('a')) })
     local.ask({ kind: 'register-service', registration: registration(sidecar) })
@@ -188,22 +191,22 @@ suite('definitions of the configuration', () => {
     assert.deepEqual(local.services(), [])
   })
 
-  test('maintenance is a critical check that is stored, and survives a reload', () => {
-    const local = play()
+  test('maintenance mode is a persisted critical check that survives a reload', () => {
+    const local = setUp()
     local.load({ services: [registration(service('a'))] })
-    const wish = { kind: 'maintain', service: 'a', enable: true, reason: '', token: '' }
+    const definitions = { kind: 'maintain', service: 'a', enable: true, reason: '', token: '' }
     assert.deepEqual(
-      local.ask(wish).map((effect) => (effect.kind === 'persist' ? effect.id : effect.kind)),
+      local.ask(definitions).map((effect) => (effect.kind === 'persist' ? effect.id : effect.kind)),
       ['_service_maintenance:a', 'done'],
     )
-    assert.deepEqual(local.ask(wish), [{ kind: 'done', ticket: 3 }])
-    local.ask({ ...wish, service: '', reason: 'new disks' })
+    assert.deepEqual(local.ask(definitions), [{ kind: 'done', ticket: 3 }])
+    local.ask({ ...definitions, service: '', reason: 'new disks' })
     local.load({ services: [registration(service('a'))] })
     assert.deepEqual(local.checks(), ['_service_maintenance:a=critical', '_node_maintenance=critical'])
-    local.ask({ ...wish, enable: false })
-    local.ask({ ...wish, service: '', enable: false })
+    local.ask({ ...definitions, enable: false })
+    local.ask({ ...definitions, service: '', enable: false })
     assert.deepEqual(local.checks(), [])
-    assert.deepEqual(local.ask({ ...wish, service: 'none' }), [
+    assert.deepEqual(local.ask({ ...definitions, service: 'none' }), [
       { kind: 'refused', ticket: 8, message: 'No service registered with ID "none"' },
     ])
   })

@@ -1,12 +1,12 @@
-/** The local core as transcripts: what goes in, and what comes out. */
+/** Tests the local core by comparing transcripts of its effects. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { NO_DEFINITION } from '../../model/health.ts'
 import { asked, Bench, checkRow, service, tell, ttl, unnamed, web } from './local.testing.ts'
 import type { LocalSettings } from './local.ts'
 
-suite('local: the first comparison', () => {
-  test('registers the node, and leaves alone what the leader keeps', () => {
+suite('local: full sync', () => {
+  test("registers the node, and leaves the leader's service and check alone", () => {
     const bench = new Bench().say({ kind: 'start' }).settle()
     assert.deepEqual(bench.read(), [
       'info started state syncer {}',
@@ -51,7 +51,7 @@ suite('local: the first comparison', () => {
     assert.deepEqual([...bench.catalog.checks.keys()], ['serfHealth'])
   })
 
-  test('puts right what was changed behind its back, but takes over tags when they may be overridden', () => {
+  test('corrects changes made in the catalog, but adopts tags with EnableTagOverride', () => {
     const bench = new Bench().say({ kind: 'start' }).settle()
     bench.ask({ kind: 'register-service', registration: web() })
     bench.ask({
@@ -72,7 +72,7 @@ suite('local: the first comparison', () => {
 })
 
 suite('local: failures', () => {
-  test('a failed comparison is tried again after 15 to 30 seconds', () => {
+  test('a failed full sync is retried after 15 to 30 seconds', () => {
     const bench = new Bench().say({ kind: 'start' }).failAll('No cluster leader')
     assert.deepEqual(bench.read().slice(-1), ['error failed to sync remote state {"error":"No cluster leader"}'])
     bench.wake().settle()
@@ -80,7 +80,7 @@ suite('local: failures', () => {
     assert.equal(bench.catalog.node?.Node, 'n1')
   })
 
-  test('a leader that appears is asked at once by a lone node, and within three seconds by one of many', () => {
+  test('a new leader triggers a sync: at once on a single node, within three seconds in a cluster', () => {
     const alone = new Bench().say({ kind: 'start' }).failAll('No cluster leader')
     alone.say({ kind: 'leader-changed' }).settle()
     assert.equal(alone.catalog.node?.Node, 'n1')
@@ -93,7 +93,7 @@ suite('local: failures', () => {
     assert.equal(many.catalog.node?.Node, 'n1')
   })
 
-  test('a failed change waits for the retry, and is told', () => {
+  test('a failed change is logged and retried', () => {
     const bench = new Bench().say({ kind: 'start' }).settle()
     bench.ask({ kind: 'register-service', registration: web() }).failAll('timed out')
     assert.deepEqual(bench.read().slice(-2), [
@@ -105,7 +105,7 @@ suite('local: failures', () => {
     assert.ok(bench.catalog.services.has('web'))
   })
 
-  test('what a token may not do is not tried again before the next comparison', () => {
+  test('a registration denied by ACLs is not retried before the next full sync', () => {
     const bench = new Bench().say({ kind: 'start' }).settle()
     bench.ask({ kind: 'register-service', registration: web({ token: 'weak' }) })
     const [call] = bench.calls.splice(0)
@@ -126,7 +126,7 @@ suite('local: failures', () => {
     assert.ok(bench.catalog.services.has('web'))
   })
 
-  test('a change while its own call is under way is sent again', () => {
+  test("a change during its service's RPC is sent afterwards", () => {
     const bench = new Bench().say({ kind: 'start' }).settle()
     bench.ask({ kind: 'register-service', registration: web() })
     bench.ask({ kind: 'register-service', registration: web({ service: service('web', { Port: 81 }) }) })
@@ -135,7 +135,7 @@ suite('local: failures', () => {
     assert.equal(bench.catalog.services.get('web')?.Port, 81)
   })
 
-  test('a service that goes while its registration is under way goes from the catalog too', () => {
+  test('a service deregistered during its registration RPC is removed from the catalog', () => {
     const bench = new Bench().say({ kind: 'start' }).settle()
     bench.ask({ kind: 'register-service', registration: web({ checks: [unnamed(ttl(10))] }) })
     bench.ask({ kind: 'deregister-service', id: 'web' })
@@ -145,7 +145,7 @@ suite('local: failures', () => {
     assert.deepEqual(bench.local.services(), [])
   })
 
-  test('a service or check registered anew while its removal is under way stays', () => {
+  test('a service or check re-registered during its deregistration RPC remains', () => {
     const bench = new Bench().say({ kind: 'start' }).settle()
     bench.ask({ kind: 'register-service', registration: web() }).settle()
     bench.ask({ kind: 'deregister-service', id: 'web' })
@@ -163,7 +163,7 @@ suite('local: failures', () => {
     assert.ok(bench.catalog.checks.has('mem'))
   })
 
-  test('a report while the check is being sent is sent after it, without waiting for a comparison', () => {
+  test('a check update during its RPC is sent afterwards, without waiting for a full sync', () => {
     const bench = new Bench().say({ kind: 'start' }).settle()
     bench.ask({ kind: 'register-check', registration: asked('mem', ttl(10)) })
     bench.ask({ kind: 'update-check', id: 'mem', status: 'passing', output: '', date: 0 })
@@ -209,7 +209,7 @@ suite('local: registering', () => {
     assert.deepEqual([kept.Node, kept.ServiceID, kept.ServiceName], ['n1', 'web', 'web'])
   })
 
-  test('what a definition leaves out is filled in', () => {
+  test('omitted fields get their defaults', () => {
     const bench = new Bench()
     bench.ask({ kind: 'register-service', registration: web({ service: service('a', { Address: '10.0.0.1' }) }) })
     bench.ask({ kind: 'register-service', registration: web({ service: service('b', { Address: 'fd00::1' }) }) })
@@ -243,7 +243,7 @@ suite('local: registering', () => {
     assert.ok(bench.read().includes('forget checks more'))
   })
 
-  test('a check of no service, and refusals in the words of the real one', () => {
+  test("a node check, and errors with Consul's messages", () => {
     const bench = new Bench()
     bench.ask({ kind: 'register-check', registration: asked('mem', ttl(10)) })
     bench.ask({ kind: 'register-check', registration: asked('x', ttl(1), { ServiceID: 'zip' }) })
@@ -270,7 +270,7 @@ suite('local: registering', () => {
     ])
   })
 
-  test('checks go with their service, in one call', () => {
+  test('a service and its checks are deregistered in one RPC', () => {
     const bench = new Bench().say({ kind: 'start' }).settle()
     bench.ask({ kind: 'register-service', registration: web({ checks: [unnamed(ttl(10))] }) }).settle()
     bench.read()
@@ -288,7 +288,7 @@ suite('local: registering', () => {
     ])
   })
 
-  test('a check with another token than its service travels alone', () => {
+  test('a check with a different token than its service is synced separately', () => {
     const bench = new Bench().say({ kind: 'start' }).settle()
     bench.ask({ kind: 'register-service', registration: web({ token: 't1' }) })
     bench.ask({
@@ -306,7 +306,7 @@ suite('local: registering', () => {
     ])
   })
 
-  test('nothing is stored when nothing is to outlive the process', () => {
+  test('nothing is persisted without a data directory', () => {
     const bench = new Bench({ durable: false })
     bench.ask({ kind: 'register-service', registration: web({ checks: [unnamed(ttl(10))] }) })
     bench.ask({ kind: 'update-check', id: 'service:web', status: 'passing', output: '', date: 0 })
@@ -330,7 +330,7 @@ suite('local: TTL checks', () => {
     return `${one.Status}: ${one.Output}`
   }
 
-  test('a report counts until the TTL is over, and each one begins it anew', () => {
+  test('an update is valid for the TTL, and resets the timer', () => {
     const bench = started()
     bench.now = 5_000
     bench.ask({ kind: 'update-check', id: 'ttl', status: 'passing', output: 'ok', date: 0 }).settle()
@@ -353,13 +353,13 @@ suite('local: TTL checks', () => {
     assert.equal(bench.read()[0], 'warn Check missed TTL, is now critical {"check":"ttl"}')
   })
 
-  test('one that was never reported expires without an output to show', () => {
+  test('a check that was never updated expires without earlier output', () => {
     const bench = started()
     bench.wake()
     assert.equal(state(bench), 'critical: TTL expired')
   })
 
-  test('new output with the same status is sent later', () => {
+  test('an output change with the same status is synced later', () => {
     const bench = started()
     bench.ask({ kind: 'update-check', id: 'ttl', status: 'passing', output: '1', date: 0 }).settle()
     bench.read()
@@ -374,19 +374,19 @@ suite('local: TTL checks', () => {
     )
   })
 
-  test('output can be bounded, in bytes, or thrown away', () => {
+  test('output can be truncated by bytes or discarded', () => {
     const bench = started({ checkOutputMaxSize: 5 })
     bench.ask({ kind: 'update-check', id: 'ttl', status: 'passing', output: 'äöüß', date: 0 })
     assert.match(state(bench), /^passing: äö\S* \.\.\. \(captured 5 of 8 bytes\)$/)
-    const deaf = started({ discardCheckOutput: true })
-    deaf.ask({ kind: 'update-check', id: 'ttl', status: 'passing', output: 'x', date: 0 })
-    assert.equal(state(deaf), 'passing: ')
+    const discarding = started({ discardCheckOutput: true })
+    discarding.ask({ kind: 'update-check', id: 'ttl', status: 'passing', output: 'x', date: 0 })
+    assert.equal(state(discarding), 'passing: ')
   })
 
-  test('a service goes when its check was critical for too long', () => {
+  test('a service is deregistered when its check has been critical for too long', () => {
     const bench = new Bench().say({ kind: 'start' }).settle()
-    const how = { ...ttl(10), DeregisterCriticalServiceAfter: 90e9 }
-    bench.ask({ kind: 'register-service', registration: web({ checks: [unnamed(how)] }) }).settle()
+    const run = { ...ttl(10), DeregisterCriticalServiceAfter: 90e9 }
+    bench.ask({ kind: 'register-service', registration: web({ checks: [unnamed(run)] }) }).settle()
     bench.now = 9_000
     bench.ask({ kind: 'update-check', id: 'service:web', status: 'passing', output: '', date: 0 }).settle()
     const criticalAt = 19_000

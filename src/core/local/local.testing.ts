@@ -1,4 +1,4 @@
-/** What the tests of this folder share: plain rows and registrations, a catalog that answers, and a bench to drive a core. */
+/** Shared test helpers: sample rows and registrations, a fake catalog, and a harness that drives the core. */
 import assert from 'node:assert/strict'
 import { seededRandom } from '../../base/random.ts'
 import { NO_SERVICE, type Node, type NodeService } from '../../model/catalog.ts'
@@ -17,7 +17,7 @@ import {
   type SyncMethod,
 } from './local.ts'
 
-/** Of an agent with little to say of itself. */
+/** Minimal settings. */
 export const PLAIN: LocalSettings = {
   nodeId: 'f0000000-0000-0000-0000-000000000001',
   nodeName: 'n1',
@@ -41,37 +41,36 @@ const SETTINGS: LocalSettings = {
   checkUpdateInterval: 300_000,
 }
 
-/** With the id that registering gives it, its name, unless told otherwise. */
-export function service(name: string, more: Partial<NodeService> = {}): NodeService {
-  return { ...NO_SERVICE, Service: name, Port: 80, ...more }
+/** The ID is empty by default, so registering sets it to the name. */
+export function service(name: string, overrides: Partial<NodeService> = {}): NodeService {
+  return { ...NO_SERVICE, Service: name, Port: 80, ...overrides }
 }
 
-/** That nobody has reported on. */
-export function checkRow(id: string, more: Partial<HealthCheck> = {}): HealthCheck {
-  return { ...NO_CHECK, CheckID: id, Name: id, ...more }
+/** A check without a status. */
+export function checkRow(id: string, overrides: Partial<HealthCheck> = {}): HealthCheck {
+  return { ...NO_CHECK, CheckID: id, Name: id, ...overrides }
 }
 
-/** As somebody registers it. */
 export function asked(
   id: string,
-  how: Partial<CheckRun> = {},
-  more: Partial<HealthCheck> = {},
+  run: Partial<CheckRun> = {},
+  overrides: Partial<HealthCheck> = {},
   token = '',
 ): LocalCheckRegistration {
-  return { check: checkRow(id, more), run: { ...NO_RUN, ...how }, token }
+  return { check: checkRow(id, overrides), run: { ...NO_RUN, ...run }, token }
 }
 
 export const ttl = (seconds: number): Partial<CheckRun> => ({ TTL: seconds * 1e9 })
-export const unnamed = (how: Partial<CheckRun>): LocalCheckRegistration => asked('', how, { Name: '' })
-export const web = (more: Partial<LocalServiceRegistration> = {}): LocalServiceRegistration => ({
+export const unnamed = (run: Partial<CheckRun>): LocalCheckRegistration => asked('', run, { Name: '' })
+export const web = (overrides: Partial<LocalServiceRegistration> = {}): LocalServiceRegistration => ({
   service: service('web'),
   checks: [],
   token: '',
   replaceExistingChecks: false,
-  ...more,
+  ...overrides,
 })
 
-/** What a server would keep of this node, answering calls as the catalog does. */
+/** A fake catalog for this node. */
 class Catalog {
   node: Node | null = null
   services = new Map<string, NodeService>()
@@ -114,11 +113,11 @@ class Catalog {
   }
 }
 
-function make(more: Partial<LocalSettings> = {}): Local {
-  return makeLocal({ ...SETTINGS, ...more, random: seededRandom(7) })
+function make(overrides: Partial<LocalSettings> = {}): Local {
+  return makeLocal({ ...SETTINGS, ...overrides, random: seededRandom(7) })
 }
 
-/** One line for each effect. */
+/** Formats an effect as one line. */
 export function tell(effect: LocalEffect): string {
   switch (effect.kind) {
     case 'probe':
@@ -155,7 +154,7 @@ export function tell(effect: LocalEffect): string {
   }
 }
 
-/** Drives a core by hand: says things, answers its calls from the catalog, and writes down what came out. */
+/** Drives a core manually: feeds it inputs, serves its RPCs from the fake catalog, and records its effects. */
 export class Bench {
   now = 0
   readonly catalog = new Catalog()
@@ -164,8 +163,8 @@ export class Bench {
   calls: LocalCall[] = []
   #ticket = 0
 
-  constructor(more: Partial<LocalSettings> = {}) {
-    this.local = make(more)
+  constructor(overrides: Partial<LocalSettings> = {}) {
+    this.local = make(overrides)
   }
 
   say(input: LocalInput | { kind: 'tick' }): this {
@@ -186,7 +185,7 @@ export class Bench {
     }
   }
 
-  /** Answers every call, also those that follow from the answers. */
+  /** Responds to all RPCs, including those that the responses trigger. */
   settle(): this {
     for (let next = this.calls.shift(); next !== undefined; next = this.calls.shift()) this.answer(next)
     return this
@@ -203,7 +202,7 @@ export class Bench {
     return this
   }
 
-  /** Turns the clock to when the core asked to be woken. */
+  /** Advances the clock to the core's next tick. */
   wake(): this {
     const at = this.local.wakeAt()
     assert.notEqual(at, null, 'the core wants to be woken')

@@ -1,7 +1,7 @@
 /**
- * The room's face: this node's own services and checks. Registrations come in and are kept (registry.ts), TTL checks
- * expire (checks.ts), and anti-entropy makes the catalog follow (sync.ts). Whether a caller may register is not decided
- * here, and definitions are taken as already checked. Source: Consul's agent/local, agent/ae.
+ * The local state core: this node's services and checks. It stores registrations (registry.ts), runs checks (checks.ts)
+ * and syncs them to the catalog by anti-entropy (sync.ts). Callers authorize and validate definitions first. Source:
+ * Consul's agent/local, agent/ae.
  */
 
 import { unreachable } from '../../base/assert.ts'
@@ -45,17 +45,17 @@ export interface Local extends Core<LocalInput, LocalEffect> {
   /** In the order of registration. */
   services(): { service: NodeService; token: string }[]
   checks(): { check: HealthCheck; token: string }[]
-  /** Of this node, as it reaches the catalog. */
+  /** The node metadata, as it is synced to the catalog. */
   meta(): Record<string, string>
-  /** How many checks wait for their owners to report. */
+  /** Number of TTL checks. */
   ttls(): number
 }
 
 export function makeLocal(options: LocalOptions): Local {
-  const { random, ...given } = options
-  const settings: LocalSettings = { ...given, meta: wholeMeta(given.meta, given.version) }
+  const { random, ...initial } = options
+  const settings: LocalSettings = { ...initial, meta: withBuiltinMeta(initial.meta, initial.version) }
   const effects: LocalEffect[] = []
-  /** Of the request that is being handled. */
+  /** Ticket of the request being handled. */
   let ticket: number | undefined
   const context: LocalContext = {
     settings,
@@ -84,7 +84,7 @@ export function makeLocal(options: LocalOptions): Local {
     const refusal = registry.load(now, definitions)
     if (refusal === undefined) {
       settings.discardCheckOutput = definitions.discardCheckOutput
-      const meta = wholeMeta(definitions.meta, settings.version)
+      const meta = withBuiltinMeta(definitions.meta, settings.version)
       if (JSON.stringify(meta) !== JSON.stringify(settings.meta)) {
         settings.meta = meta
         state.nodeDirty = true
@@ -187,7 +187,7 @@ export function makeLocal(options: LocalOptions): Local {
   }
 }
 
-/** The catalog's meta of an agent always names its version and its network segment, the default one being "". */
-function wholeMeta(meta: Record<string, string>, version: string): Record<string, string> {
+/** Adds the metadata that every agent has: its version and its network segment, which is "" by default. */
+function withBuiltinMeta(meta: Record<string, string>, version: string): Record<string, string> {
   return { ...meta, 'consul-network-segment': '', 'consul-version': version }
 }

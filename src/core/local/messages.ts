@@ -1,4 +1,4 @@
-/** What goes into and comes out of the local core. Types alone. */
+/** Input and effect types of the local core. */
 import type { Fields, Level } from '../../base/log.ts'
 import type { Millis, WallMs } from '../../base/units.ts'
 import type { NodeService } from '../../model/catalog.ts'
@@ -8,42 +8,42 @@ import type { ErrorCode } from '../../model/errors.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
 
-/** The tokens by which a node speaks for itself, and for what has none of its own. */
+/** The agent's token, and the fallback tokens for services and checks that have none. */
 export interface LocalTokens {
   agent(): string
-  /** Of whoever shows none. */
+  /** The default token. */
   user(): string
-  /** For services and checks of the configuration. */
+  /** The token for services and checks from configuration files. */
   configured(): string
 }
 
-/** Who this node is, as the catalog shall know it. */
+/** This node's identity in the catalog, and the settings of the local core. */
 export interface LocalSettings {
   nodeId: string
   nodeName: string
   datacenter: string
-  /** Of Consul, as the catalog names it beside the node. */
+  /** The Consul version, published in the node metadata. */
   version: string
   /** The advertised address. */
   address: string
   taggedAddresses: Record<string, string>
   meta: Record<string, string>
-  /** Time between full comparisons with the catalog, before staggering. */
+  /** Interval between full syncs, before staggering. */
   syncInterval: Millis
-  /** How long new output of a check waits while its status stays; 0 for not at all. */
+  /** Delay for syncing an output change without a status change; 0 for no delay. */
   checkUpdateInterval: Millis
   discardCheckOutput: boolean
   checkOutputMaxSize: number
-  /** Whether proxies and gateways take over what configuration entries say of them. */
+  /** Whether proxies and gateways get defaults from config entries. */
   centralConfig: boolean
-  /** Of the agent itself, each "" where there is none; absent where no one is asked for any. */
+  /** Each returns "" if the token is not set. May be absent if ACLs are not used. */
   tokens?: LocalTokens
-  /** Whether registrations outlive the process: without it there are no `persist` and `forget`. */
+  /** Whether registrations are persisted. If false, no `persist` or `forget` effects are emitted. */
   durable: boolean
 }
 
 export interface LocalCheckRegistration {
-  /** An empty id or name is filled in for a service's check. */
+  /** For a service's check, an empty ID or name gets a default. */
   check: HealthCheck
   run: CheckRun
   token: string
@@ -53,13 +53,13 @@ export interface LocalServiceRegistration {
   service: NodeService
   checks: LocalCheckRegistration[]
   token: string
-  /** The service's checks that are not named here go. */
+  /** Removes the service's existing checks that are not listed here. */
   replaceExistingChecks: boolean
-  /** What configuration entries say of it, where that is known already. */
+  /** The service's central defaults, if already fetched. */
   defaults?: CentralDefaults | undefined
 }
 
-/** What the configuration says of this node's services and checks, in place of what it said before. */
+/** The services and checks from the configuration. Replaces the previously loaded set. */
 export interface LocalDefinitions {
   services: LocalServiceRegistration[]
   checks: LocalCheckRegistration[]
@@ -67,65 +67,65 @@ export interface LocalDefinitions {
   discardCheckOutput: boolean
 }
 
-/** What files of the data directory hold, parsed as JSON: of any shape, since anything may stand in a file. */
+/** Parsed JSON of the files in the data directory, not yet validated. */
 export interface PersistedFiles {
   services: unknown[]
   checks: unknown[]
   states: unknown[]
-  /** Defaults of services. */
+  /** Central defaults of services. */
   configs: unknown[]
 }
 
-/** Each asked for once and answered by `done` or `refused` with the same ticket. */
-type Asked = { ticket: number } & (
+/** A request, which gets one `done` or `refused` effect with the same ticket. */
+type LocalRequest = { ticket: number } & (
   | { kind: 'register-service'; registration: LocalServiceRegistration; sidecar?: LocalServiceRegistration | undefined }
   | { kind: 'deregister-service'; id: string }
   | { kind: 'register-check'; registration: LocalCheckRegistration }
   | { kind: 'deregister-check'; id: string }
-  /** All or nothing: refused, it changes nothing. At start it comes before `restore`. */
+  /** Atomic: changes nothing if rejected. At startup it precedes `restore`. */
   | { kind: 'load'; definitions: LocalDefinitions }
-  /** A critical check takes a service, or with "" the whole node, out of use until it is switched off again. */
+  /** Enables or disables maintenance mode, a critical check, for a service or, with "", the node. */
   | { kind: 'maintain'; service: string; enable: boolean; reason: string; token: string }
-  /** A TTL check's owner reports. `date`: now, for what must outlive the process. */
+  /** Updates a TTL check. `date` is the current wall-clock time, for the persisted expiry. */
   | { kind: 'update-check'; id: string; status: string; output: string; date: WallMs }
 )
 
-/** What the servers know of a node that a check follows. */
+/** The health of a remote node that an alias check follows. */
 export interface NodeHealth {
   index: number
   checks: readonly HealthCheck[]
-  /** The service itself is there, with or without checks. */
+  /** Whether the service is registered, with or without checks. */
   exists: boolean
 }
 
 export type LocalInput =
-  | Asked
+  | LocalRequest
   /** Follows each `done`: whether the request's files were stored. If not, a registration is undone. */
   | { kind: 'written'; ticket: number; ok: boolean }
-  /** Before `start`: what an earlier process left behind. */
+  /** Restores the persisted registrations. Precedes `start`. */
   | { kind: 'restore'; files: PersistedFiles; date: WallMs }
-  /** Begin to compare with the catalog. */
+  /** Starts anti-entropy. */
   | { kind: 'start' }
-  /** The node leaves: the catalog is no longer ours to correct. */
+  /** Stops anti-entropy because the node is leaving. */
   | { kind: 'stop' }
-  /** A leader or another server has appeared. */
+  /** A new leader or server has appeared. */
   | { kind: 'leader-changed' }
-  /** The agent's tokens are others: what was refused may be allowed. */
+  /** The agent's tokens changed, so denied syncs may now succeed. */
   | { kind: 'tokens-changed' }
-  /** How many nodes share the servers: the more, the rarer each one asks. */
+  /** The cluster size, which scales the sync interval. */
   | { kind: 'cluster-size'; nodes: number }
   | { kind: 'reply'; id: number; reply: Reply<SyncMethod> }
-  /** `accessor`: of the token that was refused, as far as it is known */
+  /** `accessor` is the accessor ID of a denied token, if known. */
   | { kind: 'failed'; id: number; code: ErrorCode; message: string; accessor?: string }
   | { kind: 'probed'; attempt: number; result: ProbeResult }
   | { kind: 'alias-answer'; question: number; health: NodeHealth }
-  /** What configuration entries say of a service that is followed. */
+  /** The central defaults of a watched service. */
   | { kind: 'central-defaults'; id: string; defaults: CentralDefaults }
   | { kind: 'alias-failed'; question: number; message: string }
 
 export type SyncMethod = 'Catalog.NodeServiceList' | 'Health.NodeChecks' | 'Catalog.Register' | 'Catalog.Deregister'
 
-/** To be performed, and answered by `reply` or `failed` with the same id. Calls may overlap. */
+/** An RPC to perform. Report `reply` or `failed` with the same ID. Calls may overlap. */
 export interface LocalCall<M extends SyncMethod = SyncMethod> {
   kind: 'call'
   id: number
@@ -137,28 +137,30 @@ export type PersistFolder = 'services' | 'services/configs' | 'checks' | 'checks
 
 export type LocalEffect =
   | LocalCall
-  /** Store a JSON-ready value under folder and id, in place of any other. `ticket`: of the request that causes it. */
+  /** Store a JSON value under this folder and ID, replacing any other. `ticket` is the request that caused it. */
   | { kind: 'persist'; folder: PersistFolder; id: string; value: unknown; ticket?: number }
   | { kind: 'forget'; folder: PersistFolder; id: string; ticket?: number }
-  /** Comes after the `persist` and `forget` of the same request: it holds once they are done. */
-  /** To be answered by `probed`, in time and whatever happens; unless it is abandoned, and then not at all. */
+  /** Run a probe. Always report `probed` within its timeout, unless it is abandoned. */
   | { kind: 'probe'; attempt: number; check: string; probe: Probe }
   | { kind: 'abandon'; attempt: number }
   /**
-   * What the servers know of a node, once it is newer than `index`; 0 for at once. Answered by `alias-answer` or
+   * Run a blocking query for a node's health, from `index` (0 returns at once). Report `alias-answer` or
    * `alias-failed`, unless it is abandoned.
    */
   | { kind: 'ask-alias'; question: number; node: string; service: string; index: number; token: string }
   | { kind: 'abandon-alias'; question: number }
-  /** Tell of that service's defaults by `central-defaults`, now and whenever they change, until it is unfollowed. */
+  /**
+   * Watch a service's central defaults, and report `central-defaults` now and on each change until `unfollow-defaults`.
+   */
   | { kind: 'follow-defaults'; id: string; question: CentralQuestion }
   | { kind: 'unfollow-defaults'; id: string }
+  /** Follows the request's `persist` and `forget` effects, and applies once they have completed. */
   | { kind: 'done'; ticket: number }
   | { kind: 'refused'; ticket: number; message: string }
-  /** `part`: of the agent's logger. */
+  /** `part` is the suffix of the logger name. */
   | { kind: 'log'; part: '' | 'anti-entropy'; level: Level; message: string; fields: Fields }
 
-/** What the parts of this room share. */
+/** Shared by the components of the local core. */
 export interface LocalContext {
   settings: LocalSettings
   emit(effect: LocalEffect): void

@@ -1,7 +1,7 @@
 /**
- * Registrations as they stand in the data directory, in the JSON of Consul's own files (`services/`, `checks/`,
- * `checks/state/`), so that either program can take up the other's. Reading trusts nothing: what does not fit is
- * undefined, what is missing is empty. Source: Consul's agent/agent.go (persistedService, persistedCheck).
+ * Encodes and decodes persisted registrations in the JSON format of Consul's files (`services/`, `checks/`,
+ * `checks/state/`), so that either program can load the other's. Decoding is defensive: an invalid file yields
+ * undefined, and a missing field its zero value. Source: Consul's agent/agent.go (persistedService, persistedCheck).
  */
 
 import type { WallMs } from '../../base/units.ts'
@@ -14,7 +14,7 @@ import { readField, readFields } from './persisted-fields.ts'
 import { readCentralDefaults } from './persisted-proxy.ts'
 import { readObject, text, whole } from './untrusted.ts'
 
-/** Registered over the API, not by a configuration file. */
+/** Consul's source name for registrations through the API. */
 const SOURCE = 'remote'
 
 export function persistedService(service: NodeService, token: string): unknown {
@@ -27,22 +27,22 @@ export function persistedService(service: NodeService, token: string): unknown {
 }
 
 export function persistedDefaults(id: string, defaults: CentralDefaults): unknown {
-  return { ServiceID: id, Defaults: plain(defaults) }
+  return { ServiceID: id, Defaults: withoutBigints(defaults) }
 }
 
-/** JSON has one sort of numbers. */
-function plain(value: unknown): unknown {
+/** JSON cannot encode bigints. */
+function withoutBigints(value: unknown): unknown {
   if (typeof value === 'bigint') return Number(value)
-  if (Array.isArray(value)) return value.map(plain)
+  if (Array.isArray(value)) return value.map(withoutBigints)
   if (typeof value !== 'object' || value === null) return value
-  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, plain(each)]))
+  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, withoutBigints(each)]))
 }
 
 export function persistedCheck(check: HealthCheck, run: CheckRun, token: string): unknown {
   return { Check: check, ChkType: run, Token: token, Source: SOURCE }
 }
 
-/** @param expires when the status no longer counts */
+/** @param expires when the status expires */
 export function persistedState(id: string, status: string, output: string, expires: WallMs): unknown {
   return { CheckID: id, Status: status, Output: output, Expires: Math.floor(expires / 1000) }
 }
@@ -77,9 +77,9 @@ export function readCheck(raw: unknown): { check: HealthCheck; run: CheckRun; to
 
 export function readDefaults(raw: unknown): { id: string; defaults: CentralDefaults } | undefined {
   const file = readObject(raw)
-  const given = readObject(file?.Defaults)
-  if (file === undefined || given === undefined || text(file.ServiceID) === '') return undefined
-  return { id: text(file.ServiceID), defaults: readCentralDefaults(given) }
+  const defaults = readObject(file?.Defaults)
+  if (file === undefined || defaults === undefined || text(file.ServiceID) === '') return undefined
+  return { id: text(file.ServiceID), defaults: readCentralDefaults(defaults) }
 }
 
 export function readState(raw: unknown): { id: string; status: string; output: string; expires: WallMs } | undefined {
