@@ -1,4 +1,4 @@
-/** What the tests of configurations share: a machine and a disk that are made up, and what becomes of a configuration there. */
+/** Helpers for configuration tests: a fake machine and disk, and loading a configuration on them. */
 import type { Interface } from './addresses.ts'
 import { loadConfig } from './build.ts'
 import { ConfigError } from './error.ts'
@@ -17,7 +17,7 @@ export interface Given {
   introToken?: string
 }
 
-/** A disk of these files; a name that ends in a slash is an empty folder. */
+/** A fake disk with these files. A name that ends in a slash is an empty folder. */
 export function diskOf(files: Record<string, string>): ConfigDisk {
   const paths = Object.keys(files)
   return {
@@ -35,11 +35,11 @@ export function diskOf(files: Record<string, string>): ConfigDisk {
   }
 }
 
-export function load({ args = [], files = {}, interfaces = [LOOPBACK, ETH0], hostname = 'host', ...more }: Given) {
-  return loadConfig({ ...more, args, hostname, interfaces, disk: diskOf(files) })
+export function load({ args = [], files = {}, interfaces = [LOOPBACK, ETH0], hostname = 'host', ...overrides }: Given) {
+  return loadConfig({ ...overrides, args, hostname, interfaces, disk: diskOf(files) })
 }
 
-/** Without the places of keys, which places.test.ts looks at. */
+/** Returns the error message without source positions, which are tested separately. */
 export function refusal(given: Given): string {
   try {
     load(given)

@@ -1,7 +1,7 @@
 /**
- * From an expression and the fields of a row to a test of rows. It decides which operators a field knows, how a written
- * value becomes the field's own, and what holds for what is not there. Rules and messages are those of
- * hashicorp/go-bexpr 0.1.2 (validate.go, coerce.go, evaluate.go); `FilterError` carries them.
+ * Compiles a filter expression and a row's field table into a predicate. It checks the operators against the field
+ * types, coerces literal values, and defines the result for missing values. Rules and error messages are those of
+ * hashicorp/go-bexpr 0.1.2 (validate.go, coerce.go, evaluate.go).
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { compileGoRegexp } from '../../base/go-regexp.ts'
@@ -15,7 +15,7 @@ export class FilterError extends Error {
 
 export type Test = (row: unknown) => boolean
 
-/** @throws FilterError for selectors, operators and values that do not fit the fields */
+/** @throws FilterError if a selector, operator or value does not fit the fields */
 export function compile(expression: Expression, fields: Fields): Test {
   switch (expression.kind) {
     case 'not': {
@@ -37,7 +37,7 @@ export function compile(expression: Expression, fields: Fields): Test {
 
 function compileMatch(match: Match, fields: Fields): Test {
   const { selector, operator } = match
-  const path = selected(selector, fields)
+  const path = resolveSelector(selector, fields)
   const field = path.at(-1)!
   if (!operatorsOf(field).has(operator)) {
     throw new FilterError(`Invalid match operator ${quoteGo(operator)} for selector ${quoteGo(selector.join('.'))}`)
@@ -45,16 +45,16 @@ function compileMatch(match: Match, fields: Fields): Test {
   const leaf = leafTest(match, field)
   const parent = path.at(-2)
   const isPattern = operator === 'Matches' || operator === 'Not Matches'
-  const absent = isPattern && parent?.kind === 'map' && parent.strictPatterns ? leaf('') : missing(operator)
-  return reach({ kind: 'struct', fields }, selector, 0, absent, leaf)
+  const absent = isPattern && parent?.kind === 'map' && parent.strictPatterns ? leaf('') : resultIfMissing(operator)
+  return compilePath({ kind: 'struct', fields }, selector, 0, absent, leaf)
 }
 
-/** The fields along the selector; elements of lists count for their lists. */
-function selected(selector: readonly string[], fields: Fields): Field[] {
+/** Returns the fields along the selector. A name after a list selects within its elements. */
+function resolveSelector(selector: readonly string[], fields: Fields): Field[] {
   const path: Field[] = []
   let below: Field = { kind: 'struct', fields }
   for (let i = 0; i < selector.length; i++) {
-    const next = inside(below, selector[i]!)
+    const next = childField(below, selector[i]!)
     if (next === undefined) {
       throw new FilterError(`Selector ${quoteGo(selector.slice(0, i + 1).join('.'))} is not valid`)
     }
@@ -64,14 +64,14 @@ function selected(selector: readonly string[], fields: Fields): Field[] {
   return path
 }
 
-function inside(field: Field, name: string): Field | undefined {
+function childField(field: Field, name: string): Field | undefined {
   switch (field.kind) {
     case 'struct':
       return Object.hasOwn(field.fields, name) ? field.fields[name] : undefined
     case 'map':
       return field.of
     case 'list':
-      return inside(field.of, name)
+      return childField(field.of, name)
     default:
       return undefined
   }
@@ -108,21 +108,21 @@ function isPrimitive({ kind }: Field): boolean {
   return kind === 'text' || kind === 'int' || kind === 'bool'
 }
 
-/** Whether the operator holds for a key that is not in its map. Patterns hold either way, in Consul too. */
-function missing(operator: Operator): boolean {
+/** The operator's result for a missing map key. As in Consul, both `matches` and `not matches` are true. */
+function resultIfMissing(operator: Operator): boolean {
   return operator !== 'Equal' && operator !== 'In' && operator !== 'Is Not Empty'
 }
 
-/** Follows the selector down; of a list, any element may do. */
-function reach(field: Field, selector: readonly string[], depth: number, absent: boolean, leaf: Test): Test {
+/** Builds the accessor for a selector. A list matches if any element does. */
+function compilePath(field: Field, selector: readonly string[], depth: number, absent: boolean, leaf: Test): Test {
   if (depth === selector.length) return leaf
   const name = selector[depth]!
   if (field.kind === 'list') {
-    const element = reach(field.of, selector, depth, absent, leaf)
+    const element = compilePath(field.of, selector, depth, absent, leaf)
     return (value) => value !== null && value !== undefined && (value as readonly unknown[]).some(element)
   }
-  const next = inside(field, name)!
-  const below = reach(next, selector, depth + 1, absent, leaf)
+  const next = childField(field, name)!
+  const below = compilePath(next, selector, depth + 1, absent, leaf)
   const isMap = field.kind === 'map'
   const zero = zeroOf(next)
   return (value) => {
@@ -133,7 +133,7 @@ function reach(field: Field, selector: readonly string[], depth: number, absent:
   }
 }
 
-/** What a field says that a row does not have, since it is seldom set. */
+/** The zero value of a field that a row omits. */
 function zeroOf({ kind }: Field): unknown {
   return kind === 'text' ? '' : kind === 'int' ? 0 : kind === 'bool' ? false : undefined
 }
@@ -172,7 +172,7 @@ function isEmpty(value: unknown): boolean {
 
 function equals(match: Match, field: Field): Test {
   const wanted = coerced(match, field)
-  // Numbers are exact in either form: ports and the like, not flags of keys.
+  // Converting to bigint is exact: filterable numbers are ports and the like, never KV flags.
   return typeof wanted === 'bigint' ? (value) => BigInt(value as number) === wanted : (value) => value === wanted
 }
 
@@ -202,7 +202,7 @@ function matches({ value }: Match): Test {
   }
 }
 
-/** The written value as the field's own kind. */
+/** Converts the literal to the field's type. */
 function coerced({ value, selector }: Match, field: Field): string | boolean | bigint {
   const raw = value!
   if (field.kind === 'text') return raw
@@ -223,7 +223,7 @@ function parseBool(text: string): boolean | 'invalid syntax' {
   return TRUE.has(text) ? true : FALSE.has(text) ? false : 'invalid syntax'
 }
 
-/** Go's ParseInt with base 0: prefixes say the base, underscores may part digits. */
+/** Go's ParseInt with base 0: a prefix selects the base, and underscores may separate digits. */
 const INTEGER =
   /^([+-]?)(?:(0[xX](?:_?[0-9a-fA-F])+)|(0[bB](?:_?[01])+)|(?:0[oO]?((?:_?[0-7])+))|([1-9](?:_?[0-9])*|0))$/
 

@@ -1,7 +1,7 @@
 /**
- * What a filter may select, a table for each kind of row. The names and kinds are those of Consul's structures
- * (agent/structs/structs.go, api/agent.go) without what these mark as not selectable: indexes, definitions of checks,
- * opaque configuration.
+ * The fields that a filter can select, for each type of row. Names and types are those of Consul's structs
+ * (agent/structs/structs.go, api/agent.go), except those that Consul excludes: indexes, check definitions and opaque
+ * configuration.
  */
 
 import { serviceDefaults } from '../../model/config-entries/proxy.ts'
@@ -15,7 +15,7 @@ export type Field =
   | { kind: 'int' }
   | { kind: 'bool' }
   | { kind: 'list'; of: Field }
-  /** Any text is a key. `strictPatterns`: `matches` treats a missing key as "", instead of always holding. */
+  /** Any string is a valid key. With `strictPatterns`, `matches` treats a missing key as "" instead of being true. */
   | { kind: 'map'; of: Field; strictPatterns?: true }
   | { kind: 'struct'; fields: Fields }
 
@@ -31,13 +31,13 @@ const struct = (fields: Fields): Field => ({ kind: 'struct', fields })
 export const NODE_FIELDS: Fields = fieldsFrom(node)
 export const NODE_SERVICE_FIELDS: Fields = fieldsFrom(nodeService)
 
-/** A service as its own agent tells of it: the same names, in another structure. */
+/** The agent's own services have the same field names in a different struct. */
 export const AGENT_SERVICE_FIELDS: Fields = NODE_SERVICE_FIELDS
 
 export const SERVICE_NODE_FIELDS: Fields = fieldsFrom(serviceNode)
 export const HEALTH_CHECK_FIELDS: Fields = fieldsFrom(healthCheck)
 
-/** A member of gossip. */
+/** A gossip member. */
 export const MEMBER_FIELDS: Fields = {
   Name: text,
   Addr: text,
@@ -58,7 +58,7 @@ export const CHECK_SERVICE_NODE_FIELDS: Fields = {
   Checks: list(struct(HEALTH_CHECK_FIELDS)),
 }
 
-/** A node with all that is on it, as the UI asks for it. */
+/** A node with its services and checks, as the UI requests it. */
 export const NODE_INFO_FIELDS: Fields = {
   ID: text,
   Node: text,
@@ -84,7 +84,7 @@ export const INTENTION_FIELDS: Fields = {
   Precedence: int,
 }
 
-/** Of a struct that is told as data, all that has a kind of its own. */
+/** Derives the filterable fields from a field table. */
 function fieldsFrom(field: StructField): Fields {
   if (field.kind !== 'struct') return {}
   const known = Object.entries(field.fields).map(([name, each]) => [name, fieldFrom(each)])

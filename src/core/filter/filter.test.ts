@@ -30,7 +30,7 @@ const ROW = {
 
 const passes = (expression: string, row: object = ROW): boolean => makeFilter(expression, FIELDS)!(row)
 
-function refusal(expression: string): string {
+function errorOf(expression: string): string {
   try {
     makeFilter(expression, FIELDS)
   } catch (error) {
@@ -39,7 +39,7 @@ function refusal(expression: string): string {
     assert.ok(error.message.startsWith(prefix), error.message)
     return error.message.slice(prefix.length)
   }
-  return assert.fail(`${expression} is taken`)
+  return assert.fail(`${expression} was accepted`)
 }
 
 suite('filters', () => {
@@ -85,7 +85,7 @@ suite('filters', () => {
     '  ( ( Port == 8080 ) )  ',
     'Name == "w\\x65b-\\u0031"',
   ]
-  test('let through what they describe', () => {
+  test('match the rows that they describe', () => {
     for (const expression of TRUE) assert.equal(passes(expression), true, expression)
   })
 
@@ -100,19 +100,19 @@ suite('filters', () => {
     'Meta.constructor == x',
     'Name == "web-1" and Port == 1 or Native == false',
   ]
-  test('and nothing else', () => {
+  test('do not match other rows', () => {
     for (const expression of FALSE) assert.equal(passes(expression), false, expression)
   })
 
-  test('take what is not there for empty', () => {
+  test('treat null as empty', () => {
     const bare = { ...ROW, Tags: null, Meta: null, Checks: null, Addresses: null }
     assert.equal(passes('Tags is empty and Meta is empty and Checks is empty', bare), true)
     assert.equal(passes('a in Tags or env in Meta or Meta.env == prod or Checks.Status == x', bare), false)
     assert.equal(passes('Meta.env != prod', bare), true)
   })
 
-  // What the real one says, but for its prefix.
-  const REFUSED: [string, string][] = [
+  // Consul's error messages, without their prefix.
+  const INVALID: [string, string][] = [
     ['Nope == 1', 'Selector "Nope" is not valid'],
     ['Inner.Nope == 1', 'Selector "Inner.Nope" is not valid'],
     ['Name.x == 1', 'Selector "Name.x" is not valid'],
@@ -144,18 +144,18 @@ suite('filters', () => {
     ['Meta["a" == 1', '1:10 (9): rule "index": Unclosed index expression'],
     ['"x" in 1', '1:8 (7): rule "match": Invalid selector'],
   ]
-  test('say what is wrong, and where', () => {
-    for (const [expression, message] of REFUSED) {
-      assert.equal(refusal(expression), message, expression)
+  test('report errors with their position', () => {
+    for (const [expression, message] of INVALID) {
+      assert.equal(errorOf(expression), message, expression)
     }
   })
 
-  test('are nothing when there is none', () => {
+  test('are undefined for an empty expression', () => {
     assert.equal(makeFilter('', FIELDS), undefined)
     assert.equal(makeFilter(undefined, FIELDS), undefined)
   })
 
-  test('of the own checks look at selectors only when there is something to select from', () => {
+  test('of agent checks validate selectors only if there are rows', () => {
     assert.deepEqual(filterLate('Nope == 1', FIELDS, []), [])
     assert.throws(() => filterLate('Nope == 1', FIELDS, [ROW]), { message: 'Selector "Nope" is not valid' })
     assert.throws(() => filterLate('Nope', FIELDS, []), /^ConsulError: Failed to create boolean/)
@@ -193,7 +193,7 @@ suite('filters', () => {
     'é',
     '\udcff',
   ]
-  test('of any text are taken or refused, in little time', () => {
+  test('either compile or throw a ConsulError for any input', () => {
     const text = fc.oneof(
       fc.string({ maxLength: 40 }),
       fc.array(fc.constantFrom(...parts), { maxLength: 24 }).map((some) => some.join('')),
@@ -211,7 +211,7 @@ suite('filters', () => {
   })
 
   const atom = fc.constantFrom(...TRUE, ...FALSE)
-  test('mean by and, or and not what logic means by them', () => {
+  test('follow boolean logic for and, or and not', () => {
     fc.assert(
       fc.property(atom, atom, atom, (a, b, c) => {
         const [x, y, z] = [passes(a), passes(b), passes(c)]
@@ -224,13 +224,13 @@ suite('filters', () => {
     )
   })
 
-  test('are parsed in time that grows with their length, however they nest', () => {
+  test('parse in linear time however deeply they nest', () => {
     const deep = `${'('.repeat(150)}Name == x${')'.repeat(150)}`
     assert.equal(passes(deep), false)
-    assert.match(refusal('('.repeat(150)), /no match found|Unmatched/)
-    assert.match(refusal('('.repeat(10_000)), /more than 200 parentheses/)
+    assert.match(errorOf('('.repeat(150)), /no match found|Unmatched/)
+    assert.match(errorOf('('.repeat(10_000)), /more than 200 nested parentheses/)
     assert.equal(passes(Array.from({ length: 3000 }, (_, i) => `Port == ${i}`).join(' or ')), false)
     assert.equal(parseFilter(`${'not '.repeat(9001)}Name == x`).kind, 'not')
-    assert.match(refusal(`Name == "${'x'.repeat(70_000)}"`), /longer than/)
+    assert.match(errorOf(`Name == "${'x'.repeat(70_000)}"`), /longer than/)
   })
 })

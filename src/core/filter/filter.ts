@@ -1,6 +1,6 @@
 /**
- * Filters of lists, as `?filter=` and the RPC argument `Filter` name them: compiled once, kept for those who ask again
- * (a blocking query asks again at each change). The language is in parse.ts, what can be selected in fields.ts.
+ * Compiles the filters of `?filter=` and of the RPC argument `Filter`. They are cached, since a blocking query reruns
+ * its filter on each change. The grammar is in parse.ts and the selectable fields are in fields.ts.
  */
 import { ConsulError } from '../../model/errors.ts'
 import { compile, FilterError, type Test } from './evaluate.ts'
@@ -22,29 +22,28 @@ export {
   SERVICE_NODE_FIELDS,
 } from './fields.ts'
 
-/** Filters that are kept for each kind of row; longer ones are compiled anew each time. */
-const KEPT_MAX = 128
-const KEPT_CHARS_MAX = 4096
+/** Maximum number of cached filters per row type, and maximum length of a cached filter. */
+const CACHE_MAX = 128
+const CACHED_CHARS_MAX = 4096
 
-const kept = new WeakMap<Fields, Map<string, Test>>()
+const caches = new WeakMap<Fields, Map<string, Test>>()
 
 /**
- * @param expression "" filters nothing
- * @returns undefined when all rows stay
- * @throws ConsulError refused, with Consul's words
+ * @returns undefined if the expression is empty
+ * @throws ConsulError refused, with Consul's message
  */
 export function makeFilter(expression: string | undefined, fields: Fields): ((row: unknown) => boolean) | undefined {
   if (expression === undefined || expression === '') return undefined
-  let known = kept.get(fields)
-  if (known === undefined) {
-    known = new Map()
-    kept.set(fields, known)
+  let cache = caches.get(fields)
+  if (cache === undefined) {
+    cache = new Map()
+    caches.set(fields, cache)
   }
-  const test = known.get(expression) ?? compiled(expression, fields)
-  known.delete(expression)
-  if (expression.length > KEPT_CHARS_MAX) return test
-  if (known.size >= KEPT_MAX) known.delete(known.keys().next().value!)
-  known.set(expression, test)
+  const test = cache.get(expression) ?? compiled(expression, fields)
+  cache.delete(expression)
+  if (expression.length > CACHED_CHARS_MAX) return test
+  if (cache.size >= CACHE_MAX) cache.delete(cache.keys().next().value!)
+  cache.set(expression, test)
   return test
 }
 
@@ -54,11 +53,11 @@ function compiled(expression: string, fields: Fields): Test {
   try {
     return compile(parseFilter(expression), fields)
   } catch (error) {
-    throw refusal(error, PREFIX)
+    throw toConsulError(error, PREFIX)
   }
 }
 
-/** For filters that are kept for later, when what they select from is known. */
+/** Checks only the syntax, for filters that are stored and applied later. */
 export function syntaxFault(expression: string): string | undefined {
   if (expression === '') return undefined
   try {
@@ -70,7 +69,7 @@ export function syntaxFault(expression: string): string | undefined {
   }
 }
 
-/** @returns what is wrong with a filter of such rows, in the language's own words */
+/** @returns go-bexpr's error message if the filter is invalid for these fields */
 export function filterFault(expression: string, fields: Fields): string | undefined {
   if (expression === '') return undefined
   try {
@@ -82,14 +81,14 @@ export function filterFault(expression: string, fields: Fields): string | undefi
   }
 }
 
-function refusal(error: unknown, prefix: string): unknown {
+function toConsulError(error: unknown, prefix: string): unknown {
   if (!(error instanceof FilterSyntaxError) && !(error instanceof FilterError)) return error
   return new ConsulError('refused', prefix + error.message, { cause: error })
 }
 
 /**
- * The rows that a filter lets through, whose selectors are looked at only when there is a row: so Consul filters the
- * checks of its own agent (agent/agent_endpoint.go, AgentChecks).
+ * Filters rows, validating the selectors only if there is a row. This is how Consul filters the agent's own checks
+ * (agent/agent_endpoint.go, AgentChecks).
  * @throws ConsulError refused
  */
 export function filterLate<Row>(expression: string, fields: Fields, rows: readonly Row[]): readonly Row[] {
@@ -99,13 +98,13 @@ export function filterLate<Row>(expression: string, fields: Fields, rows: readon
       const test = compile(parseFilter(expression), fields)
       return rows.filter(test)
     } catch (error) {
-      throw refusal(error, error instanceof FilterSyntaxError ? PREFIX : '')
+      throw toConsulError(error, error instanceof FilterSyntaxError ? PREFIX : '')
     }
   }
   try {
     parseFilter(expression)
   } catch (error) {
-    throw refusal(error, PREFIX)
+    throw toConsulError(error, PREFIX)
   }
   return rows
 }

@@ -1,12 +1,11 @@
 /**
- * The language of `?filter=` as a tree: `==`, `!=`, `in`, `contains`, `matches`, `is empty` and their negations over
- * selectors, joined by `and`, `or`, `not` and parentheses. What fields there are is not known here (fields.ts).
+ * Parses the `?filter=` language into a tree: `==`, `!=`, `in`, `contains`, `matches`, `is empty` and their negations
+ * on selectors, combined with `and`, `or`, `not` and parentheses. Fields are checked later (fields.ts).
  *
- * The grammar is that of hashicorp/go-bexpr 0.1.2, whose parser is generated from a parsing expression grammar (Ford,
- * "Parsing Expression Grammars", 2004): alternatives are tried in order, and when all fail, the message names what would
- * have been accepted at the farthest place that was reached. Clients see these messages, so the rules below keep the
- * grammar's order and its names. Unlike the generated parser, this one parses no group twice: there, the time doubles
- * with every parenthesis.
+ * The grammar is that of hashicorp/go-bexpr 0.1.2, whose parser is generated from a PEG (Ford, "Parsing Expression
+ * Grammars", 2004). Alternatives are tried in order, and on failure the message lists what was expected at the farthest
+ * position reached. Clients see these messages, so the rules below keep the grammar's order and names. Unlike the
+ * generated parser, whose time doubles with each parenthesis, this one memoizes groups.
  */
 import { unquoteGo } from '../../base/go-quote.ts'
 import { Reader } from './reader.ts'
@@ -17,23 +16,23 @@ export interface Match {
   kind: 'match'
   selector: string[]
   operator: Operator
-  /** As written, unquoted; absent for the operators about emptiness. */
+  /** The unquoted literal; absent for `is empty` and `is not empty`. */
   value?: string
 }
 
 export type Expression =
   | Match
   | { kind: 'not'; operand: Expression }
-  /** At least two, evaluated in order, no further than needed. */
+  /** At least two operands, evaluated in order with short-circuiting. */
   | { kind: 'and' | 'or'; operands: Expression[] }
 
 export class FilterSyntaxError extends Error {
   override name = 'FilterSyntaxError'
 }
 
-/** Parsing is linear, and this much is read in some milliseconds. Real filters are a hundredth of it. */
+/** Maximum length of a filter, which parses in a few milliseconds. Real filters are a hundredth of it. */
 const FILTER_CHARS_MAX = 64 << 10
-/** Nested parentheses. */
+/** Maximum nesting of parentheses. */
 const DEPTH_MAX = 200
 
 /** @throws FilterSyntaxError */
@@ -44,12 +43,12 @@ export function parseFilter(text: string): Expression {
   return new Parser(text).input()
 }
 
-type Known = { node: Expression; end: number } | undefined
+type Memo = { node: Expression; end: number } | undefined
 
 class Parser {
   readonly #read: Reader
-  /** What begins at a place, by that place. */
-  readonly #groups = new Map<number, Known>()
+  /** Memoized results by start position. */
+  readonly #groups = new Map<number, Memo>()
   #depth = 0
 
   constructor(text: string) {
@@ -73,22 +72,22 @@ class Parser {
       }
       this.#read.at = start
       this.#optionalSpace()
-      const whole = this.#or()
-      if (whole === undefined) return undefined
+      const expression = this.#or()
+      if (expression === undefined) return undefined
       this.#optionalSpace()
-      return this.#read.end() ? whole : undefined
+      return this.#read.end() ? expression : undefined
     })
-    const mistakes = this.#read.mistakes(found !== undefined)
-    if (mistakes.length > 0) throw new FilterSyntaxError(mistakes.join('\n'))
+    const errors = this.#read.mistakes(found !== undefined)
+    if (errors.length > 0) throw new FilterSyntaxError(errors.join('\n'))
     return found!
   }
 
   #or(): Expression | undefined {
     const start = this.#read.at
     if (this.#groups.has(start)) {
-      const known = this.#groups.get(start)
-      if (known !== undefined) this.#read.at = known.end
-      return known?.node
+      const memo = this.#groups.get(start)
+      if (memo !== undefined) this.#read.at = memo.end
+      return memo?.node
     }
     const node = this.#read.rule('OrExpression', () => this.#chain('or', () => this.#and()))
     this.#groups.set(start, node && { node, end: this.#read.at })
@@ -114,7 +113,7 @@ class Parser {
     }
   }
 
-  /** `not` may be a selector too: when nothing to negate follows, the last one is taken for that. */
+  /** `not` can also be a selector: if no operand follows, the last `not` is parsed as one. */
   #not(): Expression | undefined {
     return this.#read.rule('NotExpression', () => {
       const starts: number[] = []
@@ -158,7 +157,7 @@ class Parser {
 
   #open(): Expression | undefined {
     if (!this.#read.literal('(')) return undefined
-    if (++this.#depth > DEPTH_MAX) throw new FilterSyntaxError(`more than ${DEPTH_MAX} parentheses within each other`)
+    if (++this.#depth > DEPTH_MAX) throw new FilterSyntaxError(`more than ${DEPTH_MAX} nested parentheses`)
     this.#optionalSpace()
     const inner = this.#or()
     this.#depth -= 1
@@ -202,7 +201,7 @@ class Parser {
     return undefined
   }
 
-  /** The first of them that stands here. */
+  /** Returns the first of the operators that matches here. */
   #operator(forms: readonly OperatorForm[]): Operator | undefined {
     const start = this.#read.at
     for (const { rule, operator, words } of forms) {
@@ -320,7 +319,7 @@ class Parser {
       for (const quote of QUOTES) {
         if (this.#opened(quote) && this.#read.literal(quote)) {
           const text = unquoteGo(this.#read.text(start))
-          // A mistake in the text is told, and parsing goes on as if it were empty.
+          // Report an invalid literal and continue as if it were empty.
           if (text === undefined) this.#read.fault('invalid syntax', start)
           return text ?? ''
         }
@@ -333,7 +332,7 @@ class Parser {
     })
   }
 
-  /** A quotation mark and all that follows up to the next one. */
+  /** Consumes an opening quote and everything up to the closing one. */
   #opened(quote: string): boolean {
     if (!this.#read.literal(quote)) return false
     const rule = quote === '`' ? 'RawStringChar' : 'DoubleStringChar'
@@ -342,7 +341,7 @@ class Parser {
     return true
   }
 
-  // What the grammar is made of.
+  // Lexical rules.
 
   #space(): boolean {
     return this.#read.rule('"whitespace"', () => {
@@ -366,7 +365,7 @@ const QUOTES = ['`', '"']
 interface OperatorForm {
   rule: string
   operator: Operator
-  /** A blank is white space that must be there, a question mark such that may. */
+  /** A space stands for required whitespace, a question mark for optional whitespace. */
   words: readonly string[]
 }
 

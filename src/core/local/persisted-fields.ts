@@ -1,4 +1,7 @@
-/** Reads a value of a field table (model/fields.ts) from a file in the data directory. A value of the wrong type reads as zero. */
+/**
+ * Reads a value described by a field table (model/fields.ts) from a file in the data directory. A value of the wrong
+ * type is read as the zero value.
+ */
 import { parseGoDuration } from '../../base/go-duration.ts'
 import { type Field, type FieldTable, type Values, zeroOf } from '../../model/fields.ts'
 import { omitEmpty } from '../../model/omit-empty.ts'

@@ -1,4 +1,4 @@
-/** Reads the persisted defaults that config entries last gave a proxy. Consul omits empty fields from these files. */
+/** Reads a proxy's persisted central configuration. Consul omits empty fields from these files. */
 
 import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
 import type { UntypedMap } from '../../model/config-entries/config-entry.ts'
@@ -12,7 +12,7 @@ import {
 import { readField } from './persisted-fields.ts'
 import { readObject, readObjects, text } from './untrusted.ts'
 
-/** `UpstreamIDConfigs` stands in files of 1.8, and where a server of that version answered. */
+/** `UpstreamIDConfigs` appears in files written by Consul 1.8, or if a 1.8 server supplied the defaults. */
 export function readCentralDefaults(given: Record<string, unknown>): CentralDefaults {
   const upstreams = readObjects(given.UpstreamConfigs)
   const byId = readObjects(given.UpstreamIDConfigs)

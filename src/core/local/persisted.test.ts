@@ -1,4 +1,4 @@
-/** What of services and checks outlives the process: written at each change, read at the next start. */
+/** Tests that services and checks are persisted on each change and restored at startup. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -6,8 +6,8 @@ import { NO_PROXY } from '../../model/catalog.ts'
 import { type AskInput, asked, Bench, ttl, unnamed, web } from './local.testing.ts'
 import type { LocalInput } from './local.ts'
 
-suite('local: what outlives the process', () => {
-  test('services, checks and the last report come back', () => {
+suite('local: persistence', () => {
+  test('restores services, checks and the last TTL update', () => {
     const before = new Bench()
     const files = {
       services: [] as unknown[],
@@ -50,7 +50,7 @@ suite('local: what outlives the process', () => {
     assert.ok(late.read().includes('forget checks/state service:web'))
   })
 
-  test('files of the real one are understood', () => {
+  test('reads files written by Consul', () => {
     const files = {
       services: [
         {
@@ -95,7 +95,7 @@ suite('local: what outlives the process', () => {
     assert.equal(bench.local.ttls(), 1)
   })
 
-  test('whatever stands in the files, nothing breaks', () => {
+  test('tolerates arbitrary file contents', () => {
     fc.assert(
       fc.property(
         fc.array(fc.jsonValue()),

@@ -1,4 +1,4 @@
-/** Checks that are tried at intervals, and checks that follow others, through the local core's face. */
+/** Tests interval checks and alias checks through the local core's API. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -20,8 +20,8 @@ class Bench {
     this.effects.push(...this.#local.take())
   }
 
-  register(id: string, run: Partial<CheckRun>, more: Partial<HealthCheck> = {}): void {
-    this.say({ kind: 'register-check', ticket: 1, registration: asked(id, run, more, 'secret') })
+  register(id: string, run: Partial<CheckRun>, overrides: Partial<HealthCheck> = {}): void {
+    this.say({ kind: 'register-check', ticket: 1, registration: asked(id, run, overrides, 'secret') })
   }
 
   service(name: string, checks: [id: string, run: Partial<CheckRun>, status?: string][] = []): void {
@@ -32,10 +32,10 @@ class Bench {
     this.say({ kind: 'register-service', ticket: 1, registration })
   }
 
-  /** Turns the clock to when the core asked to be woken, and wakes it. */
+  /** Advances the clock to the core's next deadline and ticks it. */
   wake(): void {
     const at = this.#local.wakeAt()
-    assert.notEqual(at, null, 'the core wants to be woken')
+    assert.notEqual(at, null, 'the core has no deadline')
     this.now = Math.max(this.now, at!)
     this.say({ kind: 'tick' })
   }
@@ -46,17 +46,17 @@ class Bench {
     return found
   }
 
-  /** Wakes the core until it tries something. */
+  /** Ticks the core until it starts an attempt. */
   attempt(): { attempt: number; check: string; probe: Probe } {
     for (let tries = 0; tries < 10; tries++) {
       const [probe] = this.takeAll('probe')
       if (probe !== undefined) return probe
       this.wake()
     }
-    throw new Error('nothing was tried')
+    throw new Error('no attempt was started')
   }
 
-  /** One attempt with that result. */
+  /** Completes one attempt with this result and returns the check's status. */
   result(status: 'passing' | 'warning' | 'critical', output = '', final = false): string {
     const { attempt, check } = this.attempt()
     this.say({ kind: 'probed', attempt, result: { status, output, final } })
@@ -72,27 +72,31 @@ class Bench {
   }
 }
 
-const http = (more: Partial<CheckRun> = {}): Partial<CheckRun> => ({ HTTP: 'http://x/', Interval: 5 * SECOND, ...more })
+const http = (overrides: Partial<CheckRun> = {}): Partial<CheckRun> => ({
+  HTTP: 'http://x/',
+  Interval: 5 * SECOND,
+  ...overrides,
+})
 
-suite('checks at intervals', () => {
-  test('the first attempt falls anywhere into the first interval, each later one an interval after the last ended', () => {
+suite('interval checks', () => {
+  test('the first attempt is staggered within the interval, and each later one follows an interval after the last ended', () => {
     const bench = new Bench()
     bench.register('h', http())
     const first = bench.attempt()
     assert.ok(bench.now >= 1_000 && bench.now < 6_000)
-    const began = bench.now
+    const startedAt = bench.now
     bench.now += 60_000
     bench.say({ kind: 'tick' })
-    assert.deepEqual(bench.takeAll('probe'), [], 'none beside one that takes long')
+    assert.deepEqual(bench.takeAll('probe'), [], 'no second attempt while one is in flight')
     bench.say({ kind: 'probed', attempt: first.attempt, result: { status: 'passing', output: 'ok' } })
     bench.attempt()
-    assert.equal(bench.now, began + 65_000)
+    assert.equal(bench.now, startedAt + 65_000)
   })
 
   test('the status and output are those of the last attempt', () => {
     const bench = new Bench()
     bench.register('h', http())
-    assert.equal(bench.status('h'), 'critical', 'until it is known better')
+    assert.equal(bench.status('h'), 'critical', 'critical until the first result')
     assert.equal(bench.result('passing', 'fine'), 'passing')
     assert.equal(bench.row('h')?.Output, 'fine')
     assert.equal(bench.row('h')?.Type, 'http')
@@ -100,7 +104,7 @@ suite('checks at intervals', () => {
     assert.equal(bench.result('critical'), 'critical')
   })
 
-  test('thresholds: so many in a row before a status counts, but the first result counts at once', () => {
+  test('a status needs its threshold of consecutive results, except for the first result', () => {
     const bench = new Bench()
     bench.register('h', http({ SuccessBeforePassing: 2, FailuresBeforeCritical: 3 }))
     const seen = (
@@ -111,7 +115,7 @@ suite('checks at intervals', () => {
     ])
   })
 
-  test('it may warn before it is critical', () => {
+  test('FailuresBeforeWarning gives a warning before critical', () => {
     const bench = new Bench()
     bench.register('h', http({ FailuresBeforeWarning: 2, FailuresBeforeCritical: 3 }), { Status: 'passing' })
     assert.equal(bench.result('passing'), 'passing')
@@ -119,14 +123,14 @@ suite('checks at intervals', () => {
     assert.deepEqual(seen, ['passing', 'warning', 'critical'])
   })
 
-  test('an attempt that could not be made counts whatever the thresholds', () => {
+  test('an attempt that could not be started ignores the thresholds', () => {
     const bench = new Bench()
     bench.register('s', { ScriptArgs: ['x'], Interval: SECOND, FailuresBeforeCritical: 9 }, { Status: 'passing' })
     bench.result('passing')
     assert.equal(bench.result('critical', 'no such file', true), 'critical')
   })
 
-  test('an interval of less than a second is one of a second', () => {
+  test('an interval below one second is raised to one second', () => {
     const bench = new Bench()
     bench.register('h', http({ Interval: SECOND / 100 }))
     bench.result('passing')
@@ -135,7 +139,7 @@ suite('checks at intervals', () => {
     assert.equal(bench.now, before + 1_000)
   })
 
-  test('a check that goes abandons the attempt under way, and its late result changes nothing', () => {
+  test('deregistering a check abandons its attempt and ignores the late result', () => {
     const bench = new Bench()
     bench.register('h', http())
     const { attempt } = bench.attempt()
@@ -149,7 +153,7 @@ suite('checks at intervals', () => {
     assert.equal(bench.row('h')?.Output, '')
   })
 
-  test('whatever is registered, removed and answered, no check is ever tried twice at once', () => {
+  test('a check never has two attempts in flight', () => {
     const step = fc.record({
       what: fc.constantFrom('register', 'remove', 'answer', 'wait'),
       id: fc.constantFrom('a', 'b'),
@@ -158,7 +162,7 @@ suite('checks at intervals', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const bench = new Bench()
-        const underWay = new Map<number, string>()
+        const inFlight = new Map<number, string>()
         for (const { what, id, pick } of steps) {
           if (what === 'register') bench.register(id, http())
           if (what === 'remove') bench.say({ kind: 'deregister-check', ticket: 2, id })
@@ -167,17 +171,17 @@ suite('checks at intervals', () => {
             bench.say({ kind: 'tick' })
           }
           if (what === 'answer') {
-            const attempt = [...underWay.keys()][pick]
+            const attempt = [...inFlight.keys()][pick]
             if (attempt !== undefined) {
-              underWay.delete(attempt)
+              inFlight.delete(attempt)
               bench.say({ kind: 'probed', attempt, result: { status: 'passing', output: '' } })
             }
           }
           for (const effect of bench.effects) {
-            if (effect.kind === 'abandon') assert.ok(underWay.delete(effect.attempt))
+            if (effect.kind === 'abandon') assert.ok(inFlight.delete(effect.attempt))
             if (effect.kind !== 'probe') continue
-            assert.ok(![...underWay.values()].includes(effect.check))
-            underWay.set(effect.attempt, effect.check)
+            assert.ok(![...inFlight.values()].includes(effect.check))
+            inFlight.set(effect.attempt, effect.check)
           }
           bench.effects = []
         }
@@ -186,8 +190,8 @@ suite('checks at intervals', () => {
   })
 })
 
-suite('aliases', () => {
-  test('follow a service of this node at once, with the words of what is wrong with it', () => {
+suite('alias checks', () => {
+  test("mirror a local service immediately, with the failing check's output", () => {
     const bench = new Bench()
     bench.register('a', { AliasService: 'web' })
     assert.equal(bench.row('a')?.Output, 'Service web could not be found on node ')
@@ -199,7 +203,7 @@ suite('aliases', () => {
     assert.equal(bench.status('a'), 'critical')
   })
 
-  test("count the node's own checks too, and no other service's", () => {
+  test('include node checks but not those of other services', () => {
     const bench = new Bench()
     bench.service('web')
     bench.service('db', [['d', { TTL: 100 * SECOND }, 'critical']])
@@ -209,12 +213,12 @@ suite('aliases', () => {
     assert.equal(bench.status('a'), 'critical')
   })
 
-  test('ask the servers about another node, again for what is newer, and later and later when they fail', () => {
+  test('watch another node with blocking queries and back off on errors', () => {
     const bench = new Bench()
     bench.register('a', { AliasNode: 'n2', AliasService: 'web' })
     const [first] = bench.takeAll('ask-alias')
     assert.deepEqual([first?.node, first?.service, first?.index, first?.token], ['n2', 'web', 0, 'secret'])
-    // Names of nodes are the same in any case of letters.
+    // Node names are case-insensitive.
     const checks = [checkRow('w', { Node: 'N2', ServiceID: 'web', Status: 'passing' })]
     bench.say({ kind: 'alias-answer', question: first!.question, health: { index: 7, checks, exists: true } })
     assert.deepEqual([bench.status('a'), bench.row('a')?.Output], ['passing', 'All checks passing.'])
@@ -224,18 +228,18 @@ suite('aliases', () => {
     for (let i = 0; i < 6; i++) {
       const before = bench.now
       bench.say({ kind: 'alias-failed', question: next!.question, message: 'No cluster leader' })
-      if (i === 0) assert.equal(bench.status('a'), 'passing', 'once may happen')
+      if (i === 0) assert.equal(bench.status('a'), 'passing', 'a single failure is tolerated')
       for (next = bench.takeAll('ask-alias')[0]; next === undefined; next = bench.takeAll('ask-alias')[0]) bench.wake()
       waits.push(bench.now - before)
     }
     assert.deepEqual(waits, [0, 0, 0, 2_000, 4_000, 8_000])
     assert.equal(bench.row('a')?.Output, 'Failure checking aliased node or service: No cluster leader')
-    const gone = { index: 8, checks: [], exists: false }
-    bench.say({ kind: 'alias-answer', question: next.question, health: gone })
+    const missing = { index: 8, checks: [], exists: false }
+    bench.say({ kind: 'alias-answer', question: next.question, health: missing })
     assert.equal(bench.row('a')?.Output, 'Service web could not be found on node n2')
   })
 
-  test('one of itself, and two of one another, come to rest', () => {
+  test('terminate for self-references and cycles', () => {
     const bench = new Bench()
     bench.service('a', [['of-b', { AliasService: 'b' }, 'passing']])
     bench.service('b', [['of-a', { AliasService: 'a' }, 'passing']])

@@ -1,7 +1,8 @@
 /**
- * When this node's checks are tried, and what their results amount to: one attempt at a time for each check, an interval
- * after the last one ended, so that a slow check delays nobody but itself; and so many results in a row before a status
- * counts. How an attempt is made is the host's affair. Source: Consul's agent/checks/check.go (`run`, StatusHandler).
+ * Schedules this node's interval checks and evaluates their results. Each check has one attempt in flight, and the next
+ * starts an interval after it ended, so a slow check delays only itself. A status changes once its threshold of
+ * consecutive results is reached. The host performs the attempts. Source: Consul's agent/checks/check.go (`run`,
+ * StatusHandler).
  */
 import { Deadlines } from '../../base/deadlines.ts'
 import type { Random } from '../../base/random.ts'
@@ -9,9 +10,9 @@ import { type Instant, type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import { type CheckRun, checkType, type Probe, type ProbeResult } from '../../model/check-run.ts'
 import type { LocalContext } from './messages.ts'
 
-/** Oftener no check is tried: it would be the checks that bring the machine down. */
+/** Minimum interval, so that checks cannot overload the machine. */
 const INTERVAL_MS_MIN = 1_000
-/** Patience with what was given none; with programs, the operating system's own among them, there is more. */
+/** Default timeouts. Script, Docker and OS service checks get the longer one. */
 const SCRIPT_TIMEOUT_MS = 30_000
 const NETWORK_TIMEOUT_MS = 10_000
 
@@ -19,24 +20,24 @@ interface Schedule {
   probe: Probe
   interval: Millis
   run: CheckRun
-  /** Results of either kind in a row, the last one included. */
+  /** Consecutive successes and failures, including the latest result. */
   successes: number
   failures: number
-  /** The number of the attempt under way; 0 when there is none. */
+  /** ID of the attempt in flight; 0 if there is none. */
   attempt: number
 }
 
 export interface Probes {
-  /** The check is to be tried from now on, if it is one that can be; in place of how it was tried before. */
+  /** Starts running a check if it is an interval check, replacing any previous schedule. */
   start(now: Instant, id: string, run: CheckRun): void
   stop(id: string): void
-  /** An attempt has ended. */
+  /** Handles the result of an attempt. */
   probed(now: Instant, attempt: number, result: ProbeResult): void
   tick(now: Instant): void
   wakeAt(): Instant | null
 }
 
-/** @param update the check's status and output are now these */
+/** @param update sets a check's status and output */
 export function makeProbes(
   context: LocalContext,
   random: Random,
@@ -45,7 +46,7 @@ export function makeProbes(
   const { settings, emit, log } = context
   const schedules = new Map<string, Schedule>()
   const due = new Deadlines<string>()
-  const underWay = new Map<number, string>()
+  const inFlight = new Map<number, string>()
   let nextAttempt = 1
 
   function stop(id: string): void {
@@ -54,11 +55,11 @@ export function makeProbes(
     schedules.delete(id)
     due.delete(id)
     if (schedule.attempt === 0) return
-    underWay.delete(schedule.attempt)
+    inFlight.delete(schedule.attempt)
     emit({ kind: 'abandon', attempt: schedule.attempt })
   }
 
-  function judge(now: Instant, id: string, schedule: Schedule, { status, output, final }: ProbeResult): void {
+  function applyResult(now: Instant, id: string, schedule: Schedule, { status, output, final }: ProbeResult): void {
     if (final) return update(now, id, status, output)
     const { run } = schedule
     if (status !== 'critical') {
@@ -107,27 +108,27 @@ export function makeProbes(
         log('warn', 'check has interval below minimum', { check: id, minimum_interval: '1s' })
         interval = INTERVAL_MS_MIN
       }
-      // The first result counts, whatever it is.
+      // Start both counters at their thresholds, so that the first result takes effect.
       const successes = run.SuccessBeforePassing
       schedules.set(id, { probe, interval, run, successes, failures: run.FailuresBeforeCritical, attempt: 0 })
       due.set(id, now + random.float() * interval)
     },
     stop,
     probed(now, attempt, result) {
-      const id = underWay.get(attempt)
+      const id = inFlight.get(attempt)
       const schedule = id === undefined ? undefined : schedules.get(id)
-      // Undefined for one that was abandoned as it ended.
+      // The attempt was abandoned just as it finished.
       if (id === undefined || schedule === undefined) return
-      underWay.delete(attempt)
+      inFlight.delete(attempt)
       schedule.attempt = 0
       due.set(id, now + schedule.interval)
-      judge(now, id, schedule, result)
+      applyResult(now, id, schedule, result)
     },
     tick(now) {
       for (let id = due.takeDue(now); id !== undefined; id = due.takeDue(now)) {
         const schedule = schedules.get(id)!
         schedule.attempt = nextAttempt++
-        underWay.set(schedule.attempt, id)
+        inFlight.set(schedule.attempt, id)
         emit({ kind: 'probe', attempt: schedule.attempt, check: id, probe: schedule.probe })
       }
     },
@@ -135,18 +136,29 @@ export function makeProbes(
   }
 }
 
-/** @returns undefined for a check that is not tried at intervals */
+/** @returns undefined if it is not an interval check */
 export function probeOf(run: CheckRun, outputMax: number): Probe | undefined {
-  const given = run.Timeout / NANOS_PER_MS
-  const timeout = given > 0 ? given : NETWORK_TIMEOUT_MS
+  const configured = run.Timeout / NANOS_PER_MS
+  const timeout = configured > 0 ? configured : NETWORK_TIMEOUT_MS
   const tls = { skipVerify: run.TLSSkipVerify, serverName: run.TLSServerName }
   switch (checkType(run)) {
     case 'script':
       if (run.Interval <= 0) return undefined
-      return { kind: 'script', args: run.ScriptArgs!, timeout: given > 0 ? given : SCRIPT_TIMEOUT_MS, outputMax }
+      return {
+        kind: 'script',
+        args: run.ScriptArgs!,
+        timeout: configured > 0 ? configured : SCRIPT_TIMEOUT_MS,
+        outputMax,
+      }
     case 'docker': {
-      const patience = given > 0 ? given : SCRIPT_TIMEOUT_MS
-      return { kind: 'docker', container: run.DockerContainerID, args: run.ScriptArgs!, timeout: patience, outputMax }
+      const scriptTimeout = configured > 0 ? configured : SCRIPT_TIMEOUT_MS
+      return {
+        kind: 'docker',
+        container: run.DockerContainerID,
+        args: run.ScriptArgs!,
+        timeout: scriptTimeout,
+        outputMax,
+      }
     }
     case 'http': {
       const { HTTP: url, Method, Body: body, Header, DisableRedirects } = run
@@ -165,7 +177,7 @@ export function probeOf(run: CheckRun, outputMax: number): Probe | undefined {
     case 'h2ping':
       return { kind: 'h2ping', address: run.H2PING, tls: run.H2PingUseTLS ? tls : null, timeout }
     case 'os_service':
-      return { kind: 'os_service', name: run.OSService, timeout: given > 0 ? given : SCRIPT_TIMEOUT_MS }
+      return { kind: 'os_service', name: run.OSService, timeout: configured > 0 ? configured : SCRIPT_TIMEOUT_MS }
     default:
       return undefined
   }

@@ -1,7 +1,7 @@
 /**
- * Registering and deregistering services and checks of this node, and taking up those that an earlier process left in
- * files. Changes the state and says what to store; the catalog follows by sync.ts.
- * Source: Consul's agent/agent.go (addServiceInternal, addCheck, loadServices, loadChecks).
+ * Registers and deregisters this node's services and checks, and restores those persisted by an earlier process. It
+ * updates the local state and emits persistence effects; sync.ts updates the catalog. Source: Consul's agent/agent.go
+ * (addServiceInternal, addCheck, loadServices, loadChecks).
  */
 import { quoteGo } from '../../base/go-flags.ts'
 import { type Instant, NANOS_PER_MS, type WallMs } from '../../base/units.ts'
@@ -49,29 +49,29 @@ import type { LocalState } from './state.ts'
 import { registrationToken } from './tokens.ts'
 import type { Previous, UndoLog } from './undo.ts'
 
-/** How a check came to be: over the API, or from the configuration by itself or with its service. */
-type Origin = 'asked' | 'defined' | 'service-defined'
+/** Where a check came from: the API, or the configuration, on its own or as part of a service. */
+type Origin = 'api' | 'defined' | 'service-defined'
 
-/** Why a request is refused, in Consul's words; undefined when it was done. */
+/** Consul's error message if a request is rejected; undefined on success. */
 export type Refusal = string | undefined
 
 export interface Registry {
-  answer(ticket: number, refusal: Refusal): void
+  answer(ticket: number, rejection: Refusal): void
   addService(now: Instant, registration: LocalServiceRegistration): Refusal
   removeService(id: string): Refusal
   addCheck(now: Instant, registration: LocalCheckRegistration): Refusal
   removeCheck(id: string): Refusal
-  /** Puts back what a refused registration replaced, in the files too: some of them may have been written. */
+  /** Restores what a failed registration replaced, including the files, some of which may have been written. */
   revert(now: Instant, previous: Previous): void
   report(now: Instant, id: string, status: string, output: string, date: WallMs): Refusal
   restore(now: Instant, files: PersistedFiles, date: WallMs): void
-  /** What the configuration says now: what it said before and no longer says goes. Refused, it changes nothing. */
+  /** Loads the configured definitions and removes those no longer configured. On error nothing changes. */
   load(now: Instant, definitions: LocalDefinitions): Refusal
-  /** What configuration entries say of a service now. */
+  /** Applies a service's current central configuration. */
   centralDefaults(id: string, defaults: CentralDefaults): void
-  /** Central configuration is read with the agent's new tokens. */
+  /** Restarts the central configuration watches with the agent's new tokens. */
   tokensChanged(): void
-  maintain(now: Instant, wish: { service: string; enable: boolean; reason: string; token: string }): Refusal
+  maintain(now: Instant, request: { service: string; enable: boolean; reason: string; token: string }): Refusal
 }
 
 export function makeRegistry(context: LocalContext, state: LocalState, checks: Checks, undo: UndoLog): Registry {
@@ -83,7 +83,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     if (settings.durable) emit({ kind: 'forget', folder, id })
   }
 
-  /** @param definition of the configuration that it comes from: it is then not stored */
+  /** @param definition its definition in the configuration, if any; such a service is not persisted */
   function addService(
     now: Instant,
     { service: given, ...rest }: LocalServiceRegistration,
@@ -92,53 +92,53 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     if (given.Service === '') return 'Service name missing'
     const service = completed(given)
     const id = service.ID
-    warnOfNames(service)
+    warnAboutNames(service)
     const before = [...state.checksOf(id)].filter((checkId) => state.check(checkId) !== undefined)
-    keepService(service, rest.token, definition, rest.defaults && usedDefaults(rest.defaults))
+    storeService(service, rest.token, definition, rest.defaults && usedDefaults(rest.defaults))
     checks.serviceChanged(id)
     if (definition === undefined) persist('services', id, persistedService(service, rest.token))
     const named = namedChecks(id, rest.checks)
     for (const [CheckID, { check, run }] of named) {
-      keepCheck(now, checkOfService(check, CheckID, service), { run, token: rest.token }, 'asked')
+      storeCheck(now, checkOfService(check, CheckID, service), { run, token: rest.token }, 'api')
     }
     if (rest.replaceExistingChecks) for (const checkId of before) if (!named.has(checkId)) removeCheck(checkId)
     return undefined
   }
 
-  function warnOfNames({ Service, Tags }: NodeService): void {
-    const name = unfitForDns(Service)
+  function warnAboutNames({ Service, Tags }: NodeService): void {
+    const name = dnsNameProblem(Service)
     if (name !== undefined)
       log('warn', `Service name will not be discoverable via DNS due to ${name}`, { service: Service })
     for (const tag of Tags ?? []) {
-      const unfit = unfitForDns(tag)
-      if (unfit !== undefined) log('debug', `Service tag will not be discoverable via DNS due to ${unfit}`, { tag })
+      const problem = dnsNameProblem(tag)
+      if (problem !== undefined) log('debug', `Service tag will not be discoverable via DNS due to ${problem}`, { tag })
     }
   }
 
-  /** Puts it into the state, with what configuration entries are known to say of it. */
-  function keepService(
+  /** Stores a service in the local state, merged with its known central configuration. */
+  function storeService(
     service: NodeService,
     token: string,
     definition: string | undefined,
-    told: CentralDefaults | undefined,
+    knownDefaults: CentralDefaults | undefined,
   ): void {
     const id = service.ID
     const old = state.services.get(id)
     undo.services.note(id, old)
     const central = settings.centralConfig && isCentral(service)
-    if (old?.registered !== undefined && !old.deleted && !central) unfollow(id)
+    if (old?.registered !== undefined && !old.deleted && !central) unwatchDefaults(id)
     if (!central) {
       state.setService(id, { service, token, deleted: false, definition })
       return
     }
-    const defaults = told ?? (old?.deleted ? undefined : old?.defaults)
+    const defaults = knownDefaults ?? (old?.deleted ? undefined : old?.defaults)
     const merged = mergedService(service, defaults)
     state.setService(id, { service: merged, token, deleted: false, definition, registered: service, defaults })
-    if (told !== undefined) persist('services/configs', id, persistedDefaults(id, told))
-    follow(id)
+    if (knownDefaults !== undefined) persist('services/configs', id, persistedDefaults(id, knownDefaults))
+    watchDefaults(id)
   }
 
-  function follow(id: string): void {
+  function watchDefaults(id: string): void {
     const entry = state.services.get(id)
     if (entry?.registered === undefined || entry.deleted) return
     const token = registrationToken(entry, settings.tokens)
@@ -146,16 +146,16 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
   }
 
   function tokensChanged(): void {
-    for (const id of state.services.keys()) follow(id)
+    for (const id of state.services.keys()) watchDefaults(id)
   }
 
-  function unfollow(id: string): void {
+  function unwatchDefaults(id: string): void {
     emit({ kind: 'unfollow-defaults', id })
     forget('services/configs', id)
   }
 
-  function centralDefaults(id: string, answer: CentralDefaults): void {
-    const defaults = usedDefaults(answer)
+  function centralDefaults(id: string, received: CentralDefaults): void {
+    const defaults = usedDefaults(received)
     const entry = state.services.get(id)
     if (entry === undefined || entry.deleted || entry.registered === undefined) return
     if (sameData(entry.defaults, defaults)) return
@@ -178,7 +178,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     state.touchService(id)
     checks.serviceChanged(id)
     if (entry.definition === undefined) forget('services', id)
-    if (entry.registered !== undefined) unfollow(id)
+    if (entry.registered !== undefined) unwatchDefaults(id)
     for (const checkId of [...state.checksOf(id)]) if (state.check(checkId) !== undefined) removeCheck(checkId)
     log('debug', 'removed service', { service: id })
     const sidecar = sidecarId(id)
@@ -186,7 +186,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     return undefined
   }
 
-  function addCheck(now: Instant, { check, run, token }: LocalCheckRegistration, origin: Origin = 'asked'): Refusal {
+  function addCheck(now: Instant, { check, run, token }: LocalCheckRegistration, origin: Origin = 'api'): Refusal {
     if (check.CheckID === '') return 'CheckID missing'
     let shown = check
     if (check.ServiceID !== '') {
@@ -194,34 +194,31 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
       if (service === undefined) return `ServiceID ${quoteGo(check.ServiceID)} does not exist`
       shown = ofService(check, service)
     }
-    keepCheck(now, shown, { run, token }, origin)
+    storeCheck(now, shown, { run, token }, origin)
     return undefined
   }
 
-  /**
-   * A check that was here before keeps its status, so that registering it again does not make it flap; but what it said of
-   * another service says nothing of this one.
-   */
-  function keepCheck(now: Instant, given: HealthCheck, how: { run: CheckRun; token: string }, origin: Origin): void {
+  /** Re-registering a check keeps its status, so that it does not flap, unless it now belongs to another service. */
+  function storeCheck(now: Instant, given: HealthCheck, how: { run: CheckRun; token: string }, origin: Origin): void {
     const id = given.CheckID
     const replaced = state.check(id)
     undo.checks.note(id, replaced)
     const old = replaced?.check.ServiceID === given.ServiceID ? replaced : undefined
     const full = shownCheck(given, how.run, settings.nodeName, settings.discardCheckOutput)
-    // The real agent does not name the type of a check that stands by itself in the configuration.
+    // Consul leaves the type empty for a standalone check in the configuration.
     const check = origin === 'defined' ? { ...full, Type: given.Type } : full
     state.setCheck(id, {
       check: old === undefined ? check : { ...check, Status: old.check.Status, Output: old.check.Output },
       run: how.run,
       token: how.token,
       deleted: false,
-      configured: origin !== 'asked',
+      configured: origin !== 'api',
       criticalSince: old?.criticalSince ?? null,
       lastOutput: old?.lastOutput ?? '',
       reapAfterMs: 0,
     })
     checks.started(now, id)
-    if (origin === 'asked') persist('checks', id, persistedCheck(check, how.run, how.token))
+    if (origin === 'api') persist('checks', id, persistedCheck(check, how.run, how.token))
     else if (replaced !== undefined && !replaced.configured) forget('checks', id)
   }
 
@@ -244,24 +241,24 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     for (const [id, entry] of previous.services) {
       const service = entry?.registered ?? entry?.service
       if (entry && service) {
-        keepService(service, entry.token, entry.definition, entry.defaults)
+        storeService(service, entry.token, entry.definition, entry.defaults)
         if (entry.definition === undefined) persist('services', id, persistedService(service, entry.token))
         else forget('services', id)
       } else if (state.service(id) !== undefined) removeService(id)
     }
     for (const [id, entry] of previous.checks) {
       if (entry?.check && (entry.check.ServiceID === '' || state.service(entry.check.ServiceID))) {
-        keepCheck(now, entry.check, entry, entry.configured ? 'defined' : 'asked')
+        storeCheck(now, entry.check, entry, entry.configured ? 'defined' : 'api')
         state.setCheck(id, { ...state.checks.get(id)!, definition: entry.definition })
       } else removeCheck(id)
     }
   }
 
   function report(now: Instant, id: string, status: string, output: string, date: WallMs): Refusal {
-    const kept = checks.report(now, id, status, output)
+    const storedOutput = checks.report(now, id, status, output)
     const entry = state.check(id)
-    if (kept === undefined || entry === undefined) return `CheckID ${quoteGo(id)} does not have associated TTL`
-    persist('checks/state', id, persistedState(id, status, kept, date + entry.run.TTL / NANOS_PER_MS))
+    if (storedOutput === undefined || entry === undefined) return `CheckID ${quoteGo(id)} does not have associated TTL`
+    persist('checks/state', id, persistedState(id, status, storedOutput, date + entry.run.TTL / NANOS_PER_MS))
     return undefined
   }
 
@@ -277,7 +274,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
         forget('services', file.service.ID)
         continue
       }
-      keepService(file.service, file.token, undefined, undefined)
+      storeService(file.service, file.token, undefined, undefined)
       log('debug', 'restored service definition from file', { service: file.service.ID })
     }
     for (const raw of files.configs) restoreDefaults(raw)
@@ -310,7 +307,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
       forget('checks', check.CheckID)
       return
     }
-    // Until it is heard of again, nothing may be sent to what it checks.
+    // A restored check is critical until its first result, so that no traffic goes to its target.
     const shown = { ...shownCheck(check, run, settings.nodeName, false), Status: 'critical' }
     state.setCheck(check.CheckID, {
       check: shown,
@@ -339,11 +336,11 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     checks.update(now, file.id, file.status, file.output)
   }
 
-  function load(now: Instant, { services, checks: sole }: LocalDefinitions): Refusal {
+  function load(now: Instant, { services, checks: standalone }: LocalDefinitions): Refusal {
     const wanted = byId(services)
-    const wantedChecks = definedChecks(wanted, sole)
+    const wantedChecks = definedChecks(wanted, standalone)
     const stays = (id: string) => wanted.has(id) || (state.service(id) && !state.services.get(id)?.definition)
-    for (const { check } of sole) {
+    for (const { check } of standalone) {
       if (check.ServiceID === '' || stays(check.ServiceID)) continue
       return `Failed to register check '${check.Name}': ServiceID ${quoteGo(check.ServiceID)} does not exist`
     }
@@ -358,7 +355,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     return undefined
   }
 
-  /** Its checks are loaded one by one, since each may have changed hands without the service having changed. */
+  /** Its checks are loaded separately, since a check may have moved although the service is unchanged. */
   function loadService(now: Instant, id: string, { checks: _, ...alone }: LocalServiceRegistration): void {
     const registration = { ...alone, checks: [], replaceExistingChecks: false }
     const definition = JSON.stringify(registration)
@@ -370,14 +367,14 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     addService(now, registration, definition)
   }
 
-  /** What runs as it is defined is left alone, and goes on in its rhythm. */
+  /** Leaves an unchanged check alone, so that it keeps its schedule. */
   function loadCheck(now: Instant, id: string, { given, service: owner }: DefinedCheck): void {
     const service = state.service(owner ?? given.check.ServiceID)
     const definition = JSON.stringify([given, service?.ID, service?.Service, service?.Tags])
     const old = state.check(id)
     if (old?.definition === definition) return
     if (owner === undefined || service === undefined) addCheck(now, given, 'defined')
-    else keepCheck(now, checkOfService(given.check, id, service), given, 'service-defined')
+    else storeCheck(now, checkOfService(given.check, id, service), given, 'service-defined')
     const entry = state.check(id)
     if (entry !== undefined) entry.definition = definition
   }
@@ -390,8 +387,8 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     if (id !== '' && service === undefined) return `No service registered with ID ${quoteGo(id)}`
     const what = service === undefined ? 'Node' : 'Service'
     const CheckID = service === undefined ? NODE_MAINTENANCE : `${SERVICE_MAINTENANCE_PREFIX}${id}`
-    const is = state.check(CheckID) !== undefined
-    if (is === enable) return undefined
+    const enabled = state.check(CheckID) !== undefined
+    if (enabled === enable) return undefined
     if (!enable) {
       removeCheck(CheckID)
       log('info', `${what} left maintenance mode`, id === '' ? {} : { service: id })
@@ -406,7 +403,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
       Notes: reason || noReason(what),
       Type: 'maintenance',
     }
-    keepCheck(now, service === undefined ? check : ofService(check, service), { run: NO_RUN, token }, 'asked')
+    storeCheck(now, service === undefined ? check : ofService(check, service), { run: NO_RUN, token }, 'api')
     log('info', `${what} entered maintenance mode`, id === '' ? {} : { service: id })
     return undefined
   }
@@ -423,8 +420,8 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     revert,
     report,
     restore,
-    answer(ticket, refusal) {
-      emit(refusal === undefined ? { kind: 'done', ticket } : { kind: 'refused', ticket, message: refusal })
+    answer(ticket, rejection) {
+      emit(rejection === undefined ? { kind: 'done', ticket } : { kind: 'refused', ticket, message: rejection })
     },
   }
 }
@@ -432,8 +429,8 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
 const NOT_DNS = /[^A-Za-z0-9\\-]/
 const DNS_LABEL_BYTES_MAX = 63
 
-/** Why a name cannot be asked for over DNS; undefined when it can. Source: agent/dns/dns.go. */
-function unfitForDns(name: string): string | undefined {
+/** Returns why a name is not discoverable via DNS, or undefined if it is. Source: agent/dns/dns.go. */
+function dnsNameProblem(name: string): string | undefined {
   if (NOT_DNS.test(name)) return 'invalid characters. Valid characters include all alpha-numerics and dashes.'
   if (name.length <= DNS_LABEL_BYTES_MAX) return undefined
   return 'it being too long. Valid lengths are between 1 and 63 bytes.'

@@ -1,7 +1,7 @@
 /**
- * Whether the catalog says what we say. Unlike the catalog's own rule, null and empty are one here: they are the same
- * to every reader, and a difference that survives the journey would be sent again with each comparison.
- * Source: Consul's agent/structs, `IsSame` of NodeService and HealthCheck.
+ * Compares local services and checks with the catalog's. Unlike the catalog's own equality, null equals empty here:
+ * readers cannot tell them apart, and a difference introduced by the round trip would be re-sent on every sync. Source:
+ * Consul's agent/structs, `IsSame` of NodeService and HealthCheck.
  */
 
 import { fold } from '../../base/text.ts'
@@ -11,7 +11,7 @@ import { type HealthCheck, healthCheck } from '../../model/health.ts'
 import { SERVICE_SETTINGS } from '../../model/service.ts'
 import type { LocalSettings } from './messages.ts'
 
-const VIRTUAL = 'consul-virtual'
+const VIRTUAL_TAG = 'consul-virtual'
 
 export function sameNodeInfo(node: Node | null, settings: LocalSettings): boolean {
   return (
@@ -28,11 +28,11 @@ export const sameService: Equal<NodeService> = equalityOf(
   sameData,
 )
 
-/** Virtual addresses are the servers' to give. */
+/** Virtual IPs are assigned by the servers, so they are ignored. */
 function withoutVirtual(addresses: NodeService['TaggedAddresses']): NodeService['TaggedAddresses'] {
   const names = Object.keys(addresses ?? {})
-  if (!names.some((name) => name.startsWith(VIRTUAL))) return addresses
-  return Object.fromEntries(Object.entries(addresses ?? {}).filter(([name]) => !name.startsWith(VIRTUAL)))
+  if (!names.some((name) => name.startsWith(VIRTUAL_TAG))) return addresses
+  return Object.fromEntries(Object.entries(addresses ?? {}).filter(([name]) => !name.startsWith(VIRTUAL_TAG)))
 }
 
 const sameCheckFields = equalityOf(

@@ -1,7 +1,7 @@
 /**
- * What this node holds of its own, services and checks, and which of it the catalog does not know yet. Entries marked
- * deleted stay until the catalog has forgotten them too. No timers and no calls here: checks.ts and sync.ts have those.
- * Source: Consul's agent/local/state.go.
+ * This node's services and checks, and which of them are out of sync with the catalog. Entries marked deleted remain
+ * until the catalog has deleted them too. Timers and RPCs are in checks.ts and sync.ts. Source: Consul's
+ * agent/local/state.go.
  */
 import type { Instant, Millis } from '../../base/units.ts'
 import type { NodeService } from '../../model/catalog.ts'
@@ -10,47 +10,47 @@ import type { CentralDefaults } from '../../model/config-entries/central-config.
 import type { HealthCheck } from '../../model/health.ts'
 
 export interface ServiceEntry {
-  /** null: known only from the catalog, where it has to go. Never changed in place. */
+  /** Null if it exists only in the catalog and must be deleted there. Never mutated. */
   service: NodeService | null
   token: string
   deleted: boolean
-  /** As it was registered, where `service` takes over what configuration entries say. */
+  /** The service as registered, if `service` is merged with central configuration. */
   registered?: NodeService | undefined
-  /** What they said last; undefined before they said anything. */
+  /** The last central configuration received, if any. */
   defaults?: CentralDefaults | undefined
-  /** The definition it came from, when that stands in the configuration. */
+  /** Its serialized definition, if it comes from the configuration. */
   definition?: string | undefined
 }
 
 export interface CheckEntry {
-  /** As ServiceEntry.service. The definition in it is empty: the catalog of agents' checks has none. */
+  /** Like `ServiceEntry.service`. Its `Definition` is empty, as for all agent checks in the catalog. */
   check: HealthCheck | null
   /** How the check is run. */
   run: CheckRun
   token: string
   deleted: boolean
-  /** It came with the configuration: by itself, from this definition, or with its service. */
+  /** Whether it comes from the configuration, on its own or as part of a service. */
   configured?: boolean
   definition?: string | undefined
-  /** Since when the check is critical without a break; null when it is not. */
+  /** When the check last became critical; null if it is not critical. */
   criticalSince: Instant | null
-  /** What a TTL check's owner said last. */
+  /** The output of a TTL check's last update. */
   lastOutput: string
-  /** The service goes when its check was critical for so long; 0 for never. */
+  /** The service is deregistered after the check has been critical this long; 0 means never. */
   reapAfterMs: Millis
 }
 
 export class LocalState {
   readonly services = new Map<string, ServiceEntry>()
   readonly checks = new Map<string, CheckEntry>()
-  /** Ids whose entries differ from the catalog, as far as known. */
+  /** IDs of the entries known to differ from the catalog. */
   readonly dirtyServices = new Set<string>()
   readonly dirtyChecks = new Set<string>()
-  /** IDs whose catalog rows may still belong to another service than the entries here. */
+  /** IDs whose catalog rows may still belong to a different service than the local entries. */
   readonly reassignedServices = new Set<string>()
   readonly reassignedChecks = new Set<string>()
   nodeDirty = true
-  /** Something became dirty since this was last set to false. */
+  /** Set whenever an entry becomes dirty. The caller resets it. */
   touched = false
   readonly #checksByService = new Map<string, Set<string>>()
 
@@ -59,14 +59,14 @@ export class LocalState {
     return entry === undefined || entry.deleted ? undefined : (entry.service ?? undefined)
   }
 
-  /** The entry of a check that exists here. */
+  /** Returns a check's entry unless it is deleted or exists only in the catalog. */
   check(id: string): (CheckEntry & { check: HealthCheck }) | undefined {
     const entry = this.checks.get(id)
     if (entry === undefined || entry.deleted || entry.check === null) return undefined
     return entry as CheckEntry & { check: HealthCheck }
   }
 
-  /** Ids of the service's checks, deleted ones too. */
+  /** Returns the IDs of a service's checks, including deleted ones. */
   checksOf(service: string): Iterable<string> {
     return this.#checksByService.get(service) ?? []
   }

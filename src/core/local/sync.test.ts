@@ -1,7 +1,4 @@
-/**
- * Anti-entropy against a model: whatever happens on either side, the catalog ends up with what this node has. And how often
- * the two are compared.
- */
+/** Tests anti-entropy against a model of the catalog, its tokens, and the scaling of its interval. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -11,7 +8,7 @@ import { asked, Bench, service, ttl, unnamed, web } from './local.testing.ts'
 import { sameCheck } from './same.ts'
 import { scaleFactor } from './sync.ts'
 
-suite('local: against a model of the catalog', () => {
+suite('local: anti-entropy against a model', () => {
   const NAMES = ['a', 'b', 'c']
   const how = fc.constantFrom(ttl(10), ttl(100), {})
   const step = fc.oneof(
@@ -40,7 +37,7 @@ suite('local: against a model of the catalog', () => {
     fc.record({ do: fc.constant('wait' as const), ms: fc.integer({ min: 1, max: 100_000 }) }),
   )
 
-  test('whatever happened, a comparison later the catalog says what the node says', () => {
+  test('the catalog converges on the local state after any sequence of events', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const bench = new Bench({ checkUpdateInterval: 0 })
@@ -114,11 +111,11 @@ suite('local: against a model of the catalog', () => {
   }
 })
 
-test('the larger the cluster, the rarer the comparisons', () => {
+test('the sync interval scales with the cluster size', () => {
   assert.deepEqual([1, 128, 129, 256, 257, 8192].map(scaleFactor), [1, 1, 2, 2, 3, 7])
 })
 
-test('a service comes by the token of whoever registered it, and goes by that of the agent', () => {
+test('a service is registered with its own token and deregistered with the agent token', () => {
   const tokens = { agent: () => 'of the agent', user: () => 'of anybody', configured: () => '' }
   const bench = new Bench({ tokens })
   bench.say({ kind: 'start' }).settle()
@@ -129,7 +126,7 @@ test('a service comes by the token of whoever registered it, and goes by that of
   }
   bench.ask({ kind: 'register-service', registration: web({ token: 'of the service' }) })
   assert.equal(tokenOf('Catalog.Register'), 'of the service')
-  // Its own may be gone by then.
+  // The service's token may have been deleted by then.
   bench.ask({ kind: 'deregister-service', id: 'web' })
   assert.equal(tokenOf('Catalog.Deregister'), 'of the agent')
 })
@@ -144,7 +141,7 @@ test('when an ID moves to another service, the agent removes the old row that th
     })
     bench.ask({ kind: 'register-service', registration })
   }
-  /** Answers as a server does where each token may write only the service of its name. */
+  /** Responds like a server on which each token may write only the service of the same name. */
   const settle = () => {
     const { services, checks } = bench.catalog
     for (let call = bench.calls.shift(); call !== undefined; call = bench.calls.shift()) {

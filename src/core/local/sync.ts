@@ -1,9 +1,9 @@
 /**
- * Anti-entropy: makes the catalog say of this node what the node says. Everything is compared at start, then every
- * minute or so, and soon after a leader appears; what changes in between is sent at once. Each run is a list of calls,
- * a few at a time: the node, then its services (their checks with them), then the remaining checks. A run that fails is
- * tried again later. Never touches what the leader keeps in the catalog itself: serfHealth, and the service `consul`.
- * Sources: Consul's agent/ae/ae.go, agent/local/state.go.
+ * Anti-entropy: syncs this node's local state to the catalog. A full sync runs at startup, about every minute, and soon
+ * after a new leader is elected; changes in between are sent immediately. Each run makes its RPCs with limited
+ * concurrency: the node, then the services with their checks, then the remaining checks. A failed run is retried later.
+ * It never touches what the leader manages: serfHealth and the `consul` service. Sources: Consul's agent/ae/ae.go,
+ * agent/local/state.go.
  */
 import type { Random } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/units.ts'
@@ -20,23 +20,23 @@ import type { CheckEntry, LocalState, ServiceEntry } from './state.ts'
 import { registrationToken } from './tokens.ts'
 
 const RETRY_MS = 15_000
-/** A leader that appears is not greeted by all nodes in the same moment. */
+/** Maximum random delay, so that not all nodes sync with a new leader at once. */
 const LEADER_STAGGER_MS = 3_000
-/** Beyond so many nodes, each doubling makes them wait once longer. */
+/** Cluster size above which each doubling adds one to the stagger's scale factor. */
 const SCALE_NODES = 128
-/** Calls under way at once: enough that the servers can write them to the log together. */
+/** Maximum concurrent RPCs; enough for the servers to batch them into one log write. */
 const CALLS_MAX = 16
-/** Nanoseconds. A follower's answer may be this old. */
+/** Maximum staleness of a follower's response, in nanoseconds. */
 const READ_STALE_MAX = 2e9
 
 export interface Sync {
   start(now: Instant): void
   stop(): void
   leaderChanged(now: Instant): void
-  /** All is compared again, at once. */
+  /** Triggers an immediate full sync. */
   tokensChanged(now: Instant): void
   clusterSize(nodes: number): void
-  /** Something here is dirty. */
+  /** Call when a local entry has become dirty. */
   changed(now: Instant): void
   reply(now: Instant, id: number, reply: Reply<SyncMethod>): void
   failed(now: Instant, failure: LocalInput & { kind: 'failed' }): void
@@ -59,7 +59,7 @@ interface Run {
   checks: IndexedHealthChecks | null
 }
 
-/** What was said when the call went out; what has changed since stays dirty. */
+/** What an RPC sent. An entry that has changed since then stays dirty. */
 type Sent =
   | { kind: 'read-services' | 'read-checks' | 'node' }
   | { kind: 'service'; id: string; entry: ServiceEntry; checks: Map<string, HealthCheck> }
@@ -106,15 +106,15 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
         log('debug', 'Node info in sync')
         return []
       case 'services':
-        if (full) sayInSync('Service in sync', 'service', state.services.keys(), state.dirtyServices)
+        if (full) logInSync('Service in sync', 'service', state.services.keys(), state.dirtyServices)
         return Array.from(state.dirtyServices, (id) => ({ kind: 'service', id }))
       case 'checks':
-        if (full) sayInSync('Check in sync', 'check', state.checks.keys(), state.dirtyChecks)
+        if (full) logInSync('Check in sync', 'check', state.checks.keys(), state.dirtyChecks)
         return Array.from(state.dirtyChecks, (id) => ({ kind: 'check', id }))
     }
   }
 
-  function sayInSync(message: string, field: string, ids: Iterable<string>, dirty: Set<string>): void {
+  function logInSync(message: string, field: string, ids: Iterable<string>, dirty: Set<string>): void {
     for (const id of ids) if (!dirty.has(id)) log('debug', message, { [field]: id })
   }
 
@@ -183,20 +183,21 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
       }
       return call(current, 'Catalog.Deregister', args, { kind: 'delete-service', id, entry })
     }
-    // Checks ride along with their service, so that it is never seen without them; but not on another's token.
+    // Send checks together with their service, so that it never appears without them, unless they use a different
+    // token.
     const token = writingToken(entry)
-    const riding = new Map<string, HealthCheck>()
+    const piggybacked = new Map<string, HealthCheck>()
     for (const checkId of state.checksOf(id)) {
       const check = state.check(checkId)
       if (check !== undefined && state.dirtyChecks.has(checkId) && writingToken(check) === token) {
-        riding.set(checkId, check.check)
+        piggybacked.set(checkId, check.check)
       }
     }
-    const list = [...riding.values()]
+    const list = [...piggybacked.values()]
     const args: RegisterRequest = { ...registration(token), Service: entry.service }
     if (list.length === 1) args.Check = list[0]!
     else if (list.length > 1) args.Checks = list
-    call(current, 'Catalog.Register', args, { kind: 'service', id, entry, checks: riding })
+    call(current, 'Catalog.Register', args, { kind: 'service', id, entry, checks: piggybacked })
   }
 
   function performCheck(current: Run, id: string): void {
@@ -212,7 +213,7 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
     call(current, 'Catalog.Register', args, { kind: 'check', id, check: entry.check })
   }
 
-  /** What is taken away, too, is so by the agent: the token that it came by may be gone. */
+  /** Deregistrations also use the agent token, since the registration's token may have been deleted. */
   const agentToken = (): string => settings.tokens?.agent() ?? ''
 
   const writingToken = (entry: ServiceEntry | CheckEntry): string => registrationToken(entry, settings.tokens)
@@ -247,7 +248,7 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
     compareChecks(context, state, checks, found?.HealthChecks ?? [])
   }
 
-  function settle(current: Run, sent: Sent, reply: Reply<SyncMethod>): void {
+  function applyReply(current: Run, sent: Sent, reply: Reply<SyncMethod>): void {
     switch (sent.kind) {
       case 'read-services':
         if ('NodeServices' in reply) current.services = reply as IndexedNodeServiceList
@@ -271,17 +272,17 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
         log('info', 'Synced check', { check: sent.id })
         return
       case 'delete-service':
-        forgetService(sent.id, sent.entry)
+        dropDeletedService(sent.id, sent.entry)
         return
       case 'delete-check':
-        forgetCheck(sent.id, sent.entry)
+        dropDeletedCheck(sent.id, sent.entry)
         return
     }
   }
 
-  function cleanService(id: string, entry: ServiceEntry, riding: Map<string, HealthCheck>): void {
+  function cleanService(id: string, entry: ServiceEntry, piggybacked: Map<string, HealthCheck>): void {
     if (state.services.get(id) === entry && !entry.deleted) state.dirtyServices.delete(id)
-    for (const [checkId, check] of riding) cleanCheck(checkId, check)
+    for (const [checkId, check] of piggybacked) cleanCheck(checkId, check)
   }
 
   function cleanCheck(id: string, check: HealthCheck): void {
@@ -291,16 +292,16 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
     checks.sent(id)
   }
 
-  function forgetService(id: string, entry: ServiceEntry): void {
+  function dropDeletedService(id: string, entry: ServiceEntry): void {
     if (state.services.get(id) === entry) state.dropService(id)
-    // The catalog has deregistered its checks with it.
+    // The catalog has deregistered the service's checks too.
     for (const checkId of [...state.checksOf(id)]) {
       if (state.checks.get(checkId)?.deleted) state.dropCheck(checkId)
     }
     log('info', 'Deregistered service', { service: id })
   }
 
-  function forgetCheck(id: string, entry: CheckEntry): void {
+  function dropDeletedCheck(id: string, entry: CheckEntry): void {
     if (state.checks.get(id) === entry) state.dropCheck(id)
     log('info', 'Deregistered check', { check: id })
   }
@@ -329,7 +330,9 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
     return current.underWay > before
   }
 
-  /** To try again before the next full comparison would be refused again. */
+  /**
+   * Handles an ACL denial by marking the entry clean, since retrying before the next full sync would be denied again.
+   */
   function blocked(sent: Sent, accessorID: string, error: string): boolean {
     switch (sent.kind) {
       case 'node':
@@ -357,7 +360,7 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
     }
   }
 
-  function refuse(sent: Sent, error: string): void {
+  function logFailure(sent: Sent, error: string): void {
     switch (sent.kind) {
       case 'node':
         return log('warn', 'Syncing node info failed.', { error })
@@ -372,8 +375,8 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
     }
   }
 
-  /** A call has ended. @returns undefined when nobody waits for it any more */
-  function ended(id: number): { sent: Sent; current: Run } | undefined {
+  /** Completes a pending RPC. @returns undefined if its run was stopped */
+  function completeCall(id: number): { sent: Sent; current: Run } | undefined {
     const sent = pending.get(id)
     pending.delete(id)
     if (sent === undefined || run === null) return undefined
@@ -397,7 +400,7 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
     },
     leaderChanged(now) {
       if (phase === 'stopped') return
-      // Alone there is nobody to be staggered against. News upon news does not put off what the first has set.
+      // A single node needs no stagger. Repeated notifications do not postpone the sync.
       soonFull ??= now + (nodes > 1 ? stagger(LEADER_STAGGER_MS) : 0)
     },
     tokensChanged(now) {
@@ -411,21 +414,21 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
       if (phase === 'waiting' && run === null) begin(now, false)
     },
     reply(now, id, reply) {
-      const end = ended(id)
+      const end = completeCall(id)
       if (end === undefined) return
-      settle(end.current, end.sent, reply)
+      applyReply(end.current, end.sent, reply)
       advance(now, end.current)
     },
     failed(now, { id, code, message, accessor = '' }) {
-      const end = ended(id)
+      const end = completeCall(id)
       if (end === undefined) return
       const { sent, current } = end
-      if (sent.kind === 'delete-service' && message.includes('Unknown service')) forgetService(sent.id, sent.entry)
-      else if (sent.kind === 'delete-check' && message.includes('Unknown check')) forgetCheck(sent.id, sent.entry)
+      if (sent.kind === 'delete-service' && message.includes('Unknown service')) dropDeletedService(sent.id, sent.entry)
+      else if (sent.kind === 'delete-check' && message.includes('Unknown check')) dropDeletedCheck(sent.id, sent.entry)
       else if (sent.kind === 'evict')
         log('warn', 'Deregistering outdated entry failed.', { id: sent.id, error: message })
       else if (!(isAclError(code) && (evict(current, sent) || blocked(sent, accessor, message)))) {
-        refuse(sent, message)
+        logFailure(sent, message)
         current.failure ??= message
       }
       advance(now, current)

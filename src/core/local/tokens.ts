@@ -5,8 +5,8 @@ import type { CheckEntry, ServiceEntry } from './state.ts'
 type Registered = Pick<ServiceEntry, 'token' | 'definition'> & Pick<CheckEntry, 'configured'>
 
 /**
- * Registers the entry in the catalog, and reads a proxy's central configuration: a token that may register a proxy may also
- * read its destination service.
+ * Returns the token that registers the entry in the catalog. It also reads a proxy's central configuration, since a
+ * token that may register a proxy may read its destination service.
  */
 export function registrationToken(
   { token, definition, configured }: Registered,

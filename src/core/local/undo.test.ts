@@ -1,4 +1,4 @@
-/** Registrations whose files cannot be stored. */
+/** Tests the rollback of registrations whose files cannot be stored. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { asked, Bench, service, ttl, web } from './local.testing.ts'
@@ -29,7 +29,7 @@ test('a new service is removed with its checks and its sidecar, from the files a
   for (const file of ['services web', 'services beside', 'checks a']) assert.ok(lines.includes(`forget ${file}`), file)
 })
 
-test('a replaced service comes back with its checks and their status', () => {
+test('a replaced service is restored with its checks and their status', () => {
   const bench = new Bench().ask(webOn(1, ['kept', 'dropped'])).say(written(1, true))
   bench.ask({ kind: 'update-check', id: 'dropped', status: 'passing', output: 'fine', date: 0 })
   const before = structuredClone([bench.local.services(), bench.local.checks()])
@@ -46,7 +46,7 @@ test('a check and maintenance mode are undone', () => {
   assert.deepEqual(registered(bench.say(written(1, false)).say(written(2, false))), [])
 })
 
-test('of overlapping registrations of one ID, the last that was stored remains', () => {
+test('of overlapping registrations with one ID, the last stored one remains', () => {
   for (const [second, third, expected] of [
     [false, false, 'web:1'],
     [true, false, 'web:2'],
@@ -58,7 +58,7 @@ test('of overlapping registrations of one ID, the last that was stored remains',
   }
 })
 
-test('a service that was deregistered meanwhile does not come back', () => {
+test('a service that was deregistered meanwhile is not restored', () => {
   const bench = new Bench().ask(webOn(1, ['a'])).say(written(1, true))
   bench.ask(webOn(2)).ask({ kind: 'deregister-service', id: 'web' })
   assert.deepEqual(registered(bench.say(written(2, false))), [])

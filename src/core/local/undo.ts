@@ -1,10 +1,10 @@
 /**
- * The undo log of registrations whose files are still being written. A registration takes effect at once; when its files
- * cannot be stored, the services and checks that it replaced or removed are put back.
+ * The undo log of registrations whose files are still being written. A registration takes effect immediately; if its
+ * files cannot be stored, the services and checks that it replaced or removed are restored.
  */
 import type { CheckEntry, ServiceEntry } from './state.ts'
 
-/** By ID, the entries before a request changed them; undefined where there was none. */
+/** The entries by ID before a request changed them; undefined where there was none. */
 export interface Previous {
   services: Map<string, ServiceEntry | undefined>
   checks: Map<string, CheckEntry | undefined>
@@ -24,20 +24,20 @@ export class UndoLog {
     }
   }
 
-  /** Requests settle in the order in which they ran. @returns what to put back; nothing for a stored request */
+  /** Requests settle in the order in which they ran. @returns the entries to restore; none if the request was stored */
   settle(ticket: number, stored: boolean): Previous {
     return { services: this.services.settle(ticket, stored), checks: this.checks.settle(ticket, stored) }
   }
 }
 
 class Changes<Entry extends { deleted: boolean }> {
-  /** Of the request that is being recorded. */
+  /** Ticket of the request being recorded. */
   ticket: number | undefined
-  /** By ID, the unsettled changes, oldest first. */
+  /** The unsettled changes by ID, oldest first. */
   readonly #pending = new Map<string, { ticket: number; before: Entry | undefined }[]>()
   readonly #idsByTicket = new Map<number, string[]>()
 
-  /** Call it before an entry is replaced or removed. A change outside a recorded request is final. */
+  /** Call before an entry is replaced or removed. A change outside a recorded request is final. */
   note(id: string, entry: Entry | undefined): void {
     const { ticket } = this
     if (ticket === undefined) {
@@ -60,7 +60,8 @@ class Changes<Entry extends { deleted: boolean }> {
       const [next] = changes
       if (next === undefined) this.#pending.delete(id)
       if (stored) continue
-      // A later request has replaced the entry again: should that fail too, it must not bring back this one's.
+      // If a later request replaced the entry again and also fails, it must restore the older entry, not this failed
+      // one.
       if (next === undefined) previous.set(id, before)
       else next.before = before
     }

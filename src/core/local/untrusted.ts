@@ -1,4 +1,4 @@
-/** Values out of files that anybody may have written: what does not fit is empty. */
+/** Lenient readers for values from untrusted files. A value of the wrong type is read as empty. */
 
 export function readObject(raw: unknown): Record<string, unknown> | undefined {
   return typeof raw === 'object' && raw !== null && !Array.isArray(raw) ? (raw as Record<string, unknown>) : undefined
