@@ -1,4 +1,7 @@
-/** Tokens, policies, roles, auth methods and binding rules in the shapes of Consul's HTTP API: times are RFC 3339, hashes base64. */
+/**
+ * Tokens, policies, roles, auth methods and binding rules as Consul's HTTP API represents them. Times are RFC 3339 and
+ * hashes are base64.
+ */
 
 import type { Index } from '../base/units.ts'
 import type * as model from '../model/acl.ts'
@@ -7,13 +10,13 @@ import type { Covers } from '../model/field-tables.ts'
 interface Stored {
   CreateIndex: Index
   ModifyIndex: Index
-  /** Of Consul Enterprise. */
+  /** Consul Enterprise only. */
   Namespace?: string
-  /** Of Consul Enterprise. */
+  /** Consul Enterprise only. */
   Partition?: string
 }
 
-/** To a policy or role: by its id, or by its name in what is sent. */
+/** A link to a policy or role. In requests, either the ID or the name suffices. */
 export interface AclLink {
   ID: string
   Name: string
@@ -29,7 +32,7 @@ export interface AclNodeIdentity {
   Datacenter: string
 }
 
-/** What tokens and roles carry. */
+/** The fields that tokens and roles share. */
 interface Grants {
   Policies?: AclLink[]
   ServiceIdentities?: AclServiceIdentity[]
@@ -37,9 +40,9 @@ interface Grants {
 }
 
 export interface AclToken extends Stored, Grants {
-  /** By which it is named. */
+  /** Public identifier of the token. */
   AccessorID: string
-  /** What its bearer shows. */
+  /** The secret that is sent with requests. */
   SecretID: string
   Description: string
   Roles?: AclLink[]
@@ -49,23 +52,23 @@ export interface AclToken extends Stored, Grants {
   ExpirationTime?: string
   CreateTime: string
   Hash: string
-  /** Of tokens of the old system. */
+  /** Only for legacy tokens. */
   Rules?: string
 }
 
-/** The secret is hidden from whoever may not write tokens. */
+/** The secret is redacted unless the caller has `acl:write`. */
 export type AclTokenListed = Omit<AclToken, 'Rules' | 'ExpirationTTL'> & { Legacy?: boolean }
 
-/** A token with all that decides what it may do. */
+/** A token with everything that determines its permissions. */
 export interface AclTokenExpanded extends AclToken {
-  /** Its own, those of its roles, and those that stand for identities. */
+  /** The token's own policies, those of its roles, and the synthetic policies of its identities. */
   ExpandedPolicies: AclPolicy[] | null
   ExpandedRoles: AclRole[] | null
   NamespaceDefaultPolicyIDs: string[] | null
   NamespaceDefaultRoleIDs: string[] | null
   AgentACLDefaultPolicy: string
   AgentACLDownPolicy: string
-  /** Name of the node that answered. */
+  /** Name of the node that served the request. */
   ResolvedByAgent: string
 }
 
@@ -91,7 +94,7 @@ export interface AclBindingRule extends Stored {
   ID: string
   Description: string
   AuthMethod: string
-  /** An expression over what the auth method knows of the bearer; "" meets everyone. */
+  /** A filter expression over the identity's attributes; "" matches every identity. */
   Selector: string
   BindType: 'service' | 'node' | 'role'
   BindName: string
@@ -105,7 +108,7 @@ export interface AclAuthMethod extends Stored {
   Description: string
   MaxTokenTTL?: string
   TokenLocality?: 'local' | 'global'
-  /** As its type wants it. */
+  /** Depends on `Type`. */
   Config: Record<string, unknown> | null
 }
 
@@ -130,7 +133,7 @@ export interface AclReplicationStatus {
   LastError: string
 }
 
-/** A token of the old system. */
+/** A legacy (pre-1.4) token. */
 export interface LegacyAcl extends Stored {
   ID: string
   Name: string
@@ -144,16 +147,16 @@ export interface AclAccess {
   Access: string
 }
 
-/** What decided whether a token may do something. */
+/** The source of an authorization decision. */
 export interface AclReason {
   Kind: 'policy' | 'service-identity' | 'node-identity' | 'default-policy' | 'agent'
-  /** Of the policy. */
+  /** Policy ID. */
   ID?: string
-  /** Of the policy, the service or the node; of the default policy `allow` or `deny`. */
+  /** Name of the policy, service or node. For the default policy, `allow` or `deny`. */
   Name: string
-  /** Through which the token has it; absent where it has it itself. */
+  /** The role through which the token has the rule; absent if it is linked directly. */
   Role?: AclLink
-  /** In the words of the rules language. */
+  /** The rule in HCL syntax. */
   Rule?: string
 }
 
@@ -163,7 +166,7 @@ export interface AclExplained extends AclAccess {
   Reason: AclReason
 }
 
-/** All optional: what is not said is made, or empty. Links may name either id or name. */
+/** All fields are optional: missing ones are generated or left empty. A link needs either an ID or a name. */
 export type AclTokenWish = Partial<Omit<AclToken, 'Policies' | 'Roles'>> & {
   Policies?: Partial<AclLink>[]
   Roles?: Partial<AclLink>[]

@@ -1,4 +1,4 @@
-/** Access control over HTTP: tokens, policies, roles, auth methods, binding rules, and what remains of the old system. */
+/** The ACL API: tokens, policies, roles, auth methods, binding rules, and the legacy endpoints. */
 import type {
   AclAccess,
   AclAuthMethod,
@@ -32,87 +32,90 @@ import {
 
 export type * from './acl-types.ts'
 
-/** Tokens of one kind: at most one of these counts. */
+/** Filters for listing tokens. At most one may be set. */
 export interface AclFilter {
-  /** The id of a policy that they have. */
+  /** ID of a linked policy. */
   policy?: string
-  /** The id of a role that they have. */
+  /** ID of a linked role. */
   role?: string
   authMethod?: string
-  /** A service identity that they have. */
+  /** Name of a service identity. */
   service?: string
 }
 
-/** Things of a kind, by their ids. */
-export interface AclThings<Thing, Wish, Listed> {
-  create(wish: Wish, options?: RequestOptions): Promise<Thing>
-  /** @throws ApiError, 403 or 404 when there is none */
-  read(id: string, options?: ReadOptions): Promise<Thing>
-  update(id: string, wish: Wish, options?: RequestOptions): Promise<Thing>
+/** CRUD operations on one kind of ACL object, by ID. */
+export interface AclThings<Item, Input, Listed> {
+  create(input: Input, options?: RequestOptions): Promise<Item>
+  /** @throws ApiError 403 or 404 if it does not exist */
+  read(id: string, options?: ReadOptions): Promise<Item>
+  update(id: string, input: Input, options?: RequestOptions): Promise<Item>
   delete(id: string, options?: RequestOptions): Promise<void>
   list(options?: ReadOptions & AclFilter): Promise<Reply<Listed[]>>
 }
 
-export interface NamedThings<Thing, Wish, Listed> extends AclThings<Thing, Wish, Listed> {
-  readByName(name: string, options?: ReadOptions): Promise<Thing>
+export interface NamedThings<Item, Input, Listed> extends AclThings<Item, Input, Listed> {
+  readByName(name: string, options?: ReadOptions): Promise<Item>
 }
 
 export interface Tokens extends AclThings<AclToken, AclTokenWish, AclTokenListed> {
-  /** With its policies and roles, whole. */
+  /** Reads a token with its full policies and roles. */
   readExpanded(accessor: string, options?: ReadOptions): Promise<AclTokenExpanded>
-  /** The one that the request itself shows. */
+  /** Reads the request's own token. */
   self(options?: ReadOptions): Promise<AclToken>
-  clone(accessor: string, wish?: Pick<AclTokenWish, 'Description'>, options?: RequestOptions): Promise<AclToken>
+  clone(accessor: string, input?: Pick<AclTokenWish, 'Description'>, options?: RequestOptions): Promise<AclToken>
 }
 
 export interface LegacyAcls {
-  /** @returns its id, which is also its secret */
-  create(wish: Partial<LegacyAcl>, options?: RequestOptions): Promise<string>
-  update(wish: Partial<LegacyAcl> & { ID: string }, options?: RequestOptions): Promise<string>
+  /** @returns the token's ID, which is also its secret */
+  create(input: Partial<LegacyAcl>, options?: RequestOptions): Promise<string>
+  update(input: Partial<LegacyAcl> & { ID: string }, options?: RequestOptions): Promise<string>
   destroy(id: string, options?: RequestOptions): Promise<void>
-  /** null when there is none. */
+  /** The value is null if the token does not exist. */
   info(id: string, options?: ReadOptions): Promise<Reply<LegacyAcl | null>>
   clone(id: string, options?: RequestOptions): Promise<string>
   list(options?: ReadOptions): Promise<Reply<LegacyAcl[]>>
 }
 
 export interface Acl {
-  /** The first management token of a cluster, once. @param options `secret`: what it shall be, a UUID */
+  /**
+   * Creates the cluster's initial management token. Works only once. @param options `secret`: the UUID to use as its
+   * secret
+   */
   bootstrap(options?: RequestOptions & { secret?: string }): Promise<AclToken>
   replication(options?: RequestOptions): Promise<AclReplicationStatus>
-  /** Trades what an auth method trusts for a token. */
+  /** Exchanges an auth method's bearer token for an ACL token. */
   login(
-    wish: { AuthMethod: string; BearerToken: string; Meta?: Record<string, string> },
+    input: { AuthMethod: string; BearerToken: string; Meta?: Record<string, string> },
     options?: RequestOptions,
   ): Promise<AclToken>
-  /** Begins a login by way of a browser. @returns where the browser goes */
+  /** Starts an OIDC login. @returns the authorization URL for the browser */
   oidcAuthUrl(
-    wish: { AuthMethod: string; RedirectURI: string; ClientNonce?: string; Meta?: Record<string, string> },
+    input: { AuthMethod: string; RedirectURI: string; ClientNonce?: string; Meta?: Record<string, string> },
     options?: RequestOptions,
   ): Promise<string>
-  /** Finishes it, with what the browser came back with. */
+  /** Completes an OIDC login with the state and code of the browser's callback. */
   oidcCallback(
-    wish: { AuthMethod: string; State: string; Code: string; ClientNonce?: string },
+    input: { AuthMethod: string; State: string; Code: string; ClientNonce?: string },
     options?: RequestOptions,
   ): Promise<AclToken>
-  /** Ends the token that the request shows, if a login gave it. */
+  /** Deletes the request's token, which must have been created by a login. */
   logout(options?: RequestOptions): Promise<void>
   tokens: Tokens
   policies: NamedThings<AclPolicy, AclPolicyWish, AclPolicyListed>
   roles: NamedThings<AclRole, AclRoleWish, AclRole>
   bindingRules: AclThings<AclBindingRule, AclBindingRuleWish, AclBindingRule>
   authMethods: AclThings<AclAuthMethod, AclAuthMethodWish, AclAuthMethodListed>
-  /** Rules of the old system in the words of the new one. */
+  /** Translates legacy rules to the current syntax. */
   translateRules(rules: string, options?: RequestOptions): Promise<string>
-  /** The same of a token of the old system. */
+  /** Translates the rules of a legacy token. */
   translateTokenRules(accessor: string, options?: RequestOptions): Promise<string>
-  /** What the token of the request may do, in the order asked. */
-  authorize(asked: readonly AclAccess[], options?: ReadOptions): Promise<(AclAccess & { Allow: boolean })[]>
+  /** Checks permissions of the request's token. The results are in request order. */
+  authorize(checks: readonly AclAccess[], options?: ReadOptions): Promise<(AclAccess & { Allow: boolean })[]>
   /**
-   * Whether a token may do something, and why. Proconsul's own: Consul has none.
-   * @param options `accessor`: of the token; without it, the one that the request shows
+   * Explains whether a token has a permission, and why. A Proconsul extension.
+   * @param options `accessor`: the token's accessor ID; by default, the request's token
    */
-  explain(asked: AclAccess, options?: ReadOptions & { accessor?: string }): Promise<AclExplained>
+  explain(access: AclAccess, options?: ReadOptions & { accessor?: string }): Promise<AclExplained>
   legacy: LegacyAcls
 }
 
@@ -130,80 +133,80 @@ export function makeAcl(caller: Caller): Acl {
     decodeJson<T>(await send('PUT', path, options, body))
   const get = async <T>(path: string, options?: ReadOptions): Promise<T> =>
     decodeJson<T>(await send('GET', path, options))
-  const idOf = async (answer: Promise<{ ID: string }>): Promise<string> => (await answer).ID
+  const idOf = async (response: Promise<{ ID: string }>): Promise<string> => (await response).ID
 
-  /** @param one in paths of one thing, `many` of the list */
-  function things<Thing, Wish, Listed>(one: string, many: string): AclThings<Thing, Wish, Listed> {
+  /** @param one the path segment for a single object, and `many` for the list */
+  function resource<Item, Input, Listed>(one: string, many: string): AclThings<Item, Input, Listed> {
     const path = (id: string) => `${one}/${escapePath(id)}`
     return {
-      create: (wish, options) => put<Thing>(one, options, wish),
-      read: (id, options) => get<Thing>(path(id), options),
-      update: (id, wish, options) => put<Thing>(path(id), options, wish),
+      create: (input, options) => put<Item>(one, options, input),
+      read: (id, options) => get<Item>(path(id), options),
+      update: (id, input, options) => put<Item>(path(id), options, input),
       async delete(id, options) {
         await send('DELETE', path(id), options)
       },
       list({ policy, role, authMethod, service, ...options } = {}) {
-        const only = {
+        const filters = {
           policy: policy || undefined,
           role: role || undefined,
           authmethod: authMethod || undefined,
           servicename: service || undefined,
         }
-        return caller.read<Listed[]>(`/v1/acl/${many}`, options, only)
+        return caller.read<Listed[]>(`/v1/acl/${many}`, options, filters)
       },
     }
   }
   const byName =
-    <Thing>(one: string) =>
-    (name: string, options?: ReadOptions): Promise<Thing> =>
-      get<Thing>(`${one}/name/${escapePath(name)}`, options)
+    <Item>(one: string) =>
+    (name: string, options?: ReadOptions): Promise<Item> =>
+      get<Item>(`${one}/name/${escapePath(name)}`, options)
 
   return {
     bootstrap: ({ secret, ...options } = {}) =>
       put('bootstrap', options, secret ? { BootstrapSecret: secret } : undefined),
     replication: (options) => get('replication', options),
-    login: async (wish, options) => decodeJson<AclToken>(await send('POST', 'login', options, wish)),
+    login: async (input, options) => decodeJson<AclToken>(await send('POST', 'login', options, input)),
     async logout(options) {
       await send('POST', 'logout', options)
     },
-    async oidcAuthUrl(wish, options) {
-      return decodeJson<{ AuthURL: string }>(await send('POST', 'oidc/auth-url', options, wish)).AuthURL
+    async oidcAuthUrl(input, options) {
+      return decodeJson<{ AuthURL: string }>(await send('POST', 'oidc/auth-url', options, input)).AuthURL
     },
-    oidcCallback: async (wish, options) => decodeJson<AclToken>(await send('POST', 'oidc/callback', options, wish)),
+    oidcCallback: async (input, options) => decodeJson<AclToken>(await send('POST', 'oidc/callback', options, input)),
     tokens: {
-      ...things<AclToken, AclTokenWish, AclTokenListed>('token', 'tokens'),
+      ...resource<AclToken, AclTokenWish, AclTokenListed>('token', 'tokens'),
       readExpanded: async (accessor, options) =>
         (await caller.read<AclTokenExpanded>(`/v1/acl/token/${escapePath(accessor)}`, options, { expanded: true }))
           .value,
       self: (options) => get('token/self', options),
-      clone: (accessor, wish = {}, options = {}) => put(`token/${escapePath(accessor)}/clone`, options, wish),
+      clone: (accessor, input = {}, options = {}) => put(`token/${escapePath(accessor)}/clone`, options, input),
     },
     policies: {
-      ...things<AclPolicy, AclPolicyWish, AclPolicyListed>('policy', 'policies'),
+      ...resource<AclPolicy, AclPolicyWish, AclPolicyListed>('policy', 'policies'),
       readByName: byName<AclPolicy>('policy'),
     },
-    roles: { ...things<AclRole, AclRoleWish, AclRole>('role', 'roles'), readByName: byName<AclRole>('role') },
-    bindingRules: things<AclBindingRule, AclBindingRuleWish, AclBindingRule>('binding-rule', 'binding-rules'),
-    authMethods: things<AclAuthMethod, AclAuthMethodWish, AclAuthMethodListed>('auth-method', 'auth-methods'),
+    roles: { ...resource<AclRole, AclRoleWish, AclRole>('role', 'roles'), readByName: byName<AclRole>('role') },
+    bindingRules: resource<AclBindingRule, AclBindingRuleWish, AclBindingRule>('binding-rule', 'binding-rules'),
+    authMethods: resource<AclAuthMethod, AclAuthMethodWish, AclAuthMethodListed>('auth-method', 'auth-methods'),
     translateRules: async (rules, options) => bodyText(await send('POST', 'rules/translate', options, rules)),
     translateTokenRules: async (accessor, options) =>
       bodyText(await send('GET', `rules/translate/${escapePath(accessor)}`, options)),
-    async authorize(asked, options) {
-      const body = JSON.stringify(asked)
+    async authorize(checks, options) {
+      const body = JSON.stringify(checks)
       return decodeJson(expectOk(await caller.send('POST', '/v1/internal/acl/authorize', options, {}, body)))
     },
     async explain({ Resource, Access, Segment }, { accessor, ...options } = {}) {
-      const asked = {
+      const access = {
         resource: Resource,
         access: Access,
         name: Segment || undefined,
         accessor: accessor || undefined,
       }
-      return (await caller.read<AclExplained>('/v1/acl/explain', options, asked)).value
+      return (await caller.read<AclExplained>('/v1/acl/explain', options, access)).value
     },
     legacy: {
-      create: (wish, options) => idOf(put('create', options, wish)),
-      update: (wish, options) => idOf(put('update', options, wish)),
+      create: (input, options) => idOf(put('create', options, input)),
+      update: (input, options) => idOf(put('update', options, input)),
       async destroy(id, options) {
         await send('PUT', `destroy/${escapePath(id)}`, options)
       },

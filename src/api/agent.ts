@@ -1,4 +1,4 @@
-/** The agent that answers: itself, its members, its own services and checks. */
+/** The agent API: the local agent's configuration, members, services and checks. */
 
 import type { Millis } from '../base/units.ts'
 import type { NodeService, ServiceAddress, Weights } from '../model/catalog.ts'
@@ -15,7 +15,7 @@ export interface AgentMember {
   Addr: string
   Port: number
   Tags: Record<string, string>
-  /** Serf's: 0 none, 1 alive, 2 leaving, 3 left, 4 failed. */
+  /** Serf status: 0 none, 1 alive, 2 leaving, 3 left, 4 failed. */
   Status: number
   ProtocolMin: number
   ProtocolMax: number
@@ -25,7 +25,7 @@ export interface AgentMember {
   DelegateCur: number
 }
 
-/** How a check is run, as it is registered: exactly one of the ways, durations as Go writes them. */
+/** A check registration. Set exactly one check type. Durations are Go duration strings. */
 export interface CheckDefinition {
   CheckID?: string
   Name?: string
@@ -69,22 +69,22 @@ export interface ProxyDefinition {
 }
 
 export interface ServiceDefinition {
-  /** The name when not given. */
+  /** Defaults to the name. */
   ID?: string
   Name: string
   Kind?: string
   Tags?: string[]
   Port?: number
   Address?: string
-  /** Of a Unix socket, in place of address and port. */
+  /** Path of a Unix socket, instead of address and port. */
   SocketPath?: string
   TaggedAddresses?: Record<string, ServiceAddress>
   Meta?: Record<string, string>
   Weights?: Weights
   EnableTagOverride?: boolean
-  /** It takes part in the mesh itself; or a sidecar that does it for the service, defined like a service. */
+  /** Service mesh settings: native integration, or a sidecar proxy that is defined like a service. */
   Connect?: { Native?: boolean; SidecarService?: Partial<ServiceDefinition> }
-  /** Of proxies: for whom it stands, and whom it reaches. */
+  /** For proxies: the destination service and its upstreams. */
   Proxy?: ProxyDefinition
   Check?: CheckDefinition
   Checks?: CheckDefinition[]
@@ -131,11 +131,11 @@ true satisfies Covers<
   | 'DisableRedirects'
 >
 
-/** As the agent holds it: a little less than the catalog has. */
+/** A service as the agent stores it, without the catalog's indexes. */
 export type AgentService = Omit<NodeService, 'CreateIndex' | 'ModifyIndex'> & { ContentHash: string }
 
 export interface AgentHealth {
-  /** "" when there is no such service. */
+  /** "" if there is no such service. */
   status: CheckStatus | 'maintenance' | ''
   services: { AggregatedStatus: string; Service: NodeService | null; Checks: HealthCheck[] | null }[]
 }
@@ -169,7 +169,10 @@ export interface AgentMetrics {
 
 export type ProfileKind = 'profile' | 'heap' | 'allocs' | 'goroutine' | 'trace' | 'block' | 'mutex' | 'threadcreate'
 
-/** The names since 1.4.3; the older ones still answer. `agent_master` is what `agent_recovery` was called until 1.11. */
+/**
+ * The token names since Consul 1.4.3; agents still accept the older ones. `agent_master` is the pre-1.11 name of
+ * `agent_recovery`.
+ */
 export type AgentTokenKind =
   | 'default'
   | 'agent'
@@ -180,61 +183,65 @@ export type AgentTokenKind =
   | 'dns'
 
 export interface Agent {
-  /** Its configuration, its statistics and how others see it, in sections. */
+  /** The agent's configuration, statistics and member information, by section. */
   self(options?: RequestOptions): Promise<Record<string, Record<string, unknown>>>
-  /** @param options `segment`: only that one's; `_all` for every one. `filter`: an expression that each must meet */
+  /** @param options `segment`: one network segment, or `_all`. `filter`: a filter expression */
   members(options?: RequestOptions & { wan?: boolean; segment?: string; filter?: string }): Promise<AgentMember[]>
   services(options?: RequestOptions): Promise<Record<string, NodeService>>
-  /** One of them, with the hash of its content; with a `hash`, once the content has another. null when there is none. */
+  /** One local service with its content hash; null if it does not exist. With `hash`, blocks until the hash changes. */
   service(id: string, options?: RequestOptions & { hash?: string; waitMs?: Millis }): Promise<AgentService | null>
-  /** How the agent's services with that name, or the one with that id, are: the worst of them. */
+  /** The worst health status of the local services with this name or ID. */
   health(of: { id: string } | { name: string }, options?: RequestOptions): Promise<AgentHealth>
-  /** The machine that it runs on. */
+  /** Information about the agent's host. */
   host(options?: RequestOptions): Promise<Record<string, unknown>>
-  /** What it measured in the last whole interval. */
+  /** The metrics of the last complete interval. */
   metrics(options?: RequestOptions): Promise<AgentMetrics>
-  /** The same at the end of each interval, as JSON in pieces that need not be whole objects, until the signal aborts. */
+  /** Streams the metrics of each interval as JSON until the signal aborts. Chunks need not align with objects. */
   metricsStream(options?: RequestOptions): Promise<AsyncIterable<Uint8Array>>
   version(options?: RequestOptions): Promise<AgentVersion>
-  /** All that it has measured, in Prometheus's text. Only where its telemetry keeps that. */
+  /**
+   * All metrics in the Prometheus text format. Requires Prometheus retention in the agent's telemetry configuration.
+   */
   prometheus(options?: RequestOptions): Promise<string>
   checks(options?: RequestOptions): Promise<Record<string, HealthCheck>>
   registerService(service: ServiceDefinition, options?: RequestOptions): Promise<void>
   deregisterService(id: string, options?: RequestOptions): Promise<void>
   registerCheck(check: CheckDefinition & { ServiceID?: string }, options?: RequestOptions): Promise<void>
   deregisterCheck(id: string, options?: RequestOptions): Promise<void>
-  /** Reports the state of a TTL check. */
+  /** Sets the status of a TTL check. */
   updateCheck(id: string, status: CheckStatus, output?: string, options?: RequestOptions): Promise<void>
-  /** The same in a word, with a note. */
+  /** Marks a TTL check as passing, with an optional note. */
   passCheck(id: string, note?: string, options?: RequestOptions): Promise<void>
   warnCheck(id: string, note?: string, options?: RequestOptions): Promise<void>
   failCheck(id: string, note?: string, options?: RequestOptions): Promise<void>
-  /** Makes the agent meet those at `address`. */
+  /** Joins the cluster of the agent at `address`. */
   join(address: string, options?: RequestOptions & { wan?: boolean }): Promise<void>
-  /** Counts a failed member as one that left; `prune` takes it off the list, `wan` means the pool of all datacenters alone. */
-  forceLeave(name: string, options?: RequestOptions & { prune?: boolean; wan?: boolean }): Promise<void>
-  /** Takes the node, or one of its services, out of use until it is told otherwise. */
-  maintain(wish: { enable: boolean; service?: string; reason?: string }, options?: RequestOptions): Promise<void>
-  /** The log as it is written, in pieces that need not be lines, until the signal aborts or the agent ends. */
-  monitor(wish?: { level?: string; json?: boolean }, options?: RequestOptions): Promise<AsyncIterable<Uint8Array>>
   /**
-   * A profile of the agent's process in the format of pprof; those that last take `seconds`. Agents that are no Go programs
-   * lack some: `trace`, `block`, `mutex`, `threadcreate`.
+   * Marks a failed member as left. `prune` also removes it from the member list, and `wan` selects only the WAN pool.
+   */
+  forceLeave(name: string, options?: RequestOptions & { prune?: boolean; wan?: boolean }): Promise<void>
+  /** Enables or disables maintenance mode for the node or for one of its services. */
+  maintain(input: { enable: boolean; service?: string; reason?: string }, options?: RequestOptions): Promise<void>
+  /** Streams the agent's log until the signal aborts or the agent stops. Chunks need not align with lines. */
+  monitor(input?: { level?: string; json?: boolean }, options?: RequestOptions): Promise<AsyncIterable<Uint8Array>>
+  /**
+   * A pprof profile of the agent's process. Timed profiles run for `seconds`. Proconsul lacks the Go-specific ones:
+   * `trace`, `block`, `mutex`, `threadcreate`.
    */
   profile(kind: ProfileKind, options?: RequestOptions & { seconds?: number }): Promise<Uint8Array>
-  /** The same as text, where there is one. @param options `full`: a longer one */
+  /** A profile in text form, if it has one. @param options `full`: the detailed form */
   profileText(kind: ProfileKind, options?: RequestOptions & { full?: boolean }): Promise<string>
-  /** The page that lists the profiles. */
+  /** The index page of the profiles. */
   profiles(options?: RequestOptions): Promise<string>
-  /** Of the process, in its arguments. */
+  /** The command line arguments of the agent's process. */
   commandLine(options?: RequestOptions): Promise<string[]>
-  /** The program's names of addresses, as many as it knows; one that is no Go program knows none. */
+  /** Resolves program addresses to symbol names. Proconsul resolves none. */
   symbols(addresses: readonly bigint[], options?: RequestOptions): Promise<Map<bigint, string>>
-  /** Changes a token that the agent uses itself. */
+  /** Sets one of the agent's own tokens. */
   setToken(kind: AgentTokenKind, token: string, options?: RequestOptions): Promise<void>
-  /** The agent reads its configuration again. */
+  /** Reloads the agent's configuration. */
   reload(options?: RequestOptions): Promise<void>
-  /** The agent leaves its cluster and ends. */
+  /** Makes the agent leave the cluster and exit. */
   leave(options?: RequestOptions): Promise<void>
 }
 
@@ -268,10 +275,10 @@ export function makeAgent(caller: Caller): Agent {
       return response.status === 404 ? null : decodeJson<AgentService>(expectOk(response))
     },
     async health(of, options) {
-      const [way, what] = 'id' in of ? ['id', of.id] : ['name', of.name]
-      const response = await caller.send('GET', `/v1/agent/health/service/${way}/${escapePath(what)}`, options)
+      const [by, what] = 'id' in of ? ['id', of.id] : ['name', of.name]
+      const response = await caller.send('GET', `/v1/agent/health/service/${by}/${escapePath(what)}`, options)
       if (response.status === 404) return { status: '', services: [] }
-      // The status of the answer is that of the service: 429 and 503 are no failures here.
+      // The HTTP status reflects the service's health, so 429 and 503 are not errors here.
       if (![200, 429, 503].includes(response.status)) expectOk(response)
       const found = decodeJson<AgentHealth['services'] | AgentHealth['services'][number]>(response)
       const status = (response.header('X-Consul-Reason') ?? '') as AgentHealth['status']
@@ -316,8 +323,8 @@ export function makeAgent(caller: Caller): Agent {
     profiles: (options) => pprof('', options),
     commandLine: async (options) => (await pprof('cmdline', options)).split('\0'),
     async symbols(addresses, options) {
-      const asked = addresses.map((address) => `0x${address.toString(16)}`).join('+')
-      const response = expectOk(await caller.send('POST', '/debug/pprof/symbol', options, {}, asked))
+      const body = addresses.map((address) => `0x${address.toString(16)}`).join('+')
+      const response = expectOk(await caller.send('POST', '/debug/pprof/symbol', options, {}, body))
       const lines = bodyText(response).matchAll(/^(0x[0-9a-f]+) (.+)$/gim)
       return new Map([...lines].map(([, address, name]) => [BigInt(address!), name!]))
     },

@@ -1,6 +1,7 @@
 /**
- * A service that says itself that it is well: registered with a TTL check, reported on well before the TTL runs out, and
- * taken off the agent in the end. When the agent has forgotten it (restarted without its files), it is registered again.
+ * Self-registration of a service: registers it with a TTL check, sends heartbeats well before the TTL expires, and
+ * deregisters it on stop. If the agent has lost the registration (after a restart without its data directory), it is
+ * registered again.
  */
 /// <reference lib="esnext.disposable" preserve="true" />
 import { parseGoDuration } from '../base/go-duration.ts'
@@ -12,13 +13,13 @@ const NANOS_PER_MS = 1e6
 const TTL_DEFAULT = '15s'
 
 export interface AnnounceOptions extends RequestOptions {
-  /** Without a report for so long the service counts as critical: "15s". */
+  /** The service becomes critical after this long without a heartbeat. Default: "15s". */
   ttl?: string
-  /** And is taken off after so long in that state: at least "1m". Never, unless given. */
+  /** The service is deregistered after being critical for this long (at least "1m"). Default: never. */
   deregisterAfter?: string
-  /** Asked before each report; passing unless given. */
+  /** Called before each heartbeat to get the status. Default: passing. */
   check?(): Health | Promise<Health>
-  /** Told of reports that did not come through; the next is tried in time all the same. */
+  /** Called when a heartbeat fails. The next one is still sent on schedule. */
   onError?(error: unknown): void
 }
 
@@ -26,9 +27,9 @@ export type Health = CheckStatus | { status: CheckStatus; output: string }
 
 export interface Announced extends AsyncDisposable {
   readonly id: string
-  /** Reports at once, beside the regular reports. */
+  /** Reports a status immediately, in addition to the regular heartbeats. */
   report(health: Health): Promise<void>
-  /** Takes the service off the agent. */
+  /** Stops the heartbeats and deregisters the service. */
   stop(): Promise<void>
 }
 
@@ -64,17 +65,17 @@ export async function announce(
     }
   }
 
-  async function beat(): Promise<void> {
+  async function heartbeat(): Promise<void> {
     try {
       await report(await check())
     } catch (error) {
       onError(error)
     }
-    if (!stopped) timer = setTimeout(() => void beat(), periodMs)
+    if (!stopped) timer = setTimeout(() => void heartbeat(), periodMs)
   }
 
   await agent.registerService(registration, request)
-  await beat()
+  await heartbeat()
   const stop = async () => {
     if (stopped) return
     stopped = true

@@ -1,15 +1,15 @@
-/** The catalog over HTTP: every node and service of a datacenter, as the servers know them. */
+/** The catalog API: the nodes and services of a datacenter, as stored on the servers. */
 import type { DeregisterRequest, Node, NodeService, RegisterRequest, ServiceNode } from '../model/catalog.ts'
 import type { GatewayService } from '../model/gateway.ts'
 import { type Caller, escapePath, expectOk, type ReadOptions, type Reply, type RequestOptions } from './client.ts'
 
 export type { Node, NodeService, ServiceNode } from '../model/catalog.ts'
 
-/** What a registration or its end says, without what the transport adds. */
+/** The body of a registration or deregistration, without the fields that the transport adds. */
 export type CatalogRegistration = Omit<RegisterRequest, 'WriteRequest' | 'Datacenter'> & { Datacenter?: string }
 export type CatalogDeregistration = Omit<DeregisterRequest, 'WriteRequest' | 'Datacenter'> & { Datacenter?: string }
 
-/** What says nothing is left out. */
+/** Fields with zero values are omitted. */
 export type GatewayServiceRow = Pick<
   GatewayService,
   'Gateway' | 'Service' | 'GatewayKind' | 'CreateIndex' | 'ModifyIndex'
@@ -17,22 +17,22 @@ export type GatewayServiceRow = Pick<
   Partial<GatewayService>
 
 export interface Catalog {
-  /** Names, the nearest first. */
+  /** Datacenter names, nearest first. */
   datacenters(options?: RequestOptions): Promise<string[]>
   nodes(options?: ReadOptions): Promise<Reply<Node[]>>
   /** Service names, each with all tags of its instances. */
   services(options?: ReadOptions): Promise<Reply<Record<string, string[]>>>
   service(name: string, options?: ReadOptions & { tags?: readonly string[] }): Promise<Reply<ServiceNode[]>>
-  /** Instances that can be reached within the mesh: proxies of the service, and those that speak for themselves. */
+  /** Instances that accept mesh connections for the service: its proxies and Connect-native instances. */
   connect(name: string, options?: ReadOptions & { tags?: readonly string[] }): Promise<Reply<ServiceNode[]>>
   /** Services behind an ingress or terminating gateway. */
   gatewayServices(gateway: string, options?: ReadOptions): Promise<Reply<GatewayServiceRow[]>>
-  /** One node and its services by their ids; null when there is no such node. */
+  /** One node with its services by ID; null if the node does not exist. */
   node(
     name: string,
     options?: ReadOptions,
   ): Promise<Reply<{ Node: Node; Services: Record<string, NodeService> } | null>>
-  /** The same with the services in a list. */
+  /** Like `node`, with the services as a list. */
   nodeServices(
     name: string,
     options?: ReadOptions,

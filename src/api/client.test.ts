@@ -1,4 +1,4 @@
-/** The requests that the client makes, and what it makes of the answers. */
+/** Tests the requests that the client sends and how it decodes responses. */
 import assert from 'node:assert/strict'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -6,23 +6,23 @@ import { after, before, suite, test } from 'node:test'
 import { type ApiRequest, type ApiResponse, escapePath, fetchTransport, follow, type Reply } from './client.ts'
 import { ApiDecodeError, ApiError, connect } from './index.ts'
 
-/** A client whose requests are kept, and answered with what the test says. */
-function make(answer: { status?: number; headers?: Record<string, string>; body?: unknown } = {}, options = {}) {
-  const asked: ApiRequest[] = []
+/** A client that records its requests and returns the given response. */
+function make(response: { status?: number; headers?: Record<string, string>; body?: unknown } = {}, options = {}) {
+  const requests: ApiRequest[] = []
   const consul = connect({
     address: 'http://agent:8500',
     ...options,
     async transport(request): Promise<ApiResponse> {
-      asked.push(request)
-      const body = typeof answer.body === 'string' ? answer.body : JSON.stringify(answer.body ?? null)
+      requests.push(request)
+      const body = typeof response.body === 'string' ? response.body : JSON.stringify(response.body ?? null)
       return {
-        status: answer.status ?? 200,
-        header: (name) => answer.headers?.[name] ?? null,
+        status: response.status ?? 200,
+        header: (name) => response.headers?.[name] ?? null,
         body: new TextEncoder().encode(body),
       }
     },
   })
-  return { asked, consul }
+  return { asked: requests, consul }
 }
 
 suite('requests', () => {
@@ -81,40 +81,40 @@ suite('requests', () => {
     ['sessions', (c) => c.session.list(), 'GET /v1/session/list', []],
     ['sessions of a node', (c) => c.session.node('n'), 'GET /v1/session/node/n', []],
   ]
-  for (const [what, ask, expected, body] of cases) {
+  for (const [what, send, expected, body] of cases) {
     test(what, async () => {
-      const { asked, consul } = make({ body })
-      await ask(consul)
+      const { asked: requests, consul } = make({ body })
+      await send(consul)
       assert.deepEqual(
-        asked.map(({ method, url }) => `${method} ${url.slice('http://agent:8500'.length)}`),
+        requests.map(({ method, url }) => `${method} ${url.slice('http://agent:8500'.length)}`),
         [expected],
       )
     })
   }
-  test('tokens, datacenters and namespaces of the client are those of a request that has none', async () => {
-    const { asked, consul } = make(
+  test("the client's token, datacenter and namespace are defaults for requests", async () => {
+    const { asked: requests, consul } = make(
       { body: {} },
       { token: 't', datacenter: 'dc1', namespace: 'n', auth: { user: 'ü', password: 'p' } },
     )
     await consul.catalog.services()
     await consul.catalog.services({ token: 'own', datacenter: 'dc2', namespace: 'm' })
     assert.deepEqual(
-      asked.map((each) => each.url.split('?')[1]),
+      requests.map((each) => each.url.split('?')[1]),
       ['dc=dc1&ns=n', 'dc=dc2&ns=m'],
     )
     assert.deepEqual(
-      asked.map((each) => each.headers['X-Consul-Token']),
+      requests.map((each) => each.headers['X-Consul-Token']),
       ['t', 'own'],
     )
-    assert.equal(asked[0]!.headers.Authorization, `Basic ${Buffer.from('ü:p').toString('base64')}`)
+    assert.equal(requests[0]!.headers.Authorization, `Basic ${Buffer.from('ü:p').toString('base64')}`)
   })
-  test('a path keeps what may stand in it', () => {
+  test("escapePath keeps the characters that Go's client keeps", () => {
     assert.equal(escapePath("a/b$&+,:;=@-_.~!'()*?#%é "), 'a/b$&+,:;=@-_.~%21%27%28%29%2A%3F%23%25%C3%A9%20')
   })
 })
 
-suite('answers', () => {
-  test('an entry has its bytes and all its 64 bits', async () => {
+suite('responses', () => {
+  test('a KV entry has its raw bytes and 64-bit flags', async () => {
     const row = `[{"LockIndex":1,"Key":"k","Flags":18446744073709551615,"Value":"/wA=","CreateIndex":2,"ModifyIndex":3}]`
     const { consul } = make({
       body: row,
@@ -140,7 +140,7 @@ suite('answers', () => {
     const { consul } = make({ body: [{ Key: 'k', Flags: 0, Value: null }] })
     assert.deepEqual((await consul.kv.list('k')).value[0]!.Value, new Uint8Array())
   })
-  test('no such key: null and empty lists, and an index to wait with', async () => {
+  test('a missing key gives null or an empty list, with an index', async () => {
     const { consul } = make({ status: 404, body: '', headers: { 'X-Consul-Index': '9' } })
     assert.deepEqual((await consul.kv.get('k')).value, null)
     assert.deepEqual((await consul.kv.list('k')).value, [])
@@ -148,17 +148,17 @@ suite('answers', () => {
     assert.deepEqual(value, [])
     assert.equal(meta.index, 9)
   })
-  test('a condition that was not met is false', async () => {
+  test('a failed condition returns false', async () => {
     assert.equal(await make({ body: 'false' }).consul.kv.put('k', 'v', { cas: 1 }), false)
     assert.equal(await make({ body: 'true\n' }).consul.kv.delete('k'), true)
   })
-  test('a session that has ended is null', async () => {
+  test('renewing an expired session returns null', async () => {
     assert.equal(await make({ status: 404, body: 'gone' }).consul.session.renew('i'), null)
   })
-  test("an error has the agent's status and words", async () => {
+  test("an ApiError has the response's status and body", async () => {
     const { consul } = make({ status: 403, body: 'Permission denied' })
-    for (const ask of [() => consul.kv.put('k', 'v'), () => consul.catalog.nodes(), () => consul.session.renew('i')]) {
-      await assert.rejects(ask, (error) => {
+    for (const send of [() => consul.kv.put('k', 'v'), () => consul.catalog.nodes(), () => consul.session.renew('i')]) {
+      await assert.rejects(send, (error) => {
         assert.ok(error instanceof ApiError)
         assert.equal(error.message, 'Unexpected response code: 403 (Permission denied)')
         assert.deepEqual([error.status, error.body], [403, 'Permission denied'])
@@ -166,25 +166,25 @@ suite('answers', () => {
       })
     }
   })
-  test('what is not JSON is an error of its own', async () => {
+  test('invalid JSON throws ApiDecodeError', async () => {
     const { consul } = make({ body: '<html>' })
     await assert.rejects(() => consul.catalog.nodes(), ApiDecodeError)
     await assert.rejects(() => consul.kv.get('k'), ApiDecodeError)
   })
 })
 
-suite('following', () => {
+suite('follow', () => {
   const reply = (index: number, value: string): Reply<string> => ({
     value,
     meta: { index, knownLeader: true, lastContactMs: 0, cacheHit: false },
   })
-  test('each change once; an index that falls back is not waited with', async () => {
-    const answers = [reply(5, 'a'), reply(5, 'a'), reply(8, 'b'), reply(2, 'c'), reply(2, 'c'), reply(3, 'd')]
+  test('yields each change once, and resets an index that goes backwards', async () => {
+    const replies = [reply(5, 'a'), reply(5, 'a'), reply(8, 'b'), reply(2, 'c'), reply(2, 'c'), reply(3, 'd')]
     const waits: (number | undefined)[] = []
     const seen: string[] = []
     const changes = follow(async ({ index }) => {
       waits.push(index)
-      return answers[waits.length - 1]!
+      return replies[waits.length - 1]!
     })
     for await (const { value } of changes) {
       seen.push(value)
@@ -193,7 +193,7 @@ suite('following', () => {
     assert.deepEqual(seen, ['a', 'b', 'c', 'c', 'd'])
     assert.deepEqual(waits, [0, 5, 5, 8, 0, 2])
   })
-  test('an aborted signal ends it', async () => {
+  test('stops when the signal aborts', async () => {
     const stop = new AbortController()
     const seen: string[] = []
     let index = 0
@@ -205,7 +205,7 @@ suite('following', () => {
   })
 })
 
-suite('over fetch', () => {
+suite('fetchTransport', () => {
   const server = createServer((request, response) => {
     let body = ''
     request.on('data', (chunk: Buffer) => {
@@ -222,7 +222,7 @@ suite('over fetch', () => {
   after(() => server.close())
   const url = () => `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 
-  test('a request and its answer', async () => {
+  test('sends a request and returns its response', async () => {
     const { status, header, body } = await fetchTransport({
       method: 'PUT',
       url: `${url()}/v1/kv/a%20b?flags=1`,
@@ -237,7 +237,7 @@ suite('over fetch', () => {
       token: 't',
     })
   })
-  test('it is what a client uses when it is told of no other', async () => {
+  test('is the default transport', async () => {
     const { value } = await connect({ address: `${url()}/` }).catalog.nodes()
     assert.deepEqual(value, { asked: 'GET /v1/catalog/nodes', body: '' })
   })

@@ -1,7 +1,7 @@
 /**
- * The transport of the HTTP API: how a request is put together, how its answer is read, what can go wrong, and how a
- * blocking query is followed. It knows no noun of Consul's (kv.ts, catalog.ts, ... do), and runs wherever `fetch` does.
- * Read: Consul's HTTP API documentation, "Blocking Queries" and "Consistency Modes".
+ * The transport layer of the HTTP client: building requests, decoding responses, errors, and following a blocking
+ * query. The endpoints are in the other files (kv.ts, catalog.ts, ...). It runs wherever `fetch` does. See Consul's
+ * HTTP API documentation, "Blocking Queries" and "Consistency Modes".
  */
 import { formatGoDuration } from '../base/go-duration.ts'
 import { bytesFromText } from '../base/text.ts'
@@ -9,42 +9,42 @@ import type { Index, Millis } from '../base/units.ts'
 
 export interface ApiRequest {
   method: 'GET' | 'PUT' | 'POST' | 'DELETE'
-  /** Absolute: address, path and query. */
+  /** Absolute URL, including the query. */
   url: string
   headers: Record<string, string>
   body?: Uint8Array<ArrayBuffer> | string | AsyncIterable<Uint8Array>
   signal?: AbortSignal
-  /** The answer's body is wanted as it comes, in `chunks`, if the status is 200. */
+  /** Stream the body of a 200 response in `chunks`. */
   streamed?: boolean
 }
 
 export interface ApiResponse {
   status: number
   header(name: string): string | null
-  /** Empty when it comes in `chunks`. */
+  /** Empty if the body is streamed in `chunks`. */
   body: Uint8Array
-  /** Throws when the body breaks off. */
+  /** Throws if the body is cut off. */
   chunks?: AsyncIterable<Uint8Array>
 }
 
-/** Sends one request and reads its whole answer; rejects when there is none. */
+/** Sends one request and reads its response. Rejects if there is no response. */
 export type Transport = (request: ApiRequest) => Promise<ApiResponse>
 
 export interface ClientOptions {
-  /** Scheme, host and port of an agent; `http://127.0.0.1:8500` when not given. */
+  /** Scheme, host and port of an agent. Default: `http://127.0.0.1:8500`. */
   address?: string
   token?: string
-  /** Datacenter of every request that names none itself. */
+  /** Default datacenter of requests. */
   datacenter?: string
   namespace?: string
-  /** Of Consul Enterprise; agents without it refuse requests that name one. */
+  /** Consul Enterprise only. Other agents reject requests that name a partition. */
   partition?: string
-  /** User and password for a proxy in front of the agent. */
+  /** Basic auth credentials for a proxy in front of the agent. */
   auth?: { user: string; password: string }
   transport?: Transport
 }
 
-/** What any request may say beside its own arguments. */
+/** Options that every request accepts. */
 export interface RequestOptions {
   datacenter?: string
   token?: string
@@ -53,43 +53,43 @@ export interface RequestOptions {
 }
 
 export interface ReadOptions extends RequestOptions {
-  /** Any server may answer, from what it knows. */
+  /** Allow any server to respond, possibly with stale data. */
   stale?: boolean
-  /** The leader makes sure that it still leads before it answers. */
+  /** The leader verifies its leadership before responding. */
   consistent?: boolean
-  /** Answer only once the index has passed this one. */
+  /** Block until the index exceeds this value. */
   index?: Index
-  /** How long to wait for that at most; the agent's default is five minutes, its limit ten. */
+  /** Maximum time to block. The agent's default is five minutes, and its limit ten. */
   waitMs?: Millis
   /** Sort by distance from this node, or `_agent`. */
   near?: string
   nodeMeta?: Record<string, string>
-  /** An expression that each entry must meet. */
+  /** A filter expression. */
   filter?: string
-  /** The agent's cache may answer. */
+  /** Allow a response from the agent's cache. */
   cached?: boolean
 }
 
 export interface QueryMeta {
-  /** Give it back as `index` to wait for the next change. 0 when the answer has none. */
+  /** Pass it as `index` to block until the next change. 0 if the response has none. */
   index: Index
   knownLeader: boolean
-  /** Milliseconds since the answering server has heard from the leader. */
+  /** Milliseconds since the responding server's last contact with the leader. */
   lastContactMs: Millis
   cacheHit: boolean
 }
 
-/** What was read, and how far one can rely on it. */
+/** A result with its query metadata. */
 export interface Reply<T> {
   value: T
   meta: QueryMeta
 }
 
-/** The agent answered with an error. */
+/** The agent returned an error status. */
 export class ApiError extends Error {
   override name = 'ApiError'
   readonly status: number
-  /** The agent's own words. */
+  /** The response body. */
   readonly body: string
   constructor(status: number, body: string) {
     super(`Unexpected response code: ${status} (${body.trim()})`)
@@ -98,21 +98,21 @@ export class ApiError extends Error {
   }
 }
 
-/** The agent's answer is not what its status promised. */
+/** The body of a successful response could not be decoded. */
 export class ApiDecodeError extends Error {
   override name = 'ApiDecodeError'
 }
 
-/** A flag (true), a value, or several; nothing is sent for undefined and false. */
+/** Query parameters: a flag (true), a value, or several values. undefined and false are omitted. */
 export type Parameters = Record<string, string | number | bigint | boolean | readonly string[] | undefined>
 
 export const DEFAULT_ADDRESS = 'http://127.0.0.1:8500'
 const NANOS_PER_MS = 1e6
 
 export interface Caller {
-  /** A GET whose JSON answer is `T`. */
+  /** Sends a GET request and decodes its JSON response as `T`. */
   read<T>(path: string, options?: ReadOptions, parameters?: Parameters): Promise<Reply<T>>
-  /** Any request; errors of the agent are returned, not thrown. */
+  /** Sends any request. Error statuses are returned, not thrown. */
   send(
     method: ApiRequest['method'],
     path: string,
@@ -145,8 +145,8 @@ export function makeCaller(options: ClientOptions = {}): Caller {
       cached: request.cached,
       ...parameters,
     })
-    const asked = { method, url: `${address}${path}${query}`, headers, body, signal: request.signal }
-    return transport(streamed ? { ...asked, streamed } : asked)
+    const apiRequest = { method, url: `${address}${path}${query}`, headers, body, signal: request.signal }
+    return transport(streamed ? { ...apiRequest, streamed } : apiRequest)
   }
   return {
     send,
@@ -167,13 +167,13 @@ export function bodyText(response: ApiResponse): string {
   return new TextDecoder().decode(response.body)
 }
 
-/** The body as what the caller knows it to be: the shape is the agent's promise, and is not checked here. */
+/** Decodes the body as JSON. Its shape is not validated against `T`. */
 export function decodeJson<T>(response: ApiResponse): T {
   const text = bodyText(response)
   try {
     return JSON.parse(text)
   } catch (error) {
-    throw new ApiDecodeError(`the answer is not JSON: ${text.slice(0, 100)}`, { cause: error })
+    throw new ApiDecodeError(`response is not valid JSON: ${text.slice(0, 100)}`, { cause: error })
   }
 }
 
@@ -187,8 +187,8 @@ export function queryMeta(response: ApiResponse): QueryMeta {
 }
 
 /**
- * A key, name or id as one or more segments of a path. Slashes stay, and so do the marks that Go's client leaves alone, so
- * that both ask for the same URL.
+ * Escapes a key, name or ID for a path. Slashes and the characters that Go's client leaves unescaped are kept, so that
+ * both request the same URL.
  */
 export function escapePath(text: string): string {
   return escapeBytes(text)
@@ -196,7 +196,7 @@ export function escapePath(text: string): string {
     .replace(/[!'()*]/g, (mark) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`)
 }
 
-/** Bytes that are no UTF-8 stand in text as lone surrogates (base/text.ts). */
+/** Bytes that are not valid UTF-8 are represented as lone surrogates (base/text.ts). */
 function escapeBytes(text: string): string {
   return text
     .split(/(\p{Surrogate}+)/u)
@@ -207,17 +207,17 @@ function escapeBytes(text: string): string {
     .join('')
 }
 
-/** Names in order, a flag as `name=`, as Go's client writes them. */
+/** Encodes like Go's client: sorted by name, and a flag as `name=`. */
 function queryString(parameters: Parameters): string {
-  const parts: string[] = []
+  const pairs: string[] = []
   for (const name of Object.keys(parameters).sort()) {
     const value = parameters[name]
     if (value === undefined || value === false) continue
     for (const each of Array.isArray(value) ? value : [value === true ? '' : String(value)]) {
-      parts.push(`${escapeQuery(name)}=${escapeQuery(each)}`)
+      pairs.push(`${escapeQuery(name)}=${escapeQuery(each)}`)
     }
   }
-  return parts.length === 0 ? '' : `?${parts.join('&')}`
+  return pairs.length === 0 ? '' : `?${pairs.join('&')}`
 }
 
 function escapeQuery(text: string): string {
@@ -253,11 +253,11 @@ async function* chunksOf({ body }: Response): AsyncGenerator<Uint8Array> {
   }
 }
 
-/** The transport that every modern runtime brings. */
-export const fetchTransport: Transport = async ({ url, body: given, streamed, ...request }) => {
-  const piecemeal = given !== undefined && typeof given !== 'string' && !(given instanceof Uint8Array)
-  const sent = piecemeal ? { body: streamOf(given), duplex: 'half' as const } : { body: given }
-  // What comes piece by piece is not compressed: the real agent's log would be announced so, and come plain.
+/** The default transport, based on `fetch`. */
+export const fetchTransport: Transport = async ({ url, body: requestBody, streamed, ...request }) => {
+  const isStream = requestBody !== undefined && typeof requestBody !== 'string' && !(requestBody instanceof Uint8Array)
+  const sent = isStream ? { body: streamOf(requestBody), duplex: 'half' as const } : { body: requestBody }
+  // Disable compression for streams: Consul's log stream would declare gzip but arrive uncompressed.
   const headers = streamed ? { ...request.headers, 'Accept-Encoding': 'identity' } : request.headers
   const response = await fetch(url, { ...request, headers, ...sent })
   if (streamed && response.status === 200) {
@@ -269,9 +269,9 @@ export const fetchTransport: Transport = async ({ url, body: given, streamed, ..
 }
 
 /**
- * Follows a read: yields its value now, and again after each change, until the signal aborts or the consumer stops. Errors
- * are thrown to the consumer, who knows whether to go on. After a restore of an older state the index falls back: then the
- * next read does not wait.
+ * Follows a blocking query: yields the current value and then each change, until the signal aborts or the consumer
+ * stops. Errors are thrown to the consumer. If the index goes backwards, as after a snapshot restore, the next read
+ * does not block.
  */
 export async function* follow<T>(
   read: (options: ReadOptions) => Promise<Reply<T>>,
@@ -280,7 +280,7 @@ export async function* follow<T>(
   let index: Index = 0
   while (options.signal?.aborted !== true) {
     const reply = await read({ ...options, index })
-    // A wait that ends without a change answers with the index it was given.
+    // A query that times out without a change returns the same index.
     if (reply.meta.index !== index) yield reply
     index = reply.meta.index < index ? 0 : reply.meta.index
   }

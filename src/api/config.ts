@@ -1,4 +1,4 @@
-/** Configuration entries: what the servers keep for all services and proxies. Their fields are Consul's. */
+/** The config entry API: central configuration of services and proxies, with Consul's field names. */
 import type { Index } from '../base/units.ts'
 import type { ConfigKind } from '../model/config-entries/config-entry.ts'
 import {
@@ -13,7 +13,7 @@ import {
 
 export type { ConfigKind }
 
-/** Of any kind. Durations are Go's text: "15s". What says nothing is left out. */
+/** An entry of any kind. Durations are Go duration strings, such as "15s". Fields with zero values are omitted. */
 export interface ConfigEntry {
   Kind: ConfigKind
   Name: string
@@ -24,15 +24,19 @@ export interface ConfigEntry {
 }
 
 export interface ConfigEntries {
-  /** @throws ApiError, 404 when there is none */
+  /** @throws ApiError 404 if it does not exist */
   get(kind: string, name: string, options?: ReadOptions): Promise<Reply<ConfigEntry>>
   list(kind: string, options?: ReadOptions): Promise<Reply<ConfigEntry[]>>
   /**
-   * Makes or replaces an entry; it may be given as the text of its JSON too.
-   * @param cas only if its ModifyIndex is still this one, 0 if it does not exist. @returns false when it is not
+   * Creates or replaces an entry, given as an object or as JSON text.
+   * @param cas write only if ModifyIndex still has this value, or with 0 if the entry does not exist
+   * @returns false if the CAS check fails
    */
   set(entry: ConfigEntry | string, options?: RequestOptions & { cas?: Index }): Promise<boolean>
-  /** @param cas only if its ModifyIndex is still this one. @returns false when it is not */
+  /**
+   * @param cas delete only if ModifyIndex still has this value
+   * @returns false if the CAS check fails
+   */
   delete(kind: string, name: string, options?: RequestOptions & { cas?: Index }): Promise<boolean>
 }
 

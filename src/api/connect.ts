@@ -1,4 +1,4 @@
-/** The service mesh over HTTP: its certificate authority, certificates of its services, and who may connect to whom. */
+/** The Connect API: the service mesh's CA, leaf certificates, and connection authorization. */
 import type { Index } from '../base/units.ts'
 import {
   type Caller,
@@ -10,7 +10,7 @@ import {
   type RequestOptions,
 } from './client.ts'
 
-/** Times are RFC 3339, certificates PEM. */
+/** Times are RFC 3339, and certificates are PEM. */
 export interface CaRoot {
   ID: string
   Name: string
@@ -21,7 +21,7 @@ export interface CaRoot {
   NotAfter: string
   RootCert: string
   IntermediateCerts: string[] | null
-  /** New certificates are signed with this one. */
+  /** Whether new certificates are signed under this root. */
   Active: boolean
   PrivateKeyType: string
   PrivateKeyBits: number
@@ -38,9 +38,9 @@ export interface CaRoots {
 export interface CaConfiguration {
   /** `consul`, `vault`, `aws-pca`. */
   Provider: string
-  /** As the provider wants it. */
+  /** Depends on the provider. */
   Config: Record<string, unknown>
-  /** What the provider keeps; read alone. */
+  /** The provider's persistent state. Read-only. */
   State: Record<string, string> | null
   ForceWithoutCrossSigning: boolean
   CreateIndex: Index
@@ -50,7 +50,7 @@ export interface CaConfiguration {
 export type CaConfigurationWish = Pick<CaConfiguration, 'Provider' | 'Config'> &
   Partial<Pick<CaConfiguration, 'ForceWithoutCrossSigning'>>
 
-/** A certificate of a service, with its key. */
+/** A service's leaf certificate with its private key. */
 export interface LeafCertificate {
   /** Hexadecimal, with colons. */
   SerialNumber: string
@@ -65,22 +65,24 @@ export interface LeafCertificate {
 }
 
 export interface ConnectionAsked {
-  /** Name of the service that is connected to. */
+  /** Name of the destination service. */
   Target: string
-  /** SPIFFE id of the certificate that the other end shows. */
+  /** SPIFFE ID in the client's certificate. */
   ClientCertURI: string
   ClientCertSerial: string
 }
 
 export interface Mesh {
-  /** As the servers know them; `agentRoots` is what the agent keeps. */
+  /** The CA roots from the servers. `agentRoots` returns the agent's cached copy. */
   roots(options?: ReadOptions): Promise<Reply<CaRoots>>
   configuration(options?: RequestOptions & { stale?: boolean }): Promise<CaConfiguration>
-  setConfiguration(wish: CaConfigurationWish, options?: RequestOptions): Promise<void>
+  setConfiguration(input: CaConfigurationWish, options?: RequestOptions): Promise<void>
   agentRoots(options?: ReadOptions): Promise<Reply<CaRoots>>
-  /** Made when there is none yet, and renewed in time: wait with `index` for the next. */
+  /**
+   * A leaf certificate, issued on first use and renewed before it expires. Block with `index` to get the renewed one.
+   */
   leaf(service: string, options?: ReadOptions): Promise<Reply<LeafCertificate>>
-  authorize(asked: ConnectionAsked, options?: RequestOptions): Promise<{ Authorized: boolean; Reason: string }>
+  authorize(request: ConnectionAsked, options?: RequestOptions): Promise<{ Authorized: boolean; Reason: string }>
 }
 
 export function makeMesh(caller: Caller): Mesh {
@@ -90,13 +92,13 @@ export function makeMesh(caller: Caller): Mesh {
     async configuration(options) {
       return decodeJson<CaConfiguration>(expectOk(await caller.send('GET', configuration, options)))
     },
-    async setConfiguration(wish, options) {
-      expectOk(await caller.send('PUT', configuration, options, {}, JSON.stringify(wish)))
+    async setConfiguration(input, options) {
+      expectOk(await caller.send('PUT', configuration, options, {}, JSON.stringify(input)))
     },
     agentRoots: (options) => caller.read('/v1/agent/connect/ca/roots', options),
     leaf: (service, options) => caller.read(`/v1/agent/connect/ca/leaf/${escapePath(service)}`, options),
-    async authorize(asked, options) {
-      const response = await caller.send('POST', '/v1/agent/connect/authorize', options, {}, JSON.stringify(asked))
+    async authorize(request, options) {
+      const response = await caller.send('POST', '/v1/agent/connect/authorize', options, {}, JSON.stringify(request))
       return decodeJson(expectOk(response))
     },
   }

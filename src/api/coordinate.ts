@@ -1,4 +1,4 @@
-/** Network coordinates: how far nodes are from each other, as gossip has come to know. */
+/** The coordinate API: network coordinates, from which round-trip times between nodes are estimated. */
 import {
   type Caller,
   decodeJson,
@@ -23,7 +23,7 @@ export interface CoordinateEntry {
   Coord: Coordinate
 }
 
-/** The servers of one datacenter; coordinates of one area can be compared. */
+/** The servers of one datacenter. Only coordinates of the same area are comparable. */
 export interface DatacenterCoordinates {
   Datacenter: string
   AreaID: string
@@ -31,12 +31,12 @@ export interface DatacenterCoordinates {
 }
 
 export interface Coordinates {
-  /** Of all servers, in the WAN. */
+  /** WAN coordinates of all servers. */
   datacenters(options?: RequestOptions): Promise<DatacenterCoordinates[]>
-  /** Of all nodes, in the LAN. */
+  /** LAN coordinates of all nodes. */
   nodes(options?: ReadOptions): Promise<Reply<CoordinateEntry[]>>
   node(name: string, options?: ReadOptions): Promise<Reply<CoordinateEntry[]>>
-  /** Agents tell their own by themselves. */
+  /** Sets a node's coordinate. Agents update their own automatically. */
   update(
     entry: Pick<CoordinateEntry, 'Node' | 'Coord'> & Partial<CoordinateEntry>,
     options?: RequestOptions,
@@ -61,7 +61,7 @@ export function makeCoordinates(caller: Caller): Coordinates {
   }
 }
 
-/** The estimated round trip between two places of one area, in milliseconds; at least 0. */
+/** The estimated round-trip time between two coordinates of one area, in milliseconds; at least 0. */
 export function roundTripMs(a: Coordinate, b: Coordinate): number {
   const raw = Math.hypot(...a.Vec.map((value, i) => value - (b.Vec[i] ?? 0))) + a.Height + b.Height
   const adjusted = raw + a.Adjustment + b.Adjustment

@@ -1,16 +1,16 @@
-/** Discovery chains: how a service's name leads to instances, by routers, splitters and resolvers, compiled. */
+/** The discovery chain API: a service's routers, splitters and resolvers, compiled into one graph. */
 import type { CompiledDiscoveryChain, DiscoveryNode } from '../model/discovery-chain.ts'
 import { type Caller, decodeJson, escapePath, expectOk, queryMeta, type ReadOptions, type Reply } from './client.ts'
 
 type Optional = 'CustomizationHash' | 'Default' | 'ServiceMeta' | 'EnvoyExtensions'
 
-/** Durations are Go's text. */
+/** Durations are Go duration strings. */
 export type DiscoveryChain = Omit<CompiledDiscoveryChain, 'Nodes' | Optional> &
   Partial<Pick<CompiledDiscoveryChain, Optional>> & { Nodes: Record<string, ChainNode> | null }
 
 type DiscoveryResolver = NonNullable<DiscoveryNode['Resolver']>
 
-/** What is not of its type is left out. */
+/** Fields of other node types are omitted. */
 export type ChainNode = Pick<DiscoveryNode, 'Type' | 'Name'> &
   Partial<Pick<DiscoveryNode, 'Routes' | 'Splits'>> & {
     Resolver?: Omit<DiscoveryResolver, 'ConnectTimeout' | 'Failover'> & {
@@ -19,7 +19,7 @@ export type ChainNode = Pick<DiscoveryNode, 'Type' | 'Name'> &
     }
   }
 
-/** What to take in place of what the configuration says. */
+/** Values that override the config entries. */
 export interface ChainOverrides {
   OverrideMeshGateway?: { Mode: '' | 'none' | 'local' | 'remote' }
   OverrideProtocol?: string
@@ -27,7 +27,10 @@ export interface ChainOverrides {
 }
 
 export interface DiscoveryChains {
-  /** @param options `compileDatacenter`: as that one would see it; `overrides`: as if it were so */
+  /**
+   * @param options `compileDatacenter`: compile from the viewpoint of this datacenter; `overrides`: see
+   *   `ChainOverrides`
+   */
   get(
     service: string,
     options?: ReadOptions & { compileDatacenter?: string; overrides?: ChainOverrides },
@@ -38,11 +41,11 @@ export function makeDiscoveryChains(caller: Caller): DiscoveryChains {
   return {
     async get(service, { compileDatacenter, overrides, ...options } = {}) {
       const path = `/v1/discovery-chain/${escapePath(service)}`
-      const asked = { 'compile-dc': compileDatacenter || undefined }
+      const parameters = { 'compile-dc': compileDatacenter || undefined }
       const response = expectOk(
         await (overrides === undefined
-          ? caller.send('GET', path, options, asked)
-          : caller.send('POST', path, options, asked, JSON.stringify(overrides))),
+          ? caller.send('GET', path, options, parameters)
+          : caller.send('POST', path, options, parameters, JSON.stringify(overrides))),
       )
       return { value: decodeJson<{ Chain: DiscoveryChain }>(response).Chain, meta: queryMeta(response) }
     },

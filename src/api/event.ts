@@ -1,4 +1,4 @@
-/** User events: told to all agents of a datacenter. */
+/** The event API: user events, which are gossiped to all agents of a datacenter. */
 import {
   type Caller,
   decodeJson,
@@ -27,14 +27,14 @@ export interface EventWish {
   payload?: string | Uint8Array<ArrayBuffer>
   node?: string
   service?: string
-  /** Only with `service`. */
+  /** Requires `service`. */
   tag?: string
 }
 
 export interface Events {
-  /** @returns the event with its id */
-  fire(wish: EventWish, options?: RequestOptions): Promise<UserEvent>
-  /** Those that the agent has accepted lately, oldest first. */
+  /** @returns the event with its ID */
+  fire(input: EventWish, options?: RequestOptions): Promise<UserEvent>
+  /** The recent events that the agent has received, oldest first. */
   list(options?: ReadOptions & { name?: string }): Promise<Reply<UserEvent[]>>
 }
 

@@ -1,17 +1,17 @@
-/** Several reads in one stream. Proconsul's own: Consul has none. Browsers open only six connections to a host. */
+/** Follows several reads over one stream, since browsers open only six connections per host. A Proconsul extension. */
 import { type Caller, expectOk, type RequestOptions } from './client.ts'
 
-/** What one of them says now. */
+/** The current result of one read. */
 export interface FollowedRead {
-  /** As it was asked for. */
+  /** The URL as requested. */
   Url: string
   /**
-   * `failure`: `Body` is the agent's reason, and the read is tried again. `too-large`: the answer does not fit into an event, and
-   * has to be read by itself.
+   * `failure`: `Body` is the agent's error message, and the read is retried. `too-large`: the response does not fit
+   * into an event and must be fetched separately.
    */
   Kind: 'value' | 'not-found' | 'failure' | 'too-large'
   Body: unknown
-  /** Give it back as `after` to go on from here. */
+  /** Pass it as `after` to resume from here. */
   mark: string
 }
 
@@ -20,8 +20,8 @@ export interface FollowOptions extends RequestOptions {
 }
 
 /**
- * @param urls paths of reads with their parameters, as in `/v1/health/service/web?passing`
- * @returns the state of each, and again at each change, until the agent ends or the signal aborts
+ * @param urls paths with query parameters, such as `/v1/health/service/web?passing`
+ * @returns the result of each read, and then every change, until the agent stops or the signal aborts
  */
 export async function* followMany(
   caller: Caller,
@@ -32,19 +32,19 @@ export async function* followMany(
   const decoder = new TextDecoder()
   let text = ''
   for await (const chunk of response.chunks ?? [response.body]) {
-    const { told, rest } = takeEvents(text + decoder.decode(chunk, { stream: true }))
+    const { told: reads, rest } = takeEvents(text + decoder.decode(chunk, { stream: true }))
     text = rest
-    yield* told
+    yield* reads
   }
 }
 
-/** What the events of a stream say. @returns `rest`: the beginning of one that is not whole yet */
+/** Parses server-sent events. @returns `rest`: the incomplete event at the end */
 export function takeEvents(text: string): { told: FollowedRead[]; rest: string } {
   const events = text.split('\n\n')
   const rest = events.pop()!
-  const told = events.flatMap((event): FollowedRead[] => {
+  const reads = events.flatMap((event): FollowedRead[] => {
     const [, mark, data] = /^id: (.*)\ndata: (.*)$/s.exec(event) ?? []
     return mark === undefined || data === undefined ? [] : [{ ...JSON.parse(data), mark }]
   })
-  return { told, rest }
+  return { told: reads, rest }
 }

@@ -1,4 +1,4 @@
-/** Health over HTTP: checks, and services together with them. */
+/** The health API: checks, and service instances with their checks. */
 import type { CheckStatus, HealthCheck } from '../model/health.ts'
 import type { CheckServiceNode } from '../model/health-methods.ts'
 import { type Caller, escapePath, type ReadOptions, type Reply } from './client.ts'
@@ -12,14 +12,16 @@ export interface Health {
     name: string,
     options?: ReadOptions & { passing?: boolean; tags?: readonly string[] },
   ): Promise<Reply<CheckServiceNode[]>>
-  /** The same of those that can be reached within the mesh: proxies of the service, and those that speak for themselves. */
+  /**
+   * Like `service`, for the instances that accept mesh connections: the service's proxies and Connect-native instances.
+   */
   connect(
     name: string,
     options?: ReadOptions & { passing?: boolean; tags?: readonly string[] },
   ): Promise<Reply<CheckServiceNode[]>>
-  /** Ingress gateways that lead to the service. */
+  /** Ingress gateways that route to the service. */
   ingress(name: string, options?: ReadOptions & { passing?: boolean }): Promise<Reply<CheckServiceNode[]>>
-  /** All checks of a node, its services' included. */
+  /** All checks of a node, including those of its services. */
   node(name: string, options?: ReadOptions): Promise<Reply<HealthCheck[]>>
   /** Checks of a service's instances. */
   checks(service: string, options?: ReadOptions): Promise<Reply<HealthCheck[]>>
@@ -28,9 +30,12 @@ export interface Health {
 
 export function makeHealth(caller: Caller): Health {
   const instances =
-    (way: string): Health['service'] =>
+    (endpoint: string): Health['service'] =>
     (name, options) =>
-      caller.read(`/v1/health/${way}/${escapePath(name)}`, options, { passing: options?.passing, tag: options?.tags })
+      caller.read(`/v1/health/${endpoint}/${escapePath(name)}`, options, {
+        passing: options?.passing,
+        tag: options?.tags,
+      })
   return {
     service: instances('service'),
     connect: instances('connect'),

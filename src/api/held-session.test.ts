@@ -1,4 +1,4 @@
-/** A session that is kept alive, while time stands still but for what each test lets pass. */
+/** Tests the self-renewing session with mock timers. */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, mock, suite, test } from 'node:test'
 import { holdSession } from './held-session.ts'
@@ -9,23 +9,23 @@ type Renew = () => Promise<Session | null>
 const alive: Renew = async () => ({}) as Session
 
 async function hold(renew: Renew) {
-  const asked = { renew: 0, destroy: 0 }
+  const calls = { renew: 0, destroy: 0 }
   const sessions = {
     create: async () => 'id',
     renew: () => {
-      asked.renew += 1
+      calls.renew += 1
       return renew()
     },
     destroy: async () => {
-      asked.destroy += 1
+      calls.destroy += 1
     },
   }
   const held = await holdSession(sessions, { TTL: '16s' })
-  return { held, asked }
+  return { held, asked: calls }
 }
 
-/** Lets a second pass, and whatever it brings about. */
-async function pass(seconds: number): Promise<void> {
+/** Advances the clock one second at a time, draining pending callbacks. */
+async function advance(seconds: number): Promise<void> {
   for (let i = 0; i < seconds; i++) {
     mock.timers.tick(1000)
     await new Promise((done) => setImmediate(done))
@@ -36,20 +36,20 @@ suite('a held session', () => {
   beforeEach(() => mock.timers.enable({ apis: ['setTimeout'] }))
   afterEach(() => mock.timers.reset())
 
-  test('is renewed twice in its time to live, until it is released', async () => {
-    const { held, asked } = await hold(alive)
-    await pass(80)
-    assert.deepEqual([held.lost.aborted, asked.renew], [false, 10])
+  test('is renewed twice per TTL until it is released', async () => {
+    const { held, asked: calls } = await hold(alive)
+    await advance(80)
+    assert.deepEqual([held.lost.aborted, calls.renew], [false, 10])
     await held.release()
-    await pass(80)
-    assert.deepEqual([held.lost.aborted, asked], [true, { renew: 10, destroy: 1 }])
+    await advance(80)
+    assert.deepEqual([held.lost.aborted, calls], [true, { renew: 10, destroy: 1 }])
   })
 
-  test('is lost as soon as the agent says that it is gone', async () => {
+  test('is lost as soon as the agent reports that it is gone', async () => {
     const { held } = await hold(async () => null)
-    await pass(7)
+    await advance(7)
     assert.equal(held.lost.aborted, false)
-    await pass(1)
+    await advance(1)
     assert.match(String(held.lost.reason), /gone/)
   })
 
@@ -57,20 +57,20 @@ suite('a held session', () => {
     ['fails', () => Promise.reject(new Error('no leader'))],
     ['is not answered', () => new Promise<null>(() => {})],
   ] as const) {
-    test(`is lost when its time to live has passed while each renewal ${what}`, async () => {
-      const { held, asked } = await hold(renew)
-      await pass(15)
+    test(`is lost after its TTL if each renewal ${what}`, async () => {
+      const { held, asked: calls } = await hold(renew)
+      await advance(15)
       assert.equal(held.lost.aborted, false)
-      assert.ok(asked.renew >= 3, 'it is tried again')
-      await pass(1)
+      assert.ok(calls.renew >= 3, 'it is tried again')
+      await advance(1)
       assert.match(String(held.lost.reason), /in time/)
     })
   }
 
-  test('outlives failures that pass', async () => {
+  test('survives transient failures', async () => {
     let tries = 0
     const { held } = await hold(() => (++tries % 3 === 0 ? alive() : Promise.reject(new Error('no leader'))))
-    await pass(100)
+    await advance(100)
     assert.equal(held.lost.aborted, false)
   })
 })

@@ -1,6 +1,6 @@
 /**
- * A session that is kept alive: renewed well before its TTL runs out, and declared lost when it could not be renewed in
- * time or the agent says that it is gone. Whoever holds locks with it stops when `lost` aborts.
+ * A self-renewing session. It is renewed well before its TTL expires, and counts as lost if no renewal succeeds in time
+ * or the agent reports that it no longer exists. Lock holders must stop when `lost` aborts.
  */
 import { parseGoDuration } from '../base/go-duration.ts'
 import type { RequestOptions } from './client.ts'
@@ -8,20 +8,20 @@ import type { SessionRequest, Sessions } from './session.ts'
 
 const NANOS_PER_MS = 1e6
 const TTL_DEFAULT = '15s'
-/** Without an answer, or after a failure, it is tried again this soon, until the TTL is over. */
+/** Maximum retry interval after a failed or unanswered renewal. Retries continue until the TTL expires. */
 const RETRY_MS = 5_000
-/** Attempts that wait for an answer at one time. */
-const UNANSWERED_MAX = 4
+/** Maximum number of renewals in flight. */
+const IN_FLIGHT_MAX = 4
 
 export interface HeldSession {
   readonly id: string
-  /** Aborted once the session is over, whoever ended it; `reason` says why. */
+  /** Aborted when the session ends for any cause, with that cause as `reason`. */
   readonly lost: AbortSignal
-  /** Ends the session, and with it all that it holds. */
+  /** Destroys the session, which releases its locks. */
   release(): Promise<void>
 }
 
-/** @param request its TTL is 15 s unless it says otherwise */
+/** @param request the TTL defaults to 15 s */
 export async function holdSession(
   sessions: Pick<Sessions, 'create' | 'renew' | 'destroy'>,
   request: SessionRequest = {},
@@ -30,46 +30,46 @@ export async function holdSession(
   const ttl = request.TTL || TTL_DEFAULT
   const ttlMs = (parseGoDuration(ttl) ?? 0) / NANOS_PER_MS
   const lost = new AbortController()
-  /** When the last renewal that succeeded was asked for: from then on the agent may have counted the TTL. */
+  /** When the last successful renewal was sent, which is the earliest start of the server's TTL timer. */
   let aliveAt = performance.now()
   const id = await sessions.create({ ...request, TTL: ttl }, options)
-  let unanswered = 0
-  let next: ReturnType<typeof setTimeout>
-  let last: ReturnType<typeof setTimeout>
-  stayAlive()
+  let inFlight = 0
+  let renewTimer: ReturnType<typeof setTimeout>
+  let expiryTimer: ReturnType<typeof setTimeout>
+  resetTimers()
 
-  function stayAlive(): void {
-    clearTimeout(next)
-    clearTimeout(last)
-    next = setTimeout(renew, ttlMs / 2)
-    last = setTimeout(() => end('the session could not be renewed in time'), aliveAt + ttlMs - performance.now())
+  function resetTimers(): void {
+    clearTimeout(renewTimer)
+    clearTimeout(expiryTimer)
+    renewTimer = setTimeout(renew, ttlMs / 2)
+    expiryTimer = setTimeout(() => end('the session could not be renewed in time'), aliveAt + ttlMs - performance.now())
   }
 
-  function end(why: string): void {
-    clearTimeout(next)
-    clearTimeout(last)
-    lost.abort(new Error(why))
+  function end(reason: string): void {
+    clearTimeout(renewTimer)
+    clearTimeout(expiryTimer)
+    lost.abort(new Error(reason))
   }
 
   function renew(): void {
-    next = setTimeout(renew, Math.min(RETRY_MS, ttlMs / 8))
-    if (unanswered === UNANSWERED_MAX) return
-    unanswered += 1
-    const asked = performance.now()
+    renewTimer = setTimeout(renew, Math.min(RETRY_MS, ttlMs / 8))
+    if (inFlight === IN_FLIGHT_MAX) return
+    inFlight += 1
+    const sentAt = performance.now()
     sessions
       .renew(id, options)
       .then(
         (renewed) => {
           if (lost.signal.aborted) return
           if (renewed === null) return end('the session is gone')
-          if (asked <= aliveAt) return
-          aliveAt = asked
-          stayAlive()
+          if (sentAt <= aliveAt) return
+          aliveAt = sentAt
+          resetTimers()
         },
         () => {},
       )
       .finally(() => {
-        unanswered -= 1
+        inFlight -= 1
       })
   }
 

@@ -1,5 +1,5 @@
 /**
- * `proconsul/api`: a typed client of the HTTP API, for Consul and Proconsul alike, in Node.js and in browsers.
+ * `proconsul/api`: a typed client of the HTTP API. It works with Consul and Proconsul, in Node.js and in browsers.
  *
  *     const consul = connect({ address: 'http://127.0.0.1:8500' })
  *     await consul.kv.put('config/colour', 'green')
@@ -114,7 +114,7 @@ export interface Consul {
   catalog: Catalog
   health: Health
   agent: Agent
-  /** Follows one view until the run's signal aborts (see `parseWatch`). */
+  /** Runs a watch until its signal aborts (see `parseWatch`). */
   watch(plan: WatchPlan, run: WatchRun): Promise<void>
   session: Sessions
   keyring: Keyring
@@ -124,30 +124,30 @@ export interface Consul {
   operator: Operator
   config: ConfigEntries
   intention: Intentions
-  /** The service mesh: its certificate authority and certificates. */
+  /** The service mesh: its CA and certificates. */
   connect: Mesh
-  /** Clusters that share services with this one. */
+  /** Cluster peerings. */
   peering: Peerings
   discoveryChain: DiscoveryChains
   acl: Acl
-  /** What the web UI shows. */
+  /** The internal endpoints of the web UI. */
   ui: Ui
   federation: Federation
   snapshot: Snapshots
   query: Queries
-  /** Several operations at once, or none of them. */
+  /** Atomic transactions. */
   txn: Txn
-  /** Several reads in one stream: the state of each, and again at each change. Proconsul's own: Consul has none. */
+  /** Follows several reads over one stream: yields the result of each, and then every change. A Proconsul extension. */
   followMany(urls: readonly string[], options?: FollowOptions): AsyncIterable<FollowedRead>
-  /** The agent's description of its whole HTTP API, in OpenAPI 3.1. Proconsul's own: Consul has none. */
+  /** The agent's OpenAPI 3.1 description of its HTTP API. A Proconsul extension. */
   openApi(options?: RequestOptions): Promise<Record<string, unknown>>
-  /** A session that renews itself until it is released or lost. */
+  /** Creates a session that renews itself until it is released or lost. */
   hold(request?: SessionRequest, options?: RequestOptions): Promise<HeldSession>
-  /** Takes the lock at a key. null when `tryMs` is up. */
+  /** Acquires the lock at a key; null if `tryMs` expires first. */
   lock(key: string, options?: LockOptions): Promise<Held | null>
-  /** Takes one of so many places below a prefix. null when `tryMs` is up. */
+  /** Acquires one of `limit` slots of the semaphore at a prefix; null if `tryMs` expires first. */
   semaphore(prefix: string, limit: number, options?: LockOptions): Promise<Held | null>
-  /** Registers a service with a TTL check, and reports for it until it is stopped. */
+  /** Registers a service with a TTL check and sends its heartbeats until stopped. */
   announce(service: ServiceDefinition, options?: AnnounceOptions): Promise<Announced>
 }
 
@@ -179,11 +179,11 @@ export function connect(options?: ClientOptions): Consul {
     snapshot: makeSnapshots(caller),
     query: makeQueries(caller),
     txn: makeTxn(caller),
-    followMany: (urls, wish) => followMany(caller, urls, wish),
-    openApi: async (wish) => decodeJson(expectOk(await caller.send('GET', '/v1/openapi.json', wish))),
-    hold: (request, wish) => holdSession(session, request, wish),
-    lock: (key, wish) => acquireLock({ kv, session }, key, wish),
-    semaphore: (prefix, limit, wish) => acquireSemaphore({ kv, session }, prefix, limit, wish),
-    announce: (service, wish) => announce(agent, service, wish),
+    followMany: (urls, callOptions) => followMany(caller, urls, callOptions),
+    openApi: async (callOptions) => decodeJson(expectOk(await caller.send('GET', '/v1/openapi.json', callOptions))),
+    hold: (request, callOptions) => holdSession(session, request, callOptions),
+    lock: (key, callOptions) => acquireLock({ kv, session }, key, callOptions),
+    semaphore: (prefix, limit, callOptions) => acquireSemaphore({ kv, session }, prefix, limit, callOptions),
+    announce: (service, callOptions) => announce(agent, service, callOptions),
   }
 }

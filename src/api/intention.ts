@@ -1,4 +1,4 @@
-/** Intentions: which service of the mesh may connect to which. */
+/** The intention API: which mesh services may connect to each other. */
 import type { Index } from '../base/units.ts'
 import {
   ApiError,
@@ -11,7 +11,7 @@ import {
   type RequestOptions,
 } from './client.ts'
 
-/** What is done with requests of a kind. */
+/** An L7 rule: the action for matching HTTP requests. */
 export interface IntentionPermission {
   Action: 'allow' | 'deny'
   HTTP: {
@@ -32,7 +32,7 @@ export interface IntentionPermission {
 }
 
 export interface Intention {
-  /** Missing where the intention was written by its names or in an entry of kind service-intentions. */
+  /** Absent if the intention was written by name or in a service-intentions config entry. */
   ID: string
   Description: string
   SourceNS: string
@@ -40,11 +40,11 @@ export interface Intention {
   DestinationNS: string
   DestinationName: string
   SourceType: string
-  /** Missing where permissions decide about each request. */
+  /** Absent if `Permissions` decide per request. */
   Action: 'allow' | 'deny'
   Permissions?: IntentionPermission[]
   Meta: Record<string, string> | null
-  /** 1 to 9: the higher one decides. */
+  /** From 1 to 9; the highest wins. */
   Precedence: number
   /** RFC 3339. */
   CreatedAt: string
@@ -57,15 +57,15 @@ export type IntentionWish = Pick<Intention, 'SourceName' | 'DestinationName' | '
 
 export interface Intentions {
   list(options?: ReadOptions): Promise<Reply<Intention[]>>
-  /** undefined when there is none. @throws ApiError */
+  /** undefined if it does not exist. @throws ApiError */
   get(id: string, options?: ReadOptions): Promise<Intention | undefined>
-  /** @returns its id */
+  /** @returns the intention's ID */
   create(intention: IntentionWish, options?: RequestOptions): Promise<string>
   update(id: string, intention: IntentionWish, options?: RequestOptions): Promise<void>
   delete(id: string, options?: RequestOptions): Promise<void>
-  /** The one between two services; undefined when there is none. @throws ApiError */
+  /** The intention between two services; undefined if there is none. @throws ApiError */
   getExact(source: string, destination: string, options?: ReadOptions): Promise<Intention | undefined>
-  /** Makes or replaces the one between two services. */
+  /** Creates or replaces the intention between two services. */
   upsert(
     source: string,
     destination: string,
@@ -73,7 +73,7 @@ export interface Intentions {
     options?: RequestOptions,
   ): Promise<void>
   deleteExact(source: string, destination: string, options?: RequestOptions): Promise<void>
-  /** Those that concern a service at that end, the one that decides first. */
+  /** The intentions that match a service as source or destination, in order of precedence. */
   match(by: 'source' | 'destination', name: string, options?: ReadOptions): Promise<Intention[]>
   check(source: string, destination: string, options?: ReadOptions): Promise<boolean>
 }
@@ -113,13 +113,13 @@ export function makeIntentions(caller: Caller): Intentions {
       return value[name] ?? []
     },
     async check(source, destination, options) {
-      const asked = { source, destination, 'source-type': 'consul' }
-      return (await caller.read<{ Allowed: boolean }>(`${PATH}/check`, options, asked)).value.Allowed
+      const parameters = { source, destination, 'source-type': 'consul' }
+      return (await caller.read<{ Allowed: boolean }>(`${PATH}/check`, options, parameters)).value.Allowed
     },
   }
 }
 
-/** As Consul's own client words what goes wrong here. */
+/** Like `expectOk`, with the error text that Consul's Go client uses for these endpoints. */
 function ok(response: Parameters<typeof expectOk>[0]): typeof response {
   if (response.status === 200) return response
   const error = new ApiError(response.status, bodyText(response))

@@ -1,6 +1,6 @@
 /**
- * `/v1/internal/…`: what the web UI shows on its lists, and what datacenters tell each other of their mesh gateways. Not
- * promised to stay by Consul, but the same in all of 1.8.
+ * `/v1/internal/…`: the endpoints of the web UI, and federation states. Consul does not guarantee their stability, but
+ * they are the same in all 1.8 releases.
  */
 import type { Index } from '../base/units.ts'
 import type { NodeService } from '../model/catalog.ts'
@@ -18,7 +18,7 @@ import {
 } from './client.ts'
 import type { Intention } from './intention.ts'
 
-/** A node with all that is on it. */
+/** A node with its services and checks. */
 export interface UiNode {
   ID: string
   Node: string
@@ -29,25 +29,25 @@ export interface UiNode {
   Checks: HealthCheck[]
 }
 
-/** All instances of a service in a few numbers. */
+/** A summary of all instances of a service. */
 export interface UiService {
   Kind?: string
   Name: string
   Tags: string[] | null
-  /** Names of the nodes, one for each instance. */
+  /** Node names, one per instance. */
   Nodes: string[]
   InstanceCount: number
-  /** What a proxy is the proxy of. */
+  /** For proxies: the destination services. */
   ProxyFor?: string[]
   ChecksPassing: number
   ChecksWarning: number
   ChecksCritical: number
-  /** Other systems that registered it, such as `nomad`. */
+  /** External systems that registered it, such as `nomad`. */
   ExternalSources: string[] | null
   GatewayConfig: { Addresses?: string[] }
 }
 
-/** How many there are, and how they fare. */
+/** Counts by health status. */
 export interface HealthSummary {
   Name?: string
   Total: number
@@ -62,12 +62,15 @@ export interface CatalogOverview {
   Checks: HealthSummary[] | null
 }
 
-/** "" for a service that is no gateway. */
+/** "" for a service that is not a gateway. */
 export type TopologyKind = '' | 'ingress-gateway' | 'api-gateway'
 
 export interface TopologyEnd extends UiService {
   Datacenter: string
-  /** How it is known: `proxy-registration`, `specific-intention`, `wildcard-intention`, `default-allow`, `routing-config`. */
+  /**
+   * Where the relationship comes from: `proxy-registration`, `specific-intention`, `wildcard-intention`,
+   * `default-allow`, `routing-config`.
+   */
   Source: string
   Intention: {
     Allowed: boolean
@@ -89,20 +92,20 @@ export interface ServiceTopology {
 export interface Ui {
   overview(options?: RequestOptions): Promise<CatalogOverview>
   nodes(options?: ReadOptions): Promise<Reply<UiNode[]>>
-  /** null when there is none. */
+  /** null if the node does not exist. */
   node(name: string, options?: ReadOptions): Promise<UiNode | null>
   services(options?: ReadOptions): Promise<Reply<UiService[]>>
   /** Services behind a gateway. */
   gatewayServices(gateway: string, options?: ReadOptions): Promise<Reply<UiService[]>>
-  /** Who may reach the services behind a gateway. */
+  /** Intentions whose destinations are behind a gateway. */
   gatewayIntentions(gateway: string, options?: ReadOptions): Promise<Reply<Intention[]>>
-  /** Services that another cluster is given, by their names. */
+  /** Names of the services exported to a peer. */
   exportedServices(peer: string, options?: ReadOptions): Promise<Reply<{ Name: string }[]>>
-  /** What a service talks to in the mesh, and what talks to it. */
+  /** The upstreams and downstreams of a service in the mesh. */
   topology(service: string, kind?: TopologyKind, options?: ReadOptions): Promise<Reply<ServiceTopology>>
-  /** What the agent's metrics provider answers at a path, such as `api/v1/query`. */
+  /** Proxies a request to the agent's metrics provider, at a path such as `api/v1/query`. */
   metrics(path: string, options?: RequestOptions): Promise<unknown>
-  /** Gives a service virtual addresses in the mesh, in place of those that it had. */
+  /** Replaces the manual virtual IPs of a service. */
   assignVirtualIps(
     service: string,
     addresses: readonly string[],
@@ -122,7 +125,7 @@ export interface FederationState {
 
 export interface Federation {
   list(options?: ReadOptions): Promise<Reply<FederationState[]>>
-  /** null when that datacenter has told nothing. */
+  /** null if that datacenter has no federation state. */
   get(datacenter: string, options?: ReadOptions): Promise<FederationState | null>
   /** By datacenter. */
   meshGateways(options?: ReadOptions): Promise<Reply<Record<string, CheckServiceNode[]>>>

@@ -1,27 +1,27 @@
-/** The keys that gossip is encrypted with, shown and changed on all members of all pools. */
+/** The keyring API: lists and changes the gossip encryption keys on all members of all pools. */
 import { type Caller, decodeJson, expectOk, type RequestOptions } from './client.ts'
 
-/** What the members of one pool said. */
+/** The result from one gossip pool. */
 export interface KeyringResponse {
   WAN: boolean
   Datacenter: string
   Segment: string
-  /** By member. */
+  /** Messages by member name. */
   Messages?: Record<string, string>
-  /** How many members have each key, in base64. */
+  /** Number of members that have each base64-encoded key. */
   Keys: Record<string, number> | null
-  /** How many members seal with each key. */
+  /** Number of members that use each key as their primary key. */
   PrimaryKeys: Record<string, number> | null
   NumNodes: number
 }
 
 export interface KeyringOptions extends RequestOptions {
-  /** 0..5: through how many others each member answers besides directly. */
+  /** Number of other members (0 to 5) through which each member also relays its response. */
   relayFactor?: number
 }
 
 export interface Keyring {
-  /** @param options `localOnly`: this datacenter alone */
+  /** @param options `localOnly`: query only this datacenter */
   list(options?: KeyringOptions & { localOnly?: boolean }): Promise<KeyringResponse[]>
   install(key: string, options?: KeyringOptions): Promise<void>
   use(key: string, options?: KeyringOptions): Promise<void>
@@ -39,8 +39,8 @@ export function makeKeyring(caller: Caller): Keyring {
     }
   return {
     async list({ relayFactor, localOnly, ...request } = {}) {
-      const asked = { ...query(relayFactor), 'local-only': localOnly ? 'true' : undefined }
-      return decodeJson<KeyringResponse[] | null>(expectOk(await caller.send('GET', PATH, request, asked))) ?? []
+      const parameters = { ...query(relayFactor), 'local-only': localOnly ? 'true' : undefined }
+      return decodeJson<KeyringResponse[] | null>(expectOk(await caller.send('GET', PATH, request, parameters))) ?? []
     },
     install: change('POST'),
     use: change('PUT'),

@@ -1,4 +1,4 @@
-/** The key/value store over HTTP. Keys are text; a key must not begin with a slash. Values are bytes. */
+/** The KV API. Keys are strings and must not begin with a slash. Values are bytes. */
 import type { DirEntry } from '../model/kv.ts'
 import {
   ApiDecodeError,
@@ -15,35 +15,35 @@ import {
   type RequestOptions,
 } from './client.ts'
 
-/** An entry as it was read. A key without a value has an empty one. */
+/** A KV entry. A missing value is returned as empty. */
 export type KVPair = Omit<DirEntry, 'Value'> & { Value: Uint8Array<ArrayBuffer> }
 
 export interface PutOptions extends RequestOptions {
-  /** Any 64 bits, kept with the value. */
+  /** An opaque 64-bit value that is stored with the entry. */
   flags?: bigint
-  /** Write only if the key's ModifyIndex is this one; 0: only if the key does not exist. */
+  /** Write only if the key's ModifyIndex has this value, or with 0 if the key does not exist. */
   cas?: number | bigint
-  /** Take the lock for this session, or give it back. */
+  /** The session that acquires the key's lock. `release` releases it. */
   acquire?: string
   release?: string
 }
 
 export interface DeleteOptions extends RequestOptions {
   cas?: number | bigint
-  /** Every key that begins so. */
+  /** Delete all keys with this prefix. */
   recurse?: boolean
 }
 
 export interface KV {
-  /** null when there is no such key. */
+  /** The value is null if the key does not exist. */
   get(key: string, options?: ReadOptions): Promise<Reply<KVPair | null>>
-  /** Every entry whose key begins with the prefix, in order of the keys. */
+  /** All entries with the prefix, sorted by key. */
   list(prefix: string, options?: ReadOptions): Promise<Reply<KVPair[]>>
-  /** The same, keys alone; up to and with the first separator after the prefix, if one is given. */
+  /** The keys with the prefix. With `separator`, keys are cut after the first separator that follows the prefix. */
   keys(prefix: string, options?: ReadOptions & { separator?: string }): Promise<Reply<string[]>>
-  /** @returns false when a condition (cas, acquire, release) was not met */
+  /** @returns false if a condition (cas, acquire, release) failed */
   put(key: string, value: string | Uint8Array<ArrayBuffer>, options?: PutOptions): Promise<boolean>
-  /** @returns false when the condition (cas) was not met; true also when there was no such key */
+  /** @returns false if the CAS check failed; true also if the key did not exist */
   delete(key: string, options?: DeleteOptions): Promise<boolean>
 }
 
@@ -82,7 +82,7 @@ export function makeKV(caller: Caller): KV {
   }
 }
 
-/** What of a write's options the transport understands. */
+/** The options of a write that the transport handles. */
 function requestOptions({ datacenter, token, namespace, signal }: RequestOptions): RequestOptions {
   return { datacenter, token, namespace, signal }
 }
@@ -90,7 +90,10 @@ function requestOptions({ datacenter, token, namespace, signal }: RequestOptions
 type Reviver = (key: string, value: unknown, context?: { source?: string }) => unknown
 const parseJson: (text: string, reviver: Reviver) => unknown = JSON.parse
 
-/** An entry in JSON: the value in base 64, or null; flags are a number of up to 64 bits, which a double cannot hold. */
+/**
+ * Decodes KV entries. Values are base64 or null. Flags are parsed from the source text, since a double cannot hold 64
+ * bits.
+ */
 function decodePairs(text: string): KVPair[] {
   let rows: unknown
   try {
@@ -98,7 +101,7 @@ function decodePairs(text: string): KVPair[] {
       key === 'Flags' ? BigInt(context?.source ?? String(value)) : key === 'Value' ? bytesFromBase64(value) : value,
     )
   } catch (error) {
-    throw new ApiDecodeError(`the answer is not a list of keys and values: ${text.slice(0, 100)}`, { cause: error })
+    throw new ApiDecodeError(`response is not a list of KV entries: ${text.slice(0, 100)}`, { cause: error })
   }
   return Array.isArray(rows) ? rows : []
 }

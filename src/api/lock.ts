@@ -1,6 +1,6 @@
 /**
- * Locks and semaphores for programs: held until they are released or lost, with a session that is made for them and kept
- * alive. Keys and flags (lock-format.ts) are those of Consul's own client and of `consul lock`, so that all their holders
+ * Distributed locks and semaphores. They are held until released or lost, by default with their own self-renewing
+ * session. Keys and flags (lock-format.ts) match those of Consul's Go client and of `consul lock`, so all of them
  * exclude one another. Source: Consul's api/lock.go, semaphore.go.
  *
  *     await using held = await consul.lock('service/web/leader')
@@ -22,33 +22,33 @@ import {
 import type { SessionRequest, Sessions } from './session.ts'
 
 const WAIT_MS = 15_000
-/** A lock that nobody holds and that still cannot be had rests in its lock-delay. */
+/** Retry interval for a lock that has no holder but cannot be acquired, which means that it is in its lock delay. */
 const LOCK_DELAY_RETRY_MS = 5_000
 const MONITOR_RETRY_MS = 2_000
 
 export interface LockOptions extends RequestOptions {
-  /** Kept in the key, for others to read. */
+  /** Stored in the key, for others to read. */
   value?: string | Uint8Array<ArrayBuffer>
-  /** A session of the caller's own; else one is made, renewed, and ended with what it holds. */
+  /** An existing session to use. By default, a session is created, renewed, and destroyed on release. */
   session?: string
   sessionName?: string
-  /** Of the session that is made: "15s". */
+  /** TTL of the created session. Default: "15s". */
   ttl?: string
-  /** Give up after so long; 0 tries once. Without it the wait has no end (but for `signal`). */
+  /** Give up after this long; 0 tries once. By default, waits until `signal` aborts. */
   tryMs?: number
-  /** Errors in a row that the watch over what is held overlooks, one each two seconds. */
+  /** Number of consecutive errors that the lock monitor tolerates, retrying every two seconds. */
   monitorRetries?: number
 }
 
-/** What is held, until it is lost or released. */
+/** A held lock or semaphore slot. */
 export interface Held extends AsyncDisposable {
   readonly session: string
-  /** Aborted once it is no longer held. */
+  /** Aborted when it is lost or released. */
   readonly lost: AbortSignal
   release(): Promise<void>
 }
 
-/** Somebody uses the key for something else, or by other rules. */
+/** The key is in use for something else, or with incompatible settings. */
 export class LockConflict extends Error {
   override name = 'LockConflict'
 }
@@ -58,15 +58,15 @@ export interface CoordinationParts {
   session: Sessions
 }
 
-/** @returns null when the time to try is up. @throws LockConflict, ApiError, and what `signal` was aborted with */
+/** @returns null if `tryMs` expires. @throws LockConflict, ApiError, or the abort reason of `signal` */
 export async function acquireLock(
-  parts: CoordinationParts,
+  deps: CoordinationParts,
   key: string,
   options: LockOptions = {},
 ): Promise<Held | null> {
-  const { kv } = parts
+  const { kv } = deps
   const name = options.sessionName ?? 'Consul API Lock'
-  return holding(parts, { Name: name }, options, async (session, until) => {
+  return hold(deps, { Name: name }, options, async (session, until) => {
     const request = requestOf(options)
     const value = options.value ?? ''
     let index = 0
@@ -88,25 +88,25 @@ export async function acquireLock(
           giveBack: async () => void (await kv.put(key, value, { ...request, flags: LOCK_FLAGS, release: session })),
         }
       }
-      const again = await kv.get(key, request)
-      index = again.value?.Session ? again.meta.index : 0
+      const current = await kv.get(key, request)
+      index = current.value?.Session ? current.meta.index : 0
       if (index === 0) await pause(Math.min(LOCK_DELAY_RETRY_MS, waitFor(until, false) ?? 0), options.signal)
     }
   })
 }
 
-/** One of `limit` places. @returns null when the time to try is up. @throws as `acquireLock` does */
+/** Acquires one of `limit` slots. @returns null if `tryMs` expires. @throws the same errors as `acquireLock` */
 export async function acquireSemaphore(
-  parts: CoordinationParts,
+  deps: CoordinationParts,
   prefix: string,
   limit: number,
   options: LockOptions = {},
 ): Promise<Held | null> {
-  const { kv } = parts
+  const { kv } = deps
   const root = prefix.endsWith('/') ? prefix : `${prefix}/`
   const name = options.sessionName ?? 'Consul API Semaphore'
-  // What a contender leaves behind when its session is lost goes with the session.
-  return holding(parts, { Name: name, Behavior: 'delete' }, options, async (session, until) => {
+  // With the `delete` behavior, a contender's key is removed when its session is lost.
+  return hold(deps, { Name: name, Behavior: 'delete' }, options, async (session, until) => {
     const request = requestOf(options)
     const own = root + session
     const entered = await kv.put(own, options.value ?? '', { ...request, flags: SEMAPHORE_FLAGS, acquire: session })
@@ -149,7 +149,7 @@ export async function acquireSemaphore(
   })
 }
 
-/** Holders without a living session are not counted. @throws LockConflict */
+/** Holders without a live session are dropped. @throws LockConflict */
 function readSlots(pairs: readonly KVPair[], root: string, limit: number): { slots: Slots; at: number } {
   const lock = pairs.find(({ Key }) => Key === root + LOCK_KEY)
   if (lock === undefined) return { slots: { Limit: limit, Holders: {} }, at: 0 }
@@ -165,38 +165,39 @@ function writeSlots(kv: KV, root: string, slots: Slots, at: number, request: Req
   return kv.put(root + LOCK_KEY, encodeSlots(slots), { ...request, flags: SEMAPHORE_FLAGS, cas: at })
 }
 
-/** What a kind of lock knows of itself once it was taken. */
-interface Taken {
+/** The operations on an acquired lock or semaphore slot. */
+interface Acquired {
   isHeld(options: ReadOptions): Promise<{ held: boolean; index: number }>
   giveBack(): Promise<void>
 }
 
-/** The life around it: a session, the watch while it is held, the way back. */
-async function holding(
+/** The lifecycle that locks and semaphores share: the session, monitoring while held, and release. */
+async function hold(
   { session: sessions }: CoordinationParts,
-  wish: SessionRequest,
+  sessionRequest: SessionRequest,
   options: LockOptions,
-  take: (session: string, until: number | undefined) => Promise<Taken | null>,
+  acquire: (session: string, until: number | undefined) => Promise<Acquired | null>,
 ): Promise<Held | null> {
   const request = requestOf(options)
-  // The session must be ended even when the asker's signal aborts.
-  const { signal: _, ...ending } = request
+  // The session must be destroyed even if the caller's signal aborts.
+  const { signal: _, ...sessionOptions } = request
   let own: HeldSession | undefined
-  if (options.session === undefined) own = await holdSession(sessions, { ...wish, TTL: options.ttl }, ending)
+  if (options.session === undefined)
+    own = await holdSession(sessions, { ...sessionRequest, TTL: options.ttl }, sessionOptions)
   const session = options.session ?? own!.id
   const until = options.tryMs === undefined ? undefined : Date.now() + options.tryMs
-  let taken: Taken | null
+  let acquired: Acquired | null
   try {
-    taken = await take(session, until)
+    acquired = await acquire(session, until)
   } catch (error) {
     await own?.release().catch(() => {})
     throw error
   }
-  if (taken === null) {
+  if (acquired === null) {
     await own?.release()
     return null
   }
-  const { isHeld, giveBack } = taken
+  const { isHeld, giveBack: unlock } = acquired
   const lost = new AbortController()
   own?.lost.addEventListener('abort', () => lost.abort(own.lost.reason))
   void watch(isHeld, lost, options)
@@ -204,7 +205,7 @@ async function holding(
     const before = lost.signal.aborted
     lost.abort(new Error('released'))
     try {
-      if (!before) await giveBack()
+      if (!before) await unlock()
     } finally {
       await own?.release()
     }
@@ -212,32 +213,32 @@ async function holding(
   return { session, lost: lost.signal, release, [Symbol.asyncDispose]: release }
 }
 
-/** Looks, each time something changes, whether it is still held. */
-async function watch(isHeld: Taken['isHeld'], lost: AbortController, options: LockOptions): Promise<void> {
+/** Monitors with blocking queries whether it is still held. */
+async function watch(isHeld: Acquired['isHeld'], lost: AbortController, options: LockOptions): Promise<void> {
   const { datacenter, token, namespace, monitorRetries = 0 } = options
   let index = 0
   let retries = monitorRetries
   while (!lost.signal.aborted) {
     try {
       const now = await isHeld({ datacenter, token, namespace, signal: lost.signal, consistent: true, index })
-      if (!now.held) return lost.abort(new Error('it is no longer held'))
+      if (!now.held) return lost.abort(new Error('the lock is no longer held'))
       index = now.index
       retries = monitorRetries
     } catch (error) {
       if (lost.signal.aborted) return
-      if (retries-- <= 0 || !isPassing(error)) return lost.abort(error)
+      if (retries-- <= 0 || !isTransient(error)) return lost.abort(error)
       index = 0
       await pause(MONITOR_RETRY_MS, lost.signal).catch(() => {})
     }
   }
 }
 
-/** No server, or none that leads: that may pass. */
-function isPassing(error: unknown): boolean {
+/** Connection errors and 5xx responses, such as a missing leader, may be transient. */
+function isTransient(error: unknown): boolean {
   return !(error instanceof ApiError) || error.status >= 500
 }
 
-/** How long to wait next; undefined when the time is up. The first look is always taken. */
+/** The next wait time; undefined if the deadline has passed. The first attempt is always made. */
 function waitFor(until: number | undefined, first: boolean): number | undefined {
   if (until === undefined) return WAIT_MS
   const left = until - Date.now()

@@ -1,4 +1,4 @@
-/** Tools for those who run the servers: Raft's members, autopilot's settings, and how the servers fare. */
+/** The operator API: Raft peers, autopilot configuration, and server health. */
 import type { Index } from '../base/units.ts'
 import { ApiError, bodyText, type Caller, decodeJson, expectOk, type RequestOptions } from './client.ts'
 
@@ -9,11 +9,11 @@ export interface RaftServer {
   Leader: boolean
   ProtocolVersion: string
   Voter: boolean
-  /** End of its log, as autopilot saw it last; 0 where that is not known. Servers before Consul 1.15 do not tell. */
+  /** Last log index as seen by autopilot; 0 if unknown. Servers before Consul 1.15 omit it. */
   LastIndex?: Index
 }
 
-/** Durations are Go's text: "200ms". */
+/** Durations are Go duration strings, such as "200ms". */
 export interface AutopilotConfiguration {
   CleanupDeadServers: boolean
   LastContactThreshold: string
@@ -52,7 +52,7 @@ export interface AutopilotServer {
   ID: string
   Name: string
   Address: string
-  /** As gossip has it: alive, failed, left. */
+  /** Gossip status: alive, failed or left. */
   NodeStatus: string
   Version: string
   LastContact: string
@@ -61,7 +61,7 @@ export interface AutopilotServer {
   Healthy: boolean
   StableSince: string
   ReadReplica: boolean
-  /** leader, voter, non-voter. */
+  /** leader, voter or non-voter. */
   Status: string
   Meta: Record<string, string> | null
   NodeType: string
@@ -71,39 +71,42 @@ export interface AutopilotState {
   Healthy: boolean
   FailureTolerance: number
   OptimisticFailureTolerance: number
-  /** By id. */
+  /** By server ID. */
   Servers: Record<string, AutopilotServer>
-  /** Ids. */
+  /** Server ID, as are `Voters`. */
   Leader: string
   Voters: string[] | null
 }
 
 export interface ServiceUsage {
   Nodes: number
-  /** Different names. */
+  /** Number of distinct service names. */
   Services: number
   ServiceInstances: number
-  /** By kind; `connect-native` for those that need no proxy. */
+  /** By kind; `connect-native` for instances without a proxy. */
   ConnectServiceInstances: Record<string, number>
-  /** Those that are no proxies or gateways, Consul's own aside. */
+  /** Instances other than proxies, gateways and the `consul` service. */
   BillableServiceInstances: number
 }
 
-/** Whose answer will do: with `stale`, that of any server. */
+/** With `stale`, any server may respond. */
 export type OperatorReadOptions = RequestOptions & { stale?: boolean }
 
 export interface Operator {
   raftServers(options?: OperatorReadOptions): Promise<RaftServer[]>
   removePeer(peer: { id: string } | { address: string }, options?: RequestOptions): Promise<void>
   autopilot(options?: OperatorReadOptions): Promise<AutopilotConfiguration>
-  /** @param cas only if its ModifyIndex is still this one. @returns false when it is not */
+  /**
+   * @param cas write only if ModifyIndex still has this value
+   * @returns false if the CAS check fails
+   */
   setAutopilot(config: Partial<AutopilotConfiguration>, options?: RequestOptions & { cas?: Index }): Promise<boolean>
   health(options?: RequestOptions): Promise<ClusterHealth>
-  /** All that autopilot knows of the servers. */
+  /** Autopilot's full state of the servers. */
   autopilotState(options?: OperatorReadOptions): Promise<AutopilotState>
-  /** By datacenter: the asked one, or with `global` all that answer. */
+  /** Usage by datacenter: of the requested one, or with `global` of all reachable ones. */
   usage(options?: OperatorReadOptions & { global?: boolean }): Promise<Record<string, ServiceUsage>>
-  /** Lets another server lead: that one, or the one that is furthest. */
+  /** Transfers leadership to the given server, or by default to the most up-to-date one. */
   transferLeader(options?: RequestOptions & { id?: string }): Promise<void>
 }
 
@@ -128,7 +131,7 @@ export function makeOperator(caller: Caller): Operator {
     },
     async health(options) {
       const response = await caller.send('GET', '/v1/operator/autopilot/health', options)
-      // Health that is not good has a status of its own.
+      // An unhealthy cluster is reported with status 429.
       if (response.status !== 200 && response.status !== 429) throw new ApiError(response.status, bodyText(response))
       return decodeJson<ClusterHealth>(response)
     },

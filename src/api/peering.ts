@@ -1,4 +1,4 @@
-/** `/v1/peering…`: clusters that share services with each other. Proconsul's servers keep and delete peerings, but make none. */
+/** The cluster peering API (`/v1/peering…`). Proconsul servers store and delete peerings but cannot establish them. */
 import type { Index } from '../base/units.ts'
 import { type Caller, decodeJson, escapePath, expectOk, type RequestOptions } from './client.ts'
 
@@ -19,7 +19,7 @@ export interface Peering {
   ModifyIndex?: Index
 }
 
-/** What the two clusters tell each other; times are RFC 3339, null before the first one. */
+/** Status of the peering stream. Times are RFC 3339, and null before the first event. */
 export interface PeeringStream {
   ImportedServices: string[] | null
   ExportedServices: string[] | null
@@ -31,16 +31,16 @@ export interface PeeringStream {
 export interface PeeringInvitation {
   PeerName: string
   Meta?: Record<string, string>
-  /** As host:port, in place of the servers' own. */
+  /** `host:port` addresses to advertise instead of the servers' own. */
   ServerExternalAddresses?: string[]
 }
 
 export interface Peerings {
   list(options?: RequestOptions): Promise<Peering[]>
-  /** null when there is none of that name. */
+  /** null if there is no peering with that name. */
   get(name: string, options?: RequestOptions): Promise<Peering | null>
   delete(name: string, options?: RequestOptions): Promise<void>
-  /** Invites another cluster. @returns the token that it establishes the peering with */
+  /** Generates a peering token. @returns the token with which the other cluster establishes the peering */
   generateToken(peer: PeeringInvitation, options?: RequestOptions): Promise<string>
   establish(
     peer: { PeerName: string; PeeringToken: string; Meta?: Record<string, string> },

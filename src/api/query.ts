@@ -1,4 +1,4 @@
-/** Prepared queries: searches that are kept by name, and can look into other datacenters. */
+/** The prepared query API: stored service lookups that can fail over to other datacenters. */
 import type { CheckServiceNode } from '../model/health-methods.ts'
 import {
   ApiError,
@@ -37,21 +37,21 @@ export interface QueryResult {
   Nodes: CheckServiceNode[]
   DNS: { TTL: string }
   Datacenter: string
-  /** How many datacenters were asked before one had something. */
+  /** Number of remote datacenters that were queried. */
   Failovers: number
 }
 
 export interface Queries {
   list(options?: ReadOptions): Promise<Reply<PreparedQuery[]>>
-  /** null when there is none. */
+  /** null if it does not exist. */
   get(id: string, options?: ReadOptions): Promise<PreparedQuery | null>
-  /** @returns its id */
+  /** @returns the query's ID */
   create(query: PreparedQuery, options?: RequestOptions): Promise<string>
   update(query: PreparedQuery & { ID: string }, options?: RequestOptions): Promise<void>
   delete(id: string, options?: RequestOptions): Promise<void>
-  /** By id or name. null when there is no such query. */
+  /** Executes a query by ID or name; null if there is no such query. */
   execute(id: string, options?: ReadOptions & { limit?: number; connect?: boolean }): Promise<QueryResult | null>
-  /** What a template makes of a name. */
+  /** The query that a name resolves to, with its template filled in. */
   explain(id: string, options?: ReadOptions): Promise<PreparedQuery | null>
 }
 

@@ -32,10 +32,10 @@ interface Datacenter {
 
 for (const [version, real] of Object.entries(REAL)) {
   const skip = missingConsul(version)
-  suite(`WAN federation with Consul ${version}`, { skip, timeout: 400_000 }, () => ask(version, real))
+  suite(`WAN federation with Consul ${version}`, { skip, timeout: 400_000 }, () => defineTests(version, real))
 }
 
-function ask(version: string, real: string | undefined): void {
+function defineTests(version: string, real: string | undefined): void {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-datacenters-'))
   const agents: AgentProcess[] = []
   let ours: Datacenter
