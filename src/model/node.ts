@@ -1,8 +1,10 @@
 /** The field table of catalog nodes, and the fields that all catalog rows share. */
+import type { Index } from '../base/units.ts'
 import { keep, view } from './field-tables.ts'
+import type { Field } from './fields.ts'
 import { always, goType, type Infer, integer, map, plainStruct, skipFilter, sparse, string, struct } from './fields.ts'
 
-export const raftIndex = skipFilter(goType('uint64', integer))
+export const raftIndex: Field<Index> = skipFilter(goType('uint64', integer))
 export const RAFT_INDEX_FIELDS = { CreateIndex: always(raftIndex), ModifyIndex: always(raftIndex) }
 
 /** Consul Enterprise only. Clients preserve them in the responses that they decode. */
