@@ -17,9 +17,9 @@ type View<F, S> = {
  * Another Go struct for the same data, with its own order and omissions. `choices` must mention every field of `base`, so
  * a new field does not compile until each view has decided on it. It may also add fields.
  */
-export function view<F extends FieldTable, const S extends Record<keyof F, Choice> & Record<string, Choice>>(
+export function view<F extends FieldTable, const S extends Record<string, Choice>>(
   base: F,
-  choices: S,
+  choices: S & Record<keyof NoInfer<F>, Choice>,
 ): View<F, S> {
   const kept = Object.entries<Choice>(choices).filter(([, choice]) => choice !== drop)
   return Object.fromEntries(kept.map(([name, choice]) => [name, choice === keep ? base[name] : choice])) as View<F, S>
