@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { caFault } from './ca.ts'
 
-test('settings that no provider of certificates could work with are refused', () => {
+test('CA settings that no provider could work with are rejected', () => {
   const vault = { Token: 't', RootPKIPath: 'r', IntermediatePKIPath: 'i' }
-  for (const [provider, caConfig, fault] of [
+  for (const [provider, caConfig, expected] of [
     ['', { LeafCertTTL: '1m' }, undefined],
     ['consul', {}, undefined],
     ['consul', { LeafCertTTL: '72h', RootCertTTL: '8760h', PrivateKeyType: 'rsa', PrivateKeyBits: 2048 }, undefined],
@@ -24,7 +24,7 @@ test('settings that no provider of certificates could work with are refused', ()
     ['aws-pca', { PrivateKeyBits: 521 }, /one of 256 for ec/],
   ] as const) {
     const found = caFault(provider, { caConfig })
-    if (fault === undefined) assert.equal(found, undefined, JSON.stringify(caConfig))
-    else assert.match(found ?? '', fault)
+    if (expected === undefined) assert.equal(found, undefined, JSON.stringify(caConfig))
+    else assert.match(found ?? '', expected)
   }
 })

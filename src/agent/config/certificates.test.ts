@@ -1,4 +1,4 @@
-/** Certificates and keys that a configuration names: what is wrong with them is told with the file, before anybody connects. */
+/** Configured certificates and keys: problems are reported with their file name, before any connection is made. */
 import assert from 'node:assert/strict'
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { before, suite, test } from 'node:test'
@@ -24,9 +24,9 @@ suite('config: certificates', () => {
   const paths = { ca_file: 'ca.pem', cert_file: 'cert.pem', key_file: 'key.pem' }
 
   function outcome(files: Record<string, string>, tls: object = { defaults: paths }, disk = diskOf(files)) {
-    const given = { args: ['-dev'], hostname: 'h', interfaces: [], disk, settings: { tls, ports: { grpc: -1 } } }
+    const sources = { args: ['-dev'], hostname: 'h', interfaces: [], disk, settings: { tls, ports: { grpc: -1 } } }
     try {
-      const { config, warnings, paths } = loadConfig(given)
+      const { config, warnings, paths } = loadConfig(sources)
       return {
         config,
         paths,
@@ -38,7 +38,7 @@ suite('config: certificates', () => {
   }
   const good = () => ({ 'ca.pem': authority.cert, 'cert.pem': server.cert, 'key.pem': server.key })
 
-  test('good ones are taken without a word, and watched', () => {
+  test('valid files load without warnings, and are watched', () => {
     const { config, paths: watched, text } = outcome(good())
     assert.equal(text, '')
     const { ca, cert, key } = config!.tls.internalRpc.terms
@@ -47,7 +47,7 @@ suite('config: certificates', () => {
     assert.deepEqual(watched, ['ca.pem', 'cert.pem', 'key.pem'])
   })
 
-  test('Windows line ends, a byte-order mark and words between do no harm', () => {
+  test('CRLF line endings and text before the PEM block are accepted', () => {
     const windows = Object.fromEntries(
       Object.entries(good()).map(([name, text]) => [name, `Bag Attributes\r\n${text.replaceAll('\n', '\r\n')}`]),
     )
@@ -56,7 +56,7 @@ suite('config: certificates', () => {
     assert.equal(config!.tls.https.terms.cert, server.cert)
   })
 
-  test('what cannot be used is refused, with its file and the cause', async () => {
+  test('unusable files are rejected with their name and the cause', async () => {
     const other = await authority.issue(serverNames())
     const intermediate = await authority.intermediate('between')
     const der = (pem: string) => new X509Certificate(pem).raw.toString('latin1').replaceAll(/[\x80-\xff]/g, '\udc80')
@@ -65,15 +65,18 @@ suite('config: certificates', () => {
       .toString()
     const weak = await authority.issue({ ...serverNames(), key: 'weak' })
     const cases: [Record<string, string>, RegExp][] = [
-      [{ 'cert.pem': weak.cert, 'key.pem': weak.key }, /^\* cert\.pem: no connection can be secured with it: .*small$/],
-      [{ 'key.pem': other.key }, /^\* key\.pem: this is not the key of the certificate in cert\.pem$/],
+      [{ 'cert.pem': weak.cert, 'key.pem': weak.key }, /^\* cert\.pem: cannot be used for TLS: .*small$/],
+      [{ 'key.pem': other.key }, /^\* key\.pem: the key does not match the certificate in cert\.pem$/],
       [{ 'key.pem': encrypted }, /^\* key\.pem: the key is encrypted/],
-      [{ 'key.pem': server.cert }, /^\* key\.pem: there is no private key in it, but only certificates$/],
-      [{ 'cert.pem': server.key }, /^\* cert\.pem: there is no certificate in it, but only a private key$/],
-      [{ 'cert.pem': der(server.cert) }, /^\* cert\.pem: it is in DER/],
-      [{ 'ca.pem': 'nothing' }, /^\* ca\.pem: there is no certificate in it$/],
-      [{ 'cert.pem': authority.cert + server.cert }, /^\* cert\.pem: its own certificate must come first.* number 2$/],
-      [{ 'cert.pem': server.cert.replace(/^M.{20}/m, 'MIIB') }, /^\* cert\.pem: certificate 1 in it is damaged$/],
+      [{ 'key.pem': server.cert }, /^\* key\.pem: no private key found, only certificates$/],
+      [{ 'cert.pem': server.key }, /^\* cert\.pem: no certificate found, only a private key$/],
+      [{ 'cert.pem': der(server.cert) }, /^\* cert\.pem: the file is DER-encoded/],
+      [{ 'ca.pem': 'nothing' }, /^\* ca\.pem: no certificate found$/],
+      [
+        { 'cert.pem': authority.cert + server.cert },
+        /^\* cert\.pem: the certificate for the key must come first.* number 2$/,
+      ],
+      [{ 'cert.pem': server.cert.replace(/^M.{20}/m, 'MIIB') }, /^\* cert\.pem: failed to parse certificate 1$/],
     ]
     for (const [files, expected] of cases) assert.match(outcome({ ...good(), ...files }).text, expected)
     const { 'ca.pem': _, ...without } = good()
@@ -88,13 +91,13 @@ suite('config: certificates', () => {
       outcome({}, { defaults: { ca_file: 'ca.pem' } }, closed).text,
       /^\* ca\.pem: cannot be read: permission/,
     )
-    // It is no fault in itself that other certificates stand between.
-    const between = await intermediate.issue(serverNames())
-    const chained = { ...good(), 'cert.pem': between.cert + intermediate.cert, 'key.pem': between.key }
+    // A chain with intermediates is fine.
+    const chainedPair = await intermediate.issue(serverNames())
+    const chained = { ...good(), 'cert.pem': chainedPair.cert + intermediate.cert, 'key.pem': chainedPair.key }
     assert.equal(outcome(chained).text, '')
   })
 
-  test('what others will refuse is warned of', async () => {
+  test('certificates that peers would reject cause a warning', async () => {
     const expired = await authority.issue({ ...serverNames(), fromDays: -9, untilDays: -2 })
     const early = await authority.issue({ ...serverNames(), fromDays: 2 })
     const alone = await selfSigned(serverNames())
@@ -104,10 +107,10 @@ suite('config: certificates', () => {
     const deep = await second.issue(serverNames())
     const pair = ({ cert, key }: Pair) => ({ 'cert.pem': cert, 'key.pem': key })
     const cases: [Record<string, string>, RegExp][] = [
-      [pair(expired), /^cert\.pem: the certificate has expired on \d{4}-\d\d-\d\d: others refuse it$/],
-      [pair(early), /^cert\.pem: the certificate holds only from \d{4}-\d\d-\d\d on/],
+      [pair(expired), /^cert\.pem: the certificate expired on \d{4}-\d\d-\d\d: peers will reject it$/],
+      [pair(early), /^cert\.pem: the certificate is not valid before \d{4}-\d\d-\d\d/],
       [pair(alone), /^cert\.pem: the certificate does not verify against ca\.pem: .*unknown authority/],
-      [{ 'ca.pem': authority.cert + old.cert }, /^ca\.pem: an authority in it has expired/],
+      [{ 'ca.pem': authority.cert + old.cert }, /^ca\.pem: a CA certificate expired/],
       [pair({ cert: deep.cert + first.cert, key: deep.key }), /^cert\.pem: the certificate does not verify/],
     ]
     for (const [files, expected] of cases) {
@@ -117,7 +120,7 @@ suite('config: certificates', () => {
     }
   })
 
-  test('a server that checks names must have the right one itself', async () => {
+  test('with verify_server_hostname, a server warns if its own certificate lacks the server name', async () => {
     const other = await authority.issue({ names: ['web.example.com'] })
     const tls = { defaults: paths, internal_rpc: { verify_server_hostname: true } }
     const { text } = outcome({ ...good(), 'cert.pem': other.cert, 'key.pem': other.key }, tls)
@@ -128,16 +131,16 @@ suite('config: certificates', () => {
     assert.equal(outcome(good(), tls).text, '')
   })
 
-  test('authorities may fill a folder', async () => {
+  test('ca_path loads a directory recursively', async () => {
     const second = await makeAuthority('second')
     const files = { 'cas/a.pem': authority.cert, 'cas/more/b.pem': second.cert }
     const { config, text } = outcome(files, { defaults: { ca_path: 'cas' } })
     assert.equal(text, '')
     assert.deepEqual(config!.tls.internalRpc.terms.ca, [authority.cert, second.cert])
-    assert.equal(outcome({}, { defaults: { ca_path: 'cas' } }).text, '* cas: no such folder')
+    assert.equal(outcome({}, { defaults: { ca_path: 'cas' } }).text, '* cas: no such directory')
   })
 
-  test('what is to be verified needs authorities and a certificate', () => {
+  test('verification requires a CA and a certificate', () => {
     const cases: [object, string][] = [
       [{ defaults: { verify_incoming: true } }, '* tls.defaults.verify_incoming needs authorities: set ca_file'],
       [
@@ -153,7 +156,7 @@ suite('config: certificates', () => {
     for (const [tls, expected] of cases) assert.equal(outcome(good(), tls).text, expected)
   })
 
-  test('each kind of connection has its own, or that of all', () => {
+  test('each protocol uses its own TLS settings, or the defaults', () => {
     const tls = {
       defaults: { ...paths, verify_outgoing: true, tls_min_version: 'TLSv1_1', tls_cipher_suites: AES },
       https: { tls_min_version: 'TLSv1_3', verify_incoming: true },

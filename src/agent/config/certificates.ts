@@ -1,7 +1,6 @@
 /**
- * Reads the certificates and keys that a configuration names, and finds what is wrong with them before anybody connects:
- * what no agent can work with is a problem, what other agents will take offence at is a warning. Each says which file it
- * is about.
+ * Loads the configured certificates and keys, and validates them before any connection is made. Files that the agent
+ * cannot use are errors, and certificates that other agents would reject are warnings. Every message names its file.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { messageOf } from '../../base/message-of.ts'
@@ -13,7 +12,7 @@ import { type ConfigDisk, reasonOf } from './files.ts'
 
 export interface CertificateFiles {
   caFile: string
-  /** A folder of authorities; passed over when there is a file. */
+  /** A directory of CA certificates; ignored if `caFile` is set. */
   caPath: string
   certFile: string
   keyFile: string
@@ -23,14 +22,14 @@ export interface Papers {
   ca: string[]
   cert: string
   key: string
-  /** Something could not be used. */
+  /** At least one file could not be used. */
   faulty: boolean
 }
 
 export interface CertificateReader {
-  /** Each fault is told once, however many ask for the file. */
+  /** Each error is reported once, however many settings name the file. */
   read(files: CertificateFiles): Papers
-  /** What was looked at. */
+  /** The paths that were read. */
   paths(): string[]
 }
 
@@ -40,9 +39,9 @@ export interface CertificateReaderParts {
   warnings: string[]
 }
 
-/** A file that is of no use; the message is for whoever has to mend it. */
-class FileFault extends Error {
-  override name = 'FileFault'
+/** An unusable file. The message tells the operator what to fix. */
+class FileError extends Error {
+  override name = 'FileError'
 }
 
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
@@ -50,7 +49,7 @@ const KEY = /-----BEGIN ([A-Z ]*PRIVATE KEY)-----[\s\S]*?-----END \1-----/
 
 export function makeCertificateReader({ disk, problems, warnings }: CertificateReaderParts): CertificateReader {
   const paths = new Set<string>()
-  const authorities = new Map<string, X509Certificate[] | undefined>()
+  const caCache = new Map<string, X509Certificate[] | undefined>()
   const pairs = new Map<string, { chain: X509Certificate[]; key: string } | undefined>()
 
   function textOf(path: string): string {
@@ -58,19 +57,19 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
     try {
       return disk.kind(path) === 'missing' ? fail(path, 'no such file') : disk.read(path)
     } catch (error) {
-      return error instanceof FileFault ? rethrow(error) : fail(path, `cannot be read: ${reasonOf(error)}`)
+      return error instanceof FileError ? rethrow(error) : fail(path, `cannot be read: ${reasonOf(error)}`)
     }
   }
 
   function certificatesIn(path: string): X509Certificate[] {
     const text = textOf(path)
     const blocks = text.match(CERTIFICATE)
-    if (blocks === null) return fail(path, noPem(text, 'certificate'))
+    if (blocks === null) return fail(path, missingPemMessage(text, 'certificate'))
     return blocks.map((pem, at) => {
       try {
         return new X509Certificate(pem.replaceAll('\r', ''))
       } catch {
-        return fail(path, `certificate ${at + 1} in it is damaged`)
+        return fail(path, `failed to parse certificate ${at + 1}`)
       }
     })
   }
@@ -78,26 +77,26 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
   function keyIn(path: string): { key: KeyObject; pem: string } {
     const text = textOf(path)
     const pem = KEY.exec(text)?.[0].replaceAll('\r', '')
-    if (pem === undefined) return fail(path, noPem(text, 'private key'))
+    if (pem === undefined) return fail(path, missingPemMessage(text, 'private key'))
     if (pem.includes('ENCRYPTED')) {
-      return fail(path, 'the key is encrypted, and nobody is asked for its passphrase: decrypt it (openssl pkey)')
+      return fail(path, 'the key is encrypted, and passphrases are not supported: decrypt it (openssl pkey)')
     }
     try {
       return { key: createPrivateKey(pem), pem: `${pem}\n` }
     } catch {
-      return fail(path, 'the private key in it is damaged')
+      return fail(path, 'failed to parse the private key')
     }
   }
 
-  /** Folders within the folder too. */
+  /** Includes subdirectories. */
   function filesIn(folder: string): string[] {
     paths.add(folder)
     let names: string[]
     try {
-      if (disk.kind(folder) !== 'folder') return fail(folder, 'no such folder')
+      if (disk.kind(folder) !== 'folder') return fail(folder, 'no such directory')
       names = disk.list(folder).sort()
     } catch (error) {
-      return error instanceof FileFault ? rethrow(error) : fail(folder, `cannot be read: ${reasonOf(error)}`)
+      return error instanceof FileError ? rethrow(error) : fail(folder, `cannot be read: ${reasonOf(error)}`)
     }
     return names.flatMap((name) => {
       const path = `${folder.replace(/\/+$/, '')}/${name}`
@@ -105,12 +104,12 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
     })
   }
 
-  function readAuthorities({ caFile, caPath }: CertificateFiles): X509Certificate[] {
+  function readCas({ caFile, caPath }: CertificateFiles): X509Certificate[] {
     const files = caFile !== '' ? [caFile] : filesIn(caPath)
-    if (files.length === 0) return fail(caPath, 'no certificate in this folder')
+    if (files.length === 0) return fail(caPath, 'no certificate found in this directory')
     return files.flatMap((file) => {
       const found = certificatesIn(file)
-      for (const one of found) warnOfTime(file, one, 'an authority in it')
+      for (const one of found) warnIfNotValidNow(file, one, 'a CA certificate')
       return found
     })
   }
@@ -118,25 +117,25 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
   function readPair({ certFile, keyFile }: CertificateFiles): { chain: X509Certificate[]; key: string } {
     const chain = certificatesIn(certFile)
     const { key, pem } = keyIn(keyFile)
-    const own = chain.findIndex((one) => one.checkPrivateKey(key))
-    if (own < 0) return fail(keyFile, `this is not the key of the certificate in ${certFile}`)
-    if (own > 0) {
+    const leafIndex = chain.findIndex((one) => one.checkPrivateKey(key))
+    if (leafIndex < 0) return fail(keyFile, `the key does not match the certificate in ${certFile}`)
+    if (leafIndex > 0) {
       return fail(
         certFile,
-        `its own certificate must come first, before those that signed it, and is number ${own + 1}`,
+        `the certificate for the key must come first, before its issuers, but is number ${leafIndex + 1}`,
       )
     }
-    const fault = pairFault(String(chain[0]), pem)
-    if (fault !== undefined) return fail(certFile, `no connection can be secured with it: ${fault}`)
-    warnOfTime(certFile, chain[0]!, 'the certificate')
+    const opensslError = pairFault(String(chain[0]), pem)
+    if (opensslError !== undefined) return fail(certFile, `cannot be used for TLS: ${opensslError}`)
+    warnIfNotValidNow(certFile, chain[0]!, 'the certificate')
     return { chain, key: pem }
   }
 
-  function warnOfTime(path: string, { validFromDate, validToDate }: X509Certificate, what: string): void {
+  function warnIfNotValidNow(path: string, { validFromDate, validToDate }: X509Certificate, what: string): void {
     const now = Date.now()
-    if (now > validToDate.getTime()) warn(path, `${what} has expired on ${day(validToDate)}: others refuse it`)
+    if (now > validToDate.getTime()) warn(path, `${what} expired on ${day(validToDate)}: peers will reject it`)
     else if (now < validFromDate.getTime()) {
-      warn(path, `${what} holds only from ${day(validFromDate)} on: others refuse it until then`)
+      warn(path, `${what} is not valid before ${day(validFromDate)}: peers will reject it until then`)
     }
   }
 
@@ -145,31 +144,31 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
     if (!warnings.includes(warning)) warnings.push(warning)
   }
 
-  /** Remembers what came of it, and tells a fault once. */
-  function once<T>(known: Map<string, T | undefined>, name: string, read: () => T): T | undefined {
-    if (known.has(name)) return known.get(name)
+  /** Caches the result, so that an error is reported only once. */
+  function once<T>(cache: Map<string, T | undefined>, name: string, read: () => T): T | undefined {
+    if (cache.has(name)) return cache.get(name)
     let found: T | undefined
     try {
       found = read()
     } catch (error) {
-      if (!(error instanceof FileFault)) throw error
+      if (!(error instanceof FileError)) throw error
       if (!problems.includes(error.message)) problems.push(error.message)
     }
-    known.set(name, found)
+    cache.set(name, found)
     return found
   }
 
   return {
     read(files) {
       const { caFile, caPath, certFile, keyFile } = files
-      const trusts = caFile !== '' || caPath !== ''
-      // One without the other counts for nothing, as with Consul.
-      const shows = certFile !== '' && keyFile !== ''
-      const ca = trusts ? once(authorities, `${caFile}\n${caPath}`, () => readAuthorities(files)) : []
-      const pair = shows ? once(pairs, `${certFile}\n${keyFile}`, () => readPair(files)) : undefined
-      if (!shows && certFile !== keyFile) {
-        const [given, missing] = certFile === '' ? [keyFile, 'cert_file'] : [certFile, 'key_file']
-        warn(given, `of no use without ${missing}`)
+      const hasCa = caFile !== '' || caPath !== ''
+      // As in Consul, a certificate without a key, or the reverse, is ignored.
+      const hasPair = certFile !== '' && keyFile !== ''
+      const ca = hasCa ? once(caCache, `${caFile}\n${caPath}`, () => readCas(files)) : []
+      const pair = hasPair ? once(pairs, `${certFile}\n${keyFile}`, () => readPair(files)) : undefined
+      if (!hasPair && certFile !== keyFile) {
+        const [configured, missing] = certFile === '' ? [keyFile, 'cert_file'] : [certFile, 'key_file']
+        warn(configured, `ignored without ${missing}`)
       }
       const error = ca !== undefined && ca.length > 0 && pair !== undefined ? chainError(pair.chain, ca) : undefined
       if (error !== undefined) warn(certFile, `the certificate does not verify against ${caFile || caPath}: ${error}`)
@@ -177,14 +176,14 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
         ca: [...new Set(ca?.map(String))],
         cert: pair?.chain.map(String).join('') ?? '',
         key: pair?.key ?? '',
-        faulty: ca === undefined || (shows && pair === undefined),
+        faulty: ca === undefined || (hasPair && pair === undefined),
       }
     },
     paths: () => [...paths],
   }
 }
 
-/** Why agents with the same CAs will refuse the chain. Its own expiry has a warning of its own. */
+/** Why agents with the same CAs would reject the chain. The expiry of the leaf has a separate warning. */
 function chainError(chain: X509Certificate[], ca: X509Certificate[]): string | undefined {
   const { validFromDate, validToDate } = chain[0]!
   if (Date.now() < validFromDate.getTime() || Date.now() > validToDate.getTime()) return undefined
@@ -199,7 +198,7 @@ function chainError(chain: X509Certificate[], ca: X509Certificate[]): string | u
   }
 }
 
-/** @param cert in PEM, of which the first counts */
+/** Whether the certificate is valid for the name. @param cert PEM; only its first certificate is checked */
 export function isFor(cert: string, name: string): boolean {
   try {
     return hostnameError(parseCertificate(new X509Certificate(cert).raw), name) === undefined
@@ -208,21 +207,21 @@ export function isFor(cert: string, name: string): boolean {
   }
 }
 
-function noPem(text: string, what: string): string {
-  // DER begins with a sequence, and a length of two bytes.
+function missingPemMessage(text: string, what: string): string {
+  // DER starts with a SEQUENCE tag and a two-byte length.
   if (text.startsWith('0') && !text.isWellFormed())
-    return `it is in DER: turn it into PEM (openssl x509 or openssl pkey)`
+    return `the file is DER-encoded: convert it to PEM (openssl x509 or openssl pkey)`
   const other = CERTIFICATE.test(text) ? 'only certificates' : KEY.test(text) ? 'only a private key' : undefined
   CERTIFICATE.lastIndex = 0
-  return other === undefined ? `there is no ${what} in it` : `there is no ${what} in it, but ${other}`
+  return other === undefined ? `no ${what} found` : `no ${what} found, ${other}`
 }
 
 function day(date: Date): string {
   return date.toISOString().slice(0, 10)
 }
 
-function fail(path: string, why: string): never {
-  throw new FileFault(`${path}: ${why}`)
+function fail(path: string, reason: string): never {
+  throw new FileError(`${path}: ${reason}`)
 }
 
 function rethrow(error: Error): never {

@@ -1,4 +1,4 @@
-/** Where an agent listens for the cluster, and how others reach it. Source: agent/config/builder.go (build). */
+/** The bind and advertise addresses for cluster traffic. Source: agent/config/builder.go (build). */
 import { type AddressReader, type Interface, isAnyAddress, privateIpv4, publicIpv6 } from './addresses.ts'
 import { ConfigError, listProblems } from './error.ts'
 import type { Reader } from './reader.ts'
@@ -6,7 +6,7 @@ import type { RuntimeConfig } from './runtime.ts'
 
 type ClusterAddresses = Pick<RuntimeConfig, 'bindAddr' | 'advertiseAddr' | 'advertiseAddrWan' | 'taggedAddresses'>
 
-/** @throws ConfigError where there is none to listen on or to be reached by */
+/** @throws ConfigError if there is no usable bind or advertise address */
 export function clusterAddresses(
   read: Reader,
   reader: AddressReader,
@@ -32,12 +32,12 @@ export function clusterAddresses(
   const tagFamilies = (pool: 'lan' | 'wan', key: string, address: string) => {
     tagged[pool] = address
     for (const family of ['ipv4', 'ipv6'] as const) {
-      const own = isIpv6(address) === (family === 'ipv6') ? address : undefined
-      const given = reader.ip(`${key}_${family}`, read.text(`${key}_${family}`))
-      if (given !== undefined && isIpv6(given) !== (family === 'ipv6')) {
+      const sameFamily = isIpv6(address) === (family === 'ipv6') ? address : undefined
+      const configured = reader.ip(`${key}_${family}`, read.text(`${key}_${family}`))
+      if (configured !== undefined && isIpv6(configured) !== (family === 'ipv6')) {
         throw new ConfigError(`${key}_${family} must be an ${family} address`)
       }
-      const chosen = given ?? own
+      const chosen = configured ?? sameFamily
       if (chosen !== undefined) tagged[`${pool}_${family}`] = chosen
     }
   }
@@ -53,7 +53,7 @@ function isIpv6(address: string): boolean {
   return address.includes(':')
 }
 
-/** Listening on every address is fine, but others need one that they can reach. */
+/** A wildcard bind address cannot be advertised, so detect one that peers can reach. */
 function detectAddress(any: string, interfaces: readonly Interface[]): string {
   const sort = isIpv6(any) ? 'public IPv6' : 'private IPv4'
   const found = isIpv6(any) ? publicIpv6(interfaces) : privateIpv4(interfaces)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { file, load, one, refusal } from './build.testing.ts'
 
-test('connect is on unless a file says otherwise', () => {
+test('connect is enabled unless a file disables it', () => {
   const off = load(file({ data_dir: '/d', connect: { enabled: false } }))
   assert.equal(off.config.connect.enabled, false)
   const needed = file({ data_dir: '/d', server: true, connect: { enabled: false }, auto_encrypt: { allow_tls: true } })
@@ -23,7 +23,7 @@ test('directories for Vault credentials replace the default, and must be absolut
   assert.throws(() => load(withDirs([''])), /vault_credential_dirs: paths must be absolute/)
 })
 
-test("the authority's settings have the API's names, however a file spells them", () => {
+test('CA settings get their API names, however a file spells them', () => {
   const clusterId = '11111111-2222-3333-4444-555555555555'
   const { config, warnings } = load(
     file({
@@ -63,8 +63,8 @@ test("the authority's settings have the API's names, however a file spells them"
   })
 })
 
-test('a cluster id that is no UUID is refused', () => {
-  const given = (cluster_id: unknown) => file({ data_dir: '/d', connect: { ca_config: { cluster_id } } })
-  assert.equal(refusal(given('x')), one('connect.ca_config: cluster_id must be a UUID'))
-  assert.equal(refusal(given(1)), one('connect.ca_config: cluster_id must be text'))
+test('a cluster ID that is not a UUID is rejected', () => {
+  const withClusterId = (cluster_id: unknown) => file({ data_dir: '/d', connect: { ca_config: { cluster_id } } })
+  assert.equal(refusal(withClusterId('x')), one('connect.ca_config: cluster_id must be a UUID'))
+  assert.equal(refusal(withClusterId(1)), one('connect.ca_config: cluster_id must be a string'))
 })

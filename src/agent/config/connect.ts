@@ -1,7 +1,7 @@
 /**
- * The `connect` block: whether the mesh is on, and what the first leader is told of its certificate authority. Settings
- * of the authority go by the names that Consul's API has for them (`LeafCertTTL`), whichever a file uses.
- * Sources: agent/config/builder.go, runtime.go (ConnectCAConfiguration).
+ * The `connect` block: whether the mesh is enabled, and the CA configuration for the first leader. CA settings are
+ * normalized to their API names (`LeafCertTTL`), however a file spells them. Sources: agent/config/builder.go,
+ * runtime.go (ConnectCAConfiguration).
  */
 import { isAbsolute } from 'node:path'
 import { uuidFault } from '../../base/uuid.ts'
@@ -12,9 +12,9 @@ export interface ConnectConfig {
   enabled: boolean
   /** `consul`, `vault` or `aws-pca`. */
   caProvider: string
-  /** What was said of the authority, and nothing else: defaults are the provider's. */
+  /** Only the configured CA settings; the provider supplies the defaults. */
   caConfig: Record<string, unknown>
-  /** The cluster's id in its trust domain; '' where the first leader makes one. */
+  /** The cluster ID in the trust domain; '' lets the first leader generate one. */
   clusterId: string
   /** The directories from which a CA configuration that is set through the API may read files. */
   vaultCredentialDirs: readonly string[]
@@ -28,39 +28,39 @@ const API_NAMES = new Map(
     .map((name) => [fileName(name), name]),
 )
 
-/** `LeafCertTTL` as files write it: `leaf_cert_ttl`. */
+/** Converts an API name to its file spelling: `LeafCertTTL` to `leaf_cert_ttl`. */
 function fileName(apiName: string): string {
   return apiName.replace(/([a-z])(?=[A-Z])|([A-Z])(?=[A-Z][a-z])/g, '$1$2_').toLowerCase()
 }
 
-/** What is wrong goes to `problems`. */
+/** Errors are appended to `problems`. */
 export function buildConnect(settings: Settings, read: Reader, problems: string[]): ConnectConfig {
-  const given = (settings.connect ?? {}) as Settings
-  // Both live on its authority.
+  const block = (settings.connect ?? {}) as Settings
+  // Both features depend on the mesh CA.
   const isNeeded = ['auto_encrypt.allow_tls', 'auto_config.enabled'].some((key) => settingAt(settings, key) === true)
-  const caConfig = apiNames((given.ca_config ?? {}) as Settings)
+  const caConfig = apiNames((block.ca_config ?? {}) as Settings)
   const clusterId = caConfig.cluster_id ?? ''
-  if (typeof clusterId !== 'string') problems.push('connect.ca_config: cluster_id must be text')
+  if (typeof clusterId !== 'string') problems.push('connect.ca_config: cluster_id must be a string')
   else if (clusterId !== '' && uuidFault(clusterId) !== undefined) {
     problems.push('connect.ca_config: cluster_id must be a UUID')
   }
   const vaultCredentialDirs = read.list('proconsul.vault_credential_dirs')
   if (!vaultCredentialDirs.every(isAbsolute)) problems.push('proconsul.vault_credential_dirs: paths must be absolute')
   return {
-    enabled: given.enabled === true || isNeeded,
-    caProvider: typeof given.ca_provider === 'string' && given.ca_provider !== '' ? given.ca_provider : 'consul',
+    enabled: block.enabled === true || isNeeded,
+    caProvider: typeof block.ca_provider === 'string' && block.ca_provider !== '' ? block.ca_provider : 'consul',
     caConfig,
     clusterId: String(clusterId),
     vaultCredentialDirs,
   }
 }
 
-/** At every depth; a name of the API wins over its other spelling. */
-function apiNames(given: Settings): Settings {
+/** Renames keys recursively. If both spellings are present, the API name wins. */
+function apiNames(block: Settings): Settings {
   const out: Settings = {}
-  for (const [key, value] of Object.entries(given)) {
+  for (const [key, value] of Object.entries(block)) {
     const name = API_NAMES.get(key.toLowerCase()) ?? key
-    if (name === key || !Object.hasOwn(given, name)) out[name] = withApiNames(value)
+    if (name === key || !Object.hasOwn(block, name)) out[name] = withApiNames(value)
   }
   return out
 }

@@ -1,7 +1,7 @@
 /**
- * From what a source says (a file's HCL or JSON, an embedder's object) to settings of the right shape, and several settings to
- * one. Keys are found whatever their case, a list of one stands for its element, null for nothing said: so Consul's
- * decoder does it (mapstructure, lib/decode/decode.go), and files in use rely on it.
+ * Decodes a configuration source (an HCL or JSON file, or an embedder's object) into settings of the declared shape,
+ * and merges settings. Like Consul's decoder (mapstructure, lib/decode/decode.go), it matches keys case-insensitively,
+ * unwraps single-element lists and treats null as unset; existing files rely on that.
  */
 import { quoteGo } from '../../base/go-flags.ts'
 import { HclBlocks, placeOf } from '../../base/hcl/hcl.ts'
@@ -10,7 +10,7 @@ import { CONFIG_SHAPE } from './keys.ts'
 import type { Leaf, Shape, StructShape } from './shapes.ts'
 import { unknownKeyText } from './unknown-keys.ts'
 
-/** Gone since long, and passed over with a warning by the real one too. */
+/** Removed long ago; ignored with a warning, as in Consul. */
 const DEPRECATED_KEYS = new Set(['acl_enforce_version_8'])
 
 /** Values of the shapes in keys.ts, by canonical key. */
@@ -21,40 +21,43 @@ export type Setting = string | number | boolean | Setting[] | Settings
 
 export interface Decoded {
   settings: Settings
-  /** Dotted keys that were said, lists and maps as one key. */
+  /** The dotted keys that the source sets; a list or map counts as one key. */
   given: string[]
   warnings: string[]
 }
 
 /**
- * @param source names it in errors: a path
- * @param raw parsed JSON, or HCL with whole numbers as bigints
- * @throws ConfigError on unknown keys and wrong types, all of them named
+ * @param source the name for error messages, usually a path
+ * @param raw parsed JSON, or HCL with integers as bigints
+ * @throws ConfigError that lists all unknown keys or wrong types
  */
 export function decodeSettings(source: string, raw: unknown): Decoded {
-  const job: Job = { wrong: [], unknown: [], given: [], warnings: [] }
+  const state: DecodeState = { typeErrors: [], unknown: [], given: [], warnings: [] }
   if (raw === null) return { settings: {}, given: [], warnings: [] }
   if (!isObject(raw)) {
     throw new ConfigError(
       `failed to parse ${source}: json: cannot unmarshal ${jsonName(raw)} into Go value of type map[string]interface {}`,
     )
   }
-  const settings = decodeStruct(job, raw, CONFIG_SHAPE, '', false)
-  if (job.wrong.length > 0) {
-    const points = job.wrong.sort().map((problem) => `* ${problem}`)
+  const settings = decodeStruct(state, raw, CONFIG_SHAPE, '', false)
+  if (state.typeErrors.length > 0) {
+    const points = state.typeErrors.sort().map((problem) => `* ${problem}`)
     throw new ConfigError(`failed to parse ${source}: ${points.length} error(s) decoding:\n\n${points.join('\n')}`)
   }
-  if (job.unknown.length > 0) {
+  if (state.unknown.length > 0) {
     throw new ConfigError(
-      `failed to parse ${source}: ${listProblems(job.unknown.map((key) => unknownKeyText(key, CONFIG_SHAPE)))}`,
+      `failed to parse ${source}: ${listProblems(state.unknown.map((key) => unknownKeyText(key, CONFIG_SHAPE)))}`,
     )
   }
   gatherSingle(settings, 'check', 'checks')
   gatherSingle(settings, 'service', 'services')
-  return { settings, given: job.given, warnings: job.warnings }
+  return { settings, given: state.given, warnings: state.warnings }
 }
 
-/** Later wins: lists are joined, maps overlaid, structs merged key by key. Changes neither. */
+/**
+ * Merges with `second` taking precedence: lists are concatenated, maps overlaid, and structs merged key by key.
+ * Modifies neither argument.
+ */
 export function mergeSettings(first: Settings, second: Settings, shape: StructShape = CONFIG_SHAPE): Settings {
   const out = { ...first }
   for (const [key, value] of Object.entries(second)) {
@@ -78,65 +81,65 @@ export function settingAt(settings: Settings, key: string): Setting | undefined 
   return at
 }
 
-/** Settings that say one dotted key alone. */
+/** Builds settings that contain only this dotted key. */
 export function settingOf(key: string, value: Setting): Settings {
   return key.split('.').reduceRight<Setting>((inner, part) => ({ [part]: inner }), value) as Settings
 }
 
-interface Job {
-  wrong: string[]
+interface DecodeState {
+  typeErrors: string[]
   unknown: string[]
   given: string[]
   warnings: string[]
 }
 
-function decode(job: Job, raw: unknown, shape: Shape, path: string, inside: boolean): Setting | undefined {
+function decode(state: DecodeState, raw: unknown, shape: Shape, path: string, inside: boolean): Setting | undefined {
   if (raw === null || raw === undefined) return undefined
   const isList = typeof shape === 'object' && shape.kind === 'list'
-  if (!isList && Array.isArray(raw) && raw.length === 1) return decode(job, raw[0], shape, path, inside)
-  if (!inside && (typeof shape === 'string' || shape.kind !== 'struct')) job.given.push(path)
+  if (!isList && Array.isArray(raw) && raw.length === 1) return decode(state, raw[0], shape, path, inside)
+  if (!inside && (typeof shape === 'string' || shape.kind !== 'struct')) state.given.push(path)
   if (typeof shape === 'string') {
-    if (shape !== 'object') return decodeLeaf(job, raw, shape, path)
+    if (shape !== 'object') return decodeLeaf(state, raw, shape, path)
     if (isObject(raw)) return plainObject(raw)
-    job.wrong.push(`'${path}' expected a map, got '${goKind(raw)}'`)
+    state.typeErrors.push(`'${path}' expected a map, got '${goKind(raw)}'`)
     return undefined
   }
   if (shape.kind === 'list') {
     if (!Array.isArray(raw)) {
-      job.wrong.push(`'${path}': source data must be an array or slice, got ${goKind(raw)}`)
+      state.typeErrors.push(`'${path}': source data must be an array or slice, got ${goKind(raw)}`)
       return undefined
     }
     const items = Array.from(
       raw,
-      (item: unknown, i) => decode(job, item, shape.of, `${path}[${i}]`, true) ?? zeroOf(shape.of),
+      (item: unknown, i) => decode(state, item, shape.of, `${path}[${i}]`, true) ?? zeroOf(shape.of),
     )
     return items
   }
   if (!isObject(raw)) {
-    job.wrong.push(`'${path}' expected a map, got '${goKind(raw)}'${secondBlock(raw, path)}`)
+    state.typeErrors.push(`'${path}' expected a map, got '${goKind(raw)}'${secondBlock(raw, path)}`)
     return undefined
   }
-  if (shape.kind === 'struct') return decodeStruct(job, raw, shape, path, inside)
-  // fromEntries makes each key an own one, `__proto__` too.
+  if (shape.kind === 'struct') return decodeStruct(state, raw, shape, path, inside)
+  // fromEntries creates own properties, even for `__proto__`.
   return Object.fromEntries(
     Object.entries(raw).map(([key, item]) => [
       key,
-      decode(job, item, shape.of, `${path}[${key}]`, true) ?? zeroOf(shape.of),
+      decode(state, item, shape.of, `${path}[${key}]`, true) ?? zeroOf(shape.of),
     ]),
   )
 }
 
-/** Where a block stands again that may come once, and what to write for several. */
+/** A hint for a repeated block that may appear only once: its position, and the list syntax to use instead. */
 function secondBlock(raw: unknown, path: string): string {
   const second = raw instanceof HclBlocks ? raw[1] : undefined
-  const place = second === undefined ? undefined : placeOf(second)
-  if (place === undefined) return ''
-  const list = path === 'service' || path === 'check' ? `: several go into a list, ${path}s = [{ … }, { … }]` : ''
-  return ` (there is a second one at ${place.line}:${place.column}${list})`
+  const position = second === undefined ? undefined : placeOf(second)
+  if (position === undefined) return ''
+  const list = path === 'service' || path === 'check' ? `; for several, use a list: ${path}s = [{ … }, { … }]` : ''
+  return ` (repeated at ${position.line}:${position.column}${list})`
 }
 
 function decodeStruct(
-  job: Job,
+  state: DecodeState,
   raw: Record<string, unknown>,
   shape: StructShape,
   path: string,
@@ -149,19 +152,19 @@ function decodeStruct(
     const at = path === '' ? name : `${path}.${name}`
     const of = shape.fields.get(name)
     if (of === undefined) {
-      if (DEPRECATED_KEYS.has(at)) job.warnings.push(`config key ${quoteGo(at)} is deprecated and should be removed`)
-      else job.unknown.push(path === '' ? key : `${path}.${key}`)
+      if (DEPRECATED_KEYS.has(at)) state.warnings.push(`config key ${quoteGo(at)} is deprecated and should be removed`)
+      else state.unknown.push(path === '' ? key : `${path}.${key}`)
       continue
     }
-    // The canonical spelling wins over another that says the same.
+    // The canonical spelling takes precedence over an alias.
     if (name !== key && Object.hasOwn(raw, name)) continue
-    const value = decode(job, item, of, at, inside)
+    const value = decode(state, item, of, at, inside)
     if (value !== undefined) out[name] = value
   }
   return out
 }
 
-function decodeLeaf(job: Job, raw: unknown, leaf: Leaf, path: string): Setting | undefined {
+function decodeLeaf(state: DecodeState, raw: unknown, leaf: Leaf, path: string): Setting | undefined {
   if (leaf === 'string' && typeof raw === 'string') return raw
   if (leaf === 'bool' && typeof raw === 'boolean') return raw
   if (typeof raw === 'number' || typeof raw === 'bigint') {
@@ -169,16 +172,16 @@ function decodeLeaf(job: Job, raw: unknown, leaf: Leaf, path: string): Setting |
     if (leaf === 'float') return value
     if (leaf === 'int' || (leaf.startsWith('uint') && value >= 0)) return Math.trunc(value)
     if (leaf.startsWith('uint')) {
-      job.wrong.push(`cannot parse '${path}', ${typeof raw === 'bigint' ? raw : raw.toFixed(6)} overflows uint`)
+      state.typeErrors.push(`cannot parse '${path}', ${typeof raw === 'bigint' ? raw : raw.toFixed(6)} overflows uint`)
       return undefined
     }
   }
   const type = leaf === 'float' ? 'float64' : leaf
-  job.wrong.push(`'${path}' expected type '${type}', got unconvertible type '${goType(raw)}'`)
+  state.typeErrors.push(`'${path}' expected type '${type}', got unconvertible type '${goType(raw)}'`)
   return undefined
 }
 
-/** What Go leaves in a list's or map's slot for null. */
+/** The zero value that Go puts into a list or map for null. */
 function zeroOf(shape: Shape): Setting {
   if (typeof shape !== 'string') return shape.kind === 'list' ? [] : {}
   return shape === 'string' ? '' : shape === 'bool' ? false : shape === 'object' ? {} : 0
@@ -196,7 +199,7 @@ function isObject(raw: unknown): raw is Record<string, unknown> {
   return typeof raw === 'object' && raw !== null && !Array.isArray(raw)
 }
 
-/** What keeps its own form loses the lists of one that HCL's blocks make, at every depth. */
+/** Converts a free-form object, recursively unwrapping the single-element lists that HCL blocks produce. */
 function plainObject(raw: Record<string, unknown>): Settings {
   return Object.fromEntries(
     Object.entries(raw).map(([key, item]) => [

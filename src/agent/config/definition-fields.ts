@@ -4,7 +4,7 @@ import type { Setting, Settings } from './decode.ts'
 import { readDuration } from './duration.ts'
 import { type Shape, type StructShape, struct } from './shapes.ts'
 
-/** @param keys further keys, and the shapes of those that differ from their field's */
+/** @param keys additional keys, and shapes that override those derived from the fields */
 export function shapeOf(fields: FieldTable, keys: Record<string, Shape> = {}): StructShape {
   const settable = Object.entries(fields).filter(([, field]) => !field.skipJson)
   const derived = settable.map(([name, field]) => [hclName(name, field), fieldShape(field)])

@@ -1,4 +1,6 @@
-/** Checks of every kind, defined in files of both sorts and over HTTP in all spellings: they come to the same. */
+/**
+ * Every kind of check decodes to the same definition from JSON files, HCL files and HTTP requests, in all spellings.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type CheckRun, checkType, NO_RUN } from '../../model/check-run.ts'
@@ -7,10 +9,10 @@ import { checkDefinitionBody, serviceDefinitionBody } from '../../serve/http/dec
 import { decodeJson } from '../../wire/json/decode.ts'
 import { load } from './build.testing.ts'
 
-type Said = Record<string, string | number | boolean>
+type Fields = Record<string, string | number | boolean>
 
-/** By kind: what a file says, and what a request says in Go's letters. */
-const KINDS: Record<string, { file: Said; http: Said; run: Partial<CheckRun> }> = {
+/** For each kind: the fields in a file, the fields in a request, and the expected result. */
+const KINDS: Record<string, { file: Fields; http: Fields; run: Partial<CheckRun> }> = {
   http: {
     file: { http: 'http://a/', method: 'POST', body: 'b', disable_redirects: true, tls_server_name: 's' },
     http: { HTTP: 'http://a/', Method: 'POST', Body: 'b', DisableRedirects: true, TLSServerName: 's' },
@@ -34,8 +36,8 @@ const KINDS: Record<string, { file: Said; http: Said; run: Partial<CheckRun> }> 
   },
   os_service: { file: { os_service: 'nginx' }, http: { OSService: 'nginx' }, run: { OSService: 'nginx' } },
 }
-/** Fields that a request may also spell as a file does; a check of a service not even all of these. */
-const BOTH = [
+/** Fields that a request may also spell in snake case. A service's embedded check does not accept all of them. */
+const SNAKE_CASE_FIELDS = [
   'tls_server_name',
   'tls_skip_verify',
   'tcp_use_tls',
@@ -47,7 +49,7 @@ const camel = (name: string) => name.replaceAll('_', '')
 
 const bytes = (value: unknown) => new TextEncoder().encode(JSON.stringify(value))
 
-test('every kind of check, by whatever way it comes', () => {
+test('every kind of check decodes the same from every source', () => {
   for (const [kind, { file, http, run }] of Object.entries(KINDS)) {
     const common = { interval: '10s', failures_before_warning: 1, failures_before_critical: 2 }
     const hcl = Object.entries({ ...file, ...common }).map(([key, value]) => `${key} = ${JSON.stringify(value)}\n`)
@@ -57,25 +59,25 @@ test('every kind of check, by whatever way it comes', () => {
     }
     const { config } = load({ args: ['-dev', '-config-file=a.json', '-config-file=b.hcl'], files })
     const configured = config.checks.map((check) => check.run)
-    const given = { Interval: '10s', FailuresBeforeWarning: 1, FailuresBeforeCritical: 2 }
+    const thresholds = { Interval: '10s', FailuresBeforeWarning: 1, FailuresBeforeCritical: 2 }
     const spelled = Object.fromEntries(
       Object.entries(http).map(([name, value]) => [
-        BOTH.find((other) => camel(other) === name.toLowerCase()) ?? name,
+        SNAKE_CASE_FIELDS.find((other) => camel(other) === name.toLowerCase()) ?? name,
         value,
       ]),
     )
     const { disable_redirects: _, ...known } = spelled
     const expected = { ...NO_RUN, ...run, Interval: 10e9, FailuresBeforeWarning: 1, FailuresBeforeCritical: 2 }
     const requested = [
-      decodeJson(bytes({ ...http, ...given }), checkDefinitionBody)?.run,
-      decodeJson(bytes({ ...spelled, ...given }), checkDefinitionBody)?.run,
-      decodeJson(bytes({ Name: 's', Check: { ...http, ...given } }), serviceDefinitionBody)?.checks[0]?.run,
+      decodeJson(bytes({ ...http, ...thresholds }), checkDefinitionBody)?.run,
+      decodeJson(bytes({ ...spelled, ...thresholds }), checkDefinitionBody)?.run,
+      decodeJson(bytes({ Name: 's', Check: { ...http, ...thresholds } }), serviceDefinitionBody)?.checks[0]?.run,
     ]
     for (const each of requested) assert.deepEqual(each, expected, kind)
     assert.equal(configured.length, 2)
     for (const each of configured) assert.deepEqual(each, { ...expected, OutputMaxSize: 4096 }, kind)
     const [ofService] = decodeJson(
-      bytes({ Name: 's', Checks: [{ ...known, ...given }] }),
+      bytes({ Name: 's', Checks: [{ ...known, ...thresholds }] }),
       serviceDefinitionBody,
     )!.checks
     assert.deepEqual({ ...ofService!.run, DisableRedirects: expected.DisableRedirects }, expected, kind)
@@ -92,7 +94,7 @@ test('every kind of check, by whatever way it comes', () => {
   )
 })
 
-test('a service with sockets, a proxy that traffic is redirected to, and upstreams of a peer', () => {
+test('a service with Unix sockets, a transparent proxy and a peer upstream', () => {
   const service = {
     name: 'web',
     socket_path: '/run/web',
@@ -114,8 +116,8 @@ test('a service with sockets, a proxy that traffic is redirected to, and upstrea
       ],
     },
   }
-  const read = (given: unknown) =>
-    load({ args: ['-dev', '-config-file=f.json'], files: { 'f.json': JSON.stringify({ service: given }) } }).config
+  const read = (definition: unknown) =>
+    load({ args: ['-dev', '-config-file=f.json'], files: { 'f.json': JSON.stringify({ service: definition }) } }).config
       .services[0]!.service
   const { SocketPath, Proxy: proxy } = read(service)
   assert.deepEqual([SocketPath, proxy.Mode, proxy.LocalServiceSocketPath], ['/run/web', 'transparent', '/run/x'])

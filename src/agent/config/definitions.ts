@@ -1,7 +1,7 @@
 /**
- * Services and checks as configuration files define them, from settings of the right shape to definitions that the agent
- * registers at start and at each reload. Their faults are found here, so that a broken file is refused before anything
- * changes. Source: agent/config/builder.go (serviceVal, checkVal), agent/structs/service_definition.go.
+ * Builds the services and checks of configuration files into the definitions that the agent registers at startup and on
+ * each reload. They are validated here, so that a broken file is rejected before anything changes. Source:
+ * agent/config/builder.go (serviceVal, checkVal), agent/structs/service_definition.go.
  */
 
 import { quoteGo } from '../../base/go-quote.ts'
@@ -23,7 +23,7 @@ export interface Definitions {
   checks: ConfiguredCheck[]
 }
 
-/** What is wrong goes to `problems`. */
+/** Errors are appended to `problems`. */
 export function buildDefinitions(settings: Settings, problems: string[]): Definitions {
   return {
     checks: listOf(settings.checks).map((check) => buildCheck(check, problems)),
@@ -31,23 +31,23 @@ export function buildDefinitions(settings: Settings, problems: string[]): Defini
   }
 }
 
-/** Bytes of a check's output that are kept when it says nothing. Source: agent/checks/check.go (DefaultBufSize). */
+/** Default maximum size of a check's output. Source: agent/checks/check.go (DefaultBufSize). */
 const OUTPUT_MAX_SIZE = 4096
 
-function buildCheck(given: Settings, problems: string[]): ConfiguredCheck {
-  const id = text(given.id)
+function buildCheck(block: Settings, problems: string[]): ConfiguredCheck {
+  const id = text(block.id)
   const run = fromSettings(
     checkRun.fields,
-    { output_max_size: OUTPUT_MAX_SIZE, ...given },
+    { output_max_size: OUTPUT_MAX_SIZE, ...block },
     { path: `check[${id}]`, problems },
   )
   return {
     id,
-    name: text(given.name),
-    notes: text(given.notes),
-    status: text(given.status),
-    serviceId: text(given.service_id),
-    token: text(given.token),
+    name: text(block.name),
+    notes: text(block.notes),
+    status: text(block.status),
+    serviceId: text(block.service_id),
+    token: text(block.token),
     run,
     empty: false,
   }
@@ -55,30 +55,30 @@ function buildCheck(given: Settings, problems: string[]): ConfiguredCheck {
 
 const KINDS = new Set(['connect-proxy', 'mesh-gateway', 'terminating-gateway', 'ingress-gateway', 'api-gateway'])
 
-function buildService(given: Settings, problems: string[]): ServiceDefinition {
-  const Service = text(given.name)
-  const Kind = KINDS.has(text(given.kind)) ? (text(given.kind) as ServiceKind) : ''
-  const checks = [...listOf(given.checks), ...(given.check === undefined ? [] : [given.check as Settings])]
+function buildService(block: Settings, problems: string[]): ServiceDefinition {
+  const Service = text(block.name)
+  const Kind = KINDS.has(text(block.kind)) ? (text(block.kind) as ServiceKind) : ''
+  const checks = [...listOf(block.checks), ...(block.check === undefined ? [] : [block.check as Settings])]
   const built = checks.map((check) => buildCheck(check, problems))
-  const Meta = (given.meta as Record<string, string> | undefined) ?? null
+  const Meta = (block.meta as Record<string, string> | undefined) ?? null
   const badMeta = metaFault({ Kind, Meta })
   if (badMeta !== undefined) problems.push(`invalid meta for service ${Service}: ${badMeta}`)
-  const weights = { passing: 1, warning: 1, ...(given.weights as Settings | undefined) }
-  const Weights = { Passing: whole(weights.passing), Warning: whole(weights.warning) }
+  const weights = { passing: 1, warning: 1, ...(block.weights as Settings | undefined) }
+  const Weights = { Passing: integer(weights.passing), Warning: integer(weights.warning) }
   const badWeights = weightsFault(Weights)
   if (badWeights !== undefined) {
     problems.push(`Invalid weight definition for service ${Service}: ${badWeights}`)
   }
-  const proxy = buildProxy((given.proxy ?? {}) as Settings, problems)
-  const connect = given.connect as Settings | undefined
+  const proxy = buildProxy((block.proxy ?? {}) as Settings, problems)
+  const connect = block.connect as Settings | undefined
   const sidecar = buildSidecar(connect?.sidecar_service as Settings | undefined, problems)
   const settings = fromSettings(
     SERVICE_SETTINGS,
-    given,
+    block,
     { path: `service[${Service}]`, problems },
     {
       Kind,
-      ID: text(given.id) || Service,
+      ID: text(block.id) || Service,
       Service,
       Meta: badMeta === undefined ? Meta : {},
       Weights,
@@ -89,53 +89,53 @@ function buildService(given: Settings, problems: string[]): ServiceDefinition {
   )
   const service: NodeService = { ...NO_SERVICE, ...settings }
   if (Object.keys(service.TaggedAddresses ?? {}).length === 0) service.TaggedAddresses = null
-  return { service, checks: built, token: text(given.token), sidecar }
+  return { service, checks: built, token: text(block.token), sidecar }
 }
 
-function buildSidecar(given: Settings | undefined, problems: string[]): ServiceDefinition | undefined {
-  if (given === undefined) return undefined
-  if (text(given.id) !== '') problems.push("sidecar_service can't specify an ID")
-  const inner = given.connect as Settings | undefined
+function buildSidecar(block: Settings | undefined, problems: string[]): ServiceDefinition | undefined {
+  if (block === undefined) return undefined
+  if (text(block.id) !== '') problems.push("sidecar_service can't specify an ID")
+  const inner = block.connect as Settings | undefined
   if (inner?.sidecar_service !== undefined) problems.push("sidecar_service can't have a nested sidecar_service")
-  return buildService({ ...given, id: '', connect: { ...inner, sidecar_service: undefined as never } }, problems)
+  return buildService({ ...block, id: '', connect: { ...inner, sidecar_service: undefined as never } }, problems)
 }
 
-function buildProxy(given: Settings, problems: string[]): ConnectProxyConfig {
+function buildProxy(block: Settings, problems: string[]): ConnectProxyConfig {
   return fromSettings(
     connectProxyConfig.fields,
-    given,
+    block,
     { path: 'proxy', problems },
     {
       Upstreams:
-        given.upstreams === undefined ? null : listOf(given.upstreams).map((one) => buildUpstream(one, problems)),
-      MeshGateway: { Mode: meshGatewayMode(given.mesh_gateway, problems) },
-      Mode: proxyMode(given.mode, problems),
+        block.upstreams === undefined ? null : listOf(block.upstreams).map((one) => buildUpstream(one, problems)),
+      MeshGateway: { Mode: meshGatewayMode(block.mesh_gateway, problems) },
+      Mode: proxyMode(block.mode, problems),
     },
   )
 }
 
-function buildUpstream(given: Settings, problems: string[]): Upstream {
+function buildUpstream(block: Settings, problems: string[]): Upstream {
   return fromSettings(
     upstream.fields,
-    given,
+    block,
     { path: 'proxy.upstreams', problems },
     {
-      DestinationType: text(given.destination_type) || 'service',
-      MeshGateway: { Mode: meshGatewayMode(given.mesh_gateway, problems) },
-      LocalBindSocketMode: socketMode(given.local_bind_socket_mode, problems),
+      DestinationType: text(block.destination_type) || 'service',
+      MeshGateway: { Mode: meshGatewayMode(block.mesh_gateway, problems) },
+      LocalBindSocketMode: socketMode(block.local_bind_socket_mode, problems),
     },
   )
 }
 
-function proxyMode(given: Setting | undefined, problems: string[]): string {
-  const mode = text(given)
+function proxyMode(block: Setting | undefined, problems: string[]): string {
+  const mode = text(block)
   if (['', 'direct', 'transparent'].includes(mode)) return mode
   problems.push(`invalid proxy mode: ${quoteGo(mode)}`)
   return ''
 }
 
-function socketMode(given: Setting | undefined, problems: string[]): string {
-  const mode = text(given)
+function socketMode(block: Setting | undefined, problems: string[]): string {
+  const mode = text(block)
   if (/^[0-7]*$/.test(mode)) return mode
   problems.push(`local_bind_socket_mode: invalid mode: ${mode}`)
   return ''
@@ -143,8 +143,8 @@ function socketMode(given: Setting | undefined, problems: string[]): string {
 
 const MODES = new Set(['', 'none', 'local', 'remote'])
 
-function meshGatewayMode(given: Setting | undefined, problems: string[]): string {
-  const mode = text((given as Settings | undefined)?.mode)
+function meshGatewayMode(block: Setting | undefined, problems: string[]): string {
+  const mode = text((block as Settings | undefined)?.mode)
   if (MODES.has(mode)) return mode
   problems.push(`Invalid Mesh Gateway Mode: ${quoteGo(mode)}`)
   return ''
@@ -158,6 +158,6 @@ function text(setting: Setting | undefined): string {
   return typeof setting === 'string' ? setting : ''
 }
 
-function whole(setting: Setting | undefined): number {
+function integer(setting: Setting | undefined): number {
   return typeof setting === 'number' ? setting : 0
 }

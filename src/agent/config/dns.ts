@@ -1,4 +1,4 @@
-/** What the agent's configuration says of DNS. Source: agent/config/builder.go (build). */
+/** Builds the DNS configuration. Source: agent/config/builder.go (build). */
 import { quoteGo } from '../../base/go-quote.ts'
 import { socketPath } from '../../base/host-port.ts'
 import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos } from '../../base/units.ts'
@@ -52,7 +52,7 @@ function readStrategy(read: Reader, problems: string[]): DnsConfig['recursorStra
   return 'sequential'
 }
 
-/** A recursor may carry a port, so only a template is looked into. */
+/** A recursor can have a port, so only templates are resolved as addresses. */
 function readRecursor(text: string, reader: AddressReader): string[] {
   const words = text.includes('{{') ? reader.ips('recursors', text) : text.split(/\s+/).filter((word) => word !== '')
   const socket = words.find((word) => socketPath(word) !== undefined)

@@ -1,6 +1,9 @@
-/** Why an agent does not start: the one error of this folder. Its texts are those that Consul gives, where it has one. */
+/** The only error type of configuration loading. Its messages are Consul's wherever Consul has one. */
 
-/** `help`: -h was given. `flags`: the command line cannot be read (usage follows). `refused`: what it says is not allowed. */
+/**
+ * `help`: -h was passed. `flags`: the command line cannot be parsed (print the usage). `refused`: the configuration is
+ * invalid.
+ */
 export type ConfigErrorCode = 'help' | 'flags' | 'refused'
 
 export class ConfigError extends Error {
@@ -12,7 +15,7 @@ export class ConfigError extends Error {
   }
 }
 
-/** Several problems in one text, as go-multierror prints them. */
+/** Formats several errors as go-multierror does. */
 export function listProblems(problems: readonly string[]): string {
   const head = problems.length === 1 ? '1 error occurred:' : `${problems.length} errors occurred:`
   return `${head}\n${problems.map((problem) => `\t* ${problem}`).join('\n')}\n\n`

@@ -1,6 +1,6 @@
 /**
- * Reads configuration files and folders in the order that they count, and parses them by their format. What they may say
- * is not decided here. Source: agent/config/builder.go (sourcesFromPath), config.go (FileSource).
+ * Reads configuration files and directories in order of precedence, and parses each by its format. Their content is
+ * validated elsewhere. Source: agent/config/builder.go (sourcesFromPath), config.go (FileSource).
  */
 import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { getSystemErrorMap } from 'node:util'
@@ -10,14 +10,17 @@ import { bytesFromText } from '../../base/text.ts'
 import { JsonError, parseWholeJson } from '../../wire/json/parse.ts'
 import { ConfigError } from './error.ts'
 
-/** The file system as far as configuration needs it. Every function throws an Error whose message is the reason. */
+/**
+ * The file system operations that configuration loading needs. On failure, each throws an Error whose message is the
+ * reason.
+ */
 export interface ConfigDisk {
   kind(path: string): 'file' | 'folder' | 'missing'
-  /** The path behind symbolic links. */
+  /** Resolves symbolic links. */
   resolve(path: string): string
-  /** Bytes that are not UTF-8 come as lone surrogates. */
+  /** Bytes that are not valid UTF-8 become lone surrogates. */
   read(path: string): string
-  /** Names in a folder, without the path. */
+  /** The entry names of a directory. */
   list(path: string): string[]
 }
 
@@ -30,8 +33,8 @@ export interface SourceText {
 export type ConfigFormat = '' | 'json' | 'hcl'
 
 /**
- * @param format '' goes by each file's ending; those of a folder that end otherwise are skipped with a warning
- * @throws ConfigError when something cannot be read
+ * @param format '' detects it from each file's extension; other files in a directory are skipped with a warning
+ * @throws ConfigError if a path cannot be read
  */
 export function readSources(
   paths: readonly string[],
@@ -44,7 +47,9 @@ export function readSources(
     const kind = format === '' ? formatOf(path) : format
     if (kind === '') {
       if (named) {
-        throw new ConfigError(`${path} ends in neither .hcl nor .json: say with -config-format which of them it is`)
+        throw new ConfigError(
+          `${path} has neither a .hcl nor a .json extension: specify its format with -config-format`,
+        )
       }
       warnings.push(`skipping file ${path}, extension must be .hcl or .json, or config format must be set`)
       return
@@ -62,42 +67,42 @@ export function readSources(
     }
     const names = attempt(`config: Readdir failed on ${path}. `, () => disk.list(path))
     for (const name of names.sort(byBytes)) {
-      const given = `${path.replace(/\/+$/, '')}/${name}`
-      const inner = attempt(`lstat ${given}: `, () => disk.resolve(given))
+      const entry = `${path.replace(/\/+$/, '')}/${name}`
+      const inner = attempt(`lstat ${entry}: `, () => disk.resolve(entry))
       if (attempt(`config: Stat failed on ${inner}. `, () => disk.kind(inner)) !== 'folder') add(inner, false)
     }
   }
   return { sources, warnings }
 }
 
-/** @throws ConfigError naming the source, and the place in it as far as the format's parser tells it */
+/** @throws ConfigError with the source's name, and the position if the parser reports one */
 export function parseSource({ name, format, text }: SourceText): unknown {
   if (text === '') return null
   try {
     return format === 'hcl' ? parseHcl(text) : parseConfigJson(text)
-  } catch (problem) {
-    if (!(problem instanceof HclError || problem instanceof JsonError)) throw problem
-    throw new ConfigError(`failed to parse ${name}: ${problem.message}`)
+  } catch (error) {
+    if (!(error instanceof HclError || error instanceof JsonError)) throw error
+    throw new ConfigError(`failed to parse ${name}: ${error.message}`)
   }
 }
 
 function parseConfigJson(text: string): unknown {
   try {
     return JSON.parse(text.toWellFormed())
-  } catch (problem) {
+  } catch (error) {
     try {
       parseWholeJson(bytesFromText(text))
-    } catch (told) {
-      // Only Go's words are known to those who search for them.
-      if (told instanceof JsonError) throw new JsonError(`At ${placeIn(text, told.at)}: ${told.message}`)
-      throw told
+    } catch (goError) {
+      // Prefer Go's error message, which is what users search for.
+      if (goError instanceof JsonError) throw new JsonError(`At ${positionIn(text, goError.at)}: ${goError.message}`)
+      throw goError
     }
-    throw new JsonError(reasonOf(problem))
+    throw new JsonError(reasonOf(error))
   }
 }
 
-/** Line and column. */
-function placeIn(text: string, at = text.length): string {
+/** Returns `line:column`. */
+function positionIn(text: string, at = text.length): string {
   const lines = text.slice(0, at).split('\n')
   return `${lines.length}:${(lines.at(-1) ?? '').length + 1}`
 }
@@ -105,35 +110,36 @@ function placeIn(text: string, at = text.length): string {
 const ODD_BYTE = /(?<![\uD800-\uDBFF])[\uDC00-\uDFFF]|[\uD800-\uDBFF](?![\uDC00-\uDFFF])/
 
 /**
- * Texts of a file that was saved in an older encoding lose their letters, and Consul says nothing. HCL is refused then.
+ * A JSON file in a legacy encoding loses its non-ASCII characters, silently so in Consul. (Such an HCL file is
+ * rejected.)
  * @returns a warning
  */
 export function encodingWarning({ name, format, text }: SourceText): string | undefined {
   if (format !== 'json' || text.isWellFormed()) return undefined
-  return `${name}: At ${placeIn(text, text.search(ODD_BYTE))}: this letter is not in UTF-8, and will be lost: save the file as UTF-8`
+  return `${name}: At ${positionIn(text, text.search(ODD_BYTE))}: this character is not valid UTF-8 and will be lost: save the file as UTF-8`
 }
 
 /**
- * In JSON the last of two equal names counts, and a service or check before it would be lost without a word.
+ * In JSON the last of two duplicate keys wins, so an earlier service or check would be lost silently.
  * @returns a warning
  */
 export function doubledWarning({ name, format, text }: SourceText): string | undefined {
-  const doubled = ['service', 'check'].find((key) => text.split(`"${key}"`).length > 2)
-  if (format !== 'json' || doubled === undefined) return undefined
-  const place = placeOfSecond(text, doubled)
-  if (place === undefined) return undefined
-  return `${name}: At ${place.line}:${place.column}: there is a second ${doubled} in this object, and only the last counts: several go into a list, ${doubled}s`
+  const duplicate = ['service', 'check'].find((key) => text.split(`"${key}"`).length > 2)
+  if (format !== 'json' || duplicate === undefined) return undefined
+  const position = positionOfSecond(text, duplicate)
+  if (position === undefined) return undefined
+  return `${name}: At ${position.line}:${position.column}: duplicate key ${duplicate}, only the last is used; for several, use the list ${duplicate}s`
 }
 
-/** As HCL, the same text keeps both. */
-function placeOfSecond(text: string, key: string): ReturnType<typeof placeOf> {
+/** Parses the text as HCL, which keeps both duplicates. */
+function positionOfSecond(text: string, key: string): ReturnType<typeof placeOf> {
   try {
     const blocks = parseHcl(text)[key]
     return blocks instanceof HclBlocks && blocks[1] !== undefined ? placeOf(blocks[1]) : undefined
-  } catch (problem) {
-    // Lists of lists, for one, are good JSON and no HCL.
-    if (problem instanceof HclError) return undefined
-    throw problem
+  } catch (error) {
+    // Some valid JSON, such as nested lists, is not valid HCL.
+    if (error instanceof HclError) return undefined
+    throw error
   }
 }
 
@@ -160,15 +166,15 @@ function byBytes(a: string, b: string): number {
 function attempt<T>(prefix: string, run: () => T): T {
   try {
     return run()
-  } catch (problem) {
-    throw new ConfigError(prefix + reasonOf(problem))
+  } catch (error) {
+    throw new ConfigError(prefix + reasonOf(error))
   }
 }
 
-/** The system's own words for a failed system call, without the path and the code around them. */
-export function reasonOf(problem: unknown): string {
-  if (!(problem instanceof Error)) return String(problem)
-  const errno = (problem as NodeJS.ErrnoException).errno
+/** The system's description of a failed system call, without the code and path. */
+export function reasonOf(error: unknown): string {
+  if (!(error instanceof Error)) return String(error)
+  const errno = (error as NodeJS.ErrnoException).errno
   const known = typeof errno === 'number' ? getSystemErrorMap().get(errno) : undefined
-  return known?.[1] ?? problem.message
+  return known?.[1] ?? error.message
 }

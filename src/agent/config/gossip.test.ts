@@ -1,4 +1,4 @@
-/** What the configuration says of gossip: timing by pool and mode, the key, whom to join. */
+/** The gossip configuration: timing by pool and mode, the encryption key, and join addresses. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { LAN, WAN } from '../../core/gossip/config.ts'
@@ -9,8 +9,8 @@ const load = (args: string[], settings?: Record<string, unknown>) =>
   loadConfig({ args, settings, hostname: 'x', interfaces: INTERFACES })
 const SERVER = ['-server', '-bootstrap', '-data-dir=/tmp/proconsul-none', '-bind=10.0.0.5']
 
-suite('gossip by configuration', () => {
-  test('unless told otherwise, as Consul has it; dev mode is quicker', () => {
+suite('gossip configuration', () => {
+  test("the default timing is Consul's, and dev mode is faster", () => {
     const { gossip } = load(SERVER).config
     assert.deepEqual(gossip.lan.memberlist, LAN)
     assert.deepEqual(gossip.wan.memberlist, WAN)
@@ -22,7 +22,7 @@ suite('gossip by configuration', () => {
     assert.equal(dev.lan.memberlist.tcpTimeoutMs, LAN.tcpTimeoutMs)
   })
 
-  test('keys, memory and who may come in, as Consul has it', () => {
+  test('keyring, rejoin, reconnect and CIDR settings behave as in Consul', () => {
     const { gossip } = load(SERVER).config
     assert.deepEqual([gossip.keyringFile, gossip.rejoinAfterLeave], [true, false])
     assert.deepEqual([gossip.lan.reconnectTimeoutMs, gossip.wan.reconnectTimeoutMs], [72 * 3_600_000, 72 * 3_600_000])
@@ -57,7 +57,7 @@ suite('gossip by configuration', () => {
     })
   })
 
-  test('flags and keys reach their pool', () => {
+  test('flags and keys apply to their own pool', () => {
     const args = [
       '-join=a',
       '-join=b',

@@ -1,6 +1,6 @@
 /**
- * The part of the configuration that gossip needs: where each pool listens, its timing, its key, and whom to join. The
- * defaults are those of core/gossip/config.ts; -dev quickens them.
+ * Builds the gossip configuration: each pool's bind address, timing and join addresses, and the encryption key. The
+ * defaults are in core/gossip/config.ts; -dev shortens the intervals.
  */
 import { isIP } from 'node:net'
 import { NANOS_PER_MS } from '../../base/units.ts'
@@ -9,22 +9,22 @@ import { isKeySize } from '../../wire/gossip/crypto.ts'
 import { ConfigError } from './error.ts'
 import type { GossipConfig, JoinConfig, PoolConfig } from './runtime.ts'
 
-/** Typed looks at the merged settings. */
+/** Typed accessors for the merged settings. */
 export interface GossipReader {
   text(key: string): string | undefined
   whole(key: string): number
   isEnabled(key: string): boolean
   list(key: string): string[]
-  /** Nanoseconds; 0 when it is not set. */
+  /** Nanoseconds; 0 if unset. */
   duration(key: string): number
-  /** The one IP address of a setting; undefined when it is not set. */
+  /** The setting's single IP address; undefined if unset. */
   ip(key: string): string | undefined
 }
 
 export function buildGossip(read: GossipReader, bindAddr: string, dev: boolean): GossipConfig {
   const pool = (name: 'lan' | 'wan', base: MemberlistConfig): PoolConfig => ({
     bindAddr: read.ip(`serf_${name}`) ?? bindAddr,
-    memberlist: tuned(read, `gossip_${name}`, dev ? { ...base, ...DEV } : base),
+    memberlist: withTuning(read, `gossip_${name}`, dev ? { ...base, ...DEV } : base),
     join: joins(read, name === 'lan' ? '' : '_wan'),
     reconnectTimeoutMs:
       read.duration(name === 'lan' ? 'reconnect_timeout' : 'reconnect_timeout_wan') / NANOS_PER_MS ||
@@ -53,14 +53,14 @@ function joins(read: GossipReader, suffix: '' | '_wan'): JoinConfig {
   }
 }
 
-function tuned(read: GossipReader, key: string, base: MemberlistConfig): MemberlistConfig {
+function withTuning(read: GossipReader, key: string, base: MemberlistConfig): MemberlistConfig {
   const ms = (name: string, value: number) => read.duration(`${key}.${name}`) / NANOS_PER_MS || value
-  const whole = (name: string, value: number) => read.whole(`${key}.${name}`) || value
+  const integer = (name: string, value: number) => read.whole(`${key}.${name}`) || value
   return {
     ...base,
-    gossipNodes: whole('gossip_nodes', base.gossipNodes),
-    suspicionMult: whole('suspicion_mult', base.suspicionMult),
-    retransmitMult: whole('retransmit_mult', base.retransmitMult),
+    gossipNodes: integer('gossip_nodes', base.gossipNodes),
+    suspicionMult: integer('suspicion_mult', base.suspicionMult),
+    retransmitMult: integer('retransmit_mult', base.retransmitMult),
     gossipIntervalMs: ms('gossip_interval', base.gossipIntervalMs),
     probeIntervalMs: ms('probe_interval', base.probeIntervalMs),
     probeTimeoutMs: ms('probe_timeout', base.probeTimeoutMs),
@@ -74,20 +74,19 @@ function readKey(text: string): Uint8Array | undefined {
   return key
 }
 
-/** @throws ConfigError that names those that are none */
-/** @throws ConfigError */
+/** @throws ConfigError that lists the invalid CIDRs */
 function readCidrs(key: string, read: Pick<GossipReader, 'list'>): string[] {
   const cidrs = read.list(key).map((text) => text.trim())
-  const wrong = cidrs.filter((text) => !isCidr(text))
-  if (wrong.length > 0) {
-    const lines = wrong.map((text) => `\t* invalid cidr: ${text}`).join('\n')
-    throw new ConfigError(`${key}: ${wrong.length} error${wrong.length === 1 ? '' : 's'} occurred:\n${lines}\n\n`)
+  const invalid = cidrs.filter((text) => !isCidr(text))
+  if (invalid.length > 0) {
+    const lines = invalid.map((text) => `\t* invalid cidr: ${text}`).join('\n')
+    throw new ConfigError(`${key}: ${invalid.length} error${invalid.length === 1 ? '' : 's'} occurred:\n${lines}\n\n`)
   }
   return cidrs
 }
 
 export function isCidr(text: string): boolean {
-  const [address = '', bits = '', ...more] = text.split('/')
+  const [address = '', bits = '', ...extra] = text.split('/')
   const family = isIP(address)
-  return family !== 0 && more.length === 0 && /^\d{1,3}$/.test(bits) && Number(bits) <= (family === 4 ? 32 : 128)
+  return family !== 0 && extra.length === 0 && /^\d{1,3}$/.test(bits) && Number(bits) <= (family === 4 ? 32 : 128)
 }

@@ -71,7 +71,7 @@ function sampleOf({ name, type, default: initial, devDefault }: ConfigKey): Sett
   return type === 'string' || type === 'duration' ? '7s' : Number(initial ?? 0) + 7
 }
 
-test('a reload passes on the change of every reloadable key, and no field that only a restart applies', async () => {
+test('a reload applies changes of every reloadable key, and no field that needs a restart', async () => {
   const before = load({ args: ['-dev'] }).config
   for (const key of ACTIVE) {
     if (key.reload === undefined || DEPENDENT.test(key.name)) continue

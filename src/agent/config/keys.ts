@@ -27,7 +27,7 @@ const DECLARATIONS = [
   ...INACTIVE_KEYS,
 ]
 
-/** The fields of `RuntimeConfig` that reloadable keys are built into. */
+/** The fields of `RuntimeConfig` that are built from reloadable keys. */
 export type ReloadableField = NonNullable<Exclude<(typeof DECLARATIONS)[number], RenamedKey>['reload']>
 
 /** By dotted name, without the deprecated names. */

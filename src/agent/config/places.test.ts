@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { withPlaces } from './places.ts'
 
-suite('the place of a key', () => {
-  const placeOf = (text: string, path: string) =>
+suite('the position of a key', () => {
+  const positionOf = (text: string, path: string) =>
     /At (\d+:\d+)/.exec(withPlaces(`* invalid config key ${path}`, text))?.[1]
 
   test('in JSON', () => {
@@ -13,16 +13,16 @@ suite('the place of a key', () => {
     "check": { "xx": 1 } }],
   "node_meta": { "a": { "b": 1 } }
 }`
-    assert.equal(placeOf(text, 'Bogus'), '2:3')
-    assert.equal(placeOf(text, 'ports.foo'), '2:49')
-    assert.equal(placeOf(text, 'services[1].nam'), '3:48')
-    assert.equal(placeOf(text, 'services[1].name'), '3:35')
-    assert.equal(placeOf(text, 'services[1].check.xx'), '4:16')
-    assert.equal(placeOf(text, 'node_meta[a]'), '5:18')
-    assert.equal(placeOf(text, 'nowhere.at.all'), undefined)
+    assert.equal(positionOf(text, 'Bogus'), '2:3')
+    assert.equal(positionOf(text, 'ports.foo'), '2:49')
+    assert.equal(positionOf(text, 'services[1].nam'), '3:48')
+    assert.equal(positionOf(text, 'services[1].name'), '3:35')
+    assert.equal(positionOf(text, 'services[1].check.xx'), '4:16')
+    assert.equal(positionOf(text, 'node_meta[a]'), '5:18')
+    assert.equal(positionOf(text, 'nowhere.at.all'), undefined)
   })
 
-  test('in HCL, whose blocks may come again', () => {
+  test('in HCL, with repeated blocks', () => {
     const text = `# bogus = 1
 bogus = true // "ports {"
 services { name = "a" port = "x" }
@@ -34,19 +34,20 @@ EOF
   }
 }
 ports { foo = 1 }`
-    assert.equal(placeOf(text, 'bogus'), '2:1')
-    assert.equal(placeOf(text, 'services[0].port'), '3:23')
-    assert.equal(placeOf(text, 'services[1].port'), '5:14')
-    assert.equal(placeOf(text, 'services[1].check.oops'), '6:45')
-    assert.equal(placeOf(text, 'ports.foo'), '11:9')
+    assert.equal(positionOf(text, 'bogus'), '2:1')
+    assert.equal(positionOf(text, 'services[0].port'), '3:23')
+    assert.equal(positionOf(text, 'services[1].port'), '5:14')
+    assert.equal(positionOf(text, 'services[1].check.oops'), '6:45')
+    assert.equal(positionOf(text, 'ports.foo'), '11:9')
   })
 
-  test('stands before each complaint, and texts that make no sense do no harm', () => {
-    const told = "2 error(s) decoding:\n\n* 'ports.http' expected type 'int'\n* 'x' expected a map"
+  test('prefixes each error, and tolerates malformed input', () => {
+    const errors = "2 error(s) decoding:\n\n* 'ports.http' expected type 'int'\n* 'x' expected a map"
     assert.equal(
-      withPlaces(told, '{"ports": {"http": "a"}}'),
+      withPlaces(errors, '{"ports": {"http": "a"}}'),
       "2 error(s) decoding:\n\n* At 1:12: 'ports.http' expected type 'int'\n* 'x' expected a map",
     )
-    for (const text of ['', '}}]]', '{{{[[[', '"', 'a = "', '= = :', '<<A']) assert.equal(placeOf(text, 'x'), undefined)
+    for (const text of ['', '}}]]', '{{{[[[', '"', 'a = "', '= = :', '<<A'])
+      assert.equal(positionOf(text, 'x'), undefined)
   })
 })

@@ -1,31 +1,32 @@
 /**
- * Where in a file a key stands that something is wrong with. Looked for only once a file is refused, in its text, with an
- * eye for names, braces and brackets alone: those JSON and HCL share. What cannot be found is told without its place.
+ * Finds the position of a key in a configuration file, for error messages. It runs only after a file is rejected, and
+ * scans the text for just names, braces and brackets, which JSON and HCL share. If a key is not found, its error has no
+ * position.
  */
-interface Found {
-  /** In small letters, dotted, without the indexes of lists. */
+interface KeyPosition {
+  /** Lower case and dotted, without list indexes. */
   path: string
   at: number
-  /** Of the outermost list, or block that stands several times; 0 for the first. */
+  /** Index in the outermost list or repeated block, from 0. */
   index: number
 }
 
 const TOKEN =
   /\s+|#.*|\/\/.*|\/\*[\s\S]*?\*\/|"(?:[^"\\\n]|\\.)*"|<<-?(\w+)\n[\s\S]*?\n\s*\1\b|[{}[\],=:]|[^\s{}[\],=:"#]+|"/y
 
-/** Puts its place before each complaint in the list that decode.ts makes. */
-export function withPlaces(complaints: string, text: string): string {
-  let keys: Found[] | undefined
-  return complaints.replaceAll(/^(\t?\* )(.*)$/gm, (line, bullet: string, complaint: string) => {
-    const path = /^invalid config key ([^\s:]+)|'([^']+)'/.exec(complaint)
+/** Prefixes each error in a list from decode.ts with its position. */
+export function withPlaces(errors: string, text: string): string {
+  let keys: KeyPosition[] | undefined
+  return errors.replaceAll(/^(\t?\* )(.*)$/gm, (line, bullet: string, error: string) => {
+    const path = /^invalid config key ([^\s:]+)|'([^']+)'/.exec(error)
     if (path === null) return line
     keys ??= keysOf(text)
     const at = find(keys, path[1] ?? path[2] ?? '')
-    return at === undefined ? line : `${bullet}At ${placeAt(text, at)}: ${complaint}`
+    return at === undefined ? line : `${bullet}At ${positionAt(text, at)}: ${error}`
   })
 }
 
-function find(keys: readonly Found[], path: string): number | undefined {
+function find(keys: readonly KeyPosition[], path: string): number | undefined {
   const index = Number(/\[(\d+)\]/.exec(path)?.[1] ?? 0)
   const plain = path
     .replaceAll(/\[\d+\]/g, '')
@@ -35,7 +36,7 @@ function find(keys: readonly Found[], path: string): number | undefined {
   return (same.find((key) => key.index === index) ?? same[0])?.at
 }
 
-function placeAt(text: string, at: number): string {
+function positionAt(text: string, at: number): string {
   const lines = text.slice(0, at).split('\n')
   return `${lines.length}:${(lines.at(-1) ?? '').length + 1}`
 }
@@ -46,12 +47,12 @@ interface Frame {
   /** Undefined outside of any list. */
   index: number | undefined
   item: number
-  /** How often each name has stood here. */
+  /** Number of occurrences of each name in this block. */
   seen: Map<string, number>
 }
 
-function keysOf(text: string): Found[] {
-  const found: Found[] = []
+function keysOf(text: string): KeyPosition[] {
+  const found: KeyPosition[] = []
   const frame = (list: boolean, path: string, index?: number): Frame => ({
     list,
     path,
@@ -60,7 +61,7 @@ function keysOf(text: string): Found[] {
     seen: new Map(),
   })
   const frames = [frame(false, '')]
-  /** A name whose value is still to come. */
+  /** A name whose value has not been read yet. */
   let pending: { path: string; index: number | undefined; equals: boolean } | undefined
   TOKEN.lastIndex = 0
   for (let at = 0; ; at = TOKEN.lastIndex) {
@@ -72,7 +73,7 @@ function keysOf(text: string): Found[] {
       if (frames.length > 1) frames.pop()
       pending = undefined
     } else if (token === '{' || token === '[') {
-      // The outermost brace of a file in JSON.
+      // The outermost brace of a JSON file.
       if (pending === undefined && !top.list) continue
       const { path, index } = pending ?? { path: top.path, index: top.index ?? top.item }
       frames.push(frame(token === '[', path, index))

@@ -1,8 +1,8 @@
-/** A text in HCL or JSON as plain values that JSON can hold: for commands that only hand on what was written. */
+/** Parses HCL or JSON into plain JSON values, for commands that only forward the content. */
 import { HclBlocks, type HclValue, parseHcl } from '../../base/hcl/hcl.ts'
 
 /**
- * What begins with a brace is JSON and nothing else, where agents read their own files more generously.
+ * Input that starts with a brace must be strict JSON, unlike in the agent's own files.
  * @throws HclError with line and column, SyntaxError
  */
 export function plainConfig(text: string): Record<string, unknown> {
@@ -10,10 +10,10 @@ export function plainConfig(text: string): Record<string, unknown> {
   return Object.fromEntries(Object.entries(parseHcl(text)).map(([name, value]) => [name, plain(value)]))
 }
 
-/** Whole numbers beyond 2^53 are rounded, as they are wherever JSON passes. */
+/** Integers beyond 2^53 are rounded, as everywhere in JSON. */
 function plain(value: HclValue): unknown {
   if (typeof value === 'bigint') return Number(value)
-  // Every block may be repeated, so HCL makes a list of it; one that stands alone is meant as itself.
+  // HCL parses every block as a list, since blocks can repeat. Unwrap a single one.
   if (value instanceof HclBlocks && value.length === 1) return plain(value[0]!)
   if (Array.isArray(value)) return Array.from(value, plain)
   if (typeof value !== 'object') return value

@@ -1,10 +1,10 @@
-/** The ports of an agent, and those that it gives to proxies. Source: agent/config/builder.go (build). */
+/** The agent's ports, and the port ranges for proxies. Source: agent/config/builder.go (build). */
 import type { PortRange } from '../../model/sidecar.ts'
 import { ConfigError } from './error.ts'
 import type { Reader } from './reader.ts'
 import type { Ports } from './runtime.ts'
 
-/** Ports that proxies are given. @throws ConfigError for a range that ends before it begins */
+/** The ranges from which proxy ports are assigned. @throws ConfigError if a maximum is below its minimum */
 export function buildPortRanges(read: Reader, problems: string[]): Record<'proxy' | 'sidecar' | 'expose', PortRange> {
   const port = (key: string) => {
     const value = read.whole(`ports.${key}`)
@@ -19,10 +19,10 @@ export function buildPortRanges(read: Reader, problems: string[]): Record<'proxy
   return { proxy: range('proxy'), sidecar: range('sidecar'), expose: range('expose') }
 }
 
-/** Where servers take gRPC over TLS unless told otherwise. */
+/** The default gRPC TLS port of servers. */
 const GRPC_TLS = 8503
 
-/** @throws ConfigError where a port is off that every agent needs */
+/** @throws ConfigError if a required port is disabled */
 export function buildPorts(read: Reader, server: boolean, problems: string[]): Ports {
   const port = (name: string) => {
     const value = read.whole(`ports.${name}`)
@@ -30,7 +30,7 @@ export function buildPorts(read: Reader, server: boolean, problems: string[]): P
     return value < 0 ? -1 : value
   }
   for (const name of ['server', 'serf_lan']) {
-    if (port(name) < 0) throw new ConfigError(`ports.${name} cannot be off: every agent needs it`)
+    if (port(name) < 0) throw new ConfigError(`ports.${name} cannot be disabled: every agent needs it`)
   }
   return {
     dns: port('dns'),

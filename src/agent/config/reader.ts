@@ -1,4 +1,4 @@
-/** Typed looks at merged settings, whose shapes decode.ts has made sure of. */
+/** Typed accessors for merged settings, whose shapes decode.ts has validated. */
 import type { Nanos } from '../../base/units.ts'
 import { type Setting, type Settings, settingAt } from './decode.ts'
 import { readDuration } from './duration.ts'

@@ -1,4 +1,4 @@
-/** Configurations that are refused, with the words of Consul where it has some. */
+/** Invalid configurations are rejected, with Consul's message wherever it has one. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
@@ -7,8 +7,8 @@ import { loadConfig } from './build.ts'
 import type { ConfigDisk } from './files.ts'
 import { CONFIG_SHAPE } from './keys.ts'
 
-suite('config: refusals', () => {
-  test('a key that is wrong is told with its place', () => {
+suite('config: invalid configurations', () => {
+  test('an invalid key is reported with its position', () => {
     const files = { 'f.hcl': 'data_dir = "/d"\nports {\n  http = "x"\n}', 'g.json': '{"data_dir": "/d",\n "bogus": 1}' }
     assert.throws(
       () => load({ args: ['-config-file=f.hcl'], files }),
@@ -20,7 +20,7 @@ suite('config: refusals', () => {
     )
   })
 
-  test('a data directory of another user', () => {
+  test('a data directory owned by another user', () => {
     const disk: ConfigDisk = {
       ...diskOf({}),
       kind(path) {
@@ -39,15 +39,15 @@ suite('config: refusals', () => {
   const REFUSED: [what: string, given: Given, text: string][] = [
     ['no data directory', {}, 'data_dir cannot be empty'],
     ['a file as data directory', { args: ['-data-dir=x'], files: { x: '' } }, 'data_dir "x" is not a directory'],
-    ['words after the flags', { args: ['-dev', 'a', 'b'] }, 'Unexpected extra arguments: [a b]'],
+    ['positional arguments', { args: ['-dev', 'a', 'b'] }, 'Unexpected extra arguments: [a b]'],
     ['bootstrap of a client', { args: ['-bootstrap', '-data-dir=/d'] }, "'bootstrap = true' requires 'server = true'"],
     [
-      'servers expected by a client',
+      'bootstrap_expect on a client',
       { args: ['-bootstrap-expect=3', '-data-dir=/d'] },
       "'bootstrap_expect > 0' requires 'server = true'",
     ],
     [
-      'servers expected in dev mode',
+      'bootstrap_expect in dev mode',
       { args: ['-dev', '-bootstrap-expect=3'] },
       "'bootstrap_expect > 0' not allowed in dev mode",
     ],
@@ -57,12 +57,12 @@ suite('config: refusals', () => {
       "'bootstrap_expect > 0' and 'bootstrap = true' are mutually exclusive",
     ],
     [
-      'less than no servers',
+      'a negative bootstrap_expect',
       { args: [...server, '-bootstrap-expect=-1'] },
       'bootstrap_expect cannot be -1. Must be greater than or equal to zero',
     ],
     [
-      'one port for two doors',
+      'one port for two listeners',
       { args: [...server, '-http-port=8600'] },
       'HTTP address 127.0.0.1:8600 already configured for DNS',
     ],
@@ -86,12 +86,12 @@ suite('config: refusals', () => {
       one('bind_addr: error parsing "{{ GetInterfaceIP \\"x\\" }}": no address on an interface "x"'),
     ],
     [
-      'any address, advertised',
+      'a wildcard advertise address',
       { args: [...server, '-advertise=0.0.0.0'] },
       'Advertise address cannot be 0.0.0.0, :: or [::]',
     ],
     [
-      'any address, advertised wide',
+      'a wildcard WAN advertise address',
       { args: [...server, '-advertise-wan=::'] },
       'Advertise WAN address cannot be 0.0.0.0, :: or [::]',
     ],
@@ -119,7 +119,7 @@ suite('config: refusals', () => {
       'Invalid log level: foo. Valid log levels are: [TRACE DEBUG INFO WARN ERR ERROR]',
     ],
     [
-      'a node id that is none',
+      'an invalid node ID',
       { args: ['-dev', '-node-id=x'] },
       'failed to setup node ID: specified NodeID is invalid: uuid string is wrong length',
     ],
@@ -134,7 +134,7 @@ suite('config: refusals', () => {
       'alt_domain cannot start with {service,connect,node,query,addr,dc1}',
     ],
     [
-      'any address as recursor',
+      'a wildcard recursor',
       { args: ['-dev', '-recursor=0.0.0.0'] },
       'DNS recursor address cannot be 0.0.0.0, :: or [::]',
     ],
@@ -150,12 +150,12 @@ suite('config: refusals', () => {
       "config: -config-format must be either 'hcl' or 'json'",
     ],
     [
-      'a file that is not there',
+      'a missing file',
       { args: ['-dev', '-config-file=/nope'] },
       'config: Open failed on /nope. open /nope: no such file or directory',
     ],
     [
-      'a file in HCL that cannot be read',
+      'malformed HCL',
       { args: ['-dev', '-config-file=a.hcl'], files: { 'a.hcl': 'server = true\nports { http = }' } },
       'failed to parse a.hcl: At 2:17: object expected closing RBRACE got: EOF',
     ],
@@ -165,24 +165,24 @@ suite('config: refusals', () => {
       "failed to parse flags-0.hcl: 1 error(s) decoding:\n\n* 'ports' expected a map, got 'int'",
     ],
     [
-      'JSON with more behind it',
+      'JSON with trailing data',
       { args: ['-dev', '-config-file=a.json'], files: { 'a.json': '{} x' } },
       "failed to parse a.json: At 1:4: invalid character 'x' after top-level value",
     ],
     [
-      'JSON that ends too soon',
+      'truncated JSON',
       { args: ['-dev', '-config-file=a.json'], files: { 'a.json': '{"server": tru' } },
       'failed to parse a.json: At 1:15: unexpected end of JSON input',
     ],
     [
-      'JSON with a comma too many, in a file that is called JSON',
+      'a trailing comma in a .json file',
       { args: ['-dev', '-config-file=a.json'], files: { 'a.json': '{"recursors": [\n "a",]}' } },
       "failed to parse a.json: At 2:6: invalid character ']' looking for beginning of value",
     ],
     [
-      'two blocks of what may come once',
+      'a repeated single block',
       { args: ['-dev', '-config-file=a.hcl'], files: { 'a.hcl': 'service { name = "a" } service { name = "b" }' } },
-      "failed to parse a.hcl: 1 error(s) decoding:\n\n* 'service' expected a map, got 'slice' (there is a second one at 1:32: several go into a list, services = [{ … }, { … }])",
+      "failed to parse a.hcl: 1 error(s) decoding:\n\n* 'service' expected a map, got 'slice' (repeated at 1:32; for several, use a list: services = [{ … }, { … }])",
     ],
     [
       'a list for a file',
@@ -231,7 +231,7 @@ suite('config: refusals', () => {
       one('max_query_time: invalid duration: "5": time: missing unit in duration "5"'),
     ],
     [
-      'a TTL that is no duration',
+      'an invalid TTL',
       file({ data_dir: '/d', dns_config: { service_ttl: { a: 'x' } } }),
       one('dns_config.service_ttl["a"]: invalid duration: "x": time: invalid duration "x"'),
     ],
@@ -241,7 +241,7 @@ suite('config: refusals', () => {
       one('max_query_time cannot be -5s. Must not be negative'),
     ],
     [
-      'Raft eleven times slower',
+      'a raft_multiplier above 10',
       file({ performance: { raft_multiplier: 11 } }),
       'performance.raft_multiplier cannot be 11. Must be between 1 and 10',
     ],
@@ -256,14 +256,14 @@ suite('config: refusals', () => {
 `,
     ],
     [
-      'a key that was taken out long ago',
+      'a removed key',
       file({ data_dir: '/d', checks: [{ name: 'a', script: 'x', interval: '1s' }] }),
       'failed to parse f.json: 1 error occurred:\n\t* invalid config key checks[0].script: use args, a list of the program and what it is given\n\n',
     ],
     [
-      'a file that may be anything',
+      'a file with an unknown extension',
       { args: ['-dev', '-config-file=consul.conf'], files: { 'consul.conf': 'server = true' } },
-      'consul.conf ends in neither .hcl nor .json: say with -config-format which of them it is',
+      'consul.conf has neither a .hcl nor a .json extension: specify its format with -config-format',
     ],
     [
       'gRPC with a certificate, on the port that has no TLS',
@@ -271,7 +271,7 @@ suite('config: refusals', () => {
       'ports.grpc has no TLS since Consul 1.14, and a certificate is configured for gRPC: set ports.grpc_tls as well (-1 for none)',
     ],
     [
-      'TLS settings where they mean nothing',
+      'a TLS setting in the wrong block',
       file({ data_dir: '/d', tls: { defaults: { verify_server_hostname: true } } }),
       'tls.defaults.verify_server_hostname is not a setting: it goes to tls.internal_rpc.verify_server_hostname',
     ],
@@ -293,24 +293,24 @@ suite('config: refusals', () => {
     [
       'no port for RPC',
       { args: ['-data-dir=/d', '-server-port=-1'] },
-      'ports.server cannot be off: every agent needs it',
+      'ports.server cannot be disabled: every agent needs it',
     ],
   ]
-  for (const [what, given, text] of REFUSED) test(what, () => assert.equal(refusal(given), text))
+  for (const [what, sources, text] of REFUSED) test(what, () => assert.equal(refusal(sources), text))
 
-  test('a file that is not JSON is named', () => {
+  test('the error for malformed JSON names the file', () => {
     for (const text of ['{', '{"a":}', '\n', '{} {}']) {
       assert.match(refusal({ args: ['-config-file=f.json'], files: { 'f.json': text } }), /^failed to parse f\.json: ./)
     }
   })
 
-  test('errors of the command line are told apart from those of the configuration', () => {
+  test('command line errors have different codes than configuration errors', () => {
     assert.throws(() => load({ args: ['-bogus'] }), { code: 'flags', message: 'flag provided but not defined: -bogus' })
     assert.throws(() => load({ args: ['-h'] }), { code: 'help' })
     assert.throws(() => load({ args: [] }), { code: 'refused' })
   })
 
-  test('whatever a file says, the answer is a configuration or a refusal', () => {
+  test('any file content yields either a configuration or an error message', () => {
     const keys = [...CONFIG_SHAPE.fields.keys()]
     const sections = fc.dictionary(fc.constantFrom(...keys), fc.jsonValue({ maxDepth: 3 }))
     fc.assert(
