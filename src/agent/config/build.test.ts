@@ -209,10 +209,10 @@ suite('config: warnings', () => {
     })
     assert.deepEqual(warnings.sort(), [
       '"audit.rpc_enabled" is a Consul Enterprise configuration and will have no effect',
-      'Proconsul has no sending of metrics to Circonus yet: telemetry.circonus_api_app has no effect',
+      'Proconsul has no Circonus metrics sink yet: telemetry.circonus_api_app has no effect',
       'audit.enabled is true, but no audit.sink is configured: no events will be written',
       'config key "acl_enforce_version_8" is deprecated and should be removed',
-      'proconsul.state_engine has no effect, since the state is always kept in memory: take it out',
+      'proconsul.state_engine has no effect, since the state is always kept in memory: remove it',
       'skipping file c/b.txt, extension must be .hcl or .json, or config format must be set',
     ])
   })
@@ -300,7 +300,7 @@ suite('config: deprecated names', () => {
 
   test('cloud auto-join causes a warning', () => {
     const [warning, ...others] = warned({ retry_join: ['10.0.0.1', 'provider=aws tag_key=a secret_access_key=b'] })
-    assert.match(warning!, /cloud providers.*: retry_join should name them/)
+    assert.match(warning!, /cloud auto-join.*: retry_join should list addresses/)
     assert.deepEqual(others, [])
   })
 

@@ -142,15 +142,15 @@ suite('config: certificates', () => {
 
   test('verification requires a CA and a certificate', () => {
     const cases: [object, string][] = [
-      [{ defaults: { verify_incoming: true } }, '* tls.defaults.verify_incoming needs authorities: set ca_file'],
+      [{ defaults: { verify_incoming: true } }, '* tls.defaults.verify_incoming requires a CA: set ca_file'],
       [
         { https: { verify_incoming: true, ca_file: 'ca.pem' } },
         '* tls.https.verify_incoming needs a certificate: set cert_file and key_file',
       ],
-      [{ defaults: { verify_outgoing: true } }, '* tls.defaults.verify_outgoing needs authorities: set ca_file'],
+      [{ defaults: { verify_outgoing: true } }, '* tls.defaults.verify_outgoing requires a CA: set ca_file'],
       [
         { internal_rpc: { verify_server_hostname: true } },
-        '* tls.internal_rpc.verify_server_hostname needs authorities: set ca_file',
+        '* tls.internal_rpc.verify_server_hostname requires a CA: set ca_file',
       ],
     ]
     for (const [tls, expected] of cases) assert.equal(outcome(good(), tls).text, expected)

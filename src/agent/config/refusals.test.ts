@@ -258,7 +258,7 @@ suite('config: invalid configurations', () => {
     [
       'a removed key',
       file({ data_dir: '/d', checks: [{ name: 'a', script: 'x', interval: '1s' }] }),
-      'failed to parse f.json: 1 error occurred:\n\t* invalid config key checks[0].script: use args, a list of the program and what it is given\n\n',
+      'failed to parse f.json: 1 error occurred:\n\t* invalid config key checks[0].script: use args, a list of the program and its arguments\n\n',
     ],
     [
       'a file with an unknown extension',
@@ -273,7 +273,7 @@ suite('config: invalid configurations', () => {
     [
       'a TLS setting in the wrong block',
       file({ data_dir: '/d', tls: { defaults: { verify_server_hostname: true } } }),
-      'tls.defaults.verify_server_hostname is not a setting: it goes to tls.internal_rpc.verify_server_hostname',
+      'tls.defaults.verify_server_hostname is not valid in this block: use tls.internal_rpc.verify_server_hostname',
     ],
     [
       'TLS values that do not exist',

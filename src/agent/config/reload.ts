@@ -20,18 +20,17 @@ export interface Reloads {
   onReload: OnReload
   /** Like `onReload`, with the whole configuration, including the changes that take effect only after a restart. */
   onReread(handler: Handler<RuntimeConfig>): void
-  /** One at a time; a later wish waits. Rejects with what is wrong. */
+  /** Reloads are serialized. Rejects with the configuration or handler error. */
   reload(): Promise<void>
 }
 
-/** @param reread throws what is wrong with the configuration; absent where it cannot be read again */
+/** @param reread loads the configuration and throws if it is invalid; undefined if it cannot be reloaded */
 export function makeReloads(log: Log, reread: Reread | undefined): Reloads {
   const handlers: Handler<RuntimeConfig>[] = []
   let last: Promise<void> = Promise.resolve()
 
   async function reload(): Promise<void> {
-    if (reread === undefined)
-      throw new ConsulError('refused', 'this agent has no configuration that it could read again')
+    if (reread === undefined) throw new ConsulError('refused', "this agent's configuration cannot be reloaded")
     const fresh = await readAgain(reread)
     for (const handler of handlers) await handler(fresh)
     log.debug('configuration reloaded', { services: fresh.services.length, checks: fresh.checks.length })

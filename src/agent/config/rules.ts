@@ -1,7 +1,7 @@
 /**
- * Rules between the configuration's keys, for parts of Consul that are built here and for those that are not: what is
- * refused, and what only gets a warning. Each rule is a row: the keys it is about stand in its own text. Rules about
- * names, modes, ports and addresses are in validate.ts. Source: agent/config/builder.go (Build, Validate).
+ * Validation rules that involve several configuration keys, for both implemented and unimplemented features: errors and
+ * warnings. Each rule is one entry in a table. Rules about names, modes, ports and addresses are in validate.ts.
+ * Source: agent/config/builder.go (Build, Validate).
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { runFault } from '../../model/registration-rules.ts'
@@ -17,28 +17,28 @@ import { isDiscovery } from './secrets.ts'
 import { misplacedTls } from './tls.ts'
 import { uiFault } from './ui.ts'
 
-/** What a rule looks at. */
+/** The input of a rule. */
 export interface Facts {
   config: RuntimeConfig
   settings: Settings
 }
 
-type Rule = (facts: Facts & Looks) => string | undefined | false
+type Rule = (input: Facts & Accessors) => string | undefined | false
 
-interface Looks {
+interface Accessors {
   on(key: string): boolean
-  /** Of the TLS between agents. */
+  /** Whether a TLS option is enabled for internal RPC, directly or through `tls.defaults`. */
   inRpc(name: string): boolean
   text(key: string): string
-  /** Undefined when nothing was said. */
+  /** Undefined if the key is not set. */
   whole(key: string): number | undefined
   count(key: string): number
 }
 
 const CA_PROVIDERS = new Set(['', 'consul', 'vault', 'aws-pca'])
 const DATACENTER = /^[a-z0-9_-]+$/
-/** The first that answers ends the start. */
-const REFUSALS: readonly Rule[] = [
+/** Error rules. The first that returns a message aborts startup. */
+const ERROR_RULES: readonly Rule[] = [
   ({ settings }) => {
     const entries = bootstrapEntries(settings)
     return typeof entries === 'string' && entries
@@ -73,9 +73,9 @@ const REFUSALS: readonly Rule[] = [
     return count('retry_join_wan') > 0 && `'retry_join_wan' is incompatible with ${enabled}`
   },
   ({ whole }) => {
-    // Servers of 1.8 took 2, and whoever comes from there shall start.
+    // Consul 1.8 servers accepted 2, and configurations migrated from there must still start.
     const version = whole('raft_protocol') ?? 3
-    return (version < 2 || version > 3) && `raft_protocol cannot be ${version}: 3 is what servers speak`
+    return (version < 2 || version > 3) && `raft_protocol cannot be ${version}: must be 3`
   },
   ({ config, text, count }) => {
     if (count('primary_gateways') === 0) return undefined
@@ -85,10 +85,10 @@ const REFUSALS: readonly Rule[] = [
   },
   ({ settings }) => misplacedTls(settings),
   ({ config, settings, on, text }) => {
-    const certified = text('tls.grpc.cert_file') !== '' || text('tls.defaults.cert_file') !== ''
-    const automatic = on('tls.grpc.use_auto_cert') && (on('auto_encrypt.tls') || on('auto_config.enabled'))
+    const hasCertificate = text('tls.grpc.cert_file') !== '' || text('tls.defaults.cert_file') !== ''
+    const hasAutoCert = on('tls.grpc.use_auto_cert') && (on('auto_encrypt.tls') || on('auto_config.enabled'))
     return (
-      (certified || automatic) &&
+      (hasCertificate || hasAutoCert) &&
       config.ports.grpc > 0 &&
       settingAt(settings, 'ports.grpc_tls') === undefined &&
       'ports.grpc has no TLS since Consul 1.14, and a certificate is configured for gRPC: set ports.grpc_tls as well (-1 for none)'
@@ -111,14 +111,14 @@ const REFUSALS: readonly Rule[] = [
   },
 ]
 
-/** After values that could not be read were told. */
-const LATE_REFUSALS: readonly Rule[] = [
+/** Error rules that run after malformed values have been reported. */
+const LATE_ERROR_RULES: readonly Rule[] = [
   ({ config }) => {
     for (const { service, checks } of config.services) {
-      const fault = checksFault(checks) ?? serviceFault(service)
-      if (fault !== undefined) return `service ${quoteGo(service.Service)}: ${fault}`
+      const error = checksError(checks) ?? serviceFault(service)
+      if (error !== undefined) return `service ${quoteGo(service.Service)}: ${error}`
     }
-    return checksFault(config.checks)
+    return checksError(config.checks)
   },
   ({ config, text }) => {
     const provider = text('connect.ca_provider')
@@ -128,7 +128,7 @@ const LATE_REFUSALS: readonly Rule[] = [
   ({ config, text }) =>
     config.server &&
     text('advertise_reconnect_timeout') !== '' &&
-    'advertise_reconnect_timeout is for client agents: servers are always waited for',
+    'advertise_reconnect_timeout can only be set on client agents',
   ({ on, text }) =>
     on('proconsul.encryption.enabled') &&
     text('proconsul.encryption.key_file') === '' &&
@@ -143,14 +143,14 @@ const LATE_REFUSALS: readonly Rule[] = [
   ({ config, on, text }) => {
     if (!on('auto_config.authorization.enabled')) return undefined
     const key = 'auto_config.authorization.enabled'
-    const { acl, datacenter, primaryDatacenter, automatic } = config
+    const { acl, datacenter, primaryDatacenter, automatic: hasAutoCert } = config
     if (acl.enabled && !acl.tokenReplication && datacenter !== primaryDatacenter) {
-      return `${key} in a secondary datacenter gives tokens of its own: set acl.enable_token_replication as well`
+      return `${key} in a secondary datacenter creates local tokens: set acl.enable_token_replication as well`
     }
     if (!config.server) return `${key} cannot be set to true for client agents`
     const certificate = text('tls.internal_rpc.cert_file') || text('tls.defaults.cert_file')
     if (certificate === '') return `${key} cannot be set without providing a TLS certificate for the server`
-    return authorizationFault(automatic.authorization!)
+    return authorizationFault(hasAutoCert.authorization!)
   },
   ({ config, on, inRpc, text, count }) => {
     if (!on('auto_config.enabled')) return undefined
@@ -179,36 +179,36 @@ const WARNINGS: readonly Rule[] = [
     )
     return (
       keys.length > 0 &&
-      `Proconsul does not ask cloud providers for addresses yet: ${keys.join(', ')} should name them, or a DNS name of the servers`
+      `Proconsul does not support cloud auto-join yet: ${keys.join(', ')} should list addresses or a DNS name of the servers`
     )
   },
   ({ on, inRpc }) =>
     on('auto_encrypt.allow_tls') &&
     !inRpc('verify_incoming') &&
-    'auto_encrypt.allow_tls without tls.internal_rpc.verify_incoming or tls.defaults.verify_incoming: turn one on too, at the latest once all agents speak TLS',
+    'auto_encrypt.allow_tls without tls.internal_rpc.verify_incoming or tls.defaults.verify_incoming: enable one of them once all agents use TLS',
   ({ config }) =>
     config.raftProtocol === 2 &&
-    'raft_protocol = 2 is what Consul spoke before 1.9: take the key out, and replace the servers one after another',
+    'raft_protocol = 2 is obsolete since Consul 1.9: remove the key, and replace the servers one at a time',
   ({ settings }) =>
     settings.acl_disabled_ttl !== undefined &&
-    'acl_disabled_ttl has no effect, and Consul refuses it since 1.9: take it out',
+    'acl_disabled_ttl has no effect, and Consul rejects it since 1.9: remove it',
   ({ settings }) =>
     settingAt(settings, 'acl.disabled_ttl') !== undefined &&
-    'acl.disabled_ttl has no effect, and Consul refuses it since 1.9: take it out',
+    'acl.disabled_ttl has no effect, and Consul rejects it since 1.9: remove it',
   ({ config }) =>
     config.dev &&
     config.encryption.keyFile !== '' &&
     'proconsul.encryption has no effect with -dev, which keeps nothing on disk',
   ({ text }) =>
     text('proconsul.state_engine') !== '' &&
-    'proconsul.state_engine has no effect, since the state is always kept in memory: take it out',
+    'proconsul.state_engine has no effect, since the state is always kept in memory: remove it',
   ({ config, settings }) =>
     config.server &&
     settings.use_streaming_backend !== false &&
     settingAt(settings, 'rpc.enable_streaming') === false &&
-    'use_streaming_backend needs rpc.enable_streaming, which is off here',
+    'use_streaming_backend requires rpc.enable_streaming, which is disabled',
   ({ config, on }) =>
-    !config.server && on('rpc.enable_streaming') && 'rpc.enable_streaming is for servers and has no effect here',
+    !config.server && on('rpc.enable_streaming') && 'rpc.enable_streaming has no effect on client agents',
   ({ config, on, count }) =>
     config.enableScriptChecks &&
     !on('acl.enabled') &&
@@ -216,7 +216,7 @@ const WARNINGS: readonly Rule[] = [
     'using enable-script-checks without ACLs and without allow_write_http_from is DANGEROUS, use enable-local-script-checks instead, see https://www.hashicorp.com/blog/protecting-consul-from-rce-risk-in-specific-configurations/',
 ]
 
-/** Durations of keys that nothing here reads, or not always: they must be well formed all the same. */
+/** Duration keys that are not always read, but must still be well formed. */
 export const UNREAD_DURATIONS: readonly string[] = [
   'acl.token_ttl',
   'acl.policy_ttl',
@@ -228,18 +228,18 @@ export const UNREAD_DURATIONS: readonly string[] = [
   'raft_logstore.verification.interval',
 ]
 
-export function firstRefusal(facts: Facts): string | undefined {
-  return firstOf(REFUSALS, facts)
+export function firstRefusal(input: Facts): string | undefined {
+  return firstOf(ERROR_RULES, input)
 }
 
-export function lateRefusal(facts: Facts): string | undefined {
-  return firstOf(LATE_REFUSALS, facts)
+export function lateRefusal(input: Facts): string | undefined {
+  return firstOf(LATE_ERROR_RULES, input)
 }
 
-export function ruleWarnings(facts: Facts): string[] {
-  const all = { ...facts, ...looks(facts.settings) }
+export function ruleWarnings(input: Facts): string[] {
+  const all = { ...input, ...accessors(input.settings) }
   return [
-    ...addressWarnings(facts.settings),
+    ...addressWarnings(input.settings),
     ...WARNINGS.map((rule) => rule(all)).filter((text) => typeof text === 'string'),
   ]
 }
@@ -255,8 +255,8 @@ function addressWarnings(settings: Settings): string[] {
   )
 }
 
-function firstOf(rules: readonly Rule[], facts: Facts): string | undefined {
-  const all = { ...facts, ...looks(facts.settings) }
+function firstOf(rules: readonly Rule[], input: Facts): string | undefined {
+  const all = { ...input, ...accessors(input.settings) }
   for (const rule of rules) {
     const text = rule(all)
     if (typeof text === 'string') return text
@@ -264,7 +264,7 @@ function firstOf(rules: readonly Rule[], facts: Facts): string | undefined {
   return undefined
 }
 
-function looks(settings: Settings): Looks {
+function accessors(settings: Settings): Accessors {
   const at = (key: string) => settingAt(settings, key)
   return {
     on: (key) => at(key) === true,
@@ -284,10 +284,10 @@ function looks(settings: Settings): Looks {
   }
 }
 
-function checksFault(checks: readonly CheckDefinition[]): string | undefined {
+function checksError(checks: readonly CheckDefinition[]): string | undefined {
   for (const { name, run } of checks) {
-    const fault = runFault(run)
-    if (fault !== undefined) return `check ${quoteGo(name)}: ${fault}`
+    const error = runFault(run)
+    if (error !== undefined) return `check ${quoteGo(name)}: ${error}`
   }
   return undefined
 }

@@ -1,6 +1,6 @@
 /**
- * The agent's configuration after all is said: defaults, files and flags merged, addresses resolved, nothing optional
- * that the agent would have to guess. Keys that a later part of Consul will need are added with that part.
+ * The agent's runtime configuration: defaults, files and flags are merged, addresses are resolved, and every field has
+ * a definite value. Fields for unimplemented features are added along with the feature.
  */
 import type { Level } from '../../base/log.ts'
 import type { Millis, Nanos } from '../../base/units.ts'
@@ -19,11 +19,11 @@ import type { TelemetryConfig } from './telemetry.ts'
 import type { TlsConfig } from './tls.ts'
 
 export interface Ports {
-  /** -1 turns a door off; 0 takes any free port (tests and embedding). */
+  /** -1 disables a listener; 0 picks a free port (for tests and embedding). */
   http: number
   https: number
   dns: number
-  /** Without TLS. */
+  /** Plaintext gRPC. */
   grpc: number
   grpcTls: number
   serfLan: number
@@ -32,7 +32,7 @@ export interface Ports {
 }
 
 export interface DnsConfig {
-  /** Lower case, with a final dot. */
+  /** Lower case, with trailing dot. */
   domain: string
   altDomain: string
   nodeTtlSeconds: number
@@ -46,24 +46,30 @@ export interface DnsConfig {
   soa: { refresh: number; retry: number; expire: number; minttl: number }
   nodeMetaTxt: boolean
   recursors: string[]
-  /** In which order they are asked. */
+  /** Order in which recursors are tried. */
   recursorStrategy: 'sequential' | 'random'
-  /** How long each is waited for. */
+  /** Timeout per recursor. */
   recursorTimeout: Millis
-  /** Any server may answer, if it heard from the leader within `maxStale`. */
+  /** Any server may respond if it has heard from the leader within `maxStale`. */
   allowStale: boolean
   maxStale: Millis
-  /** Answers come from the agent's cache, not older than `cacheMaxAge` (0: of any age) where it does not keep them fresh. */
+  /**
+   * Serve lookups from the agent cache. Entries without background refresh are limited to `cacheMaxAge`; 0 means any
+   * age.
+   */
   useCache: boolean
   cacheMaxAge: Nanos
 }
 
-/** Whom to meet: `atStart` is tried once before the agent counts as started, and then as `retry` is, until it works. */
+/**
+ * Addresses to join. `atStart` is tried once before startup completes, and is then retried like `retry` until a join
+ * succeeds.
+ */
 export interface JoinConfig {
   atStart: string[]
   retry: string[]
   retryIntervalMs: Millis
-  /** 0: never give up. */
+  /** 0 means unlimited. */
   attemptsMax: number
 }
 
@@ -71,129 +77,132 @@ export interface PoolConfig {
   bindAddr: string
   memberlist: MemberlistConfig
   join: JoinConfig
-  /** Failed members are forgotten after so long. */
+  /** Failed members are removed after this long. */
   reconnectTimeoutMs: Millis
-  /** Networks as CIDRs; with any, only members whose addresses lie in one of them are let in. */
+  /** If not empty, only members with an address in one of these CIDR blocks are accepted. */
   allowedCidrs: string[]
 }
 
 export interface GossipConfig {
   lan: PoolConfig
   wan: PoolConfig
-  /** Encrypts all gossip; undefined: it is plain. */
+  /** Gossip encryption key; undefined for no encryption. */
   key: Uint8Array | undefined
   verifyIncoming: boolean
   verifyOutgoing: boolean
-  /** Keys are kept in the data directory, where they outlive `key`. */
+  /** Persist the keyring in the data directory, where it takes precedence over `key`. */
   keyringFile: boolean
-  /** This agent's network coordinate is sent to the servers, and coordinates are told of over HTTP. */
+  /** Send this agent's network coordinate to the servers, and serve coordinates over HTTP. */
   coordinates: boolean
-  /** After how long the others shall forget this agent when it fails; 0: as they forget any. */
+  /** Time after which other members remove this agent if it fails; 0 for their own default. */
   advertisedReconnectMs: Millis
-  /** An agent that has left joins again by itself when it is started. */
+  /** Rejoin the cluster at startup even after a graceful leave. */
   rejoinAfterLeave: boolean
 }
 
 export interface UiConfig {
   enabled: boolean
-  /** The user's own, in place of ours; "" for none. */
+  /** Directory of a custom UI; "" for the built-in one. */
   folder: string
-  /** Between slashes. */
+  /** URL path, with leading and trailing slash. */
   contentPath: string
-  /** URLs of other systems' pages about a service, by name; `{{Service.Name}}`, `{{Datacenter}}` and so on are filled in. */
+  /**
+   * URL templates of external service dashboards, by name. `{{Service.Name}}`, `{{Datacenter}}` and others are
+   * substituted.
+   */
   dashboards: Record<string, string>
   metrics: UiMetrics
 }
 
-/** Where the web UI has the figures of proxies from. */
+/** Source of the proxy metrics in the web UI. */
 export interface UiMetrics {
-  /** `prometheus`, or one that the files register; "" for none. */
+  /** `prometheus`, or a provider registered by `files`; "" for none. */
   provider: string
-  /** Scripts that register others. */
+  /** Scripts that register custom providers. */
   files: string[]
-  /** What the provider is told: a JSON object, or "". */
+  /** Provider options as a JSON object, or "". */
   options: string
   proxy: MetricsProxy
 }
 
-/** What browsers may ask of the server that keeps the metrics, by way of the agent. */
+/** The agent's proxy from the UI to the metrics backend. */
 export interface MetricsProxy {
-  /** "" for none. */
+  /** "" disables the proxy. */
   baseUrl: string
-  /** Names and values. */
+  /** Headers added to proxied requests. */
   headers: [name: string, value: string][]
-  /** All are, where none is listed. */
+  /** Allowed paths; empty allows all. */
   paths: string[]
 }
 
-/** What the HTTP door lets through, and where its sockets belong. */
+/** Access restrictions and socket settings of the HTTP API. */
 export interface HttpDoorConfig {
-  /** Paths that begin so are refused. */
+  /** Path prefixes that are rejected. */
   blockEndpoints: string[]
-  /** Networks as CIDRs; with any, only their addresses may ask for more than to read. */
+  /** If not empty, only addresses in these CIDR blocks may make write requests. */
   allowWriteFrom: string[]
-  /** How old answers of the catalog and of health may be unless the asker says otherwise; 0: the leader answers. */
+  /** Default staleness allowed for catalog and health reads; 0 reads from the leader. */
   discoveryMaxStale: Nanos
   /** `?cached` is honoured. */
   useCache: boolean
-  /** Paths with characters that cannot be printed are refused. */
+  /** Reject paths with unprintable characters. */
   printableOnly: boolean
   debug: boolean
-  /** Of a request's first line and headers. */
+  /** Maximum size of the request line and headers. */
   maxHeaderBytes: number
-  /** Of unix sockets: "" leaves them as they are made; the mode is octal. */
+  /** Owner and octal mode of Unix sockets; "" leaves the default. */
   socket: { user: string; group: string; mode: string }
 }
 
 export interface LogFileConfig {
-  /** "" for none; with a final slash, a folder in which files are named after the program. */
+  /** "" for no log file. With a trailing slash it is a directory, and the default file name is used. */
   path: string
-  /** 0: whatever the size. */
+  /** Size limit for rotation; 0 for none. */
   rotateBytes: number
-  /** 0: a day. */
+  /** Age limit for rotation; 0 means 24 hours. */
   rotateMs: Millis
-  /** Old files that are kept: 0 for all, below 0 for none. */
+  /** Number of rotated files to keep: 0 keeps all, a negative number keeps none. */
   maxFiles: number
 }
 
-/** What others may ask of a server: calls a second, reads and writes apart; infinite where there is no limit. */
+/** A server's rate limits for reads and writes, in requests per second; Infinity for no limit. */
 export interface RequestLimits {
-  /** `permissive` only tells what is over them. */
+  /** `permissive` only reports requests that exceed a limit. */
   mode: 'disabled' | 'permissive' | 'enforcing'
   readRate: number
   writeRate: number
 }
 
 export interface RuntimeConfig extends Definitions {
-  /** All that was said, under its newest names, and the defaults: to be told, with the secrets hidden. */
+  /** The merged settings and defaults under their current key names, for `DebugConfig` and secret redaction. */
   said: Settings
-  /** Dev mode: everything in memory, answers pretty-printed, an election within milliseconds. */
+  /** Dev mode: all state in memory, pretty-printed responses, and elections within milliseconds. */
   dev: boolean
   server: boolean
   bootstrap: boolean
   bootstrapExpect: number
   nodeName: string
-  /** Empty: read from the data directory, or made. */
+  /** If empty, the ID is read from the data directory or generated. */
   nodeId: string
-  /** A new node id is made at random rather than from the machine's own. */
+  /** Generate a random node ID instead of deriving it from the machine ID. */
   disableHostNodeId: boolean
-  /** `consul exec` runs nothing here. */
+  /** Ignore `consul exec` jobs. */
   disableRemoteExec: boolean
   nodeMeta: Record<string, string>
   datacenter: string
   /** Empty in dev mode. */
   dataDir: string
-  /** Of the data directory. */
+  /** Encryption of the data directory. */
   encryption: DiskEncryption
-  /** 0: derived from the machine's memory and the cgroup's limit. */
+  /** If 0, derived from the machine's memory and the cgroup limit. */
   memoryLimitMb: number
   bindAddr: string
   advertiseAddr: string
   advertiseAddrWan: string
-  /** How others reach this node: lan, wan, and by family lan_ipv4, lan_ipv6, wan_ipv4, wan_ipv6; the user's own too. */
+  /** The node's tagged addresses: lan, wan, lan_ipv4, lan_ipv6, wan_ipv4, wan_ipv6, and any custom ones. */
   taggedAddresses: Record<string, string>
   clientAddrs: string[]
-  /** Where each door listens; `clientAddrs` unless said otherwise. */
+  /** Bind addresses of each listener; default to `clientAddrs`. */
   addresses: { http: string[]; https: string[]; dns: string[]; grpc: string[]; grpcTls: string[] }
   ports: Ports
   dns: DnsConfig
@@ -201,39 +210,39 @@ export interface RuntimeConfig extends Definitions {
   logLevel: Level
   logJson: boolean
   logFile: LogFileConfig
-  /** Undefined: nothing goes to syslog. */
+  /** Undefined if syslog is disabled. */
   syslogFacility: string | undefined
   /** 1..10; scales Raft's timeouts. */
   raftMultiplier: number
-  /** Below 3, servers are known to Raft by their addresses. */
+  /** Below 3, Raft identifies servers by address. */
   raftProtocol: 2 | 3
   raftSnapshotThreshold: number
   raftSnapshotInterval: Millis
   raftTrailingLogs: number
-  /** What a cluster's first leader writes as autopilot's settings. */
+  /** Initial autopilot configuration, written by the cluster's first leader. */
   autopilot: Omit<AutopilotConfig, 'CreateIndex' | 'ModifyIndex'>
   kvMaxValueSize: number
   txnMaxReqLen: number
   httpMaxConnsPerClient: number
-  /** Calls to servers a second that a client agent may make in the long run (infinite: no limit), and at once. */
+  /** Sustained rate (per second; Infinity for no limit) and burst size of a client agent's RPCs. */
   rpcRate: number
   rpcMaxBurst: number
   requestLimits: RequestLimits
-  /** Connections to a server's RPC port from one address; 0: no limit. */
+  /** Maximum connections to a server's RPC port from one address; 0 for no limit. */
   rpcMaxConnsPerClient: number
-  /** By then a connection to a server's RPC port must have said what it is for. */
+  /** Timeout for a new connection to the RPC port to send its protocol byte. */
   rpcHandshakeTimeout: Millis
-  /** How long a client agent waits for a server's answer; blocking reads have their own time. */
+  /** Timeout of a client agent's RPCs. Blocking queries have their own. */
   rpcClientTimeout: Millis
-  /** Client agents may follow the health of services. */
+  /** Whether this server serves streaming subscriptions. */
   streaming: boolean
-  /** This agent follows the health of services, in place of asking again and again. */
+  /** Whether this agent uses streaming instead of blocking queries for service health. */
   streamingBackend: boolean
-  /** A server that was away for longer does not join its cluster again. */
+  /** A server that has been down for longer refuses to rejoin its cluster. */
   serverRejoinAgeMax: Millis
-  /** Files of the configuration are read again as soon as they change. */
+  /** Reload automatically when the configuration files change. */
   autoReload: boolean
-  /** The shortest time to live of a session that is asked to have one. */
+  /** Minimum session TTL. */
   sessionTtlMin: Nanos
   leaveOnTerminate: boolean
   skipLeaveOnInterrupt: boolean
@@ -242,40 +251,40 @@ export interface RuntimeConfig extends Definitions {
   httpResponseHeaders: Record<string, string>
   http: HttpDoorConfig
   ui: UiConfig
-  /** Answers about other datacenters name the addresses under which these are reached from outside. */
+  /** Return WAN addresses for nodes and services in other datacenters. */
   translateWanAddrs: boolean
   pidFile: string
-  /** Whether checks that are registered over HTTP may run programs. */
+  /** Whether checks registered over HTTP may run scripts. */
   enableScriptChecks: boolean
-  /** Whether those of configuration files may. */
+  /** Whether checks in configuration files may run scripts. */
   enableLocalScriptChecks: boolean
-  /** Where sidecars find a port that name none. */
+  /** Port range for sidecars that do not specify a port. */
   sidecarPorts: PortRange
-  /** Proxies and gateways take over what configuration entries say of them. */
+  /** Merge config entries into the registrations of proxies and gateways. */
   centralConfig: boolean
   acl: AclConfig
-  /** Where it is kept who asked for what; none: nowhere. */
+  /** Audit log sinks; empty if auditing is disabled. */
   audit: AuditSink[]
   tls: TlsConfig
-  /** What client agents have from the servers. */
+  /** Auto-config and auto-encrypt. */
   automatic: AutomaticConfig
-  /** The mesh and its certificates. */
+  /** The service mesh and its CA. */
   connect: ConnectConfig
-  /** Whose configuration entries and intentions hold in all datacenters; one's own where nothing is said. */
+  /** The datacenter that is authoritative for config entries and intentions; defaults to this one. */
   primaryDatacenter: string
-  /** What the primary datacenter's leader writes where there is nothing of that kind and name. */
+  /** Config entries that the primary datacenter's leader creates if they do not exist. */
   bootstrapEntries: ConfigEntry[]
-  /** Watches, as they were written. */
+  /** Watch definitions, unparsed. */
   watches: Settings[]
-  /** Bytes of output kept for each check. */
+  /** Maximum bytes of output stored per check. */
   checkOutputMaxSize: number
-  /** How long a check's new output waits for the catalog while its status stays; 0 for not at all. */
+  /** Delay before syncing a check whose output changed but whose status did not; 0 syncs immediately. */
   checkUpdateInterval: Millis
   discardCheckOutput: boolean
   telemetry: TelemetryConfig
   syncInterval: Millis
   /** How long a read waits for a leader before it fails (performance.rpc_hold_timeout). */
   rpcHoldTimeout: Millis
-  /** How long a server that leaves goes on answering before it stops. */
+  /** How long a leaving server keeps serving requests before it stops. */
   leaveDrainTime: Millis
 }

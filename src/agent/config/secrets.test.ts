@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { secretsIn, shownAddress, shownValue } from './secrets.ts'
 
-test('credentials in addresses are hidden, whatever they are called and however they are written', () => {
-  for (const [said, shown] of [
+test('redacts credentials in join addresses, for any name and quoting', () => {
+  for (const [address, redacted] of [
     [
       'provider=aws tag_key=role access_key_id=AKIA secret_access_key=x/y=z region=eu',
       'provider=aws tag_key=hidden access_key_id=hidden secret_access_key=hidden region=eu',
@@ -20,16 +20,16 @@ test('credentials in addresses are hidden, whatever they are called and however 
     ['10.0.0.1:8301', '10.0.0.1:8301'],
     ['consul.service.consul', 'consul.service.consul'],
   ]) {
-    assert.equal(shownAddress(said!), shown)
+    assert.equal(shownAddress(address!), redacted)
   }
 })
 
-test('so is the password of a URL, and not what else it says', () => {
+test('redacts only the password of a URL', () => {
   const urls = { http: 'http://me:secret@web/x', open: 'https://web:8443/a:b@c', user: 'http://me@web/' }
   assert.deepEqual(shownValue(urls), { ...urls, http: 'http://me:hidden@web/x' })
 })
 
-test('so are values under names that sound secret, at any depth', () => {
+test('redacts values with secret-like names at any depth', () => {
   const config = { token: 't', list: [{ Authorization: ['Bearer t'], address: 'a', key_count: 3 }], token_locality: '' }
   assert.deepEqual(shownValue(config), {
     token: 'hidden',
@@ -38,7 +38,7 @@ test('so are values under names that sound secret, at any depth', () => {
   })
 })
 
-test('the secrets of a configuration are found, and nothing that only sounds so', () => {
+test("collects a configuration's secrets without false positives", () => {
   const config = {
     acl: { tokens: { agent: 's1', default: 's2' }, token_ttl: '30s' },
     encrypt: 's3',

@@ -1,9 +1,9 @@
-/** The shapes that values in a configuration file may have, and words to write tables of them with. */
+/** The types of values in configuration files, and helpers for declaring them. */
 export type Leaf = 'string' | 'bool' | 'int' | 'uint' | 'uint32' | 'uint64' | 'float'
 
 export type Shape =
   | Leaf
-  /** Any JSON object, kept as it is. */
+  /** Any JSON object, passed through unchanged. */
   | 'object'
   | StructShape
   | { kind: 'list'; of: Shape }
@@ -12,9 +12,9 @@ export type Shape =
 export interface StructShape {
   kind: 'struct'
   fields: Map<string, Shape>
-  /** Other spellings that say the same. */
+  /** Alternative spellings of field names. */
   aliases: Record<string, string>
-  /** How a later source's value joins an earlier one's. */
+  /** How a later source's value is merged with an earlier one. */
   merge: 'fields' | 'replace'
 }
 
@@ -22,7 +22,7 @@ export const TEXTS: Shape = { kind: 'list', of: 'string' }
 export const TEXT_MAP: Shape = { kind: 'map', of: 'string' }
 export const OBJECTS: Shape = { kind: 'list', of: 'object' }
 
-/** @param leaves names by type, separated by spaces */
+/** @param leaves space-separated field names by type */
 export function struct(leaves: Partial<Record<Leaf, string>>, others: Record<string, Shape> = {}): StructShape {
   const fields = new Map<string, Shape>(Object.entries(others))
   for (const [leaf, names] of Object.entries(leaves)) {
@@ -31,7 +31,7 @@ export function struct(leaves: Partial<Record<Leaf, string>>, others: Record<str
   return { kind: 'struct', fields, aliases: {}, merge: 'fields' }
 }
 
-/** The real one holds these by pointer: a later source replaces them whole. */
+/** Marks a struct that a later source replaces entirely, because Consul holds it by pointer. */
 export function replaced(shape: StructShape): StructShape {
   return { ...shape, merge: 'replace' }
 }

@@ -1,4 +1,4 @@
-/** Addresses by template, on a machine with a loopback, two networks inside and one outside. */
+/** Address templates on a machine with loopback, private and public interfaces. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { expandTemplate, type Interface } from './sockaddr.ts'
@@ -51,31 +51,31 @@ const GOOD: Record<string, string> = {
 }
 
 const BAD: Record<string, RegExp> = {
-  '{{ GetSomeInterfaces | attr "address" }}': /GetPrivateIP.* are understood, nothing else/,
-  '{{ range . }}': /understood/,
-  '{{ }}': /understood/,
-  '{{ GetPrivateIP "x" }}': /understood/,
-  '{{ GetAllInterfaces }}': /a list of interfaces is no address/,
-  '{{ GetPrivateIP | attr "address" }}': /nothing can follow an address/,
-  '{{ GetAllInterfaces | include "network" "10.0.0.0" | attr "address" }}': /"10.0.0.0" is no network/,
-  '{{ GetAllInterfaces | include "size" "8" | attr "address" }}': /cannot be chosen by "size"/,
-  '{{ GetAllInterfaces | include "rfc" "1" | attr "address" }}': /RFC 1 is not known/,
+  '{{ GetSomeInterfaces | attr "address" }}': /only GetPrivateIP.* are supported/,
+  '{{ range . }}': /unsupported template/,
+  '{{ }}': /unsupported template/,
+  '{{ GetPrivateIP "x" }}': /unsupported template/,
+  '{{ GetAllInterfaces }}': /yields a list of interfaces/,
+  '{{ GetPrivateIP | attr "address" }}': /cannot apply a filter to an address/,
+  '{{ GetAllInterfaces | include "network" "10.0.0.0" | attr "address" }}': /"10.0.0.0" is not a valid network/,
+  '{{ GetAllInterfaces | include "size" "8" | attr "address" }}': /cannot be selected by "size"/,
+  '{{ GetAllInterfaces | include "rfc" "1" | attr "address" }}': /unknown RFC 1:/,
   '{{ GetAllInterfaces | include "name" "(" | attr "address" }}': /error parsing regexp/,
-  '{{ GetAllInterfaces | limit x | attr "address" }}': /limit needs a whole number/,
-  '{{ GetAllInterfaces | attr "mtu" }}': /no attribute "mtu"/,
+  '{{ GetAllInterfaces | limit x | attr "address" }}': /limit requires a non-negative integer/,
+  '{{ GetAllInterfaces | attr "mtu" }}': /unsupported attribute "mtu"/,
   '{{ GetAllInterfaces | sort "port" | attr "address" }}': /cannot be sorted by "port"/,
 }
 
-suite('addresses by template', () => {
+suite('address templates', () => {
   for (const [text, address] of Object.entries(GOOD)) {
     test(text, () => assert.equal(expand(text), address))
   }
   for (const [text, problem] of Object.entries(BAD)) {
-    test(`refused: ${text}`, () => assert.match(expand(text), problem))
+    test(`rejects ${text}`, () => assert.match(expand(text), problem))
   }
 })
 
-test('a machine without IPv4 has a private and a public address too', () => {
+test('finds private and public addresses on an IPv6-only machine', () => {
   const only = (address: string): Interface[] => [
     { name: 'eth0', address: 'fe80::1', family: 6, internal: false },
     { name: 'eth0', address, family: address.includes(':') ? 6 : 4, internal: false },

@@ -1,7 +1,7 @@
 /**
- * Addresses by template, as go-sockaddr reads them: `{{ GetPrivateIP }}`, `{{ GetInterfaceIP "eth0" }}`, or a list of
- * interfaces sent through filters (`{{ GetAllInterfaces | include "network" "10.0.0.0/8" | attr "address" }}`). The forms
- * that configurations use are here; whatever else the language can say is refused, with what is understood.
+ * go-sockaddr address templates: `{{ GetPrivateIP }}`, `{{ GetInterfaceIP "eth0" }}`, or a pipeline over interfaces
+ * (`{{ GetAllInterfaces | include "network" "10.0.0.0/8" | attr "address" }}`). The forms commonly used in
+ * configurations are supported; anything else is rejected with a list of what is.
  */
 import { BlockList, isIP } from 'node:net'
 import { quoteGo } from '../../base/go-flags.ts'
@@ -11,15 +11,15 @@ export interface Interface {
   address: string
   family: 4 | 6
   internal: boolean
-  /** Of the address, those that name the network; 0 when it is not known. */
+  /** Network prefix length; 0 if unknown. */
   bits?: number
-  /** The default route goes out by this interface. */
+  /** Whether the default route uses this interface. */
   outward?: boolean
 }
 
 /**
- * @returns the text with every template replaced by what it stands for, or why that cannot be. A template that finds
- * nothing stands for nothing, and `missing` says so: whoever finds other addresses in the text can do without it.
+ * @returns the text with all templates expanded, or an error. A template without a match expands to "" and sets
+ *   `missing`, which callers can ignore if the text has other addresses.
  */
 export function expandTemplate(
   text: string,
@@ -47,7 +47,7 @@ class TemplateError extends Error {}
 class NothingFound extends TemplateError {}
 
 const TEMPLATE = /\{\{(.*?)\}\}/gs
-/** A word, a quoted text (either kind), a number, or the bar between two stages. */
+/** A bare word or number, a quoted string of either kind, or the pipe between two stages. */
 const TOKEN = /\s*(?:(\|)|"([^"]*)"|`([^`]*)`|([^\s|"`]+))/gy
 
 interface Stage {
@@ -57,13 +57,14 @@ interface Stage {
 
 function evaluate(body: string, interfaces: readonly Interface[]): string {
   const [source, ...filters] = stagesOf(body.trim())
-  if (source === undefined) throw new TemplateError(UNDERSTOOD)
+  if (source === undefined) throw new TemplateError(UNSUPPORTED)
   let found = sourceOf(source, interfaces)
   for (const stage of filters) {
-    if (typeof found === 'string') throw new TemplateError(`nothing can follow an address: ${stage.name}`)
+    if (typeof found === 'string') throw new TemplateError(`cannot apply a filter to an address: ${stage.name}`)
     found = filtered(stage, found)
   }
-  if (typeof found !== 'string') throw new TemplateError('a list of interfaces is no address: attr or join makes one')
+  if (typeof found !== 'string')
+    throw new TemplateError('the template yields a list of interfaces: use attr or join to get addresses')
   return found
 }
 
@@ -73,7 +74,7 @@ function stagesOf(body: string): Stage[] {
   TOKEN.lastIndex = 0
   while (TOKEN.lastIndex < body.length) {
     const token = TOKEN.exec(body)
-    if (token === null) throw new TemplateError(UNDERSTOOD)
+    if (token === null) throw new TemplateError(UNSUPPORTED)
     const [, bar, quoted, raw, word] = token
     if (bar === undefined) words.push((quoted ?? raw ?? word)!)
     else {
@@ -86,19 +87,19 @@ function stagesOf(body: string): Stage[] {
 }
 
 function stageOf([name, ...args]: string[]): Stage {
-  if (name === undefined) throw new TemplateError(UNDERSTOOD)
+  if (name === undefined) throw new TemplateError(UNSUPPORTED)
   return { name, args }
 }
 
-const UNDERSTOOD =
-  'GetPrivateIP, GetPrivateIPs, GetPublicIP, GetPublicIPs, GetInterfaceIP "name", GetInterfaceIPs "name", and ' +
+const UNSUPPORTED =
+  'unsupported template: only GetPrivateIP, GetPrivateIPs, GetPublicIP, GetPublicIPs, GetInterfaceIP "name", GetInterfaceIPs "name", and ' +
   'GetAllInterfaces, GetDefaultInterfaces, GetPrivateInterfaces and GetPublicInterfaces with include, exclude, sort, limit, offset, attr and ' +
-  'join are understood, nothing else'
+  'join are supported'
 
 function sourceOf({ name, args }: Stage, interfaces: readonly Interface[]): readonly Interface[] | string {
   const useful = outwardFirst(interfaces.filter(isForwardable))
   const wanted = name.startsWith('GetInterfaceIP') ? 1 : 0
-  if (args.length !== wanted) throw new TemplateError(UNDERSTOOD)
+  if (args.length !== wanted) throw new TemplateError(UNSUPPORTED)
   switch (name) {
     case 'GetAllInterfaces':
       return interfaces
@@ -128,7 +129,7 @@ function sourceOf({ name, args }: Stage, interfaces: readonly Interface[]): read
         ' ',
       )
     default:
-      throw new TemplateError(UNDERSTOOD)
+      throw new TemplateError(UNSUPPORTED)
   }
 }
 
@@ -144,15 +145,15 @@ function filtered({ name, args }: Stage, list: readonly Interface[]): readonly I
     case 'sort':
       return sorted(list, one)
     case 'limit':
-      return list.slice(0, whole(name, one))
+      return list.slice(0, parseCount(name, one))
     case 'offset':
-      return list.slice(whole(name, one))
+      return list.slice(parseCount(name, one))
     case 'attr':
       return list[0] === undefined ? '' : attribute(list[0], one)
     case 'join':
       return joined(list, one, other)
     default:
-      throw new TemplateError(UNDERSTOOD)
+      throw new TemplateError(UNSUPPORTED)
   }
 }
 
@@ -170,30 +171,31 @@ function selector(what: string, value: string): (one: Interface) => boolean {
     }
     case 'rfc': {
       const list = RFCS[value]
-      if (list === undefined) throw new TemplateError(`RFC ${value} is not known: ${Object.keys(RFCS).join(', ')} are`)
+      if (list === undefined)
+        throw new TemplateError(`unknown RFC ${value}: must be one of ${Object.keys(RFCS).join(', ')}`)
       return (one) => list.check(one.address, familyOf(one))
     }
     case 'type': {
       const families: Record<string, number[]> = { ip: [4, 6], ipv4: [4], ipv6: [6] }
       const wanted = families[value.toLowerCase()]
-      if (wanted === undefined) throw new TemplateError(`there is no type ${quoteGo(value)}: ip, ipv4 and ipv6 are`)
+      if (wanted === undefined) throw new TemplateError(`unknown type ${quoteGo(value)}: must be ip, ipv4 or ipv6`)
       return ({ family }) => wanted.includes(family)
     }
     case 'flag':
     case 'flags': {
       const tests = value.split('|').map((flag) => {
-        const holds = FLAGS[flag]
-        if (holds === undefined) throw new TemplateError(`the flag ${quoteGo(flag)} is not known`)
-        return holds
+        const test = FLAGS[flag]
+        if (test === undefined) throw new TemplateError(`unknown flag ${quoteGo(flag)}`)
+        return test
       })
-      return (one) => tests.every((holds) => holds(one))
+      return (one) => tests.every((test) => test(one))
     }
     default:
-      throw new TemplateError(`interfaces cannot be chosen by ${quoteGo(what)}`)
+      throw new TemplateError(`interfaces cannot be selected by ${quoteGo(what)}`)
   }
 }
 
-/** All interfaces that are told of are up. */
+/** Only interfaces that are up are listed. */
 const FLAGS: Record<string, (one: Interface) => boolean> = {
   up: () => true,
   loopback: ({ internal }) => internal,
@@ -209,7 +211,7 @@ function sorted(list: readonly Interface[], keys: string): Interface[] {
     const order = ORDERS[name]
     if (order === undefined) {
       const known = Object.keys(ORDERS).join(', ')
-      throw new TemplateError(`interfaces cannot be sorted by ${quoteGo(name)}: ${known} are understood`)
+      throw new TemplateError(`interfaces cannot be sorted by ${quoteGo(name)}: must be one of ${known}`)
     }
     return (a: Interface, b: Interface) => sign * order(a, b)
   })
@@ -218,7 +220,7 @@ function sorted(list: readonly Interface[], keys: string): Interface[] {
 
 type Order = (a: Interface, b: Interface) => number
 
-/** Large networks go before small ones, so that an address that came later, for itself alone, is not the first. */
+/** `size` sorts larger networks first, so that a single-host alias address is not chosen first. */
 const ORDERS: Record<string, Order> = {
   type: (a, b) => a.family - b.family,
   name: (a, b) => (a.name < b.name ? -1 : Number(a.name > b.name)),
@@ -241,19 +243,19 @@ function byAddress(a: Interface, b: Interface): number {
 function attribute(one: Interface, name: string): string {
   if (name === 'address' || name === 'name') return one[name]
   if (name === 'type') return one.family === 4 ? 'IPv4' : 'IPv6'
-  throw new TemplateError(`interfaces have no attribute ${quoteGo(name)} here: address, name and type`)
+  throw new TemplateError(`unsupported attribute ${quoteGo(name)}: must be address, name or type`)
 }
 
 function joined(list: readonly Interface[], name: string, separator: string): string {
   return list.map((one) => attribute(one, name)).join(separator)
 }
 
-function first(list: readonly Interface[], otherwise: string): string {
-  if (list[0] === undefined) throw new NothingFound(otherwise)
+function first(list: readonly Interface[], notFoundMessage: string): string {
+  if (list[0] === undefined) throw new NothingFound(notFoundMessage)
   return list[0].address
 }
 
-/** The name is an expression; who has just that name goes before whose name it is a part of. */
+/** `name` is a regular expression. Exact matches sort before partial ones. */
 function named(list: readonly Interface[], name: string): Interface[] {
   const pattern = expression(name)
   const found = sorted(list, 'type,size').filter((one) => pattern.test(one.name))
@@ -268,8 +270,8 @@ function expression(text: string): RegExp {
   }
 }
 
-function whole(what: string, text: string): number {
-  if (!/^\d+$/.test(text)) throw new TemplateError(`${what} needs a whole number`)
+function parseCount(what: string, text: string): number {
+  if (!/^\d+$/.test(text)) throw new TemplateError(`${what} requires a non-negative integer`)
   return Number(text)
 }
 
@@ -278,7 +280,7 @@ function networks(text: string): BlockList {
   const [network = '', bits = ''] = text.split('/')
   const family = isIP(network)
   if (family === 0 || !/^\d+$/.test(bits) || Number(bits) > (family === 4 ? 32 : 128)) {
-    throw new TemplateError(`${quoteGo(text)} is no network`)
+    throw new TemplateError(`${quoteGo(text)} is not a valid network`)
   }
   list.addSubnet(network, Number(bits), family === 4 ? 'ipv4' : 'ipv6')
   return list
@@ -300,7 +302,7 @@ function isLinkLocal({ address }: Interface): boolean {
   return /^(fe80:|169\.254\.)/i.test(address)
 }
 
-/** Of IPv4 or IPv6: hosts may have the one, the other, or both. */
+/** Applies to IPv4 and IPv6, since a host may have either or both. */
 function isPrivate(one: Interface): boolean {
   const family = familyOf(one)
   return !one.internal && SPECIAL.check(one.address, family) && !UNREACHABLE.check(one.address, family)
@@ -322,11 +324,11 @@ function listOf(...subnets: string[]): BlockList {
 const RFC1918 = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16'] as const
 const RFC6598 = ['100.64.0.0/10'] as const
 
-/** Networks to which no router leads: those of documentation and those that are reserved. */
+/** Documentation and reserved networks, which are not routable. */
 const RESERVED = ['192.0.0.0/24', '192.0.2.0/24', '198.51.100.0/24', '203.0.113.0/24', '240.0.0.0/4'] as const
 const UNREACHABLE = listOf(...RESERVED, '0.0.0.0/8', '2001:db8::/32', '2001:10::/28')
 
-/** Networks with a purpose of their own (RFC 6890), as go-sockaddr lists them. */
+/** Special-purpose networks (RFC 6890), as listed by go-sockaddr. */
 const SPECIAL = listOf(
   ...RFC1918,
   ...RFC6598,
@@ -346,7 +348,7 @@ const SPECIAL = listOf(
   'fe80::/10',
 )
 
-/** Networks that are no use for reaching a host from outside (RFC 6890), as Consul's ipaddr/detect.go lists them. */
+/** Networks that are not publicly reachable (RFC 6890), as listed in Consul's ipaddr/detect.go. */
 export const NOT_PUBLIC = listOf(
   ...RFC1918,
   ...RFC6598,

@@ -1,6 +1,7 @@
 /**
- * All that an agent is told, in the order that counts: defaults, then those of -dev, lists given by flags, files in order,
- * the other flags, and what an embedding program sets. Source: agent/config/builder.go (newBuilder, build).
+ * Merges all configuration sources, from lowest to highest precedence: defaults, -dev defaults, auto-config, list
+ * flags, files in order, the other flags, and an embedder's settings. Source: agent/config/builder.go (newBuilder,
+ * build).
  */
 import { parseGoFlags } from '../../base/go-flags.ts'
 import {
@@ -28,17 +29,17 @@ import { withPlaces } from './places.ts'
 import { supportWarnings } from './support.ts'
 
 export interface Gathered {
-  /** Under their newest names. */
+  /** The merged settings, with deprecated keys renamed. */
   settings: Settings
   dev: boolean
   warnings: string[]
-  /** Keys as they were said, older names too. */
+  /** The keys as written, including deprecated names. */
   given: readonly string[]
-  /** The files and folders that were named. */
+  /** The configuration files and directories given. */
   paths: readonly string[]
 }
 
-/** As in `ConfigSources` (build.ts). */
+/** See `ConfigSources` in build.ts. */
 interface Sources {
   args: readonly string[]
   settings?: unknown
@@ -66,7 +67,7 @@ export function gatherSettings({ args, settings: own, given: from, introToken }:
     keys.push(flag.key)
     if ('instead' in flag)
       warnings.push(`The flag '-${flag.name}' is deprecated. Use the '-${flag.instead}' flag instead.`)
-    // Only lists at the top level: the real one takes the others apart by field too, but not inside structs.
+    // Only top-level list flags are merged before the files; Consul does not split off lists nested in structs.
     if (Array.isArray(value) && !flag.key.includes('.')) lists = mergeSettings(lists, settingOf(flag.key, value))
     else plain = mergeSettings(plain, settingOf(flag.key, value))
   }
@@ -80,11 +81,11 @@ export function gatherSettings({ args, settings: own, given: from, introToken }:
   settings = mergeSettings(settings, lists)
   const overlay = (name: string, raw: unknown, text = '') => {
     const decoded = decodeAt(name, raw, text)
-    const said = withNewestNames(decoded)
+    const current = withNewestNames(decoded)
     given.push(...decoded.given)
-    keys.push(...said.given)
-    warnings.push(...said.warnings)
-    settings = mergeSettings(settings, said.settings)
+    keys.push(...current.given)
+    warnings.push(...current.warnings)
+    settings = mergeSettings(settings, current.settings)
   }
   for (const source of read.sources) {
     overlay(source.name, parseSource(source), source.text)
@@ -97,7 +98,7 @@ export function gatherSettings({ args, settings: own, given: from, introToken }:
     const name = `flags-${i}.hcl`
     overlay(name, parseSource({ name, format: 'hcl', text }), text)
   }
-  settings = closePorts(settings)
+  settings = disableNonPositivePorts(settings)
   if (own !== undefined) overlay('settings', own)
   if (introToken) {
     if (settingAt(settings, 'auto_config.intro_token')) {
@@ -111,7 +112,7 @@ export function gatherSettings({ args, settings: own, given: from, introToken }:
   return { settings, dev, warnings, given, paths }
 }
 
-/** @throws ConfigError with the place of each complaint, as far as the text shows it */
+/** @throws ConfigError with the source position of each error, where it can be found */
 function decodeAt(name: string, raw: unknown, text: string): Decoded {
   try {
     return decodeSettings(name, raw)
@@ -124,8 +125,8 @@ function isFormat(text: string): text is ConfigFormat {
   return text === '' || text === 'json' || text === 'hcl'
 }
 
-/** On the command line and in files, 0 and less mean "none". */
-function closePorts(settings: Settings): Settings {
+/** In flags and files, a port of 0 or less disables the listener. */
+function disableNonPositivePorts(settings: Settings): Settings {
   const ports = Object.entries((settings.ports ?? {}) as Settings)
   return { ...settings, ports: Object.fromEntries(ports.map(([name, port]) => [name, Number(port) <= 0 ? -1 : port])) }
 }

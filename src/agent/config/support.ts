@@ -3,14 +3,17 @@ import { quoteGo } from '../../base/go-quote.ts'
 import { type Setting, type Settings, settingAt } from './decode.ts'
 import { KEYS } from './keys.ts'
 
-/** Keys that were said and do nothing here. */
+/** Keys that are set but have no effect. */
 export interface WithoutEffect {
-  /** Of Consul; undefined for what only Consul Enterprise has. */
+  /** The unimplemented feature; undefined for Consul Enterprise keys. */
   part: string | undefined
   keys: string[]
 }
 
-/** @param given dotted keys that somebody said; @param settings all that holds in the end */
+/**
+ * @param given the dotted keys that were set
+ * @param settings the merged settings
+ */
 export function withoutEffect(given: readonly string[], settings: Settings): WithoutEffect[] {
   const found: WithoutEffect[] = []
   const missing = new Map<string, string[]>()
@@ -19,10 +22,10 @@ export function withoutEffect(given: readonly string[], settings: Settings): Wit
     const inactive = KEYS.get(key)?.inactive
     if (value === undefined) continue
     if (inactive === 'enterprise') {
-      if (typeof value === 'boolean' || !isNothing(value)) found.push({ part: undefined, keys: [key] })
+      if (typeof value === 'boolean' || !isEmpty(value)) found.push({ part: undefined, keys: [key] })
       continue
     }
-    const isDisabled = isNothing(value) || (key.startsWith('ports.') && Number(value) < 0)
+    const isDisabled = isEmpty(value) || (key.startsWith('ports.') && Number(value) < 0)
     if (typeof inactive !== 'object' || isDisabled) continue
     missing.set(inactive.missing, [...(missing.get(inactive.missing) ?? []), key])
   }
@@ -37,9 +40,9 @@ export function supportWarnings(given: readonly string[], settings: Settings): s
   )
 }
 
-/** Whoever turns off what there is not has got it. */
-function isNothing(value: Setting): boolean {
+/** Whether a value is empty or false. Disabling an unimplemented feature needs no warning. */
+function isEmpty(value: Setting): boolean {
   if (typeof value !== 'object') return value === false || value === ''
-  // Whatever keeps its own form may hold null.
-  return value === null || Object.values(value).every(isNothing)
+  // Free-form objects may contain null.
+  return value === null || Object.values(value).every(isEmpty)
 }

@@ -5,22 +5,22 @@ import { type Millis, NANOS_PER_MS, type Nanos } from '../../base/units.ts'
 export interface TelemetryConfig {
   /** telemetry.metrics_prefix; "" for none. */
   prefix: string
-  /** Gauges don't carry the host's name. */
+  /** Do not prefix gauges with the host name. */
   disableHostname: boolean
-  /** telemetry.prefix_filter, without the signs. */
+  /** telemetry.prefix_filter, without the leading + or -. */
   allow: string[]
   block: string[]
   filterDefault: boolean
-  /** Whether Prometheus may ask; 0: it may not. */
+  /** 0 disables the Prometheus format. */
   prometheusRetention: Millis
   /** "host:port", "" for none. */
   statsdAddress: string
   statsiteAddress: string
   dogstatsdAddress: string
   dogstatsdTags: string[]
-  /** A receiver of metrics whose name is not found is no reason not to start. */
+  /** Start even if a metrics sink's host name cannot be resolved. */
   retryFailedConnection: boolean
-  /** Memory, processors and disk of the machine are measured, too. */
+  /** Also collect the machine's memory, CPU and disk metrics. */
   hostMetrics: boolean
   /** URL of an OpenTelemetry collector, "" for none. */
   otlpEndpoint: string
@@ -43,7 +43,7 @@ export function buildTelemetry(read: Reader, warnings: string[]): TelemetryConfi
     else warnings.push(`Filter rule must begin with either '+' or '-': ${quoteGo(rule)}`)
   }
   const prefix = read.text('telemetry.metrics_prefix') ?? ''
-  // As many figures as there are methods: for whoever asks for them.
+  // This metric has one series per RPC method, so it is opt-in.
   const perMethod = `${prefix}.rpc.server.call`
   if (!allow.includes(perMethod) && !block.includes(perMethod)) block.push(perMethod)
   const statsdAddress = read.text('telemetry.statsd_address') ?? ''
@@ -54,7 +54,7 @@ export function buildTelemetry(read: Reader, warnings: string[]): TelemetryConfi
   const isSent = [statsdAddress, statsiteAddress, dogstatsdAddress].some((address) => address !== '')
   return {
     prefix,
-    // Numbers that nobody takes away need not say from where they are.
+    // The host name is needed only if metrics are exported.
     disableHostname: read.isEnabled('telemetry.disable_hostname') || !(isSent || prometheusRetention > 0),
     allow,
     block,

@@ -1,7 +1,6 @@
 /**
- * The `tls` block: which fields belong to which of its blocks, which versions and cipher suites there are, and what holds
- * for each kind of connection in the end. The files that it names are read by certificates.ts.
- * Source: agent/config/builder.go (buildTLSConfig), types/tls.go.
+ * The `tls` block: validates fields, versions and cipher suites, and resolves the settings for each kind of connection.
+ * certificates.ts reads the files. Source: agent/config/builder.go (buildTLSConfig), types/tls.go.
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import type { TlsTerms, TlsVersion } from '../../host/tls/tls-terms.ts'
@@ -10,36 +9,36 @@ import { type Settings, settingAt } from './decode.ts'
 import type { ConfigDisk } from './files.ts'
 import type { Reader } from './reader.ts'
 
-/** Of one kind of connection. */
+/** TLS settings of one kind of connection. */
 export interface TlsUse {
   terms: TlsTerms
-  /** Whoever comes must show a certificate of one of the authorities. */
+  /** Require a client certificate signed by a trusted CA. */
   verifyIncoming: boolean
 }
 
 export interface TlsConfig {
-  /** Between agents. */
+  /** RPC between agents. */
   internalRpc: TlsUse & {
-    /** What goes out is secret, and goes only to whom an authority has certified. */
+    /** Use TLS for outgoing connections, and verify the server's certificate. */
     verifyOutgoing: boolean
-    /** Servers must be certified as such: by the name `server.DATACENTER.DOMAIN`. */
+    /** Require server certificates to have the name `server.DATACENTER.DOMAIN`. */
     verifyServerHostname: boolean
-    /** Others are told in gossip that this server knows TLS. */
+    /** Advertise TLS support in this server's gossip tags. */
     advertised: boolean
   }
   https: TlsUse
-  /** How long a client may take until its first request. */
+  /** Time allowed until a client's first request. */
   httpsHandshakeMs: number
-  /** HTTP and other checks show the agent's certificate and trust its authorities; the name is that which they expect. */
+  /** If set, health checks use the agent's certificate and CAs, and expect this server name. */
   forChecks: { serverName: string } | undefined
-  /** Files and folders with certificates and keys, which may be renewed while the agent runs. */
+  /** Certificate and key paths, whose contents may be renewed while the agent runs. */
   paths: string[]
 }
 
 const BLOCKS = ['defaults', 'internal_rpc', 'https', 'grpc'] as const
 type Block = (typeof BLOCKS)[number]
 
-/** Fields that mean nothing in other blocks. */
+/** Fields that are valid only in certain blocks. */
 const ONLY_IN: Record<string, readonly Block[]> = {
   verify_outgoing: ['defaults', 'internal_rpc', 'https'],
   verify_server_hostname: ['internal_rpc'],
@@ -47,7 +46,7 @@ const ONLY_IN: Record<string, readonly Block[]> = {
 }
 
 const AUTO = 'TLSv1.2'
-/** By Consul's names for them; the first counts where there is none. */
+/** TLS versions by Consul's names; the first is the default. */
 const VERSIONS = new Map<string, TlsVersion>([
   ['', AUTO],
   ['TLS_AUTO', AUTO],
@@ -64,24 +63,25 @@ const CIPHERS = new Set(
   ),
 )
 
-/** @returns the first field that stands where it means nothing */
+/** @returns an error message for the first field that is in the wrong block */
 export function misplacedTls(settings: Settings): string | undefined {
   for (const [field, blocks] of Object.entries(ONLY_IN)) {
-    const wrong = BLOCKS.find((block) => !blocks.includes(block) && said(settings, block, field) !== undefined)
+    const wrong = BLOCKS.find((block) => !blocks.includes(block) && tlsSetting(settings, block, field) !== undefined)
     if (wrong === undefined) continue
     const right = blocks.map((block) => `tls.${block}.${field}`).join(', ')
-    return `tls.${wrong}.${field} is not a setting: it goes to ${right}`
+    return `tls.${wrong}.${field} is not valid in this block: use ${right}`
   }
   return undefined
 }
 
-/** Values that cannot be, each with its key. */
+/** Error messages for invalid versions and cipher suites. */
 export function tlsProblems(settings: Settings): string[] {
   return BLOCKS.flatMap((block) => {
-    const version = said(settings, block, 'tls_min_version') ?? said(settings, 'defaults', 'tls_min_version') ?? ''
-    const suites = said(settings, block, 'tls_cipher_suites')
+    const version =
+      tlsSetting(settings, block, 'tls_min_version') ?? tlsSetting(settings, 'defaults', 'tls_min_version') ?? ''
+    const suites = tlsSetting(settings, block, 'tls_cipher_suites')
     const problems: string[] = []
-    if (!VERSIONS.has(String(version)) && said(settings, block, 'tls_min_version') !== undefined) {
+    if (!VERSIONS.has(String(version)) && tlsSetting(settings, block, 'tls_min_version') !== undefined) {
       const known = [...VERSIONS.keys()].filter(Boolean).join(', ')
       problems.push(
         `tls.${block}.tls_min_version: unknown version ${quoteGo(String(version))}, must be one of ${known}`,
@@ -89,14 +89,14 @@ export function tlsProblems(settings: Settings): string[] {
     }
     if (suites === undefined) return problems
     const key = `tls.${block}.tls_cipher_suites`
-    if (version === 'TLSv1_3') return [...problems, `${key}: TLS 1.3 chooses its cipher suites itself`]
+    if (version === 'TLSv1_3') return [...problems, `${key}: cipher suites are not configurable with TLS 1.3`]
     const unknown = suitesOf(suites).filter((name) => !CIPHERS.has(name))
     if (unknown.length > 0) problems.push(`${key}: unsupported cipher suites: ${unknown.join(', ')}`)
     return problems
   })
 }
 
-function said(settings: Settings, block: Block, field: string) {
+function tlsSetting(settings: Settings, block: Block, field: string) {
   return settingAt(settings, `tls.${block}.${field}`)
 }
 
@@ -113,36 +113,41 @@ export interface TlsParts {
   disk: ConfigDisk
   nodeName: string
   server: boolean
-  /** That which a server must be certified as. */
+  /** The name that server certificates must have. */
   serverName: string
   handshakeMs: number
   problems: string[]
   warnings: string[]
 }
 
-/** What cannot be used goes to `problems`, each with its file; what will only trouble others goes to `warnings`. */
-export function buildTls(parts: TlsParts): TlsConfig {
-  const { settings, read, nodeName, server, serverName, handshakeMs, problems, warnings } = parts
-  const files = makeCertificateReader(parts)
-  const rpc = buildUse('internal_rpc', settings, files, problems)
-  const https = buildUse('https', settings, files, problems)
-  // Not served yet; what is wrong with it is told all the same.
-  buildUse('grpc', settings, files, problems)
-  const verifyServerHostname = said(settings, 'internal_rpc', 'verify_server_hostname') === true
-  // Whoever checks names has to check certificates.
+/** Adds errors to `problems`, with their file names. Issues that affect only peers go to `warnings`. */
+export function buildTls(input: TlsParts): TlsConfig {
+  const { settings, read, nodeName, server, serverName, handshakeMs, problems, warnings } = input
+  const files = makeCertificateReader(input)
+  const rpc = buildProtocol('internal_rpc', settings, files, problems)
+  const https = buildProtocol('https', settings, files, problems)
+  // gRPC is not served yet, but its settings are still validated.
+  buildProtocol('grpc', settings, files, problems)
+  const verifyServerHostname = tlsSetting(settings, 'internal_rpc', 'verify_server_hostname') === true
+  // Verifying the host name implies verifying the certificate.
   const verifyOutgoing = verifyServerHostname || inherited(settings, 'internal_rpc', 'verify_outgoing') === true
   if (verifyOutgoing && rpc.terms.ca.length === 0 && !rpc.faulty) {
-    problems.push(`${whoSays(settings, 'verify_outgoing', 'verify_server_hostname')} needs authorities: set ca_file`)
+    problems.push(`${enabledKeys(settings, 'verify_outgoing', 'verify_server_hostname')} requires a CA: set ca_file`)
   }
   const { caFile, caPath, certFile } = rpc.files
   const { cert } = rpc.terms
   if (verifyServerHostname && server && cert !== '' && !isFor(cert, serverName)) {
-    const why = `the certificate is not for ${serverName}, and agents with verify_server_hostname refuse this server`
-    warnings.push(`${certFile}: ${why}`)
+    const reason = `the certificate is not valid for ${serverName}, so agents with verify_server_hostname will reject this server`
+    warnings.push(`${certFile}: ${reason}`)
   }
   return {
-    internalRpc: { ...useOf(rpc), verifyOutgoing, verifyServerHostname, advertised: caFile !== '' || caPath !== '' },
-    https: useOf(https),
+    internalRpc: {
+      ...protocolConfigOf(rpc),
+      verifyOutgoing,
+      verifyServerHostname,
+      advertised: caFile !== '' || caPath !== '',
+    },
+    https: protocolConfigOf(https),
     httpsHandshakeMs: handshakeMs,
     forChecks: read.flag('enable_agent_tls_for_checks')
       ? { serverName: read.text('server_name') || nodeName }
@@ -151,15 +156,15 @@ export function buildTls(parts: TlsParts): TlsConfig {
   }
 }
 
-type BuiltUse = TlsUse & {
+type BuiltProtocol = TlsUse & {
   files: CertificateFiles
-  /** A file could not be used, and that was told. */
+  /** A file was unusable, which has already been reported. */
   faulty: boolean
 }
 
-const useOf = ({ terms, verifyIncoming }: BuiltUse): TlsUse => ({ terms, verifyIncoming })
+const protocolConfigOf = ({ terms, verifyIncoming }: BuiltProtocol): TlsUse => ({ terms, verifyIncoming })
 
-function buildUse(block: Block, settings: Settings, reader: CertificateReader, problems: string[]): BuiltUse {
+function buildProtocol(block: Block, settings: Settings, reader: CertificateReader, problems: string[]): BuiltProtocol {
   const text = (field: string) => String(inherited(settings, block, field) ?? '')
   const files = {
     caFile: text('ca_file'),
@@ -168,34 +173,34 @@ function buildUse(block: Block, settings: Settings, reader: CertificateReader, p
     keyFile: text('key_file'),
   }
   const before = problems.length
-  const papers = reader.read(files)
-  const faulty = problems.length > before || papers.faulty
+  const certificates = reader.read(files)
+  const faulty = problems.length > before || certificates.faulty
   const verifyIncoming = inherited(settings, block, 'verify_incoming') === true
   if (verifyIncoming && !faulty) {
-    const key = said(settings, block, 'verify_incoming') === undefined ? 'defaults' : block
-    const missing = papers.ca.length === 0 ? 'authorities: set ca_file' : 'a certificate: set cert_file and key_file'
-    const fault = `tls.${key}.verify_incoming needs ${missing}`
-    const isGivenOne = ['auto_encrypt.tls', 'auto_config.enabled'].some((key) => settingAt(settings, key) === true)
-    if ((papers.ca.length === 0 || (papers.cert === '' && !isGivenOne)) && !problems.includes(fault))
-      problems.push(fault)
+    const key = tlsSetting(settings, block, 'verify_incoming') === undefined ? 'defaults' : block
+    const missing = certificates.ca.length === 0 ? 'a CA: set ca_file' : 'a certificate: set cert_file and key_file'
+    const problem = `tls.${key}.verify_incoming requires ${missing}`
+    const hasAutoCert = ['auto_encrypt.tls', 'auto_config.enabled'].some((key) => settingAt(settings, key) === true)
+    if ((certificates.ca.length === 0 || (certificates.cert === '' && !hasAutoCert)) && !problems.includes(problem))
+      problems.push(problem)
   }
   const minVersion = VERSIONS.get(text('tls_min_version')) ?? AUTO
-  // What was meant for older versions is passed over where it cannot hold.
+  // Cipher suites are ignored if the minimum version is TLS 1.3.
   const ciphers = minVersion === 'TLSv1.3' ? [] : suitesOf(inherited(settings, block, 'tls_cipher_suites'))
-  const { ca, cert, key } = papers
+  const { ca, cert, key } = certificates
   return { terms: { ca, cert, key, minVersion, ciphers }, verifyIncoming, files, faulty }
 }
 
 function inherited(settings: Settings, block: Block, field: string) {
-  return said(settings, block, field) ?? said(settings, 'defaults', field)
+  return tlsSetting(settings, block, field) ?? tlsSetting(settings, 'defaults', field)
 }
 
-/** The keys of those that are on. */
-function whoSays(settings: Settings, ...fields: string[]): string {
+/** Lists the keys of the given fields that are enabled. */
+function enabledKeys(settings: Settings, ...fields: string[]): string {
   return fields
     .flatMap((field) => {
-      const block = said(settings, 'internal_rpc', field) === undefined ? 'defaults' : 'internal_rpc'
-      return said(settings, block, field) === true ? [`tls.${block}.${field}`] : []
+      const block = tlsSetting(settings, 'internal_rpc', field) === undefined ? 'defaults' : 'internal_rpc'
+      return tlsSetting(settings, block, field) === true ? [`tls.${block}.${field}`] : []
     })
     .join(', ')
 }

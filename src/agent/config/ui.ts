@@ -1,4 +1,7 @@
-/** The `ui_config` block: whether the web UI is served, where, and what it links to. Source: agent/config/builder.go. */
+/**
+ * The `ui_config` block: whether and where the web UI is served, its dashboard links and its metrics provider. Source:
+ * agent/config/builder.go.
+ */
 import { quoteGo } from '../../base/go-quote.ts'
 import { type Settings, settingAt } from './decode.ts'
 import type { Reader } from './reader.ts'
@@ -18,7 +21,7 @@ export function buildUi(read: Reader, settings: Settings): UiConfig {
   }
 }
 
-/** What Prometheus answers queries at. */
+/** The query endpoints of Prometheus. */
 const PROMETHEUS_PATHS = ['/api/v1/query', '/api/v1/query_range']
 
 function buildMetrics(read: Reader, settings: Settings): UiMetrics {
@@ -37,7 +40,7 @@ function buildMetrics(read: Reader, settings: Settings): UiMetrics {
   }
 }
 
-/** @returns the first fault */
+/** @returns the first validation error */
 export function uiFault(settings: Settings, dev: boolean): string | undefined {
   const at = (key: string) => settingAt(settings, `ui_config.${key}`)
   const text = (key: string) => String(at(key) ?? '')
@@ -52,26 +55,26 @@ export function uiFault(settings: Settings, dev: boolean): string | undefined {
   if (options !== '' && !isJsonObject(options)) return 'ui_config.metrics_provider_options_json must be a JSON object'
   const base = text('metrics_proxy.base_url')
   if (base !== '' && !isWebUrl(base))
-    return `ui_config.metrics_proxy.base_url is no http or https URL: ${quoteGo(base)}`
+    return `ui_config.metrics_proxy.base_url is not an http or https URL: ${quoteGo(base)}`
   const paths = (at('metrics_proxy.path_allowlist') ?? []) as string[]
   const wrong = paths.find((allowed) => !/^\/[^?#]*$/.test(allowed))
-  if (wrong !== undefined) return `ui_config.metrics_proxy.path_allowlist: ${quoteGo(wrong)} is no absolute path`
+  if (wrong !== undefined) return `ui_config.metrics_proxy.path_allowlist: ${quoteGo(wrong)} is not an absolute path`
   for (const [name, url] of Object.entries((at('dashboard_url_templates') ?? {}) as Record<string, string>)) {
     const key = `ui_config.dashboard_url_templates[${quoteGo(name)}]`
     if (!NAME.test(name)) return `${key}: please use only [a-z0-9-_] in its name`
-    if (!isWebUrl(url)) return `${key} is no http or https URL: ${quoteGo(url)}`
+    if (!isWebUrl(url)) return `${key} is not an http or https URL: ${quoteGo(url)}`
   }
   return !dev && at('enabled') === true && text('dir') !== ''
-    ? 'ui_config.enabled and ui_config.dir exclude each other: one serves the web UI that is built in, the other your own'
+    ? 'ui_config.enabled and ui_config.dir are mutually exclusive: the first serves the built-in web UI, the second a custom one'
     : undefined
 }
 
-/** Between slashes. */
+/** Normalizes the path to have a leading and a trailing slash. */
 function servedPath(given: string): string {
   return given === '' ? '/ui/' : `/${given.replace(/^\/+|\/+$/g, '')}/`
 }
 
-/** Templates of URLs hold braces, which a URL may not; only how they begin matters. */
+/** Checks only the scheme, because URL templates contain braces and do not parse as URLs. */
 function isWebUrl(text: string): boolean {
   return /^https?:/i.test(text)
 }

@@ -1,11 +1,11 @@
 /**
- * What is said of a key that no configuration of Consul 1.16 has: which later version brought it, or which known key was
- * probably meant.
+ * Builds the error for a key that Consul 1.16 does not have: names the later version that added it, or suggests a
+ * similar key.
  */
 import { nearestName } from '../../base/nearest.ts'
 import type { Shape, StructShape } from './shapes.ts'
 
-/** Keys of Consul's later versions. A service may stand anywhere, so its keys go by their last part. */
+/** Keys added in later Consul versions. Service keys are matched by suffix, because services can be nested. */
 const LATER: readonly (readonly [key: RegExp, version: string])[] = [
   [/^default_intention_policy$/, '1.18'],
   [/^telemetry\.disable_per_tenancy_usage_metrics$/, '1.19'],
@@ -17,38 +17,41 @@ const LATER: readonly (readonly [key: RegExp, version: string])[] = [
   [/^limits\.http_max_request_body_size$/, '2.1'],
 ]
 
-/** Keys that Consul took out, and what stands in their place. */
-const GONE: readonly (readonly [key: RegExp, instead: string])[] = [
-  [/(^|\.)(check|checks\[\d+\])\.script$/, 'args, a list of the program and what it is given'],
+/** Keys that Consul removed, and their replacements. */
+const REMOVED: readonly (readonly [key: RegExp, instead: string])[] = [
+  [/(^|\.)(check|checks\[\d+\])\.script$/, 'args, a list of the program and its arguments'],
 ]
 
-/** @param path dotted, as it was written; @param whole the shape of a whole file */
-export function unknownKeyText(path: string, whole: StructShape): string {
-  const said = `invalid config key ${path}`
+/**
+ * @param path the dotted key as written
+ * @param root the shape of a configuration file
+ */
+export function unknownKeyText(path: string, root: StructShape): string {
+  const message = `invalid config key ${path}`
   const later = LATER.find(([key]) => key.test(path.toLowerCase()))
   if (later !== undefined) {
-    return `${said}: it came with Consul ${later[1]}, and Proconsul has the keys of 1.16; to start without it, take it out`
+    return `${message}: added in Consul ${later[1]}, but Proconsul supports the keys of 1.16; remove it to start`
   }
-  const gone = GONE.find(([key]) => key.test(path.toLowerCase()))
-  if (gone !== undefined) return `${said}: use ${gone[1]}`
-  const near = nearestKey(path.toLowerCase(), whole)
-  return near === undefined ? said : `${said}: did you mean ${near}?`
+  const removed = REMOVED.find(([key]) => key.test(path.toLowerCase()))
+  if (removed !== undefined) return `${message}: use ${removed[1]}`
+  const near = nearestKey(path.toLowerCase(), root)
+  return near === undefined ? message : `${message}: did you mean ${near}?`
 }
 
-/** A neighbour that is spelled much alike, or else the one key elsewhere that has this very name. */
-function nearestKey(path: string, whole: StructShape): string | undefined {
+/** Suggests a similarly spelled key in the same block, or else the only key with this name in another block. */
+function nearestKey(path: string, root: StructShape): string | undefined {
   const at = path.lastIndexOf('.')
   const [parent, name] = [path.slice(0, Math.max(at, 0)), path.slice(at + 1)]
-  const block = parent === '' ? whole : blockAt(whole, parent)
+  const block = parent === '' ? root : blockAt(root, parent)
   const prefix = parent === '' ? '' : `${parent}.`
   const best = nearestName(name, block?.fields.keys() ?? [])
   if (best !== undefined) return prefix + best
-  const elsewhere = namesakes(whole, '', name)
+  const elsewhere = namesakes(root, '', name)
   return elsewhere.length === 1 ? elsewhere[0] : undefined
 }
 
-function blockAt(whole: StructShape, path: string): StructShape | undefined {
-  let at: Shape | undefined = whole
+function blockAt(root: StructShape, path: string): StructShape | undefined {
+  let at: Shape | undefined = root
   for (const part of path.replaceAll(/\[\d+\]/g, '').split('.')) {
     at = at !== undefined && typeof at === 'object' && at.kind === 'struct' ? at.fields.get(part) : undefined
     if (typeof at === 'object' && at.kind === 'list') at = at.of
@@ -56,7 +59,7 @@ function blockAt(whole: StructShape, path: string): StructShape | undefined {
   return typeof at === 'object' && at.kind === 'struct' ? at : undefined
 }
 
-/** Not inside definitions of services and checks, which are blocks of their own. */
+/** Finds keys with this name in nested blocks, except in service and check definitions. */
 function namesakes(block: StructShape, prefix: string, name: string): string[] {
   return [...block.fields].flatMap(([key, shape]) => {
     if (prefix === '' && (key === 'service' || key === 'check')) return []

@@ -1,6 +1,6 @@
 /**
- * Whether a configuration makes sense: names, modes that exclude each other, addresses that clash, protections that
- * cannot be given. Reads the disk only to look at the data directory's kind. Source: agent/config/builder.go (Validate).
+ * Validates a configuration: names, mutually exclusive modes, address conflicts and unusable security settings. It
+ * reads the disk only to inspect the data directory. Source: agent/config/builder.go (Validate).
  */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-flags.ts'
@@ -16,40 +16,40 @@ import type { RuntimeConfig } from './runtime.ts'
 
 export interface Validation {
   config: RuntimeConfig
-  /** What the sources said, merged. */
+  /** The merged settings. */
   settings: Settings
-  /** Keys as they were said. */
+  /** The keys as written. */
   given: readonly string[]
-  /** Values that could not be read: refused after what can be said more plainly. */
+  /** Malformed values, which are reported after the simpler errors. */
   problems: string[]
-  /** What is wrong with certificates: what else is refused is told first. */
+  /** Certificate errors, which are reported last. */
   certificateProblems: string[]
-  /** Added to. */
+  /** Warnings are appended here. */
   warnings: string[]
   disk: ConfigDisk
 }
 
-/** @throws ConfigError at the first thing that is refused */
-export function validateConfig(job: Validation): void {
-  checkNames(job)
-  checkSegments(job.settings)
-  checkMode(job.config)
-  refuse(firstRefusal(job))
-  checkNumbers(job)
-  checkNodeMeta(job.config.nodeMeta)
-  checkKeys(job)
-  refuseOldData(job)
-  checkClashes(job.config)
-  if (job.problems.length > 0) throw new ConfigError(listProblems([...new Set(job.problems)]))
-  refuse(lateRefusal(job))
-  checkNodeId(job.config.nodeId)
-  if (job.certificateProblems.length > 0) throw new ConfigError(listProblems(job.certificateProblems))
-  warnBootstrap(job)
-  job.warnings.push(...ruleWarnings(job))
+/** @throws ConfigError for the first error */
+export function validateConfig(validation: Validation): void {
+  checkNames(validation)
+  checkSegments(validation.settings)
+  checkMode(validation.config)
+  throwIfError(firstRefusal(validation))
+  checkNumbers(validation)
+  checkNodeMeta(validation.config.nodeMeta)
+  checkKeys(validation)
+  checkLegacyData(validation)
+  checkAddressConflicts(validation.config)
+  if (validation.problems.length > 0) throw new ConfigError(listProblems([...new Set(validation.problems)]))
+  throwIfError(lateRefusal(validation))
+  checkNodeId(validation.config.nodeId)
+  if (validation.certificateProblems.length > 0) throw new ConfigError(listProblems(validation.certificateProblems))
+  warnBootstrap(validation)
+  validation.warnings.push(...ruleWarnings(validation))
 }
 
-function refuse(why: string | undefined): void {
-  if (why !== undefined) throw new ConfigError(why)
+function throwIfError(reason: string | undefined): void {
+  if (reason !== undefined) throw new ConfigError(reason)
 }
 
 const DATACENTER = /^[a-z0-9_-]+$/
@@ -64,13 +64,13 @@ function checkNames({ config, warnings, disk }: Validation): void {
   }
   if (!config.dev) checkDataDir(dataDir, disk)
   if (nodeName === '') throw new ConfigError('node_name cannot be empty')
-  const unfit = NOT_DNS.test(nodeName)
+  const dnsProblem = NOT_DNS.test(nodeName)
     ? 'invalid characters. Valid characters include all alpha-numerics and dashes.'
     : bytesFromText(nodeName).length > DNS_LABEL_BYTES_MAX
       ? 'it being too long. Valid lengths are between 1 and 63 bytes.'
       : undefined
-  if (unfit !== undefined) {
-    warnings.push(`Node name ${quoteGo(nodeName)} will not be discoverable via DNS due to ${unfit}`)
+  if (dnsProblem !== undefined) {
+    warnings.push(`Node name ${quoteGo(nodeName)} will not be discoverable via DNS due to ${dnsProblem}`)
   }
 }
 
@@ -178,15 +178,18 @@ function checkKeys({ settings }: Validation): void {
   }
 }
 
-/** Servers of Consul 0.5 and before kept their data there; to start beside it would be to start anew. */
-function refuseOldData({ config, disk }: Validation): void {
+/**
+ * Servers of Consul 0.5 and earlier stored their data in `mdb`. Starting next to it would silently begin with an empty
+ * state.
+ */
+function checkLegacyData({ config, disk }: Validation): void {
   if (!config.server || config.dataDir === '') return
   const path = `${config.dataDir.replace(/\/+$/, '')}/mdb`
   try {
     if (disk.kind(path) === 'missing') return
   } catch (problem) {
     throw new ConfigError(
-      `data_dir ${quoteGo(config.dataDir)}: ${reasonOf(problem)}. The user that runs the agent must own the folder, or be let in`,
+      `data_dir ${quoteGo(config.dataDir)}: ${reasonOf(problem)}. The user that runs the agent must own the directory or have access to it`,
     )
   }
   throw new ConfigError(`CRITICAL: Deprecated data folder found at ${quoteGo(path)}!
@@ -194,8 +197,8 @@ Consul will refuse to boot with this directory present.
 See https://www.consul.io/docs/upgrade-specific.html for more information.`)
 }
 
-/** No two doors on one address. Ports that are off, or any free one, clash with nothing. */
-function checkClashes(config: RuntimeConfig): void {
+/** Rejects two listeners on the same address. Disabled and ephemeral ports never conflict. */
+function checkAddressConflicts(config: RuntimeConfig): void {
   const { ports, addresses } = config
   const inUse = new Map<string, string>()
   const claim = (name: string, hosts: readonly string[], port: number) => {
@@ -216,8 +219,8 @@ function checkClashes(config: RuntimeConfig): void {
 }
 
 function checkNodeId(id: string): void {
-  const fault = id === '' ? undefined : uuidFault(id)
-  if (fault !== undefined) throw new ConfigError(`failed to setup node ID: specified NodeID is invalid: ${fault}`)
+  const error = id === '' ? undefined : uuidFault(id)
+  if (error !== undefined) throw new ConfigError(`failed to setup node ID: specified NodeID is invalid: ${error}`)
 }
 
 const DEPLOYMENT_TABLE = 'https://www.consul.io/docs/internals/consensus.html#deployment-table'

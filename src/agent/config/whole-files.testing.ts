@@ -1,17 +1,17 @@
 /**
- * Whole configuration files in the shapes that people have, from tutorials, Nomad's guides, Helm charts, images, clouds and
- * test servers, in testdata/files. The real Consul 1.16.4 starts with each of them.
+ * Realistic configuration files in testdata/files, modelled on tutorials, Nomad's guides, Helm charts, images, cloud
+ * setups and test servers. Consul 1.16.4 starts with each of them.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 export const FILES = join(import.meta.dirname, 'testdata/files')
-/** In it are the certificates that the files name, which are good until 2126. */
+/** Contains the certificates that the files refer to, valid until 2126. */
 export const BESIDE = join(import.meta.dirname, 'testdata')
 
 export interface WholeFile {
   name: string
-  /** Keys that a warning names because nothing comes of them here, or because they have a newer name. */
+  /** Keys expected in a warning because they have no effect or are deprecated. */
   warned: readonly string[]
 }
 
@@ -43,7 +43,7 @@ export function readWholeFile(name: string): string {
   return readFileSync(join(FILES, name), 'utf8')
 }
 
-/** As `load` takes it: the file and those that it names. */
+/** The file and its certificates, in the form that `load` takes. */
 export function withCertificates(name: string): Record<string, string> {
   const paths = ['tls/ca.pem', 'tls/server.pem', 'tls/server-key.pem']
   const certificates = paths.map((path) => [path, readFileSync(join(BESIDE, path), 'utf8')] as const)

@@ -26,9 +26,9 @@ suite('configuration check', () => {
     const { safe, text } = read('more.json', '{"license_path": "/x", "retry_join": ["provider=aws tag_key=x"]}')
     assert.equal(safe, false)
     assert.match(text, /missing: license_path requires Consul Enterprise/)
-    assert.match(text, /missing: Proconsul does not ask cloud providers/)
+    assert.match(text, /missing: Proconsul does not support cloud auto-join/)
     const later = read('later.hcl', 'limits { http_max_request_body_size = 5 }\nspeling = 1')
-    assert.match(later.text, /missing: an agent would not start: .*came with Consul 2\.1.*speling/s)
+    assert.match(later.text, /missing: an agent would not start: .*added in Consul 2\.1.*speling/s)
   })
 
   test('enable-only settings and the Raft log backend are differences, not losses', () => {

@@ -35,16 +35,16 @@ export type Inactive =
 
 /** Unimplemented features, worded to complete the warning "Proconsul has no … yet". */
 export const MISSING = {
-  CACHE_LIMIT: { missing: 'limit on what its cache fetches' },
-  CIRCONUS: { missing: 'sending of metrics to Circonus' },
+  CACHE_LIMIT: { missing: 'cache fetch rate limit' },
+  CIRCONUS: { missing: 'Circonus metrics sink' },
   EXPERIMENTS: { missing: 'experiments' },
   GATEWAY_FEDERATION: { missing: 'federation through mesh gateways' },
   GRPC: { missing: 'gRPC' },
   HCP: { missing: 'link to HashiCorp Cloud' },
-  LOCALITY: { missing: 'localities of nodes' },
-  LOG_STORE: { missing: 'other store for its Raft log' },
+  LOCALITY: { missing: 'node localities' },
+  LOG_STORE: { missing: 'configurable Raft log store' },
   PEERING: { missing: 'cluster peering' },
-  PROXY_PORTS: { missing: 'ports to give to proxies and exposed paths' },
+  PROXY_PORTS: { missing: 'port ranges for proxies and exposed paths' },
 } satisfies Record<string, Inactive>
 
 export interface ConfigKey<Field extends string = string> extends KeyOptions<Field> {
