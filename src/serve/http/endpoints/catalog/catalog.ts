@@ -1,4 +1,4 @@
-/** `/v1/catalog/…`: nodes and services as the cluster knows them (agent/catalog_endpoint.go). */
+/** `/v1/catalog/…`: the nodes and services of the catalog (agent/catalog_endpoint.go). */
 import type { HttpResponse } from '../../../../host/host.ts'
 import type {
   IndexedNodeServiceList,
@@ -70,9 +70,9 @@ export function datacenters(exchange: Exchange): HttpResponse | Promise<HttpResp
   readConsistency(exchange, options)
   const cacheControl = exchange.request.header('cache-control')
   if (cacheControl !== undefined) readCacheControl(cacheControl, options)
-  const finish = (_: Exchange, reply: string[]) => jsonCompact(exchange, jsonTexts(reply))
-  const plainly = () => ask(exchange, 'Catalog.ListDatacenters', options, finish)
-  return askCached(exchange, 'Catalog.ListDatacenters', options, plainly, finish)
+  const respond = (_: Exchange, reply: string[]) => jsonCompact(exchange, jsonTexts(reply))
+  const uncached = () => ask(exchange, 'Catalog.ListDatacenters', options, respond)
+  return askCached(exchange, 'Catalog.ListDatacenters', options, uncached, respond)
 }
 
 export function nodes(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
@@ -92,34 +92,34 @@ export function nodes(exchange: Exchange): HttpResponse | Promise<HttpResponse> 
 export function services(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   refuseNamespace(exchange)
   const args = { ...readOptions(exchange), NodeMetaFilters: readMetaFilter(exchange), ...readFilter(exchange) }
-  const finish = (_: Exchange, reply: IndexedServices, options: QueryOptions = args) => {
+  const respond = (_: Exchange, reply: IndexedServices, options: QueryOptions = args) => {
     return bodyWithMeta(reply, servicesBody(reply.Services, exchange.depth), consistencyOf(options))
   }
-  const plainly = () => askCatalog(exchange, 'Catalog.ListServices', args, finish)
-  return askCached(exchange, 'Catalog.ListServices', args, plainly, finish)
+  const uncached = () => askCatalog(exchange, 'Catalog.ListServices', args, respond)
+  return askCached(exchange, 'Catalog.ListServices', args, uncached, respond)
 }
 
-interface KnownBody {
+interface CachedBody {
   depth: Depth
   bytes: Uint8Array
 }
 
-/** The newest body of a list of services, which all replies share for as long as no service changes. */
-const knownBodies = new WeakMap<object, KnownBody>()
+/** The last encoded body of a service list, shared by all responses until a service changes. */
+const bodyCache = new WeakMap<object, CachedBody>()
 
 function servicesBody(services: IndexedServices['Services'], depth: Depth): string | Uint8Array {
-  const known = knownBodies.get(services)
-  if (known?.depth === depth) return known.bytes
+  const cached = bodyCache.get(services)
+  if (cached?.depth === depth) return cached.bytes
   const text = atDepth(jsonMap(services, jsonTexts), depth)
   const body = depth < 0 ? text : `${text}\n`
-  // Only what cannot change is shared.
+  // Only immutable lists can be cached.
   if (!Object.isFrozen(services)) return body
   const bytes = keptBody(body)
-  knownBodies.set(services, { depth, bytes })
+  bodyCache.set(services, { depth, bytes })
   return bytes
 }
 
-/** Who takes connections of the mesh for a service. */
+/** Lists the instances that accept mesh connections for a service. */
 export function connectNodes(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   return serviceNodes(exchange, true)
 }
@@ -148,12 +148,12 @@ export function serviceNodes(exchange: Exchange, connect = false): HttpResponse 
     ...readFilter(exchange),
   }
   if (rest === '') throw new HttpError(400, 'Missing service name')
-  const finish = (_: Exchange, reply: IndexedServiceNodes, options: QueryOptions = args) => {
+  const respond = (_: Exchange, reply: IndexedServiceNodes, options: QueryOptions = args) => {
     const rows = translateServiceNodes(exchange, args.Datacenter, reply.ServiceNodes ?? [])
     return listWithMeta(exchange, reply, rows, serviceNodeJson, consistencyOf(options))
   }
-  const plainly = () => askCatalog(exchange, 'Catalog.ServiceNodes', args, finish)
-  return askCached(exchange, 'Catalog.ServiceNodes', args, plainly, finish)
+  const uncached = () => askCatalog(exchange, 'Catalog.ServiceNodes', args, respond)
+  return askCached(exchange, 'Catalog.ServiceNodes', args, uncached, respond)
 }
 
 export function nodeServices(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
@@ -179,16 +179,16 @@ function nodeArgs(exchange: Exchange): ReadOptions & { Node: string } {
 
 function servicesByName(exchange: Exchange, { NodeServices: found }: IndexedNodeServices, datacenter?: string): string {
   if (found === null) return 'null'
-  const within = inside(exchange.depth)
+  const innerDepth = inside(exchange.depth)
   const ids = sortedKeys(found.Services)
   const services = translateServices(
     exchange,
     datacenter,
     ids.map((id) => found.Services[id]!),
   )
-  const fields = ids.flatMap((id, i) => [id, nodeServiceJson(services[i]!, inside(within))])
+  const fields = ids.flatMap((id, i) => [id, nodeServiceJson(services[i]!, inside(innerDepth))])
   const [node] = translateNodes(exchange, datacenter, [found.Node])
-  return jsonObject(['Node', nodeJson(node!, within), 'Services', jsonObject(fields, within)], exchange.depth)
+  return jsonObject(['Node', nodeJson(node!, innerDepth), 'Services', jsonObject(fields, innerDepth)], exchange.depth)
 }
 
 function servicesInOrder(
@@ -196,14 +196,19 @@ function servicesInOrder(
   { NodeServices: { Node, Services } }: IndexedNodeServiceList,
   datacenter?: string,
 ): string {
-  const within = inside(exchange.depth)
+  const innerDepth = inside(exchange.depth)
   const list =
     Services === null
       ? 'null'
       : jsonArray(
-          translateServices(exchange, datacenter, Services).map((service) => nodeServiceJson(service, inside(within))),
-          within,
+          translateServices(exchange, datacenter, Services).map((service) =>
+            nodeServiceJson(service, inside(innerDepth)),
+          ),
+          innerDepth,
         )
   const [node] = translateNodes(exchange, datacenter, Node === null ? [] : [Node])
-  return jsonObject(['Node', node === undefined ? 'null' : nodeJson(node, within), 'Services', list], exchange.depth)
+  return jsonObject(
+    ['Node', node === undefined ? 'null' : nodeJson(node, innerDepth), 'Services', list],
+    exchange.depth,
+  )
 }

@@ -1,4 +1,4 @@
-/** `/v1/coordinate/…`: where nodes stand in the network (agent/coordinate_endpoint.go). */
+/** `/v1/coordinate/…`: the network coordinates of nodes (agent/coordinate_endpoint.go). */
 import type { HttpResponse } from '../../../../host/host.ts'
 import type {
   Coordinate,
@@ -13,7 +13,7 @@ import { done, type Exchange, jsonCompact, jsonWithMeta, plain, refusePartition 
 import { datacenter, readOptions, token } from '../../framework/options.ts'
 import { ask } from '../../framework/read.ts'
 
-/** Consul's answer where coordinates are turned off; a strange status, but the one that clients know. */
+/** Consul's response when coordinates are disabled. The status is odd, but clients expect it. */
 function disabled(): HttpResponse {
   return plain(401, 'Coordinate support disabled')
 }
@@ -31,7 +31,7 @@ export function coordinateNodes(exchange: Exchange): HttpResponse | Promise<Http
   const options = readOptions(exchange)
   exchange.metaOnFailure = true
   return ask(exchange, 'Coordinate.ListNodes', options, (_, reply) => {
-    const body = `[${inSegment(exchange, reply.Coordinates).map(placeJson).join(',')}]`
+    const body = `[${inSegment(exchange, reply.Coordinates).map(nodeCoordinateJson).join(',')}]`
     return jsonWithMeta(exchange, reply, atDepth(body, exchange.depth))
   })
 }
@@ -42,16 +42,16 @@ export function coordinateNode(exchange: Exchange): HttpResponse | Promise<HttpR
   const args = { ...readOptions(exchange), Node: exchange.rest }
   exchange.metaOnFailure = true
   return ask(exchange, 'Coordinate.Node', args, (_, reply) => {
-    // The node's name is told as it was asked for, in whatever letter case.
-    const found = inSegment(exchange, reply.Coordinates).map((place) => ({ ...place, Node: exchange.rest }))
+    // The response spells the node's name as the request did.
+    const found = inSegment(exchange, reply.Coordinates).map((entry) => ({ ...entry, Node: exchange.rest }))
     if (found.length > 0)
-      return jsonWithMeta(exchange, reply, atDepth(`[${found.map(placeJson).join(',')}]`, exchange.depth))
+      return jsonWithMeta(exchange, reply, atDepth(`[${found.map(nodeCoordinateJson).join(',')}]`, exchange.depth))
     return plain(404, '')
   })
 }
 
-function inSegment({ params }: Exchange, places: NodeCoordinate[] | null): NodeCoordinate[] {
-  const all = places ?? []
+function inSegment({ params }: Exchange, entries: NodeCoordinate[] | null): NodeCoordinate[] {
+  const all = entries ?? []
   return params.has('segment') ? all.filter(({ Segment }) => Segment === params.get('segment')) : all
 }
 
@@ -60,7 +60,7 @@ const coordinate = struct<Coordinate>(
   { type: 'coordinate.Coordinate' },
 )
 
-interface GivenUpdate {
+interface UpdateBody {
   Datacenter: string
   Node: string
   Segment: string
@@ -68,7 +68,7 @@ interface GivenUpdate {
   Token: string
 }
 
-const updateRequest: Decode<Partial<GivenUpdate>> = struct<GivenUpdate>(
+const updateRequest: Decode<Partial<UpdateBody>> = struct<UpdateBody>(
   { Datacenter: text, Node: text, Segment: text, Coord: coordinate, Token: text },
   { type: 'structs.CoordinateUpdateRequest' },
 )
@@ -82,16 +82,16 @@ export async function coordinateUpdate(exchange: Exchange): Promise<HttpResponse
 
 async function decode(exchange: Exchange): Promise<CoordinateUpdateRequest> {
   const { Node = '', Segment = '', Coord } = (await decodeBody(exchange, updateRequest)) ?? {}
-  const place = Coord === undefined ? null : { Vec: null, Error: 0, Adjustment: 0, Height: 0, ...Coord }
-  return { Datacenter: datacenter(exchange), Token: token(exchange), Node, Segment, Coord: place }
+  const entry = Coord === undefined ? null : { Vec: null, Error: 0, Adjustment: 0, Height: 0, ...Coord }
+  return { Datacenter: datacenter(exchange), Token: token(exchange), Node, Segment, Coord: entry }
 }
 
 function mapJson({ Datacenter, AreaID, Coordinates }: DatacenterMap): string {
-  const places = (Coordinates ?? []).map((place) => (place === null ? 'null' : placeJson(place)))
-  return `{"Datacenter":${jsonText(Datacenter)},"AreaID":${jsonText(AreaID)},"Coordinates":[${places.join(',')}]}`
+  const entries = (Coordinates ?? []).map((entry) => (entry === null ? 'null' : nodeCoordinateJson(entry)))
+  return `{"Datacenter":${jsonText(Datacenter)},"AreaID":${jsonText(AreaID)},"Coordinates":[${entries.join(',')}]}`
 }
 
-function placeJson({ Node, Segment, Coord }: NodeCoordinate): string {
+function nodeCoordinateJson({ Node, Segment, Coord }: NodeCoordinate): string {
   return `{"Node":${jsonText(Node)},"Segment":${jsonText(Segment)},"Coord":${Coord === null ? 'null' : coordJson(Coord)}}`
 }
 
@@ -102,7 +102,10 @@ function coordJson(coord: Coordinate): string {
   )}}`
 }
 
-/** As Go writes floats in JSON: an exponent from 1e21 on and below 1e-6, of two digits if it is negative. */
+/**
+ * Formats a float like Go's JSON encoder: with an exponent from 1e21 up and below 1e-6, and two digits for a negative
+ * exponent.
+ */
 function goNumber(value: number): string {
   if (value === 0) return Object.is(value, -0) ? '-0' : '0'
   const size = Math.abs(value)

@@ -57,7 +57,7 @@ export function ingressHealth(exchange: Exchange): HttpResponse | Promise<HttpRe
 
 function instances(
   exchange: Exchange,
-  ways: { Connect?: boolean; Ingress?: boolean },
+  kind: { Connect?: boolean; Ingress?: boolean },
 ): HttpResponse | Promise<HttpResponse> {
   const { params, rest } = exchange
   const peer = params === NO_PARAMS ? '' : params.get('peer')
@@ -69,59 +69,63 @@ function instances(
     TagFilter: tagged,
     ...readMerging(exchange),
     ...(peer !== '' && { PeerName: peer }),
-    ...ways,
+    ...kind,
   }
   requireRest(exchange, 'Missing service name')
-  const waits = args.UseCache || (args.MinQueryIndex ?? 0) > 0
+  const blocksOrCached = args.UseCache || (args.MinQueryIndex ?? 0) > 0
   const streams =
-    exchange.door.streams && waits && !args.Ingress && !args.MergeCentralConfig && args.Source.Node === undefined
-  const finish = (_: Exchange, reply: IndexedCheckServiceNodes, options: QueryOptions = args) => {
-    const wanted = wantsPassing(params)
-    if (wanted === undefined) {
+    exchange.door.streams &&
+    blocksOrCached &&
+    !args.Ingress &&
+    !args.MergeCentralConfig &&
+    args.Source.Node === undefined
+  const respond = (_: Exchange, reply: IndexedCheckServiceNodes, options: QueryOptions = args) => {
+    const passingOnly = wantsPassing(params)
+    if (passingOnly === undefined) {
       exchange.metaOnFailure = false
       throw new HttpError(400, 'Invalid value for ?passing')
     }
     const rows = translateInstances(exchange, args.Datacenter, reply.Nodes ?? [])
-    const found = wanted ? onlyPassing(rows) : rows
-    const body = found.length > INSTANCES_KEPT_MAX ? checkServiceNodesChunks : instancesBody
+    const found = passingOnly ? onlyPassing(rows) : rows
+    const body = found.length > CACHED_INSTANCES_MAX ? checkServiceNodesChunks : instancesBody
     const response = bodyWithMeta(reply, body(found, exchange.depth), consistencyOf(options))
-    if (reply.streamed || streams) tellStreaming(response)
+    if (reply.streamed || streams) markStreamed(response)
     return response
   }
-  const plainly = () => askCatalog(exchange, 'Health.ServiceNodes', args, finish)
-  return askCached(exchange, 'Health.ServiceNodes', args, plainly, finish)
+  const uncached = () => askCatalog(exchange, 'Health.ServiceNodes', args, respond)
+  return askCached(exchange, 'Health.ServiceNodes', args, uncached, respond)
 }
 
-/** Consul answers some from a stream of changes, and says so. */
-function tellStreaming({ headers }: HttpResponse): void {
+/** Consul serves some queries from its streaming backend and reports that in a header. */
+function markStreamed({ headers }: HttpResponse): void {
   headers[headers.indexOf('X-Consul-Query-Backend') + 1] = 'streaming'
 }
 
-interface KnownBody {
+interface CachedBody {
   instances: readonly CheckServiceNode[]
   depth: Depth
   bytes: Uint8Array
 }
 
-/** A body of more instances is large: it is made as the client takes it, each time anew. */
-const INSTANCES_KEPT_MAX = 1000
+/** Bodies with more instances are not cached, but encoded incrementally as the client reads them. */
+const CACHED_INSTANCES_MAX = 1000
 
-/** The newest body by the first instance in it: a service is asked for far more often than any of its parts changes. */
-const knownBodies = new WeakMap<CheckServiceNode, KnownBody>()
+/** The last encoded body, keyed by its first instance. A service is read far more often than it changes. */
+const bodyCache = new WeakMap<CheckServiceNode, CachedBody>()
 
 function instancesBody(instances: readonly CheckServiceNode[], depth: Depth): string | Uint8Array {
   const first = instances[0]
-  const known = first === undefined ? undefined : knownBodies.get(first)
-  if (known?.depth === depth && sameItems(known.instances, instances)) return known.bytes
+  const cached = first === undefined ? undefined : bodyCache.get(first)
+  if (cached?.depth === depth && sameItems(cached.instances, instances)) return cached.bytes
   const text = checkServiceNodesJson(instances, depth)
   const body = depth < 0 ? text : `${text}\n`
   if (first === undefined) return body
   const bytes = keptBody(body)
-  knownBodies.set(first, { instances, depth, bytes })
+  bodyCache.set(first, { instances, depth, bytes })
   return bytes
 }
 
-/** Instances are never changed, and are shared between replies for as long as the catalog stays as it is. */
+/** Instances are immutable and shared between replies until the catalog changes, so identity comparison suffices. */
 function sameItems<T>(a: readonly T[], b: readonly T[]): boolean {
   if (a.length !== b.length) return false
   for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false
@@ -138,15 +142,15 @@ function filteredOptions(exchange: Exchange) {
   }
 }
 
-function requireRest({ rest }: Exchange, complaint: string): void {
-  if (rest === '') throw new HttpError(400, complaint)
+function requireRest({ rest }: Exchange, message: string): void {
+  if (rest === '') throw new HttpError(400, message)
 }
 
 function checkList(exchange: Exchange, reply: IndexedHealthChecks, options: QueryOptions): HttpResponse {
   return listWithMeta(exchange, reply, reply.HealthChecks ?? [], healthCheckJson, consistencyOf(options))
 }
 
-/** Go's ParseBool; without a value it counts as true. undefined: neither. */
+/** Parses `?passing` like Go's ParseBool. An empty value means true, and an invalid one gives undefined. */
 function wantsPassing(params: Params): boolean | undefined {
   if (params === NO_PARAMS || !params.has('passing')) return false
   switch (params.get('passing')) {
@@ -171,15 +175,15 @@ function wantsPassing(params: Params): boolean | undefined {
 }
 
 /**
- * Instances none of whose checks is other than passing. In Consul's order, which is not stable: one that is dropped
- * gives its place to the last.
+ * Keeps the instances whose checks are all passing. Like Consul, it fills the gap of a dropped instance with the last
+ * one, so the order is not stable.
  */
 function onlyPassing(rows: readonly CheckServiceNode[]): CheckServiceNode[] {
-  const kept = rows.slice()
-  let length = kept.length
+  const passing = rows.slice()
+  let length = passing.length
   for (let i = 0; i < length; ) {
-    if (kept[i]!.Checks.every((check) => check.Status === 'passing')) i += 1
-    else kept[i] = kept[--length]!
+    if (passing[i]!.Checks.every((check) => check.Status === 'passing')) i += 1
+    else passing[i] = passing[--length]!
   }
-  return kept.slice(0, length)
+  return passing.slice(0, length)
 }

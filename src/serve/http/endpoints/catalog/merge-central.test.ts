@@ -1,6 +1,6 @@
 /**
- * Proxies in answers as configuration entries complete them. What is expected was answered by Consul 1.16.4, but for fields
- * that say nothing, which are left out of the comparison.
+ * Tests how config entries are merged into proxies in responses. The expected values come from Consul 1.16.4, without
+ * the fields that have zero values.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
@@ -33,29 +33,33 @@ const UPSTREAMS = [
   { DestinationName: 'q', LocalBindPort: 9005, DestinationType: 'prepared_query' },
 ]
 
-interface Shown {
+interface MergedProxy {
   Mode: string
   Upstreams?: { DestinationName: string; MeshGateway: { Mode?: string }; Config: object; CentrallyConfigured?: true }[]
 }
 
-/** The proxy of service web, registered with what is given, as the answer shows it with these entries. */
-async function shown(entries: object[], given: object, { Kind = 'connect-proxy', merge = true } = {}): Promise<Shown> {
-  const door = makeDoor()
+/** Writes the config entries, registers a proxy, and returns it as the health endpoint reports it. */
+async function mergedProxy(
+  entries: object[],
+  registered: object,
+  { Kind = 'connect-proxy', merge = true } = {},
+): Promise<MergedProxy> {
+  const api = makeDoor()
   const put = async (path: string, value: object) => {
-    const { status, text } = await door.ask('PUT', path, { body: JSON.stringify(value) })
+    const { status, text } = await api.ask('PUT', path, { body: JSON.stringify(value) })
     assert.equal(status, 200, text)
   }
   for (const entry of entries) await put('/v1/config', entry)
   await put('/v1/catalog/register', {
     ...{ Node: 'n', Address: '10.0.0.1' },
-    Service: { Kind, Service: 'proxy', Port: 1, Proxy: given },
+    Service: { Kind, Service: 'proxy', Port: 1, Proxy: registered },
   })
-  const { text } = await door.ask('GET', `/v1/health/service/proxy${merge ? '?merge-central-config' : ''}`)
-  return (JSON.parse(text) as [{ Service: { Proxy: Shown } }])[0].Service.Proxy
+  const { text } = await api.ask('GET', `/v1/health/service/proxy${merge ? '?merge-central-config' : ''}`)
+  return (JSON.parse(text) as [{ Service: { Proxy: MergedProxy } }])[0].Service.Proxy
 }
 
-/** Of each upstream its name, the mode of its mesh gateway, and its configuration. */
-function upstreamsOf({ Upstreams }: Shown) {
+/** Maps each upstream's name to its mesh gateway mode and configuration. */
+function upstreamsOf({ Upstreams }: MergedProxy) {
   return Object.fromEntries(
     (Upstreams ?? []).map(({ DestinationName, MeshGateway, Config, CentrallyConfigured }) => [
       `${DestinationName}${CentrallyConfigured ? ' of the entry' : ''}`,
@@ -65,8 +69,8 @@ function upstreamsOf({ Upstreams }: Shown) {
 }
 
 suite('merge-central-config', () => {
-  test('upstreams get what was left empty; how peered ones are called is never taken over', async () => {
-    const proxy = await shown([ALL], { DestinationServiceName: 'web', Upstreams: UPSTREAMS })
+  test('fills in the unset fields of upstreams, except the protocol of peered ones', async () => {
+    const proxy = await mergedProxy([ALL], { DestinationServiceName: 'web', Upstreams: UPSTREAMS })
     assert.deepEqual(upstreamsOf(proxy), {
       db: ['remote', { connect_timeout_ms: 77, protocol: 'http' }],
       api: ['none', { protocol: 'http' }],
@@ -76,8 +80,8 @@ suite('merge-central-config', () => {
     })
   })
 
-  test('what all proxies share is taken over, field by field', async () => {
-    const { Upstreams: _, ...proxy } = await shown([ALL, WEB], {
+  test('merges the proxy defaults field by field', async () => {
+    const { Upstreams: _, ...proxy } = await mergedProxy([ALL, WEB], {
       DestinationServiceName: 'web',
       TransparentProxy: { OutboundListenerPort: 999 },
       AccessLogs: { Type: 'stderr' },
@@ -95,11 +99,11 @@ suite('merge-central-config', () => {
     })
   })
 
-  test('a transparent proxy has upstreams that only entries name', async () => {
-    const given = { DestinationServiceName: 'web', Mode: 'transparent', Upstreams: UPSTREAMS }
+  test('a transparent proxy gets the upstreams that only config entries name', async () => {
+    const registered = { DestinationServiceName: 'web', Mode: 'transparent', Upstreams: UPSTREAMS }
     const limits = { MaxConnections: 5 }
     const mesh_gateway = { Mode: 'remote' }
-    assert.deepEqual(upstreamsOf(await shown([ALL, WEB], given)), {
+    assert.deepEqual(upstreamsOf(await mergedProxy([ALL, WEB], registered)), {
       db: ['local', { connect_timeout_ms: 77, limits, passive_health_check: { MaxFailures: 3 }, protocol: 'http' }],
       api: ['none', { connect_timeout_ms: 300, limits, protocol: 'http' }],
       far: ['remote', { connect_timeout_ms: 9, limits }],
@@ -110,24 +114,24 @@ suite('merge-central-config', () => {
     })
   })
 
-  test('what is shown can be registered as it is', async () => {
-    const proxy = await shown([ALL, WEB], { DestinationServiceName: 'web', Mode: 'transparent' })
-    assert.deepEqual(await shown([], proxy, { merge: false }), proxy)
+  test('a merged proxy can be registered again unchanged', async () => {
+    const proxy = await mergedProxy([ALL, WEB], { DestinationServiceName: 'web', Mode: 'transparent' })
+    assert.deepEqual(await mergedProxy([], proxy, { merge: false }), proxy)
   })
 
-  test('an entry may make a proxy transparent, and need not say more of its upstreams', async () => {
+  test('a config entry can make a proxy transparent without upstream settings', async () => {
     const entry = { Kind: 'service-defaults', Name: 'web', Mode: 'transparent', UpstreamConfig: { Defaults: {} } }
-    const proxy = await shown([entry], { DestinationServiceName: 'web' })
+    const proxy = await mergedProxy([entry], { DestinationServiceName: 'web' })
     assert.deepEqual([proxy.Mode, upstreamsOf(proxy)], ['transparent', { '* of the entry': ['', null] }])
     const { Kind, Name } = ALL
     const older = { Kind, Name, Mode: 'transparent', Config: { mesh_gateway: { mode: 'local' } } }
-    assert.deepEqual(upstreamsOf(await shown([older], { DestinationServiceName: 'web' })), {
+    assert.deepEqual(upstreamsOf(await mergedProxy([older], { DestinationServiceName: 'web' })), {
       '* of the entry': ['local', { mesh_gateway: { mode: 'local' } }],
     })
   })
 
-  test('a gateway takes over the rest, but has no upstreams: the catalog would refuse it', async () => {
-    const proxy = await shown([{ ...ALL, Mode: 'transparent' }], {}, { Kind: 'terminating-gateway' })
+  test('a gateway gets the defaults but no upstreams, which the catalog would reject', async () => {
+    const proxy = await mergedProxy([{ ...ALL, Mode: 'transparent' }], {}, { Kind: 'terminating-gateway' })
     assert.deepEqual([proxy.Mode, proxy.Upstreams], ['transparent', undefined])
   })
 })

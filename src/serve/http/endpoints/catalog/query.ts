@@ -1,4 +1,4 @@
-/** `/v1/query` and what is below it: prepared queries (agent/prepared_query_endpoint.go). */
+/** `/v1/query…`: prepared queries (agent/prepared_query_endpoint.go). */
 import type { HttpResponse } from '../../../../host/host.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import type { CheckServiceNode } from '../../../../model/health-methods.ts'
@@ -52,17 +52,17 @@ export function queries(exchange: Exchange): HttpResponse | Promise<HttpResponse
   return exchange.method === 'POST' ? create(exchange) : listQueries(exchange)
 }
 
-/** Below it, each path has methods of its own. */
+/** Routes `/v1/query/…`. The allowed methods depend on the subpath. */
 export function query(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const { method, rest } = exchange
-  // A path that has nothing before the verb asks for a query of the verb's name.
+  // A path that consists only of the verb names a query called like the verb.
   const isExecute = `/${rest}`.endsWith(EXECUTE)
-  const isSearch = isExecute || `/${rest}`.endsWith(EXPLAIN)
-  const allowed = isSearch ? ['GET'] : ['GET', 'PUT', 'DELETE']
+  const isAction = isExecute || `/${rest}`.endsWith(EXPLAIN)
+  const allowed = isAction ? ['GET'] : ['GET', 'PUT', 'DELETE']
   if (method === 'OPTIONS') return withAllow(jsonCompact(exchange, '{}'), allowed)
   if (!allowed.includes(method)) return withAllow(plain(405, `method ${method} not allowed`), allowed, '')
-  if (isExecute) return execute(exchange, before(rest, EXECUTE))
-  if (isSearch) return explain(exchange, before(rest, EXPLAIN))
+  if (isExecute) return execute(exchange, withoutSuffix(rest, EXECUTE))
+  if (isAction) return explain(exchange, withoutSuffix(rest, EXPLAIN))
   switch (method) {
     case 'PUT':
       return update(exchange)
@@ -73,7 +73,7 @@ export function query(exchange: Exchange): HttpResponse | Promise<HttpResponse> 
   }
 }
 
-function before(rest: string, verb: string): string {
+function withoutSuffix(rest: string, verb: string): string {
   return rest.endsWith(verb) ? rest.slice(0, -verb.length) : rest
 }
 
@@ -95,13 +95,13 @@ async function create(exchange: Exchange): Promise<HttpResponse> {
 
 async function update(exchange: Exchange): Promise<HttpResponse> {
   const { request } = exchange
-  const given = request.body.byteLength > 0 ? await decode(exchange) : NO_QUERY
+  const input = request.body.byteLength > 0 ? await decode(exchange) : NO_QUERY
   await exchange.backend.call('PreparedQuery.Apply', {
     Datacenter: datacenter(exchange),
     Token: token(exchange),
     Op: 'update',
-    // The id is that of the path, whatever the body says.
-    Query: { ...given, ID: exchange.rest },
+    // The ID in the path overrides the one in the body.
+    Query: { ...input, ID: exchange.rest },
   })
   return done()
 }
@@ -118,39 +118,39 @@ async function remove(exchange: Exchange): Promise<HttpResponse> {
 
 function listQueries(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   return askCatalog(exchange, 'PreparedQuery.List', readOptions(exchange), (_, reply, options) =>
-    found(exchange, reply, options),
+    queriesResponse(exchange, reply, options),
   )
 }
 
 function getQuery(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...readOptions(exchange), QueryID: exchange.rest }
   return orNotFound(() =>
-    askCatalog(exchange, 'PreparedQuery.Get', args, (_, reply, options) => found(exchange, reply, options)),
+    askCatalog(exchange, 'PreparedQuery.Get', args, (_, reply, options) => queriesResponse(exchange, reply, options)),
   )
 }
 
-function found(exchange: Exchange, reply: IndexedPreparedQueries, options: QueryOptions): HttpResponse {
+function queriesResponse(exchange: Exchange, reply: IndexedPreparedQueries, options: QueryOptions): HttpResponse {
   const body = `[${(reply.Queries ?? []).map(queryJson).join(',')}]`
   return jsonWithMeta(exchange, reply, atDepth(body, exchange.depth), consistencyOf(options))
 }
 
 function execute(exchange: Exchange, id: string): HttpResponse | Promise<HttpResponse> {
-  const args = searchArgs(exchange, id)
+  const args = executeArgs(exchange, id)
   const connect = exchange.params.get('connect')
   if (connect !== '') args.Connect = requireBool(connect)
-  const finish = (_: Exchange, reply: PreparedQueryExecuteResponse, options: QueryOptions = args) => {
-    // From wherever they are: a query may have found them in another datacenter.
+  const respond = (_: Exchange, reply: PreparedQueryExecuteResponse, options: QueryOptions = args) => {
+    // Translate addresses for the datacenter of the results, which may be a failover target.
     const instances = translateInstances(exchange, reply.Datacenter, reply.Nodes ?? [])
     const body = executeJson(reply, instances, consistencyOf(options))
     return jsonWithMeta(exchange, reply, atDepth(body, exchange.depth), consistencyOf(options))
   }
-  const plainly = () => orNotFound(() => askCatalog(exchange, 'PreparedQuery.Execute', args, finish))
-  const answer = askCached(exchange, 'PreparedQuery.Execute', args, plainly, finish)
-  return args.UseCache && answer instanceof Promise ? answer.catch(refuseAsCache) : answer
+  const uncached = () => orNotFound(() => askCatalog(exchange, 'PreparedQuery.Execute', args, respond))
+  const response = askCached(exchange, 'PreparedQuery.Execute', args, uncached, respond)
+  return args.UseCache && response instanceof Promise ? response.catch(rethrowAs500) : response
 }
 
 function explain(exchange: Exchange, id: string): HttpResponse | Promise<HttpResponse> {
-  const args = searchArgs(exchange, id)
+  const args = executeArgs(exchange, id)
   return orNotFound(() =>
     askCatalog(exchange, 'PreparedQuery.Explain', args, (_, reply, options) => {
       const body = `{"Query":${queryJson(reply.Query)},${metaFields(reply, consistencyOf(options))}}`
@@ -159,11 +159,11 @@ function explain(exchange: Exchange, id: string): HttpResponse | Promise<HttpRes
   )
 }
 
-function searchArgs(exchange: Exchange, id: string): PreparedQueryExecuteRequest {
+function executeArgs(exchange: Exchange, id: string): PreparedQueryExecuteRequest {
   const { nodeName, datacenter: own } = exchange.backend.self
   const Source = readSource(exchange)
   Source.Ip = askerIp(exchange)
-  // Here the server knows what `_agent` means: it is told the agent's name beside it.
+  // The server resolves `_agent` itself, so the request also carries this agent's name.
   if (exchange.params.get('near') === '_agent') Source.Node = nodeName
   const options = readOptions(exchange)
   const limit = exchange.params.get('limit')
@@ -171,23 +171,23 @@ function searchArgs(exchange: Exchange, id: string): PreparedQueryExecuteRequest
   return { ...options, QueryIDOrName: id, Agent: { Node: nodeName, Datacenter: own, Segment: '' }, Source, Limit }
 }
 
-function requireBool(given: string): boolean {
-  if (/^(1|t|T|TRUE|true|True)$/.test(given)) return true
-  if (/^(0|f|F|FALSE|false|False)$/.test(given)) return false
+function requireBool(input: string): boolean {
+  if (/^(1|t|T|TRUE|true|True)$/.test(input)) return true
+  if (/^(0|f|F|FALSE|false|False)$/.test(input)) return false
   throw new HttpError(
     500,
-    `Error parsing 'connect' value: strconv.ParseBool: parsing ${JSON.stringify(given)}: invalid syntax`,
+    `Error parsing 'connect' value: strconv.ParseBool: parsing ${JSON.stringify(input)}: invalid syntax`,
   )
 }
 
-/** From the cache, a query that is not there is a failure like any other. */
-function refuseAsCache(error: unknown): never {
+/** With `?cached`, a missing query is a 500 like any other error. */
+function rethrowAs500(error: unknown): never {
   if (error instanceof ConsulError && error.code === 'query-not-found') throw new HttpError(500, error.message)
   throw error
 }
 
 function orNotFound(run: () => HttpResponse | Promise<HttpResponse>): HttpResponse | Promise<HttpResponse> {
-  const refuse = (error: unknown): never => {
+  const rethrow = (error: unknown): never => {
     if (error instanceof Error && error.message.includes('Query not found')) {
       throw new HttpError(404, error.message)
     }
@@ -195,9 +195,9 @@ function orNotFound(run: () => HttpResponse | Promise<HttpResponse>): HttpRespon
   }
   try {
     const result = run()
-    return result instanceof Promise ? result.catch(refuse) : result
+    return result instanceof Promise ? result.catch(rethrow) : result
   } catch (error) {
-    return refuse(error)
+    return rethrow(error)
   }
 }
 
@@ -220,11 +220,11 @@ const failover = struct<QueryFailover>(
 )
 const dns = struct<QueryDNS>({ TTL: text }, { type: 'structs.QueryDNSOptions' })
 
-interface GivenService extends Omit<ServiceQuery, 'Failover'> {
+interface ServiceQueryBody extends Omit<ServiceQuery, 'Failover'> {
   Failover: Partial<QueryFailover>
 }
 
-const serviceQuery = struct<GivenService>(
+const serviceQuery = struct<ServiceQueryBody>(
   {
     Service: text,
     Failover: failover,
@@ -241,13 +241,13 @@ const serviceQuery = struct<GivenService>(
   { type: 'structs.ServiceQuery' },
 )
 
-interface GivenQuery extends Omit<PreparedQuery, 'Template' | 'Service' | 'DNS'> {
+interface QueryBody extends Omit<PreparedQuery, 'Template' | 'Service' | 'DNS'> {
   Template: Partial<QueryTemplate>
-  Service: Partial<GivenService>
+  Service: Partial<ServiceQueryBody>
   DNS: Partial<QueryDNS>
 }
 
-const preparedQuery: Decode<Partial<GivenQuery>> = struct<GivenQuery>(
+const preparedQuery: Decode<Partial<QueryBody>> = struct<QueryBody>(
   {
     ID: text,
     Name: text,

@@ -1,4 +1,4 @@
-/** `/v1/kv/…`: the key/value store over HTTP (agent/kvs_endpoint.go). The key is the rest of the path, any bytes. */
+/** `/v1/kv/…`: the KV store (agent/kvs_endpoint.go). The key is the rest of the path and may contain any bytes. */
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { DirEntry, IndexedDirEntries, IndexedKeyList, KVOp } from '../../../../model/kv.ts'
 import { jsonText, lineBreak } from '../../../../wire/json/json.ts'
@@ -40,12 +40,12 @@ function entries(exchange: Exchange, reply: IndexedDirEntries): HttpResponse {
   const found = reply.Entries
   if (found === null || found.length === 0) return notFound(reply)
   if (found.length > 1) return listWithMeta(exchange, reply, found, kvJson)
-  const within = exchange.depth < 0 ? exchange.depth : 1
-  const only = kvJson(found[0]!, within)
-  return jsonWithMeta(exchange, reply, within < 0 ? `[${only}]` : `[${lineBreak(1)}${only}\n]`)
+  const innerDepth = exchange.depth < 0 ? exchange.depth : 1
+  const only = kvJson(found[0]!, innerDepth)
+  return jsonWithMeta(exchange, reply, innerDepth < 0 ? `[${only}]` : `[${lineBreak(1)}${only}\n]`)
 }
 
-/** The bytes themselves. The headers keep browsers from taking a stored value for a page. */
+/** Returns the raw value. The headers keep browsers from rendering it as a page. */
 function raw(_: Exchange, reply: IndexedDirEntries): HttpResponse {
   const entry = reply.Entries?.[0]
   if (entry === undefined) return notFound(reply)
@@ -64,7 +64,7 @@ function notFound(reply: IndexedDirEntries | IndexedKeyList): HttpResponse {
 function listKeys(exchange: Exchange, options: ReadOptions): HttpResponse | Promise<HttpResponse> {
   refuseNamespace(exchange)
   const { params, rest } = exchange
-  // The first spelling was a mistake that clients still make.
+  // `seperator` is Consul's original misspelling, which clients still send.
   const separator = params.has('separator') ? params.get('separator') : params.get('seperator')
   return ask(exchange, 'KVS.ListKeys', { ...options, Prefix: rest, Seperator: separator }, keys)
 }
@@ -82,7 +82,7 @@ function put(exchange: Exchange, { Datacenter, Token }: ReadOptions): HttpRespon
   let Op: KVOp = 'set'
   const DirEnt = entryFor(exchange.rest)
   if (params !== NO_PARAMS) {
-    refuseConflict(exchange, ['cas', 'acquire', 'release'])
+    rejectConflictingFlags(exchange, ['cas', 'acquire', 'release'])
     if (params.has('flags')) DirEnt.Flags = requireUint64(params.get('flags'))
     if (params.has('cas')) {
       DirEnt.ModifyIndex = Number(requireUint64(params.get('cas')))
@@ -113,7 +113,7 @@ function put(exchange: Exchange, { Datacenter, Token }: ReadOptions): HttpRespon
 function remove(exchange: Exchange, { Datacenter, Token }: ReadOptions): Promise<HttpResponse> {
   const { params } = exchange
   refuseNamespace(exchange)
-  refuseConflict(exchange, ['recurse', 'cas'])
+  rejectConflictingFlags(exchange, ['recurse', 'cas'])
   let Op: KVOp = 'delete'
   const DirEnt = entryFor(exchange.rest)
   if (params.has('recurse')) Op = 'delete-tree'
@@ -135,7 +135,7 @@ function requireKey({ rest }: Exchange): void {
   if (rest === '') throw new HttpError(400, 'Missing key name')
 }
 
-function refuseConflict({ params }: Exchange, flags: string[]): void {
+function rejectConflictingFlags({ params }: Exchange, flags: string[]): void {
   if (flags.filter((flag) => params.has(flag)).length > 1) {
     throw new HttpError(400, `Conflicting flags: ${params.encode()}`)
   }

@@ -1,6 +1,6 @@
 /**
- * `PUT /v1/txn`: transactions (agent/txn_endpoint.go). One that only looks is a read, which any server may answer; all
- * others go into the log. A transaction that failed is a conflict, with the reasons in the body of the answer.
+ * `PUT /v1/txn`: transactions (agent/txn_endpoint.go). A read-only transaction is served as a read; all others go
+ * through the Raft log. A failed transaction returns 409, with the errors in the body.
  */
 
 import { quoteGo } from '../../../../base/go-flags.ts'
@@ -32,7 +32,7 @@ export async function txn(exchange: Exchange): Promise<HttpResponse> {
   const { ops, writes } = convert(exchange, await decode(exchange))
   if (!writes) {
     const args = { ...readOptions(exchange), Ops: ops }
-    return ask(exchange, 'Txn.Read', args, (_, reply) => readAnswer(exchange, reply))
+    return ask(exchange, 'Txn.Read', args, (_, reply) => readResponse(exchange, reply))
   }
   const args = { Datacenter: datacenter(exchange), Token: token(exchange), Ops: ops }
   return exchange.backend.call('Txn.Apply', args).then((reply) => {
@@ -40,7 +40,7 @@ export async function txn(exchange: Exchange): Promise<HttpResponse> {
   })
 }
 
-interface GivenKV {
+interface KVOpBody {
   Verb: TxnKVVerb
   Key: string
   Value: Uint8Array | null
@@ -50,14 +50,14 @@ interface GivenKV {
   Namespace: string
 }
 
-interface GivenOp {
-  KV: Partial<GivenKV>
+interface OpBody {
+  KV: Partial<KVOpBody>
   Node: { Verb?: TxnCatalogVerb; Node?: Node }
   Service: { Verb?: TxnCatalogVerb; Node?: string; Service?: NodeService }
   Check: { Verb?: TxnCatalogVerb; Check?: HealthCheck }
 }
 
-const kvOp = struct<GivenKV>(
+const kvOp = struct<KVOpBody>(
   {
     Verb: textOf<TxnKVVerb>('api.KVOp'),
     Key: text,
@@ -70,18 +70,18 @@ const kvOp = struct<GivenKV>(
   { type: 'api.KVTxnOp' },
 )
 
-const op = struct<GivenOp>(
+const op = struct<OpBody>(
   {
     KV: kvOp,
-    Node: struct<Required<GivenOp['Node']>>(
+    Node: struct<Required<OpBody['Node']>>(
       { Verb: textOf<TxnCatalogVerb>('api.NodeOp'), Node: txnNode },
       { type: 'api.NodeTxnOp' },
     ),
-    Service: struct<Required<GivenOp['Service']>>(
+    Service: struct<Required<OpBody['Service']>>(
       { Verb: textOf<TxnCatalogVerb>('api.ServiceOp'), Node: text, Service: txnService },
       { type: 'api.ServiceTxnOp' },
     ),
-    Check: struct<Required<GivenOp['Check']>>(
+    Check: struct<Required<OpBody['Check']>>(
       { Verb: textOf<TxnCatalogVerb>('api.CheckOp'), Check: txnCheck },
       { type: 'api.CheckTxnOp' },
     ),
@@ -91,26 +91,26 @@ const op = struct<GivenOp>(
 
 const ops = list(op, 'api.TxnOps')
 
-async function decode(exchange: Exchange): Promise<Partial<GivenOp>[]> {
+async function decode(exchange: Exchange): Promise<Partial<OpBody>[]> {
   const { request, door } = exchange
   if (request.tooLarge) {
     const length = request.header('content-length')
     const size = length === undefined ? '' : `(${length} bytes)`
     throw new HttpError(413, `Request body${size} too large, max size: ${door.txnBytesMax} bytes. See ${LIMIT_DOCS}.`)
   }
-  return (await readJson(exchange, ops, (why) => new HttpError(400, `Failed to parse body: ${why}`))) ?? []
+  return (await readJson(exchange, ops, (reason) => new HttpError(400, `Failed to parse body: ${reason}`))) ?? []
 }
 
 const KV_WRITES = new Set<string>(['set', 'delete', 'delete-cas', 'delete-tree', 'cas', 'lock', 'unlock'])
 const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
-function convert(exchange: Exchange, given: readonly Partial<GivenOp>[]): { ops: TxnOp[]; writes: boolean } {
-  if (given.length > TXN_OPS_MAX) {
-    throw new HttpError(413, `Transaction contains too many operations (${given.length} > ${TXN_OPS_MAX})`)
+function convert(exchange: Exchange, input: readonly Partial<OpBody>[]): { ops: TxnOp[]; writes: boolean } {
+  if (input.length > TXN_OPS_MAX) {
+    throw new HttpError(413, `Transaction contains too many operations (${input.length} > ${TXN_OPS_MAX})`)
   }
   const converted: TxnOp[] = []
   let writes = false
-  for (const { KV, Node, Service, Check } of given) {
+  for (const { KV, Node, Service, Check } of input) {
     if (KV !== undefined) {
       writes ||= KV_WRITES.has(KV.Verb ?? '')
       converted.push({ ...NO_OP, KV: kvOf(exchange, KV) })
@@ -134,9 +134,9 @@ function convert(exchange: Exchange, given: readonly Partial<GivenOp>[]): { ops:
   return { ops: converted, writes }
 }
 
-function kvOf({ door }: Exchange, given: Partial<GivenKV>): NonNullable<TxnOp['KV']> {
-  const Key = given.Key ?? ''
-  const Value = given.Value ?? null
+function kvOf({ door }: Exchange, input: Partial<KVOpBody>): NonNullable<TxnOp['KV']> {
+  const Key = input.Key ?? ''
+  const Value = input.Value ?? null
   const size = Value?.length ?? 0
   if (size > door.kvValueBytesMax) {
     throw new HttpError(413, `Value for key ${quoteGo(Key)} is too large (${size} > ${door.kvValueBytesMax} bytes)`)
@@ -144,16 +144,16 @@ function kvOf({ door }: Exchange, given: Partial<GivenKV>): NonNullable<TxnOp['K
   const DirEnt = {
     LockIndex: 0,
     Key,
-    Flags: given.Flags ?? 0n,
+    Flags: input.Flags ?? 0n,
     Value,
-    Session: given.Session ?? '',
+    Session: input.Session ?? '',
     CreateIndex: 0,
-    ModifyIndex: given.Index ?? 0,
+    ModifyIndex: input.Index ?? 0,
   }
-  return { Verb: given.Verb ?? ('' as TxnKVVerb), DirEnt }
+  return { Verb: input.Verb ?? ('' as TxnKVVerb), DirEnt }
 }
 
-function readAnswer(exchange: Exchange, reply: TxnReadResponse): HttpResponse {
+function readResponse(exchange: Exchange, reply: TxnReadResponse): HttpResponse {
   const { KnownLeader, LastContact } = reply
   const body = `{${responseJson(reply)},${metaFields(reply, '')}}`
   const response = jsonCompact(exchange, body, reply.Errors === null ? 200 : 409)

@@ -20,14 +20,14 @@ import { ask, askCached, askCatalog } from '../../framework/read.ts'
 
 const MESH_GATEWAY_MODES = ['none', 'local', 'remote']
 
-/** Whatever datacenter is named: entries are kept in one for all, as Consul keeps them in its primary. */
+/** Ignores `?dc`: as in Consul, config entries are always written in the primary datacenter. */
 export async function applyConfig(exchange: Exchange): Promise<HttpResponse> {
   const body = await readBody(exchange, untyped)
   const found = nothingFound()
-  const asked = await makeOfBody(exchange, () => decodeEntry(body, found))
+  const requested = await makeOfBody(exchange, () => decodeEntry(body, found))
   refuseNamespace(exchange)
   const cas = exchange.params.get('cas')
-  const Entry = cas === '' ? asked : ({ ...asked, ModifyIndex: Number(requireUint64(cas)) } as ConfigEntry)
+  const Entry = cas === '' ? requested : ({ ...requested, ModifyIndex: Number(requireUint64(cas)) } as ConfigEntry)
   const applied = await exchange.backend.call('ConfigEntry.Apply', {
     Datacenter: exchange.backend.self.datacenter,
     Token: token(exchange),
@@ -41,7 +41,7 @@ export function config(exchange: Exchange): HttpResponse | Promise<HttpResponse>
   return exchange.method === 'DELETE' ? deleteConfig(exchange) : readConfig(exchange)
 }
 
-/** The kind, and the name if there is one: all that follows the first slash. */
+/** Splits the path into the kind and, after the first slash, the optional name. */
 function pathParts({ rest }: Exchange): [kind: string, name: string | undefined] {
   const slash = rest.indexOf('/')
   return slash < 0 ? [rest, undefined] : [rest.slice(0, slash), rest.slice(slash + 1)]
@@ -71,18 +71,18 @@ async function deleteConfig(exchange: Exchange): Promise<HttpResponse> {
   if (name === undefined) throw new HttpError(404, 'Must provide both a kind and name to delete')
   refuseNamespace(exchange)
   const cas = exchange.params.get('cas')
-  const asked = exchange.backend.call('ConfigEntry.Delete', {
+  const pending = exchange.backend.call('ConfigEntry.Delete', {
     Datacenter: exchange.backend.self.datacenter,
     Token: token(exchange),
     Op: cas === '' ? 'delete' : 'delete-cas',
     Entry: { ...emptyEntry(kind, name), ModifyIndex: cas === '' ? 0 : Number(requireUint64(cas)) },
   })
-  const { Deleted } = await (isConfigKind(kind) ? asked : asked.catch(refuseUnknownKind))
+  const { Deleted } = await (isConfigKind(kind) ? pending : pending.catch(rethrowAsBadRequest))
   return json(exchange, cas === '' ? '{}' : String(Deleted))
 }
 
-/** Only who has the entries knows whether there are any of that kind. */
-function refuseUnknownKind(error: unknown): never {
+/** Only the servers know whether entries of an unknown kind exist, so their error becomes a 400. */
+function rethrowAsBadRequest(error: unknown): never {
   throw error instanceof ConsulError && error.code === 'refused' ? new HttpError(400, error.message) : error
 }
 
@@ -103,13 +103,13 @@ export async function discoveryChain(exchange: Exchange): Promise<HttpResponse> 
     EvaluateInNamespace: 'default',
     ...overrides,
   }
-  const finish = (_: Exchange, reply: DiscoveryChainResponse, asked: QueryOptions = args) => {
+  const respond = (_: Exchange, reply: DiscoveryChainResponse, effective: QueryOptions = args) => {
     const { depth } = exchange
     const chain = reply.Chain === null ? 'null' : chainJson(reply.Chain, inside(depth))
-    return jsonWithMeta(exchange, reply, jsonObject(['Chain', chain], depth), consistencyOf(asked))
+    return jsonWithMeta(exchange, reply, jsonObject(['Chain', chain], depth), consistencyOf(effective))
   }
-  const plainly = () => askCatalog(exchange, 'DiscoveryChain.Get', args, finish)
-  return askCached(exchange, 'DiscoveryChain.Get', args, plainly, finish)
+  const uncached = () => askCatalog(exchange, 'DiscoveryChain.Get', args, respond)
+  return askCached(exchange, 'DiscoveryChain.Get', args, uncached, respond)
 }
 
 async function chainOverrides(exchange: Exchange) {

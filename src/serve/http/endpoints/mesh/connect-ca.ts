@@ -1,6 +1,6 @@
 /**
- * `/v1/connect/ca/…` and `/v1/agent/connect/ca/roots`: the root certificates that the mesh trusts
- * (agent/connect_ca_endpoint.go), and what makes them.
+ * `/v1/connect/ca/…` and `/v1/agent/connect/ca/roots`: the mesh's root certificates and CA configuration
+ * (agent/connect_ca_endpoint.go).
  */
 import { parseGoBool } from '../../../../base/go-flags.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
@@ -16,28 +16,28 @@ import { ask, fromCache } from '../../framework/read.ts'
 
 export function roots(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = readOptions(exchange)
-  const wanted = exchange.params.get('pem')
-  const pem = wanted !== '' && parseGoBool(wanted)
+  const pemParam = exchange.params.get('pem')
+  const pem = pemParam !== '' && parseGoBool(pemParam)
   if (pem === undefined) throw badRequest("The 'pem' query parameter must be a boolean value")
   exchange.metaOnFailure = true
-  return ask(exchange, 'ConnectCA.Roots', args, pem ? chain : listed)
+  return ask(exchange, 'ConnectCA.Roots', args, pem ? pemResponse : rootsResponse)
 }
 
-/** From the agent's cache, unless that is disabled: every proxy on the machine asks for them. */
+/** Served from the agent cache unless that is disabled, because every local proxy requests the roots. */
 export function agentRoots(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
-  // Roots are public. With the token in the cache key, anybody could add entries by inventing tokens.
+  // Roots are public. With the token in the cache key, anyone could add cache entries by inventing tokens.
   const { Token: _token, ...args } = readOptions(exchange)
-  if (!exchange.door.useCache) return ask(exchange, 'ConnectCA.Roots', args, listed)
-  return fromCache(exchange, 'ConnectCA.Roots', args, listed)
+  if (!exchange.door.useCache) return ask(exchange, 'ConnectCA.Roots', args, rootsResponse)
+  return fromCache(exchange, 'ConnectCA.Roots', args, rootsResponse)
 }
 
 export function configuration(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   if (exchange.method === 'PUT') return configure(exchange)
-  const finish = (_: Exchange, reply: CaConfiguration) => jsonCompact(exchange, caConfigurationJson(reply))
-  return ask(exchange, 'ConnectCA.ConfigurationGet', readOptions(exchange), finish)
+  const respond = (_: Exchange, reply: CaConfiguration) => jsonCompact(exchange, caConfigurationJson(reply))
+  return ask(exchange, 'ConnectCA.ConfigurationGet', readOptions(exchange), respond)
 }
 
-const configurationBody = struct<Given>(
+const configurationBody = struct<ConfigurationBody>(
   {
     ...{ ClusterID: text, Provider: text, Config: map(untyped, 'map[string]interface {}'), State: textMap },
     ...{ ForceWithoutCrossSigning: bool, force_without_cross_signing: bool, CreateIndex: uint64, ModifyIndex: uint64 },
@@ -45,19 +45,19 @@ const configurationBody = struct<Given>(
   { type: 'structs.CAConfiguration', own: true },
 )
 
-type Given = CaConfiguration & { force_without_cross_signing: boolean }
+type ConfigurationBody = CaConfiguration & { force_without_cross_signing: boolean }
 
 async function configure(exchange: Exchange): Promise<HttpResponse> {
-  const complaint = (why: string) => badRequest(`Request decode failed: ${why}`)
-  const given = (await readJson(exchange, configurationBody, complaint)) ?? {}
-  const { force_without_cross_signing: force = false, ...fields } = given
+  const makeError = (reason: string) => badRequest(`Request decode failed: ${reason}`)
+  const body = (await readJson(exchange, configurationBody, makeError)) ?? {}
+  const { force_without_cross_signing: force = false, ...fields } = body
   const Config: CaConfiguration = {
     ...{ ClusterID: '', Provider: '', Config: null, State: null, CreateIndex: 0, ModifyIndex: 0 },
     ...fields,
     ForceWithoutCrossSigning: force || fields.ForceWithoutCrossSigning === true,
   }
-  const asked = { Datacenter: datacenter(exchange), Token: token(exchange), Config }
-  const args = { ...asked, Op: 'set-config', Index: 0, Roots: null, ProviderState: null } as const
+  const request = { Datacenter: datacenter(exchange), Token: token(exchange), Config }
+  const args = { ...request, Op: 'set-config', Index: 0, Roots: null, ProviderState: null } as const
   try {
     await exchange.backend.call('ConnectCA.ConfigurationSet', args)
   } catch (error) {
@@ -69,11 +69,11 @@ async function configure(exchange: Exchange): Promise<HttpResponse> {
 
 const STATE_READ_ONLY = 'CA Provider State is read-only'
 
-function listed(exchange: Exchange, reply: IndexedCaRoots): HttpResponse {
+function rootsResponse(exchange: Exchange, reply: IndexedCaRoots): HttpResponse {
   return jsonWithMeta(exchange, reply, caRootsJson(reply, exchange.depth))
 }
 
-function chain(_: Exchange, { Roots }: IndexedCaRoots): HttpResponse {
+function pemResponse(_: Exchange, { Roots }: IndexedCaRoots): HttpResponse {
   const body = (Roots ?? []).flatMap((root) => [root.RootCert, ...(root.IntermediateCerts ?? [])]).join('')
   return {
     status: 200,

@@ -1,4 +1,7 @@
-/** `/v1/internal/federation-state…`: what datacenters tell each other (agent/federation_state_endpoint.go). */
+/**
+ * `/v1/internal/federation-state…`: the federation states, which list each datacenter's mesh gateways
+ * (agent/federation_state_endpoint.go).
+ */
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { FederationState } from '../../../../model/federation-state.ts'
 import type { CheckServiceNode } from '../../../../model/health-methods.ts'

@@ -4,17 +4,17 @@ import { makeDoor } from '../../../../../test/support/http-api.ts'
 
 suite('namespaces and partitions in /v1/connect/intentions/exact', () => {
   function setUp() {
-    const door = makeDoor()
+    const api = makeDoor()
     const send = (method: string, query: string) =>
-      door.ask(method, `/v1/connect/intentions/exact?${query}`, { body: '{"Action":"deny"}' })
+      api.ask(method, `/v1/connect/intentions/exact?${query}`, { body: '{"Action":"deny"}' })
     const stored = async () => {
-      const rows: Record<string, string>[] = JSON.parse((await door.ask('GET', '/v1/connect/intentions')).text)
+      const rows: Record<string, string>[] = JSON.parse((await api.ask('GET', '/v1/connect/intentions')).text)
       return rows.map((row) => `${row.SourceNS}/${row.SourceName} ${row.DestinationNS}/${row.DestinationName}`)
     }
     return { send, stored }
   }
 
-  test('PUT and DELETE take a wildcard for the default one; GET refuses it, as in Consul', async () => {
+  test('PUT and DELETE treat a wildcard as the default, and GET rejects it, as in Consul', async () => {
     const { send, stored } = setUp()
     for (const [query, expected, readStatus] of [
       ['source=*/*&destination=db', 'default/* default/db', 500],
@@ -30,7 +30,7 @@ suite('namespaces and partitions in /v1/connect/intentions/exact', () => {
     }
   })
 
-  test('a named one is refused, and never changes the intention of the default one', async () => {
+  test("a non-default one is rejected and never changes the default one's intention", async () => {
     const { send, stored } = setUp()
     await send('PUT', 'source=web&destination=db')
     for (const [source, reason] of [

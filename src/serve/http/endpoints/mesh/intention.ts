@@ -64,17 +64,17 @@ function listIntentions(exchange: Exchange): HttpResponse | Promise<HttpResponse
 }
 
 async function createIntention(exchange: Exchange): Promise<HttpResponse> {
-  const asked = await readBody(exchange, (why) => new HttpError(500, `Failed to decode request body: ${why}`))
+  const intention = await readBody(exchange, (reason) => new HttpError(500, `Failed to decode request body: ${reason}`))
   for (const field of ['SourceNS', 'DestinationNS'] as const) {
-    const namespace = asked?.[field] ?? ''
+    const namespace = intention?.[field] ?? ''
     if (!isDefaultNamespace(namespace)) throw badRequest(`Invalid ${field}(${namespace}): ${NO_NAMESPACES}`)
   }
-  return apply(exchange, 'create', asked)
+  return apply(exchange, 'create', intention)
 }
 
 async function updateIntention(exchange: Exchange): Promise<HttpResponse> {
-  const asked = await readBody(exchange, (why) => badRequest(`Request decode failed: ${why}`))
-  return apply(exchange, 'update', { ...(asked ?? NO_INTENTION), ID: exchange.rest })
+  const intention = await readBody(exchange, (reason) => badRequest(`Request decode failed: ${reason}`))
+  return apply(exchange, 'update', { ...(intention ?? NO_INTENTION), ID: exchange.rest })
 }
 
 async function deleteIntention(exchange: Exchange): Promise<HttpResponse> {
@@ -87,26 +87,26 @@ async function deleteIntention(exchange: Exchange): Promise<HttpResponse> {
   return json(exchange, 'true')
 }
 
-async function apply(exchange: Exchange, Op: 'create' | 'update', asked: Intention | null): Promise<HttpResponse> {
+async function apply(exchange: Exchange, Op: 'create' | 'update', intention: Intention | null): Promise<HttpResponse> {
   const id = await exchange.backend.call('Intention.Apply', {
     Datacenter: datacenter(exchange),
     Token: token(exchange),
     Op,
-    Intention: asked,
+    Intention: intention,
   })
   return jsonCompact(exchange, `{"ID":${jsonText(id)}}`)
 }
 
 function readIntention(exchange: Exchange): Promise<HttpResponse> {
-  return askForOne(exchange, { ...readOptions(exchange), IntentionID: exchange.rest })
+  return getIntention(exchange, { ...readOptions(exchange), IntentionID: exchange.rest })
 }
 
-async function askForOne(exchange: Exchange, args: IntentionQueryRequest): Promise<HttpResponse> {
+async function getIntention(exchange: Exchange, args: IntentionQueryRequest): Promise<HttpResponse> {
   try {
     return await ask(exchange, 'Intention.Get', args, (_, reply) => {
       const found = reply.Intentions?.[0]
       if (found === undefined) throw new HttpError(404, '')
-      // The index is not told, as Consul does not tell it; asking with one blocks all the same.
+      // As in Consul, the response has no index header, although a request with an index blocks.
       return json(exchange, intentionJson(found, exchange.depth))
     })
   } catch (error) {
@@ -117,19 +117,21 @@ async function askForOne(exchange: Exchange, args: IntentionQueryRequest): Promi
   }
 }
 
-/** `/v1/connect/intentions/exact`: one intention by the names of both ends. */
+/** `/v1/connect/intentions/exact`: one intention by source and destination. */
 export async function exactIntention(exchange: Exchange): Promise<HttpResponse> {
   refuseOtherNamespace(exchange)
-  const ends = exactEnds(exchange)
-  if (exchange.method === 'GET') return askForOne(exchange, { ...readOptions(exchange), Exact: ends })
-  if (ends.SourcePeer !== '') throw new HttpError(500, 'source is invalid: cannot specify a peer here')
-  const asked =
-    exchange.method === 'PUT' ? await readBody(exchange, (why) => badRequest(`Request decode failed: ${why}`)) : null
+  const names = exactNames(exchange)
+  if (exchange.method === 'GET') return getIntention(exchange, { ...readOptions(exchange), Exact: names })
+  if (names.SourcePeer !== '') throw new HttpError(500, 'source is invalid: cannot specify a peer here')
+  const intention =
+    exchange.method === 'PUT'
+      ? await readBody(exchange, (reason) => badRequest(`Request decode failed: ${reason}`))
+      : null
   await exchange.backend.call('Intention.Apply', {
     Datacenter: datacenter(exchange),
     Token: token(exchange),
     Op: exchange.method === 'PUT' ? 'upsert' : 'delete',
-    Intention: { ...NO_INTENTION, ...asked, ...ends, ID: '' },
+    Intention: { ...NO_INTENTION, ...intention, ...names, ID: '' },
   })
   return json(exchange, 'true')
 }
@@ -137,16 +139,16 @@ export async function exactIntention(exchange: Exchange): Promise<HttpResponse> 
 const PEER = /^peer:([^/]*)\//
 const OWN_PARTITION = /^(default|\*|)$/i
 
-function exactEnds(exchange: Exchange): IntentionQueryExact {
+function exactNames(exchange: Exchange): IntentionQueryExact {
   const only = (name: string) => {
     const values = exchange.params.all(name)
     if (values.length !== 1 || values[0] === '') throw new HttpError(500, `required query parameter '${name}' not set`)
     return values[0]!
   }
-  const given = only('source')
-  const SourcePeer = PEER.exec(given)?.[1] ?? ''
-  const source = readExactEnd(given.replace(PEER, ''), 'source')
-  const destination = readExactEnd(only('destination'), 'destination')
+  const input = only('source')
+  const SourcePeer = PEER.exec(input)?.[1] ?? ''
+  const source = parseExactName(input.replace(PEER, ''), 'source')
+  const destination = parseExactName(only('destination'), 'destination')
   return {
     SourceNS: source.Namespace,
     SourceName: source.Name,
@@ -156,15 +158,18 @@ function exactEnds(exchange: Exchange): IntentionQueryExact {
   }
 }
 
-/** Also `partition/namespace/name`. Another partition is refused, since its intention would apply to the default one. */
-function readExactEnd(given: string, what: string): IntentionMatchEntry {
-  const [partition = '', ...rest] = given.split('/')
-  const invalid = (reason: string) => new HttpError(500, `${what} ${quoteGo(given)} is invalid: ${reason}`)
-  if (given.startsWith('peer:')) throw invalid('cannot specify a peer here')
-  if (rest.length < 2) return readEnd(given, what)
+/**
+ * Also accepts `partition/namespace/name`. A non-default partition is rejected, since its intention would apply to the
+ * default one.
+ */
+function parseExactName(input: string, what: string): IntentionMatchEntry {
+  const [partition = '', ...rest] = input.split('/')
+  const invalid = (reason: string) => new HttpError(500, `${what} ${quoteGo(input)} is invalid: ${reason}`)
+  if (input.startsWith('peer:')) throw invalid('cannot specify a peer here')
+  if (rest.length < 2) return parseName(input, what)
   if (rest.length > 2) throw invalid("input can contain at most two '/'")
   if (!OWN_PARTITION.test(partition)) throw invalid('Partitions is a Consul Enterprise feature')
-  return readEnd(rest.join('/'), what)
+  return parseName(rest.join('/'), what)
 }
 
 export function matchIntentions(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
@@ -178,7 +183,7 @@ export function matchIntentions(exchange: Exchange): HttpResponse | Promise<Http
   }
   const names = params.all('name')
   if (names.length === 0) throw new HttpError(500, "required query parameter 'name' not set")
-  const Entries = names.map((name) => readEnd(name, 'name'))
+  const Entries = names.map((name) => parseName(name, 'name'))
   const Match: IntentionQueryMatch = { Type: by, Entries }
   return ask(exchange, 'Intention.Match', { ...options, Match }, (_, reply) => {
     const { Matches } = reply
@@ -187,12 +192,12 @@ export function matchIntentions(exchange: Exchange): HttpResponse | Promise<Http
     const fields = [...found.keys()].sort().flatMap((name) => {
       const rows = found.get(name)
       if (rows === null || rows === undefined) return [name, 'null']
-      const within = inside(depth)
+      const innerDepth = inside(depth)
       return [
         name,
         jsonArray(
-          rows.map((row) => intentionJson(row, inside(within))),
-          within,
+          rows.map((row) => intentionJson(row, inside(innerDepth))),
+          innerDepth,
         ),
       ]
     })
@@ -202,7 +207,7 @@ export function matchIntentions(exchange: Exchange): HttpResponse | Promise<Http
 
 export function checkIntention(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   refuseOtherNamespace(exchange)
-  // It tells no index that could be waited for.
+  // The response has no index, so blocking options are dropped.
   const { MinQueryIndex: _index, MaxQueryTime: _wait, ...options } = readOptions(exchange)
   const { params } = exchange
   const SourceType = params.has('source-type') ? params.get('source-type') : 'consul'
@@ -210,9 +215,9 @@ export function checkIntention(exchange: Exchange): HttpResponse | Promise<HttpR
   if (params.all('destination').length !== 1) {
     throw new HttpError(500, "required query parameter 'destination' not set")
   }
-  const given = params.get('source')
-  const source = SourceType === 'consul' ? readEnd(given, 'source') : { Namespace: '', Name: given }
-  const destination = readEnd(params.get('destination'), 'destination')
+  const input = params.get('source')
+  const source = SourceType === 'consul' ? parseName(input, 'source') : { Namespace: '', Name: input }
+  const destination = parseName(params.get('destination'), 'destination')
   const Check = {
     SourceNS: source.Namespace,
     SourceName: source.Name,
@@ -225,15 +230,15 @@ export function checkIntention(exchange: Exchange): HttpResponse | Promise<HttpR
   )
 }
 
-/** A name, or a namespace and a name with a slash between. */
-function readEnd(given: string, what: string): IntentionMatchEntry {
-  const slash = given.indexOf('/')
-  if (slash < 0) return { Namespace: 'default', Name: given }
-  const Name = given.slice(slash + 1)
+/** Parses `name` or `namespace/name`. */
+function parseName(input: string, what: string): IntentionMatchEntry {
+  const slash = input.indexOf('/')
+  if (slash < 0) return { Namespace: 'default', Name: input }
+  const Name = input.slice(slash + 1)
   if (Name.includes('/')) {
-    throw new HttpError(500, `${what} ${quoteGo(given)} is invalid: input can contain at most one '/'`)
+    throw new HttpError(500, `${what} ${quoteGo(input)} is invalid: input can contain at most one '/'`)
   }
-  return { Namespace: given.slice(0, slash), Name }
+  return { Namespace: input.slice(0, slash), Name }
 }
 
 const weakPermissions = weakOf(list(intentionPermission))
@@ -241,12 +246,12 @@ const weakPermissions = weakOf(list(intentionPermission))
 const permissions: Decode<Intention['Permissions']> = (value, at) => {
   const found = nothingFound()
   const read = weakPermissions(untyped(value, at), 'Permissions', found)
-  const fault = faultText(found) ?? found.unused.map((name) => `json: unknown field ${quoteGo(name)}`)[0]
-  if (fault !== undefined) throw new JsonError(fault)
+  const problem = faultText(found) ?? found.unused.map((name) => `json: unknown field ${quoteGo(name)}`)[0]
+  if (problem !== undefined) throw new JsonError(problem)
   return read
 }
 
-/** Times that are given are passed over; the hash is taken as the text that it is. */
+/** Timestamps in the body are ignored, and the hash is taken as a plain string. */
 const intentionBody = struct<Omit<Intention, 'Hash' | 'fromEntry'> & { Hash: string }>(
   {
     ID: text,
@@ -273,9 +278,9 @@ const intentionBody = struct<Omit<Intention, 'Hash' | 'fromEntry'> & { Hash: str
   { type: 'structs.Intention', own: true },
 )
 
-async function readBody(exchange: Exchange, complaint: (why: string) => Error): Promise<Intention | null> {
-  const given = await readJson(exchange, intentionBody, complaint)
-  if (given === undefined) return null
-  const { Hash, CreatedAt: _created, UpdatedAt: _updated, ...fields } = given
+async function readBody(exchange: Exchange, makeError: (reason: string) => Error): Promise<Intention | null> {
+  const input = await readJson(exchange, intentionBody, makeError)
+  if (input === undefined) return null
+  const { Hash, CreatedAt: _created, UpdatedAt: _updated, ...fields } = input
   return { ...NO_INTENTION, ...fields, Hash: Hash ? bytesFromText(Hash) : null }
 }

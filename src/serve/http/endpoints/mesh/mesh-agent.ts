@@ -1,6 +1,6 @@
 /**
- * What proxies ask of the agent beside them: a certificate for their service, and whether a connection is allowed.
- * Source: Consul's agent/agent_endpoint.go (AgentConnectCALeafCert), agent/connect_auth.go.
+ * The agent endpoints that local proxies use: leaf certificates and connection authorization. Source: Consul's
+ * agent/agent_endpoint.go (AgentConnectCALeafCert), agent/connect_auth.go.
  */
 
 import { NANOS_PER_MS } from '../../../../base/units.ts'
@@ -21,42 +21,42 @@ import { authorizer } from '../../framework/permit.ts'
 import { contextOf } from '../../framework/read.ts'
 import { type AccessCheck, whileAuthorized } from '../../framework/revocation.ts'
 
-/** Asked for by the service's name, not by an instance's id. */
+/** The path has the service's name, not an instance ID. */
 export async function leaf(exchange: Exchange): Promise<HttpResponse> {
   refuseOtherNamespace(exchange)
   const { backend, rest: service } = exchange
   const { MinQueryIndex: index = 0, MaxQueryTime = 0, Token = '' } = readOptions(exchange)
-  // What was signed for this token once is not handed out after it has lost its rights.
-  const check: AccessCheck = (can) => demand(can, 'service', 'write', service)
+  // Check on every request, so that a cached certificate is not returned after the token has lost its permission.
+  const check: AccessCheck = (authz) => demand(authz, 'service', 'write', service)
   check(await authorizer(exchange))
-  const wish = { service, names: [], token: Token, index, waitMs: MaxQueryTime / NANOS_PER_MS }
-  const { issued, hit } = await whileAuthorized(exchange, check, (signal) => backend.leaf(wish, { signal }))
+  const request = { service, names: [], token: Token, index, waitMs: MaxQueryTime / NANOS_PER_MS }
+  const { issued, hit } = await whileAuthorized(exchange, check, (signal) => backend.leaf(request, { signal }))
   const response = jsonCompact(exchange, issuedCertJson(issued))
   response.headers.push('X-Cache', hit ? 'HIT' : 'MISS', 'X-Consul-Index', String(issued.ModifyIndex))
   return response
 }
 
-interface Asked {
+interface AuthorizeBody {
   Target: string
   ClientCertURI: string
   ClientCertSerial: string
 }
 
-const askedBody = struct<Asked>(
+const authorizeBody = struct<AuthorizeBody>(
   { Target: text, ClientCertURI: text, ClientCertSerial: text },
   { type: 'structs.ConnectAuthorizeRequest' },
 )
 
-/** Intentions that decide about each request of a connection let no connection in as such. */
+/** An L7 intention, which decides per request, does not authorize the connection as a whole. */
 export async function authorize(exchange: Exchange): Promise<HttpResponse> {
   refuseOtherNamespace(exchange)
-  const asked = await readJson(exchange, askedBody, (why) => badRequest(`Request decode failed: ${why}`))
-  const { Target = '', ClientCertURI = '' } = asked ?? {}
+  const body = await readJson(exchange, authorizeBody, (reason) => badRequest(`Request decode failed: ${reason}`))
+  const { Target = '', ClientCertURI = '' } = body ?? {}
   if (Target === '') throw badRequest('Target service must be specified')
   const source = serviceOf(ClientCertURI)
   demand(await authorizer(exchange), 'service', 'write', Target)
   if (source.partition !== 'default') {
-    return decided(exchange, false, `Mismatched partitions: "${source.partition}" != "default"`)
+    return authorizeResponse(exchange, false, `Mismatched partitions: "${source.partition}" != "default"`)
   }
   const Match = { Type: 'destination', Entries: [{ Namespace: 'default', Name: Target }] } as const
   const { backend, door } = exchange
@@ -65,14 +65,14 @@ export async function authorize(exchange: Exchange): Promise<HttpResponse> {
     Match: { ...Match, Entries: [...Match.Entries] },
     Token: token(exchange),
   }
-  const judge = ({ Matches }: Reply<'Intention.Match'>) =>
-    judged(
+  const respond = ({ Matches }: Reply<'Intention.Match'>) =>
+    responseFor(
       exchange,
       Matches?.[0]?.find((each) => isFrom(each, source)),
     )
-  if (!door.useCache) return judge(await backend.call('Intention.Match', args, contextOf(exchange)))
+  if (!door.useCache) return respond(await backend.call('Intention.Match', args, contextOf(exchange)))
   const { reply, hit, ageMs } = await backend.cached('Intention.Match', args, contextOf(exchange))
-  const response = judge(reply)
+  const response = respond(reply)
   if (hit) response.headers.unshift('Age', (ageMs / 1000).toFixed(0))
   response.headers.push('X-Cache', hit ? 'HIT' : 'MISS')
   return response
@@ -91,19 +91,23 @@ function serviceOf(uri: string) {
 
 function isFrom(intention: Intention, { namespace, service }: { namespace: string; service: string }): boolean {
   const { SourceNS, SourceName, SourcePeer } = intention
-  const isOf = (wanted: string, name: string) => wanted === WILDCARD || wanted === name
-  return SourcePeer === '' && isOf(SourceNS, namespace) && isOf(SourceName, service)
+  const matches = (pattern: string, name: string) => pattern === WILDCARD || pattern === name
+  return SourcePeer === '' && matches(SourceNS, namespace) && matches(SourceName, service)
 }
 
-function judged(exchange: Exchange, match: Intention | undefined): HttpResponse {
+function responseFor(exchange: Exchange, match: Intention | undefined): HttpResponse {
   if (match === undefined) {
-    return decided(exchange, exchange.door.acl.defaultPolicy !== 'deny', 'Default behavior configured by ACLs')
+    return authorizeResponse(
+      exchange,
+      exchange.door.acl.defaultPolicy !== 'deny',
+      'Default behavior configured by ACLs',
+    )
   }
-  const judgesRequests = (match.Permissions ?? []).length > 0
-  const reason = `Matched ${judgesRequests ? 'L7' : 'L4'} intention: ${intentionText(match)}`
-  return decided(exchange, !judgesRequests && match.Action === 'allow', reason)
+  const isL7 = (match.Permissions ?? []).length > 0
+  const reason = `Matched ${isL7 ? 'L7' : 'L4'} intention: ${intentionText(match)}`
+  return authorizeResponse(exchange, !isL7 && match.Action === 'allow', reason)
 }
 
-function decided(exchange: Exchange, allowed: boolean, reason: string): HttpResponse {
+function authorizeResponse(exchange: Exchange, allowed: boolean, reason: string): HttpResponse {
   return jsonCompact(exchange, `{"Authorized":${allowed},"Reason":${jsonText(reason)}}`)
 }

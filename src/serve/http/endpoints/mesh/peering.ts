@@ -1,6 +1,6 @@
 /**
- * `/v1/peering…`: clusters that share services with each other (agent/peering_endpoint.go). Those that real servers made are
- * shown, and can be deleted; none can be made here.
+ * `/v1/peering…`: cluster peering (agent/peering_endpoint.go). Peerings that Consul servers created can be read and
+ * deleted, but new ones cannot be established.
  */
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { IndexedConfigEntries } from '../../../../model/config-entries/config-entry.ts'
@@ -13,48 +13,48 @@ import { quoteGo, readOptions, token } from '../../framework/options.ts'
 import { permit } from '../../framework/permit.ts'
 import { ask } from '../../framework/read.ts'
 
-/** Says what of Consul is missing, where the name of the route does not. */
-function notBuilt(what: string): Handler {
+/** A handler that returns 501 and names the missing feature. */
+function notImplemented(what: string): Handler {
   return () => {
     throw new HttpError(501, `${what} not built yet in Proconsul`)
   }
 }
 
-/** Who may not have it is told that. */
+/** Permissions are checked first, so that a denied caller gets 403 rather than 501. */
 const newPeering: Handler = async (exchange) => {
   await permit(exchange, 'peering', 'write')
-  return notBuilt('Cluster peering is')(exchange)
+  return notImplemented('Cluster peering is')(exchange)
 }
 
 export const generateToken = newPeering
 export const establish = newPeering
 
-/** What is known of the streams between clusters only a leader knows, so it is asked, whatever the asker takes. */
-function leadersOptions(exchange: Exchange): QueryOptions {
+/** Only the leader knows the status of peering streams, so stale reads are not allowed. */
+function leaderOptions(exchange: Exchange): QueryOptions {
   refusePartition(exchange)
   const { Datacenter: _, ...options } = readOptions(exchange)
   return { ...options, AllowStale: false }
 }
 
 export function peerings(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
-  return ask(exchange, 'Peering.List', leadersOptions(exchange), (_, reply) =>
+  return ask(exchange, 'Peering.List', leaderOptions(exchange), (_, reply) =>
     listWithMeta(exchange, reply, reply.Peerings, peeringJson),
   )
 }
 
 /**
- * An empty list, which can be waited on: whoever follows peers would otherwise ask without a pause. It changes no sooner
- * than what this cluster means to share with any.
+ * Returns an empty list that supports blocking, since watchers would otherwise poll in a tight loop. Its index is that
+ * of the exported-services config entries.
  */
 export function nothingOfPeers(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...readOptions(exchange), Kind: 'exported-services' } as const
-  const finish = (_: Exchange, reply: IndexedConfigEntries) =>
+  const respond = (_: Exchange, reply: IndexedConfigEntries) =>
     jsonWithMeta(exchange, { ...reply, ResultsFilteredByACLs: false }, '[]')
-  return ask(exchange, 'ConfigEntry.List', args, finish)
+  return ask(exchange, 'ConfigEntry.List', args, respond)
 }
 
 export function peering(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
-  const options = leadersOptions(exchange)
+  const options = leaderOptions(exchange)
   const { rest, method } = exchange
   if (rest === '') throw badRequest('Must specify a name to fetch.')
   if (method === 'DELETE') {

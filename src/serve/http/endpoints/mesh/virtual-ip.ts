@@ -5,20 +5,20 @@ import { decodeBody } from '../../decode/bodies.ts'
 import { type Exchange, json, refusePartition } from '../../framework/exchange.ts'
 import { datacenter, token } from '../../framework/options.ts'
 
-interface GivenAddresses {
+interface VirtualIpsBody {
   Service: string
   ManualVIPs: string[] | null
   Datacenter: string
 }
 
-const givenAddresses: Decode<Partial<GivenAddresses>> = struct<GivenAddresses>(
+const virtualIpsBody: Decode<Partial<VirtualIpsBody>> = struct<VirtualIpsBody>(
   { Service: text, ManualVIPs: texts, Datacenter: text },
   { type: 'structs.AssignServiceManualVIPsRequest' },
 )
 
 export async function assignVirtualIps(exchange: Exchange): Promise<HttpResponse> {
   refusePartition(exchange)
-  const { Service = '', ManualVIPs = null, Datacenter = '' } = (await decodeBody(exchange, givenAddresses)) ?? {}
+  const { Service = '', ManualVIPs = null, Datacenter = '' } = (await decodeBody(exchange, virtualIpsBody)) ?? {}
   const args = { Datacenter: Datacenter || datacenter(exchange), Token: token(exchange), Service, ManualVIPs }
   return json(exchange, JSON.stringify(await exchange.backend.call('Internal.AssignManualServiceVIPs', args)))
 }

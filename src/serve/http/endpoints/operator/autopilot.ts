@@ -1,6 +1,4 @@
-/**
- * `/v1/operator/autopilot/…`: autopilot's settings, and what it makes of the servers (agent/operator_endpoint.go).
- */
+/** `/v1/operator/autopilot/…`: autopilot's configuration, state and server health (agent/operator_endpoint.go). */
 import { formatGoDuration, goDurationFault, parseGoDuration } from '../../../../base/go-duration.ts'
 import { quoteGo } from '../../../../base/go-quote.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
@@ -23,7 +21,7 @@ export function autopilotConfiguration(exchange: Exchange): HttpResponse | Promi
   )
 }
 
-/** What the body does not say becomes what it is where nobody says anything. */
+/** Fields that the body omits are reset to their defaults. */
 async function setAutopilot(exchange: Exchange): Promise<HttpResponse> {
   const args = { Datacenter: datacenter(exchange), Token: token(exchange) }
   const Config = { ...AUTOPILOT_DEFAULTS, ...(await decodeAutopilot(exchange)), CreateIndex: 0, ModifyIndex: 0 }
@@ -33,31 +31,31 @@ async function setAutopilot(exchange: Exchange): Promise<HttpResponse> {
     const cas = params.get('cas')
     const index = parseUint64(cas)
     if (index === undefined) {
-      const why = /^\d+$/.test(cas) ? 'value out of range' : 'invalid syntax'
-      throw badRequest(`Error parsing cas value: strconv.ParseUint: parsing ${quoteGo(cas)}: ${why}`)
+      const reason = /^\d+$/.test(cas) ? 'value out of range' : 'invalid syntax'
+      throw badRequest(`Error parsing cas value: strconv.ParseUint: parsing ${quoteGo(cas)}: ${reason}`)
     }
     Config.ModifyIndex = Number(index)
   }
   const changed = await backend.call('Operator.AutopilotSetConfiguration', { ...args, Config, CAS })
-  // Only a conditional change may come to nothing.
+  // Only a CAS update can return false.
   return json(exchange, String(!CAS || changed))
 }
 
 export function serverHealth(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   return ask(exchange, 'Operator.ServerHealth', readOptions(exchange), (_, reply) => {
     const response = jsonCompact(exchange, healthJson(reply))
-    // The status goes out before the type is known: Go's server then takes the body for text.
+    // Consul writes the status before setting the content type, so Go detects the body as plain text.
     return reply.Healthy ? response : plain(429, response.body as string)
   })
 }
 
-/** Text, or a number of nanoseconds; of anything else Go's own decoder tries to read a number. */
+/** A duration string or a number of nanoseconds. As in Go, anything else fails to parse as a number. */
 const readableDuration: Decode<number> = (value) => {
   if (value === null) return undefined
   if (value instanceof JsonNumber) return Math.trunc(Number(value.text))
   if (typeof value !== 'string') {
-    const shown = typeof value === 'boolean' ? String(value) : Array.isArray(value) ? '[]' : '{}'
-    throw new JsonError(`strconv.ParseFloat: parsing ${quoteGo(shown)}: invalid syntax`)
+    const text = typeof value === 'boolean' ? String(value) : Array.isArray(value) ? '[]' : '{}'
+    throw new JsonError(`strconv.ParseFloat: parsing ${quoteGo(text)}: invalid syntax`)
   }
   const nanos = parseGoDuration(value)
   if (nanos === undefined) throw new JsonError(goDurationFault(value))
@@ -81,7 +79,9 @@ const autopilot = struct<AutopilotConfig>(
 )
 
 async function decodeAutopilot(exchange: Exchange): Promise<Partial<AutopilotConfig>> {
-  return (await readJson(exchange, autopilot, (why) => badRequest(`Error parsing autopilot config: ${why}`))) ?? {}
+  return (
+    (await readJson(exchange, autopilot, (reason) => badRequest(`Error parsing autopilot config: ${reason}`))) ?? {}
+  )
 }
 
 export function autopilotState(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
@@ -130,7 +130,7 @@ function timeText(time: ServerHealth['StableSince']): string {
   return new Date(seconds * 1000).toISOString().replace('.000Z', 'Z')
 }
 
-/** Without the features of Consul Enterprise the two tolerances are one. */
+/** Without Consul Enterprise features, both failure tolerances are equal. */
 function stateJson({ Healthy, FailureTolerance, Servers, Leader, Voters }: AutopilotState): string {
   return (
     `{"Healthy":${Healthy},"FailureTolerance":${FailureTolerance},"OptimisticFailureTolerance":${FailureTolerance},` +

@@ -1,4 +1,4 @@
-/** `/v1/operator/keyring`: the keys of gossip, shown and changed on all members (agent/operator_endpoint.go). */
+/** `/v1/operator/keyring`: lists and changes the gossip encryption keys on all members (agent/operator_endpoint.go). */
 import { parseGoBool, quoteGo } from '../../../../base/go-flags.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { KeyringOperation, KeyringResponse } from '../../../../model/keyring.ts'
@@ -15,60 +15,60 @@ const RELAY_FACTOR_MAX = 5
 export async function keyring(exchange: Exchange): Promise<HttpResponse> {
   const { method, backend } = exchange
   const Operation = OPERATIONS[method]!
-  const wish = Operation === 'list' ? {} : await decodeWish(exchange)
-  const RelayFactor = relayFactor(exchange) ?? wish.RelayFactor ?? 0
-  const LocalOnly = localOnly(exchange, Operation) ?? wish.LocalOnly ?? false
-  const Token = token(exchange) || wish.Token || ''
+  const body = Operation === 'list' ? {} : await decodeKeyringBody(exchange)
+  const RelayFactor = relayFactor(exchange) ?? body.RelayFactor ?? 0
+  const LocalOnly = localOnly(exchange, Operation) ?? body.LocalOnly ?? false
+  const Token = token(exchange) || body.Token || ''
   const { Responses } = await backend.call('Internal.KeyringOperation', {
     Operation,
-    Key: wish.Key ?? '',
+    Key: body.Key ?? '',
     RelayFactor,
     LocalOnly,
     Token,
   })
-  const errors = (Responses ?? []).flatMap(complaints)
-  if (errors.length > 0) throw new HttpError(500, manyErrors(errors))
+  const errors = (Responses ?? []).flatMap(errorsOf)
+  if (errors.length > 0) throw new HttpError(500, multiErrorText(errors))
   if (Operation !== 'list') return done()
   return jsonCompact(exchange, Responses === null ? 'null' : `[${Responses.map(responseJson).join(',')}]`)
 }
 
-interface Wish {
+interface KeyringBody {
   Key: string
   Token: string
   RelayFactor: number
   LocalOnly: boolean
 }
 
-const wishBody = struct<Wish>(
+const keyringBody = struct<KeyringBody>(
   { Key: text, Token: text, RelayFactor: uint, LocalOnly: bool },
   { type: 'agent.keyringArgs' },
 )
 
-async function decodeWish(exchange: Exchange): Promise<Partial<Wish>> {
-  return (await readJson(exchange, wishBody, (why) => badRequest(`Request decode failed: ${why}`))) ?? {}
+async function decodeKeyringBody(exchange: Exchange): Promise<Partial<KeyringBody>> {
+  return (await readJson(exchange, keyringBody, (reason) => badRequest(`Request decode failed: ${reason}`))) ?? {}
 }
 
 function relayFactor({ params }: Exchange): number | undefined {
-  const asked = params.get('relay-factor')
-  if (asked === '') return undefined
-  if (!/^[+-]?\d+$/.test(asked)) {
-    throw badRequest(`Error parsing relay factor: strconv.Atoi: parsing ${quoteGo(asked)}: invalid syntax`)
+  const param = params.get('relay-factor')
+  if (param === '') return undefined
+  if (!/^[+-]?\d+$/.test(param)) {
+    throw badRequest(`Error parsing relay factor: strconv.Atoi: parsing ${quoteGo(param)}: invalid syntax`)
   }
-  if (!Number.isSafeInteger(Number(asked))) {
-    throw badRequest(`Error parsing relay factor: strconv.Atoi: parsing ${quoteGo(asked)}: value out of range`)
+  if (!Number.isSafeInteger(Number(param))) {
+    throw badRequest(`Error parsing relay factor: strconv.Atoi: parsing ${quoteGo(param)}: value out of range`)
   }
-  if (Number(asked) < 0 || Number(asked) > RELAY_FACTOR_MAX) {
+  if (Number(param) < 0 || Number(param) > RELAY_FACTOR_MAX) {
     throw badRequest(`Invalid relay-factor: Relay factor must be in range: [0, ${RELAY_FACTOR_MAX}]`)
   }
-  return Number(asked)
+  return Number(param)
 }
 
 function localOnly({ params }: Exchange, operation: KeyringOperation): boolean | undefined {
-  const asked = params.get('local-only')
-  if (asked === '') return undefined
-  const local = parseGoBool(asked)
+  const param = params.get('local-only')
+  if (param === '') return undefined
+  const local = parseGoBool(param)
   if (local === undefined) {
-    throw badRequest(`Error parsing local-only: strconv.ParseBool: parsing ${quoteGo(asked)}: invalid syntax`)
+    throw badRequest(`Error parsing local-only: strconv.ParseBool: parsing ${quoteGo(param)}: invalid syntax`)
   }
   if (local && operation !== 'list') {
     throw badRequest('Invalid use of local-only: local-only can only be set for list requests')
@@ -76,13 +76,13 @@ function localOnly({ params }: Exchange, operation: KeyringOperation): boolean |
   return local
 }
 
-function complaints({ Error: error, WAN, Datacenter, Messages }: KeyringResponse): string[] {
+function errorsOf({ Error: error, WAN, Datacenter, Messages }: KeyringResponse): string[] {
   if (error === '') return []
-  const said = Object.entries(Messages ?? {}).map(([member, message]) => `${member}: ${message}`)
-  return [`${WAN ? 'WAN' : `${Datacenter} (LAN)`} error: ${error}`, ...said]
+  const memberErrors = Object.entries(Messages ?? {}).map(([member, message]) => `${member}: ${message}`)
+  return [`${WAN ? 'WAN' : `${Datacenter} (LAN)`} error: ${error}`, ...memberErrors]
 }
 
-function manyErrors(errors: readonly string[]): string {
+function multiErrorText(errors: readonly string[]): string {
   const lines = errors.map((error) => `\t* ${error}`).join('\n')
   return `${errors.length} error${errors.length === 1 ? '' : 's'} occurred:\n${lines}\n\n`
 }

@@ -1,6 +1,6 @@
 /**
- * `/v1/operator/…`: Raft's members and who leads them, and how much there is in the catalog (agent/operator_endpoint.go).
- * Autopilot: autopilot.ts.
+ * `/v1/operator/…`: Raft peers, leadership transfer and catalog usage (agent/operator_endpoint.go). Autopilot is in
+ * autopilot.ts.
  */
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { RaftServer, ServiceUsage, Usage } from '../../../../model/operator.ts'
@@ -44,7 +44,7 @@ export async function raftPeer(exchange: Exchange): Promise<HttpResponse> {
   return done()
 }
 
-/** Answers once another server stands for election in this one's place; who wins shows a moment later. */
+/** Responds once the target server has started its election. The winner is known shortly afterwards. */
 export async function transferLeader(exchange: Exchange): Promise<HttpResponse> {
   refusePartition(exchange)
   const { Success } = await exchange.backend.call('Operator.TransferLeader', {
@@ -55,20 +55,20 @@ export async function transferLeader(exchange: Exchange): Promise<HttpResponse> 
   return jsonCompact(exchange, `{"Success":${Success}}`)
 }
 
-/** With `global`, of every datacenter. */
+/** With `?global`, reports every datacenter. */
 export function usage(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   refuseNamespace(exchange)
   const args = readOptions(exchange)
   exchange.metaOnFailure = true
   if (!exchange.params.has('global')) {
-    return ask(exchange, 'Operator.Usage', args, (_, reply) => usageAnswer(exchange, reply, args))
+    return ask(exchange, 'Operator.Usage', args, (_, reply) => usageResponse(exchange, reply, args))
   }
   return exchange.backend
     .call('Operator.Usage', { ...args, Global: true })
-    .then((reply) => usageAnswer(exchange, reply, args))
+    .then((reply) => usageResponse(exchange, reply, args))
 }
 
-function usageAnswer(exchange: Exchange, reply: Usage, options: QueryOptions): HttpResponse {
+function usageResponse(exchange: Exchange, reply: Usage, options: QueryOptions): HttpResponse {
   const { Index, LastContact, KnownLeader } = reply
   const response = jsonCompact(
     exchange,
