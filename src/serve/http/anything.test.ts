@@ -1,14 +1,14 @@
-/** Whatever is asked, in whatever bytes: the door answers, and makes no mistake of its own. */
+/** Property tests: the HTTP handler responds to arbitrary input without an internal error. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { headerOf, makeDoor } from '../../../test/support/http-api.ts'
 
-suite('whatever is asked', () => {
+suite('arbitrary requests', () => {
   const BODIES = ['/v1/catalog/register', '/v1/catalog/deregister', '/v1/session/create', '/v1/agent/service/register']
   BODIES.push('/v1/agent/check/register', '/v1/agent/check/update/c')
 
-  /** JSON whose names are often those that the endpoints know. */
+  /** Field names, most of which the endpoints know. */
   const names = fc.constantFrom(
     ...[
       'Node',
@@ -52,35 +52,35 @@ suite('whatever is asked', () => {
     ),
   }))
 
-  test('no JSON body makes the door fail', async () => {
-    const door = makeDoor()
+  test('no JSON body causes an internal error', async () => {
+    const api = makeDoor()
     await fc.assert(
       fc.asyncProperty(fc.constantFrom(...BODIES), json, async (url, value) => {
-        assert.ok((await door.ask('PUT', url, { body: JSON.stringify(value) ?? '' })).status < 600)
-        assert.deepEqual(door.mistakes, [])
+        assert.ok((await api.ask('PUT', url, { body: JSON.stringify(value) ?? '' })).status < 600)
+        assert.deepEqual(api.mistakes, [])
       }),
       { numRuns: 1500 },
     )
     for (const url of ['/v1/catalog/nodes', '/v1/agent/services', '/v1/agent/checks', '/v1/session/list']) {
-      const { status, text } = await door.ask('GET', url)
+      const { status, text } = await api.ask('GET', url)
       assert.equal(status, 200)
       JSON.parse(text)
     }
   })
 
-  test('no bytes as body make the door fail', async () => {
-    const door = makeDoor()
+  test('no binary body causes an internal error', async () => {
+    const api = makeDoor()
     await fc.assert(
       fc.asyncProperty(fc.constantFrom(...BODIES), fc.uint8Array({ maxLength: 40 }), async (url, body) => {
-        assert.ok((await door.ask('PUT', url, { body })).status < 600)
-        assert.deepEqual(door.mistakes, [])
+        assert.ok((await api.ask('PUT', url, { body })).status < 600)
+        assert.deepEqual(api.mistakes, [])
       }),
       { numRuns: 500 },
     )
   })
 
-  test('no path and no query make the door fail, or an answer that is no JSON', async () => {
-    const door = makeDoor()
+  test('no path or query causes an internal error or invalid JSON', async () => {
+    const api = makeDoor()
     const prefix = fc.constantFrom('/v1/kv/', '/v1/health/service/', '/v1/catalog/node/', '/v1/agent/service/', '/', '')
     const part = fc.oneof(
       fc.constantFrom(
@@ -105,9 +105,9 @@ suite('whatever is asked', () => {
     const url = fc.tuple(prefix, fc.array(part, { maxLength: 8 }), fc.constantFrom('', '/', '?'))
     await fc.assert(
       fc.asyncProperty(fc.constantFrom('GET', 'PUT', 'DELETE', 'POST'), url, async (method, [start, parts, glue]) => {
-        const response = await door.ask(method, start + parts.join(glue), { body: 'x' })
+        const response = await api.ask(method, start + parts.join(glue), { body: 'x' })
         assert.ok(response.status < 600)
-        assert.deepEqual(door.mistakes, [])
+        assert.deepEqual(api.mistakes, [])
         if (headerOf(response, 'Content-Type') === 'application/json') JSON.parse(response.text)
       }),
       { numRuns: 1500 },

@@ -20,25 +20,25 @@ GET /v1/connect/intentions/check?source=a&destination=b
 GET /v1/connect/intentions/exact?source=a&destination=b
 DELETE /v1/connect/intentions/exact?source=a&destination=b`.split('\n')
 
-suite('what Consul Enterprise alone has', () => {
-  const door = makeDoor({ dev: false })
+suite('Consul Enterprise parameters', () => {
+  const api = makeDoor({ dev: false })
   async function refusal(request: string, query: string): Promise<string | undefined> {
     const [method = '', path = ''] = request.split(' ')
-    const { status, text } = await door.ask(method, `${path}${path.includes('?') ? '&' : '?'}${query}`)
+    const { status, text } = await api.ask(method, `${path}${path.includes('?') ? '&' : '?'}${query}`)
     return status === 400 ? text : undefined
   }
 
-  test('asking for a partition is refused', async () => {
-    const why = 'Invalid query parameter: "partition" - Partitions are a Consul Enterprise feature'
+  test('a partition is rejected', async () => {
+    const message = 'Invalid query parameter: "partition" - Partitions are a Consul Enterprise feature'
     for (const request of [...NODES_AND_PEERS, ...INTENTIONS]) {
-      assert.equal(await refusal(request, 'partition=x'), why, request)
+      assert.equal(await refusal(request, 'partition=x'), message, request)
     }
   })
 
-  test('intentions are those of the default namespace', async () => {
-    const why = 'Invalid query parameter: "ns" - Namespaces are a Consul Enterprise feature'
+  test('intentions accept only the default namespace', async () => {
+    const message = 'Invalid query parameter: "ns" - Namespaces are a Consul Enterprise feature'
     for (const request of INTENTIONS) {
-      assert.equal(await refusal(request, 'ns=x'), why, request)
+      assert.equal(await refusal(request, 'ns=x'), message, request)
       assert.equal(await refusal(request, 'ns=default'), undefined, request)
     }
   })

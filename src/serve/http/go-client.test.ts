@@ -1,6 +1,7 @@
 /**
- * What Go's official client sends: every field that its version knows, set or not (github.com/hashicorp/consul/api 1.25.1 and
- * 1.34.5), and parameters that 1.8 did not have. A program that uses it must not fail for what it never said.
+ * Requests as the official Go client sends them (github.com/hashicorp/consul/api 1.25.1 and 1.34.5): with every field
+ * that it knows, set or not, and with parameters that Consul 1.8 did not have. Fields that a program never set must not
+ * cause errors.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
@@ -21,96 +22,96 @@ const SERVICE = {
   ...{ Failover: { NearestN: 0, Datacenters: null, Targets: null }, NodeMeta: null, ServiceMeta: null, Connect: false },
 }
 
-suite('requests of Go’s client', () => {
+suite('requests from the Go client', () => {
   test('register a check in the catalog, alone and in a transaction', async () => {
-    const door = makeDoor()
+    const api = makeDoor()
     const node = { ID: '', Node: 'n', Address: '10.0.0.1', TaggedAddresses: null, NodeMeta: null, Datacenter: '' }
     const rest = { Service: null, Check: CHECK, Checks: null, SkipNodeUpdate: false, Partition: '', Locality: null }
-    const registered = await door.ask('PUT', '/v1/catalog/register', body({ ...node, ...rest }))
+    const registered = await api.ask('PUT', '/v1/catalog/register', body({ ...node, ...rest }))
     assert.deepEqual([registered.status, registered.text], [200, 'true\n'])
-    const txn = await door.ask('PUT', '/v1/txn', body([{ Check: { Verb: 'set', Check: { ...CHECK, CheckID: 'd' } } }]))
+    const txn = await api.ask('PUT', '/v1/txn', body([{ Check: { Verb: 'set', Check: { ...CHECK, CheckID: 'd' } } }]))
     assert.equal(txn.status, 200, txn.text)
-    assert.equal((JSON.parse((await door.ask('GET', '/v1/health/node/n')).text) as object[]).length, 2)
+    assert.equal((JSON.parse((await api.ask('GET', '/v1/health/node/n')).text) as object[]).length, 2)
   })
 
-  test('create, read, update and run a prepared query, also one with targets of failover', async () => {
-    const door = makeDoor()
+  test('create, read, update and execute a prepared query, also with failover targets', async () => {
+    const api = makeDoor()
     const template = { Type: '', Regexp: '', RemoveEmptyTags: false }
     const query = { ID: '', Name: 'q', Session: '', Token: '', Service: SERVICE, DNS: { TTL: '' }, Template: template }
-    const made = await door.ask('POST', '/v1/query', body(query))
-    assert.equal(made.status, 200, made.text)
-    const { ID } = JSON.parse(made.text) as { ID: string }
+    const created = await api.ask('POST', '/v1/query', body(query))
+    assert.equal(created.status, 200, created.text)
+    const { ID } = JSON.parse(created.text) as { ID: string }
     const Targets = [{ Peer: 'east' }, { Datacenter: 'dc9' }]
     const Failover = { NearestN: 0, Datacenters: null, Targets }
-    const updated = await door.ask('PUT', `/v1/query/${ID}`, body({ ...query, ID, Service: { ...SERVICE, Failover } }))
+    const updated = await api.ask('PUT', `/v1/query/${ID}`, body({ ...query, ID, Service: { ...SERVICE, Failover } }))
     assert.equal(updated.status, 200, updated.text)
-    const [read] = JSON.parse((await door.ask('GET', `/v1/query/${ID}`)).text) as [{ Service: typeof SERVICE }]
+    const [read] = JSON.parse((await api.ask('GET', `/v1/query/${ID}`)).text) as [{ Service: typeof SERVICE }]
     assert.deepEqual(read.Service.Failover.Targets, [
       { Peer: 'east', Datacenter: '' },
       { Peer: '', Datacenter: 'dc9' },
     ])
-    const found = JSON.parse((await door.ask('GET', '/v1/query/q/execute')).text) as { Failovers: number }
-    // The unknown datacenter is passed over.
+    const found = JSON.parse((await api.ask('GET', '/v1/query/q/execute')).text) as { Failovers: number }
+    // The unknown datacenter is skipped.
     assert.equal(found.Failovers, 1)
   })
 
-  test('what is said and not known is refused by name', async () => {
-    const refused = await makeDoor().ask(
+  test('an unknown field with a value is rejected by name', async () => {
+    const response = await makeDoor().ask(
       'POST',
       '/v1/query',
       body({ Name: 'q', Service: { Service: 'a', Nearr: 'b' } }),
     )
-    assert.equal(refused.status, 400)
-    assert.match(refused.text, /unknown field "Nearr": did you mean "Near"\?/)
+    assert.equal(response.status, 400)
+    assert.match(response.text, /unknown field "Nearr": did you mean "Near"\?/)
   })
 
-  test('a field of later versions is refused with the version that brought it', async () => {
+  test('a field from a newer Consul is rejected, naming the version that added it', async () => {
     const Ports = [{ Name: 'admin', Port: 1 }]
     const requests = [
       ['/v1/agent/service/register', { Name: 'a', Ports }],
       ['/v1/catalog/register', { Node: 'n', Address: '10.0.0.1', Service: { Service: 'a', Ports } }],
       ['/v1/txn', [{ Service: { Verb: 'set', Node: 'n', Service: { Service: 'a', Ports } } }]],
     ] as const
-    for (const [path, asked] of requests) {
-      const refused = await makeDoor().ask('PUT', path, body(asked))
-      assert.equal(refused.status, 400, path)
-      assert.match(refused.text, /unknown field "Ports": it came with Consul 1\.22/, path)
+    for (const [path, payload] of requests) {
+      const response = await makeDoor().ask('PUT', path, body(payload))
+      assert.equal(response.status, 400, path)
+      assert.match(response.text, /unknown field "Ports": it came with Consul 1\.22/, path)
     }
   })
 
-  test('parameters that choose are never passed over', async () => {
-    const door = makeDoor()
+  test('filtering and scoping parameters are never ignored', async () => {
+    const api = makeDoor()
     const node = { Node: 'n', Address: '10.0.0.1' }
-    await door.ask('PUT', '/v1/catalog/register', body({ ...node, Service: { Service: 'web', Tags: ['a'] } }))
-    const answer = async (url: string) => {
-      const { status, text } = await door.ask('GET', url)
+    await api.ask('PUT', '/v1/catalog/register', body({ ...node, Service: { Service: 'web', Tags: ['a'] } }))
+    const get = async (url: string) => {
+      const { status, text } = await api.ask('GET', url)
       return status === 200 ? (JSON.parse(text) as object) : status
     }
-    assert.deepEqual(await answer('/v1/catalog/services?filter=ServiceName==web'), { web: ['a'] })
-    assert.deepEqual(await answer('/v1/agent/members?filter=Name==none'), [])
-    assert.deepEqual(await answer('/v1/health/service/web?peer=east'), [])
-    assert.equal(await answer('/v1/catalog/nodes?datacenter=dc2'), 500)
-    assert.equal(await answer('/v1/catalog/services?partition=x'), 400)
-    assert.equal(await answer('/v1/health/service/web?ns=x'), 400)
+    assert.deepEqual(await get('/v1/catalog/services?filter=ServiceName==web'), { web: ['a'] })
+    assert.deepEqual(await get('/v1/agent/members?filter=Name==none'), [])
+    assert.deepEqual(await get('/v1/health/service/web?peer=east'), [])
+    assert.equal(await get('/v1/catalog/nodes?datacenter=dc2'), 500)
+    assert.equal(await get('/v1/catalog/services?partition=x'), 400)
+    assert.equal(await get('/v1/health/service/web?ns=x'), 400)
   })
 
-  test('merge-central-config completes proxies as configuration entries say', async () => {
-    const door = makeDoor()
+  test('merge-central-config applies config entries to proxies', async () => {
+    const api = makeDoor()
     const entry = {
       Kind: 'proxy-defaults',
       Name: 'global',
       Config: { protocol: 'http' },
       MeshGateway: { Mode: 'local' },
     }
-    assert.equal((await door.ask('PUT', '/v1/config', body(entry))).status, 200)
+    assert.equal((await api.ask('PUT', '/v1/config', body(entry))).status, 200)
     const Service = {
       ...{ Kind: 'connect-proxy', Service: 'web-proxy', Port: 1 },
       Proxy: { DestinationServiceName: 'web', Config: { own: 1 } },
     }
-    await door.ask('PUT', '/v1/catalog/register', body({ Node: 'n', Address: '10.0.0.1', Service }))
+    await api.ask('PUT', '/v1/catalog/register', body({ Node: 'n', Address: '10.0.0.1', Service }))
     for (const url of ['health/service/web-proxy', 'catalog/service/web-proxy', 'catalog/node-services/n']) {
-      const plain = (await door.ask('GET', `/v1/${url}`)).text
-      const merged = (await door.ask('GET', `/v1/${url}?merge-central-config`)).text
+      const plain = (await api.ask('GET', `/v1/${url}`)).text
+      const merged = (await api.ask('GET', `/v1/${url}?merge-central-config`)).text
       assert.ok(!plain.includes('"protocol"') && plain.includes('"own": 1'), url)
       assert.ok(/"protocol": "http"/.test(merged) && /"Mode": "local"/.test(merged) && merged.includes('"own": 1'), url)
     }

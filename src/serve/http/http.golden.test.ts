@@ -1,7 +1,7 @@
 /**
- * What a program reads in the answers of Consul 1.8.7 it finds here too: the same status, and every header and every field
- * with its value, though there may be more of them. What 1.16.4 answers otherwise stands in the table below; its own answers
- * are compared word for word in test/interop/http/differential.test.ts.
+ * Checks that our responses are a superset of Consul 1.8.7's: the same status, and every header and field with the same
+ * value. Differences that come from 1.16.4 are listed below. test/interop/http/differential.test.ts compares with
+ * 1.16.4 exactly.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -13,18 +13,18 @@ type Golden = HttpAnswer & { asked: [method: string, url: string, body: string |
 
 const golden = JSON.parse(readFileSync(new URL('./testdata/consul-1.8.7.json', import.meta.url), 'utf8')) as Golden[]
 
-/** `METHOD url body`, and what changed. */
+/** Patterns for `METHOD url body`, each with what changed since 1.8.7. */
 const CHANGED: readonly [RegExp, why: string][] = [
-  [/^PUT \/v1\/agent\/check\/(pass|update)\/(nope)? /, 'a check that is not there is 404, where it was 500'],
-  [/^GET \/v1\/catalog\/node(-services)?\/n/, 'a node that is not there has the index of the last one that went'],
-  [/^PUT \/v1\/agent\/(check|service)\/deregister\/ /, 'so is an id that is none'],
-  [/^PUT \/v1\/kv\/a\/\/b /, 'a key with an empty part is written, where a redirect lost it'],
-  [/^GET \/v1\/kv\/\?keys $/, 'and it is listed'],
-  [/^PUT \/v1\/agent\/check\/register .*"ServiceID":"nope"/, 'so is a service'],
+  [/^PUT \/v1\/agent\/check\/(pass|update)\/(nope)? /, 'an unknown check is 404 instead of 500'],
+  [/^GET \/v1\/catalog\/node(-services)?\/n/, 'an unknown node has the index of the last deregistered node'],
+  [/^PUT \/v1\/agent\/(check|service)\/deregister\/ /, 'an empty ID is 404'],
+  [/^PUT \/v1\/kv\/a\/\/b /, 'a key with an empty segment is written instead of redirected'],
+  [/^GET \/v1\/kv\/\?keys $/, 'a key with an empty segment is listed'],
+  [/^PUT \/v1\/agent\/check\/register .*"ServiceID":"nope"/, 'an unknown service is 404'],
   [/^GET \/v1\/kv\/%2e%2e\//, 'a key does not redirect to another endpoint'],
 ]
 
-test('the table of requests is the one that was recorded', () => {
+test('the request table matches the recording', () => {
   const asked = HTTP_QUESTIONS.map(({ method, url, body }) => [method, url, body ?? null])
   assert.deepEqual(
     asked,
@@ -32,43 +32,43 @@ test('the table of requests is the one that was recorded', () => {
   )
 })
 
-test('whoever read the answers of 1.8.7 finds in ours what was there', async () => {
-  const door = makeDoor()
+test('our responses contain everything in those of 1.8.7', async () => {
+  const api = makeDoor()
   const ids: Record<string, string> = {}
   const used = new Set<string>()
   const lost: string[] = []
   for (const [i, { method, url, body, headers, save }] of HTTP_QUESTIONS.entries()) {
-    const response = await door.ask(method, filledIn(url, ids)!, { body, headers })
+    const response = await api.ask(method, filledIn(url, ids)!, { body, headers })
     if (save !== undefined) ids[save] = (JSON.parse(response.text) as { ID: string }).ID
     const lines: string[] = []
     for (let at = 0; at < response.headers.length; at += 2) {
       lines.push(`${response.headers[at]}: ${response.headers[at + 1]}`)
     }
     const { asked, ...before } = golden[i]!
-    // The host leaves the body of an answer to HEAD unsent.
+    // The listener does not send the body of a HEAD response.
     const text = method === 'HEAD' ? '' : response.text
-    const missing = lostOf(before, comparable({ status: response.status, headers: lines, body: text }))
+    const missing = describeLoss(before, comparable({ status: response.status, headers: lines, body: text }))
     if (missing === undefined) continue
     const name = asked.join(' ')
-    const [, why] = CHANGED.find(([pattern]) => pattern.test(name)) ?? []
-    if (why === undefined) lost.push(`${name}\n  ${missing}`)
-    else used.add(why)
+    const [, reason] = CHANGED.find(([pattern]) => pattern.test(name)) ?? []
+    if (reason === undefined) lost.push(`${name}\n  ${missing}`)
+    else used.add(reason)
   }
   assert.deepEqual(lost, [])
   assert.deepEqual(
-    CHANGED.filter(([, why]) => !used.has(why)),
+    CHANGED.filter(([, reason]) => !used.has(reason)),
     [],
   )
 })
 
-/** What of an answer is no longer there. Of a refusal, its words may be others. */
-function lostOf(before: HttpAnswer, now: HttpAnswer): string | undefined {
+/** Describes what the new response lacks. Error messages may differ. */
+function describeLoss(before: HttpAnswer, now: HttpAnswer): string | undefined {
   if (before.status !== now.status) return `${before.status} ${before.body}, now ${now.status} ${now.body}`
   if (before.status >= 400) return undefined
   const header = before.headers.find((each) => !now.headers.includes(each))
   if (header !== undefined) return `${header}, now ${now.headers.join('; ')}`
-  const [was, is] = [parsed(before.body), parsed(now.body)]
-  return isWithin(was, is) ? undefined : `${before.body}, now ${now.body}`
+  const [expected, actual] = [parsed(before.body), parsed(now.body)]
+  return isSubset(expected, actual) ? undefined : `${before.body}, now ${now.body}`
 }
 
 function parsed(body: string): unknown {
@@ -79,10 +79,15 @@ function parsed(body: string): unknown {
   }
 }
 
-function isWithin(was: unknown, is: unknown): boolean {
-  if (typeof was !== 'object' || was === null || typeof is !== 'object' || is === null) return was === is
-  if (Array.isArray(was)) {
-    return Array.isArray(is) && is.length === was.length && was.every((each, i) => isWithin(each, is[i]))
+function isSubset(expected: unknown, actual: unknown): boolean {
+  if (typeof expected !== 'object' || expected === null || typeof actual !== 'object' || actual === null)
+    return expected === actual
+  if (Array.isArray(expected)) {
+    return (
+      Array.isArray(actual) &&
+      actual.length === expected.length &&
+      expected.every((each, i) => isSubset(each, actual[i]))
+    )
   }
-  return Object.entries(was).every(([name, each]) => isWithin(each, (is as Record<string, unknown>)[name]))
+  return Object.entries(expected).every(([name, each]) => isSubset(each, (actual as Record<string, unknown>)[name]))
 }

@@ -1,7 +1,7 @@
 /**
- * The HTTP door: makes of a `Backend` the handler that `Host.http` wants. It decides what is common to all endpoints:
- * which one answers, methods, redirects, failures, compression, the log line of each request. What an endpoint means is
- * in the file of its noun. Read agent/http.go of Consul for the rules, host/http-server/http.ts for the sockets below.
+ * The HTTP API handler: wraps a `Backend` as the handler for `Host.http`. It does what is common to all endpoints:
+ * routing, method checks, redirects, error responses, compression, metrics and request logging. See Consul's
+ * agent/http.go for the rules, and host/http-server/http.ts for the listener.
  */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { joinHostPort } from '../../base/host-port.ts'
@@ -26,45 +26,45 @@ import { eventStream, wantsEvents } from './framework/sse.ts'
 import { ROUTES } from './routes.ts'
 
 const UNPRINTABLE =
-  'The path has a character that cannot be printed; disable_http_unprintable_char_filter lets such keys pass'
-const LEAVES_ENDPOINT = 'Invalid path: ".." leads out of this endpoint'
-/** Whoever may only read may use these. */
-const READS = new Set(['GET', 'HEAD', 'OPTIONS'])
+  'The path contains an unprintable character; set disable_http_unprintable_char_filter to allow such keys'
+const ESCAPES_ENDPOINT = 'Invalid path: ".." leads out of this endpoint'
+/** Methods that `allow_write_http_from` does not restrict. */
+const READ_METHODS = new Set(['GET', 'HEAD', 'OPTIONS'])
 
 export interface HttpOptions {
-  /** Largest value of a key, in bytes (limits.kv_max_value_size). */
+  /** Maximum size of a KV value in bytes (limits.kv_max_value_size). */
   kvMaxValueSize?: number
-  /** Longest transaction, in bytes of its body (limits.txn_max_req_len). At least `kvMaxValueSize` is allowed. */
+  /** Maximum size of a transaction body in bytes (limits.txn_max_req_len). Never less than `kvMaxValueSize`. */
   txnMaxReqLen?: number
-  /** Headers that every answer of the API carries (http_config.response_headers). */
+  /** Headers added to every API response (http_config.response_headers). */
   responseHeaders?: Record<string, string>
-  /** Whether checks that run programs may be registered over HTTP (enable_script_checks). */
+  /** Whether script checks may be registered over HTTP (enable_script_checks). */
   enableScriptChecks?: boolean
-  /** Paths that begin so are refused (http_config.block_endpoints). */
+  /** Path prefixes that are rejected (http_config.block_endpoints). */
   blockEndpoints?: readonly string[]
-  /** Whether that address may ask for more than to read (http_config.allow_write_http_from); all may, unless given. */
+  /** Whether that address may make write requests (http_config.allow_write_http_from). By default all may. */
   mayWrite?(address: string): boolean
-  /** False lets paths through whose characters cannot be printed (disable_http_unprintable_char_filter). */
+  /** False accepts paths with unprintable characters (disable_http_unprintable_char_filter). */
   printableOnly?: boolean
-  /** Whether answers about other datacenters carry their outside addresses (translate_wan_addrs). */
+  /** Whether responses about other datacenters use WAN addresses (translate_wan_addrs). */
   translateWanAddrs?: boolean
-  /** False keeps to itself where nodes stand in the network (disable_coordinates). */
+  /** False disables network coordinates (disable_coordinates). */
   coordinates?: boolean
   /** Whether `?cached` is honoured (http_config.use_cache). */
   useCache?: boolean
-  /** Whether answers that a stream of changes would give say so, as a server's do (use_streaming_backend). */
+  /** Whether eligible responses report the streaming backend, as a Consul server's do (use_streaming_backend). */
   streams?: boolean
-  /** How old answers of the catalog and of health may be unless the asker says otherwise. None when absent. */
+  /** Default maximum staleness of catalog and health reads (discovery_max_stale). By default they are not stale. */
   discoveryMaxStale?: Nanos
-  /** Whether metrics are shown to Prometheus (telemetry.prometheus_retention_time). */
+  /** Whether the Prometheus metrics format is enabled (telemetry.prometheus_retention_time). */
   prometheus?: boolean
-  /** Whether what belongs to debugging answers (enable_debug); in dev mode it does. */
+  /** Whether the debug endpoints are enabled (enable_debug). Defaults to true in dev mode. */
   enableDebug?: boolean
-  /** Off, unless given. */
+  /** ACLs are disabled by default. */
   acl?: Door['acl']
-  /** None, unless given. */
+  /** No UI is served by default. */
   ui?: WebUi
-  /** What browsers may ask of the server that keeps the metrics. */
+  /** Settings of the UI's metrics proxy. */
   metrics?: MetricsDoor
   relay?: Host['relay']
   /** Handles the requests that an endpoint makes for its caller: this handler with what wraps it, such as the audit log. */
@@ -84,8 +84,8 @@ export function bodyBytesMax(options: HttpOptions = {}): (method: string, url: s
   const router = makeRouter(ROUTES)
   const configured = configuredLimits(options)
   return (method, target) => {
-    const mark = target.indexOf('?')
-    const decoded = decodePath(pathOf(mark < 0 ? target : target.slice(0, mark)), false)
+    const queryStart = target.indexOf('?')
+    const decoded = decodePath(pathOf(queryStart < 0 ? target : target.slice(0, queryStart)), false)
     if (!('path' in decoded)) return 0
     const route = routeOfWrite(router, method, decoded.path)?.route ?? router.find(decoded.path)
     return route === undefined ? 0 : bodyLimit(method, route.endpoint, configured)
@@ -109,7 +109,7 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
   const log = backend.log.named('http')
   const router = makeRouter(ROUTES)
   const timer = makeTimers(backend.measured)
-  const door: Door = {
+  const context: Door = {
     backend,
     ask: options.subRequests ?? handle,
     slicer: new Slicer(backend.soon),
@@ -123,7 +123,7 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     translateWanAddrs: options.translateWanAddrs ?? false,
     prometheus: options.prometheus ?? false,
     acl: options.acl ?? { enabled: false, defaultPolicy: 'allow' },
-    // A reload may change it.
+    // A getter, because a reload may change it.
     get debug() {
       return options.enableDebug ?? backend.self.dev
     },
@@ -143,59 +143,60 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
 
   function handle(request: HttpRequest): HttpResponse | Promise<HttpResponse> {
     const { url } = request
-    const mark = url.indexOf('?')
-    const decoded = decodePath(pathOf(mark < 0 ? url : url.slice(0, mark)), printableOnly)
+    const queryStart = url.indexOf('?')
+    const decoded = decodePath(pathOf(queryStart < 0 ? url : url.slice(0, queryStart)), printableOnly)
     if ('fault' in decoded) {
       if (url === '*' && request.method === 'OPTIONS') return { status: 200, headers: [] }
       return decoded.fault === 'malformed' ? malformed() : plain(400, UNPRINTABLE)
     }
     const { path } = decoded
-    const query = mark < 0 ? '' : url.slice(mark + 1)
-    // A quick look keeps clean paths, nearly all, from being taken apart.
+    const query = queryStart < 0 ? '' : url.slice(queryStart + 1)
+    // Fast check, so that clean paths are not split into segments.
     if (path.includes('//') || path.includes('/.')) {
       const clean = cleanPath(path)
-      if (clean !== path) return takeUnclean(request, path, clean, query)
+      if (clean !== path) return handleUncleanPath(request, path, clean, query)
     }
     const route = router.find(path)
-    if (route !== undefined) return measured(request, route, path, query)
+    if (route !== undefined) return handleTimed(request, route, path, query)
     if (router.wantsSlash(path)) return redirect(request, `${path}/`, query)
-    const shown = options.ui?.(request, path)
-    if (shown === undefined) return withoutRoute(path)
+    const uiResponse = options.ui?.(request, path)
+    if (uiResponse === undefined) return withoutRoute(path)
     const withHeaders = (response: HttpResponse) => {
-      response.headers = mergeHeaders(door.headers, response.headers)
+      response.headers = mergeHeaders(context.headers, response.headers)
       return response
     }
-    return shown instanceof Promise ? shown.then(withHeaders) : withHeaders(shown)
+    return uiResponse instanceof Promise ? uiResponse.then(withHeaders) : withHeaders(uiResponse)
   }
 
   /**
-   * A path with empty parts, or with `.` and `..`. Go's server redirects to the clean one, and clients follow with a GET: a
-   * write was lost without a word. So writes are taken as they are asked for, below a route's pattern to the letter. What
-   * was written so can be read; a read that finds nothing is led to the clean path, as ever.
+   * Handles a path with empty, `.` or `..` segments. Go's server redirects to the clean path, and clients follow with a
+   * GET, which silently loses a write. So a write uses the literal path after the route's pattern. A read tries the
+   * literal path too, and is redirected as in Consul if it finds nothing.
    */
-  function takeUnclean(
+  function handleUncleanPath(
     request: HttpRequest,
     path: string,
     clean: string,
     query: string,
   ): HttpResponse | Promise<HttpResponse> {
-    const own = router.find(path)
-    // A name that an application got from its user must not lead the application, and its token, to another endpoint.
-    const escapes = own !== undefined && !`${clean}/`.startsWith(own.pattern)
-    const away = () =>
-      escapes ? plain(400, LEAVES_ENDPOINT) : redirect(request, router.wantsSlash(clean) ? `${clean}/` : clean, query)
-    if (READS.has(request.method)) {
-      if (request.method !== 'GET' || own === undefined || !own.endpoint.literalPath) return away()
-      const orAway = (response: HttpResponse) => (response.status === 404 ? away() : response)
-      const found = measured(request, own, path, query)
-      return found instanceof Promise ? found.then(orAway) : orAway(found)
+    const literalRoute = router.find(path)
+    // Prevent path traversal: a user-supplied name must not send an application, with its token, to another endpoint.
+    const escapes = literalRoute !== undefined && !`${clean}/`.startsWith(literalRoute.pattern)
+    const redirectOrReject = () =>
+      escapes ? plain(400, ESCAPES_ENDPOINT) : redirect(request, router.wantsSlash(clean) ? `${clean}/` : clean, query)
+    if (READ_METHODS.has(request.method)) {
+      if (request.method !== 'GET' || literalRoute === undefined || !literalRoute.endpoint.literalPath)
+        return redirectOrReject()
+      const orRedirect = (response: HttpResponse) => (response.status === 404 ? redirectOrReject() : response)
+      const found = handleTimed(request, literalRoute, path, query)
+      return found instanceof Promise ? found.then(orRedirect) : orRedirect(found)
     }
     const write = routeOfWrite(router, request.method, path)
-    if (write === undefined || (escapes && write.route !== own)) return away()
-    return measured(request, write.route, write.path, query)
+    if (write === undefined || (escapes && write.route !== literalRoute)) return redirectOrReject()
+    return handleTimed(request, write.route, write.path, query)
   }
 
-  function answer(
+  function respond(
     request: HttpRequest,
     route: Route,
     path: string,
@@ -205,11 +206,11 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     if (query !== '') params = parseQuery(query)
     if (params === undefined) {
       log.error('Failed to decode query', { from: addressOf(request) })
-      return dress(request, plain(500, ''))
+      return finalize(request, plain(500, ''))
     }
     const { pattern } = route
     const rest = pattern.endsWith('/') ? path.slice(pattern.length) : ''
-    const exchange = new Exchange(door, request, path, params, rest)
+    const exchange = new Exchange(context, request, path, params, rest)
     let result: HttpResponse | Promise<HttpResponse>
     try {
       result = perform(exchange, route)
@@ -218,11 +219,11 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     }
     if (result instanceof Promise) {
       return result.then(
-        (settled) => dress(request, settled),
-        (error: unknown) => dress(request, fail(exchange, error)),
+        (settled) => finalize(request, settled),
+        (error: unknown) => finalize(request, fail(exchange, error)),
       )
     }
-    return dress(request, result)
+    return finalize(request, result)
   }
 
   function perform(exchange: Exchange, route: Route): HttpResponse | Promise<HttpResponse> {
@@ -234,20 +235,20 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     if (methods.length > 0 && !methods.includes(method)) {
       const allow = ['OPTIONS', ...methods].join(',')
       const response = method === 'OPTIONS' ? plain(200, '') : plain(405, `method ${method} not allowed`)
-      if (method !== 'OPTIONS') complain(exchange, response.body as string)
+      if (method !== 'OPTIONS') logRequestError(exchange, response.body as string)
       response.headers.unshift('Allow', allow)
       return response
     }
-    if (mayWrite !== undefined && !READS.has(method) && !mayWrite(exchange.request.remote.host)) {
+    if (mayWrite !== undefined && !READ_METHODS.has(method) && !mayWrite(exchange.request.remote.host)) {
       throw new HttpError(403, 'Access is restricted')
     }
     if (exchange.request.tooLarge) refuseOversizedBody(exchange.request, route)
     return wantsEvents(exchange, route) ? eventStream(exchange, handler) : handler(exchange)
   }
 
-  /** The listener has dropped the body: no endpoint may take it for an empty one. */
+  /** The listener has dropped the body, and no endpoint may mistake it for an empty one. */
   function refuseOversizedBody(request: HttpRequest, { endpoint }: Route): void {
-    const bytesMax = bodyLimit(request.method, endpoint, door)
+    const bytesMax = bodyLimit(request.method, endpoint, context)
     if (bytesMax === 0) return
     // Handlers enforce configured limits themselves, with Consul's messages and after Consul's other checks.
     if (typeof endpoint.bodyLimit !== 'string') throw bodyTooLarge(request, bytesMax)
@@ -255,8 +256,8 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
 
   function fail(exchange: Exchange, error: unknown): HttpResponse {
     const { status, text, unexpected } = failureOf(error)
-    // A request that ends because its client has left, or because an agent stops, is no error.
-    if ((status >= 500 || status === 403) && !exchange.left && !isGoingDown(error)) complain(exchange, text)
+    // A client disconnect or an agent shutdown is not an error.
+    if ((status >= 500 || status === 403) && !exchange.left && !isGoingDown(error)) logRequestError(exchange, text)
     if (unexpected) log.error('Unexpected failure', { error: error instanceof Error ? error.stack : String(error) })
     const response = plain(status, text)
     if (exchange.metaOnFailure) pushMeta(response.headers, NO_META)
@@ -264,15 +265,15 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     return response
   }
 
-  function complain({ request, method }: Exchange, error: string): void {
+  function logRequestError({ request, method }: Exchange, error: string): void {
     const level = error === request.previousError ? 'debug' : 'error'
     log[level]('Request error', { method, url: request.url, from: addressOf(request), error })
   }
 
-  /** Adds what is configured, and presses the body when the asker takes it so. */
-  function dress(request: HttpRequest, response: HttpResponse): HttpResponse | Promise<HttpResponse> {
-    response.headers.push('X-Consul-Default-Acl-Policy', door.acl.defaultPolicy)
-    if (door.headers.length > 0) response.headers = mergeHeaders(door.headers, response.headers)
+  /** Adds the configured headers, and gzips the body if the client accepts that. */
+  function finalize(request: HttpRequest, response: HttpResponse): HttpResponse | Promise<HttpResponse> {
+    response.headers.push('X-Consul-Default-Acl-Policy', context.acl.defaultPolicy)
+    if (context.headers.length > 0) response.headers = mergeHeaders(context.headers, response.headers)
     const { body } = response
     if (body === undefined || response.live || !acceptsGzip(request.header('accept-encoding'))) return response
     response.headers.unshift('Content-Encoding', 'gzip')
@@ -282,8 +283,8 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     return compressed.then((bytes) => ({ ...response, body: bytes }))
   }
 
-  /** Every answer is measured, and told in the log where that is kept. */
-  function measured(
+  /** Responds, records the latency, and logs the request at debug level. */
+  function handleTimed(
     request: HttpRequest,
     route: Route,
     path: string,
@@ -296,24 +297,24 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
       if (log.on('debug')) logRequest(log, request, formatGoDuration(Math.round(tookMs * NANOS_PER_MS)))
       return response
     }
-    const result = answer(request, route, path, query)
+    const result = respond(request, route, path, query)
     return result instanceof Promise ? result.then(finish) : finish(result)
   }
 }
 
-/** Others come from whoever makes them up, and are measured as one. */
+/** Other methods share one label, so that clients cannot create arbitrary series. */
 const METHODS = new Set(['GET', 'PUT', 'POST', 'DELETE', 'HEAD', 'OPTIONS', 'PATCH'])
 
 /**
- * Of the requests of each route and method: `api.http` with both as labels, and the name that this had before Consul 1.10,
- * `http.GET.v1.kv._`, an underscore standing for what follows the pattern.
+ * Latency instruments by route and method: `api.http` with both as labels, and the name used before Consul 1.10, such
+ * as `http.GET.v1.kv._`, where the underscore stands for the path parameter.
  */
 function makeTimers(metrics: Metrics): (route: Route, method: string) => Instrument {
   const timers = new Map<Route, Map<string, Instrument>>()
-  return (route, asked) => {
-    const method = METHODS.has(asked) ? asked : '_'
-    const known = timers.get(route)?.get(method)
-    if (known !== undefined) return known
+  return (route, requestMethod) => {
+    const method = METHODS.has(requestMethod) ? requestMethod : '_'
+    const cached = timers.get(route)?.get(method)
+    if (cached !== undefined) return cached
     const parts = route.pattern.slice(1).split('/')
     const timer = both(
       metrics.sample('api.http', { method, path: parts.join('_') }),
@@ -336,12 +337,12 @@ function logRequest(log: Log, request: HttpRequest, latency: string): void {
 
 function withoutRoute(path: string): HttpResponse {
   if (path === '/') return { status: 200, headers: ['Content-Type', 'text/plain; charset=utf-8'], body: 'Consul Agent' }
-  const why = path.includes('/v1/') ? 'not a recognized HTTP API endpoint' : "the HTTP API is below '/v1/'"
+  const reason = path.includes('/v1/') ? 'not a recognized HTTP API endpoint' : "the HTTP API is below '/v1/'"
   const headers = ['Content-Type', 'text/plain; charset=utf-8']
-  return { status: 404, headers, body: `Invalid URL path: ${why}\n` }
+  return { status: 404, headers, body: `Invalid URL path: ${reason}\n` }
 }
 
-/** What Go's server says of a request line that it cannot read; it then closes the connection. */
+/** Go's response to a malformed request line. The connection is then closed. */
 function malformed(): HttpResponse {
   return { status: 400, headers: ['Content-Type', 'text/plain; charset=utf-8'], body: '400 Bad Request', close: true }
 }
@@ -349,16 +350,16 @@ function malformed(): HttpResponse {
 function redirect({ method }: HttpRequest, path: string, query: string): HttpResponse {
   const location = query === '' ? escapePath(path) : `${escapePath(path)}?${query}`
   if (method !== 'GET' && method !== 'HEAD') return { status: 301, headers: ['Location', location] }
-  const shown = location
+  const escaped = location
     .replaceAll('&', '&amp;')
     .replaceAll('<', '&lt;')
     .replaceAll('>', '&gt;')
     .replaceAll('"', '&#34;')
   const headers = ['Content-Type', 'text/html; charset=utf-8', 'Location', location]
-  return { status: 301, headers, body: `<a href="${shown.replaceAll("'", '&#39;')}">Moved Permanently</a>.\n\n` }
+  return { status: 301, headers, body: `<a href="${escaped.replaceAll("'", '&#39;')}">Moved Permanently</a>.\n\n` }
 }
 
-/** Proxies send the whole URL on the request line; only its path counts here. */
+/** Extracts the path from a request target. Proxies send an absolute URL. */
 function pathOf(target: string): string {
   if (target.startsWith('/')) return target
   const path = /^https?:\/\/[^/]*(\/.*)?$/i.exec(target)
@@ -369,14 +370,14 @@ function addressOf({ remote }: HttpRequest): string {
   return joinHostPort(remote.host, remote.port)
 }
 
-/** Go's spelling of a header's name: capitals at the start and after each dash. */
+/** Go's canonical header name: upper case at the start and after each dash. */
 function canonicalName(name: string): string {
   return name.toLowerCase().replace(/(^|-)[a-z]/g, (start) => start.toUpperCase())
 }
 
-/** An answer's own headers win over configured ones; the whole is sorted by name. */
-function mergeHeaders(configured: readonly string[], own: readonly string[]): string[] {
+/** The response's own headers override configured ones. The result is sorted by name. */
+function mergeHeaders(configured: readonly string[], specific: readonly string[]): string[] {
   const merged = new Map<string, string>()
-  for (const list of [configured, own]) for (let i = 0; i < list.length; i += 2) merged.set(list[i]!, list[i + 1]!)
+  for (const list of [configured, specific]) for (let i = 0; i < list.length; i += 2) merged.set(list[i]!, list[i + 1]!)
   return [...merged].sort(([a], [b]) => (a < b ? -1 : 1)).flat()
 }

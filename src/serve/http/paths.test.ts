@@ -1,70 +1,70 @@
-/** Paths as people and proxies write them: with empty parts, escaped, absolute. Nothing that is written may be lost on the way. */
+/** Paths with empty segments, escapes and absolute URLs. No write may be lost to a redirect. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { headerOf, makeDoor } from '../../../test/support/http-api.ts'
 import { bodyBytesMax } from './index.ts'
 
-suite('paths that are not clean', () => {
-  test('a key is written, read and deleted under the very name that was given', async () => {
+suite('unclean paths', () => {
+  test('a key is written, read and deleted under its literal name', async () => {
     for (const key of ['a//b', '/a', '//', 'a/./b', 'a/../b', 'a//', '.']) {
-      const door = makeDoor()
+      const api = makeDoor()
       const url = `/v1/kv/${key}`
-      assert.equal((await door.ask('PUT', url, { body: key })).text, 'true\n', key)
-      assert.equal((await door.ask('GET', `${url}?raw`)).text, key)
-      assert.deepEqual(JSON.parse((await door.ask('GET', '/v1/kv/?keys')).text), [key])
-      assert.equal((await door.ask('DELETE', url)).text, 'true\n')
-      assert.deepEqual(JSON.parse((await door.ask('GET', '/v1/kv/?keys')).text), [])
+      assert.equal((await api.ask('PUT', url, { body: key })).text, 'true\n', key)
+      assert.equal((await api.ask('GET', `${url}?raw`)).text, key)
+      assert.deepEqual(JSON.parse((await api.ask('GET', '/v1/kv/?keys')).text), [key])
+      assert.equal((await api.ask('DELETE', url)).text, 'true\n')
+      assert.deepEqual(JSON.parse((await api.ask('GET', '/v1/kv/?keys')).text), [])
     }
   })
 
-  test('a read that finds nothing there is led to the clean path, as by Consul', async () => {
-    const door = makeDoor()
-    await door.ask('PUT', '/v1/kv/a/b', { body: 'x' })
+  test('a read that finds nothing is redirected to the clean path, as in Consul', async () => {
+    const api = makeDoor()
+    await api.ask('PUT', '/v1/kv/a/b', { body: 'x' })
     for (const url of ['/v1/kv//a/b', '/v1/kv/a//b', '/v1/kv/a/./b', '//v1/kv/a/b']) {
-      const answer = await door.ask('GET', url)
-      assert.deepEqual([answer.status, headerOf(answer, 'Location')], [301, '/v1/kv/a/b'], url)
+      const response = await api.ask('GET', url)
+      assert.deepEqual([response.status, headerOf(response, 'Location')], [301, '/v1/kv/a/b'], url)
     }
-    assert.equal(headerOf(await door.ask('GET', '/v1/catalog//nodes?stale'), 'Location'), '/v1/catalog/nodes?stale')
+    assert.equal(headerOf(await api.ask('GET', '/v1/catalog//nodes?stale'), 'Location'), '/v1/catalog/nodes?stale')
   })
 
   test('a name with ".." does not lead to another endpoint', async () => {
-    const door = makeDoor()
+    const api = makeDoor()
     for (const url of ['/v1/kv/../agent/self', '/v1/kv/a/%2e%2e/%2e%2e/acl/tokens', '/v1/health/service/../../kv/a']) {
-      assert.equal((await door.ask('GET', url)).status, 400, url)
+      assert.equal((await api.ask('GET', url)).status, 400, url)
     }
-    assert.equal((await door.ask('PUT', '/v1/health/service/../../kv/a', { body: 'x' })).status, 400)
-    assert.equal((await door.ask('GET', '/v1/kv/a/../b')).status, 301)
+    assert.equal((await api.ask('PUT', '/v1/health/service/../../kv/a', { body: 'x' })).status, 400)
+    assert.equal((await api.ask('GET', '/v1/kv/a/../b')).status, 301)
   })
 
-  test('services, checks and sessions go by ids with empty parts', async () => {
-    const door = makeDoor()
+  test('service and check IDs may have empty segments', async () => {
+    const api = makeDoor()
     const body = '{"ID":"http//web","Name":"web","Check":{"CheckID":"/alive","TTL":"1h"}}'
-    assert.equal((await door.ask('PUT', '/v1/agent/service/register', { body })).status, 200)
-    assert.equal((await door.ask('PUT', '/v1/agent/check/pass//alive')).status, 200)
-    assert.match((await door.ask('GET', '/v1/agent/checks')).text, /"Status": "passing"/)
-    assert.match((await door.ask('GET', '/v1/agent/service/http//web')).text, /"ID": "http\/\/web"/)
-    assert.equal((await door.ask('PUT', '/v1/agent/service/deregister/http//web')).status, 200)
-    assert.equal((await door.ask('GET', '/v1/agent/services')).text, '{}\n')
+    assert.equal((await api.ask('PUT', '/v1/agent/service/register', { body })).status, 200)
+    assert.equal((await api.ask('PUT', '/v1/agent/check/pass//alive')).status, 200)
+    assert.match((await api.ask('GET', '/v1/agent/checks')).text, /"Status": "passing"/)
+    assert.match((await api.ask('GET', '/v1/agent/service/http//web')).text, /"ID": "http\/\/web"/)
+    assert.equal((await api.ask('PUT', '/v1/agent/service/deregister/http//web')).status, 200)
+    assert.equal((await api.ask('GET', '/v1/agent/services')).text, '{}\n')
   })
 
-  test('a write to a route with a slash too many reaches it', async () => {
-    const door = makeDoor()
+  test('a write with an extra slash reaches its route', async () => {
+    const api = makeDoor()
     const body = '{"Node":"n","Address":"10.0.0.1"}'
-    assert.equal((await door.ask('PUT', '/v1//catalog/register', { body })).text, 'true\n')
-    assert.equal((await door.ask('PUT', '//v1/catalog//deregister', { body: '{"Node":"n"}' })).text, 'true\n')
-    assert.equal((await door.ask('PUT', '/v1//nothing', { body })).status, 301)
+    assert.equal((await api.ask('PUT', '/v1//catalog/register', { body })).text, 'true\n')
+    assert.equal((await api.ask('PUT', '//v1/catalog//deregister', { body: '{"Node":"n"}' })).text, 'true\n')
+    assert.equal((await api.ask('PUT', '/v1//nothing', { body })).status, 301)
   })
 
-  test('a character that cannot be printed is refused with that reason', async () => {
+  test('an unprintable character is rejected with that reason', async () => {
     for (const url of ['/v1/kv/a%01', '/v1/kv/%7f', '/v1/kv/a%0Ab']) {
       const { status, text } = await makeDoor().ask('PUT', url, { body: 'x' })
-      assert.deepEqual([status, /cannot be printed/.test(text)], [400, true], url)
+      assert.deepEqual([status, /unprintable character/.test(text)], [400, true], url)
     }
     assert.equal((await makeDoor({ printableOnly: false }).ask('PUT', '/v1/kv/a%01', { body: 'x' })).status, 200)
   })
 })
 
-test('how long a body may be goes by the path that is meant, however it is written', () => {
+test('the body limit depends on the decoded path, however it is written', () => {
   const max = bodyBytesMax({ kvMaxValueSize: 5, txnMaxReqLen: 7 })
   for (const target of ['/v1/snapshot', '/v1/snapshot?dc=a', '/v1/%73napshot', 'http://agent:8500/v1/snapshot?x']) {
     assert.equal(max('PUT', target), Number.POSITIVE_INFINITY, target)

@@ -1,4 +1,4 @@
-/** Bodies of `/v1/acl/…`: from JSON to tokens, policies, roles, binding rules and auth methods, whole. */
+/** Decodes the JSON bodies of `/v1/acl/…` into tokens, policies, roles, binding rules and auth methods. */
 
 import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../../model/acl.ts'
 import {
@@ -19,17 +19,17 @@ import { HttpError } from '../framework/errors.ts'
 import type { Exchange } from '../framework/exchange.ts'
 import { readJson } from './json-body.ts'
 
-/** Who sends back what was read has it; it is the servers' to set. */
+/** Accepts and ignores `Hash`, which clients send back after a read but only servers set. */
 const hash: Decode<null> = (value, at) => {
   text(value, at)
   return null
 }
 
-/** With what is not given as the blank has it. */
+/** Fills omitted fields from `blank`. */
 export function whole<T extends object>(blank: T, decode: Decode<Partial<T>>): Decode<T> {
   return (value, at) => {
-    const given = decode(value, at)
-    return given && { ...blank, ...given }
+    const decoded = decode(value, at)
+    return decoded && { ...blank, ...decoded }
   }
 }
 
@@ -41,10 +41,10 @@ const GRANTS = {
   NodeIdentities: list(decoderOf(aclNodeIdentity), '[]*structs.ACLNodeIdentity'),
 }
 
-/** One that was never set is none. */
+/** Go's zero time means no expiration. */
 const expiration: Decode<GoTime | null> = (value, at) => {
-  const given = time(value, at)
-  return given === undefined || isZeroTime(given) ? null : given
+  const decoded = time(value, at)
+  return decoded === undefined || isZeroTime(decoded) ? null : decoded
 }
 
 const token: Decode<AclToken> = decoderOf(aclToken, {
@@ -56,7 +56,7 @@ const role: Decode<AclRole> = decoderOf(aclRole, { own: true, overrides: { ...GR
 const bindingRule: Decode<AclBindingRule> = decoderOf(aclBindingRule)
 const authMethod: Decode<AclAuthMethod> = decoderOf(aclAuthMethod, { own: true })
 
-const questions = list(
+const authorizations = list(
   whole<AclAuthorization>(
     { Resource: '', Segment: '', Access: '' },
     struct<AclAuthorization>(
@@ -70,15 +70,20 @@ const questions = list(
 const agentToken = struct<{ Token: string }>({ Token: text }, { type: 'api.AgentToken' })
 const bootstrap = struct<{ BootstrapSecret: string }>({ BootstrapSecret: text }, { type: 'api.BootstrapRequest' })
 
-/** @param complaint stands before what is wrong; @throws HttpError 400, 413 */
-export function reader<T>(decode: Decode<T>, blank: T, complaint: string): (exchange: Exchange) => Promise<T> {
+/**
+ * @param errorPrefix precedes the reason in error messages
+ * @throws HttpError 400, 413
+ */
+export function reader<T>(decode: Decode<T>, blank: T, errorPrefix: string): (exchange: Exchange) => Promise<T> {
   return async (exchange) => {
-    const refuse = (why: string) => {
-      const whose = why.endsWith('unknown field "Namespace"') ? ' - Namespaces are a Consul Enterprise feature' : ''
-      return new HttpError(400, `${complaint}: ${why}${whose}`)
+    const makeError = (reason: string) => {
+      const enterpriseNote = reason.endsWith('unknown field "Namespace"')
+        ? ' - Namespaces are a Consul Enterprise feature'
+        : ''
+      return new HttpError(400, `${errorPrefix}: ${reason}${enterpriseNote}`)
     }
-    const given = await readJson(exchange, decode, refuse)
-    return given ?? blank
+    const decoded = await readJson(exchange, decode, makeError)
+    return decoded ?? blank
   }
 }
 
@@ -89,6 +94,6 @@ export const readPolicy = reader(policy, blank(policy), 'Policy decoding failed'
 export const readRole = reader(role, blank(role), 'Role decoding failed')
 export const readBindingRule = reader(bindingRule, blank(bindingRule), 'BindingRule decoding failed')
 export const readAuthMethod = reader(authMethod, blank(authMethod), 'AuthMethod decoding failed')
-export const readQuestions = reader(questions, [], 'Failed to decode request body')
+export const readQuestions = reader(authorizations, [], 'Failed to decode request body')
 export const readBootstrap = reader(bootstrap, {}, 'Request decoding failed')
 export const readAgentToken = reader(agentToken, {}, 'Request decode failed')

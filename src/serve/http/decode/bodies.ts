@@ -1,6 +1,6 @@
 /**
- * Bodies of the catalog's and the sessions' writes: from JSON to the arguments of their methods, with the defaults that
- * Consul's HTTP layer fills in. Definitions of services and checks on the agent are in definitions.ts.
+ * Decodes the JSON bodies of catalog and session writes into RPC arguments, with the defaults that Consul's HTTP layer
+ * adds. The agent's service and check definitions are in definitions.ts.
  */
 
 import { NANOS_PER_SECOND } from '../../../base/units.ts'
@@ -31,15 +31,15 @@ import type { Exchange } from '../framework/exchange.ts'
 import { readJson } from './json-body.ts'
 import { proxy } from './proxy-bodies.ts'
 
-/** Of services, in whichever request. */
+/** Service fields of newer Consul versions, with the version that added each. */
 export const LATER_SERVICE_FIELDS = { Ports: '1.22' }
 
-/** Reads the body. Throws `HttpError` (400, and 413 when it was too long). */
+/** @throws HttpError 400, or 413 if the body is too large */
 export function decodeBody<T>(exchange: Exchange, decode: Decode<T>): Promise<T | undefined> {
-  return readJson(exchange, decode, (why) => new HttpError(400, `Request decode failed: ${why}`))
+  return readJson(exchange, decode, (reason) => new HttpError(400, `Request decode failed: ${reason}`))
 }
 
-/** Where namespaces would be a field, Consul says whose they are. */
+/** Like Consul, adds a note about Enterprise to the error for a `Namespace` field. */
 async function decodeNamespaced<T>(exchange: Exchange, decode: Decode<T>): Promise<T | undefined> {
   try {
     return await decodeBody(exchange, decode)
@@ -113,7 +113,7 @@ export async function decodeRegister(exchange: Exchange): Promise<RegisterReques
 }
 
 const deregisterRequest = struct<DeregisterRequest & { Address: string }>(
-  // The address means nothing any more, but is still allowed.
+  // `Address` is obsolete but still accepted.
   {
     ...{ Datacenter: text, Node: text, ServiceID: text, CheckID: textOf('types.CheckID'), Token: text, Address: text },
     PeerName: sparse(text),
@@ -122,12 +122,12 @@ const deregisterRequest = struct<DeregisterRequest & { Address: string }>(
 )
 
 export async function decodeDeregister(exchange: Exchange): Promise<DeregisterRequest> {
-  const { Address: _, ...given } = (await decodeNamespaced(exchange, deregisterRequest)) ?? {}
-  return { Node: '', ServiceID: '', CheckID: '', ...given }
+  const { Address: _, ...decoded } = (await decodeNamespaced(exchange, deregisterRequest)) ?? {}
+  return { Node: '', ServiceID: '', CheckID: '', ...decoded }
 }
 
 const LOCK_DELAY_DEFAULT = 15 * NANOS_PER_SECOND
-/** Below this a lock delay was surely meant in seconds (agent/structs/structs.go, lockDelayMinThreshold). */
+/** A smaller lock delay is interpreted as seconds (agent/structs/structs.go, lockDelayMinThreshold). */
 const LOCK_DELAY_NANOS_MIN = 1000
 
 const serviceCheck = struct<{ ID: string; Namespace: string }>(
@@ -142,7 +142,7 @@ const session = struct<Session>(
     ID: text,
     Name: text,
     Node: text,
-    // What is neither text nor number is no delay at all.
+    // A value that is neither a string nor a number means no delay.
     LockDelay: (value, at) => duration(value, at) ?? (value === null ? undefined : 0),
     Behavior: textOf('structs.SessionBehavior'),
     TTL: text,
@@ -151,18 +151,18 @@ const session = struct<Session>(
       (value, at) => ({ ID: '', Namespace: '', ...serviceCheck(value, at) }),
       '[]structs.ServiceCheck',
     ),
-    Checks: list<string>((item, place) => checkId(item, place) ?? '', '[]types.CheckID'),
+    Checks: list<string>((item, at) => checkId(item, at) ?? '', '[]types.CheckID'),
     ...RAFT_INDEX,
   },
   { type: 'structs.Session', own: true, ignoreUnknown: true },
 )
 
-/** The session to create: on this node, tied to its serfHealth, unless the body says otherwise. */
+/** By default the session is on this node and tied to its serfHealth check. */
 export async function decodeSession(exchange: Exchange): Promise<Session> {
   const { request, backend } = exchange
   const empty = request.body.byteLength === 0
-  const given = empty ? {} : ((await decodeNamespaced(exchange, session)) ?? {})
-  const made: Session = {
+  const decoded = empty ? {} : ((await decodeNamespaced(exchange, session)) ?? {})
+  const result: Session = {
     ID: '',
     Name: '',
     Node: backend.self.nodeName,
@@ -174,12 +174,13 @@ export async function decodeSession(exchange: Exchange): Promise<Session> {
     Checks: [SERF_HEALTH],
     CreateIndex: 0,
     ModifyIndex: 0,
-    ...given,
+    ...decoded,
   }
-  if (given.LockDelay !== undefined && given.LockDelay < LOCK_DELAY_NANOS_MIN) made.LockDelay *= NANOS_PER_SECOND
-  // Two fields say the same, one of them the old one: an empty old one empties the new, a default old one yields.
-  if (made.Checks === null || made.Checks.length === 0) made.NodeChecks = []
-  else if (made.Checks.length === 1 && made.Checks[0] === SERF_HEALTH) made.Checks = null
-  else if (made.NodeChecks === null || made.NodeChecks.length === 0) made.Checks = null
-  return made
+  if (decoded.LockDelay !== undefined && decoded.LockDelay < LOCK_DELAY_NANOS_MIN) result.LockDelay *= NANOS_PER_SECOND
+  // `Checks` is the legacy form of `NodeChecks`. If empty it clears `NodeChecks`, and if it is the default it is
+  // dropped.
+  if (result.Checks === null || result.Checks.length === 0) result.NodeChecks = []
+  else if (result.Checks.length === 1 && result.Checks[0] === SERF_HEALTH) result.Checks = null
+  else if (result.NodeChecks === null || result.NodeChecks.length === 0) result.Checks = null
+  return result
 }

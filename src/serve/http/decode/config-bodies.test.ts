@@ -1,4 +1,4 @@
-/** Configuration entries read in slices: what comes of them, mistakes included, is what comes of them at once. */
+/** Decoding a config entry in time slices gives the same result or error as decoding it at once. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -27,21 +27,21 @@ const values = fc.letrec<{ value: unknown }>((tie) => ({
   ),
 })).value
 
-test('slices of any size make the same entry, or find the same faults', () => {
+test('any slice size gives the same entry or the same errors', () => {
   const entries = fc.tuple(fc.constantFrom(...KINDS), fc.dictionary(fc.constantFrom(...NAMES), values))
-  let [made, refused] = [0, 0]
+  let [accepted, rejected] = [0, 0]
   fc.assert(
-    fc.property(entries, fc.integer({ min: 1, max: 6 }), ([Kind, fields], rounds) => {
+    fc.property(entries, fc.integer({ min: 1, max: 6 }), ([Kind, fields], iterations) => {
       const body = { Kind, ...fields }
-      const whole = readEntry(body)
-      const found = nothingFound()
-      const slices = new Resumable(() => readEntry(body, found))
-      while (!slices.step(rounds)) {}
-      assert.deepEqual(slices.result, whole)
-      if (typeof whole === 'string') refused += 1
-      else made += 1
+      const expected = readEntry(body)
+      const findings = nothingFound()
+      const resumable = new Resumable(() => readEntry(body, findings))
+      while (!resumable.step(iterations)) {}
+      assert.deepEqual(resumable.result, expected)
+      if (typeof expected === 'string') rejected += 1
+      else accepted += 1
     }),
     { numRuns: 1000, seed: 6 },
   )
-  assert.ok(made > 50 && refused > 50, `${made} made, ${refused} refused`)
+  assert.ok(accepted > 50 && rejected > 50, `${accepted} accepted, ${rejected} rejected`)
 })

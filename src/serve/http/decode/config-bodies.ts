@@ -1,4 +1,4 @@
-/** Bodies of `/v1/config` and `/v1/discovery-chain`: from JSON, loosely typed, to configuration entries. */
+/** Decodes the bodies of `/v1/config` and `/v1/discovery-chain` from weakly typed JSON. */
 import type { MeshGatewayConfig } from '../../../model/catalog.ts'
 import { meshGateway } from '../../../model/config-entries/common.ts'
 import {
@@ -12,8 +12,8 @@ import { badRequest } from '../framework/errors.ts'
 import { asMap, type Findings, faultText, type Weak, weakDuration, weakStruct, weakText } from './weak-decode.ts'
 import { weakOf } from './weak-fields.ts'
 
-/** Who sends back what was read has them, spelt just so. They are the servers' to set. */
-const PASSED_OVER = { CreateIndex: () => 0, ModifyIndex: () => 0, Hash: () => 0n }
+/** Accepted in exactly this spelling and ignored: clients send them back after a read, but only servers set them. */
+const IGNORED_FIELDS = { CreateIndex: () => 0, ModifyIndex: () => 0, Hash: () => 0n }
 const INDEXES: readonly string[] = ['CreateIndex', 'ModifyIndex']
 const LOWER_INDEXES: readonly string[] = INDEXES.map((name) => name.toLowerCase())
 
@@ -23,35 +23,38 @@ function isMisspeltIndex(name: string): boolean {
 
 const ENTRIES = new Map(
   CONFIG_KINDS.map((kind) => {
-    const read = weakOf(ENTRY_FIELDS[kind], { ...PASSED_OVER, Kind: () => kind })
+    const read = weakOf(ENTRY_FIELDS[kind], { ...IGNORED_FIELDS, Kind: () => kind })
     return [kind, read as Weak<ConfigEntry>]
   }),
 )
 
-/** Throws `HttpError` (400) for what is no entry. @param found as of `readEntry` */
-export function decodeEntry(body: unknown, found?: Findings): ConfigEntry {
-  const read = readEntry(body, found)
+/**
+ * @param findings as for `readEntry`
+ * @throws HttpError 400 for an invalid entry
+ */
+export function decodeEntry(body: unknown, findings?: Findings): ConfigEntry {
+  const read = readEntry(body, findings)
   if (typeof read === 'string') throw undecodable(read)
   return read
 }
 
 /**
- * @param found empty; the same for all slices in which this is done
- * @returns what is wrong, for what is no entry
+ * @param findings initially empty; pass the same object for every time slice of a resumable decode
+ * @returns the entry, or an error message
  */
-export function readEntry(body: unknown, found: Findings = nothingFound()): ConfigEntry | string {
-  const given: Findings = nothingFound()
-  const raw = asMap(body ?? {}, '', given)
-  if (raw === undefined) return given.faults[0]!
-  const kindGiven = Object.hasOwn(raw, 'Kind') ? raw.Kind : raw.kind
-  if (kindGiven === undefined) return 'Payload does not contain a kind/Kind key at the top level'
-  if (typeof kindGiven !== 'string') return 'Kind value in payload is not a string'
-  if (kindGiven === 'sameness-group') return 'sameness-groups are an enterprise-only feature'
-  if (!isConfigKind(kindGiven)) return `invalid config entry kind: ${kindGiven}`
-  const entry = ENTRIES.get(kindGiven)!(raw, '', found)
-  const fault = faultText(found)
-  if (fault !== undefined) return fault
-  const unknown = [...found.unused, ...Object.keys(raw).filter(isMisspeltIndex)].map((name) =>
+export function readEntry(body: unknown, findings: Findings = nothingFound()): ConfigEntry | string {
+  const rootFindings: Findings = nothingFound()
+  const raw = asMap(body ?? {}, '', rootFindings)
+  if (raw === undefined) return rootFindings.faults[0]!
+  const rawKind = Object.hasOwn(raw, 'Kind') ? raw.Kind : raw.kind
+  if (rawKind === undefined) return 'Payload does not contain a kind/Kind key at the top level'
+  if (typeof rawKind !== 'string') return 'Kind value in payload is not a string'
+  if (rawKind === 'sameness-group') return 'sameness-groups are an enterprise-only feature'
+  if (!isConfigKind(rawKind)) return `invalid config entry kind: ${rawKind}`
+  const entry = ENTRIES.get(rawKind)!(raw, '', findings)
+  const error = faultText(findings)
+  if (error !== undefined) return error
+  const unknown = [...findings.unused, ...Object.keys(raw).filter(isMisspeltIndex)].map((name) =>
     name.toLowerCase().endsWith('namespace')
       ? `invalid config key ${JSON.stringify(name)}, namespaces are a consul enterprise feature`
       : `invalid config key ${JSON.stringify(name)}`,
@@ -79,15 +82,18 @@ const overrides = weakStruct<ChainOverrides>(
   },
 )
 
-/** Names that are not known are passed over here. Throws `HttpError` (400). */
+/**
+ * Ignores unknown fields.
+ * @throws HttpError 400
+ */
 export function decodeOverrides(raw: Record<string, unknown>): ChainOverrides {
-  const found = nothingFound()
-  const decoded = overrides(raw, '', found)
-  const fault = faultText(found)
-  if (fault !== undefined) throw undecodable(fault)
+  const findings = nothingFound()
+  const decoded = overrides(raw, '', findings)
+  const error = faultText(findings)
+  if (error !== undefined) throw undecodable(error)
   return decoded
 }
 
-export function undecodable(why: string): Error {
-  return badRequest(`Request decoding failed: ${why}`)
+export function undecodable(reason: string): Error {
+  return badRequest(`Request decoding failed: ${reason}`)
 }

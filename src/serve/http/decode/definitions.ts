@@ -1,7 +1,7 @@
 /**
- * Definitions of services and checks as people write them for an agent: decoding with all spellings that Consul takes
- * (agent/structs/{service,check}_definition.go, check_type.go), validation with its complaints, and the registrations
- * that come of them. What a service may not say of proxies and gateways is in model/service-rules.ts.
+ * The agent's service and check definitions: decodes all spellings that Consul accepts
+ * (agent/structs/{service,check}_definition.go, check_type.go), validates them with Consul's messages, and converts
+ * them to registrations. Proxy and gateway rules are in model/service-rules.ts.
  */
 
 import { formatGoDuration } from '../../../base/go-duration.ts'
@@ -64,7 +64,7 @@ const checkOfService = struct<CheckFields & { CheckID: string; ProxyHTTP: string
 )
 
 /** A standalone check. */
-const checkAlone = struct<CheckFields & { ID: string; Token: string }>(
+const standaloneCheck = struct<CheckFields & { ID: string; Token: string }>(
   { ...checkFields(standaloneRun), ID: textOf('types.CheckID'), Token: text },
   { type: 'structs.CheckDefinition', own: true },
 )
@@ -73,44 +73,44 @@ export interface CheckDefinition {
   id: string
   name: string
   notes: string
-  /** As given; "" when nothing was said. */
+  /** "" if not set. */
   status: string
   serviceId: string
   run: CheckRun
-  /** No field says anything. */
+  /** No field is set. */
   empty: boolean
 }
 
-function checkDefinition(given: Partial<CheckFields>, id: string, { build }: Decoding<CheckRun>): CheckDefinition {
-  const run = build(given)
-  run.ScriptArgs = [given.ScriptArgs, given.args, given.script_args].find((args) => args?.length) ?? null
+function checkDefinition(decoded: Partial<CheckFields>, id: string, { build }: Decoding<CheckRun>): CheckDefinition {
+  const run = build(decoded)
+  run.ScriptArgs = [decoded.ScriptArgs, decoded.args, decoded.script_args].find((args) => args?.length) ?? null
   return {
     id,
-    name: given.Name ?? '',
-    notes: given.Notes ?? '',
-    status: given.Status ?? '',
-    serviceId: given.ServiceID || given.service_id || '',
+    name: decoded.Name ?? '',
+    notes: decoded.Notes ?? '',
+    status: decoded.Status ?? '',
+    serviceId: decoded.ServiceID || decoded.service_id || '',
     run,
-    empty: id === '' && saysNothing(given),
+    empty: id === '' && isZero(decoded),
   }
 }
 
-/** All fields have Go's zero values; whose service it is does not count. */
-function saysNothing(given: Partial<CheckFields>): boolean {
-  return Object.entries(given).every(
+/** Whether all fields except the service ID have Go's zero values. */
+function isZero(decoded: Partial<CheckFields>): boolean {
+  return Object.entries(decoded).every(
     ([name, value]) =>
       name === 'ServiceID' || name === 'service_id' || value === null || value === '' || value === 0 || value === false,
   )
 }
 
 export const checkDefinitionBody: Decode<CheckDefinition & { token: string }> = (value, at) => {
-  const given = checkAlone(value, at) ?? {}
-  return { ...checkDefinition(given, given.ID ?? '', standaloneRun), token: given.Token ?? '' }
+  const decoded = standaloneCheck(value, at) ?? {}
+  return { ...checkDefinition(decoded, decoded.ID ?? '', standaloneRun), token: decoded.Token ?? '' }
 }
 
 const serviceCheck: Decode<CheckDefinition> = (value, at) => {
-  const given = checkOfService(value, at)
-  return given === undefined ? undefined : checkDefinition(given, given.CheckID ?? '', embeddedRun)
+  const decoded = checkOfService(value, at)
+  return decoded === undefined ? undefined : checkDefinition(decoded, decoded.CheckID ?? '', embeddedRun)
 }
 
 const SETTINGS = omit(SERVICE_SETTINGS, 'Service', 'Connect')
@@ -141,13 +141,13 @@ const serviceFields = struct<ServiceFields>(
 export interface ServiceDefinition {
   service: NodeService
   checks: CheckDefinition[]
-  /** The service's own; "" for the caller's. */
+  /** The service's own token; "" to use the caller's. */
   token: string
-  /** Defined within it, to stand beside it. */
+  /** The embedded sidecar definition. */
   sidecar?: ServiceDefinition
 }
 
-/** What a connect block holds for an agent; the catalog keeps the first field alone. */
+/** The agent's `connect` block. The catalog stores only `Native`. */
 const connectBlock = struct<{ Native: boolean; SidecarService: ServiceDefinition; sidecar_service: ServiceDefinition }>(
   {
     Native: bool,
@@ -161,21 +161,21 @@ const sidecarDefinition: Decode<ServiceDefinition> = (value, at) =>
   value === null ? undefined : serviceDefinitionBody(value, at)
 
 export const serviceDefinitionBody: Decode<ServiceDefinition> = (value, at) => {
-  const given = serviceFields(value, at) ?? {}
-  const Name = given.Name ?? ''
-  const addresses = given.TaggedAddresses
+  const decoded = serviceFields(value, at) ?? {}
+  const Name = decoded.Name ?? ''
+  const addresses = decoded.TaggedAddresses
   const service: NodeService = {
     ...NO_SERVICE,
-    ...settings.build(given),
-    ID: given.ID || Name,
+    ...settings.build(decoded),
+    ID: decoded.ID || Name,
     Service: Name,
     TaggedAddresses:
-      addresses && Object.keys(addresses).length > 0 ? addresses : (given.tagged_addresses ?? addresses ?? null),
+      addresses && Object.keys(addresses).length > 0 ? addresses : (decoded.tagged_addresses ?? addresses ?? null),
   }
-  const sidecar = given.Connect?.SidecarService ?? given.Connect?.sidecar_service
-  if (given.Connect !== undefined) {
+  const sidecar = decoded.Connect?.SidecarService ?? decoded.Connect?.sidecar_service
+  if (decoded.Connect !== undefined) {
     service.Connect = {
-      Native: given.Connect.Native ?? false,
+      Native: decoded.Connect.Native ?? false,
       SidecarService: sidecar === undefined ? null : nested(sidecar),
     }
   }
@@ -186,11 +186,14 @@ export const serviceDefinitionBody: Decode<ServiceDefinition> = (value, at) => {
     }))
     service.Proxy = { ...service.Proxy, Upstreams }
   }
-  const checks = [...(given.Check === undefined || given.Check.empty ? [] : [given.Check]), ...(given.Checks ?? [])]
-  return { service, checks, token: given.Token ?? '', sidecar }
+  const checks = [
+    ...(decoded.Check === undefined || decoded.Check.empty ? [] : [decoded.Check]),
+    ...(decoded.Checks ?? []),
+  ]
+  return { service, checks, token: decoded.Token ?? '', sidecar }
 }
 
-/** As much of a nested definition as the rules for services look at. */
+/** The parts of a sidecar definition that service validation needs. */
 function nested({ service }: ServiceDefinition): ServiceConnect['SidecarService'] {
   return { ID: service.Service === service.ID ? '' : service.ID, Connect: service.Connect }
 }
@@ -198,14 +201,14 @@ function nested({ service }: ServiceDefinition): ServiceConnect['SidecarService'
 export interface RegistrationOptions {
   replaceExistingChecks: boolean
   scriptsAllowed: boolean
-  /** All that the agent has: a sidecar gets a port that none of them has. */
+  /** The agent's registered services, whose ports a sidecar must avoid. */
   services: Iterable<NodeService>
   sidecarPorts: PortRange
 }
 
 /**
- * What the agent is asked to register: the service, and the sidecar that is defined within it. Throws `HttpError` in
- * Consul's words, for the first thing that it refuses.
+ * Validates a definition and returns the registrations for the service and its sidecar.
+ * @throws HttpError with Consul's message for the first problem
  */
 export function serviceRegistrations(
   definition: ServiceDefinition,
@@ -217,29 +220,29 @@ export function serviceRegistrations(
   if (service.Address === '0.0.0.0' || service.Address === '::' || service.Address === '[::]') {
     throw new HttpError(400, 'Invalid service address')
   }
-  const fault =
+  const error =
     prefixed('Invalid Weights: ', weightsFault(service.Weights)) ??
     prefixed('Invalid Service Meta: ', metaFault(service)) ??
     serviceFault(service) ??
-    checksFault(checks, 'Invalid check')
-  if (fault !== undefined) throw new HttpError(400, fault)
-  const sidecarFault = checksFault(sidecar?.checks ?? [], 'Invalid check in sidecar_service')
-  if (sidecarFault !== undefined) throw new HttpError(400, sidecarFault)
-  const beside = sidecarRegistration(definition, token, options.services, options.sidecarPorts)
-  if (typeof beside === 'string') throw new HttpError(400, `Invalid SidecarService: ${beside}`)
+    checksError(checks, 'Invalid check')
+  if (error !== undefined) throw new HttpError(400, error)
+  const sidecarError = checksError(sidecar?.checks ?? [], 'Invalid check in sidecar_service')
+  if (sidecarError !== undefined) throw new HttpError(400, sidecarError)
+  const sidecarResult = sidecarRegistration(definition, token, options.services, options.sidecarPorts)
+  if (typeof sidecarResult === 'string') throw new HttpError(400, `Invalid SidecarService: ${sidecarResult}`)
   for (const one of [definition, ...(sidecar === undefined ? [] : [sidecar])]) {
-    const addressFault = taggedAddressFault(one.service)
-    if (addressFault !== undefined) throw new HttpError(500, addressFault)
-    for (const check of one.checks) refuseScript(check, options.scriptsAllowed)
+    const addressError = taggedAddressFault(one.service)
+    if (addressError !== undefined) throw new HttpError(500, addressError)
+    for (const check of one.checks) rejectScriptCheck(check, options.scriptsAllowed)
   }
   const { replaceExistingChecks } = options
   return [
     { ...ownRegistration(definition, token), replaceExistingChecks },
-    ...(beside === undefined ? [] : [{ ...beside, replaceExistingChecks }]),
+    ...(sidecarResult === undefined ? [] : [{ ...sidecarResult, replaceExistingChecks }]),
   ]
 }
 
-/** The service alone: a sidecar's definition does not go with it any further. */
+/** The registration of the service alone, without its sidecar definition. */
 export function ownRegistration({ service, checks }: ServiceDefinition, token: string): ServiceRegistration {
   return {
     service: { ...service, Connect: { ...service.Connect, SidecarService: null } },
@@ -249,7 +252,7 @@ export function ownRegistration({ service, checks }: ServiceDefinition, token: s
   }
 }
 
-/** @returns undefined when none is asked for, or why there cannot be one */
+/** @returns the sidecar's registration, undefined if there is none, or an error message */
 export function sidecarRegistration(
   { service, sidecar }: ServiceDefinition,
   token: string,
@@ -266,7 +269,7 @@ export function sidecarRegistration(
   return { service: expanded.service, checks, token: own.token, replaceExistingChecks: false }
 }
 
-/** For a check on its own. Throws as `serviceRegistration` does. */
+/** Validates a standalone check. Throws like `serviceRegistrations`. */
 export function soleCheckRegistration(
   check: CheckDefinition,
   token: string,
@@ -274,17 +277,17 @@ export function soleCheckRegistration(
 ): CheckRegistration {
   if (check.name === '') throw new HttpError(400, 'Missing check name')
   if (!isStatus(check.status)) throw new HttpError(400, 'Bad check status')
-  const fault = runFault(check.run)
-  if (fault !== undefined) throw new HttpError(400, `Invalid check: ${fault}`)
-  refuseScript(check, options.scriptsAllowed)
+  const error = runFault(check.run)
+  if (error !== undefined) throw new HttpError(400, `Invalid check: ${error}`)
+  rejectScriptCheck(check, options.scriptsAllowed)
   const registration = checkRegistration({ ...check, id: check.id || check.name }, token)
-  // Of those that belong to a service, durations that are not set are not told at all.
+  // A standalone check reports unset durations as "0s", whereas a service's check omits them.
   const { Interval, Timeout } = check.run
-  const told = { Interval: formatGoDuration(Interval), Timeout: formatGoDuration(Timeout) }
-  return { ...registration, check: { ...registration.check, ...told } }
+  const durations = { Interval: formatGoDuration(Interval), Timeout: formatGoDuration(Timeout) }
+  return { ...registration, check: { ...registration.check, ...durations } }
 }
 
-/** The id and name that a service's check gets when it has none are the agent's to choose: it knows how many there are. */
+/** An empty ID or name is filled in later by the local state, which knows how many checks the service has. */
 export function checkRegistration(check: CheckDefinition, token: string): CheckRegistration {
   const row: HealthCheck = {
     ...NO_CHECK,
@@ -297,25 +300,25 @@ export function checkRegistration(check: CheckDefinition, token: string): CheckR
   return { check: row, run: check.run, token }
 }
 
-function prefixed(what: string, fault: string | undefined): string | undefined {
-  return fault === undefined ? undefined : what + fault
+function prefixed(prefix: string, error: string | undefined): string | undefined {
+  return error === undefined ? undefined : prefix + error
 }
 
 function isStatus(status: string): boolean {
   return status === '' || status === 'passing' || status === 'warning' || status === 'critical'
 }
 
-function checksFault(checks: CheckDefinition[], what: string): string | undefined {
+function checksError(checks: CheckDefinition[], prefix: string): string | undefined {
   for (const check of checks) {
-    const fault = runFault(check.run)
-    if (fault !== undefined) return `${what}: ${fault}`
+    const error = runFault(check.run)
+    if (error !== undefined) return `${prefix}: ${error}`
   }
   const known = checks.every(({ status }) => isStatus(status))
   return known ? undefined : "Status for checks must 'passing', 'warning', 'critical'"
 }
 
-/** Whoever may register over HTTP shall not thereby run programs here. */
-function refuseScript({ run }: CheckDefinition, allowed: boolean): void {
+/** Registering over HTTP must not allow running programs, unless that is enabled. */
+function rejectScriptCheck({ run }: CheckDefinition, allowed: boolean): void {
   if (allowed || (run.ScriptArgs?.length ?? 0) === 0) return
   throw new HttpError(
     500,

@@ -1,4 +1,4 @@
-/** Bodies too large to be decoded at once: whose turn it is, in which order, and what becomes of those that nobody waits for. */
+/** Large bodies that are decoded in time slices: fairness, ordering and client disconnects. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeDoor, type TestDoor } from '../../../../test/support/http-api.ts'
@@ -15,51 +15,51 @@ function registered({ calls }: TestDoor): unknown[] {
   return calls.filter(({ method }) => method === 'Catalog.Register').map(({ args }) => args.Node)
 }
 
-const put = (door: TestDoor, text: string, onGone?: (run: () => void) => void) =>
-  door.ask('PUT', '/v1/catalog/register', { body: text, ...(onGone === undefined ? {} : { onGone }) })
+const put = (api: TestDoor, text: string, onGone?: (run: () => void) => void) =>
+  api.ask('PUT', '/v1/catalog/register', { body: text, ...(onGone === undefined ? {} : { onGone }) })
 
 suite('large bodies', () => {
-  test('others are answered between the slices of one', async () => {
-    const door = makeDoor()
-    const large = put(door, body('large'))
+  test('other requests are served between the slices of a large body', async () => {
+    const api = makeDoor()
+    const large = put(api, body('large'))
     for (let i = 0; i < 5; i++) {
-      const small = await put(door, JSON.stringify({ Node: `small ${i}`, Address: '10.0.0.2' }))
+      const small = await put(api, JSON.stringify({ Node: `small ${i}`, Address: '10.0.0.2' }))
       assert.equal(small.status, 200)
-      await new Promise((turned) => setImmediate(turned))
+      await new Promise((resolve) => setImmediate(resolve))
     }
     assert.equal((await large).status, 200)
-    assert.deepEqual(registered(door), ['small 0', 'small 1', 'small 2', 'small 3', 'small 4', 'large'])
-    const { NodeMeta } = door.calls.at(-1)!.args as { NodeMeta: Record<string, string> }
+    assert.deepEqual(registered(api), ['small 0', 'small 1', 'small 2', 'small 3', 'small 4', 'large'])
+    const { NodeMeta } = api.calls.at(-1)!.args as { NodeMeta: Record<string, string> }
     assert.equal(Object.keys(NodeMeta).length, VALUES)
     assert.equal(NodeMeta['key 9999'], 'value 9999 of large')
   })
 
-  test('they come one after another, also behind a malformed one or that nobody waits for', async () => {
-    const door = makeDoor()
+  test('are decoded in order, also after a malformed or abandoned one', async () => {
+    const api = makeDoor()
     let leave = () => {}
-    const answers = await Promise.all([
-      put(door, body('first')),
-      put(door, body('malformed').slice(0, -1)),
-      put(door, body('gone'), (run) => {
+    const responses = await Promise.all([
+      put(api, body('first')),
+      put(api, body('malformed').slice(0, -1)),
+      put(api, body('gone'), (run) => {
         leave = run
         leave()
       }),
-      put(door, body('last')),
+      put(api, body('last')),
     ])
     assert.deepEqual(
-      answers.map(({ status }) => status),
+      responses.map(({ status }) => status),
       [200, 400, 400, 200],
     )
-    assert.equal(answers[1]!.text, 'Request decode failed: unexpected EOF')
-    assert.deepEqual(registered(door), ['first', 'last'])
+    assert.equal(responses[1]!.text, 'Request decode failed: unexpected EOF')
+    assert.deepEqual(registered(api), ['first', 'last'])
   })
 
-  test('an error behind the first slices is told as that of a small body', async () => {
-    const door = makeDoor()
+  test('report a late error exactly as a small body does', async () => {
+    const api = makeDoor()
     const large = body('x').slice(0, -1)
     for (const end of [',"Zzz":1}', ',"SkipNodeUpdate":"x"}', ',"NodeMeta":{"a":1}}', 'x', ',}']) {
       const small = `{"Node":"x"${end}`
-      const [one, other] = [await put(door, `${large}${end}`), await put(door, small)]
+      const [one, other] = [await put(api, `${large}${end}`), await put(api, small)]
       assert.deepEqual([one.status, one.text], [other.status, other.text], end)
       assert.equal(one.status, 400, end)
     }

@@ -1,7 +1,7 @@
 /**
- * Bodies of JSON. Small ones are decoded at once. Large ones, which Consul takes in any size, are decoded in slices of a
- * few milliseconds with a turn of the event loop between them, since Raft, gossip and everybody else's questions run on
- * the same thread; and one after another, since a body taken apart is many times as large as its text.
+ * Reads JSON bodies. Small ones are decoded synchronously. Large ones, which Consul accepts at any size, are decoded in
+ * time slices of a few milliseconds so that they do not block Raft, gossip and other requests. They are also decoded
+ * one at a time, because a decoded body takes many times the memory of its text.
  */
 import { Resumable } from '../../../base/resumable.ts'
 import { type Decode, decodeJson, decodeJsonSlowly, JsonError, JsonTooLarge } from '../../../wire/json/decode.ts'
@@ -9,20 +9,20 @@ import { HttpError } from '../framework/errors.ts'
 import type { Exchange } from '../framework/exchange.ts'
 import type { Slices } from '../framework/slicer.ts'
 
-/** Two milliseconds of work, or so. */
-const AT_ONCE_BYTES_MAX = 64 << 10
-/** Rounds of a loop over a value that is decoded already, in one slice. */
-const SLICE_ROUNDS = 2000
+/** About two milliseconds of work. */
+const SYNC_BYTES_MAX = 64 << 10
+/** Loop iterations per time slice when processing an already decoded value. */
+const SLICE_ITERATIONS = 2000
 
 /**
- * Reads the body.
- * @param complaint of a body that is none, in the words of `JsonError`: Consul's endpoints have theirs around them
- * @throws HttpError 413 when it has more values than there may be in memory; and what `complaint` makes
+ * Reads and decodes the body.
+ * @param makeError wraps a `JsonError` message in the endpoint's own error
+ * @throws HttpError 413 if it has too many values to hold in memory, or the result of `makeError`
  */
 export async function readJson<T>(
   exchange: Exchange,
   decode: Decode<T>,
-  complaint: (why: string) => Error,
+  makeError: (reason: string) => Error,
 ): Promise<T | undefined> {
   const { request } = exchange
   try {
@@ -30,18 +30,21 @@ export async function readJson<T>(
     return await exchange.door.slicer.run(exchange, decodeJsonSlowly(request.body, decode))
   } catch (error) {
     if (error instanceof JsonTooLarge) throw tooLarge()
-    if (error instanceof JsonError) throw complaint(error.message)
+    if (error instanceof JsonError) throw makeError(error.message)
     throw error
   }
 }
 
-/** Makes something of what was read of the body. @param compute as a `Resumable` wants it */
+/**
+ * Runs a computation on the decoded body, in time slices if the body is large.
+ * @param compute must meet the requirements of `Resumable`
+ */
 export async function makeOfBody<T>(exchange: Exchange, compute: () => T): Promise<T> {
   return isSmall(exchange) ? compute() : exchange.door.slicer.run(exchange, inSlices(compute))
 }
 
 function isSmall({ request }: Exchange): boolean {
-  return request.body.byteLength <= AT_ONCE_BYTES_MAX
+  return request.body.byteLength <= SYNC_BYTES_MAX
 }
 
 function tooLarge(): HttpError {
@@ -50,6 +53,6 @@ function tooLarge(): HttpError {
 
 function* inSlices<T>(compute: () => T): Slices<T> {
   const work = new Resumable(compute)
-  while (!work.step(SLICE_ROUNDS)) yield
+  while (!work.step(SLICE_ITERATIONS)) yield
   return work.result!
 }

@@ -44,9 +44,9 @@ const apiDefinition = decoderOf(
 )
 
 const definition: Decode<HealthCheckDefinition> = (value, at) => {
-  const given = apiDefinition(value, at)
-  if (given === undefined) return undefined
-  const { IntervalDuration, TimeoutDuration, DeregisterCriticalServiceAfterDuration, ...rest } = given
+  const decoded = apiDefinition(value, at)
+  if (decoded === undefined) return undefined
+  const { IntervalDuration, TimeoutDuration, DeregisterCriticalServiceAfterDuration, ...rest } = decoded
   return {
     ...NO_DEFINITION,
     ...rest,
@@ -62,15 +62,15 @@ export const txnCheck: Decode<HealthCheck> = decoderOf(healthCheck, {
   ignored: { Namespace: text },
 })
 
-/** @param datacenter for a node that names none */
-export function nodeOf(given: Node | undefined, datacenter: string): Node {
-  return { ...(given ?? zeroOf(node)), Datacenter: given?.Datacenter || datacenter, CreateIndex: 0 }
+/** @param datacenter the default for a node without one */
+export function nodeOf(decoded: Node | undefined, datacenter: string): Node {
+  return { ...(decoded ?? zeroOf(node)), Datacenter: decoded?.Datacenter || datacenter, CreateIndex: 0 }
 }
 
-export function serviceOf(given: NodeService = NO_SERVICE): NodeService {
-  return { ...given, TaggedAddresses: null, Weights: given.Weights ?? zeroOf(weights), CreateIndex: 0 }
+export function serviceOf(decoded: NodeService = NO_SERVICE): NodeService {
+  return { ...decoded, TaggedAddresses: null, Weights: decoded.Weights ?? zeroOf(weights), CreateIndex: 0 }
 }
 
-export function checkOf(given: HealthCheck = NO_CHECK): HealthCheck {
-  return { ...given, Type: '', CreateIndex: 0 }
+export function checkOf(decoded: HealthCheck = NO_CHECK): HealthCheck {
+  return { ...decoded, Type: '', CreateIndex: 0 }
 }
