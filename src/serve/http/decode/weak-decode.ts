@@ -1,26 +1,26 @@
 /**
- * Values whose types are taken loosely, as mitchellh's mapstructure reads them with weakly typed input: "8080" is a
- * port, 1 is true, one thing stands for a list of it. Configuration entries are read so, since they are written by hand.
- * Names compare in any case and may have a second spelling; names that nobody asked for and that say something are gathered.
+ * Weakly typed decoding, as in mitchellh/mapstructure: "8080" is a number, 1 is true, and a single value stands for a
+ * list. Config entries are decoded this way because they are written by hand. Field names are case-insensitive and may
+ * have an alias; unknown fields with non-zero values are collected.
  *
- * Loops over what may be many are resumable (base/resumable.ts), so that a long entry is read in slices. What is found is
- * told where it is told once: in a loop's beginning or its rounds, or of a value that has no loop.
+ * Loops over large inputs are resumable (base/resumable.ts), so that a long entry is decoded in time slices. To be
+ * reported only once, a finding must be recorded in a loop's initializer or steps, or by a decoder without a loop.
  */
 import { goDurationFault, parseGoDuration } from '../../../base/go-duration.ts'
 import { quoteGo } from '../../../base/go-quote.ts'
 import { loop } from '../../../base/resumable.ts'
 import { saysNothing } from '../../../wire/json/unset.ts'
 
-/** What was read and could not be, each by its place: complaints and names that are not known. */
+/** The problems found while decoding, with their paths: errors and unknown fields. */
 export interface Findings {
   faults: string[]
   unused: string[]
 }
 
-/** @param at where the value stands, for complaints */
+/** @param at the value's path, for error messages */
 export type Weak<T> = (value: unknown, at: string, found: Findings) => T
 
-/** @param type Go's name of the type: it has some that are strings by another name */
+/** @param type the Go type's name for error messages, since some are named string types */
 export function weakTextOf(type: string): Weak<string> {
   return (given, at, found) => {
     const value = single(given)
@@ -35,12 +35,12 @@ export function weakTextOf(type: string): Weak<string> {
 
 export const weakText: Weak<string> = weakTextOf('string')
 
-/** From here on, the processors that Go is built for make the least of all numbers of it. */
+/** From this magnitude on, Go's float-to-int conversion yields the minimum int64. */
 const INT64_END = 2 ** 63
 
 export const weakInt: Weak<number> = weakIntOf('int')
 
-/** @param type Go's name of the type */
+/** @param type the Go type's name for error messages */
 function weakIntOf(type: string): Weak<number> {
   return (given, at, found) => {
     const value = single(given)
@@ -59,18 +59,18 @@ function weakIntOf(type: string): Weak<number> {
 
 const UINT32_END = 2 ** 32
 
-/** A number that is not of 32 bits wraps around; a text that says such a number is refused. */
+/** An out-of-range number wraps around, but an out-of-range string is an error. */
 export const weakUint32: Weak<number> = (given, at, found) => {
   const value = single(given)
   if (typeof value === 'number') {
-    const whole = Math.trunc(value)
-    return Math.abs(whole) < INT64_END ? ((whole % UINT32_END) + UINT32_END) % UINT32_END : 0
+    const integer = Math.trunc(value)
+    return Math.abs(integer) < INT64_END ? ((integer % UINT32_END) + UINT32_END) % UINT32_END : 0
   }
   if (typeof value === 'string' && value !== '') {
     const digits = /^\d+$/.test(value)
     if (digits && Number(value) < UINT32_END) return Number(value)
-    const why = digits ? 'value out of range' : 'invalid syntax'
-    found.faults.push(`cannot parse '${at}' as uint: strconv.ParseUint: parsing ${quoteGo(value)}: ${why}`)
+    const reason = digits ? 'value out of range' : 'invalid syntax'
+    found.faults.push(`cannot parse '${at}' as uint: strconv.ParseUint: parsing ${quoteGo(value)}: ${reason}`)
     return 0
   }
   return weakIntOf('uint32')(value, at, found)
@@ -118,7 +118,7 @@ export const weakBool: Weak<boolean> = (given, at, found) => {
 
 const weakNanos = weakIntOf('time.Duration')
 
-/** Text like "10s", or nanoseconds. */
+/** Accepts a string like "10s", or nanoseconds. */
 export const weakDuration: Weak<number> = (given, at, found) => {
   const value = single(given)
   if (typeof value !== 'string') return weakNanos(value, at, found)
@@ -140,7 +140,7 @@ export function weakMap<T>(item: Weak<T>): Weak<Record<string, T> | null> {
   const map: Weak<Record<string, T> | null> = (given, at, found) => {
     const value = single(given)
     if (value === null || value === undefined) return null
-    // A list of maps is all of them in one; a later one wins.
+    // A list of maps is merged, and later entries win.
     if (Array.isArray(value)) {
       const merged: Record<string, T> = {}
       for (const part of mapped(value, (each, i) => map(each, `${at}[${i}]`, found))) Object.assign(merged, part)
@@ -178,8 +178,8 @@ function mappedFields<T>(map: Record<string, unknown>, make: (each: unknown, nam
 }
 
 /**
- * Any value. A list of one item is that item: HCL writes every block as a list. Inside of such an item the same holds
- * for all that its maps hold. Source: lib/decode/decode.go (HookWeakDecodeFromSlice).
+ * Accepts any value. A one-item list is unwrapped, because HCL represents every block as a list; the same applies
+ * recursively to the maps inside that item. Source: lib/decode/decode.go (HookWeakDecodeFromSlice).
  */
 export const untypedValue: Weak<unknown> = (value) =>
   (Array.isArray(value) && value.length === 1 ? unpacked(value[0]) : value) ?? null
@@ -190,7 +190,7 @@ function unpacked(value: unknown): unknown {
   return mappedFields(value, (each) => unpacked(Array.isArray(each) && each.length === 1 ? each[0] : each))
 }
 
-/** @param aliases second spellings: the usual one wins where both are given */
+/** @param aliases alternative field names; the canonical name wins if both are given */
 export function weakStruct<T extends object>(
   fields: { [K in keyof T]-?: Weak<T[K]> },
   aliases: Record<string, keyof T & string> = {},
@@ -203,10 +203,10 @@ export function weakStruct<T extends object>(
     for (const [name, each] of Object.entries(map)) {
       const lower = name.toLowerCase()
       const known = byName.get(lower)
-      const meant = known ?? byAlias.get(lower)
-      if (meant === undefined) {
+      const canonical = known ?? byAlias.get(lower)
+      if (canonical === undefined) {
         if (!saysNothing(each)) found.unused.push(at === '' ? name : `${at}.${name}`)
-      } else if (known !== undefined || !given.has(meant)) given.set(meant, each)
+      } else if (known !== undefined || !given.has(canonical)) given.set(canonical, each)
     }
     return { given, next: 0, out: {} as T }
   }
@@ -231,19 +231,19 @@ export function weakStruct<T extends object>(
   }
 }
 
-/** Something that need not be there. */
+/** Decodes a value that may be absent. */
 export function weakOptional<T>(item: Weak<T>): Weak<T | null> {
   return (value, at, found) => (value === null || value === undefined ? null : item(value, at, found))
 }
 
-/** @returns undefined, and a complaint, when it is none */
+/** @returns undefined, after recording an error, if the value is not a map */
 export function asMap(value: unknown, at: string, found: Findings): Record<string, unknown> | undefined {
   if (isMap(value)) return value
   found.faults.push(`'${at}' expected a map, got '${kindName(value)}'`)
   return undefined
 }
 
-/** One value may stand in a list of its own. */
+/** Unwraps a one-item list. */
 function single(value: unknown): unknown {
   return Array.isArray(value) && value.length === 1 ? value[0] : value
 }
@@ -252,7 +252,7 @@ function isMap(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-/** As Go names the type of what JSON gave. */
+/** Returns Go's name for the type of a decoded JSON value. */
 function typeName(value: unknown): string {
   return Array.isArray(value) ? '[]interface {}' : isMap(value) ? 'map[string]interface {}' : kindName(value)
 }
@@ -263,11 +263,11 @@ function kindName(value: unknown): string {
   return typeof value === 'boolean' ? 'bool' : typeof value === 'string' ? 'string' : 'map'
 }
 
-/** The complaints as mapstructure words them; undefined when there are none. */
+/** Formats the errors as mapstructure does; undefined if there are none. */
 export function faultText({ faults }: Findings): string | undefined {
   if (faults.length === 0) return undefined
   return `${faults.length} error(s) decoding:\n\n${[...faults]
     .sort()
-    .map((fault) => `* ${fault}`)
+    .map((error) => `* ${error}`)
     .join('\n')}`
 }

@@ -1,4 +1,4 @@
-/** Loose reading (weak-decode.ts) of structs that are told as data (model/fields.ts). */
+/** Derives weakly typed decoders (weak-decode.ts) from field tables (model/fields.ts). */
 import { bytesFromText } from '../../../base/text.ts'
 import { type Field, hclName, type Infer, type ScalarKind } from '../../../model/fields.ts'
 import { ZERO_TIME } from '../../../model/time.ts'
@@ -31,17 +31,20 @@ const SCALARS: { readonly [K in ScalarKind]: Weak<unknown> } = {
     const text = weakText(value, at, found)
     return text === '' ? null : bytesFromText(text)
   },
-  // Times are the servers' to set: those that stand in what somebody read and sends back are passed over.
+  // Timestamps are set by the servers, so those in an entry that a client sends back are ignored.
   time: () => ZERO_TIME,
   untyped: untypedValue,
 }
 
-/** @param own readers for fields that are read otherwise */
-export function weakOf<F extends Field>(field: F, own: Readonly<Record<string, Weak<unknown>>> = {}): Weak<Infer<F>> {
-  return anyWeakOf(field, own) as Weak<Infer<F>>
+/** @param overrides custom decoders by field name */
+export function weakOf<F extends Field>(
+  field: F,
+  overrides: Readonly<Record<string, Weak<unknown>>> = {},
+): Weak<Infer<F>> {
+  return anyWeakOf(field, overrides) as Weak<Infer<F>>
 }
 
-function anyWeakOf(field: Field, own: Readonly<Record<string, Weak<unknown>>> = {}): Weak<unknown> {
+function anyWeakOf(field: Field, overrides: Readonly<Record<string, Weak<unknown>>> = {}): Weak<unknown> {
   switch (field.kind) {
     case 'list':
       return weakList(anyWeakOf(field.of))
@@ -51,9 +54,9 @@ function anyWeakOf(field: Field, own: Readonly<Record<string, Weak<unknown>>> = 
     case 'pointer':
       return weakOptional(anyWeakOf(field.of))
     case 'struct': {
-      // What stands neither in bytes nor in JSON is nobody's to say.
+      // Fields that are neither on the wire nor in JSON cannot be set by users.
       const fields = Object.entries(field.fields).filter(([, { skipWire, skipJson }]) => !(skipWire && skipJson))
-      const readers = fields.map(([name, each]) => [name, own[name] ?? anyWeakOf(each)])
+      const readers = fields.map(([name, each]) => [name, overrides[name] ?? anyWeakOf(each)])
       const aliases = fields.map(([name, each]) => [hclName(name, each), name])
       return weakStruct(Object.fromEntries(readers), Object.fromEntries(aliases))
     }

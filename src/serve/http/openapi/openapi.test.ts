@@ -74,13 +74,16 @@ suite('the description of the API', () => {
 
   test('the reader is strict', () => {
     const faults: [RegExp, (document: Faulty) => void][] = [
-      [/#: knows no extra$/, (document) => Object.assign(document, { extra: 1 })],
+      [/#: has unknown field extra$/, (document) => Object.assign(document, { extra: 1 })],
       [/lacks version$/, (document) => delete document.info.version],
-      [/knows no allowReserved$/, ({ paths }) => Object.assign(parameterOf(paths), { allowReserved: true })],
+      [/has unknown field allowReserved$/, ({ paths }) => Object.assign(parameterOf(paths), { allowReserved: true })],
       [/is in the path, but not required$/, ({ paths }) => Object.assign(parameterOf(paths), { required: false })],
-      [/refers to what is not there/, ({ components }) => delete components.schemas.Node],
+      [/has an unresolved reference/, ({ components }) => delete components.schemas.Node],
       [/type text$/, ({ components }) => Object.assign(components.schemas.Text!, { type: 'text' })],
-      [/shares its id/, ({ paths }) => (paths['/v1/status/peers']!.get!.operationId = 'getV1StatusLeader')],
+      [
+        /has a duplicate operationId/,
+        ({ paths }) => (paths['/v1/status/peers']!.get!.operationId = 'getV1StatusLeader'),
+      ],
       [
         /the path names key, the parameters other$/,
         ({ paths }) => Object.assign(parameterOf(paths), { name: 'other' }),

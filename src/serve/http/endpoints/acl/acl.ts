@@ -1,4 +1,6 @@
-/** `/v1/acl/…` (agent/acl_endpoint.go): all alike, so what differs from kind to kind stands in tables. */
+/**
+ * The `/v1/acl/…` endpoints (agent/acl_endpoint.go). The resource types share generic read, list and delete handlers.
+ */
 import { quoteGo } from '../../../../base/go-quote.ts'
 import { accessNamed } from '../../../../core/acl/authorizer.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
@@ -45,10 +47,10 @@ import { authorizer, permitAgent } from '../../framework/permit.ts'
 import { ask, type IndexedMethod } from '../../framework/read.ts'
 import { explainAccess } from './explain.ts'
 
-/** More questions at once are no one's. */
-const QUESTIONS_MAX = 64
+/** Maximum number of permissions in one authorize request. */
+const AUTHORIZATIONS_MAX = 64
 
-/** Where access control is off, nothing of it is read or checked. */
+/** Rejects the request before reading or validating it if ACLs are disabled. */
 export function guarded(endpoint: Handler): Handler {
   return (exchange) => {
     if (!exchange.door.acl.enabled) throw new ConsulError('acl-disabled')
@@ -57,14 +59,14 @@ export function guarded(endpoint: Handler): Handler {
   }
 }
 
-const writing = (exchange: Exchange) => ({ Datacenter: datacenter(exchange), Token: token(exchange) })
+const writeOptions = (exchange: Exchange) => ({ Datacenter: datacenter(exchange), Token: token(exchange) })
 
 function withMeta(exchange: Exchange, meta: QueryMeta, body: string): HttpResponse {
   return jsonWithMeta(exchange, meta, exchange.depth < 0 ? body : indentJson(body))
 }
 
-/** @param row what the reply is about; null where there is none */
-function reading<M extends IndexedMethod, Row>(
+/** @param rowOf extracts the object from the reply; null if it does not exist */
+function readHandler<M extends IndexedMethod, Row>(
   noun: string,
   method: M,
   argsOf: (exchange: Exchange) => Partial<Args<M>>,
@@ -85,7 +87,7 @@ function reading<M extends IndexedMethod, Row>(
   }
 }
 
-function listing<M extends IndexedMethod, Row>(
+function listHandler<M extends IndexedMethod, Row>(
   method: M,
   rowsOf: (reply: Reply<M>) => Row[] | null,
   write: (row: Row) => string,
@@ -101,10 +103,10 @@ function listing<M extends IndexedMethod, Row>(
   })
 }
 
-function removal<M extends Method>(noun: string, method: M, argsOf: (id: string) => Partial<Args<M>>): Handler {
+function deleteHandler<M extends Method>(noun: string, method: M, argsOf: (id: string) => Partial<Args<M>>): Handler {
   return async (exchange) => {
     try {
-      await exchange.backend.call(method, { ...writing(exchange), ...argsOf(exchange.rest) } as Args<M>)
+      await exchange.backend.call(method, { ...writeOptions(exchange), ...argsOf(exchange.rest) } as Args<M>)
     } catch (error) {
       if (!(error instanceof ConsulError && error.code === 'acl-not-found')) throw error
       throw new HttpError(404, `Cannot find ${noun} to delete`)
@@ -113,8 +115,8 @@ function removal<M extends Method>(noun: string, method: M, argsOf: (id: string)
   }
 }
 
-/** One row by its id: read, written or deleted. */
-function one(missing: string, { GET, PUT, DELETE }: Record<'GET' | 'PUT' | 'DELETE', Handler>): Handler {
+/** Dispatches GET, PUT and DELETE on one object by its ID. */
+function itemHandler(missing: string, { GET, PUT, DELETE }: Record<'GET' | 'PUT' | 'DELETE', Handler>): Handler {
   return guarded((exchange) => {
     if (exchange.method === 'PUT') return PUT(exchange)
     if (exchange.rest === '') throw badRequest(`Missing ${missing}`)
@@ -128,9 +130,9 @@ const named = (missing: string, endpoint: Handler): Handler =>
     return endpoint(exchange)
   })
 
-/** @returns the id that the path and the body agree on */
-function agreed(inBody: string, inPath: string, complaint: string): string {
-  if (inBody !== '' && inBody !== inPath) throw badRequest(`${complaint} in URL and payload do not match`)
+/** Checks that an ID in the body matches the path. @returns the ID */
+function matchingId(inBody: string, inPath: string, subject: string): string {
+  if (inBody !== '' && inBody !== inPath) throw badRequest(`${subject} in URL and payload do not match`)
   return inPath
 }
 
@@ -138,8 +140,8 @@ export const bootstrap = guarded(async (exchange) => {
   const { BootstrapSecret = '' } = exchange.request.body.byteLength === 0 ? {} : await readBootstrap(exchange)
   const { datacenter: Datacenter } = exchange.backend.self
   try {
-    const made = await exchange.backend.call('ACL.BootstrapTokens', { Datacenter, BootstrapSecret })
-    return jsonCompact(exchange, aclBootstrapJson({ ID: made.SecretID, ...made }))
+    const created = await exchange.backend.call('ACL.BootstrapTokens', { Datacenter, BootstrapSecret })
+    return jsonCompact(exchange, aclBootstrapJson({ ID: created.SecretID, ...created }))
   } catch (error) {
     if (!(error instanceof ConsulError && error.code === 'acl-bootstrapped')) throw error
     throw new HttpError(403, `Permission denied: ${error.message}`)
@@ -154,7 +156,7 @@ export const replication = guarded((exchange) =>
 
 const readTokenById: Handler = (exchange) => {
   const Expanded = exchange.params.has('expanded')
-  return reading(
+  return readHandler(
     'token',
     'ACL.TokenRead',
     ({ rest }) => ({ TokenID: rest, TokenIDType: 'accessor' as const, Expanded }),
@@ -168,34 +170,34 @@ const CLONE = '/clone'
 async function writeToken(exchange: Exchange, create: boolean): Promise<HttpResponse> {
   const { rest } = exchange
   const ACLToken = await readToken(exchange)
-  const args = writing(exchange)
+  const args = writeOptions(exchange)
   if (!create && rest.endsWith(CLONE)) {
     const AccessorID = rest.slice(0, -CLONE.length)
     const clone = await exchange.backend.call('ACL.TokenClone', { ...args, ACLToken: { ...ACLToken, AccessorID } })
     return jsonCompact(exchange, aclTokenJson(clone))
   }
-  const AccessorID = create ? ACLToken.AccessorID : agreed(ACLToken.AccessorID, rest, 'Token Accessor ID')
+  const AccessorID = create ? ACLToken.AccessorID : matchingId(ACLToken.AccessorID, rest, 'Token Accessor ID')
   const written = { ...args, Create: create, ACLToken: { ...ACLToken, AccessorID } }
   return jsonCompact(exchange, aclTokenJson(await exchange.backend.call('ACL.TokenSet', written)))
 }
 
 export const createToken = guarded((exchange) => writeToken(exchange, true))
-export const tokenById = one('token AccessorID', {
+export const tokenById = itemHandler('token AccessorID', {
   GET: readTokenById,
   PUT: (exchange) => writeToken(exchange, false),
-  DELETE: removal('token', 'ACL.TokenDelete', (TokenID) => ({ TokenID })),
+  DELETE: deleteHandler('token', 'ACL.TokenDelete', (TokenID) => ({ TokenID })),
 })
 export const ownToken = guarded((exchange) =>
-  reading(
+  readHandler(
     'token',
     'ACL.TokenRead',
-    // Whoever has a secret may read its token: who asks is not asked.
+    // Knowing the secret is sufficient, so the request carries no token of its own.
     () => ({ TokenID: token(exchange), TokenIDType: 'secret' as const, Token: '' }),
     ({ Token }) => Token,
     aclTokenJson,
   )(exchange),
 )
-export const tokens = listing(
+export const tokens = listHandler(
   'ACL.TokenList',
   ({ Tokens }) => Tokens,
   aclTokenListedJson,
@@ -208,14 +210,14 @@ export const tokens = listing(
 async function writePolicy(exchange: Exchange, create: boolean): Promise<HttpResponse> {
   const Policy = await readPolicy(exchange)
   if (create && Policy.ID !== '') throw badRequest('Cannot specify the ID when creating a new policy')
-  const ID = create ? '' : agreed(Policy.ID, exchange.rest, 'Policy ID')
-  const args = { ...writing(exchange), Policy: { ...Policy, ID } }
+  const ID = create ? '' : matchingId(Policy.ID, exchange.rest, 'Policy ID')
+  const args = { ...writeOptions(exchange), Policy: { ...Policy, ID } }
   return jsonCompact(exchange, aclPolicyJson(await exchange.backend.call('ACL.PolicySet', args)))
 }
 
 export const createPolicy = guarded((exchange) => writePolicy(exchange, true))
-export const policyById = one('policy ID', {
-  GET: reading(
+export const policyById = itemHandler('policy ID', {
+  GET: readHandler(
     'policy',
     'ACL.PolicyRead',
     ({ rest }) => ({ PolicyID: rest }),
@@ -223,11 +225,11 @@ export const policyById = one('policy ID', {
     aclPolicyJson,
   ),
   PUT: (exchange) => writePolicy(exchange, false),
-  DELETE: removal('policy', 'ACL.PolicyDelete', (PolicyID) => ({ PolicyID })),
+  DELETE: deleteHandler('policy', 'ACL.PolicyDelete', (PolicyID) => ({ PolicyID })),
 })
 export const policyByName = named(
   'policy Name',
-  reading(
+  readHandler(
     'policy',
     'ACL.PolicyRead',
     ({ rest }) => ({ PolicyName: rest }),
@@ -235,18 +237,18 @@ export const policyByName = named(
     aclPolicyJson,
   ),
 )
-export const policies = listing('ACL.PolicyList', ({ Policies }) => Policies, aclPolicyListedJson)
+export const policies = listHandler('ACL.PolicyList', ({ Policies }) => Policies, aclPolicyListedJson)
 
 async function writeRole(exchange: Exchange): Promise<HttpResponse> {
   const Role = await readRole(exchange)
-  const ID = agreed(Role.ID, exchange.rest, 'Role ID')
-  const args = { ...writing(exchange), Role: { ...Role, ID } }
+  const ID = matchingId(Role.ID, exchange.rest, 'Role ID')
+  const args = { ...writeOptions(exchange), Role: { ...Role, ID } }
   return jsonCompact(exchange, aclRoleJson(await exchange.backend.call('ACL.RoleSet', args)))
 }
 
 export const createRole = guarded(writeRole)
-export const roleById = one('role ID', {
-  GET: reading(
+export const roleById = itemHandler('role ID', {
+  GET: readHandler(
     'role',
     'ACL.RoleRead',
     ({ rest }) => ({ RoleID: rest }),
@@ -254,11 +256,11 @@ export const roleById = one('role ID', {
     aclRoleJson,
   ),
   PUT: writeRole,
-  DELETE: removal('role', 'ACL.RoleDelete', (RoleID) => ({ RoleID })),
+  DELETE: deleteHandler('role', 'ACL.RoleDelete', (RoleID) => ({ RoleID })),
 })
 export const roleByName = named(
   'role Name',
-  reading(
+  readHandler(
     'role',
     'ACL.RoleRead',
     ({ rest }) => ({ RoleName: rest }),
@@ -266,7 +268,7 @@ export const roleByName = named(
     aclRoleJson,
   ),
 )
-export const roles = listing(
+export const roles = listHandler(
   'ACL.RoleList',
   ({ Roles }) => Roles,
   aclRoleJson,
@@ -277,14 +279,14 @@ export const roles = listing(
 
 async function writeBindingRule(exchange: Exchange): Promise<HttpResponse> {
   const BindingRule = await readBindingRule(exchange)
-  const ID = agreed(BindingRule.ID, exchange.rest, 'BindingRule ID')
-  const args = { ...writing(exchange), BindingRule: { ...BindingRule, ID } }
+  const ID = matchingId(BindingRule.ID, exchange.rest, 'BindingRule ID')
+  const args = { ...writeOptions(exchange), BindingRule: { ...BindingRule, ID } }
   return jsonCompact(exchange, aclBindingRuleJson(await exchange.backend.call('ACL.BindingRuleSet', args)))
 }
 
 export const createBindingRule = guarded(writeBindingRule)
-export const bindingRuleById = one('binding rule ID', {
-  GET: reading(
+export const bindingRuleById = itemHandler('binding rule ID', {
+  GET: readHandler(
     'binding rule',
     'ACL.BindingRuleRead',
     ({ rest }) => ({ BindingRuleID: rest }),
@@ -292,9 +294,9 @@ export const bindingRuleById = one('binding rule ID', {
     aclBindingRuleJson,
   ),
   PUT: writeBindingRule,
-  DELETE: removal('binding rule', 'ACL.BindingRuleDelete', (BindingRuleID) => ({ BindingRuleID })),
+  DELETE: deleteHandler('binding rule', 'ACL.BindingRuleDelete', (BindingRuleID) => ({ BindingRuleID })),
 })
-export const bindingRules = listing(
+export const bindingRules = listHandler(
   'ACL.BindingRuleList',
   ({ BindingRules }) => BindingRules,
   aclBindingRuleJson,
@@ -304,14 +306,14 @@ export const bindingRules = listing(
 async function writeAuthMethod(exchange: Exchange): Promise<HttpResponse> {
   const AuthMethod = await readAuthMethod(exchange)
   const { rest } = exchange
-  const Name = rest === '' ? AuthMethod.Name : agreed(AuthMethod.Name, rest, 'AuthMethod Name')
-  const args = { ...writing(exchange), AuthMethod: { ...AuthMethod, Name } }
+  const Name = rest === '' ? AuthMethod.Name : matchingId(AuthMethod.Name, rest, 'AuthMethod Name')
+  const args = { ...writeOptions(exchange), AuthMethod: { ...AuthMethod, Name } }
   return jsonCompact(exchange, aclAuthMethodJson(await exchange.backend.call('ACL.AuthMethodSet', args)))
 }
 
 export const createAuthMethod = guarded(writeAuthMethod)
-export const authMethodByName = one('auth method name', {
-  GET: reading(
+export const authMethodByName = itemHandler('auth method name', {
+  GET: readHandler(
     'auth method',
     'ACL.AuthMethodRead',
     ({ rest }) => ({ AuthMethodName: rest }),
@@ -319,48 +321,48 @@ export const authMethodByName = one('auth method name', {
     aclAuthMethodJson,
   ),
   PUT: writeAuthMethod,
-  DELETE: removal('auth method', 'ACL.AuthMethodDelete', (AuthMethodName) => ({ AuthMethodName })),
+  DELETE: deleteHandler('auth method', 'ACL.AuthMethodDelete', (AuthMethodName) => ({ AuthMethodName })),
 })
-/** Servers of Consul 1.8 leave two fields out. */
-export const authMethods = listing(
+/** Consul 1.8 servers omit these two fields. */
+export const authMethods = listHandler(
   'ACL.AuthMethodList',
   ({ AuthMethods }) => AuthMethods?.map((each) => ({ MaxTokenTTL: 0, TokenLocality: '', ...each })) ?? null,
   aclAuthMethodListedJson,
 )
 
-/** By this agent's own knowledge, unless another datacenter's is asked for, where a token may be local. */
+/** Authorizes locally, unless another datacenter is requested, where the token may be local. */
 export const authorize = guarded(async (exchange) => {
   const Requests = await readQuestions(exchange)
-  if (Requests !== null && Requests.length > QUESTIONS_MAX) {
-    throw badRequest(`Refusing to process more than ${QUESTIONS_MAX} authorizations at once`)
+  if (Requests !== null && Requests.length > AUTHORIZATIONS_MAX) {
+    throw badRequest(`Refusing to process more than ${AUTHORIZATIONS_MAX} authorizations at once`)
   }
-  const args = { ...writing(exchange), AllowStale: true }
-  const answer = (rows: Reply<'ACL.Authorize'>) => jsonCompact(exchange, `[${rows.map(aclPermissionJson).join(',')}]`)
-  if (Requests === null || Requests.length === 0) return answer([])
+  const args = { ...writeOptions(exchange), AllowStale: true }
+  const respond = (rows: Reply<'ACL.Authorize'>) => jsonCompact(exchange, `[${rows.map(aclPermissionJson).join(',')}]`)
+  if (Requests === null || Requests.length === 0) return respond([])
   if (args.Datacenter !== exchange.backend.self.datacenter) {
-    return answer(await exchange.backend.call('ACL.Authorize', { ...args, Requests }))
+    return respond(await exchange.backend.call('ACL.Authorize', { ...args, Requests }))
   }
   const can = await authorizer(exchange)
-  return answer(
-    Requests.map((asked) => {
-      const access = accessNamed(asked.Resource, asked.Access)
+  return respond(
+    Requests.map((request) => {
+      const access = accessNamed(request.Resource, request.Access)
       if (typeof access === 'string') throw badRequest(access)
-      return { ...asked, Allow: can.allowed(access.resource, access.access, asked.Segment) }
+      return { ...request, Allow: can.allowed(access.resource, access.access, request.Segment) }
     }),
   )
 })
 
 export const explained = guarded(explainAccess)
 
-/** Of the system before Consul 1.4. */
+/** The endpoints of the legacy (pre-1.4) ACL system. */
 export const legacy = guarded(() => {
   throw new HttpError(
     404,
-    'The tokens and rules of before Consul 1.4 are gone: see /v1/acl/tokens and /v1/acl/policies',
+    'The legacy ACL system (before Consul 1.4) is not supported: use /v1/acl/tokens and /v1/acl/policies',
   )
 })
 
-/** What an agent calls its own tokens, by all names that they have had. */
+/** The agent's token types by all their current and former names. */
 const AGENT_TOKENS: ReadonlyMap<string, string> = new Map([
   ...['default', 'agent', 'agent_recovery', 'replication', 'config_file_service_registration', 'dns'].map(
     (name): [string, string] => [name, name],

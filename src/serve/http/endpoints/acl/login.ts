@@ -1,6 +1,6 @@
 /**
- * `/v1/acl/login`, `/v1/acl/logout` and `/v1/acl/oidc/…`: tokens for whoever an auth method vouches for. None of them asks for a
- * token, since whoever logs in has none (agent/acl_endpoint.go; the shapes of OpenID Connect are those of api/acl.go).
+ * `/v1/acl/login`, `/v1/acl/logout` and `/v1/acl/oidc/…`, which issue and revoke tokens through auth methods. Logging
+ * in requires no token (agent/acl_endpoint.go; the OIDC types are those of api/acl.go).
  */
 import type { AclLoginRequest, AclOidcAuthUrlRequest, AclOidcCallbackRequest } from '../../../../model/acl-methods.ts'
 import { aclTokenJson } from '../../../../wire/json/acl.ts'
@@ -41,8 +41,8 @@ const readFinish = read<Finish>(
 
 export const login = guarded(async (exchange) => {
   const Auth = await readLogin(exchange)
-  const made = await exchange.backend.call('ACL.Login', { Datacenter: datacenter(exchange), Auth })
-  return jsonCompact(exchange, aclTokenJson(made))
+  const created = await exchange.backend.call('ACL.Login', { Datacenter: datacenter(exchange), Auth })
+  return jsonCompact(exchange, aclTokenJson(created))
 })
 
 export const logout = guarded(async (exchange) => {
@@ -60,6 +60,6 @@ export const beginOidc = guarded(async (exchange) => {
 
 export const finishOidc = guarded(async (exchange) => {
   const Auth = await readFinish(exchange)
-  const made = await exchange.backend.call('ACL.OIDCCallback', { Datacenter: datacenter(exchange), Auth })
-  return jsonCompact(exchange, aclTokenJson(made))
+  const created = await exchange.backend.call('ACL.OIDCCallback', { Datacenter: datacenter(exchange), Auth })
+  return jsonCompact(exchange, aclTokenJson(created))
 })

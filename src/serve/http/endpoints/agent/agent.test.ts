@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import { makeDoor } from '../../../../../test/support/http-api.ts'
 import type { Authorizer } from '../../../../core/acl/authorizer.ts'
 
-/** Says no to everything, and keeps what it was asked. */
+/** An authorizer that denies everything and records the checks. */
 function denying() {
   const asked: string[] = []
   const can: Authorizer = {
@@ -16,20 +16,20 @@ function denying() {
   return { can, asked }
 }
 
-suite('the agent itself', () => {
-  test('asks the authorizer, with the token of the asker, before it shows or does anything', async () => {
+suite('the agent endpoints', () => {
+  test("authorize with the caller's token before reading or changing anything", async () => {
     const { can, asked } = denying()
     const tokens: string[] = []
     let open = true
-    const door = makeDoor({
+    const api = makeDoor({
       authorize: (token) => {
         tokens.push(token)
         return open ? { all: true, allowed: () => true } : can
       },
     })
-    await door.ask('PUT', '/v1/agent/service/register', { body: '{"Name":"web","Check":{"TTL":"1h"}}' })
+    await api.ask('PUT', '/v1/agent/service/register', { body: '{"Name":"web","Check":{"TTL":"1h"}}' })
     open = false
-    const wanted: [string, string, number, string][] = [
+    const cases: [string, string, number, string][] = [
       ['GET', '/v1/agent/self', 403, 'agent:read:x'],
       ['GET', '/v1/agent/host', 403, 'operator:read:'],
       ['GET', '/v1/agent/metrics', 403, 'agent:read:x'],
@@ -54,7 +54,7 @@ suite('the agent itself', () => {
       ['PUT', '/v1/agent/force-leave/y', 403, 'operator:write:'],
       ['GET', '/debug/pprof/heap', 403, 'operator:read:'],
     ]
-    for (const [method, url, status, question] of wanted) {
+    for (const [method, url, status, permission] of cases) {
       asked.length = 0
       tokens.length = 0
       const body = method === 'PUT' ? '{"Name":"web","TTL":"1h"}' : ''
@@ -63,38 +63,38 @@ suite('the agent itself', () => {
         : url.includes('register')
           ? '{"Name":"web"}'
           : body
-      const response = await door.ask(method, url, { body: sent, headers: { 'X-Consul-Token': 'secret' } })
+      const response = await api.ask(method, url, { body: sent, headers: { 'X-Consul-Token': 'secret' } })
       assert.equal(response.status, status, url)
-      assert.equal(asked[0], question, url)
+      assert.equal(asked[0], permission, url)
       assert.deepEqual(tokens, ['secret'], url)
       if (status === 200) assert.match(response.text, /^(\[\]|\{\})\s*$/, url)
     }
   })
 
-  test('takes services and the node out of service and back', async () => {
-    const door = makeDoor()
-    await door.ask('PUT', '/v1/agent/service/register', { body: '{"Name":"web"}' })
-    await door.ask('PUT', '/v1/agent/service/maintenance/web?enable=true&reason=why')
-    const checks = JSON.parse((await door.ask('GET', '/v1/agent/checks')).text)
+  test('enable and disable service and node maintenance', async () => {
+    const api = makeDoor()
+    await api.ask('PUT', '/v1/agent/service/register', { body: '{"Name":"web"}' })
+    await api.ask('PUT', '/v1/agent/service/maintenance/web?enable=true&reason=why')
+    const checks = JSON.parse((await api.ask('GET', '/v1/agent/checks')).text)
     assert.equal(checks['_service_maintenance:web'].Notes, 'why')
     assert.equal(checks['_service_maintenance:web'].Type, 'maintenance')
-    assert.equal((await door.ask('GET', '/v1/agent/health/service/id/web')).status, 503)
-    await door.ask('PUT', '/v1/agent/service/maintenance/web?enable=false')
-    assert.equal((await door.ask('GET', '/v1/agent/health/service/id/web')).status, 200)
-    await door.ask('PUT', '/v1/agent/maintenance?enable=true')
-    assert.equal((await door.ask('GET', '/v1/agent/health/service/id/web')).status, 503)
+    assert.equal((await api.ask('GET', '/v1/agent/health/service/id/web')).status, 503)
+    await api.ask('PUT', '/v1/agent/service/maintenance/web?enable=false')
+    assert.equal((await api.ask('GET', '/v1/agent/health/service/id/web')).status, 200)
+    await api.ask('PUT', '/v1/agent/maintenance?enable=true')
+    assert.equal((await api.ask('GET', '/v1/agent/health/service/id/web')).status, 503)
   })
 
-  test('tells its log as it is written, from the asked level up, until the asker is gone', async () => {
-    const door = makeDoor()
+  test('stream the log from the requested level until the client disconnects', async () => {
+    const api = makeDoor()
     let leave = (): void => {}
-    const response = await door.stream('GET', '/v1/agent/monitor?loglevel=warn&logjson', (run) => {
+    const response = await api.stream('GET', '/v1/agent/monitor?loglevel=warn&logjson', (run) => {
       leave = run
     })
     assert.equal(response.live, true)
     const lines = (response.body as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]()
-    door.log.info('not this')
-    door.log.named('part').warn('this', { n: 1 })
+    api.log.info('not this')
+    api.log.named('part').warn('this', { n: 1 })
     const { value } = await lines.next()
     assert.deepEqual(JSON.parse(Buffer.from(value).toString()), {
       '@level': 'warn',
@@ -103,24 +103,24 @@ suite('the agent itself', () => {
       '@timestamp': JSON.parse(Buffer.from(value).toString())['@timestamp'],
       n: 1,
     })
-    assert.equal(door.log.on('warn'), true)
+    assert.equal(api.log.on('warn'), true)
     const last = lines.next()
     leave()
     assert.equal((await last).done, true)
-    assert.equal(door.log.on('warn'), false)
-    assert.equal((await door.ask('GET', '/v1/agent/monitor?loglevel=loud')).status, 400)
+    assert.equal(api.log.on('warn'), false)
+    assert.equal((await api.ask('GET', '/v1/agent/monitor?loglevel=loud')).status, 400)
   })
 
-  test('shows what it measured, to Prometheus only when asked to keep it', async () => {
-    const door = makeDoor({ prometheus: true })
-    door.measured.counter('rpc.request', { 'a"b': 'c"d' }).add(2)
-    door.measured.sample('took').add(3)
-    door.measured.gauge('level', () => 1.5)
-    const { text } = await door.ask('GET', '/v1/agent/metrics?format=prometheus')
+  test('serve metrics, in Prometheus format only if retention is enabled', async () => {
+    const api = makeDoor({ prometheus: true })
+    api.measured.counter('rpc.request', { 'a"b': 'c"d' }).add(2)
+    api.measured.sample('took').add(3)
+    api.measured.gauge('level', () => 1.5)
+    const { text } = await api.ask('GET', '/v1/agent/metrics?format=prometheus')
     assert.match(text, /^# HELP consul_level consul_level\n# TYPE consul_level gauge\nconsul_level 1.5\n/)
     assert.match(text, /\nconsul_rpc_request\{a_b="c\\"d"\} 2\n/)
     assert.match(text, /\nconsul_took\{quantile="0.99"\} 3\nconsul_took_sum 3\nconsul_took_count 1\n/)
-    const interval = JSON.parse((await door.ask('GET', '/v1/agent/metrics')).text)
+    const interval = JSON.parse((await api.ask('GET', '/v1/agent/metrics')).text)
     assert.equal(interval.Timestamp, '1970-01-01 00:00:00 +0000 UTC')
     assert.deepEqual(interval.Points, [])
     assert.deepEqual(interval.Counters[0].Labels, { 'a"b': 'c"d' })

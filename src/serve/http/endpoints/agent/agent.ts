@@ -1,4 +1,4 @@
-/** `/v1/agent/…`: this agent, its members, its own services and checks (agent/agent_endpoint.go). */
+/** `/v1/agent/…`: this agent, its members, and its local services and checks (agent/agent_endpoint.go). */
 import { messageOf } from '../../../../base/message-of.ts'
 import {
   AGENT_SERVICE_FIELDS,
@@ -43,13 +43,13 @@ import {
 } from '../../framework/permit.ts'
 import { demandCheckRegistration, demandLocalOverrides, demandServiceRegistration } from './permit-local.ts'
 
-/** Parts of the answer that are structures in Go keep their order; the others are maps, whose keys are sorted. */
-const STRUCTURES = new Set(['Config', 'Coord', 'Member'])
+/** Sections of the response that are Go structs and keep their field order. The others are maps with sorted keys. */
+const STRUCT_SECTIONS = new Set(['Config', 'Coord', 'Member'])
 
 export async function self(exchange: Exchange): Promise<HttpResponse> {
   await permitAgent(exchange, 'read')
   const parts = Object.entries(exchange.backend.self.describe()).map(([name, part]) => {
-    const body = name === 'Member' && part ? memberJson(part as Member) : jsonValue(part, STRUCTURES.has(name))
+    const body = name === 'Member' && part ? memberJson(part as Member) : jsonValue(part, STRUCT_SECTIONS.has(name))
     return `${jsonText(name)}:${body}`
   })
   return jsonCompact(exchange, `{${parts.join(',')}}`)
@@ -66,10 +66,10 @@ export async function members(exchange: Exchange): Promise<HttpResponse> {
     throw new HttpError(500, backend.self.noSegment(segment))
   }
   if (wan && !backend.self.inWan) return jsonCompact(exchange, 'null')
-  const wanted = makeFilter(params.get('filter'), MEMBER_FIELDS)
+  const filter = makeFilter(params.get('filter'), MEMBER_FIELDS)
   const all = backend.self.members(wan ? 'wan' : 'lan')
   const readable = all.filter((member) => can.allowed('node', 'read', member.Name))
-  const shown = wanted === undefined ? readable : readable.filter(wanted)
+  const shown = filter === undefined ? readable : readable.filter(filter)
   const response = jsonCompact(exchange, `[${shown.map(memberJson).join(',')}]`)
   return tellFiltered(response, readable.length < all.length, token(exchange))
 }
@@ -85,10 +85,10 @@ function memberJson(member: Member): string {
 export async function localServices(exchange: Exchange): Promise<HttpResponse> {
   refuseNamespace(exchange)
   const can = await authorizer(exchange)
-  const wanted = makeFilter(exchange.params.get('filter'), AGENT_SERVICE_FIELDS)
+  const filter = makeFilter(exchange.params.get('filter'), AGENT_SERVICE_FIELDS)
   const all = exchange.backend.self.services().map(({ service }) => service)
   const readable = all.filter(({ Service }) => can.allowed('service', 'read', Service))
-  const shown = wanted === undefined ? readable : readable.filter((service) => wanted(agentView(service)))
+  const shown = filter === undefined ? readable : readable.filter((service) => filter(agentView(service)))
   const byId = Object.fromEntries(shown.map((service) => [service.ID, service]))
   const response = jsonCompact(
     exchange,
@@ -97,7 +97,7 @@ export async function localServices(exchange: Exchange): Promise<HttpResponse> {
   return tellFiltered(response, readable.length < all.length, token(exchange))
 }
 
-/** A service as filters see it: with the weights that are shown, and only proxies have what belongs to proxies. */
+/** A service as filters see it: with the effective weights, and with `Proxy` only for proxies and gateways. */
 function agentView(service: NodeService): object {
   const { Weights: weights } = service
   return {
@@ -139,7 +139,7 @@ export async function forceLeave(exchange: Exchange): Promise<HttpResponse> {
   return done()
 }
 
-/** What this program is, for people. Anybody may know. */
+/** Returns the version. No permission is required. */
 export function version(exchange: Exchange): HttpResponse {
   const { Revision, BuildDate, Version } = exchange.backend.self.describe().Config as Record<string, string>
   return jsonCompact(
@@ -159,9 +159,9 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
   refuseNamespace(exchange)
   const { params, backend, door } = exchange
   const definition = (await decodeBody(exchange, serviceDefinitionBody))!
-  const wish = params.get('replace-existing-checks')
+  const replace = params.get('replace-existing-checks')
   const registrations = serviceRegistrations(definition, token(exchange), {
-    replaceExistingChecks: params.has('replace-existing-checks') && (wish === '' || wish === 'true'),
+    replaceExistingChecks: params.has('replace-existing-checks') && (replace === '' || replace === 'true'),
     scriptsAllowed: door.scriptsAllowed,
     services: backend.self.services().map(({ service }) => service),
     sidecarPorts: backend.self.sidecarPorts,
@@ -183,7 +183,7 @@ export async function serviceDeregister(exchange: Exchange): Promise<HttpRespons
   refuseNamespace(exchange)
   if (exchange.rest === '') throw new HttpError(404, 'ServiceID missing')
   vetServiceUpdate(await authorizer(exchange), exchange, exchange.rest)
-  await unlessUnknown(exchange.backend.self.deregisterService(exchange.rest))
+  await ignoreNotFound(exchange.backend.self.deregisterService(exchange.rest))
   return done()
 }
 
@@ -206,12 +206,12 @@ export async function checkDeregister(exchange: Exchange): Promise<HttpResponse>
   refuseNamespace(exchange)
   if (exchange.rest === '') throw new HttpError(404, 'CheckID missing')
   vetCheckUpdate(await authorizer(exchange), exchange, exchange.rest)
-  await unlessUnknown(exchange.backend.self.deregisterCheck(exchange.rest))
+  await ignoreNotFound(exchange.backend.self.deregisterCheck(exchange.rest))
   return done()
 }
 
-/** What is not there need not be removed: Consul says yes to that. */
-async function unlessUnknown(removal: Promise<void>): Promise<void> {
+/** As in Consul, deregistering something that does not exist succeeds. */
+async function ignoreNotFound(removal: Promise<void>): Promise<void> {
   try {
     await removal
   } catch (error) {
@@ -254,7 +254,7 @@ async function reportCheck(exchange: Exchange, status: string, output: string): 
   return done()
 }
 
-/** The machine that the agent runs on. */
+/** Returns information about the agent's host. */
 export async function hostInfo(exchange: Exchange): Promise<HttpResponse> {
   await permit(exchange, 'operator', 'read')
   return jsonCompact(exchange, jsonValue(await exchange.backend.self.hostInfo(), true))

@@ -1,6 +1,6 @@
 /**
- * `/v1/event/…`: user events, told to all agents by gossip. The list has an index of its own, made of the newest event's
- * id: it does not grow, it only differs. Source: agent/event_endpoint.go.
+ * `/v1/event/…`: user events, which are broadcast by gossip. The list's index is derived from the newest event's ID, so
+ * it changes but is not monotonic. Source: agent/event_endpoint.go.
  */
 import { NANOS_PER_MS } from '../../../../base/units.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
@@ -13,7 +13,7 @@ import { datacenter, readWait, token } from '../../framework/options.ts'
 import { authorizer } from '../../framework/permit.ts'
 import { ANY_TOKEN, whileAuthorized } from '../../framework/revocation.ts'
 
-/** Nobody waits longer for the next event. */
+/** Maximum wait of a blocking query. */
 const WAIT_MS_MAX = 600_000
 
 export async function fireEvent(exchange: Exchange): Promise<HttpResponse> {
@@ -35,7 +35,7 @@ export function listEvents(exchange: Exchange): Promise<HttpResponse> {
   return whileAuthorized(exchange, ANY_TOKEN, (signal) => readEvents(exchange, signal))
 }
 
-async function readEvents(exchange: Exchange, gone: AbortSignal): Promise<HttpResponse> {
+async function readEvents(exchange: Exchange, signal: AbortSignal): Promise<HttpResponse> {
   const { params, backend } = exchange
   const options: QueryOptions = {}
   readWait(exchange, options)
@@ -44,25 +44,25 @@ async function readEvents(exchange: Exchange, gone: AbortSignal): Promise<HttpRe
   const waitMs = (options.MaxQueryTime ?? 0) / NANOS_PER_MS
   const until = backend.now() + Math.min(WAIT_MS_MAX, waitMs > 0 ? waitMs : WAIT_MS_MAX)
   for (let stopping = false; ; ) {
-    // Who waits may have lost a right meanwhile.
+    // Resolve the token again, since it may have lost permissions during the wait.
     const can = await authorizer(exchange)
     const found = backend.self.events().filter((event) => name === '' || event.Name === name)
     const events = found.filter((event) => can.allowed('event', 'read', event.Name))
     const index = indexOf(events.at(-1))
     const leftMs = until - backend.now()
-    if (known === 0n || index !== known || leftMs <= 0 || gone.aborted || stopping) {
+    if (known === 0n || index !== known || leftMs <= 0 || signal.aborted || stopping) {
       const response = jsonCompact(exchange, `[${events.map(eventJson).join(',')}]`)
       response.headers.push('X-Consul-Index', String(index))
       return tellFiltered(response, events.length < found.length, token(exchange))
     }
     const before = backend.self.events().at(-1)
-    await backend.self.nextEvent(leftMs, gone)
-    // Woken without an event: the agent stops.
+    await backend.self.nextEvent(leftMs, signal)
+    // Waking early without a new event means that the agent is stopping.
     stopping = backend.self.events().at(-1) === before && backend.now() < until
   }
 }
 
-/** Never 0, which would make whoever waits ask again at once. */
+/** Never 0, which would make a blocking client poll in a tight loop. */
 function indexOf(event: UserEvent | undefined): bigint {
   if (event === undefined) return 1n
   const hex = event.ID.replaceAll('-', '')

@@ -23,7 +23,7 @@ async function followFailing(url: string, error: () => Error) {
     now: () => now,
     call: async () => fail(),
     peek: () => undefined,
-    // Every second something changes on this agent.
+    // Simulates a local change every second.
     self: { ...base.self, nextChange: () => new Promise((done) => waiting.add(() => done(true))) },
     resolveToken: async () => ({
       can: allowAll,
@@ -57,7 +57,7 @@ suite('failing reads of /v1/follow', () => {
     ['blocking', '/v1/kv/a'],
     ['polled', '/v1/status/leader'],
   ] as const) {
-    test(`a refused ${kind} read backs off to 30 s, and only its first refusal is logged as an error`, async () => {
+    test(`a denied ${kind} read backs off to 30 s, and only the first denial is logged as an error`, async () => {
       const { attempts, levels, advance } = await followFailing(url, denied)
       await advance(100)
       assert.deepEqual(attempts, [0, 1, 3, 7, 15, 31, 61, 91])
@@ -71,7 +71,7 @@ suite('failing reads of /v1/follow', () => {
     })
   }
 
-  test('another error is logged again, and restarts the backoff', async () => {
+  test('a different error is logged again and restarts the backoff', async () => {
     let error = denied
     const { attempts, levels, advance } = await followFailing('/v1/kv/a', () => error())
     await advance(3)

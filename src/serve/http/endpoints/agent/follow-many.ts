@@ -1,11 +1,12 @@
 /**
- * Beyond Consul: `GET /v1/follow?url=…&url=…` follows several reads in one stream of server-sent events. Browsers open six
- * connections to a host, and a page watches more than that.
+ * `GET /v1/follow?url=…&url=…`, a Proconsul extension that multiplexes several reads in one stream of server-sent
+ * events. Browsers open only six connections per host, and a page watches more than that.
  *
- * Each read is a request of its own, with the caller's token unless its URL has one, and is authorized and audited as such.
- * Reads that can block are followed by sse.ts and reported at most twice a second; the others are polled every second and
- * reported when their response differs. Each event names its read, so that one failure does not end the rest; a failed
- * read is retried with backoff. The event's ID holds the position of every read, from which a reconnecting client resumes.
+ * Each read is a separate request, with the caller's token unless its URL has one, and is authorized and audited as
+ * such. Reads that can block are followed by sse.ts and reported at most twice a second; the others are polled every
+ * second and reported when their response changes. Each event names its read, so that one failure does not end the
+ * rest; a failed read is retried with backoff. The event's ID holds the position of every read, from which a
+ * reconnecting client resumes.
  */
 import type { HttpRequest, HttpResponse } from '../../../../host/host.ts'
 import type { Route } from '../../framework/endpoint.ts'
@@ -17,23 +18,23 @@ import { onRevoked } from '../../framework/revocation.ts'
 import { JSON_EVENTS, jsonOf, TOO_LARGE, textOf } from '../../framework/sse.ts'
 import { openStream, type Stream } from '../../framework/stream.ts'
 
-/** More than any page shows; each costs what a blocking query does. */
+/** Maximum reads per stream; more than any page needs. Each costs as much as a blocking query. */
 const READS_MAX = 32
 const EVENTS_MAX = 256
 /** Polling interval of reads that cannot block, and the first backoff after a failure. */
 const PAUSE_MS = 1000
-/** Longest backoff after a refusal (4xx), which lasts until somebody changes something. */
+/** Maximum backoff after a 4xx error, which persists until somebody changes something. */
 const REFUSED_BACKOFF_MS_MAX = 30_000
-/** Longest backoff after any other failure: the web UI must recover soon after an outage. */
+/** Maximum backoff after any other failure, so that the web UI recovers soon after an outage. */
 const OUTAGE_BACKOFF_MS_MAX = 4000
-/** Nobody sees more, and what changes all the time would keep the agent busy. */
+/** Minimum interval between a read's events, which bounds the load from data that changes constantly. */
 const EVENTS_APART_MS = 500
-/** So often something is sent, so that nobody between the two takes the connection for dead. */
-const SIGN_OF_LIFE_MS = 30_000
+/** Interval of keepalive comments, so that proxies do not close the connection. */
+const KEEPALIVE_MS = 30_000
 
 interface Read {
   url: string
-  /** What to go on from; "" for nothing yet. */
+  /** The position to resume from; "" initially. */
   mark: string
   /** Set while the read keeps failing with the same error. */
   failure?: { error: string; backoffMs: number; retryAt: number } | undefined
@@ -50,43 +51,44 @@ export function followHandler(routes: () => readonly Route[]): Handler {
 /** @throws HttpError */
 async function followMany(exchange: Exchange, streaming: readonly Route[]): Promise<HttpResponse> {
   const urls = exchange.params.all('url')
-  if (urls.length === 0) throw badRequest('Missing "url": the path of a read, once for each that is to be followed')
+  if (urls.length === 0) throw badRequest('Missing "url": give the path of each read to follow')
   if (urls.length > READS_MAX)
     throw badRequest(`${urls.length} reads are too many for one stream: at most ${READS_MAX}`)
-  const wrong = urls.find((url) => !isFollowable(url, streaming))
-  if (wrong !== undefined)
-    throw badRequest(`Cannot follow ${JSON.stringify(wrong)}: it is no path of a read under /v1/`)
+  const invalid = urls.find((url) => !isFollowable(url, streaming))
+  if (invalid !== undefined)
+    throw badRequest(`Cannot follow ${JSON.stringify(invalid)}: not the path of a read under /v1/`)
   const marks = (exchange.request.header('last-event-id') ?? exchange.params.get('after')).split(',')
   const usable = marks.length === urls.length && marks.every((mark) => /^\w*$/.test(mark))
   const reads = urls.map((url, at): Read => ({ url, mark: usable ? marks[at]! : '' }))
 
   const stream = openStream(exchange, EVENTS_MAX)
-  const tell = (at: number, kind: string, body: string): void => {
+  const emit = (at: number, kind: string, body: string): void => {
     const id = reads.map(({ mark }) => mark).join(',')
     const data = `{"Url":${JSON.stringify(reads[at]!.url)},"Kind":"${kind}","Body":${body}}`
-    // Who lags that far has to come back, and then is told what holds.
+    // Disconnect a client that lags this far. It gets the current state when it reconnects.
     if (!stream.push(`id: ${id}\ndata: ${data}\n\n`)) stream.end()
   }
-  for (const at of reads.keys()) void followOne(exchange, stream, reads[at]!, (kind, body) => tell(at, kind, body))
-  void signLife(exchange, stream)
-  // With a token that is invalid from the start the reads fail and the stream stays: ending it would make clients reconnect in a loop.
+  for (const at of reads.keys()) void followOne(exchange, stream, reads[at]!, (kind, body) => emit(at, kind, body))
+  void sendKeepalives(exchange, stream)
+  // If the token is invalid from the start, the reads fail but the stream stays open: ending it would make clients
+  // reconnect in a loop.
   let wasValid = false
   const tokenResolved = () => {
-    // The token has changed, and may now be allowed what was refused.
+    // The token has changed, so retry the denied reads now.
     if (wasValid) for (const { failure } of reads) if (failure !== undefined) failure.retryAt = 0
     wasValid = true
   }
   onRevoked(exchange, tokenResolved, stream.gone, (error) => {
     if (!wasValid) return
     for (const read of reads) read.mark = ''
-    for (const at of reads.keys()) tell(at, 'failure', JSON.stringify(failureOf(error).text))
+    for (const at of reads.keys()) emit(at, 'failure', JSON.stringify(failureOf(error).text))
     stream.end()
   })
   const headers = ['Cache-Control', 'no-store', 'Content-Type', 'text/event-stream', 'Vary', 'Accept']
   return { status: 200, headers, body: stream.body, live: true }
 }
 
-/** Judged by the path as the router sees it, so that escapes cannot nest one stream in another. */
+/** Checks the path as the router sees it, so that escapes cannot nest one stream in another. */
 function isFollowable(url: string, streaming: readonly Route[]): boolean {
   const decoded = decodePath(url.split('?', 1)[0]!, false)
   if (!url.startsWith('/v1/') || !('path' in decoded)) return false
@@ -95,16 +97,16 @@ function isFollowable(url: string, streaming: readonly Route[]): boolean {
 }
 
 type Kind = 'value' | 'not-found' | 'failure' | 'too-large'
-/** @param body JSON on one line */
-type Tell = (kind: Kind, body: string) => void
+/** @param body single-line JSON */
+type Emit = (kind: Kind, body: string) => void
 type Fail = (status: number, error: string) => void
 
-async function followOne(exchange: Exchange, stream: Stream, read: Read, tell: Tell): Promise<void> {
+async function followOne(exchange: Exchange, stream: Stream, read: Read, emit: Emit): Promise<void> {
   const { backend } = exchange
   const { self, stopping } = backend
   let last: [Kind, string] | undefined
-  const tellChange: Tell = (kind, body) => {
-    if (last?.[0] !== kind || last[1] !== body) tell(kind, body)
+  const emitIfChanged: Emit = (kind, body) => {
+    if (last?.[0] !== kind || last[1] !== body) emit(kind, body)
     last = [kind, body]
   }
   const fail: Fail = (status, error) => {
@@ -113,7 +115,7 @@ async function followOne(exchange: Exchange, stream: Stream, read: Read, tell: T
     read.failure = { error, backoffMs, retryAt: backend.now() + backoffMs }
     // The next success is reported even if the data is unchanged.
     read.mark = ''
-    tellChange('failure', JSON.stringify(error))
+    emitIfChanged('failure', JSON.stringify(error))
   }
   while (!stream.gone.aborted) {
     const done = new AbortController()
@@ -123,26 +125,26 @@ async function followOne(exchange: Exchange, stream: Stream, read: Read, tell: T
       const response = await exchange.door.ask(subRequest(exchange, done.signal, read))
       if (response.headers.includes('text/event-stream')) {
         last = undefined
-        if (!(await passOn(response, read, tell, fail))) return
+        if (!(await forwardEvents(response, read, emit, fail))) return
       } else {
         const text = await textOf(response)
-        if (response.status === 500 && text.trim() === TOO_LARGE) return tell('too-large', JSON.stringify(TOO_LARGE))
+        if (response.status === 500 && text.trim() === TOO_LARGE) return emit('too-large', JSON.stringify(TOO_LARGE))
         if (response.status === 200 || response.status === 404) {
           read.mark = ''
           read.failure = undefined
-          if (response.status === 200) tellChange('value', jsonOf(response, text))
-          else tellChange('not-found', JSON.stringify(text))
+          if (response.status === 200) emitIfChanged('value', jsonOf(response, text))
+          else emitIfChanged('not-found', JSON.stringify(text))
         } else fail(response.status, text)
       }
     } catch (error) {
       const { status, text } = failureOf(error)
-      if (text === TOO_LARGE) return tell('too-large', JSON.stringify(TOO_LARGE))
+      if (text === TOO_LARGE) return emit('too-large', JSON.stringify(TOO_LARGE))
       fail(status, text)
     } finally {
       stream.gone.removeEventListener('abort', abort)
       abort()
     }
-    // A change on this agent ends a polling interval early, but not a backoff.
+    // A local change ends a polling interval early, but not a backoff.
     do await self.nextChange(PAUSE_MS, stream.gone)
     while (backend.now() < (read.failure?.retryAt ?? 0) && !stream.gone.aborted && !stopping.aborted)
     if (stopping.aborted) return stream.end()
@@ -150,10 +152,10 @@ async function followOne(exchange: Exchange, stream: Stream, read: Read, tell: T
 }
 
 /**
- * Events of one read, as sse.ts writes them: whole ones, each of a few lines.
- * @returns whether to ask again
+ * Parses and forwards the events of one read, as written by sse.ts.
+ * @returns whether to retry the read
  */
-async function passOn({ body = '' }: HttpResponse, read: Read, tell: Tell, fail: Fail): Promise<boolean> {
+async function forwardEvents({ body = '' }: HttpResponse, read: Read, emit: Emit, fail: Fail): Promise<boolean> {
   const decoder = new TextDecoder()
   let text = ''
   for await (const chunk of typeof body === 'string' || body instanceof Uint8Array ? [body] : body) {
@@ -170,24 +172,24 @@ async function passOn({ body = '' }: HttpResponse, read: Read, tell: Tell, fail:
       const [mark] = field('id')
       if (mark !== undefined) read.mark = mark
       if (kind === 'failure' && data[0] === TOO_LARGE) {
-        tell('too-large', JSON.stringify(TOO_LARGE))
+        emit('too-large', JSON.stringify(TOO_LARGE))
         return false
       }
       const content = data.join('\n')
       if (kind === 'failure') {
-        // An event has no status; if this is a refusal, the next attempt gets one.
+        // An event has no status. If this is a 4xx error, the next attempt will get its status.
         fail(500, content)
         continue
       }
       read.failure = undefined
-      if (kind === 'value') tell('value', content)
-      else tell('not-found', JSON.stringify(content))
+      if (kind === 'value') emit('value', content)
+      else emit('not-found', JSON.stringify(content))
     }
   }
   return true
 }
 
-function subRequest(exchange: Exchange, gone: AbortSignal, { url, mark, failure }: Read): HttpRequest {
+function subRequest(exchange: Exchange, signal: AbortSignal, { url, mark, failure }: Read): HttpRequest {
   const { request } = exchange
   const headers: Record<string, string | undefined> = {
     accept: JSON_EVENTS,
@@ -204,15 +206,15 @@ function subRequest(exchange: Exchange, gone: AbortSignal, { url, mark, failure 
     remote: request.remote,
     eventsApartMs: EVENTS_APART_MS,
     previousError: failure?.error,
-    onGone: (run) => (gone.aborted ? run() : gone.addEventListener('abort', run, { once: true })),
+    onGone: (run) => (signal.aborted ? run() : signal.addEventListener('abort', run, { once: true })),
   }
 }
 
-async function signLife({ backend }: Exchange, stream: Stream): Promise<void> {
-  for (let told = backend.now(); !stream.gone.aborted && !backend.stopping.aborted; ) {
-    await backend.self.nextChange(told + SIGN_OF_LIFE_MS - backend.now(), stream.gone)
-    if (backend.now() < told + SIGN_OF_LIFE_MS) continue
-    told = backend.now()
+async function sendKeepalives({ backend }: Exchange, stream: Stream): Promise<void> {
+  for (let lastSentAt = backend.now(); !stream.gone.aborted && !backend.stopping.aborted; ) {
+    await backend.self.nextChange(lastSentAt + KEEPALIVE_MS - backend.now(), stream.gone)
+    if (backend.now() < lastSentAt + KEEPALIVE_MS) continue
+    lastSentAt = backend.now()
     if (!stream.push(':\n\n')) return
   }
 }

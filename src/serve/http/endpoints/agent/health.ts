@@ -1,6 +1,6 @@
 /**
- * `/v1/agent/health/service/…`: how a service of this agent is, for load balancers that look at nothing but the status:
- * 200 passing, 429 warning, 503 critical or in maintenance, 404 unknown (agent/agent_endpoint.go).
+ * `/v1/agent/health/service/…`: the health of a local service, for load balancers that only check the status code: 200
+ * passing, 429 warning, 503 critical or in maintenance, 404 unknown (agent/agent_endpoint.go).
  */
 import type { Authorizer } from '../../../../core/acl/authorizer.ts'
 import { demand } from '../../../../core/acl/denied.ts'
@@ -20,14 +20,14 @@ const NOT_FOUND = 404
 
 interface ServiceHealth {
   code: number
-  /** "" when a check has a status that means nothing. */
+  /** "" if a check has an unknown status. */
   status: string
   json: string
 }
 
 export async function serviceHealthById(exchange: Exchange): Promise<HttpResponse> {
   const { rest, backend } = exchange
-  // Consul means to answer 400 here, but its own error handling does not recognise the error.
+  // Consul intends a 400 here, but its error handling does not recognise the error.
   if (rest === '') throw new HttpError(500, 'Missing serviceID')
   refuseNamespace(exchange)
   const can = await authorizer(exchange)
@@ -35,8 +35,8 @@ export async function serviceHealthById(exchange: Exchange): Promise<HttpRespons
   if (found === undefined) {
     const reason = `ServiceId ${rest} not found`
     const unknown = '{"AggregatedStatus":"critical","Service":null,"Checks":null}'
-    const answer = wantsText(exchange) ? text(NOT_FOUND, reason) : jsonCompact(exchange, unknown, NOT_FOUND)
-    return withReason(answer, reason)
+    const response = wantsText(exchange) ? text(NOT_FOUND, reason) : jsonCompact(exchange, unknown, NOT_FOUND)
+    return withReason(response, reason)
   }
   demand(can, 'service', 'read', found.service.Service)
   const { code, status, json } = healthOf(backend.self, can, found.service)
@@ -55,7 +55,7 @@ export async function serviceHealthByName(exchange: Exchange): Promise<HttpRespo
     if (service.Service !== rest) continue
     const health = healthOf(backend.self, can, service)
     bodies.push(health.json)
-    // The worst of them all, as the codes are ordered.
+    // The worst instance wins; higher codes are worse.
     if (code === NOT_FOUND || code < health.code) {
       code = health.code
       status = health.status
@@ -75,14 +75,16 @@ function text(code: number, status: string): HttpResponse {
   return { status: code, headers: ['Content-Type', 'text/plain', 'Vary', 'Accept-Encoding'], body: status }
 }
 
-/** A reason quotes what was asked for, which may be anything: no control character of it gets into a header. */
+/** The reason contains request input, so control characters are removed before it goes into a header. */
 function withReason(response: HttpResponse, reason: string): HttpResponse {
   if (reason === '') return response
   response.headers.push('X-Consul-Reason', reason.replace(/[\r\n]/g, ' ').replace(/[\0-\x1f\x7f]/g, '?'))
   return response
 }
 
-/** The service's own checks and those of the node. The latter always count for the status, but are listed only if readable. */
+/**
+ * Aggregates the service's checks and the node's. Node checks always affect the status but are listed only if readable.
+ */
 function healthOf(self: Self, can: Authorizer, service: NodeService): ServiceHealth {
   const checks = self
     .checks()
@@ -99,7 +101,7 @@ function healthOf(self: Self, can: Authorizer, service: NodeService): ServiceHea
   }
 }
 
-/** Maintenance beats critical beats warning beats passing; nothing at all passes. */
+/** The precedence is maintenance, critical, warning, passing. No checks means passing. */
 function aggregate(checks: HealthCheck[]): string {
   let worst = 'passing'
   let maintenance = false

@@ -1,6 +1,6 @@
 /**
- * Taking this node or one of its services out of use and back (`/v1/agent/maintenance`, `/v1/agent/service/maintenance/`),
- * and reading the configuration again (`/v1/agent/reload`). Source: agent/agent_endpoint.go.
+ * Node and service maintenance mode (`/v1/agent/maintenance`, `/v1/agent/service/maintenance/`), and configuration
+ * reload (`/v1/agent/reload`). Source: agent/agent_endpoint.go.
  */
 import { quoteGo } from '../../../../base/go-quote.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
@@ -44,8 +44,8 @@ async function maintain(exchange: Exchange, service: string, enable: boolean): P
   return done()
 }
 
-/** As Go's `strconv.ParseBool` reads it. */
-const TRUTHS: Record<string, boolean> = {
+/** The values that Go's `strconv.ParseBool` accepts. */
+const BOOLEANS: Record<string, boolean> = {
   ...Object.fromEntries(['1', 't', 'T', 'TRUE', 'true', 'True'].map((text) => [text, true])),
   ...Object.fromEntries(['0', 'f', 'F', 'FALSE', 'false', 'False'].map((text) => [text, false])),
 }
@@ -53,7 +53,7 @@ const TRUTHS: Record<string, boolean> = {
 function readEnable({ params }: Exchange): boolean {
   if (!params.has('enable')) throw new HttpError(400, 'Missing value for enable')
   const text = params.get('enable')
-  const enable = Object.hasOwn(TRUTHS, text) ? TRUTHS[text] : undefined
+  const enable = Object.hasOwn(BOOLEANS, text) ? BOOLEANS[text] : undefined
   if (enable === undefined) throw new HttpError(400, `Invalid value for enable: ${quoteGo(text)}`)
   return enable
 }

@@ -1,6 +1,6 @@
 /**
- * `/v1/agent/metrics`: what the agent has measured, as JSON or for Prometheus (prometheus.ts); and
- * `/v1/agent/metrics/stream`: each interval as it ends.
+ * `/v1/agent/metrics`, as JSON or in Prometheus format (prometheus.ts), and `/v1/agent/metrics/stream`, which sends
+ * each interval as it ends.
  */
 import { type Aggregate, INTERVAL_MS, type Interval, type Series, standardDeviation } from '../../../../base/metrics.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
@@ -21,16 +21,16 @@ export async function metrics(exchange: Exchange): Promise<HttpResponse> {
   return jsonCompact(exchange, intervalJson(backend.measured.latest()))
 }
 
-/** Intervals that wait for a slow reader; further ones are dropped. */
+/** Maximum intervals buffered for a slow reader; further ones are dropped. */
 const WAITING_INTERVALS_MAX = 6
 
 export async function metricsStream(exchange: Exchange): Promise<HttpResponse> {
   await permitAgent(exchange, 'read')
   const stream = openAgentStream(exchange, WAITING_INTERVALS_MAX)
-  const off = exchange.backend.measured.follow((interval) => {
+  const unsubscribe = exchange.backend.measured.follow((interval) => {
     stream.push(`${indentJson(intervalJson(interval))}\n`)
   })
-  stream.gone.addEventListener('abort', off)
+  stream.gone.addEventListener('abort', unsubscribe)
   return {
     status: 200,
     headers: ['Content-Type', 'application/json', 'Vary', 'Accept-Encoding'],
@@ -39,19 +39,19 @@ export async function metricsStream(exchange: Exchange): Promise<HttpResponse> {
   }
 }
 
-/** A scraper names the form by its version (agent/agent_endpoint.go, acceptsOpenMetricsMimeType and before). */
+/** Whether the Accept header asks for OpenMetrics (agent/agent_endpoint.go, acceptsOpenMetricsMimeType). */
 function prefersPrometheus({ request, params }: Exchange): boolean {
   return !params.has('format') && /application\/openmetrics-text/.test(request.header('accept') ?? '')
 }
 
 function intervalJson({ began, gauges, counters, samples }: Interval): string {
   const at = new Date(began).toISOString()
-  const levels = gauges.map(
+  const gaugeItems = gauges.map(
     ({ series: { name, labels }, value }) =>
       `{"Name":${jsonText(name)},"Value":${jsonValue(value)},"Labels":${jsonTextMap(labels)}}`,
   )
   const summaries = (list: Interval['samples']) => `[${list.map(summaryJson).join(',')}]`
-  return `{"Timestamp":"${at.slice(0, 10)} ${at.slice(11, 19)} +0000 UTC","Gauges":[${levels.join(',')}],"Points":[],"Counters":${summaries(counters)},"Samples":${summaries(samples)}}`
+  return `{"Timestamp":"${at.slice(0, 10)} ${at.slice(11, 19)} +0000 UTC","Gauges":[${gaugeItems.join(',')}],"Points":[],"Counters":${summaries(counters)},"Samples":${summaries(samples)}}`
 }
 
 function summaryJson({ series: { name, labels }, aggregate }: { series: Series; aggregate: Aggregate }): string {

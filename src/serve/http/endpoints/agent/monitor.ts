@@ -1,4 +1,4 @@
-/** `/v1/agent/monitor`: the agent's log as it is written (agent/agent_endpoint.go, logging/monitor/monitor.go). */
+/** `/v1/agent/monitor`: streams the agent's log (agent/agent_endpoint.go, logging/monitor/monitor.go). */
 import type { Level } from '../../../../base/log.ts'
 import { jsonLine, textLine } from '../../../../base/log-lines.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
@@ -7,7 +7,7 @@ import type { Exchange } from '../../framework/exchange.ts'
 import { permitAgent } from '../../framework/permit.ts'
 import { openAgentStream } from '../../framework/stream.ts'
 
-/** Lines that wait for a slow reader; further ones are dropped, and counted. */
+/** Maximum lines buffered for a slow reader; further ones are dropped and counted. */
 const WAITING_LINES_MAX = 512
 
 const LEVEL_NAMES: Record<string, Level> = {
@@ -25,14 +25,14 @@ export async function monitor(exchange: Exchange): Promise<HttpResponse> {
   const name = params.get('loglevel') || 'INFO'
   const level = Object.hasOwn(LEVEL_NAMES, name.toUpperCase()) ? LEVEL_NAMES[name.toUpperCase()] : undefined
   if (level === undefined) throw badRequest(`Unknown log level: ${name}`)
-  const form = params.has('logjson') ? jsonLine : textLine
+  const format = params.has('logjson') ? jsonLine : textLine
   const stream = openAgentStream(exchange, WAITING_LINES_MAX)
   let dropped = 0
-  const off = backend.log.tap(level, (record) => {
-    if (!stream.push(`${form(record, backend.date())}\n`)) dropped += 1
+  const unsubscribe = backend.log.tap(level, (record) => {
+    if (!stream.push(`${format(record, backend.date())}\n`)) dropped += 1
   })
   stream.gone.addEventListener('abort', () => {
-    off()
+    unsubscribe()
     if (dropped > 0) backend.log.warn('Dropped logs during monitor request', { dropped_count: dropped })
   })
   return {

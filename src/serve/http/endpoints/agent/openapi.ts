@@ -1,4 +1,4 @@
-/** Beyond Consul: `/v1/openapi.json`, the description of the HTTP API (openapi.ts). */
+/** `/v1/openapi.json`, a Proconsul extension that serves the OpenAPI document of the HTTP API. */
 import { jsonValue } from '../../../../wire/json/json.ts'
 import type { Route } from '../../framework/endpoint.ts'
 import { type Handler, jsonCompact } from '../../framework/exchange.ts'

@@ -23,7 +23,10 @@ const NODE_CHECK_IDS = [SERF_HEALTH, NODE_MAINTENANCE].map(fold)
 
 type LocalView = Pick<Self, 'nodeName' | 'services' | 'checks'>
 
-/** The new service, the one that it replaces, and the checks that its own replace. @throws ConsulError permission-denied */
+/**
+ * Requires write access to the new service and to any service and checks that it replaces. @throws ConsulError
+ * permission-denied
+ */
 export function demandServiceRegistration(
   can: Authorizer,
   local: LocalView,
@@ -48,14 +51,14 @@ export function demandLocalOverrides(can: Authorizer, local: LocalView, service:
   demandOverrides(can, proxyOverrides(service.Proxy), () => proxyOverrides(registered()))
 }
 
-/** The new check, and the one that it replaces. @throws ConsulError permission-denied */
+/** Requires write access to the new check and to any check that it replaces. @throws ConsulError permission-denied */
 export function demandCheckRegistration(can: Authorizer, local: LocalView, check: HealthCheck): void {
   if (can.all) return
   demandOwner(can, local, check)
   demandCheckIds(can, local, [check.CheckID])
 }
 
-/** Whatever service has this ID, in any case. @throws ConsulError permission-denied */
+/** Requires write access to any service with this ID, ignoring case. @throws ConsulError permission-denied */
 export function demandServiceId(can: Authorizer, local: LocalView, id: string): void {
   const key = fold(id)
   if (key === CONSUL_SERVICE) demand(can, 'service', 'write', CONSUL_SERVICE)
@@ -64,7 +67,10 @@ export function demandServiceId(can: Authorizer, local: LocalView, id: string): 
   }
 }
 
-/** Whatever checks have these IDs, in any case, or have them reserved. @throws ConsulError permission-denied */
+/**
+ * Requires write access to the owners of these check IDs, existing or reserved, ignoring case. @throws ConsulError
+ * permission-denied
+ */
 export function demandCheckIds(can: Authorizer, local: LocalView, ids: readonly string[]): void {
   if (can.all || ids.length === 0) return
   const keys = new Set(ids.map(fold))
@@ -77,7 +83,7 @@ export function demandCheckIds(can: Authorizer, local: LocalView, ids: readonly 
   for (const { check } of local.checks()) if (keys.has(fold(check.CheckID))) demandOwner(can, local, check)
 }
 
-/** A check belongs to its service, or else to the node. */
+/** A check is owned by its service, or by the node if it has none. */
 function demandOwner(can: Authorizer, local: LocalView, { ServiceID }: HealthCheck): void {
   const owner = local.services().find(({ service }) => service.ID === ServiceID)?.service
   if (owner === undefined) demand(can, 'node', 'write', local.nodeName)

@@ -11,23 +11,23 @@ function make(options: object = { enableDebug: true }) {
       ['TCPSocketWrap', 3],
       ['Timeout', 1],
     ],
-    async take(wish) {
-      wishes.push(wish)
-      if (wish.ms === 7000) throw new Error('cpu profiling already in use')
-      return Buffer.from(wish.asText ? 'text' : 'bytes')
+    async take(request) {
+      wishes.push(request)
+      if (request.ms === 7000) throw new Error('cpu profiling already in use')
+      return Buffer.from(request.asText ? 'text' : 'bytes')
     },
   }
   return { door: makeDoor({ ...options, profiler }), wishes }
 }
 
-suite('profiles over HTTP', () => {
-  test('are there for whoever may debug', async () => {
+suite('/debug/pprof', () => {
+  test('requires enable_debug or ACLs', async () => {
     const { door } = make({ dev: false })
     const { status, text } = await door.ask('GET', '/debug/pprof/heap')
     assert.deepEqual([status, text], [401, 'ACL support disabled'])
   })
 
-  test('each is measured as it was asked', async () => {
+  test('passes the query parameters to the profiler', async () => {
     const { door, wishes } = make()
     const cases: [string, Omit<ProfileWish, 'gone'>][] = [
       ['profile', { kind: 'profile', ms: 30_000, asText: false, collect: false }],
@@ -40,14 +40,14 @@ suite('profiles over HTTP', () => {
     ]
     for (const [path, expected] of cases) {
       const { status, headers, text } = await door.ask('GET', `/debug/pprof/${path}`)
-      const { gone: _, ...wish } = wishes.pop()!
-      assert.deepEqual([status, wish], [200, expected], path)
+      const { gone: _, ...request } = wishes.pop()!
+      assert.deepEqual([status, request], [200, expected], path)
       assert.equal(headers.includes('application/octet-stream'), !expected.asText)
       assert.equal(text, expected.asText ? 'text' : 'bytes')
     }
   })
 
-  test('a measurement ends when the asker goes', async () => {
+  test('aborts a profile when the client disconnects', async () => {
     const { door, wishes } = make()
     let leave = (): void => {}
     await door.stream('GET', '/debug/pprof/profile', (run) => {
@@ -58,21 +58,21 @@ suite('profiles over HTTP', () => {
     assert.equal(wishes[0]!.gone.aborted, true)
   })
 
-  test('what cannot be said is said so', async () => {
+  test('reports errors and serves the auxiliary pages', async () => {
     const { door } = make()
-    const said = async (name: string) => {
+    const get = async (name: string) => {
       const { status, text } = await door.ask('GET', `/debug/pprof/${name}`)
       return [status, text]
     }
-    assert.deepEqual(await said('none'), [404, 'Unknown profile\n'])
-    assert.deepEqual(await said('profile?seconds=7'), [
+    assert.deepEqual(await get('none'), [404, 'Unknown profile\n'])
+    assert.deepEqual(await get('profile?seconds=7'), [
       500,
       'Could not enable CPU profiling: cpu profiling already in use\n',
     ])
-    assert.deepEqual(await said('mutex'), [501, 'mutex: Node has no locks that its threads wait for\n'])
-    assert.deepEqual(await said('symbol?0x1'), [200, 'num_symbols: 0\n'])
-    assert.deepEqual(await said('cmdline'), [200, '/bin/consul\0agent\0-dev'])
-    const [status, page] = await said('')
+    assert.deepEqual(await get('mutex'), [501, 'mutex: Node.js has no lock contention to profile\n'])
+    assert.deepEqual(await get('symbol?0x1'), [200, 'num_symbols: 0\n'])
+    assert.deepEqual(await get('cmdline'), [200, '/bin/consul\0agent\0-dev'])
+    const [status, page] = await get('')
     assert.equal(status, 200)
     assert.match(String(page), /<td>4<\/td><td><a href="goroutine\?debug=1">goroutine/)
   })

@@ -1,7 +1,7 @@
 /**
- * `/debug/pprof/`: profiles of this process, at the addresses and in the format of Go's (net/http/pprof), so that `go tool
- * pprof`, Grafana and `consul debug` read them. Who may ask: agent/http.go, handlePProf. What Go has and Node has not is
- * refused by name.
+ * `/debug/pprof/`: profiles of this process at the paths and in the format of Go's net/http/pprof, so that `go tool
+ * pprof`, Grafana and `consul debug` can read them. Authorization follows agent/http.go, handlePProf. Go profiles that
+ * Node lacks return 501 with a reason.
  */
 import { messageOf } from '../../../../base/message-of.ts'
 import { demand } from '../../../../core/acl/denied.ts'
@@ -15,21 +15,21 @@ import { type AccessCheck, whileAuthorized } from '../../framework/revocation.ts
 type Kind = ProfileWish['kind']
 
 const DESCRIPTIONS: Record<Kind | 'cmdline', string> = {
-  allocs: 'What is allocated in the next second, or in so many ?seconds. Forgets what heap has seen',
+  allocs: 'Allocations during the next second, or ?seconds. Resets the heap profile',
   cmdline: 'The command line of this process',
-  goroutine: 'What this process waits for: sockets, timers, files. With debug=1 as text',
-  heap: 'Memory that is held, of what was allocated since this was asked for first. ?gc=1 collects garbage before, ?seconds begins anew',
-  profile: 'Processor time of the next 30 seconds, or of so many ?seconds',
+  goroutine: 'Active resources of this process: sockets, timers, files. Use debug=1 for text',
+  heap: 'Live memory allocated since this profile was first requested. ?gc=1 collects garbage first, ?seconds restarts sampling',
+  profile: 'CPU profile of the next 30 seconds, or ?seconds',
 }
-/** What Go's runtime has. */
-const ABSENT: Record<string, string> = {
-  block: 'Node has no locks that its threads wait for',
-  mutex: 'Node has no locks that its threads wait for',
-  threadcreate: 'Node does not tell where its threads were made',
-  trace: "Node's traces are not of Go's format; a profile tells what ran",
+/** Go's profiles that are unavailable, with the reason. */
+const UNAVAILABLE: Record<string, string> = {
+  block: 'Node.js has no lock contention to profile',
+  mutex: 'Node.js has no lock contention to profile',
+  threadcreate: 'Node.js does not record thread creation',
+  trace: "Node.js traces are not in Go's format; use a CPU profile instead",
 }
 const SECONDS = { profile: 30, heap: 0, allocs: 0, goroutine: 0 } satisfies Record<Kind, number>
-/** Longer is not measured at a stretch. */
+/** Maximum duration of a profile. */
 const SECONDS_MAX = 3600
 const ROOT = '/debug/pprof/'
 
@@ -42,8 +42,8 @@ export async function profiler(exchange: Exchange): Promise<HttpResponse> {
   const source = exchange.backend.profiler
   const name = exchange.path.slice(ROOT.length)
   if (name === 'symbol') return noSniff(plain(200, 'num_symbols: 0\n'))
-  if (Object.hasOwn(ABSENT, name)) return failed(501, `${name}: ${ABSENT[name]}`)
-  if (source === undefined) return failed(501, 'this process cannot be measured')
+  if (Object.hasOwn(UNAVAILABLE, name)) return failed(501, `${name}: ${UNAVAILABLE[name]}`)
+  if (source === undefined) return failed(501, 'profiling is not available in this process')
   if (name === '') return index(source)
   if (name === 'cmdline') {
     const { secrets } = exchange.backend.log
@@ -58,10 +58,15 @@ export async function profiler(exchange: Exchange): Promise<HttpResponse> {
     if (wantsText(params.get('debug'))) return failed(400, 'seconds and debug params are incompatible')
   }
   const check: AccessCheck = (can) => demand(can, 'operator', 'read', '')
-  return whileAuthorized(exchange, check, (signal) => measured(exchange, source, name, signal))
+  return whileAuthorized(exchange, check, (signal) => takeProfile(exchange, source, name, signal))
 }
 
-async function measured({ params }: Exchange, source: Profiler, kind: Kind, gone: AbortSignal): Promise<HttpResponse> {
+async function takeProfile(
+  { params }: Exchange,
+  source: Profiler,
+  kind: Kind,
+  gone: AbortSignal,
+): Promise<HttpResponse> {
   const asText = kind !== 'profile' && wantsText(params.get('debug'))
   const seconds = Math.min(positive(params.get('seconds')) || SECONDS[kind], SECONDS_MAX)
   let body: Uint8Array
@@ -78,12 +83,12 @@ async function measured({ params }: Exchange, source: Profiler, kind: Kind, gone
   return noSniff({ status: 200, headers: [...headers, 'Vary', 'Accept-Encoding'], body })
 }
 
-/** Any whole number but 0. */
+/** True for any non-zero integer. */
 function wantsText(debug: string): boolean {
   return /^[+-]?\d{1,15}$/.test(debug) && Number(debug) !== 0
 }
 
-/** 0 for what is no whole number above 0, as Go takes it. */
+/** Like Go, returns 0 for anything but a positive integer. */
 function positive(text: string): number {
   return /^\+?\d{1,15}$/.test(text) ? Number(text) : 0
 }
@@ -111,7 +116,7 @@ function index(source: Profiler): HttpResponse {
     const link = name === 'goroutine' || name === 'heap' || name === 'allocs' ? `${name}?debug=1` : name
     return `<tr><td>${count}</td><td><a href="${link}">${name}</a></td><td>${DESCRIPTIONS[name]}.</td></tr>`
   })
-  const absent = Object.entries(ABSENT).map(([name, why]) => `<li>${name}: ${why}.</li>`)
+  const unavailable = Object.entries(UNAVAILABLE).map(([name, reason]) => `<li>${name}: ${reason}.</li>`)
   const body = `<html>
 <head><title>/debug/pprof/</title></head>
 <body>
@@ -120,9 +125,9 @@ function index(source: Profiler): HttpResponse {
 <thead><td>Count</td><td>Profile</td><td></td></thead>
 ${rows.join('\n')}
 </table>
-<p>Profiles without debug=1 are for <code>go tool pprof</code>. Not here, unlike in Go:</p>
+<p>Profiles without debug=1 are for <code>go tool pprof</code>. These Go profiles are not available:</p>
 <ul>
-${absent.join('\n')}
+${unavailable.join('\n')}
 </ul>
 </body>
 </html>

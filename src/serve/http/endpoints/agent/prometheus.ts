@@ -1,6 +1,6 @@
 /**
- * What an agent has measured, in the text form of Prometheus (version 0.0.4): running totals, and quantiles of the last
- * ten to twenty seconds. Names are those of github.com/armon/go-metrics, prometheus/prometheus.go.
+ * Formats the agent's metrics in the Prometheus text format 0.0.4, with cumulative totals and quantiles over the last
+ * 10 to 20 seconds. Names follow github.com/armon/go-metrics, prometheus/prometheus.go.
  */
 import { type Labels, quantiles, type Series } from '../../../../base/metrics.ts'
 import { processText } from '../../../../host/process/process-text.ts'
@@ -8,26 +8,26 @@ import { processText } from '../../../../host/process/process-text.ts'
 const TYPES = { gauge: 'gauge', counter: 'counter', sample: 'summary' }
 const QUANTILES = [0.5, 0.9, 0.99]
 
-/** Series that are written in one turn of the event loop. */
-const SERIES_IN_TURN = 250
-/** One with quantiles takes as long as so many others. */
+/** Number of series written per event loop tick. */
+const SERIES_PER_TICK = 250
+/** A summary costs as much as this many other series. */
 const SAMPLE_COST = 25
 
-/** @param list by name */
+/** @param list sorted by name */
 export function* prometheusText(list: readonly Series[]): Generator<string> {
-  yield* written(list, ({ name }) => name)
-  // Where gauges carry the host's name, dashboards look for the others: Consul shows them, but never sets them.
+  yield* formatSeries(list, ({ name }) => name)
+  // Also write gauges without the host name prefix, which dashboards query. Consul lists those but never sets them.
   const hosted = list.filter(({ kind, name, common, help }) => kind === 'gauge' && help !== '' && name !== common)
-  yield* written(hosted, ({ common }) => common)
+  yield* formatSeries(hosted, ({ common }) => common)
   yield processText()
 }
 
-function* written(list: readonly Series[], nameOf: (series: Series) => string): Generator<string> {
+function* formatSeries(list: readonly Series[], nameOf: (series: Series) => string): Generator<string> {
   let text = ''
   let last = ''
   let work = 0
   for (const [i, series] of list.entries()) {
-    const value = shownValue(series)
+    const value = currentValue(series)
     if (value === undefined && !(series.isDescribed && isAlone(list, i))) continue
     const name = nameOf(series).replaceAll(/[^a-zA-Z0-9_:]/g, '_')
     if (name !== last) {
@@ -36,7 +36,7 @@ function* written(list: readonly Series[], nameOf: (series: Series) => string): 
     last = name
     text += series.kind === 'sample' ? summary(name, series) : `${name}${labelText(series.labels)} ${value ?? 0}\n`
     work += series.kind === 'sample' ? SAMPLE_COST : 1
-    if (work < SERIES_IN_TURN) continue
+    if (work < SERIES_PER_TICK) continue
     work = 0
     yield text
     text = ''
@@ -53,18 +53,21 @@ function summary(name: string, series: Series): string {
     .join('')
 }
 
-/** undefined where there is nothing to tell. */
-function shownValue({ kind, total, isGiven, isDescribed, read }: Series): number | undefined {
+/** Returns undefined if the series has no value. */
+function currentValue({ kind, total, isGiven, isDescribed, read }: Series): number | undefined {
   if (kind !== 'gauge') return total.count === 0 ? undefined : total.sum
   if (!isGiven) return undefined
   const value = read()
   return Number.isNaN(value) && !isDescribed ? undefined : value
 }
 
-/** What is described stands for its family until there is one with labels: beside those, a 0 would be one more. */
+/**
+ * Whether no other series of this name has a value. A declared metric is reported as 0 only until it has labelled
+ * series.
+ */
 function isAlone(list: readonly Series[], at: number): boolean {
   const { name } = list[at]!
-  for (let i = at + 1; list[i]?.name === name; i++) if (shownValue(list[i]!) !== undefined) return false
+  for (let i = at + 1; list[i]?.name === name; i++) if (currentValue(list[i]!) !== undefined) return false
   return true
 }
 

@@ -1,11 +1,11 @@
-/** Services that Consul 1.16.4 answered with, and the hashes that it gave them. */
+/** Services and their hashes, recorded from Consul 1.16.4. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { serviceHash } from './service-hash.ts'
 
 const WEIGHTS = { Weights: { Passing: 1, Warning: 1 }, EnableTagOverride: false }
 
-test('the content of a service has the hash that Consul gives it', () => {
+test("a service's hash matches Consul's", () => {
   const service = {
     ...{ ID: 'foo', Service: 'foo', Tags: ['bar', 'baz'], Meta: { a: 'b' }, Port: 8000, Address: '' },
     ...{ TaggedAddresses: { lan: { Address: '1.2.3.4', Port: 5 } }, ...WEIGHTS },
@@ -18,7 +18,7 @@ test('the content of a service has the hash that Consul gives it', () => {
   )
 })
 
-test('so has that of a proxy', () => {
+test("a proxy's hash matches Consul's", () => {
   const proxy = {
     ...{ Kind: 'connect-proxy', ID: 'foo-sidecar-proxy', Service: 'foo-sidecar-proxy', Tags: ['bar', 'baz'] },
     ...{ Meta: { a: 'b' }, Port: 21000, Address: '', ...WEIGHTS },

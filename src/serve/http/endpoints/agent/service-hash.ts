@@ -1,6 +1,6 @@
 /**
- * The hash of a service's content, as Consul takes it of the struct that it answers with: proxies that know it from one
- * agent need not follow their registration anew at another. Source: `AgentService` in github.com/hashicorp/consul/api.
+ * The content hash of a service, computed over the response struct exactly as Consul does, so that a proxy's hash stays
+ * valid across agents. Source: `AgentService` in github.com/hashicorp/consul/api.
  */
 import { hashOf } from '../../../../model/config-entries/content-hash.ts'
 import { omit } from '../../../../model/field-tables.ts'
@@ -13,7 +13,7 @@ const agentService = plainStruct(
   omit(apiService.fields, 'Namespace', 'Partition', 'Datacenter', 'Locality'),
 )
 
-/** @param json the answer without its hash. A field that is not there is unset. */
+/** @param json the response without its hash; missing fields have their zero value */
 export function serviceHash(json: string): string {
   return hashOf(agentService, JSON.parse(json)).toString(16)
 }

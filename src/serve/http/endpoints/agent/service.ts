@@ -1,6 +1,6 @@
 /**
- * `/v1/agent/service/:id`: one of this agent's own services with a hash of its content. Who knows a hash may wait until
- * the content has another one: proxies follow their registration so (agent/agent.go, LocalBlockingQuery).
+ * `/v1/agent/service/:id`: a local service with its content hash. Given a hash, the request blocks until the hash
+ * changes, which is how proxies watch their registration (agent/agent.go, LocalBlockingQuery).
  */
 import { NANOS_PER_MS } from '../../../../base/units.ts'
 import { demand } from '../../../../core/acl/denied.ts'
@@ -17,7 +17,7 @@ import { serviceHash } from './service-hash.ts'
 
 const WAIT_DEFAULT_MS = 300_000
 const WAIT_MS_MAX = 600_000
-/** A wait is stretched by a random part of it up to this, so that crowds spread. */
+/** Maximum jitter added to a wait, to avoid a thundering herd. */
 const WAIT_JITTER_FRACTION = 1 / 16
 
 export function localService(exchange: Exchange): Promise<HttpResponse> {
@@ -33,27 +33,27 @@ function findService({ backend, rest }: Exchange): NodeService | undefined {
   return backend.self.services().find(({ service }) => service.ID === rest)?.service
 }
 
-/** @param gone undefined for a request that does not block */
-async function readService(exchange: Exchange, gone: AbortSignal | undefined): Promise<HttpResponse> {
+/** @param signal undefined for a non-blocking request */
+async function readService(exchange: Exchange, signal: AbortSignal | undefined): Promise<HttpResponse> {
   const options: QueryOptions = {}
   readWait(exchange, options)
   refuseNamespace(exchange)
   const { rest, params, backend } = exchange
   const { self } = backend
   const known = params.get('hash')
-  const asked = (options.MaxQueryTime ?? 0) / NANOS_PER_MS || WAIT_DEFAULT_MS
-  const wait = Math.min(asked, WAIT_MS_MAX) * (1 + backend.random.float() * WAIT_JITTER_FRACTION)
+  const requestedMs = (options.MaxQueryTime ?? 0) / NANOS_PER_MS || WAIT_DEFAULT_MS
+  const wait = Math.min(requestedMs, WAIT_MS_MAX) * (1 + backend.random.float() * WAIT_JITTER_FRACTION)
   const until = backend.now() + wait
   for (;;) {
-    // Who waits may have lost the right meanwhile.
+    // Resolve the token again, since it may have lost permissions during the wait.
     const can = await authorizer(exchange)
     const found = findService(exchange)
     if (found === undefined) throw new HttpError(404, `unknown service ID: ${rest}`)
     demand(can, 'service', 'read', found.Service)
     const hash = hashOf(found)
     const leftMs = until - backend.now()
-    if (known === hash && leftMs > 0 && gone?.aborted === false) {
-      if (await self.nextChange(leftMs, gone)) continue
+    if (known === hash && leftMs > 0 && signal?.aborted === false) {
+      if (await self.nextChange(leftMs, signal)) continue
     }
     const response = jsonCompact(exchange, agentServiceJson(found, exchange.backend.self.datacenter, hash))
     response.headers.push('X-Consul-Contenthash', hash)
@@ -61,7 +61,7 @@ async function readService(exchange: Exchange, gone: AbortSignal | undefined): P
   }
 }
 
-/** Services are never changed in place, and every proxy that waits looks at its own with each change of any. */
+/** Cached hashes. Services are immutable, and every waiting proxy rechecks its own on any local change. */
 const hashes = new WeakMap<NodeService, string>()
 
 function hashOf(service: NodeService): string {
