@@ -203,7 +203,11 @@ function structZero(fields: FieldTable): object {
   let zero = structZeros.get(fields)
   if (zero === undefined) {
     const required = Object.entries(fields).filter(([, field]) => !field.sparse)
-    zero = Object.freeze(Object.fromEntries(required.map(([name, field]) => [name, zeroOf(field)])))
+    // JSON.parse stores all properties in the object itself, as a literal does. Copies inherit this smaller layout.
+    const layout: object = JSON.parse(`{${required.map(([name]) => `"${name}":null`).join(',')}}`)
+    zero = Object.freeze(
+      Object.assign(layout, Object.fromEntries(required.map(([name, field]) => [name, zeroOf(field)]))),
+    )
     structZeros.set(fields, zero)
   }
   return zero
