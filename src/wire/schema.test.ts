@@ -52,14 +52,14 @@ const outer = struct<Outer>({
 const ZERO: Outer = { r: false, Zed: 0n, D: { A: '', B: 0 }, Bo: null, P: null, Alpha: null, By: null }
 
 suite('structs', () => {
-  test('are written whole, sorted by name, upper case first', () => {
+  test('are written with all fields, sorted by name, upper case first', () => {
     const value: Outer = { ...ZERO, r: true, Alpha: { k: 1 }, By: new Uint8Array(), P: { A: 'x', B: 2 } }
     const want = '87a5416c70686181a16b01a2426fc0a24279a0a14482a141a0a14200a15082a141a178a14202a35a656400a172c3'
     assert.equal(write(outer, value), want)
     assert.deepEqual(read(outer, want), value)
   })
 
-  test('have the zero value for what is missing, nil or absent', () => {
+  test('use the zero value for missing, nil or absent fields', () => {
     assert.deepEqual(read(outer, '80'), ZERO)
     assert.deepEqual(read(outer, 'c0'), ZERO)
     assert.deepEqual(read(outer, '81a144c0'), ZERO)
@@ -67,24 +67,24 @@ suite('structs', () => {
     assert.deepEqual(outer.zero(), ZERO)
   })
 
-  test('are read in any order, with unknown keys passed over, the last of duplicates counting', () => {
+  test('are read in any order, skipping unknown keys, and the last duplicate wins', () => {
     assert.deepEqual(read(outer, '82a172c3a35a656407'), { ...ZERO, r: true, Zed: 7n })
     assert.deepEqual(read(outer, '83a15a93c080a0a172c3a25aff01'), { ...ZERO, r: true })
     assert.deepEqual(read(outer, '82a172c3a172c2'), ZERO)
     assert.deepEqual(read(outer, '82a172c2a25a65c0'), ZERO)
   })
 
-  test('take a key in a longer form than it needs', () => {
+  test('accept a key with a longer header than necessary', () => {
     assert.deepEqual(read(outer, '81d90172c3'), { ...ZERO, r: true })
   })
 
-  test('do not take another kind of value', () => {
+  test('reject a value of another type', () => {
     assert.throws(() => read(outer, 'a161'), { fault: 'mismatch' })
     assert.throws(() => read(outer, '81a14405'), { fault: 'mismatch' })
     assert.throws(() => read(outer, '8101c3'), { fault: 'mismatch' })
   })
 
-  test('cannot be made in numbers that the input does not pay for', () => {
+  test('cannot be allocated out of proportion to the input size', () => {
     const checks = filled(list(healthCheck), () => [])
     for (const element of ['80', 'c0'])
       assert.throws(() => read(checks, `dd00010000${element.repeat(65536)}`), { fault: 'too-large' })
@@ -94,7 +94,7 @@ suite('structs', () => {
 })
 
 suite('lists, maps and pointers', () => {
-  test('tell nil from empty', () => {
+  test('distinguish nil from empty', () => {
     assert.deepEqual([write(list(int), null), write(list(int), [])], ['c0', '90'])
     assert.deepEqual([write(map(int), null), write(map(int), {})], ['c0', '80'])
     assert.deepEqual([read(list(int), 'c0'), read(list(int), '90')], [null, []])
@@ -102,13 +102,13 @@ suite('lists, maps and pointers', () => {
     assert.deepEqual([write(pointer(inner), null), read(pointer(inner), 'c0')], ['c0', null])
   })
 
-  test('fill what the model does not know as null', () => {
+  test('filled reads nil as empty', () => {
     const codec = filled(list(int), () => [])
     assert.deepEqual(read(codec, 'c0'), [])
     assert.equal(write(codec, [1]), '9101')
   })
 
-  test('come back as they were', () => {
+  test('round-trip', () => {
     const codec = map(list(map(text)))
     const value = fc.dictionary(
       fc.string(),
@@ -148,7 +148,7 @@ suite('times', () => {
     assert.equal(write(time, undefined), golden[0]![0])
   })
 
-  test('of a wrong version or length are refused', () => {
+  test('with a wrong version or length are rejected', () => {
     for (const hex of [
       'a0',
       'af03000000000000000000000000ffff',
@@ -159,13 +159,13 @@ suite('times', () => {
   })
 })
 
-suite('what later versions wrote', () => {
+suite('unknown fields of newer versions', () => {
   interface Row extends WithOthers {
     A: string
     C: number
   }
   const row = openStruct<Row>({ A: text, C: int })
-  const later = struct<{ A: string; B: { X: number; Y: string[] | null }; C: number; D: number; E: string }>({
+  const newer = struct<{ A: string; B: { X: number; Y: string[] | null }; C: number; D: number; E: string }>({
     A: text,
     B: struct<{ X: number; Y: string[] | null }>({ X: int, Y: list(text) }),
     C: int,
@@ -173,17 +173,17 @@ suite('what later versions wrote', () => {
     E: text,
   })
 
-  test('is kept and written again, but for what says nothing', () => {
-    const whole = { A: 'a', B: { X: 7, Y: ['y'] }, C: 2, D: 2, E: '' }
-    const kept = read(row, write(later, whole))
-    assert.deepEqual(kept, { A: 'a', C: 2, others: { B: { X: 7n, Y: ['y'] }, D: 2 } })
-    assert.deepEqual(read(later, write(row, kept)), whole)
-    assert.deepEqual(read(row, write(later, { ...whole, B: { X: 0, Y: null }, D: 0 })).others, {
+  test('are preserved and written back, unless they are zero', () => {
+    const full = { A: 'a', B: { X: 7, Y: ['y'] }, C: 2, D: 2, E: '' }
+    const preserved = read(row, write(newer, full))
+    assert.deepEqual(preserved, { A: 'a', C: 2, others: { B: { X: 7n, Y: ['y'] }, D: 2 } })
+    assert.deepEqual(read(newer, write(row, preserved)), full)
+    assert.deepEqual(read(row, write(newer, { ...full, B: { X: 0, Y: null }, D: 0 })).others, {
       B: { X: 0n, Y: null },
     })
   })
 
-  test('is passed over by structs that are not stored', () => {
+  test('are skipped by closed structs', () => {
     assert.deepEqual(read(struct<{ A: string }>({ A: text }), write(row, { A: 'a', C: 1 })), { A: 'a' })
   })
 })

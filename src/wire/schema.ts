@@ -1,10 +1,10 @@
 /**
- * Structs as data: a descriptor names each field's codec, and from it come a writer and a reader that follow Go's
- * rules (docs/internals/msgpack.md): fields sorted by wire name, all of them always written; on
- * reading any order, unknown keys skipped, missing and nil the zero value, the last of duplicates wins.
+ * Declarative MessagePack structs. A descriptor gives each field's codec, and yields a writer and a reader that follow
+ * Go's rules (docs/internals/msgpack.md). Fields are written sorted by name, all of them. When reading, any order is
+ * accepted, unknown keys are skipped, missing and nil fields get the zero value, and the last duplicate wins.
  *
- * Everything that can be decided from the descriptor (order, header, the bytes of each key) is decided once, when the
- * module loads. Absent properties (`undefined`) write as zero, so a model's optional fields need no care.
+ * Order, header and key bytes are computed once, at module load. Absent properties (`undefined`) are written as zero,
+ * so optional model fields need no special handling.
  */
 import type { WithOthers } from '../model/fields.ts'
 import { Encoded, type Reader, setEntry, Writer } from './msgpack/msgpack.ts'
@@ -14,16 +14,16 @@ export interface Codec<T> {
   /** Nil reads as `zero()`. */
   read(r: Reader): T
   zero(): T
-  /** Fields that one value makes at least; see `Reader.charge`. */
+  /** Minimum number of fields that one value allocates; see `Reader.charge`. */
   readonly fields: number
   readonly shape: Shape
   /** See `sparse`. */
   readonly sparse?: boolean
 }
 
-/** What values a codec has, told: the description of the HTTP API is made of it (serve/http/openapi/schemas). */
+/** Describes the values of a codec. The OpenAPI schemas are derived from it (serve/http/openapi/schemas). */
 export type Shape =
-  /** `opaque`: not told. */
+  /** `opaque`: not described. */
   | { kind: 'text' | 'bool' | 'int' | 'float' | 'bytes' | 'time' | 'untyped' | 'opaque' }
   | { kind: 'list' | 'map'; of: Shape; nullable: boolean }
   | { kind: 'pointer'; to: Shape }
@@ -42,10 +42,10 @@ export const text: Codec<string> = {
   shape: { kind: 'text' },
 }
 
-/** Text of which nearly every message has one of a few: the names of operations, of datacenters. */
+/** A string with few distinct values, such as an operation or a datacenter name. It is interned when read. */
 const recurringText: Codec<string> = { ...text, read: (r) => r.recurring() }
 
-/** Text whose known values have names; whatever else a peer sends is kept. */
+/** A string enum. Unknown values from a peer are preserved. */
 export function textOf<T extends string>(): Codec<T> {
   return recurringText as Codec<T>
 }
@@ -59,9 +59,9 @@ export const bool: Codec<boolean> = {
 }
 
 /**
- * Integers of up to 64 bits that fit our numbers in all real use: indexes, ports, durations in nanoseconds. Beyond 2^53
- * they become the nearest double, which still compares unequal to every real index, rather than an error: a log entry
- * that a peer accepted must not stop us.
+ * Integers of up to 64 bits that fit a double in practice: indexes, ports, durations in nanoseconds. Values beyond 2^53
+ * are rounded instead of rejected, because a log entry that a peer accepted must not stop this server. The rounded
+ * value still differs from every real index.
  */
 export const int: Codec<number> = {
   write: (w, value) => w.int(value ?? 0),
@@ -71,7 +71,7 @@ export const int: Codec<number> = {
   shape: { kind: 'int' },
 }
 
-/** 64-bit numbers of the users' choice. */
+/** User-chosen 64-bit values, which must be exact. */
 export const u64: Codec<bigint> = {
   write: (w, value) => w.bigint(value ?? 0n),
   read: (r) => BigInt.asUintN(64, r.bigint()),
@@ -104,7 +104,7 @@ export const bytes: Codec<Uint8Array | null> = {
   shape: { kind: 'bytes' },
 }
 
-/** Go's nil slice is null here. */
+/** Go's nil slice is represented as null. */
 export function list<T>(element: Codec<T>): Codec<T[] | null> {
   return {
     write(w, values) {
@@ -127,7 +127,7 @@ export function list<T>(element: Codec<T>): Codec<T[] | null> {
   }
 }
 
-/** A map with text keys, in the order of insertion; Go's own order is random. */
+/** A map with string keys, written in insertion order. Go's own order is random. */
 export function map<T>(element: Codec<T>): Codec<Record<string, T> | null> {
   return {
     write(w, values) {
@@ -156,7 +156,7 @@ export function map<T>(element: Codec<T>): Codec<Record<string, T> | null> {
   }
 }
 
-/** For fields whose model has no null: nil reads as the empty list or map. */
+/** For fields that are never null in the model: nil reads as an empty list or map. */
 export function filled<T extends object>(codec: Codec<T | null>, empty: () => T): Codec<T> {
   return {
     write: (w, value) => codec.write(w, value),
@@ -182,8 +182,8 @@ export function pointer<T>(target: Codec<T>): Codec<T | null> {
 }
 
 /**
- * A value without a type of its own. Numbers are floats and bigints are integers, both ways, so what came in as a float
- * leaves as one (section 7: a real agent would otherwise see a difference and register in a loop).
+ * An untyped value. Numbers are floats and bigints are integers in both directions, so a float stays a float. Otherwise
+ * a Consul agent would see a difference and re-register in a loop.
  */
 export const untyped: Codec<unknown> = {
   write: writeUntyped,
@@ -214,21 +214,20 @@ function writeUntyped(w: Writer, value: unknown): void {
 }
 
 /**
- * A field that is seldom set, in rows of which there are many: where it says nothing it is neither written nor held. Its
- * property is optional.
+ * A rarely set field of a numerous row type. When zero, it is neither written nor stored, so its property is optional.
  */
 export function sparse<T>(codec: Codec<T>): Codec<T> {
   return { ...codec, sparse: true }
 }
 
-/** A structure too, where none of its fields says anything. */
+/** Also true for a struct whose fields are all unset. */
 function isUnset(value: unknown): boolean {
-  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return saysNothing(value)
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return isZero(value)
   return Object.values(value).every(isUnset)
 }
 
-/** What its reader assumes where it is missing. */
-function saysNothing(value: unknown): boolean {
+/** Whether the value equals the default for a missing field. */
+function isZero(value: unknown): boolean {
   return (
     value === null ||
     value === '' ||
@@ -241,19 +240,19 @@ function saysNothing(value: unknown): boolean {
 
 interface Slot {
   name: string
-  /** The name as it stands on the wire, header and all. */
+  /** The encoded field name, including its header. */
   key: Uint8Array
   codec: Codec<unknown>
 }
 
-/** Reads and writes a struct; `fields` lists those of embedded structs too, as the wire does. */
+/** A struct codec. As on the wire, `fields` includes those of embedded structs. */
 export function struct<T extends object>(fields: Fields<T>): Codec<T> {
   return makeStruct(fields, false)
 }
 
 /**
- * For what is stored: fields that a later version of Consul wrote are kept as `others` (model/fields.ts) and written again,
- * where they would otherwise be lost for whoever starts from our snapshot.
+ * For stored structs: unknown fields from a newer Consul are preserved in `others` (model/fields.ts) and written back,
+ * so that a server that restores our snapshot does not lose them.
  */
 export function openStruct<T extends object>(fields: Fields<Omit<T, keyof WithOthers>>): Codec<T> {
   return makeStruct(fields as Fields<T>, true)
@@ -264,16 +263,16 @@ function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T
     .map(([name, codec]) => ({ name, key: keyOf(name), codec }))
     .sort((a, b) => (a.name < b.name ? -1 : 1))
   const slots = all.filter(({ codec }) => !codec.sparse)
-  const seldom = all.filter(({ codec }) => codec.sparse)
-  const seldomByName = new Map(seldom.map((slot) => [slot.name, slot]))
+  const sparseSlots = all.filter(({ codec }) => codec.sparse)
+  const sparseByName = new Map(sparseSlots.map((slot) => [slot.name, slot]))
   const count = slots.length
-  const places = new Map(slots.map((slot, place) => [slot.name, place]))
+  const positions = new Map(slots.map((slot, position) => [slot.name, position]))
   const weight = slots.reduce((sum, slot) => sum + 1 + slot.codec.fields, 0)
 
   function write(w: Writer, value: T | undefined): void {
     const from = (value ?? {}) as Record<string, unknown>
     const others = open ? (from.others as Record<string, unknown> | undefined) : undefined
-    const set = seldom.length === 0 ? seldom : seldom.filter(({ name }) => from[name] !== undefined)
+    const set = sparseSlots.length === 0 ? sparseSlots : sparseSlots.filter(({ name }) => from[name] !== undefined)
     w.mapHeader(count + set.length + (others === undefined ? 0 : Object.keys(others).length))
     for (let i = 0; i < count; i++) {
       const slot = slots[i]!
@@ -297,34 +296,34 @@ function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T
     const out: Record<string, unknown> = {}
     let others: Record<string, unknown> | undefined
     if (pairs < 0) return fill(out)
-    // Peers write the fields in our order, so the next key is nearly always the next slot's.
+    // Peers write the fields in the same order, so the next key is almost always the next slot's.
     let next = 0
     let inOrder = 0
     for (let i = 0; i < pairs; i++) {
-      let place = next
-      if (place >= count || !r.key(slots[place]!.key)) {
+      let position = next
+      if (position >= count || !r.key(slots[position]!.key)) {
         const name = r.text()
-        const found = places.get(name)
+        const found = positions.get(name)
         if (found === undefined) {
-          const rare = seldomByName.get(name)
-          if (rare !== undefined) {
-            const value = rare.codec.read(r)
+          const sparseSlot = sparseByName.get(name)
+          if (sparseSlot !== undefined) {
+            const value = sparseSlot.codec.read(r)
             if (!isUnset(value)) out[name] = value
           } else if (open) {
             const other = r.other()
-            if (saysNothing(other)) continue
+            if (isZero(other)) continue
             r.onOther?.(name)
             others ??= {}
             setEntry(others, name, other)
           } else r.skip()
           continue
         }
-        place = found
+        position = found
       }
-      const slot = slots[place]!
+      const slot = slots[position]!
       out[slot.name] = slot.codec.read(r)
-      if (place === inOrder) inOrder += 1
-      next = place + 1
+      if (position === inOrder) inOrder += 1
+      next = position + 1
     }
     if (others !== undefined) out.others = others
     return inOrder === count ? (out as T) : fill(out)
@@ -344,15 +343,15 @@ function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T
   return { write, read, zero: () => fill({}), fields: weight, shape }
 }
 
-/** Fields of the structs that Consul embeds in many others. */
+/** The fields of structs that Consul embeds in many others. */
 export const RAFT_INDEX = { CreateIndex: int, ModifyIndex: int }
 export const WRITE_REQUEST = { Token: text, Datacenter: recurringText }
 
-/** Field names recur in many structs; their bytes are made once. */
+/** Cache of encoded field names, which recur in many structs. */
 const KEYS = new Map<string, Uint8Array>()
 const keyWriter = new Writer(64)
 
-/** A field's name as it stands on the wire, header and all: for `Reader.key`. */
+/** The encoded field name including its header, for `Reader.key`. */
 export function keyOf(name: string): Uint8Array {
   let key = KEYS.get(name)
   if (key === undefined) {

@@ -19,8 +19,8 @@ import {
   sortedKeys,
 } from './json.ts'
 
-suite('text', () => {
-  test('escapes are Go’s: HTML’s three, line separators, controls in long form', () => {
+suite('strings', () => {
+  test('escapes like Go: HTML characters, line separators, and control characters in long form', () => {
     assert.equal(jsonText('a"b\\c/'), '"a\\"b\\\\c/"')
     assert.equal(jsonText('<a> & b'), '"\\u003ca\\u003e \\u0026 b"')
     assert.equal(jsonText('\u2028\u2029'), '"\\u2028\\u2029"')
@@ -28,29 +28,29 @@ suite('text', () => {
     assert.equal(jsonText('é😀'), '"é😀"')
   })
 
-  test('bytes that are not UTF-8 are spelled \\ufffd, a real U+FFFD stays', () => {
+  test('invalid UTF-8 is written as an escaped U+FFFD, and a real U+FFFD is kept', () => {
     assert.equal(jsonText(textFromBytes(Uint8Array.of(0x61, 0xff, 0xc3, 0x62))), '"a\\ufffd\\ufffdb"')
     assert.equal(jsonText('\ufffd'), '"\ufffd"')
     assert.equal(jsonText('😀\ud83d'), '"😀\\ufffd"')
   })
 
-  test('any text reads back as what people see of it', () => {
+  test('any string parses back to its well-formed version', () => {
     fc.assert(
-      fc.property(fc.string({ unit: 'binary' }), (given) => {
-        assert.equal(JSON.parse(jsonText(given)), given.toWellFormed())
+      fc.property(fc.string({ unit: 'binary' }), (input) => {
+        assert.equal(JSON.parse(jsonText(input)), input.toWellFormed())
       }),
     )
   })
 })
 
 suite('values', () => {
-  test('bytes are base64, none are null', () => {
+  test('bytes are base64, and missing or empty bytes are null', () => {
     assert.equal(jsonBytes(new TextEncoder().encode('hello')), '"aGVsbG8="')
     assert.equal(jsonBytes(new Uint8Array([9, 255, 0]).subarray(1)), '"/wA="')
     assert.deepEqual([jsonBytes(null), jsonBytes(new Uint8Array())], ['null', 'null'])
   })
 
-  test('map keys are sorted by their bytes, none is special', () => {
+  test('map keys are sorted bytewise, and none is special', () => {
     assert.equal(jsonTextMap({ b: '1', a: '2', B: '3' }), '{"B":"3","a":"2","b":"1"}')
     assert.deepEqual(sortedKeys({ '\u{10000}': 1, '\uffee': 1, é: 1, z: 1 }), ['z', 'é', '\uffee', '\u{10000}'])
     assert.equal(jsonTextMap(Object.fromEntries([['__proto__', 'x']])), '{"__proto__":"x"}')
@@ -58,22 +58,22 @@ suite('values', () => {
     assert.deepEqual([jsonTexts(null), jsonTexts([]), jsonTexts(['a', 'b'])], ['null', '[]', '["a","b"]'])
   })
 
-  test('any value: numbers as Go writes them, maps sorted, structures in order', () => {
+  test('untyped values: numbers are formatted like Go, maps are sorted, and structs keep their order', () => {
     assert.equal(jsonValue([1, 1.5, 1e21, 1e-7, -0, 2n ** 64n - 1n]), '[1,1.5,1e+21,1e-7,-0,18446744073709551615]')
     assert.equal(jsonValue({ b: undefined, a: null, c: new Uint8Array([1]) }), '{"a":null,"c":"AQ=="}')
     assert.equal(jsonValue({ b: { d: 1, c: 2 }, a: 1 }, true), '{"b":{"d":1,"c":2},"a":1}')
     assert.equal(jsonValue([Number.NaN, Number.POSITIVE_INFINITY, undefined]), '[null,null,null]')
   })
 
-  test('nesting has a bound', () => {
+  test('nesting depth is limited', () => {
     let deep: unknown = 1
     for (let i = 0; i < 2000; i++) deep = [deep]
     assert.throws(() => jsonValue(deep), RangeError)
   })
 })
 
-suite('layout', () => {
-  test('four spaces a level; what is empty stays closed', () => {
+suite('indentation', () => {
+  test('uses four spaces per level and keeps empty containers on one line', () => {
     assert.equal(
       indentJson('{"a":[1,{"b":"x,:{}[]\\""}],"c":{},"d":[],"e":null}'),
       `{
@@ -95,7 +95,7 @@ suite('layout', () => {
     )
   })
 
-  test('the same as JSON.stringify lays out', () => {
+  test('matches JSON.stringify', () => {
     fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         const compact = JSON.stringify(value)
@@ -127,7 +127,7 @@ suite('fragments', () => {
     assert.equal(encoded, 3)
   })
 
-  test('a row that nothing else refers to is not kept alive', async () => {
+  test('the cache does not keep an unreferenced row alive', async () => {
     const fragment = fragments((row: { n: number }) => String(row.n))
     const row = new WeakRef({ n: 1 })
     assert.equal(fragment(row.deref()!, -1), '1')
@@ -139,7 +139,7 @@ suite('fragments', () => {
     assert.equal(fragment({ n: 2 }, -1), '2')
   })
 
-  test('what is used stays remembered, what is not is forgotten', () => {
+  test('recently used rows stay cached, and unused ones are evicted', () => {
     const encoded = new Map<object, number>()
     const fragment = fragments((row: { n: number }) => {
       encoded.set(row, (encoded.get(row) ?? 0) + 1)

@@ -1,6 +1,6 @@
 /**
- * Configuration entries, intentions, discovery chains and gateways as JSON: fields in the order in which Consul writes
- * them, with its omissions. Fields that its own encoders shadow (durations) come first, as Go has it.
+ * JSON encoding of config entries, intentions, discovery chains and gateway services, with Consul's field order and
+ * omissions. As in Go, fields that a custom marshaler shadows (durations) come first.
  */
 import {
   CONFIG_KINDS,
@@ -19,21 +19,21 @@ const ENTRIES = new Map(
 )
 
 export function configEntryJson(entry: ConfigEntry, depth: Depth): string {
-  const known = ENTRIES.get(entry.Kind)
-  return atDepth(known === undefined ? unknownJson(entry as UnknownEntry) : known(entry), depth)
+  const encode = ENTRIES.get(entry.Kind)
+  return atDepth(encode === undefined ? unknownJson(entry as UnknownEntry) : encode(entry), depth)
 }
 
-/** As later versions wrote it; how they order its fields is not known here. */
+/** An entry of a kind from a newer version, whose field order is unknown. */
 function unknownJson({ Kind, Name, Meta, others, CreateIndex, ModifyIndex }: UnknownEntry): string {
   return jsonValue({ Kind, Name, ...others, Meta: Meta ?? undefined, CreateIndex, ModifyIndex }, true)
 }
 
 const compactIntention = jsonOf(intention)
 
-/** Metadata of which there is none is null: the official Go client shall read back what it wrote. */
+/** Empty metadata is written as null, so that the official Go client reads back what it wrote. */
 export function intentionJson(row: Intention, depth: Depth): string {
-  const isBare = Object.keys(row.Meta ?? {}).length === 0
-  return atDepth(compactIntention(isBare ? { ...row, Meta: null } : row), depth)
+  const hasNoMeta = Object.keys(row.Meta ?? {}).length === 0
+  return atDepth(compactIntention(hasNoMeta ? { ...row, Meta: null } : row), depth)
 }
 
 const compactGatewayService = jsonOf(gatewayService)

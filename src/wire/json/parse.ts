@@ -1,11 +1,10 @@
 /**
- * The parser of JSON as Go reads it: the first value alone counts, numbers are kept as they were written, complaints are
- * in Go's words, since people search for them and tools match them. It is our own because JSON.parse cannot stop early,
- * nor be left and come back to, forgets how a number was written, and complains in other words. What becomes of the
- * values is in json/decode.ts.
+ * A JSON parser that behaves like Go's: it reads only the first value, keeps the source text of numbers, and uses Go's
+ * error messages, which users search for and tools match. JSON.parse can do none of that, and cannot be suspended.
+ * json/decode.ts turns the values into typed ones.
  *
- * Text is read a window at a time, so that a long one can be parsed in slices, between which others have their turn: the
- * stack is the parser's own. Where a slice ends changes nothing in what comes out.
+ * The input is decoded one window at a time and the parser keeps its own stack, so a large body can be parsed in time
+ * slices. Slice boundaries do not affect the result.
  */
 import { printable, textFromBytes } from '../../base/text.ts'
 import { isDoubled, noteDoubled } from './doubled.ts'
@@ -14,7 +13,7 @@ import { type Json, JsonNumber, type JsonObject } from './values.ts'
 
 export class JsonError extends Error {
   override name = 'JsonError'
-  /** How many characters stand before what is wrong, of text that was read in one window; undefined where it ends too soon. */
+  /** Character offset of the error, valid if the input fit into one window; undefined at an unexpected EOF. */
   readonly at: number | undefined
   constructor(message: string, at?: number) {
     super(message)
@@ -22,16 +21,16 @@ export class JsonError extends Error {
   }
 }
 
-/** What is so large when taken apart that it is refused, however short it was written. */
+/** The input decodes to too many values, however short its text. */
 export class JsonTooLarge extends JsonError {}
 
-/** Bytes made text at a time; a slice of work is one of these or more. Dense text of this length takes some 3 ms. */
+/** Bytes decoded per window. A time slice covers one or more. Dense JSON of this size takes about 3 ms. */
 export const WINDOW_BYTES = 32 << 10
-/** No window is shorter, so that each has one character at least. */
+/** Minimum window size, so that every window holds at least one character. */
 const CHARACTER_BYTES_MAX = 4
 /**
- * What one text may come to, in values; an object counts as so many. Memory is what it bounds: 12 million are 400 MB or
- * so, and text of a few bytes a value would otherwise come to gigabytes.
+ * Maximum number of values in one input, with an object counting as `OBJECT_WEIGHT`. It bounds memory: 12 million take
+ * about 400 MB, while input with a few bytes per value could otherwise take gigabytes.
  */
 const WEIGHT_MAX = 12_000_000
 const OBJECT_WEIGHT = 8
@@ -54,7 +53,7 @@ const SHORT_ESCAPES: Record<string, string> = {
   r: '\r',
   t: '\t',
 }
-/** The longest that must be seen whole: an escape. */
+/** Length of the longest escape sequence, which must be in the window as a whole. */
 const ESCAPE_CHARS = 6
 
 const QUOTE = 0x22
@@ -66,17 +65,17 @@ const BACKSLASH = 0x5c
 const CLOSE_LIST = 0x5d
 const OPEN_OBJECT = 0x7b
 const CLOSE_OBJECT = 0x7d
-/** Instead of a character: there is none any more. */
+/** Marks the end of the input in place of a character. */
 const END = -1
 
-/** @returns the first value in the bytes. Throws `JsonError`. */
+/** @returns the first value in the input. Throws `JsonError`. */
 export function parseJson(bytes: Uint8Array): Json {
   const parser = new JsonParser(bytes, bytes.length)
   parser.step(Number.POSITIVE_INFINITY)
   return parser.value
 }
 
-/** @returns the only value in the bytes, as Go's `json.Unmarshal` wants it. Throws `JsonError`. */
+/** @returns the only value in the input, as Go's `json.Unmarshal` requires. Throws `JsonError`. */
 export function parseWholeJson(bytes: Uint8Array): Json {
   try {
     const parser = new JsonParser(bytes, bytes.length)
@@ -89,31 +88,31 @@ export function parseWholeJson(bytes: Uint8Array): Json {
   }
 }
 
-/** What comes next, white space aside. */
+/** The next expected token. */
 type Expecting = 'value' | 'first-item' | 'first-name' | 'name' | 'colon' | 'after' | 'in-string' | 'in-name'
 
 export class JsonParser {
-  /** Once it is whole. */
+  /** The result, once `step` has returned true. */
   value: Json = null
   readonly #bytes: Uint8Array
   readonly #windowBytes: number
-  /** Up to here they are text, or were. */
-  #taken = 0
+  /** Number of input bytes decoded so far. */
+  #decoded = 0
   #windows = 0
   #text = ''
   #at = 0
   #expecting: Expecting = 'value'
   #begun = false
-  /** Containers that are open, each within the one before, and of objects the name under way. */
+  /** The stack of open containers, and the current key of each enclosing object. */
   readonly #open: (Json[] | JsonObject)[] = []
   readonly #names: string[] = []
   #name = ''
-  /** Of a string that goes on beyond its window. */
+  /** The part of a string that was read in earlier windows. */
   #part = ''
   #escapes = false
   #weight = 0
-  /** Some object has a name twice. */
-  #doubles = false
+  /** Whether any object has a duplicate key. */
+  #hasDuplicates = false
 
   constructor(bytes: Uint8Array, windowBytes = WINDOW_BYTES) {
     this.#bytes = bytes
@@ -121,8 +120,8 @@ export class JsonParser {
   }
 
   /**
-   * Goes on for about so many windows.
-   * @returns whether the first value is whole. Throws `JsonError`.
+   * Parses about this many more windows.
+   * @returns whether the first value is complete. Throws `JsonError`.
    */
   step(windows = 1): boolean {
     const until = this.#windows + windows
@@ -133,12 +132,12 @@ export class JsonParser {
         if (this.#expecting === 'in-name') {
           this.#name = text
           this.#expecting = 'colon'
-        } else if (this.#give(text)) return true
+        } else if (this.#emit(text)) return true
         continue
       }
       let char = this.#space()
       if (Number.isNaN(char)) {
-        if (this.#taken < this.#bytes.length) {
+        if (this.#decoded < this.#bytes.length) {
           if (this.#windows >= until) return false
           this.#refill()
           continue
@@ -156,11 +155,11 @@ export class JsonParser {
             if (this.#close()) return true
             break
           }
-          if (char !== QUOTE) throw this.#fault('looking for beginning of object key string')
+          if (char !== QUOTE) throw this.#syntaxError('looking for beginning of object key string')
           this.#beginString('in-name')
           break
         case 'colon':
-          if (char !== COLON) throw this.#fault('after object key')
+          if (char !== COLON) throw this.#syntaxError('after object key')
           this.#at += 1
           this.#expecting = 'value'
           break
@@ -170,15 +169,15 @@ export class JsonParser {
     }
   }
 
-  /** Only white space may follow the first value. Throws `JsonError`. */
+  /** Checks that only whitespace follows the first value. Throws `JsonError`. */
   expectEnd(): void {
     while (Number.isNaN(this.#space())) if (!this.#refill()) return
-    throw this.#fault('after top-level value')
+    throw this.#syntaxError('after top-level value')
   }
 
-  /** @returns whether that was all */
+  /** @returns whether the top-level value is complete */
   #value(char: number): boolean {
-    // Nothing but white space is the end of what there is to read, not a value cut off.
+    // Input with only whitespace is a plain EOF, not a truncated value.
     if (char === END && !this.#begun) throw new JsonError('EOF')
     this.#begun = true
     if (this.#open.length > JSON_DEPTH_MAX) throw new JsonError('exceeded max depth')
@@ -202,30 +201,30 @@ export class JsonParser {
       case 0x74:
       case 0x66:
       case 0x6e:
-        return this.#give(this.#literal(char))
+        return this.#emit(this.#literal(char))
       default:
-        if (char !== MINUS && !(char >= 0x30 && char <= 0x39)) throw this.#fault('looking for beginning of value')
-        return this.#give(this.#number())
+        if (char !== MINUS && !(char >= 0x30 && char <= 0x39)) throw this.#syntaxError('looking for beginning of value')
+        return this.#emit(this.#number())
     }
   }
 
-  /** A value is whole. @returns whether it was the outermost */
-  #give(value: Json): boolean {
+  /** Adds a complete value to its container. @returns whether it was the top-level value */
+  #emit(value: Json): boolean {
     this.#weigh(1)
     this.#expecting = 'after'
-    const within = this.#open.at(-1)
-    if (within === undefined) {
+    const container = this.#open.at(-1)
+    if (container === undefined) {
       this.value = value
       return true
     }
-    if (Array.isArray(within)) within.push(value)
-    else this.#set(within, value)
+    if (Array.isArray(container)) container.push(value)
+    else this.#set(container, value)
     return false
   }
 
   #set(object: JsonObject, value: Json): void {
-    if (object.has(this.#name) || (this.#doubles && isDoubled(object))) {
-      this.#doubles = true
+    if (object.has(this.#name) || (this.#hasDuplicates && isDoubled(object))) {
+      this.#hasDuplicates = true
       noteDoubled(object).push([this.#name, value])
     }
     object.set(this.#name, value)
@@ -238,22 +237,22 @@ export class JsonParser {
 
   #close(): boolean {
     this.#at += 1
-    const whole = this.#open.pop()!
+    const closed = this.#open.pop()!
     this.#name = this.#names.pop()!
-    return this.#give(whole)
+    return this.#emit(closed)
   }
 
-  /** Behind a value within a container. */
+  /** Handles the character after a value inside a container. */
   #after(char: number): boolean {
     const inList = Array.isArray(this.#open.at(-1))
     if (char === (inList ? CLOSE_LIST : CLOSE_OBJECT)) return this.#close()
-    if (char !== COMMA) throw this.#fault(inList ? 'after array element' : 'after object key:value pair')
+    if (char !== COMMA) throw this.#syntaxError(inList ? 'after array element' : 'after object key:value pair')
     this.#at += 1
     this.#expecting = inList ? 'value' : 'name'
     return false
   }
 
-  /** @returns the first character behind white space, NaN at the end of the window */
+  /** Skips whitespace. @returns the next character, or NaN at the end of the window */
   #space(): number {
     const text = this.#text
     let at = this.#at
@@ -270,31 +269,31 @@ export class JsonParser {
     this.#expecting = where
   }
 
-  /** @returns undefined when it goes on in a window that is not this slice's to read */
+  /** @returns undefined if the string continues beyond this slice */
   #string(until: number): string | undefined {
     for (;;) {
       const text = this.#text
       let at = this.#at
       let char = text.charCodeAt(at)
-      // NaN, at the end of the window, is not above anything.
+      // NaN at the end of the window fails the comparison and ends the loop.
       while (char >= 0x20 && char !== QUOTE && char !== BACKSLASH) char = text.charCodeAt(++at)
       const piece = text.slice(this.#at, at)
       this.#at = at
       this.#part = this.#part === '' ? piece : this.#part + piece
       if (char === QUOTE) {
         this.#at += 1
-        // Only escapes can make text of which a half is missing.
+        // Only escapes can produce lone surrogates.
         return this.#escapes ? this.#part.toWellFormed() : this.#part
       }
       if (char === BACKSLASH) {
-        this.#see(ESCAPE_CHARS)
+        this.#ensure(ESCAPE_CHARS)
         this.#at += 1
         this.#escapes = true
         this.#part += this.#escaped()
-      } else if (Number.isNaN(char) && this.#taken < this.#bytes.length) {
+      } else if (Number.isNaN(char) && this.#decoded < this.#bytes.length) {
         if (this.#windows >= until) return undefined
         this.#refill()
-      } else throw this.#fault('in string literal')
+      } else throw this.#syntaxError('in string literal')
     }
   }
 
@@ -305,22 +304,22 @@ export class JsonParser {
       const digits = this.#text.slice(this.#at, this.#at + 4)
       if (!HEX4.test(digits)) {
         this.#at += /^[0-9a-fA-F]*/.exec(digits)![0].length
-        throw this.#fault('in \\u hexadecimal character escape')
+        throw this.#syntaxError('in \\u hexadecimal character escape')
       }
       this.#at += 4
       return String.fromCharCode(Number.parseInt(digits, 16))
     }
     const short = char === undefined ? undefined : SHORT_ESCAPES[char]
-    if (short === undefined) throw this.#fault('in string escape code')
+    if (short === undefined) throw this.#syntaxError('in string escape code')
     this.#at += 1
     return short
   }
 
   #literal(start: number): boolean | null {
     const [word, value] = LITERALS[start]!
-    this.#see(word.length)
+    this.#ensure(word.length)
     for (const expected of word) {
-      if (this.#text[this.#at] !== expected) throw this.#fault(`in literal ${word} (expecting '${expected}')`)
+      if (this.#text[this.#at] !== expected) throw this.#syntaxError(`in literal ${word} (expecting '${expected}')`)
       this.#at += 1
     }
     return value
@@ -331,55 +330,56 @@ export class JsonParser {
     do {
       NUMBER.lastIndex = this.#at
       match = NUMBER.test(this.#text) ? this.#text.slice(this.#at, NUMBER.lastIndex) : undefined
-      // It may go on where the window ends, by three characters that only together belong to it.
+      // The number may continue in the next window, by up to three characters (such as `e+1`) that are only valid
+      // together.
     } while (this.#at + (match?.length ?? 0) + 3 > this.#text.length && this.#refill(match?.length))
     if (match === undefined) {
       this.#at += 1
-      throw this.#fault('in numeric literal')
+      throw this.#syntaxError('in numeric literal')
     }
     this.#at += match.length
     const next = this.#text[this.#at]
     if (next === '.' && !match.includes('.') && !EXPONENT.test(match)) {
       this.#at += 1
-      throw this.#fault('after decimal point in numeric literal')
+      throw this.#syntaxError('after decimal point in numeric literal')
     }
     if ((next === 'e' || next === 'E') && !EXPONENT.test(match)) {
       this.#at += /^[eE][+-]?/.exec(this.#text.slice(this.#at, this.#at + 2))![0].length
-      throw this.#fault('in exponent of numeric literal')
+      throw this.#syntaxError('in exponent of numeric literal')
     }
     return new JsonNumber(match)
   }
 
-  /** Brings so many characters into the window, if there are so many. */
-  #see(chars: number): void {
+  /** Ensures that the window holds this many unread characters, if the input has them. */
+  #ensure(chars: number): void {
     while (this.#text.length - this.#at < chars && this.#refill()) {}
   }
 
   /**
-   * Puts the next window behind what is unread of this one.
-   * @param bytesMin at least so many, where there are so many
-   * @returns whether there was anything
+   * Appends the next window to the unread rest of this one.
+   * @param bytesMin minimum number of bytes to append, if available
+   * @returns false at the end of the input
    */
   #refill(bytesMin = 0): boolean {
     const bytes = this.#bytes
-    if (this.#taken >= bytes.length) return false
-    const end = boundary(bytes, this.#taken, this.#taken + Math.max(bytesMin, this.#windowBytes))
-    this.#text = this.#text.slice(this.#at) + printable(textFromBytes(bytes.subarray(this.#taken, end)))
+    if (this.#decoded >= bytes.length) return false
+    const end = boundary(bytes, this.#decoded, this.#decoded + Math.max(bytesMin, this.#windowBytes))
+    this.#text = this.#text.slice(this.#at) + printable(textFromBytes(bytes.subarray(this.#decoded, end)))
     this.#at = 0
-    this.#taken = end
+    this.#decoded = end
     this.#windows += 1
     return true
   }
 
-  #fault(where: string): JsonError {
-    this.#see(1)
+  #syntaxError(where: string): JsonError {
+    this.#ensure(1)
     const char = this.#text.codePointAt(this.#at)
     if (char === undefined) return new JsonError('unexpected EOF')
     return new JsonError(`invalid character ${nameOf(char)} ${where}`, this.#at)
   }
 }
 
-/** @returns the end, or a little before it, where no character is cut in two */
+/** @returns the largest offset up to `end` that does not split a UTF-8 character */
 function boundary(bytes: Uint8Array, start: number, end: number): number {
   if (end >= bytes.length) return bytes.length
   for (let at = end - 1; at >= Math.max(start + 1, end - CHARACTER_BYTES_MAX + 1); at--) {
@@ -392,7 +392,7 @@ function boundary(bytes: Uint8Array, start: number, end: number): number {
   return end
 }
 
-/** As Go names the byte at which it stopped: of a longer character, the first one. */
+/** Formats the offending byte as Go does. For a multibyte character, that is its first byte. */
 function nameOf(code: number): string {
   const char = String.fromCodePoint(code)
   if (char === "'") return "'\\''"

@@ -1,4 +1,4 @@
-/** Peerings as Consul's API shows them (api/peering.go). */
+/** JSON encoding of peerings, as in Consul's HTTP API (api/peering.go). */
 import { PEERING_STATES, type Peering, type ProtoTime, type StreamStatus } from '../../model/peering.ts'
 import { timeJson } from './fields.ts'
 import { atDepth, type Depth, jsonText, jsonTextMap, jsonTexts } from './json.ts'
@@ -10,7 +10,7 @@ export function peeringJson(row: Peering, depth: Depth): string {
     `{${[
       `"ID":${jsonText(row.ID)},"Name":${jsonText(row.Name)}`,
       ...ifText('Partition', row.Partition),
-      ...(DeletedAt === null ? [] : [`"DeletedAt":${momentJson(DeletedAt)}`]),
+      ...(DeletedAt === null ? [] : [`"DeletedAt":${protoTimeJson(DeletedAt)}`]),
       ...(Meta === null ? [] : [`"Meta":${jsonTextMap(Meta)}`]),
       `"State":${jsonText(PEERING_STATES[row.State] ?? PEERING_STATES[0])}`,
       ...ifText('PeerID', row.PeerID),
@@ -34,11 +34,11 @@ function streamJson(status: StreamStatus | null): string {
   const { LastHeartbeat = null, LastReceive = null, LastSend = null } = status ?? {}
   return `{"ImportedServices":${jsonTexts(ImportedServices)},"ExportedServices":${jsonTexts(
     ExportedServices,
-  )},"LastHeartbeat":${momentJson(LastHeartbeat)},"LastReceive":${momentJson(LastReceive)},"LastSend":${momentJson(
+  )},"LastHeartbeat":${protoTimeJson(LastHeartbeat)},"LastReceive":${protoTimeJson(LastReceive)},"LastSend":${protoTimeJson(
     LastSend,
   )}}`
 }
 
-function momentJson(time: ProtoTime | null): string {
+function protoTimeJson(time: ProtoTime | null): string {
   return time === null ? 'null' : timeJson({ seconds: time.Seconds, nanos: time.Nanos, offsetMin: null, offsetSec: 0 })
 }

@@ -1,4 +1,4 @@
-/** Rows whose forms the recorded answers of the HTTP door do not show. */
+/** Tests row encodings that the recorded HTTP responses do not cover. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { aCheck, aService } from '../../../test/support/cluster.ts'
@@ -62,21 +62,21 @@ suite('services', () => {
   const rest =
     '"MeshGateway":{"Mode":"local"},"Expose":{"Checks":true,"Paths":[{"ListenerPort":21,"Path":"/m","Protocol":"http","ParsedFromCheck":false}]}'
 
-  test('in the catalog’s form: a proxy with all it may have', () => {
+  test('catalog format: a proxy with all fields', () => {
     assert.equal(
       nodeServiceJson(service, COMPACT),
       `{"Kind":"connect-proxy","ID":"p","Service":"web-proxy","Tags":[],"Address":"","Meta":null,"Port":1,"Weights":null,"EnableTagOverride":false,"Proxy":{${shared('"Mode":"",')}"Upstreams":[{"DestinationType":"","DestinationName":"db","Datacenter":"","LocalBindPort":9000,"Config":null,"MeshGateway":{}}],${rest}},"Connect":{},"PeerName":"","CreateIndex":1,"ModifyIndex":2}`,
     )
   })
 
-  test('in the agent’s own form: what says nothing is left out', () => {
+  test('agent format: zero values are omitted', () => {
     assert.equal(
       agentServiceJson(service, 'dc1', 'abc'),
       `{"Kind":"connect-proxy","ID":"p","Service":"web-proxy","Tags":[],"Meta":{},"Port":1,"Address":"","Weights":{"Passing":1,"Warning":1},"EnableTagOverride":false,"CreateIndex":1,"ModifyIndex":2,"ContentHash":"abc","Proxy":{${shared()}"Upstreams":[{"DestinationName":"db","LocalBindPort":9000,"MeshGateway":{}}],${rest}},"Datacenter":"dc1"}`,
     )
   })
 
-  test('with its node', () => {
+  test('joined with its node', () => {
     const row = {
       ID: '',
       Node: 'n',
@@ -106,7 +106,7 @@ suite('services', () => {
   })
 })
 
-test('a check with everything that its definition may say', () => {
+test('a check with all definition fields', () => {
   const check = aCheck({
     Node: 'n',
     CheckID: 'c',
@@ -157,7 +157,7 @@ test('a session with checks of every kind', () => {
   )
 })
 
-test('a key: both layouts say the same, at any depth', () => {
+test('a KV entry has the same content in both layouts, at any depth', () => {
   const entry = { LockIndex: 1, Key: 'k"', Flags: 2n ** 63n, Value: null, Session: 's', CreateIndex: 2, ModifyIndex: 3 }
   const compact =
     '{"LockIndex":1,"Key":"k\\"","Flags":9223372036854775808,"Value":null,"Session":"s","CreateIndex":2,"ModifyIndex":3}'
@@ -167,7 +167,7 @@ test('a key: both layouts say the same, at any depth', () => {
   assert.equal(inList.replace(/\n */g, '').replaceAll('": ', '":'), compact)
 })
 
-test('instances: both layouts say the same', () => {
+test('instances have the same content in both layouts', () => {
   const node = {
     ID: '',
     Node: 'n',

@@ -1,7 +1,7 @@
 /**
- * The rows of the state and of the agent as JSON, field by field in the order in which Consul 1.16.4 writes them, with
- * its omissions (`json:",omitempty"`) and its nulls (agent/structs/structs.go, api/agent.go, serf's Member).
- * Every function here is a pure one from a row to text; the texts of store rows are remembered by identity.
+ * JSON encoding of store and agent rows, with the field order, omissions (`json:",omitempty"`) and nulls of Consul
+ * 1.16.4 (agent/structs/structs.go, api/agent.go, serf's Member). All functions are pure. The encodings of store rows
+ * are cached by row identity.
  */
 
 import type { Node, NodeService, ServiceNode } from '../../model/catalog.ts'
@@ -30,7 +30,7 @@ import {
 
 const NO_TEXTS: readonly string[] = []
 
-/** A key/value pair. Built by hand for both layouts: this is the most asked-for answer of all. */
+/** A KV entry. Both layouts are written by hand, because this is the most frequent response. */
 export function kvJson(entry: DirEntry, depth: Depth): string {
   const session = entry.Session === '' ? '' : jsonText(entry.Session)
   if (depth === 1) {
@@ -49,7 +49,7 @@ export function kvJson(entry: DirEntry, depth: Depth): string {
   return atDepth(compact, depth)
 }
 
-/** Unlike config entries, catalog rows do not show the unknown fields that they preserve. */
+/** Unlike config entries, catalog rows do not expose the unknown fields that they preserve. */
 const KNOWN_FIELDS = { others: false }
 
 const tagsJson = (tags: readonly string[] | null): string => jsonTexts(tags ?? NO_TEXTS)
@@ -82,15 +82,15 @@ export const healthCheckJson = fragments<HealthCheck>(
 /** A check as stored, compact: null tags stay `null`. */
 export const bareCheckJson: (check: HealthCheck) => string = jsonOf(healthCheck, KNOWN_FIELDS)
 
-/** An instance whose parts are as they are stored, compact: without checks it has `null` of them. */
+/** An instance as stored, compact: an empty check list is `null`. */
 export function bareInstanceJson({ Node, Service, Checks }: CheckServiceNode): string {
   const checks = Checks.length === 0 ? 'null' : `[${Checks.map(bareCheckJson).join(',')}]`
   return `{"Node":${nodeJson(Node, COMPACT)},"Service":${bareServiceJson(Service)},"Checks":${checks}}`
 }
 
 /**
- * Instances with their nodes and checks. All pieces, remembered texts and what stands between them, are joined at once:
- * measured at three times the speed of composing the same by levels.
+ * Instances with their nodes and checks. Joining the cached fragments and separators in one pass measured three times
+ * as fast as composing them level by level.
  */
 export function checkServiceNodesJson(rows: readonly CheckServiceNode[], depth: Depth): string {
   if (rows.length === 0) return '[]'
@@ -99,17 +99,17 @@ export function checkServiceNodesJson(rows: readonly CheckServiceNode[], depth: 
   const field = pretty ? lineBreak(depth + 2) : ''
   const check = pretty ? lineBreak(depth + 3) : ''
   const element = pretty ? lineBreak(depth + 1) : ''
-  const within = pretty ? depth + 2 : depth
+  const innerDepth = pretty ? depth + 2 : depth
   const pieces: string[] = ['[']
   const open = `${element}{${field}"Node"${colon}`
   const service = `,${field}"Service"${colon}`
   const checks = `,${field}"Checks"${colon}[`
   const close = `]${element}}`
   for (const row of rows) {
-    pieces.push(pieces.length === 1 ? open : `,${open}`, nodeJson(row.Node, within))
-    pieces.push(service, nodeServiceJson(row.Service, within), checks)
+    pieces.push(pieces.length === 1 ? open : `,${open}`, nodeJson(row.Node, innerDepth))
+    pieces.push(service, nodeServiceJson(row.Service, innerDepth), checks)
     for (let i = 0; i < row.Checks.length; i++) {
-      pieces.push(i === 0 ? check : `,${check}`, healthCheckJson(row.Checks[i]!, pretty ? within + 1 : within))
+      pieces.push(i === 0 ? check : `,${check}`, healthCheckJson(row.Checks[i]!, pretty ? innerDepth + 1 : innerDepth))
     }
     if (row.Checks.length > 0) pieces.push(field)
     pieces.push(close)
@@ -120,7 +120,7 @@ export function checkServiceNodesJson(rows: readonly CheckServiceNode[], depth: 
 
 const INSTANCES_IN_CHUNK = 64
 
-/** The same text, and the line break that ends a laid-out answer, in chunks. */
+/** The same JSON in chunks, with the final newline of a pretty-printed response. */
 export function* checkServiceNodesChunks(rows: readonly CheckServiceNode[], depth: Depth): Generator<string> {
   const end = depth >= 0 ? `${lineBreak(depth)}]` : ']'
   for (let at = 0; at < rows.length; at += INSTANCES_IN_CHUNK) {

@@ -1,14 +1,14 @@
 /**
- * Values that clients written in Go send for a field that nobody set. Each of their versions brings new fields: what they
- * do not say must not fail a request, and what they do say must not be lost without a word.
+ * Recognizes the zero values that Go clients send for unset fields. Newer clients send fields that are unknown here:
+ * those must be ignored if unset, and must not be dropped silently if set.
  */
 import { JsonNumber } from './values.ts'
 
-/** Larger structures are nobody's empty field, and not worth the search. */
+/** Larger structures are never treated as unset, which bounds the search. */
 const FIELDS_MAX = 64
 const DEPTH_MAX = 4
 
-/** @param value as parsed, or as the plain value made of that */
+/** @param value a parsed JSON value, or the plain value converted from one */
 export function saysNothing(value: unknown, depth = 0): boolean {
   if (typeof value !== 'object') return value === false || value === '' || value === 0 || value === undefined
   if (value === null) return true

@@ -1,6 +1,6 @@
-/** JSON as the parser yields it (json/parse.ts), before it is known what it is to mean. */
+/** The untyped JSON values that the parser produces (json/parse.ts). */
 
-/** A number as it was written. */
+/** A number with its source text. */
 export class JsonNumber {
   readonly text: string
   constructor(text: string) {
@@ -8,6 +8,6 @@ export class JsonNumber {
   }
 }
 
-/** What the parser yields: objects are maps, so that no name is special. */
+/** Objects are `Map`s, so that no key is special. */
 export type Json = null | boolean | string | JsonNumber | Json[] | JsonObject
 export type JsonObject = Map<string, Json>

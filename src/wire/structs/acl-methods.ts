@@ -1,4 +1,4 @@
-/** What access control is asked by RPC, and what it answers (docs/internals/rpc.md; later fields are Consul 1.16's). */
+/** Wire structs of the ACL RPC methods (docs/internals/rpc.md; newer fields follow Consul 1.16). */
 
 import type { AclToken } from '../../model/acl.ts'
 import { aclAuthMethodListed, aclPolicyListed, aclTokenListed } from '../../model/acl.ts'
@@ -18,29 +18,29 @@ import { QUERY_META, QUERY_OPTIONS, querySource, TO_DATACENTER } from './query.t
 
 type Codecs = { [M in keyof AclMethods]: { args: Codec<AclMethods[M]['args']>; reply: Codec<AclMethods[M]['reply']> } }
 
-const READING = { ...QUERY_OPTIONS, ...TO_DATACENTER }
-const WRITING = { ...WRITE_REQUEST, ...TO_DATACENTER }
+const READ_FIELDS = { ...QUERY_OPTIONS, ...TO_DATACENTER }
+const WRITE_FIELDS = { ...WRITE_REQUEST, ...TO_DATACENTER }
 
-/** The secret came with Consul 1.13. */
+/** `BootstrapSecret` was added in Consul 1.13. */
 const bootstrap = grown<AclMethods['ACL.BootstrapTokens']['args']>(
-  { ...READING, NodeMetaFilters: map(text), Source: querySource, BootstrapSecret: text },
+  { ...READ_FIELDS, NodeMetaFilters: map(text), Source: querySource, BootstrapSecret: text },
   ['BootstrapSecret'],
 )
 
 const tokenListed = closedCodecOf(aclTokenListed)
 const policyListed = closedCodecOf(aclPolicyListed)
 const authMethodListed = closedCodecOf(aclAuthMethodListed)
-const tokenSet = struct<AclMethods['ACL.TokenSet']['args']>({ ...WRITING, ACLToken: aclToken, Create: bool })
-const policyBatch = struct<AclMethods['ACL.PolicyResolve']['args']>({ ...READING, PolicyIDs: list(text) })
+const tokenSet = struct<AclMethods['ACL.TokenSet']['args']>({ ...WRITE_FIELDS, ACLToken: aclToken, Create: bool })
+const policyBatch = struct<AclMethods['ACL.PolicyResolve']['args']>({ ...READ_FIELDS, PolicyIDs: list(text) })
 const policies = struct<AclMethods['ACL.PolicyResolve']['reply']>({ ...QUERY_META, Policies: list(aclPolicy) })
-const roleBatch = struct<AclMethods['ACL.RoleResolve']['args']>({ ...READING, RoleIDs: list(text) })
+const roleBatch = struct<AclMethods['ACL.RoleResolve']['args']>({ ...READ_FIELDS, RoleIDs: list(text) })
 const roles = struct<AclMethods['ACL.RoleResolve']['reply']>({ ...QUERY_META, Roles: list(aclRole) })
 const authorization = { Resource: text, Segment: text, Access: text }
 
 export const ACL_METHOD_CODECS: Codecs = {
   'ACL.BootstrapTokens': { args: bootstrap, reply: aclToken },
   'ACL.TokenRead': {
-    args: struct({ ...READING, TokenID: text, TokenIDType: textOf<'accessor' | 'secret'>(), Expanded: bool }),
+    args: struct({ ...READ_FIELDS, TokenID: text, TokenIDType: textOf<'accessor' | 'secret'>(), Expanded: bool }),
     reply: struct({
       ...QUERY_META,
       Token: pointer<AclToken>(aclToken),
@@ -57,73 +57,73 @@ export const ACL_METHOD_CODECS: Codecs = {
   },
   'ACL.TokenSet': { args: tokenSet, reply: aclToken },
   'ACL.TokenClone': { args: tokenSet, reply: aclToken },
-  'ACL.TokenDelete': { args: struct({ ...WRITING, TokenID: text }), reply: text },
+  'ACL.TokenDelete': { args: struct({ ...WRITE_FIELDS, TokenID: text }), reply: text },
   'ACL.TokenList': {
     args: struct({
-      ...{ ...READING, IncludeLocal: bool, IncludeGlobal: bool },
+      ...{ ...READ_FIELDS, IncludeLocal: bool, IncludeGlobal: bool },
       ...{ Policy: text, Role: text, AuthMethod: text, ServiceName: text },
     }),
     reply: struct({ ...QUERY_META, Tokens: list(tokenListed) }),
   },
   'ACL.TokenBatchRead': {
-    args: struct({ ...READING, AccessorIDs: list(text) }),
+    args: struct({ ...READ_FIELDS, AccessorIDs: list(text) }),
     reply: struct({ ...QUERY_META, Tokens: list(aclToken), Redacted: bool, Removed: bool }),
   },
   'ACL.PolicyRead': {
-    args: struct({ ...READING, PolicyID: text, PolicyName: text }),
+    args: struct({ ...READ_FIELDS, PolicyID: text, PolicyName: text }),
     reply: struct({ ...QUERY_META, Policy: pointer(aclPolicy) }),
   },
-  'ACL.PolicySet': { args: struct({ ...WRITING, Policy: aclPolicy }), reply: aclPolicy },
-  'ACL.PolicyDelete': { args: struct({ ...WRITING, PolicyID: text }), reply: text },
-  'ACL.PolicyList': { args: struct(READING), reply: struct({ ...QUERY_META, Policies: list(policyListed) }) },
+  'ACL.PolicySet': { args: struct({ ...WRITE_FIELDS, Policy: aclPolicy }), reply: aclPolicy },
+  'ACL.PolicyDelete': { args: struct({ ...WRITE_FIELDS, PolicyID: text }), reply: text },
+  'ACL.PolicyList': { args: struct(READ_FIELDS), reply: struct({ ...QUERY_META, Policies: list(policyListed) }) },
   'ACL.PolicyBatchRead': { args: policyBatch, reply: policies },
   'ACL.PolicyResolve': { args: policyBatch, reply: policies },
   'ACL.RoleRead': {
-    args: struct({ ...READING, RoleID: text, RoleName: text }),
+    args: struct({ ...READ_FIELDS, RoleID: text, RoleName: text }),
     reply: struct({ ...QUERY_META, Role: pointer(aclRole) }),
   },
-  'ACL.RoleSet': { args: struct({ ...WRITING, Role: aclRole }), reply: aclRole },
-  'ACL.RoleDelete': { args: struct({ ...WRITING, RoleID: text }), reply: text },
-  'ACL.RoleList': { args: struct({ ...READING, Policy: text }), reply: roles },
+  'ACL.RoleSet': { args: struct({ ...WRITE_FIELDS, Role: aclRole }), reply: aclRole },
+  'ACL.RoleDelete': { args: struct({ ...WRITE_FIELDS, RoleID: text }), reply: text },
+  'ACL.RoleList': { args: struct({ ...READ_FIELDS, Policy: text }), reply: roles },
   'ACL.RoleBatchRead': { args: roleBatch, reply: roles },
   'ACL.RoleResolve': { args: roleBatch, reply: roles },
   'ACL.WatchChanges': {
-    args: struct({ ...READING, After: int }),
+    args: struct({ ...READ_FIELDS, After: int }),
     reply: struct({ Index: int, Reset: bool, Changed: list(text) }),
   },
   'ACL.BindingRuleRead': {
-    args: struct({ ...READING, BindingRuleID: text }),
+    args: struct({ ...READ_FIELDS, BindingRuleID: text }),
     reply: struct({ ...QUERY_META, BindingRule: pointer(aclBindingRule) }),
   },
-  'ACL.BindingRuleSet': { args: struct({ ...WRITING, BindingRule: aclBindingRule }), reply: aclBindingRule },
-  'ACL.BindingRuleDelete': { args: struct({ ...WRITING, BindingRuleID: text }), reply: bool },
+  'ACL.BindingRuleSet': { args: struct({ ...WRITE_FIELDS, BindingRule: aclBindingRule }), reply: aclBindingRule },
+  'ACL.BindingRuleDelete': { args: struct({ ...WRITE_FIELDS, BindingRuleID: text }), reply: bool },
   'ACL.BindingRuleList': {
-    args: struct({ ...READING, AuthMethod: text }),
+    args: struct({ ...READ_FIELDS, AuthMethod: text }),
     reply: struct({ ...QUERY_META, BindingRules: list(aclBindingRule) }),
   },
   'ACL.AuthMethodRead': {
-    args: struct({ ...READING, AuthMethodName: text }),
+    args: struct({ ...READ_FIELDS, AuthMethodName: text }),
     reply: struct({ ...QUERY_META, AuthMethod: pointer(aclAuthMethod) }),
   },
-  'ACL.AuthMethodSet': { args: struct({ ...WRITING, AuthMethod: aclAuthMethod }), reply: aclAuthMethod },
-  'ACL.AuthMethodDelete': { args: struct({ ...WRITING, AuthMethodName: text }), reply: bool },
+  'ACL.AuthMethodSet': { args: struct({ ...WRITE_FIELDS, AuthMethod: aclAuthMethod }), reply: aclAuthMethod },
+  'ACL.AuthMethodDelete': { args: struct({ ...WRITE_FIELDS, AuthMethodName: text }), reply: bool },
   'ACL.AuthMethodList': {
-    args: struct(READING),
+    args: struct(READ_FIELDS),
     reply: struct({ ...QUERY_META, AuthMethods: list(authMethodListed) }),
   },
   'ACL.Login': {
     args: struct({
-      ...WRITING,
+      ...WRITE_FIELDS,
       Auth: pointer(
         struct<NonNullable<AclLoginRequest['Auth']>>({ AuthMethod: text, BearerToken: text, Meta: map(text) }),
       ),
     }),
     reply: aclToken,
   },
-  'ACL.Logout': { args: struct(WRITING), reply: bool },
+  'ACL.Logout': { args: struct(WRITE_FIELDS), reply: bool },
   'ACL.OIDCAuthURL': {
     args: struct({
-      ...WRITING,
+      ...WRITE_FIELDS,
       Auth: struct<AclOidcAuthUrlRequest['Auth']>({
         ...{ AuthMethod: text, RedirectURI: text, ClientNonce: text, Meta: map(text) },
       }),
@@ -132,7 +132,7 @@ export const ACL_METHOD_CODECS: Codecs = {
   },
   'ACL.OIDCCallback': {
     args: struct({
-      ...WRITING,
+      ...WRITE_FIELDS,
       Auth: struct<AclOidcCallbackRequest['Auth']>({
         ...{ AuthMethod: text, State: text, Code: text, ClientNonce: text, Meta: map(text) },
       }),
@@ -140,11 +140,11 @@ export const ACL_METHOD_CODECS: Codecs = {
     reply: aclToken,
   },
   'ACL.Authorize': {
-    args: struct({ ...READING, Requests: list(struct<AclAuthorization>(authorization)) }),
+    args: struct({ ...READ_FIELDS, Requests: list(struct<AclAuthorization>(authorization)) }),
     reply: filled(list(struct<AclAuthorization & { Allow: boolean }>({ ...authorization, Allow: bool })), () => []),
   },
   'ACL.ReplicationStatus': {
-    args: struct(READING),
+    args: struct(READ_FIELDS),
     reply: struct<AclReplicationStatus>({
       ...{ Enabled: bool, Running: bool, SourceDatacenter: text },
       ReplicationType: textOf<AclReplicationStatus['ReplicationType']>(),

@@ -1,4 +1,4 @@
-/** Wire structs of access control (docs/internals/rpc.md). */
+/** Wire structs of ACLs (docs/internals/rpc.md). */
 
 import type {
   AclAuthMethod,
@@ -37,7 +37,7 @@ export const legacyAclRequest = struct<LegacyAclRequest>({
   ACL: legacyAcl,
 })
 
-/** Whether the first token may still be made, as snapshots before 1.4 say it. */
+/** The bootstrap record in snapshots from before Consul 1.4. */
 export const legacyBootstrap = struct<{ AllowBootstrap: boolean; CreateIndex: number; ModifyIndex: number }>({
   ...RAFT_INDEX,
   AllowBootstrap: bool,

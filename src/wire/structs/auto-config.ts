@@ -1,6 +1,6 @@
 /**
- * Wire structs of `AutoConfig` and `AutoEncrypt`. The former's are Protobuf messages, which Consul's msgpack carries as
- * bytes. Source: Consul's proto/private/pbautoconf, pbconfig and pbconnect.
+ * Wire structs of `AutoConfig` and `AutoEncrypt`. Those of `AutoConfig` are protobuf messages, embedded in MessagePack
+ * as bytes. Source: Consul's proto/private/pbautoconf, pbconfig and pbconnect.
  */
 import type {
   AutoConfigRequest,
@@ -54,18 +54,18 @@ function time(number: number): pb.Field<GoTime> {
   return {
     number,
     write: (w, value) => field.write(w, value),
-    read: (r, layout) => utc(field.read(r, layout, TIMESTAMP.zero())),
+    read: (r, wireType) => utc(field.read(r, wireType, TIMESTAMP.zero())),
     zero: () => utc(TIMESTAMP.zero()),
   }
 }
 
-/** For the eye alone: beyond 2^53 it is rounded. */
+/** Informational only: values beyond 2^53 are rounded. */
 function serial(number: number): pb.Field<bigint> {
   const field = pb.uint<number>(number)
   return {
     number,
     write: (w, value = 0n) => field.write(w, Number(value)),
-    read: (r, layout) => BigInt(field.read(r, layout, 0)),
+    read: (r, wireType) => BigInt(field.read(r, wireType, 0)),
     zero: () => 0n,
   }
 }

@@ -1,7 +1,7 @@
 /**
- * Wire structs of configuration entries (docs/internals/rpc.md). Requests and replies that hold an entry of any
- * kind stand as one raw string, in which the kind goes before what depends on it (docs/internals/msgpack.md). Kinds and
- * fields that this version does not know are read all the same, kept, and written again.
+ * Wire structs of config entries (docs/internals/rpc.md). A request or reply with an entry of any kind is encoded
+ * inside one raw string, with the kind before the data that depends on it (docs/internals/msgpack.md). Unknown kinds
+ * and fields are decoded, preserved and written back.
  */
 
 import { envoyExtension, expose, meshGateway, transparentProxy } from '../../model/config-entries/common.ts'
@@ -46,10 +46,13 @@ import { codecOf, grown } from './fields.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, TO_DATACENTER } from './query.ts'
 import { peeredServiceName } from './virtual-ip.ts'
 
-/** More than any cluster holds; a list's count stands before it, unguarded by the entries that should follow. */
+/**
+ * Maximum list length, far above any real cluster's. The count is a plain integer, so it is not checked against the
+ * input size.
+ */
 const ENTRIES_MAX = 1 << 20
 
-/** A value inside a raw string of its own. */
+/** A value that is nested in its own raw string. */
 function wrapped<T>(write: (w: Writer, value: T | undefined) => void, read: (r: Reader) => T, zero: () => T): Codec<T> {
   return {
     write(w, value) {
@@ -88,29 +91,29 @@ const unknownEntry = openStruct<UnknownEntry>({
   Meta: map(text),
 })
 
-/** For entries whose kind is known from what stands before. */
+/** The codec for an entry whose kind has already been read. */
 function codecOfKind(kind: string): Codec<ConfigEntry> {
   return (isConfigKind(kind) ? CONFIG_ENTRIES[kind] : unknownEntry) as Codec<ConfigEntry>
 }
 
-/** The zero entry of a kind: what a reader starts from. */
+/** The zero value of an entry of this kind. */
 export function emptyEntry<K extends ConfigKind>(kind: K, name?: string): EntryOf<K>
 export function emptyEntry(kind: string, name?: string): ConfigEntry
 export function emptyEntry(kind: string, name = ''): ConfigEntry {
-  return identified({ ...codecOfKind(kind).zero(), Name: name }, kind)
+  return withKind({ ...codecOfKind(kind).zero(), Name: name }, kind)
 }
 
-/** Some senders leave out what they have said already. Whatever is sent as `Kind`, the one that stood before counts. */
-function identified(entry: ConfigEntry, kind: string): ConfigEntry {
+/** Sets the kind from the envelope, which takes precedence: some senders leave the entry's own `Kind` empty. */
+function withKind(entry: ConfigEntry, kind: string): ConfigEntry {
   const Name = kind === 'mesh' ? MESH_NAME : entry.Name
   return entry.Kind === kind && entry.Name === Name ? entry : ({ ...entry, Kind: kind, Name } as ConfigEntry)
 }
 
 function readEntry(r: Reader, kind: string): ConfigEntry {
-  return identified(codecOfKind(kind).read(r), kind)
+  return withKind(codecOfKind(kind).read(r), kind)
 }
 
-/** A struct with an entry in it, for each kind. */
+/** Builds a struct codec that contains an entry, once per kind. */
 function forEachKind<T extends object>(make: (entry: Codec<ConfigEntry>) => Codec<T>): (kind: string) => Codec<T> {
   const known = new Map(CONFIG_KINDS.map((kind) => [kind as string, make(codecOfKind(kind))]))
   const unknown = make(unknownEntry as Codec<ConfigEntry>)
@@ -133,11 +136,11 @@ export const configEntryRequest: Codec<ConfigEntryRequest> = wrapped<ConfigEntry
     if (kind === '') throw new MsgpackError('mismatch', 'a configuration entry without its kind', r.at)
     if (!isConfigKind(kind)) {
       r.onOther?.(`kind ${kind}`)
-      // Which goes for all that it says.
+      // The unknown kind has been reported, so do not report each of its fields.
       r.onOther = undefined
     }
     const request = requestOf(kind).read(r)
-    return { ...request, Entry: identified(request.Entry, kind) }
+    return { ...request, Entry: withKind(request.Entry, kind) }
   },
   zeroRequest,
 )
@@ -163,7 +166,7 @@ export const configEntryResponse: Codec<ConfigEntryResponse> = wrapped<ConfigEnt
   () => ({ ...queryMeta.zero(), Entry: null }),
 )
 
-/** An entry of any kind is written as its kind has it; what is read must be told its kind before. */
+/** Writes an entry of any kind. It cannot be read, because reading needs the kind in advance. */
 const anyEntry: Codec<ConfigEntry> = {
   write: (w, value) => (value === undefined ? w.nil() : codecOfKind(value.Kind).write(w, value)),
   read: (r) => {
@@ -197,7 +200,7 @@ export const indexedConfigEntries: Codec<IndexedConfigEntries> = wrapped<Indexed
     const kind = r.text()
     if (kind === '') return listOfAll.read(r)
     const found = listOf(kind).read(r)
-    return { ...found, Entries: found.Entries.map((entry) => identified(entry, kind)) }
+    return { ...found, Entries: found.Entries.map((entry) => withKind(entry, kind)) }
   },
   zeroList,
 )
@@ -239,7 +242,7 @@ export const serviceConfigRequest = grown<ServiceConfigRequest>(
 const upstreamsByName = map(filled(map(untyped), () => ({})))
 const upstreamList = list(struct<UpstreamServiceConfig>({ Upstream: peeredServiceName, Config: map(untyped) }))
 
-/** A map for askers of before 1.9, a list for all others. */
+/** A map for agents before Consul 1.9, and a list for all others. */
 const upstreamConfigs: Codec<ServiceConfigResponse['UpstreamConfigs']> = {
   write: (w, value) => (Array.isArray(value) ? upstreamList.write(w, value) : upstreamsByName.write(w, value)),
   read: (r) => (r.isList() ? upstreamList.read(r) : upstreamsByName.read(r)),

@@ -1,4 +1,4 @@
-/** Wire structs of the mesh's certificate authority (docs/internals/rpc.md). */
+/** Wire structs of the Connect CA (docs/internals/rpc.md). */
 import type {
   CaConfiguration,
   CaLeafRequest,

@@ -1,4 +1,6 @@
-/** The bytes of structs that are told as data (model/fields.ts). They keep what later versions wrote into them. */
+/**
+ * Derives MessagePack codecs from field tables (model/fields.ts). They preserve the unknown fields of newer versions.
+ */
 import type { AnyStruct, Field, FieldTable, Infer, ScalarKind } from '../../model/fields.ts'
 import { type GoTime, isZeroTime } from '../../model/time.ts'
 import { time } from '../go-time.ts'
@@ -85,13 +87,15 @@ function structCodec(fields: FieldTable, make: (codecs: Fields<Row>) => Codec<Ro
   return grown(codecs, omittable, make) as Codec<unknown>
 }
 
-/** Whether a reader must be told of it, who takes for zero what is missing. */
+/** Whether the value must be written, given that a reader treats a missing field as zero. */
 function isSet(field: Field, value: unknown): boolean {
   if (value === undefined || value === null) return false
   switch (field.kind) {
     case 'struct': {
-      const held = value as Record<string, unknown>
-      return held.others !== undefined || Object.entries(field.fields).some(([name, each]) => isSet(each, held[name]))
+      const fields_ = value as Record<string, unknown>
+      return (
+        fields_.others !== undefined || Object.entries(field.fields).some(([name, each]) => isSet(each, fields_[name]))
+      )
     }
     case 'time':
       return !isZeroTime(value as GoTime)
@@ -102,41 +106,41 @@ function isSet(field: Field, value: unknown): boolean {
   }
 }
 
-function saysSomething(value: unknown): boolean {
+function isNonZero(value: unknown): boolean {
   if (typeof value !== 'object') return value !== undefined && value !== '' && value !== 0 && value !== false
-  return value !== null && (Array.isArray(value) || Object.values(value).some(saysSomething))
+  return value !== null && (Array.isArray(value) || Object.values(value).some(isNonZero))
 }
 
-/** Of the ways in which a struct may be written; beyond, all its fields are. */
-const FORMS_MAX = 64
+/** Maximum number of cached field combinations per struct. Beyond that, all fields are written. */
+const VARIANTS_MAX = 64
 
 /**
- * A struct that has grown since Consul 1.8: what came later is written only where it says something, as servers of that
- * version write it.
- * @param later its fields of that sort, each with a test for whether it does where the usual one will not do
+ * A struct that has gained fields since Consul 1.8. The newer fields are written only if set, so that the bytes
+ * otherwise match those of 1.8.
+ * @param newer the newer fields, optionally each with its own test for being set
  */
 export function grown<T extends object>(
   fields: Fields<T>,
-  later: { readonly [K in keyof T]?: (value: unknown) => boolean } | readonly (keyof T)[],
+  newer: { readonly [K in keyof T]?: (value: unknown) => boolean } | readonly (keyof T)[],
   make: (fields: Fields<T>) => Codec<T> = struct,
 ): Codec<T> {
-  const whole = make(fields)
-  const late = Array.isArray(later)
-    ? later.map((name: keyof T) => [name, saysSomething] as const)
-    : (Object.entries(later) as [keyof T, (value: unknown) => boolean][])
-  if (late.length === 0) return whole
-  const forms = new Map<string, Codec<T>>()
-  const formOf = (value: T | undefined): Codec<T> => {
-    const unsaid = late.filter(([name, says]) => !says(value?.[name])).map(([name]) => name)
-    const key = unsaid.join()
-    const known = forms.get(key)
-    if (known !== undefined || forms.size >= FORMS_MAX) return known ?? whole
-    const said = Object.entries(fields).filter(([name]) => !unsaid.includes(name as keyof T))
-    const form = make(Object.fromEntries(said) as Fields<T>)
-    forms.set(key, form)
-    return form
+  const full = make(fields)
+  const newerFields = Array.isArray(newer)
+    ? newer.map((name: keyof T) => [name, isNonZero] as const)
+    : (Object.entries(newer) as [keyof T, (value: unknown) => boolean][])
+  if (newerFields.length === 0) return full
+  const variants = new Map<string, Codec<T>>()
+  const variantOf = (value: T | undefined): Codec<T> => {
+    const omitted = newerFields.filter(([name, isPresent]) => !isPresent(value?.[name])).map(([name]) => name)
+    const key = omitted.join()
+    const cached = variants.get(key)
+    if (cached !== undefined || variants.size >= VARIANTS_MAX) return cached ?? full
+    const included = Object.entries(fields).filter(([name]) => !omitted.includes(name as keyof T))
+    const variant = make(Object.fromEntries(included) as Fields<T>)
+    variants.set(key, variant)
+    return variant
   }
-  return { ...whole, write: (w, value) => formOf(value).write(w, value) }
+  return { ...full, write: (w, value) => variantOf(value).write(w, value) }
 }
 
 const serviceName = struct<{ Name: string }>({ Name: text })

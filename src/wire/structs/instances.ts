@@ -6,7 +6,7 @@ import { node, nodeService } from './catalog.ts'
 import { healthCheck } from './health.ts'
 
 const checkList = list(healthCheck)
-/** Never null in our model; without any, real servers send nil. */
+/** Never null in the model. Consul sends nil for an empty list. */
 const checks: Codec<HealthCheck[]> = {
   write: (w, value) => checkList.write(w, value?.length ? value : null),
   read: (r) => checkList.read(r) ?? [],

@@ -38,7 +38,7 @@ export const intentionRequest = grown<IntentionRequest>(
   ['Mutation'],
 )
 
-const ENDS = { SourceNS: text, SourceName: text, DestinationNS: text, DestinationName: text }
+const NAME_FIELDS = { SourceNS: text, SourceName: text, DestinationNS: text, DestinationName: text }
 
 export const intentionQuery = grown<IntentionQueryRequest>(
   {
@@ -51,8 +51,8 @@ export const intentionQuery = grown<IntentionQueryRequest>(
         Entries: list(struct<IntentionMatchEntry>({ Namespace: text, Name: text })),
       }),
     ),
-    Check: pointer(struct<IntentionQueryCheck>({ ...ENDS, SourceType: text })),
-    Exact: pointer(struct<IntentionQueryExact>({ ...ENDS, SourcePeer: text })),
+    Check: pointer(struct<IntentionQueryCheck>({ ...NAME_FIELDS, SourceType: text })),
+    Exact: pointer(struct<IntentionQueryExact>({ ...NAME_FIELDS, SourcePeer: text })),
   },
   ['Exact'],
 )

@@ -1,4 +1,4 @@
-/** Wire structs of the overviews for the web UI (docs/internals/rpc.md). */
+/** Wire structs of the internal methods for the web UI (docs/internals/rpc.md). */
 import type { ServiceKind } from '../../model/catalog.ts'
 import type {
   CatalogSummary,

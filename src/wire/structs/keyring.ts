@@ -1,4 +1,4 @@
-/** Wire structs of the gossip keys' method (docs/internals/rpc.md). */
+/** Wire structs of keyring operations (docs/internals/rpc.md). */
 import type { KeyringOperation, KeyringRequest, KeyringResponse, KeyringResponses } from '../../model/keyring.ts'
 import { bool, type Codec, int, list, map, pointer, struct, text, textOf } from '../schema.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, TO_DATACENTER } from './query.ts'
@@ -26,7 +26,7 @@ export const keyringResponse = struct<KeyringResponse>({
 
 const response = pointer(keyringResponse)
 
-/** A peer's list has no holes; were there some, they are passed over. */
+/** Nil elements are not expected, and are skipped. */
 const responses: Codec<KeyringResponse[] | null> = {
   ...(list(response) as Codec<KeyringResponse[] | null>),
   read: (r) =>

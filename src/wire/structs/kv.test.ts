@@ -33,23 +33,23 @@ function written(names: string[]): Uint8Array {
   })
 }
 
-test('an entry reads the same in whatever order its fields come, with fewer and with unknown ones', () => {
+test('an entry decodes with reordered, missing or unknown fields', () => {
   const usual = Object.keys(FIELDS)
-  for (let turn = 0; turn < usual.length; turn++) {
-    const names = [...usual.slice(turn), ...usual.slice(0, turn)]
+  for (let shift = 0; shift < usual.length; shift++) {
+    const names = [...usual.slice(shift), ...usual.slice(0, shift)]
     assert.deepEqual(dirEntry.read(new Reader(written(names))), ENTRY, names.join())
     const some = names.slice(1).sort()
-    const partly = dirEntry.read(new Reader(written(some)))
-    assert.deepEqual(partly, { ...ENTRY, [names[0]!]: dirEntry.zero()[names[0] as 'Key'] }, some.join())
+    const partial = dirEntry.read(new Reader(written(some)))
+    assert.deepEqual(partial, { ...ENTRY, [names[0]!]: dirEntry.zero()[names[0] as 'Key'] }, some.join())
   }
   const from = new Reader(written([...usual, 'Later']))
   assert.deepEqual(dirEntry.read(from), ENTRY)
   assert.equal(from.at, written([...usual, 'Later']).length)
 })
 
-test('half an entry is refused wherever it ends', () => {
-  const whole = written(Object.keys(FIELDS))
-  for (let end = 0; end < whole.length; end++) {
-    assert.throws(() => dirEntry.read(new Reader(whole.subarray(0, end))), MsgpackError, `${end} bytes`)
+test('an entry truncated at any offset is rejected', () => {
+  const complete = written(Object.keys(FIELDS))
+  for (let end = 0; end < complete.length; end++) {
+    assert.throws(() => dirEntry.read(new Reader(complete.subarray(0, end))), MsgpackError, `${end} bytes`)
   }
 })

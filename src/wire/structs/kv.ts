@@ -12,7 +12,7 @@ const anyDirEntry = struct<DirEntry>({
   Session: text,
 })
 
-/** Fields in the order in which every peer writes them: that of their names. */
+/** The field keys in the order in which every peer writes them: sorted by name. */
 const CREATE_INDEX = keyOf('CreateIndex')
 const FLAGS = keyOf('Flags')
 const KEY = keyOf('Key')
@@ -22,20 +22,20 @@ const SESSION = keyOf('Session')
 const VALUE = keyOf('Value')
 const FIELD_COUNT = 7
 
-/** An entry. A start may have a million of them before it, so the usual form is read without looking fields up. */
+/** A KV entry. Startup may read a million of them, so the canonical field order has a fast path. */
 export const dirEntry: Codec<DirEntry> = {
   ...anyDirEntry,
   read(r) {
     const { at } = r
-    const usual = readUsual(r)
-    if (usual !== undefined) return usual
+    const entry = readCanonical(r)
+    if (entry !== undefined) return entry
     r.at = at
     return anyDirEntry.read(r)
   },
 }
 
-/** @returns undefined, somewhere inside the entry, when its fields are others or in another order */
-function readUsual(r: Reader): DirEntry | undefined {
+/** @returns undefined if the fields or their order differ; the reader is then left inside the entry */
+function readCanonical(r: Reader): DirEntry | undefined {
   if (r.mapHeader() !== FIELD_COUNT || !r.key(CREATE_INDEX)) return undefined
   const CreateIndex = r.int()
   if (!r.key(FLAGS)) return undefined

@@ -1,4 +1,4 @@
-/** Wire structs of the operators' methods (docs/internals/rpc.md). */
+/** Wire structs of the operator methods (docs/internals/rpc.md). */
 import type {
   AutopilotServer,
   AutopilotState,
@@ -30,14 +30,14 @@ import { type Consistency, QUERY_META, QUERY_OPTIONS, querySource, TO_DATACENTER
 
 const RAFT_SERVER = { ID: text, Node: text, Address: text, Leader: bool, ProtocolVersion: text, Voter: bool }
 const plainServer = struct<RaftServer>(RAFT_SERVER as Fields<RaftServer>)
-const seenServer = struct<RaftServer>({ ...RAFT_SERVER, LastIndex: int })
+const serverWithIndex = struct<RaftServer>({ ...RAFT_SERVER, LastIndex: int })
 
-/** Older versions do not tell `LastIndex`. */
+/** Older versions omit `LastIndex`. */
 export const raftServer: Codec<RaftServer> = {
-  ...seenServer,
-  write: (w, value) => (value?.LastIndex === undefined ? plainServer : seenServer).write(w, value),
+  ...serverWithIndex,
+  write: (w, value) => (value?.LastIndex === undefined ? plainServer : serverWithIndex).write(w, value),
   read(r) {
-    const { LastIndex, ...server } = seenServer.read(r)
+    const { LastIndex, ...server } = serverWithIndex.read(r)
     return LastIndex === 0 ? server : { ...server, LastIndex }
   },
 }
@@ -59,7 +59,7 @@ export const raftRemovePeerRequest = struct<RaftRemovePeerRequest>({
   ID: text,
 })
 
-/** Go's zero time stands for "never". */
+/** Go's zero time means "never". */
 const stableSince: Codec<ServerHealth['StableSince']> = {
   write: (w, value) => time.write(w, value ?? ZERO_TIME),
   read(r) {

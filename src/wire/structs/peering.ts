@@ -1,6 +1,6 @@
 /**
- * What is stored of peerings and resources. In the log they are protobuf behind the command's type; in a snapshot each is
- * protobuf within a byte string.
+ * Wire format of stored peerings and resources. In the Raft log they are protobuf after the command type; in a
+ * snapshot, protobuf inside a byte string.
  */
 import type {
   Locality,
@@ -110,7 +110,7 @@ const resourceId = openMessage<ResourceId>({
 })
 const resource = openMessage<Resource>({ ID: optional(1, resourceId), Version: text(3) })
 
-/** A message that is a command's whole body. */
+/** A message that is the whole body of a command. */
 function body<T extends object>(type: Message<T>): Codec<T> {
   return {
     write: (w, value = type.zero()) => w.append(encode(type, value)),
@@ -121,7 +121,7 @@ function body<T extends object>(type: Message<T>): Codec<T> {
   }
 }
 
-/** A message as a snapshot has it. */
+/** A message as a snapshot record. */
 function record<T extends object>(type: Message<T>): Codec<T> {
   return {
     write: (w, value = type.zero()) => w.bytes(encode(type, value)),
@@ -132,7 +132,7 @@ function record<T extends object>(type: Message<T>): Codec<T> {
   }
 }
 
-/** Both formats are refused by one error, as whoever reads a log or a snapshot minds but one. */
+/** Converts protobuf errors to `MsgpackError`, the only one that readers of logs and snapshots handle. */
 function guarded<T>(at: number, read: () => T): T {
   try {
     return read()

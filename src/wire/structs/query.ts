@@ -1,4 +1,4 @@
-/** Fields that every read and its reply carry (docs/internals/rpc.md). */
+/** The fields common to all read requests and replies (docs/internals/rpc.md). */
 import type { QuerySource } from '../../model/query.ts'
 import { bool, int, sparse, struct, text } from '../schema.ts'
 
@@ -18,7 +18,7 @@ export const QUERY_OPTIONS = {
 
 export const TO_DATACENTER = { Datacenter: text }
 
-/** Always empty in 1.8.7, and always there. */
+/** Consul 1.8.7 always writes this field, and always empty. */
 export interface Consistency {
   ConsistencyLevel?: string
 }

@@ -1,10 +1,10 @@
-/** The two values of a snapshot stream (docs/internals/rpc.md). */
+/** The request and response of the snapshot protocol (docs/internals/rpc.md). */
 import type { QueryMeta } from '../../model/query.ts'
 import type { SnapshotRequest } from '../../model/snapshot.ts'
 import { bool, int, struct, text } from '../schema.ts'
 import { type Consistency, QUERY_META, TO_DATACENTER } from './query.ts'
 
-/** `Op` as it came: 0 saves, 1 restores. */
+/** `Op` on the wire: 0 is save, 1 is restore. */
 export type WireSnapshotRequest = Omit<SnapshotRequest, 'Op'> & { Op: number }
 
 export const SNAPSHOT_OPS: Record<SnapshotRequest['Op'], number> = { save: 0, restore: 1 }

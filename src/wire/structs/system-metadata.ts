@@ -1,4 +1,4 @@
-/** Wire structs of the cluster's own metadata (docs/internals/consul-versions.md). */
+/** Wire structs of system metadata (docs/internals/consul-versions.md). */
 import type { SystemMetadata, SystemMetadataRequest } from '../../model/system-metadata.ts'
 import { openStruct, pointer, RAFT_INDEX, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
 

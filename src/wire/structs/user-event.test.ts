@@ -1,4 +1,4 @@
-/** The payload of user events as real agents write it. */
+/** Tests user event payloads captured from Consul. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decodeUserEvent, encodeUserEvent } from './user-event.ts'
@@ -8,7 +8,7 @@ const FULL =
 const PLAIN =
   '83a24944d92433323433626432312d323336332d393239352d383236342d343038666465656431663331a16ea673696d706c65a17601'
 
-test('events read and write as captured from real agents', () => {
+test('captured events round-trip byte for byte', () => {
   const full = decodeUserEvent(Buffer.from(FULL, 'hex'), 2)
   assert.deepEqual(full, {
     ID: 'aea70c57-9b8d-b769-1a8e-a88504b1f2a2',

@@ -1,4 +1,4 @@
-/** Wire structs of the virtual addresses of services. */
+/** Wire structs of service virtual IPs. */
 import type { PeeredServiceName } from '../../model/config-entries/config-entry.ts'
 import type {
   AssignVirtualIpsRequest,
