@@ -1,4 +1,4 @@
-/** Access control as it is asked for: tokens, policies, roles, binding rules, auth methods, logins. Rows are in acl.ts. */
+/** Requests and responses of the ACL RPC methods. The rows are in acl.ts. */
 
 import type { Index } from '../base/units.ts'
 import type {
@@ -19,35 +19,35 @@ import type { QueryMeta, QueryOptions, ToDatacenter, WriteRequest } from './quer
 import type { GoTime } from './time.ts'
 
 export interface Reading extends QueryOptions, ToDatacenter {}
-interface Writing extends WriteRequest, ToDatacenter {}
+interface AclWriteRequest extends WriteRequest, ToDatacenter {}
 
 export interface AclBootstrapRequest extends DCSpecificRequest {
-  /** "" for one that is made. */
+  /** "" to generate one. */
   BootstrapSecret?: string
 }
 
-export interface AclTokenSetRequest extends Writing {
+export interface AclTokenSetRequest extends AclWriteRequest {
   ACLToken: AclToken
-  /** An accessor id that is given is then that of a new token. */
+  /** Creates a token with the given accessor ID instead of updating one. */
   Create?: boolean
 }
 
 export interface AclTokenGetRequest extends Reading {
   TokenID: string
   TokenIDType: 'accessor' | 'secret'
-  /** With its roles, and the policies that count for it. */
+  /** Also returns its roles and effective policies. */
   Expanded?: boolean
 }
 
-export interface AclTokenDeleteRequest extends Writing {
-  /** The accessor id. */
+export interface AclTokenDeleteRequest extends AclWriteRequest {
+  /** The accessor ID. */
   TokenID: string
 }
 
 export interface AclTokenListRequest extends Reading {
   IncludeLocal: boolean
   IncludeGlobal: boolean
-  /** Ids, and names; "" for any. */
+  /** This and the following filters match any token when "". Policy and role are IDs. */
   Policy?: string
   Role?: string
   AuthMethod?: string
@@ -58,17 +58,17 @@ export interface AclTokenBatchGetRequest extends Reading {
   AccessorIDs: string[] | null
 }
 
-export interface AclPolicySetRequest extends Writing {
+export interface AclPolicySetRequest extends AclWriteRequest {
   Policy: AclPolicy
 }
 
 export interface AclPolicyGetRequest extends Reading {
   PolicyID?: string
-  /** Counts where there is no id. */
+  /** Used if no ID is given. */
   PolicyName?: string
 }
 
-export interface AclPolicyDeleteRequest extends Writing {
+export interface AclPolicyDeleteRequest extends AclWriteRequest {
   PolicyID: string
 }
 
@@ -76,22 +76,22 @@ export interface AclPolicyBatchGetRequest extends Reading {
   PolicyIDs: string[] | null
 }
 
-export interface AclRoleSetRequest extends Writing {
+export interface AclRoleSetRequest extends AclWriteRequest {
   Role: AclRole
 }
 
 export interface AclRoleGetRequest extends Reading {
   RoleID?: string
-  /** Counts where there is no id. */
+  /** Used if no ID is given. */
   RoleName?: string
 }
 
-export interface AclRoleDeleteRequest extends Writing {
+export interface AclRoleDeleteRequest extends AclWriteRequest {
   RoleID: string
 }
 
 export interface AclRoleListRequest extends Reading {
-  /** The id of a policy that they have; "" for any. */
+  /** Filters by policy ID; "" for all roles. */
   Policy?: string
 }
 
@@ -99,7 +99,7 @@ export interface AclRoleBatchGetRequest extends Reading {
   RoleIDs: string[] | null
 }
 
-export interface AclBindingRuleSetRequest extends Writing {
+export interface AclBindingRuleSetRequest extends AclWriteRequest {
   BindingRule: AclBindingRule
 }
 
@@ -107,7 +107,7 @@ export interface AclBindingRuleGetRequest extends Reading {
   BindingRuleID: string
 }
 
-export interface AclBindingRuleDeleteRequest extends Writing {
+export interface AclBindingRuleDeleteRequest extends AclWriteRequest {
   BindingRuleID: string
 }
 
@@ -115,7 +115,7 @@ export interface AclBindingRuleListRequest extends Reading {
   AuthMethod?: string
 }
 
-export interface AclAuthMethodSetRequest extends Writing {
+export interface AclAuthMethodSetRequest extends AclWriteRequest {
   AuthMethod: AclAuthMethod
 }
 
@@ -123,34 +123,34 @@ export interface AclAuthMethodGetRequest extends Reading {
   AuthMethodName: string
 }
 
-export interface AclAuthMethodDeleteRequest extends Writing {
+export interface AclAuthMethodDeleteRequest extends AclWriteRequest {
   AuthMethodName: string
 }
 
-export interface AclLoginRequest extends Writing {
+export interface AclLoginRequest extends AclWriteRequest {
   Auth: { AuthMethod: string; BearerToken: string; Meta: Record<string, string> | null } | null
 }
 
-/** The first half of a login by way of a browser. */
-export interface AclOidcAuthUrlRequest extends Writing {
+/** The first step of an OIDC login, which returns the provider's authorization URL. */
+export interface AclOidcAuthUrlRequest extends AclWriteRequest {
   Auth: {
     AuthMethod: string
-    /** Where the provider sends the browser once it is done. */
+    /** Where the provider redirects the browser after authentication. */
     RedirectURI: string
-    /** The second half must say it again; "" for none. */
+    /** Must be repeated in the callback; "" for none. */
     ClientNonce: string
     Meta: Record<string, string> | null
   }
 }
 
-/** The second: what the provider has sent the browser back with. */
-export interface AclOidcCallbackRequest extends Writing {
+/** The second step of an OIDC login, with the parameters of the provider's redirect. */
+export interface AclOidcCallbackRequest extends AclWriteRequest {
   Auth: {
     AuthMethod: string
     State: string
     Code: string
     ClientNonce: string
-    /** In place of that of the first half. */
+    /** Overrides the metadata of the first step. */
     Meta: Record<string, string> | null
   }
 }
@@ -169,7 +169,7 @@ export type AclTokenListed = Infer<typeof aclTokenListed>
 export type AclPolicyListed = Infer<typeof aclPolicyListed>
 export type AclAuthMethodListed = Infer<typeof aclAuthMethodListed>
 
-/** All that decides what a token may do, and who says so. */
+/** Everything that determines a token's permissions, and which agent resolved it. */
 export interface ExpandedToken {
   ExpandedPolicies: AclPolicy[] | null
   ExpandedRoles: AclRole[] | null
@@ -182,7 +182,7 @@ export interface ExpandedToken {
 
 export interface AclTokenResponse extends QueryMeta, ExpandedToken {
   Token: AclToken | null
-  /** The secret is hidden. */
+  /** The secret is redacted. */
   Redacted: boolean
   SourceDatacenter: string
 }
@@ -190,7 +190,7 @@ export interface AclTokenResponse extends QueryMeta, ExpandedToken {
 export interface AclTokenBatchResponse extends QueryMeta {
   Tokens: AclToken[] | null
   Redacted: boolean
-  /** Some are hidden whole. */
+  /** Some tokens were omitted because the caller may not read them. */
   Removed: boolean
 }
 
@@ -212,25 +212,25 @@ export interface AclMethods {
   'ACL.TokenRead': { args: AclTokenGetRequest; reply: AclTokenResponse }
   'ACL.TokenSet': { args: AclTokenSetRequest; reply: AclToken }
   'ACL.TokenClone': { args: AclTokenSetRequest; reply: AclToken }
-  /** Replies with the accessor id. */
+  /** Returns the accessor ID. */
   'ACL.TokenDelete': { args: AclTokenDeleteRequest; reply: string }
   'ACL.TokenList': { args: AclTokenListRequest; reply: QueryMeta & { Tokens: AclTokenListed[] | null } }
   'ACL.TokenBatchRead': { args: AclTokenBatchGetRequest; reply: AclTokenBatchResponse }
   'ACL.PolicyRead': { args: AclPolicyGetRequest; reply: QueryMeta & { Policy: AclPolicy | null } }
   'ACL.PolicySet': { args: AclPolicySetRequest; reply: AclPolicy }
-  /** Replies with the name. */
+  /** Returns the policy's name. */
   'ACL.PolicyDelete': { args: AclPolicyDeleteRequest; reply: string }
   'ACL.PolicyList': { args: Reading; reply: QueryMeta & { Policies: AclPolicyListed[] | null } }
   'ACL.PolicyBatchRead': { args: AclPolicyBatchGetRequest; reply: QueryMeta & { Policies: AclPolicy[] | null } }
-  /** Of the policies of the token that asks, those with these ids. */
+  /** Returns the requested policies that the calling token links to. */
   'ACL.PolicyResolve': { args: AclPolicyBatchGetRequest; reply: QueryMeta & { Policies: AclPolicy[] | null } }
   'ACL.RoleRead': { args: AclRoleGetRequest; reply: QueryMeta & { Role: AclRole | null } }
   'ACL.RoleSet': { args: AclRoleSetRequest; reply: AclRole }
-  /** Replies with the name. */
+  /** Returns the role's name. */
   'ACL.RoleDelete': { args: AclRoleDeleteRequest; reply: string }
   'ACL.RoleList': { args: AclRoleListRequest; reply: QueryMeta & { Roles: AclRole[] | null } }
   'ACL.RoleBatchRead': { args: AclRoleBatchGetRequest; reply: QueryMeta & { Roles: AclRole[] | null } }
-  /** Of the roles of the token that asks, those with these ids. */
+  /** Returns the requested roles that the calling token links to. */
   'ACL.RoleResolve': { args: AclRoleBatchGetRequest; reply: QueryMeta & { Roles: AclRole[] | null } }
   'ACL.BindingRuleRead': { args: AclBindingRuleGetRequest; reply: QueryMeta & { BindingRule: AclBindingRule | null } }
   'ACL.BindingRuleSet': { args: AclBindingRuleSetRequest; reply: AclBindingRule }
@@ -244,8 +244,8 @@ export interface AclMethods {
   'ACL.AuthMethodDelete': { args: AclAuthMethodDeleteRequest; reply: boolean }
   'ACL.AuthMethodList': { args: Reading; reply: QueryMeta & { AuthMethods: AclAuthMethodListed[] | null } }
   'ACL.Login': { args: AclLoginRequest; reply: AclToken }
-  'ACL.Logout': { args: Writing; reply: boolean }
-  /** Replies with where the browser goes. */
+  'ACL.Logout': { args: AclWriteRequest; reply: boolean }
+  /** Returns the authorization URL. */
   'ACL.OIDCAuthURL': { args: AclOidcAuthUrlRequest; reply: string }
   'ACL.OIDCCallback': { args: AclOidcCallbackRequest; reply: AclToken }
   'ACL.Authorize': { args: AclAuthorizeRequest; reply: (AclAuthorization & { Allow: boolean })[] }

@@ -1,6 +1,6 @@
 /**
- * Policies that nobody writes: the two that every datacenter has, and those that stand for a service's or a node's
- * identity. Their texts are Consul's own: servers of all versions compare them, and their ids are made of them.
+ * Built-in policies, and the synthetic policies of service and node identities. The rule text must match Consul's
+ * exactly, because servers of all versions compare it and derive IDs from it.
  */
 import { bytesFromText } from '../base/text.ts'
 import type { AclNodeIdentity, AclPolicy, AclServiceIdentity } from './acl.ts'
@@ -8,32 +8,32 @@ import { MANAGEMENT_POLICY_ID } from './acl.ts'
 
 export const READ_ONLY_POLICY_ID = '00000000-0000-0000-0000-000000000002'
 
-type Written = 'read' | 'write'
+type AccessLevel = 'read' | 'write'
 
 function block(label: string, ...lines: string[]): string[] {
   return [`${label} {`, ...lines.map((line) => `\t${line}`), '}']
 }
 
-/** @param newer with what came after Consul 1.8 */
-function rulesForAll(policy: Written, newer: boolean): string {
-  const said = `policy = "${policy}"`
-  const whole = (resource: string) => `${resource} = "${policy}"`
+/** @param newer includes the resources added after Consul 1.8 */
+function rulesForAll(policy: AccessLevel, newer: boolean): string {
+  const policyLine = `policy = "${policy}"`
+  const simpleRule = (resource: string) => `${resource} = "${policy}"`
   const lines = [
-    whole('acl'),
-    ...['agent', 'event', 'key'].flatMap((resource) => block(`${resource}_prefix ""`, said)),
-    whole('keyring'),
-    ...block('node_prefix ""', said),
-    whole('operator'),
-    ...(newer ? [whole('mesh'), whole('peering')] : []),
-    ...block('query_prefix ""', said),
-    ...block('service_prefix ""', said, `intentions = "${policy}"`),
-    ...block('session_prefix ""', said),
+    simpleRule('acl'),
+    ...['agent', 'event', 'key'].flatMap((resource) => block(`${resource}_prefix ""`, policyLine)),
+    simpleRule('keyring'),
+    ...block('node_prefix ""', policyLine),
+    simpleRule('operator'),
+    ...(newer ? [simpleRule('mesh'), simpleRule('peering')] : []),
+    ...block('query_prefix ""', policyLine),
+    ...block('service_prefix ""', policyLine, `intentions = "${policy}"`),
+    ...block('session_prefix ""', policyLine),
   ]
   return `\n${lines.join('\n')}`
 }
 
 export const MANAGEMENT_RULES = rulesForAll('write', true)
-/** As servers of Consul 1.8 write and expect them. */
+/** The management rules that Consul 1.8 servers write and expect. */
 export const OLDER_MANAGEMENT_RULES = rulesForAll('write', false)
 
 type Builtin = Pick<AclPolicy, 'ID' | 'Name' | 'Description' | 'Rules'>
@@ -53,7 +53,7 @@ export const BUILTIN_POLICIES: readonly Builtin[] = [
   },
 ]
 
-/** What a service needs to register itself and its sidecar, and to find others. */
+/** Lets a service register itself and its sidecar, and discover other services. */
 export function serviceIdentityPolicy({ ServiceName: name, Datacenters }: AclServiceIdentity): AclPolicy {
   const lines = [
     ...block(`service "${name}"`, 'policy = "write"'),
@@ -64,13 +64,13 @@ export function serviceIdentityPolicy({ ServiceName: name, Datacenters }: AclSer
   return synthetic(lines, `synthetic policy for service identity "${name}"`, Datacenters)
 }
 
-/** What an agent needs to register its node, and to compare its services with the catalog's. */
+/** Lets an agent register its node and read services for anti-entropy. */
 export function nodeIdentityPolicy({ NodeName: name, Datacenter }: AclNodeIdentity): AclPolicy {
   const lines = [...block(`node "${name}"`, 'policy = "write"'), ...block('service_prefix ""', 'policy = "read"')]
   return synthetic(lines, `synthetic policy for node identity "${name}"`, [Datacenter])
 }
 
-/** The 128 bits that FNV-1a begins with. */
+/** The offset basis of 128-bit FNV-1a. */
 const FNV_OFFSET = '6c62272e07bb014262b821756295c58d'
 
 function synthetic(lines: string[], Description: string, Datacenters: string[] | null): AclPolicy {

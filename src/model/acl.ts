@@ -1,6 +1,6 @@
 /**
- * Access control as the state holds it: tokens, policies, roles, binding rules, auth methods, and the commands that
- * change them. Who may do what with them is decided in core/acl.
+ * ACL rows (tokens, policies, roles, binding rules and auth methods) and the commands that change them. Authorization
+ * is in core/acl.
  */
 import type { Index } from '../base/units.ts'
 import { omit } from './field-tables.ts'
@@ -26,21 +26,20 @@ import {
 import { RAFT_INDEX_FIELDS } from './node.ts'
 import type { RaftIndex, ToDatacenter, WriteRequest } from './query.ts'
 
-/** The token of whoever shows none; it cannot be deleted. */
+/** Accessor ID of the anonymous token, which is used for requests without a token and cannot be deleted. */
 export const ANONYMOUS_TOKEN_ID = '00000000-0000-0000-0000-000000000002'
-/** Its secret. */
 export const ANONYMOUS_SECRET = 'anonymous'
 
-/** Whether a request carries a token that not everybody knows. */
+/** Whether the request has a token other than the anonymous one. */
 export function isAuthenticated(secret = ''): boolean {
   return secret !== '' && secret !== ANONYMOUS_SECRET
 }
 
-/** The policy that allows all; it can be renamed, but neither changed nor deleted. */
+/** The global-management policy. It can be renamed, but not otherwise changed or deleted. */
 export const MANAGEMENT_POLICY_ID = '00000000-0000-0000-0000-000000000001'
 
 export const aclLink = plainStruct('ACLLink', { ID: always(string), Name: always(string) })
-/** A reference to a policy or role. Only the ID counts; the name is the one it had when the link was made. */
+/** A reference to a policy or role. The ID is authoritative, and the name is from when the link was created. */
 export interface AclLink extends Infer<typeof aclLink> {}
 
 export const aclServiceIdentity = plainStruct('ACLServiceIdentity', {
@@ -144,7 +143,7 @@ export const aclAuthMethodListed = withJsonOrder(
   ['MaxTokenTTL'],
 )
 
-/** A token of the old system, as its commands and old snapshots say it. */
+/** A token of the legacy ACL system, as stored in its commands and in old snapshots. */
 export interface LegacyAcl extends RaftIndex {
   ID: string
   Name: string
@@ -159,7 +158,7 @@ export interface LegacyAclRequest extends WriteRequest, ToDatacenter {
 
 export interface AclTokenBatchSetRequest {
   Tokens: (AclToken | null)[] | null
-  /** Tokens whose `ModifyIndex` is not the stored one are passed over. */
+  /** Skips tokens whose `ModifyIndex` differs from the stored one. */
   CAS: boolean
   AllowMissingLinks: boolean
   ProhibitUnprivileged: boolean
@@ -167,13 +166,13 @@ export interface AclTokenBatchSetRequest {
 }
 
 export interface AclTokenBatchDeleteRequest {
-  /** Accessor ids. */
+  /** Accessor IDs. */
   TokenIDs: string[] | null
 }
 
 export interface AclTokenBootstrapRequest {
   Token: AclToken
-  /** Index of the bootstrapping that is to be repeated, 0 for the first. */
+  /** Index of the previous bootstrap when resetting it; 0 for the first. */
   ResetIndex: Index
 }
 

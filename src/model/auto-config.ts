@@ -1,9 +1,11 @@
-/** What a client agent is given that knows nothing but a server's address and a token that somebody vouches for. */
+/**
+ * The auto-config RPC: a client agent with only a server address and a JWT obtains its configuration and certificate.
+ */
 import type { IndexedCaRoots, IssuedCert } from './connect-ca.ts'
 import type { ToDatacenter, WriteRequest } from './query.ts'
 
 export interface AutoConfigRequest extends WriteRequest, ToDatacenter {
-  /** The name that the agent wants to have. */
+  /** The requested node name. */
   Node: string
   Segment: string
   Partition: string
@@ -13,7 +15,7 @@ export interface AutoConfigRequest extends WriteRequest, ToDatacenter {
   CSR: string
 }
 
-/** A part of an agent's configuration; "" where nothing is said. */
+/** The settings that the server provides; "" where unset. */
 export interface GivenConfig {
   Datacenter: string
   PrimaryDatacenter: string
@@ -61,7 +63,7 @@ export interface AutoConfigResponse {
   Config: GivenConfig | null
   CARoots: IndexedCaRoots | null
   Certificate: IssuedCert | null
-  /** Those by which the servers are certified, in PEM. */
+  /** PEM CA certificates for verifying the servers. */
   ExtraCACertificates: string[] | null
 }
 

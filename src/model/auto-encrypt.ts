@@ -1,14 +1,14 @@
-/** Certificates for client agents that have none: what they ask with, and what they are given. */
+/** The auto-encrypt RPC: a client agent sends a CSR and obtains a TLS certificate. */
 import type { CaSignRequest, IndexedCaRoots, IssuedCert } from './connect-ca.ts'
 
 export interface SignedResponse {
-  /** Without its key, which has never left the agent. */
+  /** Without the private key, which never leaves the agent. */
   IssuedCert: IssuedCert
   ConnectCARoots: IndexedCaRoots
-  /** Those by which the servers are certified, in PEM. */
+  /** PEM CA certificates for verifying the servers. */
   ManualCARoots: string[] | null
   GossipKey: string
-  /** Servers are to be certified as such. */
+  /** Whether the client must verify the server name in server certificates. */
   VerifyServerHostname: boolean
 }
 

@@ -1,4 +1,4 @@
-/** Autopilot's configuration: the one row and its command. */
+/** The autopilot configuration row and its command. */
 import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos } from '../base/units.ts'
 import type { RaftIndex, ToDatacenter, WriteRequest } from './query.ts'
 
@@ -18,7 +18,6 @@ export interface AutopilotSetConfigRequest extends WriteRequest, ToDatacenter {
   CAS: boolean
 }
 
-/** What holds where nobody says otherwise. */
 export const AUTOPILOT_DEFAULTS: Omit<AutopilotConfig, 'CreateIndex' | 'ModifyIndex'> = {
   CleanupDeadServers: true,
   LastContactThreshold: 200 * NANOS_PER_MS,

@@ -38,7 +38,7 @@ export interface ServiceRow {
   Service: NodeService
 }
 
-/** All or nothing: the node, then the service, then `Check`, then `Checks`. */
+/** Applied atomically: the node, then the service, then `Check`, then `Checks`. */
 export interface RegisterRequest extends WriteRequest, ToDatacenter, Partial<RaftIndex>, Imported, WithOthers {
   ID?: string
   Node: string
@@ -48,12 +48,12 @@ export interface RegisterRequest extends WriteRequest, ToDatacenter, Partial<Raf
   Service?: NodeService | null
   Check?: HealthCheck | null
   Checks?: HealthCheck[] | null
-  /** Leave the node as it is when it exists. */
+  /** Leaves an existing node unchanged. */
   SkipNodeUpdate?: boolean
   Locality?: Locality
 }
 
-/** `ServiceID` beats `CheckID` beats the node. */
+/** Removes the service if `ServiceID` is set, otherwise the check if `CheckID` is set, otherwise the node. */
 export interface DeregisterRequest extends WriteRequest, ToDatacenter, Imported {
   Node: string
   ServiceID?: string
@@ -65,19 +65,19 @@ export interface DCSpecificRequest extends QueryOptions, ToDatacenter {
   Source?: QuerySource
 }
 
-/** With the name of a peering, what that cluster shares is asked for. */
+/** With a `PeerName`, reads the data imported from that peer. */
 export interface CatalogRequest extends DCSpecificRequest, Imported {}
 
-/** Proxies and gateways as configuration entries complete them, not as they were registered. */
-interface Merging {
+/** Requests proxies and gateways with their central configuration merged in. */
+interface MergeOptions {
   MergeCentralConfig?: boolean
 }
 
-export interface NodeSpecificRequest extends QueryOptions, ToDatacenter, Merging, Imported {
+export interface NodeSpecificRequest extends QueryOptions, ToDatacenter, MergeOptions, Imported {
   Node: string
 }
 
-export interface ServiceSpecificRequest extends QueryOptions, ToDatacenter, Merging, Imported {
+export interface ServiceSpecificRequest extends QueryOptions, ToDatacenter, MergeOptions, Imported {
   ServiceName: string
   ServiceTags?: string[] | null
   ServiceTag?: string
@@ -94,7 +94,7 @@ export interface IndexedNodes extends QueryMeta {
 }
 
 export interface IndexedServices extends QueryMeta {
-  /** Service name to the union of its instances' tags. */
+  /** Maps each service name to the union of its instances' tags. */
   Services: Record<string, string[]>
 }
 

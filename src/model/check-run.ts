@@ -1,5 +1,5 @@
 /**
- * How an agent runs a check: what was registered (`CheckRun`), and what its host is asked to try (`Probe`).
+ * How an agent runs a check: the registered settings (`CheckRun`), and the probe that the host performs (`Probe`).
  * Source: agent/structs/check_type.go.
  */
 import type { Millis } from '../base/units.ts'
@@ -23,8 +23,8 @@ export interface CheckRun extends Infer<typeof checkRun> {}
 export const NO_RUN: CheckRun = zeroOf(checkRun)
 
 /**
- * What kind of check it is. Order and conditions: Consul's agent/structs/check_type.go, `Type`.
- * @returns "" for a check that nobody runs: its status is as given
+ * Returns the check's type, with the precedence of `Type` in Consul's agent/structs/check_type.go.
+ * @returns "" for a check that no agent runs
  */
 export function checkType(run: HealthCheckDefinition): string {
   const runs = run.Interval > 0
@@ -41,9 +41,9 @@ export function checkType(run: HealthCheckDefinition): string {
   return run.OSService && runs ? 'os_service' : ''
 }
 
-/** What whoever tries something shows, and whose certificates count for him: all in PEM. */
+/** The agent's TLS credentials for a probe, in PEM. */
 export interface ProbePapers {
-  /** Empty for the system's. */
+  /** Trusted CA certificates; empty to use the system's. */
   ca: readonly string[]
   /** "" for none. */
   cert: string
@@ -54,12 +54,12 @@ export interface ProbeTls {
   skipVerify: boolean
   /** "" for the host of the target. */
   serverName: string
-  /** Who is trusted in place of the system's certificates: PEM. */
+  /** PEM CA certificates to trust instead of the system's. */
   ca?: string
   papers?: ProbePapers
 }
 
-/** One attempt to find out how something is. Bytes of output past `outputMax` are dropped from its beginning. */
+/** One execution of a check. Output beyond `outputMax` bytes is dropped from the start. */
 export type Probe =
   | { kind: 'script'; args: string[]; timeout: Millis; outputMax: number }
   | { kind: 'docker'; container: string; args: string[]; timeout: Millis; outputMax: number }
@@ -77,13 +77,13 @@ export type Probe =
   | { kind: 'tcp'; address: string; tls: ProbeTls | null; timeout: Millis }
   | { kind: 'udp'; address: string; timeout: Millis }
   | { kind: 'os_service'; name: string; timeout: Millis }
-  /** `target` is "host:port", with "/service" behind it for one service of several. */
+  /** `target` is "host:port", optionally followed by "/service". */
   | { kind: 'grpc'; target: string; tls: ProbeTls | null; timeout: Millis }
   | { kind: 'h2ping'; address: string; tls: ProbeTls | null; timeout: Millis }
 
 export interface ProbeResult {
   status: CheckStatus
   output: string
-  /** Not a verdict of what was probed: the attempt itself failed. It counts at once, whatever the thresholds. */
+  /** The probe could not be run at all. The result applies immediately, regardless of the thresholds. */
   final?: boolean
 }

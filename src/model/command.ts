@@ -1,6 +1,6 @@
 /**
- * What the Raft log says. The numbers and bodies are Consul's (docs/internals/fsm-and-snapshots.md), and only
- * those: a type that a real server does not know crashes it.
+ * The commands of the Raft log. Only Consul's types and bodies are used (docs/internals/fsm-and-snapshots.md), because
+ * an unknown type crashes a Consul server.
  */
 import type {
   AclAuthMethodBatchDeleteRequest,
@@ -70,7 +70,7 @@ export const COMMAND_NUMBERS = {
   ManualVirtualIPs: 43,
 } as const
 
-/** Added to a number: a peer that does not know the type may pass over it. */
+/** Flag on a type number: a server that does not know the type may skip it. */
 export const IGNORABLE = 128
 
 export type Command =
@@ -78,7 +78,7 @@ export type Command =
   | { type: 'Deregister'; body: DeregisterRequest }
   | { type: 'KVS'; body: KVSRequest }
   | { type: 'Session'; body: SessionRequest }
-  /** Of the old system, before 1.4. */
+  /** The legacy ACL system, from before Consul 1.4. */
   | { type: 'ACL'; body: LegacyAclRequest }
   | { type: 'Tombstone'; body: TombstoneRequest }
   | { type: 'CoordinateBatchUpdate'; body: NodeCoordinate[] }
@@ -101,7 +101,7 @@ export type Command =
   | { type: 'ACLAuthMethodSet'; body: AclAuthMethodBatchSetRequest }
   | { type: 'ACLAuthMethodDelete'; body: AclAuthMethodBatchDeleteRequest }
   | { type: 'FederationState'; body: FederationStateRequest }
-  /** This and what follows is written by leaders since 1.9 alone: 1.8.7 ends at it. */
+  /** This and the following types exist since Consul 1.9, and crash a 1.8.7 server. */
   | { type: 'SystemMetadata'; body: SystemMetadataRequest }
   | { type: 'PeeringWrite'; body: PeeringWriteRequest }
   | { type: 'PeeringDelete'; body: PeeringNameRequest }
@@ -114,12 +114,12 @@ export type Command =
 
 export type CommandType = Command['type']
 
-/** What applying a command answers to its proposer. Never on the wire: each server has its own. */
+/** The result of applying a command, for its proposer. Each server computes its own; it is never sent. */
 export type Result =
   | { kind: 'done' }
   | { kind: 'bool'; value: boolean }
   | { kind: 'text'; value: string }
-  /** With errors, nothing was done. */
+  /** If the response has errors, nothing was changed. */
   | { kind: 'txn'; response: TxnResponse }
   | { kind: 'number'; value: number }
   | { kind: 'failed'; message: string }

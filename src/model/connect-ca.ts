@@ -1,4 +1,4 @@
-/** The certificate authority of the service mesh as the state holds it, and the commands that change it. */
+/** The rows, commands and RPC methods of the service mesh CA. */
 import type { Index } from '../base/units.ts'
 import type { DCSpecificRequest, ServiceKind, Untyped } from './catalog.ts'
 import type { QueryMeta, RaftIndex, ToDatacenter, WriteRequest } from './query.ts'
@@ -24,7 +24,7 @@ export interface CaRoot extends RaftIndex {
   PrivateKeyBits: number
 }
 
-/** The one row. */
+/** A singleton row. */
 export interface CaConfiguration extends RaftIndex {
   ClusterID: string
   Provider: string
@@ -33,7 +33,7 @@ export interface CaConfiguration extends RaftIndex {
   ForceWithoutCrossSigning: boolean
 }
 
-/** What the built-in provider keeps. */
+/** The state of the built-in provider. */
 export interface CaProviderState extends RaftIndex {
   ID: string
   PrivateKey: string
@@ -49,7 +49,7 @@ export interface CaRequest extends WriteRequest, ToDatacenter {
     | 'delete-provider-state'
     | 'set-roots-config'
     | 'increment-provider-serial'
-  /** For `set-roots`: where the table must stand. */
+  /** For `set-roots`: the expected table index, for compare-and-set. */
   Index: Index
   Roots: (CaRoot | null)[] | null
   Config: CaConfiguration | null
@@ -62,9 +62,9 @@ export interface CaLeafRequest extends WriteRequest, ToDatacenter {
 
 export interface IndexedCaRoots extends QueryMeta {
   ActiveRootID: string
-  /** What the names of services begin with in their certificates. */
+  /** The host of the SPIFFE IDs in certificates. */
   TrustDomain: string
-  /** Without keys. */
+  /** Without private keys. */
   Roots: CaRoot[] | null
 }
 
@@ -74,12 +74,12 @@ export interface CaSignRequest extends WriteRequest, ToDatacenter {
 }
 
 export interface IssuedCert extends RaftIndex {
-  /** Hexadecimal, a colon between bytes. */
+  /** Colon-separated hexadecimal bytes. */
   SerialNumber: string
-  /** The certificate, and those up to a root that others know. */
+  /** The certificate, followed by its intermediates. */
   CertPEM: string
   PrivateKeyPEM: string
-  /** For whom it is: one of these, with the id that stands in the certificate. */
+  /** The subject is one of service, agent, server or gateway kind, each with the URI from the certificate. */
   Service: string
   ServiceURI: string
   Agent: string
@@ -92,9 +92,9 @@ export interface IssuedCert extends RaftIndex {
 }
 
 export interface ConnectCaMethods {
-  /** For a service or an agent. */
+  /** Signs a leaf certificate for a service or an agent. */
   'ConnectCA.Sign': { args: CaSignRequest; reply: IssuedCert }
-  /** For the authority of another datacenter; the reply is PEM. */
+  /** Signs an intermediate for another datacenter's CA, and returns it in PEM. */
   'ConnectCA.SignIntermediate': { args: CaSignRequest; reply: string }
   'ConnectCA.ConfigurationSet': { args: CaRequest; reply: null }
   'ConnectCA.Roots': { args: DCSpecificRequest; reply: IndexedCaRoots }

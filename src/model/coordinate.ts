@@ -9,7 +9,7 @@ export interface Coordinate {
   Height: number
 }
 
-/** The row: where a node stands, by network segment. */
+/** A node's coordinate in one network segment. */
 export interface NodeCoordinate {
   Node: string
   Segment: string
@@ -22,7 +22,7 @@ export interface CoordinateUpdateRequest extends WriteRequest, ToDatacenter {
   Coord: Coordinate | null
 }
 
-/** The servers of one datacenter in one pool of servers (`AreaID`: "lan" or "wan"). */
+/** The coordinates of one datacenter's servers in one area (`AreaID` is "lan" or "wan"). */
 export interface DatacenterMap {
   Datacenter: string
   AreaID: string
@@ -35,10 +35,10 @@ export interface IndexedCoordinates extends QueryMeta {
 
 export interface CoordinateMethods {
   'Coordinate.ListNodes': { args: DCSpecificRequest; reply: IndexedCoordinates }
-  /** One for each segment that the node is in. */
+  /** Returns one coordinate per segment of the node. */
   'Coordinate.Node': { args: NodeSpecificRequest; reply: IndexedCoordinates }
-  /** Of all datacenters that the asked server knows of. */
+  /** Covers all datacenters that the server knows. */
   'Coordinate.ListDatacenters': { args: Empty; reply: DatacenterMap[] | null }
-  /** Acknowledged at once; written by and by, together with others. */
+  /** Returns immediately. Updates are written later, in batches. */
   'Coordinate.Update': { args: CoordinateUpdateRequest; reply: Empty }
 }

@@ -1,4 +1,4 @@
-/** Compiled discovery chains: how a service's name leads to instances, by routers, splitters and resolvers. */
+/** Compiled discovery chains: the routers, splitters and resolvers that map a service name to targets. */
 import type { Nanos } from '../base/units.ts'
 import type { MeshGatewayConfig } from './catalog.ts'
 import {
@@ -31,7 +31,7 @@ export type DiscoveryRoute = Infer<typeof discoveryRoute>
 
 const discoverySplit = struct('DiscoverySplit', {
   ...wireOmitEmpty({ Definition: pointer(serviceSplit) }),
-  /** Percent, of all requests: another one than the definition's where a splitter stands behind a splitter. */
+  /** Percentage of all requests. It differs from the definition's weight when splitters are nested. */
   Weight: float32,
   NextNode: string,
 })
@@ -69,7 +69,7 @@ export const discoveryTarget = struct('DiscoveryTarget', {
   ...wireOmitEmpty({ Partition: string }),
   Datacenter: string,
   ...wireOmitEmpty({
-    /** Another cluster, which is asked in place of a datacenter. */
+    /** A peer cluster, used instead of a datacenter. */
     Peer: string,
     Locality: pointer(struct('Locality', { Region: string, Zone: string })),
   }),
@@ -88,18 +88,18 @@ export const discoveryChain = struct('CompiledDiscoveryChain', {
   Namespace: always(string),
   ...wireOmitEmpty({ Partition: always(string) }),
   Datacenter: always(string),
-  /** Tells chains apart that were compiled with overrides; "" without any that mattered. */
+  /** Distinguishes chains compiled with overrides; "" if none had an effect. */
   CustomizationHash: string,
   ...wireOmitEmpty({
-    /** No router, splitter or resolver had a say. */
+    /** No router, splitter or resolver entry applied. */
     Default: boolean,
   }),
   Protocol: string,
   ...wireOmitEmpty({ ServiceMeta: map(string), EnvoyExtensions: list(envoyExtension) }),
-  /** Key in `Nodes`: type and name, with a colon between. */
+  /** A key of `Nodes`, in the form `type:name`. */
   StartNode: string,
   Nodes: map(discoveryNode),
-  /** By id. */
+  /** By ID. */
   Targets: map(discoveryTarget),
   ...wireOmitEmpty({ AutoVirtualIPs: always(list(string)), ManualVirtualIPs: always(list(string)) }),
 })

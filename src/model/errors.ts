@@ -1,10 +1,10 @@
 /**
- * Operating failures that callers tell apart. Old peers know them by text: this table is the only place that maps a
- * code to the exact text on the wire and to an HTTP status (docs/internals/rpc.md).
+ * The operational errors that callers distinguish. Peers identify errors by their text, so this table is the only place
+ * that maps a code to its exact wire text and HTTP status (docs/internals/rpc.md).
  */
 export const ERRORS = {
   'no-leader': { text: 'No cluster leader', status: 500 },
-  /** The datacenter is known, and none of its servers answers. Stands before the text that it contains. */
+  /** The datacenter is known, but no server responds. Must precede the next entry, whose text it contains. */
   'datacenter-unreachable': {
     text: 'Remote DC has no server currently reachable: No path to datacenter',
     status: 500,
@@ -17,22 +17,25 @@ export const ERRORS = {
   'acl-bootstrapped': { text: 'ACL bootstrap no longer allowed', status: 403 },
   'not-ready-for-consistent-reads': { text: 'Not ready to serve consistent reads', status: 500 },
   'rate-limited': { text: 'RPC rate limit exceeded', status: 429 },
-  /** Over a server's limit of requests, before anything happened: another server may do it, or only this one, later. */
+  /**
+   * A server's rate limit rejected the request before processing. Another server may accept it; for `retry-later`, only
+   * the leader can.
+   */
   'retry-elsewhere': { text: 'rate limit exceeded, try again later or against a different server', status: 429 },
   'retry-later': {
     text: 'rate limit exceeded for operation that can only be performed by the leader, try again later',
     status: 503,
   },
   'query-not-found': { text: 'Query not found', status: 404 },
-  /** Leadership went away while the write was under way: whether it happened is unknown. */
+  /** Leadership was lost during the write, so its outcome is unknown. */
   'leadership-lost': { text: 'leadership lost while committing log', status: 500 },
   'not-leader': { text: 'node is not the leader', status: 500 },
   'disk-full': { text: 'the log cannot be written', status: 500 },
   'memory-full': { text: 'the leader is near its memory limit', status: 500 },
   'shutting-down': { text: 'raft is already shutdown', status: 500 },
-  /** The agent's cache had no answer when the asker's time was up: what Consul makes of having nothing. */
+  /** The agent's cache had no result before the request timed out. This is Consul's text for that case. */
   'nothing-cached': { text: 'internal error: response type not correct', status: 500 },
-  /** Arguments that the method refuses; the text is its own. */
+  /** The method rejected its arguments, with its own message. */
   refused: { text: '', status: 500 },
   'bad-request': { text: '', status: 400 },
   'not-found': { text: '', status: 404 },
@@ -51,12 +54,14 @@ export class ConsulError extends Error {
   }
 }
 
-/** Whoever was asked is going down, this agent or a server: no fault, and no news to somebody who asks again and again. */
+/** Whether this agent or the server is shutting down, which is expected and not worth logging. */
 export const isGoingDown = (error: unknown): boolean => error instanceof ConsulError && error.code === 'shutting-down'
 
 const KNOWN_TEXTS = (Object.entries(ERRORS) as [ErrorCode, { text: string }][]).filter(([, { text }]) => text !== '')
 
-/** A peer's error: its code is found by the text that it contains, as peers do; without one it is a plain refusal. */
+/**
+ * Converts a peer's error text to a `ConsulError` by substring match, as Consul does. The default code is `refused`.
+ */
 export function errorFromText(text: string, options?: ErrorOptions): ConsulError {
   const code = KNOWN_TEXTS.find(([, known]) => text.includes(known.text))?.[0] ?? 'refused'
   return new ConsulError(code, text, options)

@@ -1,4 +1,4 @@
-/** User events: told to all agents of a datacenter by gossip, kept by each for a while. */
+/** User events, which are broadcast by gossip to all agents of a datacenter and buffered by each. */
 import type { QueryMeta, QueryOptions, ToDatacenter } from './query.ts'
 
 export interface UserEvent {
@@ -6,13 +6,13 @@ export interface UserEvent {
   ID: string
   Name: string
   Payload: Uint8Array | null
-  /** Regular expressions; "" lets all through. */
+  /** The filters are regular expressions; "" matches everything. */
   NodeFilter: string
   ServiceFilter: string
-  /** Only with a service filter. */
+  /** Requires a service filter. */
   TagFilter: string
   Version: number
-  /** Serf's, 0 until it came by gossip. */
+  /** Serf's Lamport time; 0 until the event is received by gossip. */
   LTime: number
 }
 
@@ -20,11 +20,11 @@ export const EVENT_VERSION = 1
 
 export interface EventFireRequest extends QueryOptions, ToDatacenter {
   Name: string
-  /** The whole event as bytes, name included. */
+  /** The encoded event, including its name. */
   Payload: Uint8Array | null
 }
 
 export interface EventMethods {
-  /** Answered by any server, leader or not. */
+  /** Served by any server, not only the leader. */
   'Internal.EventFire': { args: EventFireRequest; reply: QueryMeta }
 }

@@ -1,6 +1,6 @@
 /**
- * What a datacenter tells the others of its mesh gateways: rows and commands. A leader of real servers writes its own
- * datacenter's row soon after its election, so it is in every log that they share with ours.
+ * Federation states, by which datacenters publish their mesh gateways. A Consul leader writes its datacenter's row soon
+ * after its election, so any log shared with Consul servers contains one.
  */
 import type { Index } from '../base/units.ts'
 import type { DCSpecificRequest } from './catalog.ts'
@@ -11,9 +11,9 @@ import type { GoTime } from './time.ts'
 export interface FederationState extends RaftIndex {
   Datacenter: string
   MeshGateways: CheckServiceNode[] | null
-  /** When its own datacenter last changed it. */
+  /** When its own datacenter last updated it. */
   UpdatedAt: GoTime
-  /** The ModifyIndex that it has in the primary datacenter. */
+  /** Its ModifyIndex in the primary datacenter. */
   PrimaryModifyIndex: Index
 }
 
@@ -22,10 +22,10 @@ export interface FederationStateRequest extends WriteRequest, ToDatacenter {
   State: FederationState | null
 }
 
-/** Unlike any other request, it names by `Datacenter` whose state is wanted. */
+/** Unlike in other requests, `Datacenter` selects the state to return. */
 export interface FederationStateQuery extends QueryOptions {
   Datacenter: string
-  /** Where to look for it; empty or absent means the asked agent's own. */
+  /** The datacenter to send the request to. Defaults to the agent's own. */
   TargetDatacenter?: string
 }
 

@@ -1,4 +1,4 @@
-/** Which services stand behind which gateways: rows that the store derives from configuration entries and instances. */
+/** The mapping of gateways to services, which the store derives from config entries and instances. */
 import type { Node, NodeService, ServiceKind, ServiceSpecificRequest } from './catalog.ts'
 import { always, boolean, type Field, type Infer, integer, list, string, struct, wireOmitEmpty } from './fields.ts'
 import type { HealthCheck } from './health.ts'
@@ -17,9 +17,9 @@ export const gatewayService = struct('GatewayService', {
   CertFile: string,
   KeyFile: string,
   SNI: string,
-  /** Not named by the gateway's entry, but met by its "*". */
+  /** Matched by the "*" in the gateway's config entry, rather than listed by name. */
   FromWildcard: boolean,
-  /** "service", or "destination" for one outside the mesh; "" while there is neither. */
+  /** "service", or "destination" for one outside the mesh; "" if neither exists yet. */
   ...wireOmitEmpty({ ServiceKind: string }),
   CreateIndex: always(integer),
   ModifyIndex: always(integer),
@@ -30,7 +30,7 @@ export interface IndexedGatewayServices extends QueryMeta {
   Services: GatewayService[] | null
 }
 
-/** An instance behind a gateway, and what the gateway says of its service; without any, only that. */
+/** An instance behind a gateway, with its mapping. For a service without instances, only the mapping is set. */
 export interface ServiceInfo {
   Node: Node | null
   Service: NodeService | null
@@ -43,7 +43,7 @@ export interface IndexedServiceDump extends QueryMeta {
 }
 
 export interface GatewayMethods {
-  /** `ServiceName` is the gateway's. */
+  /** `ServiceName` is the name of the gateway. */
   'Catalog.GatewayServices': { args: ServiceSpecificRequest; reply: IndexedGatewayServices }
   'Internal.GatewayServiceDump': { args: ServiceSpecificRequest; reply: IndexedServiceDump }
 }

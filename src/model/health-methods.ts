@@ -1,4 +1,4 @@
-/** What may be asked of health: instances with their checks, and checks alone. */
+/** Requests and responses of the health RPC methods. */
 import type { Node, NodeService, NodeSpecificRequest, ServiceSpecificRequest } from './catalog.ts'
 import type { HealthCheck } from './health.ts'
 import type { Imported, QueryMeta, QueryOptions, QuerySource, ToDatacenter } from './query.ts'
@@ -22,7 +22,7 @@ export interface IndexedHealthChecks extends QueryMeta {
 
 export interface IndexedCheckServiceNodes extends QueryMeta {
   Nodes: CheckServiceNode[] | null
-  /** It comes of a stream of changes. Never on the wire. */
+  /** The result came from the streaming backend. Never sent on the wire. */
   streamed?: true
 }
 

@@ -176,7 +176,7 @@ export const apiHealthCheck = plainStruct(
   }),
 )
 
-/** Check id of the leader's own judgement of a member, by gossip. */
+/** ID of the check that the leader maintains from a member's gossip status. */
 export const SERF_HEALTH = 'serfHealth'
 export const NODE_MAINTENANCE = '_node_maintenance'
 export const SERVICE_MAINTENANCE_PREFIX = '_service_maintenance:'

@@ -1,4 +1,4 @@
-/** Intentions: which service may connect to which. Rows, commands, methods. */
+/** Intentions, which control which services may connect to each other: rows, commands and RPC methods. */
 import type { DCSpecificRequest } from './catalog.ts'
 import { intentionPermission, jwtRequirement, type SourceIntention } from './config-entries/intentions.ts'
 import {
@@ -20,24 +20,24 @@ import { ZERO_TIME } from './time.ts'
 export const intention = struct('Intention', {
   CreatedAt: time,
   UpdatedAt: time,
-  /** A UUID, or "" where an entry of kind service-intentions names the source without one. */
+  /** A UUID, or "" for a source without one in a service-intentions entry. */
   ID: string,
   Description: always(string),
-  /** Always "default" or "*" in this edition, but kept as sent. */
+  /** Always "default" or "*" outside Consul Enterprise, but stored as sent. */
   SourceNS: always(string),
   SourceName: always(string),
   DestinationNS: always(string),
   DestinationName: always(string),
-  /** The cluster that the source is in, if it is another. */
+  /** The peer cluster of the source, if it is remote. */
   ...wireOmitEmpty({ SourcePeer: string }),
   SourceType: always(string),
-  /** "" where permissions decide. */
+  /** "" if `Permissions` is set. */
   Action: string,
   ...wireOmitEmpty({ Permissions: list(intentionPermission), JWT: pointer(jwtRequirement) }),
   DefaultAddr: always(string),
   DefaultPort: always(integer),
   Meta: always(map(string)),
-  /** 1 to 9, from how exact both ends are; the higher one decides. */
+  /** 1 to 9, by how specific source and destination are. The highest match wins. */
   Precedence: always(integer),
   Hash: bytes,
   CreateIndex: always(integer),
@@ -45,11 +45,13 @@ export const intention = struct('Intention', {
 })
 
 export type Intention = Infer<typeof intention> & {
-  /** It follows from the entry of kind service-intentions of its destination, and is changed there (core/store/mesh/intention.ts). */
+  /**
+   * Derived from the destination's service-intentions entry, where it must be changed (core/store/mesh/intention.ts).
+   */
   fromEntry?: true
 }
 
-/** Of which nothing was said. Shared, so never changed. */
+/** The empty intention. Frozen and shared. */
 export const NO_INTENTION: Intention = Object.freeze({
   ID: '',
   Description: '',
@@ -73,10 +75,10 @@ export const NO_INTENTION: Intention = Object.freeze({
   ModifyIndex: 0,
 })
 
-/** `upsert` goes by the names of both ends, `delete` by these too where there is no ID. */
+/** `upsert` identifies the intention by source and destination, and so does `delete` without an ID. */
 export type IntentionOp = 'create' | 'update' | 'upsert' | 'delete' | 'delete-all'
 
-/** What leaders of 1.9 and later put into the log in place of an intention: a change to an entry of kind service-intentions. */
+/** A change to a service-intentions entry, which leaders since Consul 1.9 log instead of an intention. */
 export interface IntentionMutation {
   ID: string
   Destination: { Name: string }
@@ -87,7 +89,7 @@ export interface IntentionMutation {
 export interface IntentionRequest extends WriteRequest, ToDatacenter {
   Op: IntentionOp
   Intention: Intention | null
-  /** In the log alone. */
+  /** Only in Raft commands. */
   Mutation?: IntentionMutation | null
 }
 
@@ -120,14 +122,14 @@ export interface IntentionQueryRequest extends QueryOptions, ToDatacenter {
   IntentionID?: string
   Match?: IntentionQueryMatch | null
   Check?: IntentionQueryCheck | null
-  /** In place of an ID. */
+  /** Looks up by source and destination instead of by ID. */
   Exact?: IntentionQueryExact | null
 }
 
 export interface IntentionListRequest extends DCSpecificRequest {
   /**
-   * Without those that follow from entries, which other datacenters take over as entries. Not given by servers that know no
-   * entries of intentions.
+   * Omits the intentions derived from config entries, which replicate as entries. Servers that predate those entries do
+   * not set it.
    */
   Legacy?: boolean
 }
@@ -137,12 +139,12 @@ export interface IndexedIntentions extends QueryMeta {
 }
 
 export interface IndexedIntentionMatches extends QueryMeta {
-  /** One list for each entry asked. */
+  /** One list per requested entry. */
   Matches: (Intention[] | null)[] | null
 }
 
 export interface IntentionMethods {
-  /** Answers the intention's id. */
+  /** Returns the intention's ID. */
   'Intention.Apply': { args: IntentionRequest; reply: string }
   'Intention.Get': { args: IntentionQueryRequest; reply: IndexedIntentions }
   'Intention.List': { args: IntentionListRequest; reply: IndexedIntentions }
@@ -150,12 +152,12 @@ export interface IntentionMethods {
   'Intention.Check': { args: IntentionQueryRequest; reply: { Allowed: boolean } }
 }
 
-/** As reasons name it. */
+/** Formats an intention as in authorization reasons. */
 export function intentionText(row: Intention): string {
   const from = row.SourcePeer === '' ? '' : `peer(${row.SourcePeer})/`
   const id = row.ID === '' ? '' : `ID: ${row.ID}, `
   const count = row.Permissions?.length ?? 0
   const what = count > 0 ? `Permissions: ${count}` : `Action: ${row.Action.toUpperCase()}`
-  const ends = `${from}${row.SourceNS}/${row.SourceName} => ${row.DestinationNS}/${row.DestinationName}`
-  return `${ends} (${id}Precedence: ${row.Precedence}, ${what})`
+  const endpoints = `${from}${row.SourceNS}/${row.SourceName} => ${row.DestinationNS}/${row.DestinationName}`
+  return `${endpoints} (${id}Precedence: ${row.Precedence}, ${what})`
 }

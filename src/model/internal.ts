@@ -1,4 +1,4 @@
-/** Overviews for the web UI: whole nodes, and all instances. */
+/** The internal RPC methods for the web UI: node and service dumps, overviews and topology. */
 import type {
   CatalogRequest,
   DCSpecificRequest,
@@ -13,7 +13,7 @@ import type { CheckServiceNode, IndexedCheckServiceNodes } from './health-method
 import type { IndexedIntentions, IntentionQueryRequest } from './intention.ts'
 import type { Imported, QueryMeta, QueryOptions, QuerySource, ToDatacenter } from './query.ts'
 
-/** A node with all that is on it. */
+/** A node with its services and checks. */
 export interface NodeInfo extends Imported {
   ID: string
   Node: string
@@ -26,27 +26,27 @@ export interface NodeInfo extends Imported {
 
 export interface IndexedNodeDump extends QueryMeta {
   Dump: NodeInfo[] | null
-  /** Of the clusters that are peered. */
+  /** Nodes imported from peers. */
   ImportedDump?: NodeInfo[]
 }
 
 export interface ServiceDumpRequest extends QueryOptions, ToDatacenter, Imported {
   ServiceKind?: ServiceKind
-  /** Only of that kind. */
+  /** Filters by `ServiceKind`. */
   UseServiceKind?: boolean
   Source?: QuerySource
 }
 
 export interface IndexedInstances extends IndexedCheckServiceNodes {
-  /** What peers share. */
+  /** Instances imported from peers. */
   ImportedNodes?: CheckServiceNode[]
-  /** What stands behind gateways, by configuration. */
+  /** The services that are configured behind gateways. */
   Gateways?: GatewayService[]
 }
 
-/** How many there are, and how they fare. */
+/** Counts by health status. */
 export interface HealthSummary {
-  /** "" where all are one. */
+  /** "" for the summary of all nodes. */
   Name: string
   Total: number
   Passing: number
@@ -54,48 +54,48 @@ export interface HealthSummary {
   Critical: number
 }
 
-/** Each list in the order of names. */
+/** Each list is sorted by name. */
 export interface CatalogSummary {
-  /** One for all nodes, each by the worst of its own checks. */
+  /** One summary for all nodes, each counted by its worst node check. */
   Nodes: HealthSummary[] | null
-  /** Instances by the name of their service, each by the worst of its own checks. */
+  /** Instances by service name, each counted by its worst service check. */
   Services: HealthSummary[] | null
-  /** By the name of the check. */
+  /** By check name. */
   Checks: HealthSummary[] | null
 }
 
-/** What intentions say of a connection between two services. */
+/** The intention decision for a connection between two services. */
 export interface IntentionDecision {
   Allowed: boolean
-  /** Each request is judged by itself. */
+  /** L7 permissions decide for each request. */
   HasPermissions: boolean
-  /** Another system that keeps the intention, such as `kubernetes`. */
+  /** The external system that manages the intention, such as `kubernetes`. */
   ExternalSource: string
-  /** It names both ends. */
+  /** The intention has no wildcards. */
   HasExact: boolean
-  /** What holds where no intention fits. */
+  /** The decision when no intention matches. */
   DefaultAllow: boolean
 }
 
-/** How a neighbour in the mesh is known. */
+/** Why a service appears as an upstream or downstream. */
 export type TopologySource =
   | 'proxy-registration'
   | 'specific-intention'
   | 'wildcard-intention'
   | 'default-allow'
-  /** Entries lead to it, and it has no instances. */
+  /** Config entries route to it, but it has no instances. */
   | 'routing-config'
 
-/** Whom a service calls in the mesh, and who calls it. Decisions and sources are by the name of the neighbour. */
+/** A service's upstreams and downstreams in the mesh. Decisions and sources are keyed by their names. */
 export interface ServiceTopology {
-  /** Instances of the neighbours, and of what stands for them. */
+  /** Instances of those services and of their proxies. */
   Upstreams: CheckServiceNode[] | null
   Downstreams: CheckServiceNode[] | null
   UpstreamDecisions: Record<string, IntentionDecision> | null
   DownstreamDecisions: Record<string, IntentionDecision> | null
-  /** By which the figures of its proxies are to be read. */
+  /** The protocol that determines which proxy metrics apply. */
   MetricsProtocol: string
-  /** All of its proxies have traffic redirected to them. */
+  /** All of the service's proxies are in transparent mode. */
   TransparentProxy: boolean
   UpstreamSources: Record<string, TopologySource> | null
   DownstreamSources: Record<string, TopologySource> | null
@@ -107,7 +107,7 @@ export interface ServiceTopologyRequest extends ServiceSpecificRequest {
 
 export interface IndexedServiceTopology extends QueryMeta {
   ServiceTopology: ServiceTopology | null
-  /** Who asks may not see all of it. */
+  /** Results were omitted because the caller may not read them. */
   FilteredByACLs: boolean
 }
 
@@ -115,7 +115,7 @@ export interface InternalMethods {
   'Internal.NodeInfo': { args: NodeSpecificRequest; reply: IndexedNodeDump }
   'Internal.NodeDump': { args: CatalogRequest; reply: IndexedNodeDump }
   'Internal.CatalogOverview': { args: DCSpecificRequest; reply: CatalogSummary }
-  /** Of all services behind a gateway, which is named like a destination. */
+  /** Intentions for all services behind a gateway, which is passed as the destination. */
   'Internal.GatewayIntentions': { args: IntentionQueryRequest; reply: IndexedIntentions }
   'Internal.ServiceTopology': { args: ServiceTopologyRequest; reply: IndexedServiceTopology }
   'Internal.ServiceDump': { args: ServiceDumpRequest; reply: IndexedInstances }

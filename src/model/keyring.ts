@@ -1,34 +1,34 @@
-/** Gossip's keys, shown and changed on all members of all pools: rows of the answer and the method between servers. */
+/** The RPC that lists and changes the gossip encryption keys on all members of all pools. */
 import type { QueryMeta, QueryOptions, ToDatacenter } from './query.ts'
 
-/** As they stand on the wire. */
+/** The values used on the wire. */
 export type KeyringOperation = 'list' | 'install' | 'use' | 'remove'
 
 export interface KeyringRequest extends QueryOptions, ToDatacenter {
   Operation: KeyringOperation
-  /** In base64; "" to list. */
+  /** Base64; "" for `list`. */
   Key?: string
-  /** Another server has asked this one: its own datacenter's LAN alone. */
+  /** Forwarded by another server: applies only to this datacenter's LAN pool. */
   Forwarded?: boolean
-  /** 0..5: through how many others each member answers besides directly. */
+  /** 0 to 5: the number of members through which each response is also relayed. */
   RelayFactor?: number
-  /** Only for lists: this datacenter's LAN alone. */
+  /** For `list` only: restricts it to this datacenter's LAN pool. */
   LocalOnly?: boolean
 }
 
-/** What one pool's members said. */
+/** The result for one pool. */
 export interface KeyringResponse {
   WAN: boolean
   Datacenter: string
   Segment: string
-  /** Complaints and remarks, by member. */
+  /** Errors and messages, by member. */
   Messages: Record<string, string> | null
-  /** How many members have each key, in base64. */
+  /** Number of members that have each base64 key. */
   Keys: Record<string, number> | null
-  /** How many members seal with each key. */
+  /** Number of members that use each key as primary. */
   PrimaryKeys: Record<string, number> | null
   NumNodes: number
-  /** Why it was not done everywhere, or "". */
+  /** Why the operation did not succeed on all members, or "". */
   Error: string
 }
 

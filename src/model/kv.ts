@@ -2,18 +2,18 @@
 import type { Index } from '../base/units.ts'
 import type { QueryMeta, QueryOptions, RaftIndex, ToDatacenter, WriteRequest } from './query.ts'
 
-/** A row. `Flags` is any 64-bit number of the user's choice, hence a bigint. */
+/** A KV entry. `Flags` is an arbitrary 64-bit value, so it is a bigint. */
 export interface DirEntry extends RaftIndex {
   LockIndex: Index
   Key: string
   Flags: bigint
-  /** null and empty differ on the wire, and both read as null in JSON. */
+  /** Null and empty differ in msgpack, but both are null in JSON. */
   Value: Uint8Array | null
-  /** Id of the session that holds the lock, or "". */
+  /** ID of the session that holds the lock, or "". */
   Session: string
 }
 
-/** Remembers a deleted key (or prefix) so that the index of a list never goes backwards. */
+/** Records a deleted key or prefix, so that the index of a list query never decreases. */
 export interface Tombstone {
   Key: string
   Index: Index
@@ -21,7 +21,7 @@ export interface Tombstone {
 
 export type KVOp = 'set' | 'delete' | 'delete-cas' | 'delete-tree' | 'cas' | 'lock' | 'unlock'
 
-/** In `DirEnt`, `ModifyIndex` carries the index to compare with for the cas operations. */
+/** For compare-and-set operations, `DirEnt.ModifyIndex` is the expected index. */
 export interface KVSRequest extends WriteRequest, ToDatacenter {
   Op: KVOp
   DirEnt: DirEntry
@@ -38,7 +38,7 @@ export interface KeyRequest extends QueryOptions, ToDatacenter {
 
 export interface KeyListRequest extends QueryOptions, ToDatacenter {
   Prefix: string
-  /** Spelled as on the wire. */
+  /** Misspelled as in Consul's wire format. */
   Seperator: string
 }
 
@@ -51,7 +51,7 @@ export interface IndexedKeyList extends QueryMeta {
 }
 
 export interface KVMethods {
-  /** True only for cas, delete-cas, lock and unlock that succeeded; false for the others even when they did. */
+  /** Returns true for a successful cas, delete-cas, lock or unlock. Other operations return false even on success. */
   'KVS.Apply': { args: KVSRequest; reply: boolean }
   'KVS.Get': { args: KeyRequest; reply: IndexedDirEntries }
   'KVS.List': { args: KeyRequest; reply: IndexedDirEntries }

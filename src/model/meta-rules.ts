@@ -1,4 +1,4 @@
-/** What metadata may hold, and small tests that the rules of several nouns share. */
+/** Validation of metadata, and validation helpers shared by several types. */
 import { bytesFromText } from '../base/text.ts'
 import { listed } from './service-rules.ts'
 
@@ -11,42 +11,42 @@ const HOST_BYTES_MAX = 254
 
 export function metaFaults(meta: Record<string, string> | null): string[] {
   const pairs = Object.entries(meta ?? {})
-  const faults: string[] = []
-  if (pairs.length > META_PAIRS_MAX) faults.push(`Meta exceeds maximum element count ${META_PAIRS_MAX}`)
+  const errors: string[] = []
+  if (pairs.length > META_PAIRS_MAX) errors.push(`Meta exceeds maximum element count ${META_PAIRS_MAX}`)
   for (const [key, value] of pairs) {
     if (bytesFromText(key).length > META_KEY_BYTES_MAX) {
-      faults.push(`Meta key "${key}" exceeds maximum length ${META_KEY_BYTES_MAX}`)
+      errors.push(`Meta key "${key}" exceeds maximum length ${META_KEY_BYTES_MAX}`)
     }
     if (bytesFromText(value).length > META_VALUE_BYTES_MAX) {
-      faults.push(`Meta value for key "${key}" exceeds maximum length ${META_VALUE_BYTES_MAX}`)
+      errors.push(`Meta value for key "${key}" exceeds maximum length ${META_VALUE_BYTES_MAX}`)
     }
   }
-  return faults
+  return errors
 }
 
 export function metaFault(meta: Record<string, string> | null): string | undefined {
   return allOf(metaFaults(meta))
 }
 
-/** Several complaints in one text, undefined for none. */
-export function allOf(faults: string[]): string | undefined {
-  return faults.length === 0 ? undefined : listed(faults)
+/** Combines errors into one message; undefined if there are none. */
+export function allOf(errors: string[]): string | undefined {
+  return errors.length === 0 ? undefined : listed(errors)
 }
 
-/** The first complaint about any item, with its place before it. */
+/** The first item's error, prefixed with `path[index]`. */
 export function firstFault<T>(
   items: readonly T[] | null,
-  place: string,
-  fault: (item: T) => string | undefined,
+  path: string,
+  validate: (item: T) => string | undefined,
 ): string | undefined {
   for (const [i, item] of (items ?? []).entries()) {
-    const found = fault(item)
-    if (found !== undefined) return `${place}[${i}]${found}`
+    const found = validate(item)
+    if (found !== undefined) return `${path}[${i}]${found}`
   }
   return undefined
 }
 
-/** How many of them say something. */
+/** Number of fields that are set. */
 export function given(...fields: readonly unknown[]): number {
   return fields.filter((field) => field !== '' && field !== false && field !== null).length
 }
@@ -60,7 +60,7 @@ export function repeated(texts: readonly string[]): string | undefined {
   return undefined
 }
 
-/** Any labels of a length that DNS can carry; what characters they are made of is not asked. */
+/** Checks only the lengths of the name and its labels, not their characters. */
 export function isDomainName(name: string): boolean {
   const bare = name.endsWith('.') ? name.slice(0, -1) : name
   if (name === '' || bytesFromText(bare).length > HOST_BYTES_MAX) return false
@@ -75,7 +75,7 @@ export function isHttpMethod(method: string): boolean {
   return METHODS.has(method)
 }
 
-/** A request's path and headers, as routers and permissions match them. */
+/** The HTTP match criteria shared by routers and intention permissions. */
 interface RequestMatch {
   PathExact: string
   PathPrefix: string
@@ -97,15 +97,15 @@ export function requestMatchFault(match: RequestMatch): string | undefined {
       return `Header[${i}] should only contain one of Present, Exact, Prefix, Suffix, or Regex`
     }
   }
-  const wrong = match.Methods?.find((method) => !isHttpMethod(method))
-  if (wrong !== undefined) return `Methods contains an invalid method "${wrong}"`
-  const twice = repeated(match.Methods ?? [])
-  return twice === undefined ? undefined : `Methods contains "${twice}" more than once`
+  const invalid = match.Methods?.find((method) => !isHttpMethod(method))
+  if (invalid !== undefined) return `Methods contains an invalid method "${invalid}"`
+  const duplicate = repeated(match.Methods ?? [])
+  return duplicate === undefined ? undefined : `Methods contains "${duplicate}" more than once`
 }
 
 const TLS_VERSIONS = ['TLSv1_0', 'TLSv1_1', 'TLSv1_2', 'TLSv1_3']
 const TLS_AUTO = 'TLS_AUTO'
-/** Those that Envoy knows, by their names at IANA. */
+/** The IANA names of the cipher suites that Envoy supports. */
 const CIPHER_SUITES = new Set(
   ['ECDHE_ECDSA', 'ECDHE_RSA', 'RSA'].flatMap((exchange) => [
     ...(exchange === 'RSA' ? [] : [`TLS_${exchange}_WITH_CHACHA20_POLY1305_SHA256`]),

@@ -1,15 +1,15 @@
 /**
- * Rows leave out what came after Consul 1.8 where it says nothing, as the wire does: there are many rows, and two that say
- * the same shall look the same.
+ * Rows omit the empty fields that were added after Consul 1.8, as the wire format does. That saves memory, and makes
+ * equal rows structurally identical.
  */
 
-/** The fields that say something. */
+/** Returns the fields that are not empty. */
 export function omitEmpty<T extends object>(fields: T): Partial<T> {
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => !saysNothing(value))) as Partial<T>
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => !isEmpty(value))) as Partial<T>
 }
 
-/** A structure too, where none of its fields says anything. */
-function saysNothing(value: unknown): boolean {
+/** A struct is empty if all its fields are. */
+function isEmpty(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return !value
-  return Array.isArray(value) ? value.length === 0 : Object.values(value).every(saysNothing)
+  return Array.isArray(value) ? value.length === 0 : Object.values(value).every(isEmpty)
 }

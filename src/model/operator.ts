@@ -1,4 +1,4 @@
-/** What operators ask of the servers themselves: who is a member of Raft, how healthy each is, autopilot's settings. */
+/** The operator RPC methods: Raft configuration, server health, autopilot and usage. */
 import type { Index, Nanos, Term } from '../base/units.ts'
 import type { AutopilotConfig, AutopilotSetConfigRequest } from './autopilot.ts'
 import type { DCSpecificRequest } from './catalog.ts'
@@ -7,14 +7,14 @@ import type { QueryMeta, ToDatacenter, WriteRequest } from './query.ts'
 
 export interface RaftServer {
   ID: string
-  /** By its name in gossip; "(unknown)" for one that gossip does not know. */
+  /** Its node name, or "(unknown)" if it is not a gossip member. */
   Node: string
   Address: string
   Leader: boolean
-  /** As its tag says; "unknown" for one that gossip does not know. */
+  /** From its gossip tag, or "unknown" if it is not a gossip member. */
   ProtocolVersion: string
   Voter: boolean
-  /** End of its log, as autopilot saw it last. Not known on followers and at the start of a term. */
+  /** Its last log index as last seen by autopilot. Absent on followers and at the start of a term. */
   LastIndex?: Index
 }
 
@@ -24,7 +24,7 @@ export interface RaftConfigurationResponse {
   Index: Index
 }
 
-/** One of the two says whom. */
+/** Set either the address or the ID. */
 export interface RaftRemovePeerRequest extends WriteRequest, ToDatacenter {
   Address: string
   ID: string
@@ -34,38 +34,38 @@ export interface ServerHealth {
   ID: string
   Name: string
   Address: string
-  /** Serf's number: 0 none, 1 alive, 2 leaving, 3 left, 4 failed. */
+  /** Serf's member status: 0 none, 1 alive, 2 leaving, 3 left, 4 failed. */
   SerfStatus: number
-  /** Of its build tag, "1.8.7"; "" for one that gossip does not know. */
+  /** From its build tag, such as "1.8.7"; "" if it is not a gossip member. */
   Version: string
   Leader: boolean
-  /** -1 when it never heard from a leader, or did not answer. */
+  /** -1 if it has never heard from a leader or did not respond. */
   LastContact: Nanos
   LastTerm: Term
   LastIndex: Index
   Healthy: boolean
   Voter: boolean
-  /** When `Healthy` last changed, the parts of Go's time value; null is Go's zero time: it did not answer. */
+  /** When `Healthy` last changed. Null is Go's zero time, for a server that did not respond. */
   StableSince: FederationState['UpdatedAt'] | null
 }
 
 export interface OperatorHealthReply {
   Healthy: boolean
-  /** Healthy voters that could be lost without losing the quorum. */
+  /** Number of healthy voters that can fail without losing quorum. */
   FailureTolerance: number
   Servers: ServerHealth[] | null
 }
 
-/** A server as autopilot sees it. The names are those of github.com/hashicorp/raft-autopilot. */
+/** Autopilot's view of a server, with the field names of github.com/hashicorp/raft-autopilot. */
 export interface AutopilotServer {
   Server: {
     ID: string
     Name: string
     Address: string
-    /** Gossip's word: unknown, alive, failed or left. */
+    /** Its gossip status: unknown, alive, failed or left. */
     NodeStatus: string
     Version: string
-    /** Of its node in the catalog. */
+    /** Its node metadata in the catalog. */
     Meta: Record<string, string> | null
     RaftVersion: number
     IsLeader: boolean
@@ -80,32 +80,31 @@ export interface AutopilotServer {
 export interface AutopilotState {
   Healthy: boolean
   FailureTolerance: number
-  /** By id. */
+  /** By ID. */
   Servers: Record<string, AutopilotServer> | null
-  /** Id of the leader. */
+  /** ID of the leader. */
   Leader: string
-  /** Ids, the leader's first, then healthy ones, then those that were so for longer. */
+  /** Voter IDs: the leader first, then healthy servers, then by longest stable time. */
   Voters: string[] | null
 }
 
-/** Whom leadership is to go to. */
 export interface TransferLeaderRequest extends WriteRequest, ToDatacenter {
-  /** "" for the server that is furthest. */
+  /** The target server; "" for the most up-to-date one. */
   ID: string
 }
 
 export interface UsageRequest extends DCSpecificRequest {
-  /** Of every datacenter, each answering for itself. */
+  /** Collects the usage of every datacenter. */
   Global?: boolean
 }
 
 export interface ServiceUsage {
-  /** Different names. */
+  /** Number of distinct service names. */
   Services: number
   ServiceInstances: number
-  /** By kind; `connect-native` for those that need no proxy. */
+  /** By kind; `connect-native` counts native integrations. */
   ConnectServiceInstances: Record<string, number> | null
-  /** Those that are no proxies or gateways, Consul's own aside. */
+  /** Instances other than proxies, gateways and the `consul` service. */
   BillableServiceInstances: number
   Nodes: number
 }
@@ -124,6 +123,6 @@ export interface OperatorMethods {
   'Operator.ServerHealth': { args: DCSpecificRequest; reply: OperatorHealthReply }
   'Operator.AutopilotState': { args: DCSpecificRequest; reply: AutopilotState }
   'Operator.Usage': { args: UsageRequest; reply: Usage }
-  /** Ours: Consul's servers ask each other for it by gRPC. */
+  /** Proconsul's own. Consul servers use gRPC for this. */
   'Operator.TransferLeader': { args: TransferLeaderRequest; reply: { Success: boolean } }
 }

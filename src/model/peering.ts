@@ -1,19 +1,19 @@
 /**
- * Peerings: clusters that stay apart and share services with each other, as Consul has them since 1.13. Which of their
- * services are here is told by registrations that carry a `PeerName`. Source: Consul's proto/private/pbpeering.
+ * Cluster peering, available since Consul 1.13: independent clusters that share services. Imported services are
+ * registrations with a `PeerName`. Source: Consul's proto/private/pbpeering.
  */
 
 import type { Empty } from './catalog.ts'
 import type { WithUnknown } from './fields.ts'
 import type { QueryMeta, QueryOptions, RaftIndex, WriteRequest } from './query.ts'
 
-/** A time as protobuf has it. */
+/** A protobuf timestamp. */
 export interface ProtoTime {
   Seconds: number
   Nanos: number
 }
 
-/** By their numbers on the wire. */
+/** Indexed by their wire values. */
 export const PEERING_STATES = [
   ...['UNDEFINED', 'PENDING', 'ESTABLISHING', 'ACTIVE', 'FAILING', 'DELETING', 'TERMINATED'],
 ] as const
@@ -36,18 +36,18 @@ export interface Peering extends RaftIndex, WithUnknown {
   ID: string
   Name: string
   Partition: string
-  /** Since then its data is being removed. */
+  /** When it was marked for deletion. */
   DeletedAt: ProtoTime | null
   Meta: Record<string, string> | null
-  /** A place in `PEERING_STATES`. */
+  /** An index into `PEERING_STATES`. */
   State: number
-  /** What the other cluster calls this peering. */
+  /** The ID of this peering in the other cluster. */
   PeerID: string
   PeerCAPems: string[] | null
   PeerServerName: string
-  /** Where this cluster reaches the other; a cluster that made the token has none. */
+  /** The addresses to dial. Empty in the cluster that generated the token. */
   PeerServerAddresses: string[] | null
-  /** What a leader knows of its streams: no part of the state, though a server may have written it down. */
+  /** The leader's in-memory stream status. It is not part of the state, although a server may have stored it. */
   StreamStatus: StreamStatus | null
   Remote: RemoteCluster | null
   ManualServerAddresses: string[] | null
@@ -61,7 +61,10 @@ export interface StreamStatus extends WithUnknown {
   LastSend: ProtoTime | null
 }
 
-/** Who may connect: with a token once, then with what it was given in exchange. */
+/**
+ * Secrets that authenticate the dialer: a one-time establishment secret, then the stream secret for which it was
+ * exchanged.
+ */
 export interface PeeringSecrets extends WithUnknown {
   PeerID: string
   Establishment: { SecretID: string } | null
@@ -76,7 +79,7 @@ export interface PeeringTrustBundle extends RaftIndex, WithUnknown {
   ExportedPartition: string
 }
 
-/** At most one of what follows the id is there. */
+/** At most one of the fields after `PeerID` is set. */
 export interface PeeringSecretsRequest {
   PeerID: string
   GenerateToken: { EstablishmentSecret: string } | null
@@ -111,7 +114,7 @@ export interface IndexedPeering extends QueryMeta {
   Peering: Peering | null
 }
 
-/** Called by gRPC (wire/rpc/grpc-methods.ts). */
+/** Called over gRPC (wire/rpc/grpc-methods.ts). */
 export interface PeeringMethods {
   'Peering.List': { args: QueryOptions; reply: IndexedPeerings }
   'Peering.Read': { args: PeeringReadRequest; reply: IndexedPeering }

@@ -1,20 +1,20 @@
-/** Prepared queries: stored searches for a service, run by name or id over HTTP and DNS. */
+/** Prepared queries: stored service lookups, executed by name or ID over HTTP and DNS. */
 
 import type { DCSpecificRequest } from './catalog.ts'
 import type { CheckServiceNode } from './health-methods.ts'
 import type { QueryMeta, QueryOptions, QuerySource, RaftIndex, ToDatacenter, WriteRequest } from './query.ts'
 
-/** Where to look when this datacenter has no healthy instance. */
+/** Where to fail over if this datacenter has no healthy instance. */
 export interface QueryFailover {
-  /** So many of the nearest datacenters first. */
+  /** Number of nearest datacenters to try first. */
   NearestN: number
-  /** Then these, in order. */
+  /** Datacenters to try next, in order. */
   Datacenters: string[] | null
-  /** In place of both: where to look, in order. */
+  /** An ordered list of targets, used instead of the two fields above. */
   Targets?: QueryFailoverTarget[] | null
 }
 
-/** One of the two says something. */
+/** Exactly one field is set. */
 export interface QueryFailoverTarget {
   Peer: string
   Datacenter: string
@@ -23,23 +23,23 @@ export interface QueryFailoverTarget {
 export interface ServiceQuery {
   Service: string
   Failover: QueryFailover
-  /** Instances with a warning are left out too. */
+  /** Also excludes instances with a warning. */
   OnlyPassing: boolean
   IgnoreCheckIDs: string[] | null
-  /** A node's name, `_agent`, or `_ip`. */
+  /** A node name, `_agent` or `_ip`. */
   Near: string
-  /** All must be there; those behind a `!` must not. */
+  /** Required tags. A tag prefixed with `!` must be absent. */
   Tags: string[] | null
   NodeMeta: Record<string, string> | null
   ServiceMeta: Record<string, string> | null
   Connect: boolean
-  /** Of instances that another cluster lends; absent for this one's own. */
+  /** Queries the instances imported from this peer instead of the local ones. */
   Peer?: string
-  /** Of Consul Enterprise: refused. */
+  /** Consul Enterprise only; rejected. */
   SamenessGroup?: string
 }
 
-/** With a type, the query answers for all names that begin with its own. */
+/** If `Type` is set, the query matches every name that starts with its own. */
 export interface QueryTemplate {
   Type: string
   /** Go's syntax (RE2). */
@@ -52,9 +52,9 @@ export const TEMPLATE_TYPE = 'name_prefix_match'
 export interface PreparedQuery extends RaftIndex {
   ID: string
   Name: string
-  /** The query ends with this session; "" for none. */
+  /** The query is deleted when this session is invalidated; "" for none. */
   Session: string
-  /** Whose rights the search has; "" for the asker's. */
+  /** The token used to execute the query; "" to use the caller's. */
   Token: string
   Template: QueryTemplate
   Service: ServiceQuery
@@ -66,7 +66,7 @@ export interface QueryDNS {
   TTL: string
 }
 
-/** One of which nothing is said. Shared, so never changed. */
+/** The empty query. Frozen and shared. */
 export const NO_QUERY: PreparedQuery = Object.freeze({
   ID: '',
   Name: '',
@@ -100,16 +100,16 @@ export interface PreparedQuerySpecificRequest extends QueryOptions, ToDatacenter
 
 export interface PreparedQueryExecuteRequest extends QueryOptions, ToDatacenter {
   QueryIDOrName: string
-  /** Most instances to answer with; 0 for all. */
+  /** Maximum number of instances to return; 0 for all. */
   Limit?: number
   Connect?: boolean
   Source?: QuerySource
-  /** The agent that was asked. */
+  /** The agent that received the request. */
   Agent?: QuerySource
 }
 
 export interface PreparedQueryExecuteRemoteRequest extends QueryOptions, ToDatacenter {
-  /** Whole, and rendered: the other datacenter does not know it. */
+  /** The complete, rendered query, since the remote datacenter does not store it. */
   Query: PreparedQuery
   Limit?: number
   Connect?: boolean
@@ -123,11 +123,11 @@ export interface PreparedQueryExecuteResponse extends QueryMeta {
   Service: string
   Nodes: CheckServiceNode[] | null
   DNS: QueryDNS
-  /** Where the instances are. */
+  /** The datacenter of the instances. */
   Datacenter: string
-  /** Whose they are, if another cluster lends them. */
+  /** The peer that the instances were imported from, if any. */
   PeerName?: string
-  /** How many other datacenters were asked. */
+  /** Number of other datacenters that were tried. */
   Failovers: number
 }
 
@@ -136,11 +136,11 @@ export interface PreparedQueryExplainResponse extends QueryMeta {
 }
 
 export interface PreparedQueryMethods {
-  /** Answers the id. */
+  /** Returns the query's ID. */
   'PreparedQuery.Apply': { args: PreparedQueryRequest; reply: string }
   'PreparedQuery.Get': { args: PreparedQuerySpecificRequest; reply: IndexedPreparedQueries }
   'PreparedQuery.List': { args: DCSpecificRequest; reply: IndexedPreparedQueries }
-  /** These three never block, and tell no index. */
+  /** The next three methods never block and return no index. */
   'PreparedQuery.Explain': { args: PreparedQueryExecuteRequest; reply: PreparedQueryExplainResponse }
   'PreparedQuery.Execute': { args: PreparedQueryExecuteRequest; reply: PreparedQueryExecuteResponse }
   'PreparedQuery.ExecuteRemote': { args: PreparedQueryExecuteRemoteRequest; reply: PreparedQueryExecuteResponse }

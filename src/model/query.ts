@@ -1,11 +1,11 @@
-/** What every read and write carries besides its own arguments. Wire: docs/internals/rpc.md. */
+/** Options and metadata common to all RPC reads and writes. See docs/internals/rpc.md for the wire format. */
 import type { Index, Nanos } from '../base/units.ts'
 
 export interface QueryOptions {
   Token?: string
-  /** Above 0 the read blocks until its own index is greater, or `MaxQueryTime` is up. */
+  /** If above 0, the read blocks until its index exceeds this or `MaxQueryTime` has passed. */
   MinQueryIndex?: Index
-  /** Nanoseconds; 0 or absent means the default of 300 s. At most 600 s counts. */
+  /** Defaults to 300 s if 0 or absent, and is capped at 600 s. */
   MaxQueryTime?: Nanos
   AllowStale?: boolean
   RequireConsistent?: boolean
@@ -18,12 +18,12 @@ export interface QueryOptions {
 }
 
 export interface QueryMeta {
-  /** Never 0 on a reply that succeeded. */
+  /** Never 0 in a successful response. */
   Index: Index
-  /** How long since this server heard from the leader; 0 on the leader itself. */
+  /** Time since this server last heard from the leader; 0 on the leader. */
   LastContact: Nanos
   KnownLeader: boolean
-  /** Something is missing because the token may not see it. */
+  /** Results were omitted because the token may not read them. */
   ResultsFilteredByACLs?: boolean
 }
 
@@ -32,11 +32,11 @@ export interface WriteRequest {
 }
 
 export interface ToDatacenter {
-  /** Empty or absent means the asked agent's own. */
+  /** Defaults to the agent's own datacenter. */
   Datacenter?: string
 }
 
-/** Whose distance sorts the results. */
+/** The origin for sorting results by network distance. */
 export interface QuerySource {
   Datacenter?: string
   Segment?: string
@@ -49,10 +49,10 @@ export interface RaftIndex {
   ModifyIndex: Index
 }
 
-/** A read's own result: everything but what the dispatcher adds to it (`LastContact`, `KnownLeader`). */
+/** The result of a read, without the fields that the dispatcher adds. */
 export type Found<Reply extends QueryMeta> = Omit<Reply, 'LastContact' | 'KnownLeader'>
 
-/** What another cluster's peering brought here carries that peering's name; it never counts as this cluster's own. */
+/** Data imported from a peer carries the peering's name, and is never treated as local. */
 export interface Imported {
   PeerName?: string
 }

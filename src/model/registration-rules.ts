@@ -1,13 +1,12 @@
 /**
- * What may not be registered, by HTTP or in a configuration file: weights, meta and addresses of services, and checks
- * that cannot be run as they say. Each answers the first fault in Consul's words, or undefined. What a service may not
- * say of proxies is in service-rules.ts. Sources: agent/structs (ValidateWeights, ValidateMetadata, CheckType.Validate).
+ * Validates registrations from HTTP and configuration files: service weights, metadata and addresses, and check
+ * settings. Each function returns the first error with Consul's message, or undefined. Proxy rules are in
+ * service-rules.ts. Sources: agent/structs (ValidateWeights, ValidateMetadata, CheckType.Validate).
  */
 import { quoteGo } from '../base/go-quote.ts'
 import type { NodeService, Weights } from './catalog.ts'
 import type { CheckRun } from './check-run.ts'
 
-/** @returns why it cannot be run as it says */
 export function runFault(run: CheckRun): string | undefined {
   const targets = [run.HTTP, run.TCP, run.GRPC, run.UDP, run.H2PING, run.OSService]
   const timed = (run.ScriptArgs?.length ?? 0) > 0 || targets.some((target) => target !== '')
@@ -38,8 +37,8 @@ const META_KEY_MAX = 128
 const META_VALUE_MAX = 512
 const META_KEY = /^[a-zA-Z0-9_-]+$/
 const META_RESERVED = 'consul-'
-/** The one reserved key that a mesh gateway may set itself. */
-const META_OF_GATEWAYS = 'consul-wan-federation'
+/** The only reserved key that a mesh gateway may set. */
+const META_MESH_GATEWAY_KEY = 'consul-wan-federation'
 
 export function metaFault({ Kind, Meta }: Pick<NodeService, 'Kind' | 'Meta'>): string | undefined {
   const pairs = Object.entries(Meta ?? {})
@@ -47,17 +46,17 @@ export function metaFault({ Kind, Meta }: Pick<NodeService, 'Kind' | 'Meta'>): s
     return `Node metadata cannot contain more than ${META_PAIRS_MAX} key/value pairs`
   }
   for (const [key, value] of pairs) {
-    const why = metaPairFault(key, value, Kind === 'mesh-gateway')
-    if (why !== undefined) return `Couldn't load metadata pair ('${key}', '${value}'): ${why}`
+    const reason = metaPairError(key, value, Kind === 'mesh-gateway')
+    if (reason !== undefined) return `Couldn't load metadata pair ('${key}', '${value}'): ${reason}`
   }
   return undefined
 }
 
-function metaPairFault(key: string, value: string, isMeshGateway: boolean): string | undefined {
+function metaPairError(key: string, value: string, isMeshGateway: boolean): string | undefined {
   if (key === '') return 'Key cannot be blank'
   if (!META_KEY.test(key)) return 'Key contains invalid characters'
   if (key.length > META_KEY_MAX) return `Key is too long (limit: ${META_KEY_MAX} characters)`
-  if (key.startsWith(META_RESERVED) && !(isMeshGateway && key === META_OF_GATEWAYS)) {
+  if (key.startsWith(META_RESERVED) && !(isMeshGateway && key === META_MESH_GATEWAY_KEY)) {
     return `Key prefix '${META_RESERVED}' is reserved for internal use`
   }
   const bytes = new TextEncoder().encode(value).byteLength
@@ -66,7 +65,7 @@ function metaPairFault(key: string, value: string, isMeshGateway: boolean): stri
 
 const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)(?:\.(?!$)|$)){4}$/
 
-/** The addresses that carry a family in their name must be of it. Not wan_ipv6: Consul forgets it, too. */
+/** An address whose tag names an IP family must be of that family. Like Consul, this does not check wan_ipv6. */
 export function taggedAddressFault({ TaggedAddresses }: NodeService): string | undefined {
   for (const [name, family] of [
     ['lan_ipv4', 'ipv4'] as const,
@@ -81,7 +80,7 @@ export function taggedAddressFault({ TaggedAddresses }: NodeService): string | u
   return undefined
 }
 
-/** Eight groups, or fewer around one `::`; an IPv4 address may stand for the last two (RFC 4291 section 2.2). */
+/** Eight groups, or fewer with one `::`. An IPv4 address may replace the last two (RFC 4291 section 2.2). */
 function isIPv6(address: string): boolean {
   const halves = address.split('::')
   if (halves.length > 2 || !address.includes(':')) return false

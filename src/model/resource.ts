@@ -1,6 +1,6 @@
 /**
- * Resources of Consul's second catalog, which is an experiment of 1.16. They are kept and handed on; of their content, only
- * what tells one from another is read. Source: Consul's proto-public/pbresource.
+ * Resources of the experimental v2 catalog in Consul 1.16. They are stored and replicated, but only their identity is
+ * interpreted. Source: Consul's proto-public/pbresource.
  */
 import type { WithUnknown } from './fields.ts'
 
@@ -13,12 +13,12 @@ export interface ResourceId extends WithUnknown {
 
 export interface Resource extends WithUnknown {
   ID: ResourceId | null
-  /** The index of the command that wrote it, as text. */
+  /** The index of the command that wrote it, as a string. */
   Version: string
 }
 
 export interface ResourceRequest {
-  /** 1 writes, 2 deletes. */
+  /** 1 for a write, 2 for a delete. */
   Type: number
   Write: { Resource: Resource | null } | null
   Delete: { ID: ResourceId | null; Version: string } | null

@@ -1,4 +1,4 @@
-/** The one way to ask for anything, local or remote, of this datacenter or another. */
+/** The typed RPC interface, used for all calls: local or remote, in any datacenter. */
 import type { AclMethods } from './acl-methods.ts'
 import type { AutoConfigMethods } from './auto-config.ts'
 import type { AutoEncryptMethods } from './auto-encrypt.ts'
@@ -52,7 +52,10 @@ export type Method = keyof Methods
 export type Args<M extends Method> = Methods[M]['args']
 export type Reply<M extends Method> = Methods[M]['reply']
 
-/** As much of an AbortSignal as calls look at: thousands of them may wait, and a whole one is many objects. */
+/**
+ * The subset of AbortSignal that calls use. A full AbortSignal allocates many objects, and thousands of calls may be
+ * blocked.
+ */
 export interface Gone {
   readonly aborted: boolean
   addEventListener(type: 'abort', run: () => void): void
@@ -60,16 +63,16 @@ export interface Gone {
 }
 
 export interface CallContext {
-  /** Aborted when the asker is gone: a blocking read then frees all it holds. */
+  /** Aborted when the caller disconnects, so that a blocking query frees its resources. */
   signal?: Gone
 }
 
 export interface Caller {
-  /** Errors are `ConsulError`s. */
+  /** Rejects with a `ConsulError`. */
   call<M extends Method>(method: M, args: Args<M>, context?: CallContext): Promise<Reply<M>>
   /**
-   * The answer at once from local state, with no promise in between; undefined when it cannot be had so (a write, a
-   * blocking read whose index has not passed, no leader, a quorum round asked for): then use `call`.
+   * Serves a read synchronously from local state. Returns undefined if that is not possible (a write, a query that must
+   * block, no leader, or a required quorum check); use `call` then.
    */
   peek<M extends Method>(method: M, args: Args<M>): Reply<M> | undefined
 }

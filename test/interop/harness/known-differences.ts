@@ -42,7 +42,7 @@ export const EXPLAINED: readonly Explained[] = [
     request: /./,
     reason: 'Proconsul explains why a path with a non-printable character is rejected',
     holds: (ours, theirs) =>
-      ours.body.includes('cannot be printed') && theirs.status === 400 && theirs.body.length === 0,
+      ours.body.includes('unprintable character') && theirs.status === 400 && theirs.body.length === 0,
   },
   {
     request: /^\w+ [^?]*\/(\.|%2e){2}(\/|\?|$)/i,
