@@ -75,7 +75,7 @@ suite('requests from the Go client', () => {
     for (const [path, payload] of requests) {
       const response = await makeDoor().ask('PUT', path, body(payload))
       assert.equal(response.status, 400, path)
-      assert.match(response.text, /unknown field "Ports": it came with Consul 1\.22/, path)
+      assert.match(response.text, /unknown field "Ports": added in Consul 1\.22/, path)
     }
   })
 

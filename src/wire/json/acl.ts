@@ -1,4 +1,4 @@
-/** Tokens, policies, roles, binding rules and auth methods as JSON, told as data: fields in the order in which Consul writes them. */
+/** JSON encoders for tokens, policies, roles, binding rules and auth methods, with fields in Consul's order. */
 import {
   aclAuthMethod,
   aclAuthMethodListed,

@@ -6,7 +6,7 @@ import { ZERO_TIME } from '../../model/time.ts'
 import { caRootsJson } from './connect-ca.ts'
 import { COMPACT } from './json.ts'
 
-test('root certificates are told as the real 1.16.4 told them, and no keys', () => {
+test('encodes root certificates like Consul 1.16.4, without keys', () => {
   const text = readFileSync(new URL('testdata/ca-roots.json', import.meta.url), 'utf8')
   const time = (value: unknown) => ({ ...ZERO_TIME, seconds: Date.parse(String(value)) / 1000 })
   const recorded = JSON.parse(text, (key, value) => (key.startsWith('Not') ? time(value) : value)) as IndexedCaRoots

@@ -1,4 +1,4 @@
-/** The certificate authority as JSON: fields in the order in which Consul writes them, and never an authority's key. */
+/** JSON encoders for the mesh CA, with fields in Consul's order. They never write a CA's private key. */
 import type { CaConfiguration, CaRoot, IndexedCaRoots, IssuedCert } from '../../model/connect-ca.ts'
 import { timeJson } from './fields.ts'
 import { atDepth, type Depth, jsonText, jsonTextMap, jsonTexts, jsonValue } from './json.ts'
@@ -31,7 +31,7 @@ function rootJson(root: CaRoot): string {
   return object(fields)
 }
 
-/** The cluster's id is not told here: it stands in the trust domain. */
+/** Omits the cluster ID, which is part of the trust domain. */
 export function caConfigurationJson(config: CaConfiguration): string {
   return object({
     Provider: jsonText(config.Provider),
@@ -43,24 +43,27 @@ export function caConfigurationJson(config: CaConfiguration): string {
   })
 }
 
-/** With its key: this goes to whoever may be that service. */
+/** Includes the private key: the response goes to a caller who is authorized to act as the service. */
 export function issuedCertJson(issued: IssuedCert): string {
-  const { ValidAfter, ValidBefore, CreateIndex, ModifyIndex, SerialNumber, ...texts } = issued
-  const said = ISSUED_TEXTS.filter((name) => texts[name] !== '').map((name) => [name, jsonText(texts[name])])
+  const { ValidAfter, ValidBefore, CreateIndex, ModifyIndex, SerialNumber, ...strings } = issued
+  const nonEmpty = ISSUED_STRING_FIELDS.filter((name) => strings[name] !== '').map((name) => [
+    name,
+    jsonText(strings[name]),
+  ])
   return object({
     SerialNumber: jsonText(SerialNumber),
-    ...Object.fromEntries(said),
+    ...Object.fromEntries(nonEmpty),
     ...{ ValidAfter: timeJson(ValidAfter), ValidBefore: timeJson(ValidBefore), CreateIndex, ModifyIndex },
   })
 }
 
-/** Told where they say something. */
-const ISSUED_TEXTS = [
+/** String fields that are omitted if empty. */
+const ISSUED_STRING_FIELDS = [
   ...(['CertPEM', 'PrivateKeyPEM', 'Service', 'ServiceURI', 'Agent', 'AgentURI'] as const),
   ...(['ServerURI', 'Kind', 'KindURI'] as const),
 ]
 
-/** @param fields each with its JSON, or what reads the same */
+/** @param fields encoded JSON values, or primitives whose string form is valid JSON */
 function object(fields: Record<string, string | number | bigint | boolean>): string {
   return `{${Object.entries(fields)
     .map(([name, value]) => `"${name}":${value}`)

@@ -23,15 +23,15 @@ import {
 } from './decode.ts'
 import { parseJson } from './parse.ts'
 
-const encode = (given: string) => new TextEncoder().encode(given)
+const encode = (input: string) => new TextEncoder().encode(input)
 
-function read<T>(given: string, decode: Decode<T>): T | undefined {
-  return decodeJson(encode(given), decode)
+function read<T>(input: string, decode: Decode<T>): T | undefined {
+  return decodeJson(encode(input), decode)
 }
 
-function complaint(given: string, decode: Decode<unknown> = untyped): string {
+function errorOf(input: string, decode: Decode<unknown> = untyped): string {
   try {
-    read(given, decode)
+    read(input, decode)
   } catch (error) {
     assert.ok(error instanceof JsonError, String(error))
     return error.message
@@ -40,32 +40,28 @@ function complaint(given: string, decode: Decode<unknown> = untyped): string {
 }
 
 suite('parser', () => {
-  test('any JSON means what JSON.parse says', () => {
+  test('parses any JSON like JSON.parse', () => {
     fc.assert(
       fc.property(fc.jsonValue(), fc.constantFrom(undefined, 2, '\t'), (value, space) => {
-        const given = JSON.stringify(value, null, space)
-        assert.deepEqual(read(given, untyped), JSON.parse(given))
+        const input = JSON.stringify(value, null, space)
+        assert.deepEqual(read(input, untyped), JSON.parse(input))
       }),
     )
   })
 
-  test('what is cut off never passes, and ends in EOF', () => {
-    const given = JSON.stringify({ a: [1, 'x\u00e9\\"', null, true, { b: 1.5e3 }], c: false })
-    for (let length = 0; length < given.length; length++) {
-      assert.match(
-        complaint(given.slice(0, length)),
-        length === 0 ? /^EOF$/ : /^unexpected EOF$/,
-        given.slice(0, length),
-      )
+  test('truncated input fails with EOF', () => {
+    const input = JSON.stringify({ a: [1, 'x\u00e9\\"', null, true, { b: 1.5e3 }], c: false })
+    for (let length = 0; length < input.length; length++) {
+      assert.match(errorOf(input.slice(0, length)), length === 0 ? /^EOF$/ : /^unexpected EOF$/, input.slice(0, length))
     }
   })
 
-  test('any bytes either pass or are refused by a JsonError', () => {
+  test('arbitrary bytes are either parsed or rejected with a JsonError', () => {
     const bytes = fc.oneof(fc.uint8Array({ maxLength: 20 }), fc.string({ maxLength: 20 }).map(encode))
     fc.assert(
-      fc.property(bytes, (given) => {
+      fc.property(bytes, (input) => {
         try {
-          parseJson(given)
+          parseJson(input)
         } catch (error) {
           assert.ok(error instanceof JsonError)
         }
@@ -73,12 +69,12 @@ suite('parser', () => {
     )
   })
 
-  test('the first value counts, what follows is not looked at', () => {
+  test('ignores anything after the first value', () => {
     assert.deepEqual(read('{"a":1} trailing', untyped), { a: 1 })
     assert.deepEqual(read(' [1] ]', untyped), [1])
   })
 
-  test('complaints are Go’s', () => {
+  test('syntax errors have Go’s texts', () => {
     const cases: [string, string][] = [
       [' \n', 'EOF'],
       ['[1 2]', "invalid character '2' after array element"],
@@ -99,20 +95,20 @@ suite('parser', () => {
       ['[\\', "invalid character '\\\\' looking for beginning of value"],
       ['[\x01', "invalid character '\\x01' looking for beginning of value"],
     ]
-    for (const [given, expected] of cases) assert.equal(complaint(given), expected, given)
+    for (const [input, expected] of cases) assert.equal(errorOf(input), expected, input)
   })
 
-  test('bytes and escapes that are no text become U+FFFD, pairs of escapes one character', () => {
+  test('invalid UTF-8 and lone surrogates become U+FFFD, and surrogate pairs one character', () => {
     assert.equal(decodeJson(Uint8Array.of(0x22, 0x61, 0xff, 0xc3, 0x22), untyped), 'a\ufffd\ufffd')
     assert.equal(read('"\\ud83d\\ude00 \\ud83d x \\ude00"', untyped), '😀 \ufffd x \ufffd')
   })
 
-  test('numbers are kept as written, nesting has a bound', () => {
+  test('preserves number literals and limits the nesting depth', () => {
     assert.deepEqual(parseJson(encode('1.50')), new JsonNumber('1.50'))
-    assert.equal(complaint('['.repeat(5000)), 'exceeded max depth')
+    assert.equal(errorOf('['.repeat(5000)), 'exceeded max depth')
   })
 
-  test('no name is special', () => {
+  test('treats __proto__ and constructor as ordinary keys', () => {
     const value = read('{"__proto__":{"x":1},"constructor":2}', untyped) as object
     assert.deepEqual(Object.keys(value), ['__proto__', 'constructor'])
     assert.equal(Object.getPrototypeOf(value), Object.prototype)
@@ -120,34 +116,34 @@ suite('parser', () => {
 })
 
 suite('types', () => {
-  test('whole numbers only, within their range, however large', () => {
+  test('integers must be whole and within the range of their type', () => {
     assert.deepEqual([read('5', int), read('-5', int), read('null', int)], [5, -5, undefined])
-    assert.match(complaint('1.5', int), /cannot unmarshal number 1\.5 into Go value of type int/)
-    assert.match(complaint('1e3', int), /number 1e3/)
-    assert.match(complaint('9223372036854775808', int), /number 9223372036854775808/)
+    assert.match(errorOf('1.5', int), /cannot unmarshal number 1\.5 into Go value of type int/)
+    assert.match(errorOf('1e3', int), /number 1e3/)
+    assert.match(errorOf('9223372036854775808', int), /number 9223372036854775808/)
     assert.equal(read('18446744073709551615', uint64), 2 ** 64)
-    assert.match(complaint('-1', uint64), /number -1 into Go value of type uint64/)
-    assert.match(complaint('"1"', int), /cannot unmarshal string/)
+    assert.match(errorOf('-1', uint64), /number -1 into Go value of type uint64/)
+    assert.match(errorOf('"1"', int), /cannot unmarshal string/)
   })
 
-  test('durations are text or nanoseconds; other kinds are passed over', () => {
+  test('durations are strings or nanoseconds; other types are ignored', () => {
     assert.deepEqual([read('"1m30s"', duration), read('5', duration), read('1.9', duration)], [90e9, 5, 1])
     assert.deepEqual(
       [read('null', duration), read('true', duration), read('[]', duration)],
       [undefined, undefined, undefined],
     )
-    assert.equal(complaint('"x"', duration), 'time: invalid duration "x"')
-    assert.equal(complaint('"5"', duration), 'time: missing unit in duration "5"')
-    assert.equal(complaint('"5x"', duration), 'time: unknown unit "x" in duration "5x"')
-    assert.equal(complaint('"9999999h"', duration), 'time: invalid duration "9999999h"')
-    assert.equal(complaint('"1h5y"', duration), 'time: unknown unit "y" in duration "1h5y"')
+    assert.equal(errorOf('"x"', duration), 'time: invalid duration "x"')
+    assert.equal(errorOf('"5"', duration), 'time: missing unit in duration "5"')
+    assert.equal(errorOf('"5x"', duration), 'time: unknown unit "x" in duration "5x"')
+    assert.equal(errorOf('"9999999h"', duration), 'time: invalid duration "9999999h"')
+    assert.equal(errorOf('"1h5y"', duration), 'time: unknown unit "y" in duration "1h5y"')
   })
 
-  test('lists and maps: null is none, null inside is empty text', () => {
+  test('null decodes to a null list or map, and a null element to the empty string', () => {
     assert.deepEqual([read('null', texts), read('[]', texts), read('["a",null]', texts)], [null, [], ['a', '']])
     assert.deepEqual([read('null', textMap), read('{"a":"b","c":null}', textMap)], [null, { a: 'b', c: '' }])
-    assert.match(complaint('{}', texts), /cannot unmarshal object into Go value of type \[\]string/)
-    assert.match(complaint('{"a":[]}', textMap), /cannot unmarshal array/)
+    assert.match(errorOf('{}', texts), /cannot unmarshal object into Go value of type \[\]string/)
+    assert.match(errorOf('{"a":[]}', textMap), /cannot unmarshal array/)
     assert.deepEqual(read('{"a":[1]}', map(list(int, '[]int'), 'map[string][]int')), { a: [1] })
   })
 })
@@ -166,14 +162,14 @@ const inner = struct<Inner>({ Port: int, Name: text }, { type: 'structs.Inner' }
 const own = struct<Inner>({ Port: int, Name: text }, { type: 'structs.Own', own: true, ignoreUnknown: true })
 const outer = struct<Outer>({ Inner: inner, Own: own, Flag: bool }, { type: 'structs.Outer' })
 
-suite('structures', () => {
-  test('names in any case, the last one wins, only what was given is there', () => {
+suite('structs', () => {
+  test('field names are case-insensitive, the last value wins, and absent fields stay absent', () => {
     assert.deepEqual(read('{"inner":{"PORT":1,"port":2}}', outer), { Inner: { Port: 2 } })
     assert.deepEqual([read('{}', outer), read('null', outer)], [{}, undefined])
     assert.deepEqual(read('{"Inner":null,"Flag":null}', outer), {})
   })
 
-  test('of a name that stands twice, structures and maps keep what both say, and lists and texts the last', () => {
+  test('duplicate keys merge structs and maps, and replace lists and strings', () => {
     const weights = struct<{ Passing: number; Warning: number }>({ Passing: int, Warning: int }, { type: 'a.Weights' })
     const place = struct<{ Address: string; Port: number }>({ Address: text, Port: int }, { type: 'a.Place' })
     const fields = {
@@ -181,7 +177,7 @@ suite('structures', () => {
       Port: int,
       Tags: texts,
       Meta: textMap,
-      // As those do that add what was not given.
+      // Like the decoders that fill in defaults.
       Weights: ((value, at) => ({ Passing: 1, Warning: 1, ...weights(value, at) })) as typeof weights,
       Places: map(place, 'map[string]a.Place'),
       Any: untyped,
@@ -203,30 +199,30 @@ suite('structures', () => {
       { type: 'a.A' },
     )
     const nested = '{"A": {"A": {"W": {"Passing": 1}}}, "A": {"A": {"W": {"Warning": 2}}, "A": {"W": {"Passing": 3}}}}'
-    const whole = { A: { A: { W: { Passing: 3, Warning: 2 } } } }
-    assert.deepEqual(read(nested, chain), whole)
+    const expected = { A: { A: { W: { Passing: 3, Warning: 2 } } } }
+    assert.deepEqual(read(nested, chain), expected)
     const slowly = decodeJsonSlowly(encode(nested), chain, 4, 1)
     let step = slowly.next()
     while (!step.done) step = slowly.next()
-    assert.deepEqual(step.value, whole)
+    assert.deepEqual(step.value, expected)
   })
 
-  test('unknown names are refused, but where Consul passes over them', () => {
-    assert.equal(complaint('{"Foo":1}', outer), 'json: unknown field "Foo"')
+  test('rejects unknown fields, except where Consul ignores them', () => {
+    assert.equal(errorOf('{"Foo":1}', outer), 'json: unknown field "Foo"')
     assert.deepEqual(read('{"Own":{"Foo":1}}', outer), { Own: {} })
   })
 
-  test('an unknown name is told with the known one that is spelled much alike', () => {
-    assert.equal(complaint('{"Flagg":true}', outer), 'json: unknown field "Flagg": did you mean "Flag"?')
-    assert.equal(complaint('{"iner":{"Port":1}}', outer), 'json: unknown field "iner": did you mean "Inner"?')
-    assert.equal(complaint('{"Completely":1}', outer), 'json: unknown field "Completely"')
+  test('suggests a similar field name for an unknown field', () => {
+    assert.equal(errorOf('{"Flagg":true}', outer), 'json: unknown field "Flagg": did you mean "Flag"?')
+    assert.equal(errorOf('{"iner":{"Port":1}}', outer), 'json: unknown field "iner": did you mean "Inner"?')
+    assert.equal(errorOf('{"Completely":1}', outer), 'json: unknown field "Completely"')
   })
 
-  test('unknown names that say nothing are passed over, as newer clients send them', () => {
-    for (const nothing of ['null', 'false', '0', '0.0', '""', '[]', '{}', '{"A":"","B":{"C":null}}']) {
-      assert.deepEqual(read(`{"Foo":${nothing},"Flag":true}`, outer), { Flag: true })
+  test('ignores empty unknown fields, which newer clients send', () => {
+    for (const empty of ['null', 'false', '0', '0.0', '""', '[]', '{}', '{"A":"","B":{"C":null}}']) {
+      assert.deepEqual(read(`{"Foo":${empty},"Flag":true}`, outer), { Flag: true })
     }
-    for (const something of [
+    for (const nonEmpty of [
       'true',
       '-1',
       '" "',
@@ -234,22 +230,22 @@ suite('structures', () => {
       '{"A":"","B":{"C":1}}',
       `${'{"A":'.repeat(9)}0${'}'.repeat(9)}`,
     ]) {
-      assert.equal(complaint(`{"Foo":${something}}`, outer), 'json: unknown field "Foo"')
+      assert.equal(errorOf(`{"Foo":${nonEmpty}}`, outer), 'json: unknown field "Foo"')
     }
   })
 
-  test('complaints name the structure and the way to the field, as far as Go does', () => {
+  test('errors name the struct and the field path as Go does', () => {
     assert.match(
-      complaint('{"Inner":{"Port":"x"}}', outer),
+      errorOf('{"Inner":{"Port":"x"}}', outer),
       /string into Go struct field Inner\.Inner\.Port of type int$/,
     )
-    assert.match(complaint('{"Flag":1}', outer), /number into Go struct field Outer\.Flag of type bool$/)
-    assert.match(complaint('{"Own":{"Port":"x"}}', outer), /into Go struct field Outer\.Own of type int$/)
-    assert.match(complaint('{"Port":"x"}', own), /into Go struct field \.Port of type int$/)
-    assert.match(complaint('[]', outer), /array into Go value of type structs\.Outer$/)
+    assert.match(errorOf('{"Flag":1}', outer), /number into Go struct field Outer\.Flag of type bool$/)
+    assert.match(errorOf('{"Own":{"Port":"x"}}', outer), /into Go struct field Outer\.Own of type int$/)
+    assert.match(errorOf('{"Port":"x"}', own), /into Go struct field \.Port of type int$/)
+    assert.match(errorOf('[]', outer), /array into Go value of type structs\.Outer$/)
   })
 
-  test('any JSON is taken or refused by a JsonError', () => {
+  test('arbitrary JSON is either decoded or rejected with a JsonError', () => {
     const names = fc.constantFrom('Inner', 'Own', 'Flag', 'Port', 'name', '__proto__', 'x')
     const values = fc.letrec<{ json: Json }>((tie) => ({
       json: fc.oneof(
@@ -270,7 +266,7 @@ suite('structures', () => {
   })
 })
 
-/** What comes of it, errors in words: to be compared. */
+/** The result or the error message, for comparison. */
 function outcome(run: () => unknown): unknown {
   try {
     return { value: run() }
@@ -280,7 +276,7 @@ function outcome(run: () => unknown): unknown {
   }
 }
 
-/** @returns what comes of it in slices of that size, and how many there were */
+/** @returns the outcome of decoding in time slices of the given size, and the number of slices */
 function slowly(bytes: Uint8Array, decode: Decode<unknown>, windowBytes: number, rounds: number) {
   let slices = 1
   const seen = outcome(() => {
@@ -294,7 +290,7 @@ function slowly(bytes: Uint8Array, decode: Decode<unknown>, windowBytes: number,
   return { outcome: seen, slices }
 }
 
-suite('in slices', () => {
+suite('decoding in time slices', () => {
   const sizes = fc.record({ windowBytes: fc.integer({ min: 1, max: 40 }), rounds: fc.integer({ min: 1, max: 5 }) })
   const names = fc.constantFrom('Inner', 'inner', 'Own', 'Flag', 'Port', 'Name', '__proto__', 'x', 'Ünïcode 😀 "\\')
   const values = fc.letrec<{ json: unknown }>((tie) => ({
@@ -307,19 +303,19 @@ suite('in slices', () => {
   })).json
   const decoders: Decode<unknown>[] = [untyped, outer, map(list(textMap, '[]m'), 'map[string][]m'), texts]
 
-  test('a text means what it means at once, wherever its slices end', () => {
+  test('the result does not depend on the slice boundaries', () => {
     fc.assert(
       fc.property(values, sizes, fc.constantFrom(undefined, 1), (value, { windowBytes, rounds }, space) => {
         const bytes = encode(JSON.stringify(value, null, space))
         for (const decode of decoders) {
-          const whole = outcome(() => decodeJson(bytes, decode))
-          assert.deepEqual(slowly(bytes, decode, windowBytes, rounds).outcome, whole)
+          const expected = outcome(() => decodeJson(bytes, decode))
+          assert.deepEqual(slowly(bytes, decode, windowBytes, rounds).outcome, expected)
         }
       }),
     )
   })
 
-  test('malformed text is refused in the same words in slices and at once', () => {
+  test('malformed input fails with the same error as without slices', () => {
     const change = fc.record({ at: fc.nat(), cut: fc.nat({ max: 3 }), by: fc.uint8Array({ maxLength: 3 }) })
     const put = fc.constantFrom(
       ...['"', '\\', '\\u12', '{', '}', '[', ']', ',', ':', '-', '1.', '1e', 'tru', ' '].map(encode),
@@ -331,15 +327,15 @@ suite('in slices', () => {
         const from = at % (bytes.length + 1)
         const changedBytes = Buffer.concat([bytes.subarray(0, from), by, more, bytes.subarray(from + cut)])
         for (const decode of decoders) {
-          const whole = outcome(() => decodeJson(changedBytes, decode))
-          assert.deepEqual(slowly(changedBytes, decode, windowBytes, rounds).outcome, whole)
+          const expected = outcome(() => decodeJson(changedBytes, decode))
+          assert.deepEqual(slowly(changedBytes, decode, windowBytes, rounds).outcome, expected)
         }
       }),
       { numRuns: 300 },
     )
   })
 
-  test('no slice has more than its share, however the text is made', () => {
+  test('no slice exceeds its budget, whatever the shape of the input', () => {
     const texts: unknown[] = [
       Array.from({ length: 3000 }, (_, i) => ({ Port: i })),
       { a: { b: Array.from({ length: 3000 }, () => []) } },
@@ -354,7 +350,7 @@ suite('in slices', () => {
     }
   })
 
-  test('nesting as deep as it may be gets on by one round at a time', () => {
+  test('makes progress at the maximum nesting depth with one round per slice', () => {
     const bytes = encode(`${'['.repeat(1000)}${']'.repeat(1000)}`)
     assert.deepEqual(
       slowly(bytes, untyped, 4, 1).outcome,
@@ -362,7 +358,7 @@ suite('in slices', () => {
     )
   })
 
-  test('values that come to far more memory than their text are refused', () => {
+  test('rejects input that would take far more memory than its size', () => {
     const bytes = Buffer.alloc(4_500_000, '{},')
     bytes[0] = 0x5b
     bytes[1] = 0x31

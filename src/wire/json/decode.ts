@@ -1,9 +1,9 @@
 /**
- * JSON decoded as Go does it (package encoding/json with DisallowUnknownFields): field names in any case, no weak types.
- * Complaints are in Go's words. The text itself is read by json/parse.ts.
+ * Decodes JSON like Go's encoding/json with DisallowUnknownFields: field names are case-insensitive, types are strict,
+ * and errors have Go's texts. json/parse.ts parses the text.
  *
- * A decoder is a pure function of a value and its place. One that has many values to look at can be left in their midst
- * and called again, to go on where it was (base/resumable.ts): so long bodies are decoded in slices.
+ * A decoder is a pure function of a value and its location. A decoder that iterates over many values can be interrupted
+ * and called again to resume (base/resumable.ts), so that large bodies are decoded in time slices.
  */
 import { decodeBase64 } from '../../base/base64.ts'
 import { goDurationFault, parseGoDuration } from '../../base/go-duration.ts'
@@ -20,18 +20,17 @@ import { type Json, JsonNumber, type JsonObject } from './values.ts'
 export { JsonError, JsonTooLarge } from './parse.ts'
 export { type Json, JsonNumber, type JsonObject } from './values.ts'
 
-/** A value of the wrong type, not yet knowing where it stands. */
-class TypeFault extends JsonError {}
+/** A type mismatch. An enclosing struct decoder may still rewrite the location in its message. */
+class TypeMismatchError extends JsonError {}
 
-/** Where a value stands: the innermost structure's name, and the path of field names to here. */
+/** The location of a value: the name of the innermost struct and the path of field names. */
 export interface Place {
   struct: string | null
   path: string
 }
 
 /**
- * Makes a value of the JSON found. `undefined` stands for JSON's null where Go leaves the field as it was.
- * Throws `JsonError`.
+ * Decodes a parsed JSON value. Returns `undefined` for null where Go leaves the field unchanged. Throws `JsonError`.
  */
 export type Decode<T> = (value: Json, at: Place) => T | undefined
 
@@ -41,12 +40,12 @@ export function decodeJson<T>(bytes: Uint8Array, decode: Decode<T>): T | undefin
   return decode(parseJson(bytes), TOP)
 }
 
-/** Fields and elements that are decoded in one slice: some 3 ms of work. */
+/** Number of fields and elements decoded per time slice: about 3 ms of work. */
 const SLICE_ROUNDS = 2000
 
 /**
- * The same in slices: it yields between them, and returns what `decodeJson` returns, or throws what that throws.
- * @param windowBytes how much is parsed in a slice
+ * Like `decodeJson`, with the same result and errors, but yields between time slices.
+ * @param windowBytes number of bytes parsed per time slice
  */
 export function* decodeJsonSlowly<T>(
   bytes: Uint8Array,
@@ -61,7 +60,7 @@ export function* decodeJsonSlowly<T>(
   return decoding.result
 }
 
-/** @param type Go's name of the type: it has some that are strings by another name */
+/** @param type the Go type name for errors, which may be a named string type */
 export function textOf<T extends string>(type: string): Decode<T> {
   return (value, at) => {
     if (typeof value === 'string') return value as T
@@ -89,7 +88,7 @@ export const exactUint64: Decode<bigint> = (value, at) => {
   return value instanceof JsonNumber ? BigInt(value.text) : undefined
 }
 
-/** Base64. The empty string decodes to no bytes, which differs from null. */
+/** Base64. The empty string decodes to an empty array, which differs from null. */
 export const bytes: Decode<Uint8Array | null> = (value, at) => {
   if (value === null) return null
   const decoded = decodeBase64(textOf('[]uint8')(value, at) ?? '')
@@ -97,7 +96,7 @@ export const bytes: Decode<Uint8Array | null> = (value, at) => {
   return decoded.bytes
 }
 
-/** Values beyond 2^53 are rounded: the fields read so are ports, limits and indexes. */
+/** Values beyond 2^53 are rounded, which is acceptable for ports, limits and indexes. */
 function integer(type: string, min: bigint, max: bigint): Decode<number> {
   return (value, at) => {
     if (value === null) return undefined
@@ -125,12 +124,12 @@ export const float: Decode<number> = (value, at) => {
 
 const INT64_MIN = -(2 ** 63)
 
-/** What is beyond 64 bits becomes the least of all numbers, as the processors that Go is built for have it. */
+/** Values that overflow int64 become its minimum, as in Go's float conversion on amd64. */
 function nanosOf(number: number): number {
   return Math.abs(number) < -INT64_MIN ? Math.trunc(number) : INT64_MIN
 }
 
-/** Text ("10s") or a number of nanoseconds; anything else is passed over, as Consul does. */
+/** A string ("10s") or a number of nanoseconds. Other types are ignored, as in Consul. */
 export const duration: Decode<number> = (value) => {
   if (value instanceof JsonNumber) return nanosOf(Number(value.text))
   if (typeof value !== 'string') return undefined
@@ -148,23 +147,23 @@ export const time: Decode<GoTime> = (value) => {
   const [, whole = '', fraction = '', zone = ''] = RFC3339.exec(value) ?? []
   const ms = Date.parse(`${whole}${zone}`)
   if (Number.isNaN(ms)) {
-    throw new JsonError(`parsing time ${quoteGo(value)} as "2006-01-02T15:04:05Z07:00": it is no time of that form`)
+    throw new JsonError(`parsing time ${quoteGo(value)} as "2006-01-02T15:04:05Z07:00": invalid RFC 3339 timestamp`)
   }
   const [hours = 0, minutes = 0] = zone.slice(1).split(':').map(Number)
   const offsetMin = zone === 'Z' ? null : (zone.startsWith('-') ? -1 : 1) * (hours * 60 + minutes)
   return { seconds: ms / 1000, nanos: Number(fraction.slice(0, 9).padEnd(9, '0')), offsetMin, offsetSec: 0 }
 }
 
-/** @param type Go's name of the list, for complaints */
+/** @param type the Go type name for errors */
 export function list<T>(item: Decode<T>, type: string): Decode<T[] | null> {
   return (value, at) => {
     if (value === null) return null
     if (!Array.isArray(value)) throw mismatch(value, at, type)
-    const decodeNext = (made: { next: number; items: T[] }): boolean => {
-      if (made.next === value.length) return false
-      const decoded = item(value[made.next]!, at)
-      made.next += 1
-      if (decoded !== undefined) made.items.push(decoded)
+    const decodeNext = (decoded2: { next: number; items: T[] }): boolean => {
+      if (decoded2.next === value.length) return false
+      const decoded = item(value[decoded2.next]!, at)
+      decoded2.next += 1
+      if (decoded !== undefined) decoded2.items.push(decoded)
       return true
     }
     return loop(value, () => ({ next: 0, items: [] }), decodeNext).items
@@ -175,34 +174,40 @@ export function map<T>(item: Decode<T>, type: string): Decode<Record<string, T> 
   return (value, at) => {
     if (value === null) return null
     if (!(value instanceof Map)) throw mismatch(value, at, type)
-    return decodeEntries(value, (made: Record<string, T>, name, element) => {
+    return decodeEntries(value, (decoded2: Record<string, T>, name, element) => {
       const decoded = item(element, at)
-      if (decoded !== undefined) setOwn(made, name, decoded)
+      if (decoded !== undefined) setOwn(decoded2, name, decoded)
     })
   }
 }
 
-/** Goes through an object in the order of its names. @param take is called for a name again if it was left midway */
-function decodeEntries<T extends object>(object: JsonObject, take: (made: T, name: string, element: Json) => void): T {
+/**
+ * Visits the entries of an object in order.
+ * @param visit is called again for the same entry if it was interrupted
+ */
+function decodeEntries<T extends object>(
+  object: JsonObject,
+  visit: (decoded2: T, name: string, element: Json) => void,
+): T {
   const begin = () => {
     const entries = object.entries()
     return { entries, next: entries.next(), made: {} as T }
   }
   return loop(object, begin, (state) => {
     if (state.next.done) return false
-    take(state.made, state.next.value[0], state.next.value[1])
+    visit(state.made, state.next.value[0], state.next.value[1])
     state.next = state.entries.next()
     return true
   }).made
 }
 
-/** No name is special, `__proto__` neither. */
-function setOwn<T>(made: Record<string, T>, name: string, value: T): void {
-  if (name !== '__proto__') made[name] = value
-  else Object.defineProperty(made, name, { value, enumerable: true, configurable: true, writable: true })
+/** Sets an own property, even if it is named `__proto__`. */
+function setOwn<T>(decoded2: Record<string, T>, name: string, value: T): void {
+  if (name !== '__proto__') decoded2[name] = value
+  else Object.defineProperty(decoded2, name, { value, enumerable: true, configurable: true, writable: true })
 }
 
-/** Go keeps a place in the list for null. */
+/** Go decodes a null element as the empty string. */
 export const texts: Decode<string[] | null> = list<string>((value, at) => text(value, at) ?? '', '[]string')
 
 export const textMap: Decode<Record<string, string> | null> = map(
@@ -233,10 +238,12 @@ function plainValue(value: Json): unknown {
     )
   }
   if (!(value instanceof Map)) return value
-  return decodeEntries(value, (made: Record<string, unknown>, name, item) => setOwn(made, name, plainValue(item)))
+  return decodeEntries(value, (decoded2: Record<string, unknown>, name, item) =>
+    setOwn(decoded2, name, plainValue(item)),
+  )
 }
 
-/** For fields that rows hold only where they say something. */
+/** For fields that are stored only if they are not empty. */
 export function sparse<T>(decode: Decode<T>): Decode<T> {
   return (value, at) => {
     const given = decode(value, at)
@@ -244,48 +251,50 @@ export function sparse<T>(decode: Decode<T>): Decode<T> {
   }
 }
 
-/** The fields of a structure: for each name, what its value is decoded by. */
+/** The decoder of each field of a struct. */
 export type Fields<T> = { [K in Exclude<keyof T, keyof WithOthers>]-?: Decode<T[K]> }
 
 export interface StructOptions {
-  /** Go's name of the type, with its package: for complaints. */
+  /** The qualified Go type name for errors. */
   type: string
-  /** Names that the structure does not know: refused where they say something, unless Consul decodes it without that wish. */
+  /**
+   * Ignore unknown fields, where Consul does not set DisallowUnknownFields. Otherwise they are rejected unless empty.
+   */
   ignoreUnknown?: boolean
-  /** Names that came with later versions of Consul, and with which: a refusal says so. */
+  /** Fields that later Consul versions added, with the version, which the error then names. */
   later?: Readonly<Record<string, string>>
-  /** The type has a decoder of its own in Go: complaints from within name only the field that holds it. */
+  /** The Go type has a custom unmarshaler, so errors from within name only the field that contains it. */
   own?: boolean
 }
 
-/** @returns a decoder that yields the fields that were given, and no others */
+/** @returns a decoder whose result has only the fields that are present in the JSON */
 export function struct<T extends object>(fields: Fields<T>, options: StructOptions): Decode<Partial<T>> {
   const byName = new Map<string, [keyof T & string, Decode<unknown>]>()
   for (const [name, decode] of Object.entries<Decode<unknown>>(fields as Record<string, Decode<unknown>>)) {
     byName.set(name.toLowerCase(), [name as keyof T & string, decode])
   }
-  // Spelled as it usually is, a name needs no lower case.
+  // Also index the canonical spelling, so that the common case needs no toLowerCase().
   for (const field of [...byName.values()]) byName.set(field[0], field)
   const structName = options.own ? '' : options.type.slice(options.type.lastIndexOf('.') + 1)
   const decodeFields = (value: JsonObject, at: Place): Partial<T> => {
-    return decodeEntries(asStructure(value), (made: Partial<T>, given, item) => {
+    return decodeEntries(asStructure(value), (decoded2: Partial<T>, given, item) => {
       const field = byName.get(given) ?? byName.get(given.toLowerCase())
       if (field === undefined) {
         if (options.ignoreUnknown || saysNothing(item)) return
         const version = options.later?.[given]
         if (version !== undefined) {
           throw new JsonError(
-            `json: unknown field ${JSON.stringify(given)}: it came with Consul ${version}, and Proconsul has the fields of 1.16`,
+            `json: unknown field ${JSON.stringify(given)}: added in Consul ${version}; Proconsul supports the fields of Consul 1.16`,
           )
         }
-        const near = nearestName(given, Object.keys(fields))
-        const meant = near === undefined ? '' : `: did you mean ${JSON.stringify(near)}?`
-        throw new JsonError(`json: unknown field ${JSON.stringify(given)}${meant}`)
+        const nearest = nearestName(given, Object.keys(fields))
+        const suggestion = nearest === undefined ? '' : `: did you mean ${JSON.stringify(nearest)}?`
+        throw new JsonError(`json: unknown field ${JSON.stringify(given)}${suggestion}`)
       }
       const [name, decode] = field
       const path = at.path === '' || options.own ? name : `${at.path}.${name}`
       const result = decode(item, { struct: structName, path })
-      if (result !== undefined) (made as Record<string, unknown>)[name] = result
+      if (result !== undefined) (decoded2 as Record<string, unknown>)[name] = result
     })
   }
   return (value, at) => {
@@ -295,16 +304,18 @@ export function struct<T extends object>(fields: Fields<T>, options: StructOptio
     try {
       return decodeFields(value, at)
     } catch (error) {
-      if (!(error instanceof TypeFault)) throw error
+      if (!(error instanceof TypeMismatchError)) throw error
       const known = error.message
-      throw new TypeFault(known.replace(/into Go struct field \S*/, `into Go struct field ${at.struct}.${at.path}`))
+      throw new TypeMismatchError(
+        known.replace(/into Go struct field \S*/, `into Go struct field ${at.struct}.${at.path}`),
+      )
     }
   }
 }
 
-function mismatch(value: Json, at: Place, type: string, found = kindOf(value)): TypeFault {
+function mismatch(value: Json, at: Place, type: string, found = kindOf(value)): TypeMismatchError {
   const where = at.struct === null ? 'Go value' : `Go struct field ${at.struct}.${at.path}`
-  return new TypeFault(`json: cannot unmarshal ${found} into ${where} of type ${type}`)
+  return new TypeMismatchError(`json: cannot unmarshal ${found} into ${where} of type ${type}`)
 }
 
 function kindOf(value: Json): string {

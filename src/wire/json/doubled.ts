@@ -1,18 +1,21 @@
 /**
- * Names that stand more than once in one object of JSON. Go decodes each into the field as the one before has left it: of
- * texts the last counts, while structures and maps keep what both say. In maps, and where any JSON may stand, the last
- * counts. Source: Go's encoding/json, `Unmarshal`.
+ * Handles duplicate keys in a JSON object. Go decodes each occurrence into the same struct field: the last string wins,
+ * while structs and maps are merged. For map keys and untyped values, the last occurrence wins. Source: Go's
+ * encoding/json, `Unmarshal`.
  */
 import type { Json, JsonObject } from './values.ts'
 
-/** All that stands in such an object, in order. The object itself has the last of each name. */
+/** All entries of an object with duplicate keys, in order. The object itself holds the last value of each key. */
 const entriesOf = new WeakMap<JsonObject, [string, Json][]>()
-/** As structures see them, once one has asked: a computation that is left midway must find the same object again. */
-const structures = new WeakMap<JsonObject, JsonObject>()
+/** Cache of merged objects: a resumed decoder must get the same object again. */
+const mergedObjects = new WeakMap<JsonObject, JsonObject>()
 
 export const isDoubled = (object: JsonObject): boolean => entriesOf.has(object)
 
-/** Of an object that is being read. @returns where further entries of it go, too */
+/**
+ * Marks an object that is being parsed as having duplicate keys.
+ * @returns the list to which the parser must append all further entries
+ */
 export function noteDoubled(object: JsonObject): [string, Json][] {
   let entries = entriesOf.get(object)
   if (entries === undefined) {
@@ -22,19 +25,19 @@ export function noteDoubled(object: JsonObject): [string, Json][] {
   return entries
 }
 
-/** The object whose values are to become the fields of a structure. */
+/** The object to decode a struct from, with the values of duplicate keys merged. */
 export function asStructure(object: JsonObject): JsonObject {
   const entries = entriesOf.get(object)
   if (entries === undefined) return object
-  let structure = structures.get(object)
-  if (structure === undefined) {
-    structure = new Map([...Map.groupBy(entries, ([name]) => name)].map(([name, all]) => [name, together(all)]))
-    structures.set(object, structure)
+  let merged = mergedObjects.get(object)
+  if (merged === undefined) {
+    merged = new Map([...Map.groupBy(entries, ([name]) => name)].map(([name, all]) => [name, mergeValues(all)]))
+    mergedObjects.set(object, merged)
   }
-  return structure
+  return merged
 }
 
-function together(entries: [string, Json][]): Json {
+function mergeValues(entries: [string, Json][]): Json {
   const values = entries.map(([, value]) => value)
   if (values.length > 1 && values.every((value) => value instanceof Map)) {
     const all = values.flatMap((value) => entriesOf.get(value) ?? [...value])
@@ -42,7 +45,7 @@ function together(entries: [string, Json][]): Json {
     if (joined.size < all.length) entriesOf.set(joined, all)
     return joined
   }
-  // Null leaves a text or a number as it is, and ends what holds others.
+  // Null leaves a scalar unchanged, but clears an object or array.
   const last = values.findLast((value) => value !== null) ?? null
   return values.at(-1) === null && (last instanceof Map || Array.isArray(last)) ? null : last
 }

@@ -1,4 +1,4 @@
-/** The JSON of structs that are told as data (model/fields.ts): their fields in order, without those that say nothing. */
+/** JSON encoders derived from field tables (model/fields.ts). They write fields in order and omit empty ones. */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { type Field, type Infer, type ScalarKind, type StructShape, zeroOf } from '../../model/fields.ts'
 import { type GoTime, isZeroTime } from '../../model/time.ts'
@@ -66,7 +66,7 @@ function anyJsonOf(field: Field, others: boolean, overrides: Overrides = {}): Wr
 
 type Row = Record<string, unknown>
 
-/** A field of a struct, with all that is known before a value is. */
+/** A struct field with everything that can be precomputed. */
 interface Slot {
   name: string
   write: Write<unknown>
@@ -142,7 +142,7 @@ function emptinessOf({ kind }: Field): Slot['isEmpty'] {
   }
 }
 
-/** What Go leaves out where a field may be left out. */
+/** Whether Go's `omitempty` omits the value. */
 function isEmpty(value: unknown): boolean {
   switch (typeof value) {
     case 'string':
@@ -161,7 +161,7 @@ function isEmpty(value: unknown): boolean {
   }
 }
 
-/** A struct behind a pointer has all its fields, so it is never without any. */
+/** A struct behind a pointer has all its fields, so it never counts as empty. */
 function isEmptyMap(value: object): boolean {
   for (const _name in value) return false
   return true
@@ -170,7 +170,7 @@ function isEmptyMap(value: object): boolean {
 /** Enough digits for any 32-bit float. */
 const FLOAT32_DIGITS = 9
 
-/** As few digits as tell the 32-bit float from its neighbours. */
+/** The shortest decimal that round-trips as a 32-bit float. */
 export function float32Text(value: number): string {
   for (let digits = 1; digits < FLOAT32_DIGITS; digits++) {
     const short = Number(value.toPrecision(digits))
@@ -179,7 +179,7 @@ export function float32Text(value: number): string {
   return String(Number(value.toPrecision(FLOAT32_DIGITS)))
 }
 
-/** RFC 3339 with as many digits of the second as there are, in the time's own zone. */
+/** RFC 3339 in the time's own zone, without trailing zeros in the fraction (Go's RFC3339Nano). */
 export function timeJson({ seconds, nanos, offsetMin }: GoTime): string {
   const local = new Date((seconds + (offsetMin ?? 0) * 60) * 1000).toISOString().slice(0, 19)
   const fraction = nanos === 0 ? '' : `.${String(nanos).padStart(9, '0').replace(/0+$/, '')}`

@@ -1,9 +1,9 @@
 /**
- * JSON as Go writes it (package encoding/json): the escapes, the order of map keys, base64 for bytes, and the layout of
- * `MarshalIndent` with four spaces. Rows of the catalog and the store are in json/rows.ts, reading is in json/decode.ts.
+ * Encodes JSON like Go's encoding/json: the same escapes, sorted map keys, base64 for bytes, and the layout of
+ * `MarshalIndent` with four spaces. See json/rows.ts for catalog and store rows, and json/decode.ts for decoding.
  *
- * Text is composed of fragments. A fragment is a piece of JSON for a depth: `COMPACT`, or how many levels of four spaces
- * its continuation lines stand to the right. So the text of a row that did not change is made once and then only joined.
+ * Output is composed of fragments. A fragment is JSON encoded for a depth: either `COMPACT`, or the indentation level
+ * of its continuation lines. An unchanged row is therefore encoded once and afterwards only concatenated.
  */
 import { byteKey, isAscii } from '../../base/text.ts'
 
@@ -13,10 +13,10 @@ export const COMPACT: Depth = -1
 
 const INDENT = '    '
 const INDENTS: string[] = Array.from({ length: 16 }, (_, depth) => `\n${INDENT.repeat(depth)}`)
-/** Deeper values are refused: our own recursion, and nobody's configuration, goes there. */
+/** Maximum nesting depth. It protects the stack, and no real configuration comes close. */
 export const JSON_DEPTH_MAX = 1000
 
-/** What makes Go's encoder leave the fast path: quotes, control characters, HTML's three, U+2028/9, any surrogate. */
+/** Characters that Go may escape: quotes, backslashes, control characters, `<`, `>`, `&`, U+2028/9 and surrogates. */
 const NEEDS_ESCAPE = /["\\<>&\0-\x1f\u2028\u2029\ud800-\udfff]/
 const ESCAPES = /["\\<>&\0-\x1f\u2028\u2029]|\p{Surrogate}/gu
 
@@ -25,7 +25,7 @@ export function lineBreak(depth: Depth): string {
   return INDENTS[depth] ?? `\n${INDENT.repeat(depth)}`
 }
 
-/** A JSON string. Bytes that are not UTF-8 (base/text.ts) become `\ufffd`, spelled out, as Go has it. */
+/** A JSON string. Invalid UTF-8 bytes (base/text.ts) become the escape `\ufffd`, as in Go. */
 export function jsonText(text: string): string {
   return NEEDS_ESCAPE.test(text) ? `"${text.replace(ESCAPES, escapeChar)}"` : `"${text}"`
 }
@@ -49,13 +49,13 @@ function escapeChar(char: string): string {
   }
 }
 
-/** Bytes as base64; nothing and no bytes both read `null`. */
+/** Bytes as base64; null and an empty array are both encoded as `null`. */
 export function jsonBytes(bytes: Uint8Array | null): string {
   if (bytes === null || bytes.length === 0) return 'null'
   return `"${Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64')}"`
 }
 
-/** Keys in the order of their bytes, as Go sorts the keys of a map. */
+/** The keys in byte order, as Go sorts map keys. */
 export function sortedKeys(map: object): string[] {
   const keys = Object.keys(map)
   if (keys.length < 2) return keys
@@ -64,7 +64,7 @@ export function sortedKeys(map: object): string[] {
   return keys.sort((a, b) => (order.get(a)! < order.get(b)! ? -1 : 1))
 }
 
-/** A compact object of a map, `null` for none. */
+/** A map as a compact object, or `null`. */
 export function jsonMap<T>(map: Record<string, T> | null | undefined, value: (item: T) => string): string {
   if (map === null || map === undefined) return 'null'
   let text = ''
@@ -76,7 +76,7 @@ export function jsonTextMap(map: Record<string, string> | null | undefined): str
   return jsonMap(map, jsonText)
 }
 
-/** A compact array of strings, `null` for none. */
+/** A compact array of strings, or `null`. */
 export function jsonTexts(texts: readonly string[] | null | undefined): string {
   if (texts === null || texts === undefined) return 'null'
   let text = ''
@@ -85,8 +85,8 @@ export function jsonTexts(texts: readonly string[] | null | undefined): string {
 }
 
 /**
- * Any value, compact. Objects are Go's maps (keys sorted) unless `keepOrder` says they are structs; bytes are base64,
- * bigints are numbers; `undefined`, functions and numbers that JSON does not know read `null`.
+ * Any value as compact JSON. Objects are treated as Go maps (sorted keys) unless `keepOrder` is set. Bytes become
+ * base64 and bigints numbers; `undefined`, functions and non-finite numbers become `null`.
  */
 export function jsonValue(value: unknown, keepOrder = false, levels = 0): string {
   if (levels > JSON_DEPTH_MAX) throw new RangeError('JSON value nested too deeply')
@@ -118,9 +118,9 @@ export function jsonValue(value: unknown, keepOrder = false, levels = 0): string
 }
 
 /**
- * Compact JSON laid out as `MarshalIndent(…, "", "    ")` does: empty objects and arrays stay closed.
+ * Indents compact JSON like `MarshalIndent(…, "", "    ")`: empty objects and arrays stay on one line.
  * @param compact well-formed JSON without white space between its tokens
- * @param depth of the place where it will stand; the first line is not indented
+ * @param depth indentation level of the enclosing position; the first line is not indented
  */
 export function indentJson(compact: string, depth: Depth = 0): string {
   const out: string[] = []
@@ -166,7 +166,7 @@ export function indentJson(compact: string, depth: Depth = 0): string {
   return out.join('')
 }
 
-/** @returns the place after the string's closing quote */
+/** @returns the offset after the string's closing quote */
 function endOfString(text: string, open: number): number {
   let at = open + 1
   while (true) {
@@ -179,7 +179,7 @@ function endOfString(text: string, open: number): number {
   }
 }
 
-/** An array of fragments that were made for `depth + 1`. */
+/** An array of fragments that were encoded for `depth + 1`. */
 export function jsonArray(items: readonly string[], depth: Depth): string {
   if (items.length === 0) return '[]'
   if (depth < 0) return `[${items.join(',')}]`
@@ -187,7 +187,7 @@ export function jsonArray(items: readonly string[], depth: Depth): string {
   return `[${inner}${items.join(`,${inner}`)}${lineBreak(depth)}]`
 }
 
-/** An object of fields in the given order: names and fragments that were made for `depth + 1`, in turn. */
+/** An object with fields in the given order. `fields` alternates names and fragments encoded for `depth + 1`. */
 export function jsonObject(fields: readonly string[], depth: Depth): string {
   if (fields.length === 0) return '{}'
   const colon = depth < 0 ? ':' : ': '
@@ -198,24 +198,24 @@ export function jsonObject(fields: readonly string[], depth: Depth): string {
   return `{${inner}${items.join(`,${inner}`)}${lineBreak(depth)}}`
 }
 
-/** The depth of what stands inside something at `depth`. */
+/** The depth of the children of a value at `depth`. */
 export function inside(depth: Depth): Depth {
   return depth < 0 ? COMPACT : depth + 1
 }
 
-/** Compact JSON as it is, or laid out for `depth`. */
+/** Indents compact JSON for `depth`, unless that is `COMPACT`. */
 export function atDepth(compact: string, depth: Depth): string {
   return depth < 0 ? compact : indentJson(compact, depth)
 }
 
-/** Rows whose text is kept, for each kind and depth: half of them is surely the most recently used. */
+/** Maximum number of cached fragments per encoder and depth. The most recently used half is always retained. */
 const FRAGMENTS_MAX = 8192
 
 /**
- * Remembers the text of rows by their identity: a row object never changes once it is in the store.
- * Two generations bound the memory without bookkeeping on a hit: a full young generation becomes the old one.
- * They hold rows weakly, since a client agent decodes new ones from each RPC response.
- * @param encode a row as compact JSON
+ * Caches the JSON of rows by identity, since rows in the store are immutable. Two generations bound the memory without
+ * bookkeeping on a hit: when the young generation is full, it replaces the old one. Rows are held weakly, since a
+ * client agent decodes new ones from each RPC response.
+ * @param encode encodes a row as compact JSON
  */
 export function fragments<Row extends object>(encode: (row: Row) => string): (row: Row, depth: Depth) => string {
   const caches: { young: WeakMap<Row, string>; old: WeakMap<Row, string>; added: number }[] = []
@@ -232,7 +232,7 @@ export function fragments<Row extends object>(encode: (row: Row) => string): (ro
   }
 }
 
-/** The same text as one piece in memory: the engine keeps what was composed as a tree, and would walk it at each use. */
+/** Flattens a string: V8 stores a concatenation as a rope and would traverse it on each use. */
 function flat(text: string): string {
   return Buffer.from(text).toString()
 }

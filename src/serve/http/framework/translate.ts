@@ -1,32 +1,32 @@
 /**
- * Addresses of other datacenters as they are reached from outside (translate_wan_addrs): the `wan` ones in place of those
- * that their own neighbours use. Rows are shared, so what changes is copied. Source: agent/translate_addr.go.
+ * Implements translate_wan_addrs: replaces the addresses in results from other datacenters with their `wan` tagged
+ * addresses. Rows are shared, so changed rows are copied. Source: agent/translate_addr.go.
  */
 import type { Node, NodeService, ServiceAddress, ServiceNode } from '../../../model/catalog.ts'
 import type { CheckServiceNode } from '../../../model/health-methods.ts'
 import type { Exchange } from './exchange.ts'
 
-/** Whether what comes from there is to be translated. */
-function isFar({ door, backend }: Exchange, datacenter: string | undefined): boolean {
+/** Whether results from `datacenter` must be translated. */
+function shouldTranslate({ door, backend }: Exchange, datacenter: string | undefined): boolean {
   return door.translateWanAddrs && datacenter !== undefined && datacenter !== backend.self.datacenter
 }
 
-/** @returns the rows themselves when there is nothing to change */
-function each<Row>(
+/** @returns the same array if no translation is needed */
+function translateRows<Row>(
   exchange: Exchange,
   datacenter: string | undefined,
   rows: readonly Row[],
-  change: (row: Row) => Row,
+  translate: (row: Row) => Row,
 ) {
-  return isFar(exchange, datacenter) ? rows.map(change) : rows
+  return shouldTranslate(exchange, datacenter) ? rows.map(translate) : rows
 }
 
 export function translateNodes(exchange: Exchange, datacenter: string | undefined, rows: readonly Node[]) {
-  return each(exchange, datacenter, rows, farNode)
+  return translateRows(exchange, datacenter, rows, wanNode)
 }
 
 export function translateServices(exchange: Exchange, datacenter: string | undefined, rows: readonly NodeService[]) {
-  return each(exchange, datacenter, rows, farService)
+  return translateRows(exchange, datacenter, rows, wanService)
 }
 
 export function translateServiceNodes(
@@ -34,7 +34,7 @@ export function translateServiceNodes(
   datacenter: string | undefined,
   rows: readonly ServiceNode[],
 ) {
-  return each(exchange, datacenter, rows, (row) => ({
+  return translateRows(exchange, datacenter, rows, (row) => ({
     ...row,
     Address: row.TaggedAddresses?.wan ?? row.Address,
     ServiceAddress: row.ServiceTaggedAddresses?.wan?.Address ?? row.ServiceAddress,
@@ -47,19 +47,19 @@ export function translateInstances(
   datacenter: string | undefined,
   rows: readonly CheckServiceNode[],
 ) {
-  return each(exchange, datacenter, rows, (row) => ({
+  return translateRows(exchange, datacenter, rows, (row) => ({
     ...row,
-    Node: farNode(row.Node),
-    Service: farService(row.Service),
+    Node: wanNode(row.Node),
+    Service: wanService(row.Service),
   }))
 }
 
-function farNode(node: Node): Node {
+function wanNode(node: Node): Node {
   const wan = node.TaggedAddresses?.wan
   return wan === undefined ? node : { ...node, Address: wan }
 }
 
-function farService(service: NodeService): NodeService {
+function wanService(service: NodeService): NodeService {
   const wan: ServiceAddress | undefined = service.TaggedAddresses?.wan
   return wan === undefined ? service : { ...service, Address: wan.Address, Port: wan.Port || service.Port }
 }

@@ -8,20 +8,20 @@ import { operationsOf } from '../framework/endpoint.ts'
 import { ROUTES } from '../routes.ts'
 import { openApi } from './openapi.ts'
 
-interface Described {
+interface OpenApiDocument {
   paths: Record<string, Record<string, { operationId: string; parameters: { $ref?: string; name?: string }[] }>>
 }
 
-interface Faulty {
+interface MutableDocument {
   info: { version?: string }
   paths: Record<string, Record<string, { operationId: string; parameters: object[] }>>
   components: { schemas: Record<string, object> }
 }
 
-const parameterOf = (paths: Faulty['paths']): object => paths['/v1/kv/{key}']!.get!.parameters[0]!
+const parameterOf = (paths: MutableDocument['paths']): object => paths['/v1/kv/{key}']!.get!.parameters[0]!
 
-suite('the description of the API', () => {
-  test('is whole: every reference leads somewhere, every operation has a name of its own', () => {
+suite('OpenAPI document', () => {
+  test('every reference resolves and every operation ID is unique', () => {
     const description = openApi(ROUTES)
     const refs: string[] = []
     JSON.stringify(description, (key, value) => {
@@ -34,13 +34,13 @@ suite('the description of the API', () => {
       for (const part of ref.slice(2).split('/')) at = (at as Record<string, unknown> | undefined)?.[part]
       assert.notEqual(at, undefined, ref)
     }
-    const ids = Object.values((description as unknown as Described).paths).flatMap((path) =>
+    const ids = Object.values((description as unknown as OpenApiDocument).paths).flatMap((path) =>
       Object.values(path).map(({ operationId }) => operationId),
     )
     assert.equal(new Set(ids).size, ids.length)
-    for (const path of Object.keys((description as unknown as Described).paths)) {
+    for (const path of Object.keys((description as unknown as OpenApiDocument).paths)) {
       const named = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => name)
-      for (const { parameters } of Object.values((description as unknown as Described).paths[path]!)) {
+      for (const { parameters } of Object.values((description as unknown as OpenApiDocument).paths[path]!)) {
         assert.deepEqual(
           parameters.filter(({ $ref }) => $ref === undefined).map(({ name }) => name),
           named,
@@ -50,12 +50,12 @@ suite('the description of the API', () => {
     }
   })
 
-  test('as it is served, a strict reader takes it, and finds every route with its parameters, body and answer', async () => {
+  test('the served document passes a strict parser and has every route with its parameters, body and response', async () => {
     const { text } = await makeDoor().ask('GET', '/v1/openapi.json')
     const operations = readOpenApi(JSON.parse(text))
-    const wanted = ROUTES.flatMap(operationsOf)
-    assert.equal(operations.length, wanted.length)
-    for (const { path, method, operation } of wanted) {
+    const expected = ROUTES.flatMap(operationsOf)
+    assert.equal(operations.length, expected.length)
+    for (const { path, method, operation } of expected) {
       const { parameters = [], body, response, blocking } = operation
       const one = operations.find((each) => each.path === path && each.method === method)
       assert.ok(one, `${method} ${path}`)
@@ -72,8 +72,8 @@ suite('the description of the API', () => {
     }
   })
 
-  test('the reader is strict', () => {
-    const faults: [RegExp, (document: Faulty) => void][] = [
+  test('the parser rejects malformed documents', () => {
+    const errors: [RegExp, (document: MutableDocument) => void][] = [
       [/#: has unknown field extra$/, (document) => Object.assign(document, { extra: 1 })],
       [/lacks version$/, (document) => delete document.info.version],
       [/has unknown field allowReserved$/, ({ paths }) => Object.assign(parameterOf(paths), { allowReserved: true })],
@@ -89,42 +89,42 @@ suite('the description of the API', () => {
         ({ paths }) => Object.assign(parameterOf(paths), { name: 'other' }),
       ],
     ]
-    for (const [why, damage] of faults) {
-      const document = structuredClone(openApi(ROUTES)) as unknown as Faulty
+    for (const [pattern, corrupt] of errors) {
+      const document = structuredClone(openApi(ROUTES)) as unknown as MutableDocument
       readOpenApi(document)
-      damage(document)
-      assert.throws(() => readOpenApi(document), why)
+      corrupt(document)
+      assert.throws(() => readOpenApi(document), pattern)
     }
   })
 
-  test('answers are as it says: every field is described, and every one that must be there is there', async () => {
+  test('responses match their schemas: no undocumented fields, no missing required fields', async () => {
     const described = describedBy(openApi(ROUTES))
     const door = makeDoor()
     const ids: Record<string, string> = {}
-    const answered = new Set<string>()
-    const faults = new Set<string>()
+    const covered = new Set<string>()
+    const errors = new Set<string>()
     for (const { method, url: template, body, headers, save } of HTTP_QUESTIONS) {
       const url = filledIn(template, ids)!
       const { status, text, headers: lines } = await door.ask(method, url, { body, headers })
       if (save !== undefined) ids[save] = (JSON.parse(text) as { ID: string }).ID
       const pairs = lines.flatMap((name, i): [string, string][] => (i % 2 === 0 ? [[name, lines[i + 1]!]] : []))
-      const fault = described.answerFault({ method, url, status, headers: pairs, body: text })
-      if (fault !== undefined) faults.add(`${method} ${url} ${status}: ${fault}`)
+      const error = described.answerFault({ method, url, status, headers: pairs, body: text })
+      if (error !== undefined) errors.add(`${method} ${url} ${status}: ${error}`)
       const operation = described.operationOf(method, url)
-      if (status === 200 && operation !== undefined) answered.add(operation)
+      if (status === 200 && operation !== undefined) covered.add(operation)
     }
-    assert.deepEqual([...faults], [])
-    assert.ok(answered.size >= 34, `${answered.size}`)
+    assert.deepEqual([...errors], [])
+    assert.ok(covered.size >= 34, `${covered.size}`)
   })
 
-  test('a wrong answer is found out', async () => {
+  test('the validator detects responses that do not match', async () => {
     const described = describedBy(openApi(ROUTES))
     const url = '/v1/catalog/nodes'
     const { status, text, headers: lines } = await makeDoor().ask('GET', url)
     const headers = lines.flatMap((name, i): [string, string][] => (i % 2 === 0 ? [[name, lines[i + 1]!]] : []))
     const good = { method: 'GET', url, status, headers, body: text }
     assert.equal(described.answerFault(good), undefined)
-    const faults: [RegExp, Partial<typeof good>][] = [
+    const errors: [RegExp, Partial<typeof good>][] = [
       [/^\[0\]\.Extra is not described$/, { body: text.replace('{', '{"Extra": 1,') }],
       [/^\[0\]\.Node is missing$/, { body: text.replace('"Node": "x",', '') }],
       [/^\[0\]\.Node is 7, not string$/, { body: text.replace('"Node": "x"', '"Node": 7') }],
@@ -139,16 +139,16 @@ suite('the description of the API', () => {
       [/^status 200 has a body of type text\/html$/, { headers: [...headers.slice(2), ['Content-Type', 'text/html']] }],
       [/^status 204 has a body of type application\/json$/, { status: 204 }],
     ]
-    for (const [why, change] of faults) assert.match(described.answerFault({ ...good, ...change }) ?? '', why)
+    for (const [pattern, change] of errors) assert.match(described.answerFault({ ...good, ...change }) ?? '', pattern)
   })
 
-  test('every field that is described for a body is one that the door knows', async () => {
+  test('the API accepts every documented request field', async () => {
     const described = describedBy(openApi(ROUTES))
-    const asked = ROUTES.flatMap(operationsOf)
+    const operations = ROUTES.flatMap(operationsOf)
       .filter(({ operation: { body = 'text' } }) => !['text', 'binary'].includes(body))
       .filter(({ pattern }) => !/^\/v1\/(acl|internal\/acl|agent\/token|agent\/connect|connect\/ca)\b/.test(pattern))
-    assert.equal(asked.length, 20)
-    for (const { method, path } of asked) {
+    assert.equal(operations.length, 20)
+    for (const { method, path } of operations) {
       const bodies = described.fullBodies(`${method} ${path}`)
       assert.ok(bodies.length > 0, path)
       for (const body of bodies) {
@@ -165,7 +165,7 @@ suite('the description of the API', () => {
     }
   })
 
-  test('is served', async () => {
+  test('is served at /v1/openapi.json', async () => {
     const response = await makeDoor().ask('GET', '/v1/openapi.json')
     assert.equal(response.status, 200)
     const served = JSON.parse(response.text) as { openapi: string; paths: Record<string, unknown> }

@@ -127,7 +127,7 @@ function jsonSchema(form: Content): Schema {
   return form.endsWith('?') ? listOrNull(one) : list(one)
 }
 
-/** `getV1CatalogNodes`. */
+/** Builds an operation ID such as `getV1CatalogNodes`. */
 function operationId(pattern: string, subpath: string, method: string): string {
   const words = `${pattern}${subpath}`.split(/[^A-Za-z0-9]+/).filter((word) => word !== '')
   const end = pattern.endsWith('/') && subpath === '' ? 'Of' : ''

@@ -1,6 +1,6 @@
 /**
- * The shapes of bodies and answers that the OpenAPI description names. They are made of the codecs of the wire
- * (serve/http/openapi/schemas/schema.ts), a file for each field.
+ * The request and response schemas of the OpenAPI document. They are derived from the wire codecs
+ * (serve/http/openapi/schemas/schema.ts), with one file per API area.
  */
 import { ACL_SCHEMAS } from '../schemas/acl.ts'
 import { AGENT_SCHEMAS } from '../schemas/agent.ts'

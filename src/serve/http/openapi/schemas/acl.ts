@@ -1,4 +1,4 @@
-/** Access control: tokens, policies, roles, auth methods, binding rules, and what remains of the old system. */
+/** Schemas of the ACL API: tokens, policies, roles, auth methods, binding rules and legacy ACLs. */
 import {
   type AclToken,
   aclAuthMethod,
@@ -34,7 +34,7 @@ const identities = {
   ServiceIdentities: list(object({ ServiceName: text, Datacenters: list(text) }, ['Datacenters'])),
   NodeIdentities: list(object({ NodeName: text, Datacenter: text })),
 }
-const granted = { Policies: links, Roles: links, ...identities }
+const grants = { Policies: links, Roles: links, ...identities }
 const OPTIONAL: (keyof AclToken)[] = [
   'Policies',
   'Roles',
@@ -43,18 +43,18 @@ const OPTIONAL: (keyof AclToken)[] = [
   'AuthMethod',
   'ExpirationTime',
 ]
-/** Of a link, either is enough in what is sent. */
-const givenGrants: Record<string, Schema> = {
+/** In a request, a link needs only its ID or its name. */
+const requestGrants: Record<string, Schema> = {
   Policies: listOrNull(body({ ID: text, Name: text })),
   Roles: listOrNull(body({ ID: text, Name: text })),
   ServiceIdentities: listOrNull(body({ ServiceName: text, Datacenters: listOrNull(text) })),
   NodeIdentities: listOrNull(body({ NodeName: text, Datacenter: text })),
 }
-const { Roles: _, ...givenRoleGrants } = givenGrants
+const { Roles: _, ...requestRoleGrants } = requestGrants
 const RESOURCE = { Resource: text, Segment: text, Access: text }
 
 const TOKEN: View<AclToken> = {
-  as: { ...granted, ExpirationTTL: goDuration },
+  as: { ...grants, ExpirationTTL: goDuration },
 }
 const EXPANDED = {
   ...{ ExpandedPolicies: listOrNull(ref('AclPolicy')), ExpandedRoles: listOrNull(ref('AclRole')) },
@@ -65,7 +65,7 @@ const EXPANDED = {
 export const ACL_SCHEMAS = {
   AclLink: object({ ID: text, Name: text }),
   AclToken: row(aclToken, TOKEN),
-  /** With the secret under a second name. */
+  /** The bootstrap token also has its secret in `ID`. */
   AclFirstToken: row(aclToken, { ...TOKEN, more: { ID: text } }),
   AclTokenExpanded: row(aclToken, { ...TOKEN, more: EXPANDED }),
   AclTokenRead: anyOf(ref('AclToken'), ref('AclTokenExpanded')),
@@ -75,7 +75,7 @@ export const ACL_SCHEMAS = {
         AccessorID: text,
         SecretID: text,
         Description: text,
-        ...granted,
+        ...grants,
         Local: flag,
         AuthMethod: text,
         ExpirationTime: time,
@@ -85,7 +85,7 @@ export const ACL_SCHEMAS = {
     [...OPTIONAL, 'Legacy'],
   ),
   GivenAclToken: given(aclToken, {
-    as: { ...givenGrants, ExpirationTTL: givenDuration },
+    as: { ...requestGrants, ExpirationTTL: givenDuration },
   }),
   AclTokenCopy: body({ Description: text }),
   AclPolicy: row(aclPolicy),
@@ -95,7 +95,7 @@ export const ACL_SCHEMAS = {
     as: { Policies: links, ...identities },
   }),
   GivenAclRole: given(aclRole, {
-    as: givenRoleGrants,
+    as: requestRoleGrants,
     required: ['Name'],
   }),
   AclBindingRule: row(aclBindingRule),

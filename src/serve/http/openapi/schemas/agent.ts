@@ -1,4 +1,4 @@
-/** What an agent says of itself: its settings, members, services and checks, the machine, what it measured. */
+/** Schemas of the agent API: configuration, members, services, checks, host information and metrics. */
 import { checkRun } from '../../../../model/check-run.ts'
 import { omit } from '../../../../model/field-tables.ts'
 import { type Infer, plainStruct } from '../../../../model/fields.ts'
@@ -53,7 +53,7 @@ function propertiesOf(schema: Schema): Record<string, Schema> {
   return schema.properties as Record<string, Schema>
 }
 
-/** A local service, which omits other fields than the catalog does. */
+/** A local service. The agent API omits different fields than the catalog API. */
 const AGENT_SERVICE: View<Infer<typeof apiService>> = {
   hidden: ['Namespace', 'Partition', 'ContentHash', 'Datacenter'],
   as: {

@@ -1,4 +1,4 @@
-/** Nodes, services, checks and instances, in the catalog and as the web UI lists them. */
+/** Schemas of nodes, services, checks and instances in the catalog and UI APIs. */
 
 import { healthCheck, healthCheckDefinition } from '../../../../model/health.ts'
 import { locality, node } from '../../../../model/node.ts'

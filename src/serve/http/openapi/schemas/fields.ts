@@ -1,4 +1,4 @@
-/** From structs that are told as data (model/fields.ts) to schemas: as answers show them, and as bodies may say them. */
+/** Derives response and request schemas from field tables (model/fields.ts). */
 import type { Field, ScalarKind } from '../../../../model/fields.ts'
 import {
   anything,
@@ -22,7 +22,7 @@ import {
   whole,
 } from './schema.ts'
 
-const SHOWN: Record<ScalarKind, Schema> = {
+const RESPONSE_SCALARS: Record<ScalarKind, Schema> = {
   string: text,
   boolean: flag,
   integer: whole,
@@ -35,22 +35,33 @@ const SHOWN: Record<ScalarKind, Schema> = {
   time,
   untyped: anything,
 }
-const GIVEN: Record<ScalarKind, Schema> = { ...SHOWN, nanos: givenDuration, duration: givenDuration }
+const REQUEST_SCALARS: Record<ScalarKind, Schema> = {
+  ...RESPONSE_SCALARS,
+  nanos: givenDuration,
+  duration: givenDuration,
+}
 
-type Own = Readonly<Record<string, Schema>>
+type Overrides = Readonly<Record<string, Schema>>
 
 /**
- * @param named structures that are described elsewhere, and under which name
- * @param own schemas of fields that are more than their kind says
+ * The schema of a field in a response.
+ * @param named structs that have a named schema, which is referenced instead
+ * @param overrides schemas that replace the derived ones of single fields
  */
-export function answerOf(field: Field, named: ReadonlyMap<Field, string> = new Map(), own: Own = {}): Schema {
+export function answerOf(
+  field: Field,
+  named: ReadonlyMap<Field, string> = new Map(),
+  overrides: Overrides = {},
+): Schema {
   switch (field.kind) {
     case 'struct': {
       const fields = Object.entries(field.fields).filter(([, { skipJson }]) => skipJson !== true)
-      const mayMiss = (each: Field) => each.always !== true && each.kind !== 'struct'
+      const isOptional = (each: Field) => each.always !== true && each.kind !== 'struct'
       return object(
-        Object.fromEntries(fields.map(([name, each]) => [name, own[name] ?? fieldOf(each, named, !mayMiss(each))])),
-        fields.filter(([, each]) => mayMiss(each)).map(([name]) => name),
+        Object.fromEntries(
+          fields.map(([name, each]) => [name, overrides[name] ?? fieldOf(each, named, !isOptional(each))]),
+        ),
+        fields.filter(([, each]) => isOptional(each)).map(([name]) => name),
       )
     }
     default:
@@ -58,32 +69,32 @@ export function answerOf(field: Field, named: ReadonlyMap<Field, string> = new M
   }
 }
 
-/** @param bare there even where it says nothing, and then null */
-function fieldOf(field: Field, named: ReadonlyMap<Field, string>, bare: boolean): Schema {
+/** @param nullable whether the field is encoded, as null, even if it is empty */
+function fieldOf(field: Field, named: ReadonlyMap<Field, string>, nullable: boolean): Schema {
   const name = [...named].find(([each]) => sameStruct(each, field))?.[1]
   if (name !== undefined) return ref(name)
   switch (field.kind) {
     case 'list':
-      return (bare && !field.nonNull ? listOrNull : list)(fieldOf(field.of, named, true))
+      return (nullable && !field.nonNull ? listOrNull : list)(fieldOf(field.of, named, true))
     case 'map':
     case 'services':
-      return (bare ? mapOrNull : map)(fieldOf(field.of, named, true))
+      return (nullable ? mapOrNull : map)(fieldOf(field.of, named, true))
     case 'pointer':
-      return bare ? orNull(fieldOf(field.of, named, true)) : fieldOf(field.of, named, true)
+      return nullable ? orNull(fieldOf(field.of, named, true)) : fieldOf(field.of, named, true)
     case 'struct':
       return answerOf(field, named)
     default:
-      return SHOWN[field.kind]
+      return RESPONSE_SCALARS[field.kind]
   }
 }
 
-/** A field that is marked (`always`) is another object, of the same fields. */
+/** Modifiers such as `always` copy the field object, so structs are compared by their field tables. */
 function sameStruct(a: Field, b: Field): boolean {
   return a.kind === 'struct' && b.kind === 'struct' && a.fields === b.fields
 }
 
-/** Nothing has to be there but what is `required`, and what may be left out may be null. */
-export function bodyOf(field: Field, own: Own = {}, required: readonly string[] = []): Schema {
+/** The schema of a field in a request. Only `required` fields must be present; lists, maps and pointers may be null. */
+export function bodyOf(field: Field, overrides: Overrides = {}, required: readonly string[] = []): Schema {
   switch (field.kind) {
     case 'list':
       return listOrNull(bodyOf(field.of))
@@ -94,9 +105,9 @@ export function bodyOf(field: Field, own: Own = {}, required: readonly string[] 
       return orNull(bodyOf(field.of))
     case 'struct': {
       const fields = Object.entries(field.fields).filter(([, { skipWire, skipJson }]) => !(skipWire && skipJson))
-      return body(Object.fromEntries(fields.map(([name, each]) => [name, own[name] ?? bodyOf(each)])), required)
+      return body(Object.fromEntries(fields.map(([name, each]) => [name, overrides[name] ?? bodyOf(each)])), required)
     }
     default:
-      return GIVEN[field.kind]
+      return REQUEST_SCALARS[field.kind]
   }
 }

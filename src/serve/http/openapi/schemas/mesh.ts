@@ -1,4 +1,4 @@
-/** Configuration entries, intentions, discovery chains, the certificate authority of the mesh, federation states. */
+/** Schemas of config entries, intentions, discovery chains, the mesh CA and federation states. */
 import { meshGateway } from '../../../../model/config-entries/common.ts'
 import { CONFIG_KINDS, type ConfigKind, ENTRY_FIELDS } from '../../../../model/config-entries/config-entry.ts'
 import { httpMatch, resolverSubset, routeDestination, serviceRoute } from '../../../../model/config-entries/routing.ts'
@@ -28,7 +28,7 @@ import {
 } from './schema.ts'
 import { META } from './state.ts'
 
-/** Structures that stand under a name of their own. */
+/** Structs that get a named schema. */
 const NAMED = new Map<Field, string>([
   [serviceRoute, 'ServiceRoute'],
   [httpMatch, 'HttpMatch'],
@@ -48,7 +48,7 @@ export const MESH_SCHEMAS = {
   ConfigEntry: anyEntry(''),
   ...entries('', (kind) => answerOf(ENTRY_FIELDS[kind], NAMED, kindOf(kind))),
   GivenConfigEntry: anyEntry('Given'),
-  /** Bodies are taken loosely: what stands here is meant, text for a number is taken too. */
+  /** These are the intended types. The decoder is weakly typed and also accepts, for example, a string for a number. */
   ...entries('Given', (kind) =>
     bodyOf(ENTRY_FIELDS[kind], kindOf(kind), kind === 'mesh' ? ['Kind'] : ['Kind', 'Name']),
   ),
@@ -88,7 +88,7 @@ export const MESH_SCHEMAS = {
     Found: flag,
     UnassignedFrom: listOrNull(object({ ServiceName: object({ Name: text }), Peer: text })),
   }),
-  /** With `cas` whether it was; else an empty object. */
+  /** With `cas`, whether the entry was deleted; otherwise an empty object. */
   Deleted: oneOf(flag, ref('Nothing')),
   Nothing: { type: 'object', properties: {}, description: 'An empty object' },
 }

@@ -1,4 +1,4 @@
-/** What operators ask of the servers and of gossip. */
+/** Schemas of the operator API: Raft, autopilot, usage and the gossip keyring. */
 import { autopilotConfig } from '../../../../wire/structs/autopilot.ts'
 import { keyringResponse } from '../../../../wire/structs/keyring.ts'
 import { raftServer, serverHealth, serviceUsage } from '../../../../wire/structs/operator.ts'

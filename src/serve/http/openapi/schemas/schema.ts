@@ -1,7 +1,7 @@
 /**
- * The words that schemas are written in (JSON Schema 2020-12, as OpenAPI 3.1 has it), and the two ways from a structure's
- * codec to a schema: `row`, as an answer shows it, and `given`, as a body may say it. So names, kinds and what may be
- * null come from where the structures are described for the wire, and here stands only how their JSON differs.
+ * Builders for JSON Schema 2020-12, the dialect of OpenAPI 3.1. Two of them derive a schema from a struct's codec:
+ * `row` for responses and `requestBody` for requests. Field names, types and nullability come from the wire
+ * definitions, so callers declare only how the JSON differs.
  */
 import type { Field, StructShape } from '../../../../model/fields.ts'
 import type { Codec, FieldShape, Shape } from '../../../../wire/schema.ts'
@@ -14,19 +14,19 @@ export const text: Schema = { type: 'string' }
 export const whole: Schema = { type: 'integer' }
 export const number: Schema = { type: 'number' }
 export const flag: Schema = { type: 'boolean' }
-/** Whatever JSON there is. */
+/** Any JSON value. */
 export const anything: Schema = {}
 export const bytes: Schema = { type: ['string', 'null'], contentEncoding: 'base64' }
 export const time: Schema = { type: 'string', format: 'date-time' }
 export const goDuration: Schema = {
   type: 'string',
-  description: 'As Go writes durations: 10s, 1m30s',
+  description: 'A Go duration, such as 10s or 1m30s',
   examples: ['10s'],
 }
 export const nanos: Schema = { type: 'integer', description: 'Nanoseconds' }
 export const givenDuration: Schema = {
   type: ['string', 'integer'],
-  description: 'As Go writes durations (10s, 1m30s), or nanoseconds',
+  description: 'A Go duration, such as 10s or 1m30s, or a number of nanoseconds',
   examples: ['10s'],
 }
 
@@ -40,13 +40,13 @@ export const oneOf = (...schemas: Schema[]): Schema => ({ oneOf: schemas })
 export const anyOf = (...schemas: Schema[]): Schema => ({ anyOf: schemas })
 export const choice = (...values: string[]): Schema => ({ enum: values })
 
-/** Every property is there but those whose names are listed. */
+/** An object whose properties are all required, except those in `optional`. */
 export function object(properties: Schemas, optional: readonly string[] = []): Schema {
   const required = Object.keys(properties).filter((name) => !optional.includes(name))
   return required.length === 0 ? { type: 'object', properties } : { type: 'object', properties, required }
 }
 
-/** Any property may be missing but those whose names are listed. */
+/** An object whose properties are all optional, except those in `required`. */
 export function body(properties: Schemas, required: readonly string[] = []): Schema {
   return required.length === 0 ? { type: 'object', properties } : { type: 'object', properties, required }
 }
@@ -54,13 +54,13 @@ export function body(properties: Schemas, required: readonly string[] = []): Sch
 type Name<T> = Extract<keyof T, string>
 
 export interface View<T> {
-  /** Left out where they say nothing, and therefore never null. */
+  /** Fields that are omitted if empty, and therefore never null. */
   optional?: readonly Name<T>[] | 'all'
-  /** Not in the JSON at all. */
+  /** Fields that never appear in JSON. */
   hidden?: readonly Name<T>[]
-  /** What looks otherwise than on the wire. */
+  /** Fields whose JSON type differs from their wire type. */
   as?: { readonly [N in Name<T>]?: Schema }
-  /** What only the JSON has. */
+  /** Fields that exist only in JSON. */
   more?: Schemas
 }
 
@@ -103,17 +103,17 @@ export function given<T extends object>(
   { hidden = [], as, more, required }: Omit<View<T>, 'optional'> & { required?: readonly string[] } = {},
 ): Schema {
   const { codec, skipped } = resolve(source)
-  const own = fieldsOf(codec, [...hidden, ...skipped], (name, shape) => as?.[name as Name<T>] ?? givenOf(shape))
+  const own = fieldsOf(codec, [...hidden, ...skipped], (name, shape) => as?.[name as Name<T>] ?? requestSchemaOf(shape))
   return body({ ...own, ...more }, required)
 }
 
-/** A pointer, or a list of them, says by itself of what it is; the structure stands under a name of its own. */
+/** The schemas of the visible fields of a struct, with CreateIndex and ModifyIndex last. */
 function fieldsOf<T>(
   codec: Codec<T>,
   hidden: readonly string[] = [],
   field: (name: string, shape: FieldShape) => Schema,
 ): Record<string, Schema> {
-  if (codec.shape.kind !== 'struct') throw new TypeError('a description needs the codec of a structure')
+  if (codec.shape.kind !== 'struct') throw new TypeError('cannot derive a schema: not a struct codec')
   const named = Object.entries(codec.shape.fields).filter(([name]) => !hidden.includes(name))
   const last = named.filter(([name]) => name === 'CreateIndex' || name === 'ModifyIndex')
   const first = named.filter((each) => !last.includes(each))
@@ -133,16 +133,17 @@ function schemaOf(shape: Shape, inner = schemaOf, struct = object): Schema {
     case 'struct':
       return struct(Object.fromEntries(Object.entries(shape.fields).map(([name, field]) => [name, inner(field)])))
     case 'opaque':
-      throw new TypeError('a description needs codecs that tell their shape')
+      throw new TypeError('cannot derive a schema from an opaque codec')
     default:
       return PLAIN[shape.kind]
   }
 }
 
-/** What may be null on the wire may be so in a body, and what is a list or map in any case. */
-function givenOf(shape: Shape): Schema {
-  if (shape.kind === 'list' || shape.kind === 'map') return schemaOf({ ...shape, nullable: true }, givenOf, body)
-  return schemaOf(shape, givenOf, body)
+/** In a request, lists and maps may always be null, as may anything that is nullable on the wire. */
+function requestSchemaOf(shape: Shape): Schema {
+  if (shape.kind === 'list' || shape.kind === 'map')
+    return schemaOf({ ...shape, nullable: true }, requestSchemaOf, body)
+  return schemaOf(shape, requestSchemaOf, body)
 }
 
 function notNull(schema: Schema): Schema {

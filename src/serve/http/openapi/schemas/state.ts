@@ -1,4 +1,4 @@
-/** Keys, sessions, transactions, prepared queries, and where nodes stand in the network. */
+/** Schemas of KV entries, sessions, transactions, prepared queries and network coordinates. */
 
 import { healthCheck, healthCheckDefinition } from '../../../../model/health.ts'
 import { node } from '../../../../model/node.ts'
@@ -28,7 +28,7 @@ import {
   whole,
 } from './schema.ts'
 
-/** What bodies of answers repeat of their headers. */
+/** Query metadata that some response bodies repeat from the headers. */
 export const META = {
   ...{ Index: whole, LastContact: whole, KnownLeader: flag, ConsistencyLevel: text },
   ...{ NotModified: flag, Backend: whole, ResultsFilteredByACLs: flag },
@@ -100,7 +100,7 @@ export const STATE_SCHEMAS = {
     Failovers: whole,
     ...META,
   }),
-  /** As it is stored: without checks it has null of them. */
+  /** As stored: `Checks` is null if the instance has none. */
   FoundInstance: object({ Node: ref('Node'), Service: ref('NodeService'), Checks: listOrNull(ref('HealthCheck')) }),
   PreparedQueryExplained: object({ Query: ref('PreparedQuery'), ...META }),
   NodeCoordinate: row(nodeCoordinate, { as: { Coord: orNull(ref('Coordinate')) } }),
