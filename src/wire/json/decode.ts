@@ -159,11 +159,11 @@ export function list<T>(item: Decode<T>, type: string): Decode<T[] | null> {
   return (value, at) => {
     if (value === null) return null
     if (!Array.isArray(value)) throw mismatch(value, at, type)
-    const decodeNext = (decoded2: { next: number; items: T[] }): boolean => {
-      if (decoded2.next === value.length) return false
-      const decoded = item(value[decoded2.next]!, at)
-      decoded2.next += 1
-      if (decoded !== undefined) decoded2.items.push(decoded)
+    const decodeNext = (output: { next: number; items: T[] }): boolean => {
+      if (output.next === value.length) return false
+      const decoded = item(value[output.next]!, at)
+      output.next += 1
+      if (decoded !== undefined) output.items.push(decoded)
       return true
     }
     return loop(value, () => ({ next: 0, items: [] }), decodeNext).items
@@ -174,9 +174,9 @@ export function map<T>(item: Decode<T>, type: string): Decode<Record<string, T> 
   return (value, at) => {
     if (value === null) return null
     if (!(value instanceof Map)) throw mismatch(value, at, type)
-    return decodeEntries(value, (decoded2: Record<string, T>, name, element) => {
+    return decodeEntries(value, (output: Record<string, T>, name, element) => {
       const decoded = item(element, at)
-      if (decoded !== undefined) setOwn(decoded2, name, decoded)
+      if (decoded !== undefined) setOwn(output, name, decoded)
     })
   }
 }
@@ -187,7 +187,7 @@ export function map<T>(item: Decode<T>, type: string): Decode<Record<string, T> 
  */
 function decodeEntries<T extends object>(
   object: JsonObject,
-  visit: (decoded2: T, name: string, element: Json) => void,
+  visit: (output: T, name: string, element: Json) => void,
 ): T {
   const begin = () => {
     const entries = object.entries()
@@ -202,9 +202,9 @@ function decodeEntries<T extends object>(
 }
 
 /** Sets an own property, even if it is named `__proto__`. */
-function setOwn<T>(decoded2: Record<string, T>, name: string, value: T): void {
-  if (name !== '__proto__') decoded2[name] = value
-  else Object.defineProperty(decoded2, name, { value, enumerable: true, configurable: true, writable: true })
+function setOwn<T>(output: Record<string, T>, name: string, value: T): void {
+  if (name !== '__proto__') output[name] = value
+  else Object.defineProperty(output, name, { value, enumerable: true, configurable: true, writable: true })
 }
 
 /** Go decodes a null element as the empty string. */
@@ -238,9 +238,7 @@ function plainValue(value: Json): unknown {
     )
   }
   if (!(value instanceof Map)) return value
-  return decodeEntries(value, (decoded2: Record<string, unknown>, name, item) =>
-    setOwn(decoded2, name, plainValue(item)),
-  )
+  return decodeEntries(value, (output: Record<string, unknown>, name, item) => setOwn(output, name, plainValue(item)))
 }
 
 /** For fields that are stored only if they are not empty. */
@@ -277,7 +275,7 @@ export function struct<T extends object>(fields: Fields<T>, options: StructOptio
   for (const field of [...byName.values()]) byName.set(field[0], field)
   const structName = options.own ? '' : options.type.slice(options.type.lastIndexOf('.') + 1)
   const decodeFields = (value: JsonObject, at: Place): Partial<T> => {
-    return decodeEntries(asStructure(value), (decoded2: Partial<T>, given, item) => {
+    return decodeEntries(asStructure(value), (output: Partial<T>, given, item) => {
       const field = byName.get(given) ?? byName.get(given.toLowerCase())
       if (field === undefined) {
         if (options.ignoreUnknown || saysNothing(item)) return
@@ -294,7 +292,7 @@ export function struct<T extends object>(fields: Fields<T>, options: StructOptio
       const [name, decode] = field
       const path = at.path === '' || options.own ? name : `${at.path}.${name}`
       const result = decode(item, { struct: structName, path })
-      if (result !== undefined) (decoded2 as Record<string, unknown>)[name] = result
+      if (result !== undefined) (output as Record<string, unknown>)[name] = result
     })
   }
   return (value, at) => {
