@@ -1,7 +1,9 @@
 /**
- * What a service definition may not say: proxies without a destination or with clashing upstreams, gateways that pose
- * as proxies, nested sidecars. All faults are told at once. Source: Consul's agent/structs, `NodeService.Validate`, which
- * since 1.9 also refuses native services without a port: those of 1.8 go on working here.
+ * Validates service definitions. Rejects proxies without a destination or with conflicting upstreams, gateways with
+ * proxy settings, and nested sidecars, and reports all errors together.
+ *
+ * Source: Consul's agent/structs, `NodeService.Validate`. Since 1.9 Consul also rejects native services without a port;
+ * they are accepted here so that 1.8 definitions keep working.
  */
 import { joinHostPort } from '../base/host-port.ts'
 import type { ExposePath, NodeService, ServiceKind, Upstream } from './catalog.ts'
@@ -13,64 +15,64 @@ const DESTINATION_TYPES = new Set(['', 'service', 'prepared_query'])
 const WILDCARD = '*'
 const UPSTREAM_ADDRESS = '127.0.0.1'
 
-/** Of these kinds alone an agent shows what a service says of itself as a proxy; Consul accepts any other word as a kind. */
+/** An agent shows a service's proxy settings only for these kinds. Consul accepts any other string as a kind. */
 export function isProxyOrGateway(kind: ServiceKind): boolean {
   return kind === 'connect-proxy' || GATEWAYS.has(kind)
 }
 
-/** @returns all that is wrong, as one text in the form that Consul's users see, or undefined */
+/** @returns all validation errors in Consul's multierror format, or undefined */
 export function serviceFault(service: NodeService): string | undefined {
-  const faults: string[] = []
-  if (service.Kind === 'connect-proxy') proxyFaults(service, faults)
-  if (GATEWAYS.has(service.Kind)) gatewayFaults(service, faults)
-  sidecarFaults(service.Connect.SidecarService, faults)
-  return faults.length === 0 ? undefined : listed(faults)
+  const errors: string[] = []
+  if (service.Kind === 'connect-proxy') validateProxy(service, errors)
+  if (GATEWAYS.has(service.Kind)) validateGateway(service, errors)
+  validateSidecar(service.Connect.SidecarService, errors)
+  return errors.length === 0 ? undefined : listed(errors)
 }
 
 function isReachable({ Port, SocketPath = '' }: NodeService): boolean {
   return Port !== 0 || SocketPath !== ''
 }
 
-/** Several complaints as one text, as the users of HashiCorp's go-multierror see them. */
-export function listed(faults: string[]): string {
-  const head = faults.length === 1 ? '1 error occurred:' : `${faults.length} errors occurred:`
-  return `${head}\n\t* ${faults.join('\n\t* ')}\n\n`
+/** Formats several errors as HashiCorp's go-multierror does. */
+export function listed(errors: string[]): string {
+  const head = errors.length === 1 ? '1 error occurred:' : `${errors.length} errors occurred:`
+  return `${head}\n\t* ${errors.join('\n\t* ')}\n\n`
 }
 
-function proxyFaults(service: NodeService, faults: string[]): void {
-  if (!isReachable(service)) faults.push('Port or SocketPath must be set for a connect-proxy')
+function validateProxy(service: NodeService, errors: string[]): void {
+  if (!isReachable(service)) errors.push('Port or SocketPath must be set for a connect-proxy')
   if (service.Proxy.DestinationServiceName.trim() === '') {
-    faults.push('Proxy.DestinationServiceName must be non-empty for Connect proxy services')
+    errors.push('Proxy.DestinationServiceName must be non-empty for Connect proxy services')
   }
   if (service.Proxy.DestinationServiceName === WILDCARD) {
-    faults.push('Proxy.DestinationServiceName must not be a wildcard for Connect proxy services')
+    errors.push('Proxy.DestinationServiceName must not be a wildcard for Connect proxy services')
   }
-  if (service.Connect.Native) faults.push('A Proxy cannot also be Connect Native, only typical services')
-  upstreamsFaults(service.Proxy.Upstreams ?? [], faults)
-  exposeFaults(service.Proxy.Expose.Paths ?? [], faults)
+  if (service.Connect.Native) errors.push('A Proxy cannot also be Connect Native, only typical services')
+  validateUpstreams(service.Proxy.Upstreams ?? [], errors)
+  validateExposePaths(service.Proxy.Expose.Paths ?? [], errors)
 }
 
-function upstreamsFaults(upstreams: Upstream[], faults: string[]): void {
+function validateUpstreams(upstreams: Upstream[], errors: string[]): void {
   const destinations = new Set<string>()
   const binds = new Set<string>()
   for (const upstream of upstreams) {
-    const fault = upstreamFault(upstream)
-    if (fault !== undefined) {
-      faults.push(fault)
+    const error = upstreamError(upstream)
+    if (error !== undefined) {
+      errors.push(error)
       continue
     }
     const destination =
       `[type="${upstream.DestinationType}", name="${upstream.DestinationName}", partition="${upstream.DestinationPartition ?? ''}", ` +
       `namespace="${upstream.DestinationNamespace}", peer="${upstream.DestinationPeer ?? ''}", datacenter="${upstream.Datacenter}"]`
     if (destinations.has(destination)) {
-      faults.push(`upstreams cannot contain duplicates of ${destination}`)
+      errors.push(`upstreams cannot contain duplicates of ${destination}`)
       continue
     }
     destinations.add(destination)
     const host = upstream.LocalBindAddress || UPSTREAM_ADDRESS
     const bind = upstream.LocalBindSocketPath || joinHostPort(host, upstream.LocalBindPort)
     if (binds.has(bind) && !upstream.CentrallyConfigured) {
-      faults.push(
+      errors.push(
         `upstreams cannot contain duplicates by local bind address and port or unix path; "${bind}" is specified twice`,
       )
       continue
@@ -79,7 +81,7 @@ function upstreamsFaults(upstreams: Upstream[], faults: string[]): void {
   }
 }
 
-function upstreamFault(upstream: Upstream): string | undefined {
+function upstreamError(upstream: Upstream): string | undefined {
   if (!DESTINATION_TYPES.has(upstream.DestinationType)) {
     return `unknown upstream destination type: "${upstream.DestinationType}"`
   }
@@ -96,28 +98,28 @@ function upstreamFault(upstream: Upstream): string | undefined {
     : undefined
 }
 
-function exposeFaults(paths: ExposePath[], faults: string[]): void {
+function validateExposePaths(paths: ExposePath[], errors: string[]): void {
   const listeners = new Set<number>()
   for (const path of paths) {
-    if (path.Path === '') faults.push('expose.paths: empty path exposed')
-    if (listeners.has(path.ListenerPort)) faults.push('expose.paths: duplicate listener ports exposed')
+    if (path.Path === '') errors.push('expose.paths: empty path exposed')
+    if (listeners.has(path.ListenerPort)) errors.push('expose.paths: duplicate listener ports exposed')
     listeners.add(path.ListenerPort)
     if (path.ListenerPort <= 0 || path.ListenerPort > PORT_MAX) {
-      faults.push(`expose.paths: invalid listener port: ${path.ListenerPort}`)
+      errors.push(`expose.paths: invalid listener port: ${path.ListenerPort}`)
     }
     const protocol = path.Protocol.toLowerCase()
     if (protocol !== '' && !EXPOSE_PROTOCOLS.includes(protocol)) {
       const allowed = EXPOSE_PROTOCOLS.join(' ')
-      faults.push(`protocol '${protocol}' not supported for path: ${path.Path}, must be in: [${allowed}]`)
+      errors.push(`protocol '${protocol}' not supported for path: ${path.Path}, must be in: [${allowed}]`)
     }
   }
 }
 
-function gatewayFaults(service: NodeService, faults: string[]): void {
+function validateGateway(service: NodeService, errors: string[]): void {
   const { Kind, Proxy: proxy } = service
   if (service.Port === 0 && Kind !== 'ingress-gateway' && Kind !== 'api-gateway')
-    faults.push(`Port must be non-zero for a ${Kind}`)
-  if (service.Connect.SidecarService !== null) faults.push(`A ${Kind} cannot have a sidecar service defined`)
+    errors.push(`Port must be non-zero for a ${Kind}`)
+  if (service.Connect.SidecarService !== null) errors.push(`A ${Kind} cannot have a sidecar service defined`)
   const set: [name: string, isSet: boolean][] = [
     ['DestinationServiceName', proxy.DestinationServiceName !== ''],
     ['DestinationServiceID', proxy.DestinationServiceID !== ''],
@@ -127,18 +129,18 @@ function gatewayFaults(service: NodeService, faults: string[]): void {
     ['Upstreams', (proxy.Upstreams?.length ?? 0) > 0],
   ]
   for (const [name, isSet] of set) {
-    if (isSet) faults.push(`The Proxy.${name} configuration is invalid for a ${Kind}`)
+    if (isSet) errors.push(`The Proxy.${name} configuration is invalid for a ${Kind}`)
   }
 }
 
-/** A sidecar is a nested service definition, of which only these two members matter here. */
-function sidecarFaults(sidecar: unknown, faults: string[]): void {
+/** A sidecar is a nested service definition; only `ID` and `Connect.SidecarService` are validated here. */
+function validateSidecar(sidecar: unknown, errors: string[]): void {
   if (!isObject(sidecar)) return
   if (typeof sidecar.ID === 'string' && sidecar.ID !== '') {
-    faults.push('A SidecarService cannot specify an ID as this is managed by the agent')
+    errors.push('A SidecarService cannot specify an ID as this is managed by the agent')
   }
   if (isObject(sidecar.Connect) && isObject(sidecar.Connect.SidecarService)) {
-    faults.push('A SidecarService cannot have a nested SidecarService')
+    errors.push('A SidecarService cannot have a nested SidecarService')
   }
 }
 

@@ -1,4 +1,4 @@
-/** Sessions: rows and commands. */
+/** Session rows, requests and RPC methods. */
 import type { Nanos } from '../base/units.ts'
 import type { NodeSpecificRequest } from './catalog.ts'
 import type { QueryMeta, QueryOptions, RaftIndex, ToDatacenter, WriteRequest } from './query.ts'
@@ -13,11 +13,11 @@ export interface Session extends RaftIndex {
   TTL: string
   NodeChecks: string[] | null
   ServiceChecks: { ID: string; Namespace: string }[] | null
-  /** The old way to list node checks. */
+  /** Deprecated predecessor of `NodeChecks`. */
   Checks: string[] | null
 }
 
-/** One of which nothing is said. Shared, so never changed. */
+/** The zero value. Shared, so it must not be modified. */
 export const NO_SESSION: Session = Object.freeze({
   ID: '',
   Name: '',
@@ -39,7 +39,7 @@ export interface SessionRequest extends WriteRequest, ToDatacenter {
 
 export interface SessionSpecificRequest extends QueryOptions, ToDatacenter {
   SessionID: string
-  /** The older name of the same field; senders fill both. */
+  /** The older name of `SessionID`; senders set both. */
   Session?: string
 }
 
@@ -48,7 +48,7 @@ export interface IndexedSessions extends QueryMeta {
 }
 
 export interface SessionMethods {
-  /** Create answers the id, destroy "". */
+  /** Returns the session ID for create and "" for destroy. */
   'Session.Apply': { args: SessionRequest; reply: string }
   'Session.Get': { args: SessionSpecificRequest; reply: IndexedSessions }
   'Session.List': { args: QueryOptions & ToDatacenter; reply: IndexedSessions }

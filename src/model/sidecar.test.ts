@@ -30,13 +30,13 @@ const WEB: NodeService = {
   Tags: ['a'],
   Meta: { k: 'v' },
 }
-const NOTHING = { service: EMPTY, checks: [] }
+const EMPTY_SIDECAR = { service: EMPTY, checks: [] }
 
-suite('a sidecar', () => {
-  test('inherits from its service, and is checked', () => {
-    const made = expandSidecar(WEB, NOTHING, [], PORTS)
-    assert.ok(typeof made !== 'string')
-    const { Kind, ID, Service, Tags, Meta, Address, Port, Proxy: proxy } = made.service
+suite('expandSidecar', () => {
+  test('inherits fields from the parent service and adds default checks', () => {
+    const result = expandSidecar(WEB, EMPTY_SIDECAR, [], PORTS)
+    assert.ok(typeof result !== 'string')
+    const { Kind, ID, Service, Tags, Meta, Address, Port, Proxy: proxy } = result.service
     assert.deepEqual(
       { Kind, ID, Service, Tags, Meta, Address, Port },
       {
@@ -54,7 +54,7 @@ suite('a sidecar', () => {
       ['web', 'web1', '127.0.0.1', 80],
     )
     assert.deepEqual(
-      made.checks.map(({ check, run }) => [check.Name, run.TCP, run.AliasService]),
+      result.checks.map(({ check, run }) => [check.Name, run.TCP, run.AliasService]),
       [
         ['Connect Sidecar Listening', '127.0.0.1:21000', ''],
         ['Connect Sidecar Aliasing web1', '', 'web1'],
@@ -62,11 +62,11 @@ suite('a sidecar', () => {
     )
   })
 
-  test('takes the lowest free port, keeps the one it has, and is refused when none is left', () => {
+  test('assigns the lowest free port, keeps an existing one, and fails when none is left', () => {
     const at = (ID: string, Port: number) => ({ ...EMPTY, ID, Port })
     const port = (others: NodeService[], range = PORTS) => {
-      const made = expandSidecar(WEB, NOTHING, others, range)
-      return typeof made === 'string' ? made : made.service.Port
+      const result = expandSidecar(WEB, EMPTY_SIDECAR, others, range)
+      return typeof result === 'string' ? result : result.service.Port
     }
     assert.equal(port([at('x', 21000), at('y', 80)]), 21001)
     assert.equal(port([at('x', 21000), at('web1-sidecar-proxy', 21002)]), 21002)

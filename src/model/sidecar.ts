@@ -1,6 +1,7 @@
 /**
- * A sidecar, as a service's definition asks for one, made into the proxy's own service: what it inherits from the service
- * beside it, its port, and the checks it gets when it names none. Registering it is the caller's part.
+ * Expands the `sidecar_service` of a service definition into a proxy service: inherits fields from the parent service,
+ * assigns a port, and adds default checks if none are defined. The caller registers the result.
+ *
  * Source: Consul's agent/sidecar_service.go.
  */
 import { joinHostPort } from '../base/host-port.ts'
@@ -19,34 +20,34 @@ export interface Sidecar {
   checks: SidecarCheck[]
 }
 
-/** Both ends count; below 1: none is given out. */
+/** Inclusive range. A bound below 1 disables automatic port assignment. */
 export interface PortRange {
   min: number
   max: number
 }
 
-/** The id of a service's sidecar: always this one, so that it goes when the service goes. */
+/** The ID of a service's sidecar. It is fixed, so that the sidecar can be deregistered together with the service. */
 export function sidecarId(serviceId: string): string {
   return `${serviceId}-sidecar-proxy`
 }
 
 /**
- * @param service beside which it stands
- * @param asked the sidecar as defined, empty where nothing was said
- * @param others all services of the agent, for their ports
- * @returns the sidecar's registration, or why there cannot be one
+ * @param service the parent service
+ * @param definition the sidecar as defined, with zero values for unset fields
+ * @param others all services of the agent, to find the ports in use
+ * @returns the sidecar's registration, or an error message
  */
 export function expandSidecar(
   service: NodeService,
-  asked: Sidecar,
+  definition: Sidecar,
   others: Iterable<NodeService>,
   ports: PortRange,
 ): Sidecar | string {
-  const given = asked.service
+  const given = definition.service
   const own = given.Proxy
   const ID = sidecarId(service.ID)
   const Port = given.Port >= 1 ? given.Port : freePort(ID, others, ports)
-  if (Port === undefined) return noPort(ports)
+  if (Port === undefined) return noPortError(ports)
   const sidecar: NodeService = {
     ...given,
     ID,
@@ -65,10 +66,13 @@ export function expandSidecar(
       LocalServicePort: own.LocalServicePort >= 1 ? own.LocalServicePort : service.Port,
     },
   }
-  return { service: sidecar, checks: asked.checks.length > 0 ? asked.checks : usualChecks(service, sidecar) }
+  return {
+    service: sidecar,
+    checks: definition.checks.length > 0 ? definition.checks : defaultChecks(service, sidecar),
+  }
 }
 
-/** The lowest that nobody here has; one that the sidecar has already stays its own. */
+/** Returns the sidecar's current port if it is in the range, otherwise the lowest unused one. */
 function freePort(id: string, others: Iterable<NodeService>, { min, max }: PortRange): number | undefined {
   if (min < 1) return undefined
   const used = new Set<number>()
@@ -81,12 +85,12 @@ function freePort(id: string, others: Iterable<NodeService>, { min, max }: PortR
   return undefined
 }
 
-function noPort({ min, max }: PortRange): string {
+function noPortError({ min, max }: PortRange): string {
   if (min < 1 || max < 1) return 'no port provided for sidecar_service and auto-assignment disabled in config'
   return `no port provided for sidecar_service and none left in the configured range [${min}, ${max}]`
 }
 
-function usualChecks(service: NodeService, { ID, Port, Proxy: proxy }: NodeService): SidecarCheck[] {
+function defaultChecks(service: NodeService, { ID, Port, Proxy: proxy }: NodeService): SidecarCheck[] {
   const host = proxy.LocalServiceAddress
   const target = joinHostPort(host, Port)
   const named = (Name: string, run: Partial<CheckRun>) => ({

@@ -1,33 +1,38 @@
-/** Saving and restoring the whole state of a datacenter: what is asked, and what stands before the archive's bytes. */
+/**
+ * Types for saving and restoring a datacenter's state: the request, and the response header that precedes the archive.
+ */
 import type { QueryMeta } from './query.ts'
 
 export interface SnapshotRequest {
   Datacenter: string
   Token: string
-  /** Any server may take it, of what it knows. */
+  /** Allows any server to take the snapshot from its local state. */
   AllowStale: boolean
   Op: 'save' | 'restore'
 }
 
 export interface SnapshotAnswer {
-  /** `Index` is the archive's, 0 after a restore. */
+  /** `Index` is the index of the archive, or 0 after a restore. */
   meta: QueryMeta
-  /** The archive's bytes; none after a restore. */
+  /** The archive's bytes; empty after a restore. */
   archive: AsyncIterable<Uint8Array>
 }
 
-/** A record of a state of which nothing is known but where it ends: kept as it is, for those who know more. */
+/** A snapshot record of an unknown type. It is preserved unchanged for versions that understand it. */
 export interface UnknownRecord {
-  /** Which of them it is, counted from 0 in the order in which they were read. */
+  /** Zero-based position among the unknown records, in the order they were read. */
   Place: number
   Type: number
-  /** It stood before all nodes, as what must be known first does. */
+  /** The record preceded all node records, as records that others depend on do. */
   Leads: boolean
-  /** Its value, in msgpack. */
+  /** The msgpack-encoded value. */
   Data: Uint8Array
 }
 
-/** Asks for either; rejects with a `ConsulError`. @param archive read to its end for a restore, else not at all */
+/**
+ * Saves or restores a snapshot; rejects with a `ConsulError`.
+ * @param archive read to its end for a restore, not read for a save
+ */
 export type SnapshotCaller = (request: SnapshotRequest, archive: AsyncIterable<Uint8Array>) => Promise<SnapshotAnswer>
 
 export async function* noArchive(): AsyncGenerator<Uint8Array> {}

@@ -1,10 +1,10 @@
-/** What a server says of its cluster. */
+/** Types of the `Status` RPC methods. */
 import type { Index, Term } from '../base/units.ts'
 import type { QueryOptions, ToDatacenter } from './query.ts'
 
-/** What autopilot asks of each server, to judge its health. */
+/** Stats that autopilot fetches from each server to determine its health. */
 export interface ServerStats {
-  /** A Go duration; "0" on the leader, "never" for one that never heard from any. */
+  /** A Go duration; "0" on the leader, "never" if no leader has contacted the server. */
   LastContact: string
   LastTerm: Term
   LastIndex: Index

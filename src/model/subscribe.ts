@@ -1,8 +1,8 @@
-/** Streams of changes: what client agents since Consul 1.10 ask for instead of blocking queries of health. */
+/** Types of the event streams that client agents since Consul 1.10 use instead of blocking health queries. */
 import type { Index } from '../base/units.ts'
 import type { CheckServiceNode } from './health-methods.ts'
 
-/** Instances by the name of their service, or by the service that they take the mesh's connections for. */
+/** Topics: instances by service name, or by the service for which they accept mesh connections. */
 export const SERVICE_HEALTH = 1
 export const SERVICE_HEALTH_CONNECT = 2
 export type HealthTopic = typeof SERVICE_HEALTH | typeof SERVICE_HEALTH_CONNECT
@@ -11,19 +11,19 @@ export interface NamedSubject {
   Key: string
   Namespace: string
   Partition: string
-  /** Another cluster whose services are imported. */
+  /** The peer from which the service is imported. */
   PeerName: string
 }
 
 export interface SubscribeRequest {
   Topic: number
   Token: string
-  /** Of the last event that the subscriber has; 0 when it has none. */
+  /** Index of the last event the subscriber received, or 0. */
   Index: Index
   Datacenter: string
   WildcardSubject: boolean
   NamedSubject: NamedSubject | null
-  /** The name, from senders before `NamedSubject`. */
+  /** The service name, from senders that predate `NamedSubject`. */
   Key: string
   PeerName: string
 }
@@ -33,16 +33,16 @@ export const DEREGISTER = 1
 
 export interface ServiceHealthUpdate {
   Op: typeof REGISTER | typeof DEREGISTER
-  /** Of one that is gone: the service as it was, its node's name alone, no checks. */
+  /** For a deregistration: the service as it was, only the name of its node, and no checks. */
   CheckServiceNode: CheckServiceNode
 }
 
-/** One of the optional ones is set. */
+/** Exactly one of the optional fields is set. */
 export interface SubscribeEvent {
   Index: Index
   EndOfSnapshot?: boolean
   NewSnapshotToFollow?: boolean
-  /** What one log entry changed. */
+  /** The changes made by one log entry. */
   EventBatch?: { Events: SubscribeEvent[] | null } | null
   ServiceHealth?: ServiceHealthUpdate | null
 }

@@ -1,4 +1,4 @@
-/** What servers since 1.9 remember of their cluster as a whole, such as the form in which its intentions are kept. */
+/** Cluster-wide metadata that servers store since Consul 1.9, such as the storage format of intentions. */
 import type { RaftIndex, ToDatacenter, WriteRequest } from './query.ts'
 
 export interface SystemMetadata extends RaftIndex {
@@ -11,13 +11,16 @@ export interface SystemMetadataRequest extends WriteRequest, ToDatacenter {
   Entry: SystemMetadata | null
 }
 
-/** Once its value is `CONFIG_ENTRIES`, no server takes an intention into its log that is not in an entry. */
+/** Once this key has the value `CONFIG_ENTRIES`, servers write intentions to the Raft log only as config entries. */
 export const INTENTION_FORMAT = 'intention-format'
 export const CONFIG_ENTRIES = 'config-entry'
 
-/** Its value is the secret by which servers ask themselves, made anew by each leader. */
+/** Holds the secret that servers use for their own requests. Each new leader regenerates it. */
 export const SERVER_TOKEN = 'server-management-token'
 
-/** Once these have a value, every server gives addresses to the services of the mesh, and to those behind terminating gateways. */
+/**
+ * Once these keys are set, every server assigns virtual IPs to mesh services and to services behind terminating
+ * gateways, respectively.
+ */
 export const VIRTUAL_IPS = 'virtual-ips'
 export const GATEWAY_VIRTUAL_IPS = 'virtual-ips-term-gateway'

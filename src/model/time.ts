@@ -1,28 +1,30 @@
-/** A moment as Go's time values tell it, kept part by part so that what peers sent is sent on unchanged. */
+/** Go's `time.Time`, stored field by field so that values received from peers are forwarded unchanged. */
 
 import type { WallMs } from '../base/units.ts'
 
-/** Wire form: wire/go-time.ts. */
+/** See wire/go-time.ts for the wire format. */
 export interface GoTime {
-  /** Since 1970, UTC. */
+  /** Seconds since the Unix epoch. */
   seconds: number
   nanos: number
-  /** Minutes east of UTC; null is UTC itself, which the wire tells from a zone at offset 0. */
+  /**
+   * Zone offset in minutes east of UTC. null means UTC, which the wire format distinguishes from a zone with offset 0.
+   */
   offsetMin: number | null
-  /** Seconds of the zone's offset beyond the minutes, which later versions of Go send when it is not 0. */
+  /** The seconds part of the zone offset. Newer Go versions send it when it is not 0. */
   offsetSec: number
 }
 
 const EPOCH_SECONDS = 62_135_596_800
 
-/** Go's zero time: midnight of 1 January of the year 1, UTC. Shared, so never changed. */
+/** Go's zero time: January 1, year 1, 00:00 UTC. Shared, so it must not be modified. */
 export const ZERO_TIME: GoTime = Object.freeze({ seconds: -EPOCH_SECONDS, nanos: 0, offsetMin: null, offsetSec: 0 })
 
 export function isZeroTime({ seconds, nanos }: GoTime): boolean {
   return seconds === ZERO_TIME.seconds && nanos === 0
 }
 
-/** A moment of the wall clock, in UTC. */
+/** Converts wall-clock milliseconds to a UTC time. */
 export function timeOf(ms: WallMs): GoTime {
   const seconds = Math.floor(ms / 1000)
   return { seconds, nanos: Math.floor((ms - seconds * 1000) * 1e6), offsetMin: null, offsetSec: 0 }

@@ -1,4 +1,4 @@
-/** Transactions: several operations on keys, nodes, services and checks that happen all or not at all. */
+/** Transactions: atomic batches of operations on keys, nodes, services and checks. */
 import type { Node, NodeService } from './catalog.ts'
 import type { HealthCheck } from './health.ts'
 import type { IntentionRequest } from './intention.ts'
@@ -44,10 +44,13 @@ export interface TxnSessionOp {
   Session: Session
 }
 
-/** One of them says what is to be done; of several, the first in the order KV, Intention, Node, Service, Check, Session. */
+/**
+ * One field selects the operation. If several are set, the first in the order KV, Intention, Node, Service, Check,
+ * Session wins.
+ */
 export interface TxnOp {
   KV: TxnKVOp | null
-  /** Over RPC alone: no door offers it. */
+  /** Available only over RPC, not through the HTTP API. */
   Intention: IntentionRequest | null
   Node: TxnNodeOp | null
   Service: TxnServiceOp | null
@@ -55,7 +58,7 @@ export interface TxnOp {
   Session: TxnSessionOp | null
 }
 
-/** More in one transaction is refused at the HTTP door. */
+/** Maximum number of operations in a transaction, enforced by the HTTP API. */
 export const TXN_OPS_MAX = 128
 
 export interface TxnRequest extends WriteRequest, ToDatacenter {
@@ -66,7 +69,7 @@ export interface TxnReadRequest extends QueryOptions, ToDatacenter {
   Ops: TxnOp[] | null
 }
 
-/** One of them is not null. Of keys that were written, the value is left out. */
+/** Exactly one field is not null. Results of KV writes omit the value. */
 export interface TxnResult {
   KV: DirEntry | null
   Node: Node | null
@@ -75,12 +78,12 @@ export interface TxnResult {
 }
 
 export interface TxnError {
-  /** Which operation, from 0. */
+  /** Zero-based index of the failed operation. */
   OpIndex: number
   What: string
 }
 
-/** With errors there are no results, and nothing has happened. */
+/** If there are errors, there are no results and nothing was applied. */
 export interface TxnResponse {
   Results: TxnResult[] | null
   Errors: TxnError[] | null
@@ -90,6 +93,6 @@ export interface TxnReadResponse extends TxnResponse, QueryMeta {}
 
 export interface TxnMethods {
   'Txn.Apply': { args: TxnRequest; reply: TxnResponse }
-  /** Without an index: it never blocks. */
+  /** Returns no index and never blocks. */
   'Txn.Read': { args: TxnReadRequest; reply: TxnReadResponse }
 }

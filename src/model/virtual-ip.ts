@@ -1,19 +1,19 @@
 /**
- * Virtual addresses of services of the mesh, as servers of Consul since 1.11 give them out while they apply the log. An
- * address is 240.0.0.0 and the number that stands in the last four bytes of `IP`.
+ * Virtual IPs of mesh services, which Consul servers since 1.11 assign while applying the Raft log. The address is
+ * 240.0.0.0 plus the number in the last four bytes of `IP`.
  */
 import type { PeeredServiceName } from './config-entries/config-entry.ts'
 import type { QueryOptions, RaftIndex, ToDatacenter } from './query.ts'
 
 export interface ServiceVirtualIp extends RaftIndex {
   Service: PeeredServiceName
-  /** 16 bytes, as Go keeps addresses; null in commands. */
+  /** 16 bytes, like Go's `net.IP`; null in commands. */
   IP: Uint8Array | null
-  /** Given by operators beside it. */
+  /** Additional addresses assigned by operators. */
   ManualIPs: string[] | null
 }
 
-/** The number given out last, and one that was given back. There is one row of either at most. */
+/** Either the counter (the number assigned last) or a released number. There is at most one row of each. */
 export interface FreeVirtualIp {
   IP: Uint8Array | null
   IsCounter: boolean
@@ -21,7 +21,7 @@ export interface FreeVirtualIp {
 
 export interface VirtualIpRequest extends QueryOptions, ToDatacenter {
   ServiceName: string
-  /** The cluster that the service belongs to; this one unless given. */
+  /** The peer that the service belongs to; defaults to the local cluster. */
   PeerName?: string
 }
 
@@ -31,14 +31,14 @@ export interface AssignVirtualIpsRequest extends QueryOptions, ToDatacenter {
 }
 
 export interface AssignVirtualIpsResponse {
-  /** False where the service has no address at all. */
+  /** False if the service has no virtual IP. */
   Found: boolean
-  /** Who had one of the addresses before. */
+  /** Services that previously had one of the addresses. */
   UnassignedFrom: PeeredServiceName[] | null
 }
 
 export interface VirtualIpMethods {
-  /** "" where it has none. */
+  /** Returns "" if the service has no virtual IP. */
   'Catalog.VirtualIPForService': { args: VirtualIpRequest; reply: string }
   'Internal.AssignManualServiceVIPs': { args: AssignVirtualIpsRequest; reply: AssignVirtualIpsResponse }
 }

@@ -1,8 +1,9 @@
 /**
- * What a proxy or gateway takes over from the cluster's configuration entries: which question asks for it, and how the
- * answer is laid under what was registered. Whoever registers has the last word; only what was left empty is filled.
- * Sources: Consul's agent/configentry/merge_service_config.go and agent/service_manager.go, which merge maps as
- * github.com/imdario/mergo does.
+ * Central configuration of proxies and gateways: builds the request for the defaults from config entries, and merges
+ * the response into the registered service. The registration takes precedence; only empty fields are filled in.
+ *
+ * Sources: Consul's agent/configentry/merge_service_config.go and agent/service_manager.go, which merge maps with
+ * github.com/imdario/mergo.
  */
 import type { ConnectProxyConfig, ExposeConfig, NodeService, Upstream } from '../catalog.ts'
 import { omitEmpty } from '../omit-empty.ts'
@@ -14,7 +15,7 @@ import type {
   UpstreamServiceConfig,
 } from './config-entry.ts'
 
-/** Of an answer, what is used. */
+/** The fields of the response that are used. */
 export type CentralDefaults = Pick<
   ServiceConfigResponse,
   | 'ProxyConfig'
@@ -34,10 +35,10 @@ export type CentralQuestion = Pick<
   'Name' | 'Datacenter' | 'Token' | 'MeshGateway' | 'Mode' | 'UpstreamServiceNames' | 'UpstreamIDs'
 >
 
-/** Real servers name the upstreams in another order each time. */
-export function usedDefaults(answer: CentralDefaults): CentralDefaults {
-  const { ProxyConfig, UpstreamConfigs, UpstreamIDConfigs, MeshGateway, Expose } = answer
-  const { Mode, TransparentProxy, MutualTLSMode, AccessLogs, EnvoyExtensions } = answer
+/** Extracts the used fields and sorts the upstreams, which Consul servers return in random order. */
+export function usedDefaults(response: CentralDefaults): CentralDefaults {
+  const { ProxyConfig, UpstreamConfigs, UpstreamIDConfigs, MeshGateway, Expose } = response
+  const { Mode, TransparentProxy, MutualTLSMode, AccessLogs, EnvoyExtensions } = response
   return {
     ...{ ProxyConfig, UpstreamIDConfigs, MeshGateway, Expose },
     ...{ Mode, TransparentProxy, MutualTLSMode, AccessLogs, EnvoyExtensions },
@@ -49,10 +50,10 @@ export function usedDefaults(answer: CentralDefaults): CentralDefaults {
 
 const GATEWAYS: ReadonlySet<string> = new Set(['mesh-gateway', 'terminating-gateway', 'ingress-gateway', 'api-gateway'])
 const TRANSPARENT = 'transparent'
-/** Namespace and partition of all that is in neither. */
+/** The default namespace and partition. */
 const DEFAULT = 'default'
 
-/** Other services have nothing that could be set for all. */
+/** Only sidecars and gateways have central configuration. */
 export function isCentral(service: NodeService): boolean {
   return isSidecar(service) || GATEWAYS.has(service.Kind)
 }
@@ -63,21 +64,21 @@ function isSidecar(service: NodeService): boolean {
 }
 
 /**
- * A sidecar is asked for by the name of the service that it stands for. Its upstreams are named twice: servers of 1.8 know
- * only `UpstreamIDs`, and later ones pass over those.
+ * A sidecar's configuration is requested under the name of its destination service. Upstreams are listed twice: 1.8
+ * servers know only `UpstreamIDs`, and later servers ignore that field.
  */
 export function centralQuestion(service: NodeService, token: string, datacenter: string): CentralQuestion {
   const { MeshGateway, Mode, Upstreams, DestinationServiceName } = service.Proxy
-  const asked: CentralQuestion = { Name: service.Service, Datacenter: datacenter, Token: token }
-  if (MeshGateway.Mode !== '') asked.MeshGateway = MeshGateway
-  if (Mode) asked.Mode = Mode
-  if (!isSidecar(service)) return asked
-  asked.Name = DestinationServiceName
+  const request: CentralQuestion = { Name: service.Service, Datacenter: datacenter, Token: token }
+  if (MeshGateway.Mode !== '') request.MeshGateway = MeshGateway
+  if (Mode) request.Mode = Mode
+  if (!isSidecar(service)) return request
+  request.Name = DestinationServiceName
   const destinations = (Upstreams ?? []).filter(isServiceUpstream).map(destinationOf)
-  if (destinations.length > 0) asked.UpstreamServiceNames = destinations
+  if (destinations.length > 0) request.UpstreamServiceNames = destinations
   const local = destinations.filter(({ Peer }) => Peer === '')
-  if (local.length > 0) asked.UpstreamIDs = local.map(({ ServiceName }) => ({ ID: ServiceName.Name }))
-  return asked
+  if (local.length > 0) request.UpstreamIDs = local.map(({ ServiceName }) => ({ ID: ServiceName.Name }))
+  return request
 }
 
 function isServiceUpstream({ DestinationType }: Upstream): boolean {
@@ -88,12 +89,12 @@ function destinationOf({ DestinationName, DestinationPeer }: Upstream): PeeredSe
   return { ServiceName: { Name: DestinationName }, Peer: DestinationPeer ?? '' }
 }
 
-/** The same for equal names. */
+/** A map key that identifies the service by peer and name. */
 export function keyOf({ ServiceName, Peer }: PeeredServiceName): string {
   return `${Peer}/${ServiceName.Name}`
 }
 
-/** The service as the catalog shall know it. */
+/** Returns the service with the defaults merged in, as it is registered in the catalog. */
 export function mergedService(service: NodeService, defaults: CentralDefaults | undefined): NodeService {
   if (defaults === undefined) return service
   const { Mode: _mode, TransparentProxy, MutualTLSMode, AccessLogs, EnvoyExtensions: _replaced, ...own } = service.Proxy
@@ -112,28 +113,29 @@ export function mergedService(service: NodeService, defaults: CentralDefaults | 
       own.Upstreams,
       centralUpstreams(defaults),
       MeshGateway.Mode,
-      // Gateways have no upstreams: the catalog refuses those that do, and so what agents of Consul 1.16 make of them.
+      // Add no upstreams to gateways: the catalog rejects gateways that have any, including those that Consul 1.16
+      // agents produce this way.
       Mode === TRANSPARENT && isSidecar(service),
     ),
     ...omitEmpty({
       Mode,
-      TransparentProxy: filled(TransparentProxy, defaults.TransparentProxy),
+      TransparentProxy: fillEmpty(TransparentProxy, defaults.TransparentProxy),
       MutualTLSMode: MutualTLSMode || defaults.MutualTLSMode,
-      AccessLogs: filled(AccessLogs, defaults.AccessLogs),
+      AccessLogs: fillEmpty(AccessLogs, defaults.AccessLogs),
       EnvoyExtensions: extensions,
     }),
   }
   return { ...service, Proxy: merged }
 }
 
-function mergedExpose(own: ExposeConfig, under: ExposeConfig): ExposeConfig {
+function mergedExpose(own: ExposeConfig, defaults: ExposeConfig): ExposeConfig {
   return {
-    Checks: own.Checks || under.Checks,
-    Paths: isEmpty(own.Paths) ? (under.Paths ?? own.Paths) : own.Paths,
+    Checks: own.Checks || defaults.Checks,
+    Paths: isEmpty(own.Paths) ? (defaults.Paths ?? own.Paths) : own.Paths,
   }
 }
 
-/** What is said of each upstream, in whichever form the server answered. */
+/** The central configuration of each upstream, from either response format. */
 function centralUpstreams({ UpstreamConfigs, UpstreamIDConfigs }: CentralDefaults): Map<string, UpstreamServiceConfig> {
   const configs = Array.isArray(UpstreamConfigs)
     ? UpstreamConfigs
@@ -145,8 +147,9 @@ function centralUpstreams({ UpstreamConfigs, UpstreamIDConfigs }: CentralDefault
 }
 
 /**
- * @param gateway mode of the proxy, which upstreams take over where the server says nothing of theirs, as those of 1.8 do
- * @param transparent the proxy has upstreams that nobody registered: those that have a configuration are added
+ * @param gateway the proxy's mesh gateway mode, which upstreams inherit if the server returns none for them (as 1.8
+ *   servers do)
+ * @param transparent the proxy has implicit upstreams, so centrally configured ones are added
  */
 function mergedUpstreams(
   own: Upstream[] | null,
@@ -156,9 +159,9 @@ function mergedUpstreams(
 ): Upstream[] | null {
   const merged = own?.map((upstream) => {
     if (!isServiceUpstream(upstream)) return upstream
-    const said = central.get(keyOf(destinationOf(upstream)))
-    const MeshGateway = { Mode: upstream.MeshGateway?.Mode || gatewayMode(said?.Config) || gateway }
-    return { ...upstream, MeshGateway, Config: mergedUpstreamConfig(upstream, said?.Config) }
+    const centralConfig = central.get(keyOf(destinationOf(upstream)))
+    const MeshGateway = { Mode: upstream.MeshGateway?.Mode || gatewayMode(centralConfig?.Config) || gateway }
+    return { ...upstream, MeshGateway, Config: mergedUpstreamConfig(upstream, centralConfig?.Config) }
   })
   if (!transparent) return merged ?? null
   const known = new Set(own?.filter(isServiceUpstream).map((upstream) => keyOf(destinationOf(upstream))))
@@ -166,10 +169,10 @@ function mergedUpstreams(
   return added.length === 0 ? (merged ?? null) : [...(merged ?? []), ...added]
 }
 
-/** How a peered service wants to be called, its own cluster says. */
-function mergedUpstreamConfig(upstream: Upstream, under: UntypedMap | null | undefined): UntypedMap | null {
-  if (under === undefined || under === null) return upstream.Config
-  const { mesh_gateway: _inItsOwnField, ...merged } = mergedMap(upstream.Config, under) ?? {}
+/** The protocol of a peered service is determined by its own cluster, so the central one is not applied. */
+function mergedUpstreamConfig(upstream: Upstream, defaults: UntypedMap | null | undefined): UntypedMap | null {
+  if (defaults === undefined || defaults === null) return upstream.Config
+  const { mesh_gateway: _movedToMeshGateway, ...merged } = mergedMap(upstream.Config, defaults) ?? {}
   if (upstream.DestinationPeer) {
     delete merged.protocol
     if (upstream.Config?.protocol !== undefined) merged.protocol = upstream.Config.protocol
@@ -200,16 +203,16 @@ function gatewayMode(config: UntypedMap | null | undefined): string {
   return typeof mode === 'string' ? mode : ''
 }
 
-/** Field by field. */
-function filled<T extends object>(own: T | undefined, under: T): T {
-  return { ...under, ...omitEmpty(own ?? {}) }
+/** Fills the empty fields of `own` from `defaults`. */
+function fillEmpty<T extends object>(own: T | undefined, defaults: T): T {
+  return { ...defaults, ...omitEmpty(own ?? {}) }
 }
 
-/** Maps are merged at every depth; of lists, and of all else, the first that is not empty stays. */
-function mergedMap(own: UntypedMap | null, under: UntypedMap | null): UntypedMap | null {
-  if (under === null) return own
+/** Merges maps recursively. For lists and scalars, the first non-empty value wins. */
+function mergedMap(own: UntypedMap | null, defaults: UntypedMap | null): UntypedMap | null {
+  if (defaults === null) return own
   const merged: UntypedMap = { ...own }
-  for (const [key, value] of Object.entries(under)) {
+  for (const [key, value] of Object.entries(defaults)) {
     const before = merged[key]
     if (isEmpty(before)) merged[key] = value
     else if (isMap(before) && isMap(value)) merged[key] = mergedMap(before, value)

@@ -1,4 +1,4 @@
-/** What configuration entries of several kinds are made of. */
+/** Field definitions shared by several kinds of config entries. */
 
 import {
   always,
@@ -17,19 +17,19 @@ import {
 } from '../fields.ts'
 import * as proxy from '../proxy.ts'
 
-/** The kind of an entry, and its name. */
+/** The `Kind` and `Name` fields of an entry. */
 export const headOf = <K extends string>(_kind: K) => ({
   Kind: always(string as Field<string> as Field<K>),
   Name: always(string),
 })
 
 export const META = { Meta: map(string) }
-/** A number over the content, by which copies are compared; 0 where nobody reckoned it. */
+/** Content hash used to compare replicas; 0 if it was not computed. */
 export const HASH = wireOmitEmpty({ Hash: uint64 })
 export const INDEXES = { CreateIndex: always(integer), ModifyIndex: always(integer) }
 export const TAIL = { ...META, ...HASH, ...INDEXES }
 
-// The tables of service registrations, with `others` in their types.
+// The field tables of service registrations, with `others` added to their types.
 export const meshGateway = struct(proxy.meshGatewayConfig.name, proxy.meshGatewayConfig.fields)
 export const expose = struct(proxy.exposeConfig.name, {
   ...proxy.exposeConfig.fields,
@@ -39,7 +39,7 @@ export const transparentProxy = struct(proxy.transparentProxyConfig.name, proxy.
 export const envoyExtension = struct(proxy.envoyExtension.name, proxy.envoyExtension.fields)
 export type EnvoyExtension = Infer<typeof envoyExtension>
 
-/** When a proxy stops sending requests to an instance that fails them. */
+/** Outlier detection: when a proxy stops sending requests to a failing instance. */
 export const passiveHealthCheck = struct('PassiveHealthCheck', {
   Interval: nanos,
   MaxFailures: uint32,
@@ -49,7 +49,7 @@ export const passiveHealthCheck = struct('PassiveHealthCheck', {
 })
 export type PassiveHealthCheck = Infer<typeof passiveHealthCheck>
 
-/** What is done to the headers of requests or answers. */
+/** Modifications of request or response headers. */
 export const headerModifiers = struct('HTTPHeaderModifiers', {
   Add: map(string),
   Set: map(string),
@@ -60,7 +60,7 @@ export type HeaderModifiers = Infer<typeof headerModifiers>
 export const failoverPolicy = struct('ServiceResolverFailoverPolicy', { Mode: string, Regions: list(string) })
 export const prioritizeByLocality = struct('ServiceResolverPrioritizeByLocality', { Mode: string })
 
-/** A place in another entry. */
+/** A reference to another entry, or to a section of it. */
 export const resourceReference = struct('ResourceReference', {
   Kind: always(string),
   Name: always(string),

@@ -1,6 +1,8 @@
 /**
- * Configuration entries: their kinds, rows and commands, and the methods that read and write them. What each kind says is
- * in proxy.ts, routing.ts, gateways.ts and intentions.ts; what it may say in rules.ts.
+ * Config entries: their kinds, rows, requests and RPC methods.
+ *
+ * The fields of each kind are defined in proxy.ts, routing.ts, gateways.ts and intentions.ts; validation is in
+ * rules.ts.
  */
 import type { DCSpecificRequest, ExposeConfig, MeshGatewayConfig, Untyped } from '../catalog.ts'
 import { type DeepPartial, type Field, type Infer, type WithOthers, withDefaults } from '../fields.ts'
@@ -46,7 +48,7 @@ export type {
   ServiceSplitter,
 } from './routing.ts'
 
-/** What an entry of each kind is made of, in the order in which Consul names the kinds. */
+/** The fields of each kind, in the order in which Consul lists the kinds. */
 export const ENTRY_FIELDS = {
   'service-defaults': serviceDefaults,
   'proxy-defaults': proxyDefaults,
@@ -68,7 +70,7 @@ export const ENTRY_FIELDS = {
 export type ConfigKind = keyof typeof ENTRY_FIELDS
 export const CONFIG_KINDS = Object.keys(ENTRY_FIELDS) as ConfigKind[]
 
-/** Those that Consul 1.8 knows: a server of that version ends at any other. */
+/** The kinds that Consul 1.8 knows. A 1.8 server crashes on any other kind. */
 export const FIRST_KINDS: readonly string[] = CONFIG_KINDS.slice(0, 7)
 
 export type EntryOf<K extends ConfigKind> = Infer<(typeof ENTRY_FIELDS)[K]>
@@ -79,17 +81,20 @@ export const PROXY_CONFIG_GLOBAL = 'global'
 export const MESH_NAME = 'mesh'
 export const WILDCARD = '*'
 
-/** To the compiler, every kind that only later versions of Consul know is this one. */
+/** In the type system, this stands for every kind that only later Consul versions know. */
 type UnknownKind = 'unknown'
 
-/** An entry that a server of a later version wrote: kept and given back as it is, with all that it says in `others`. */
+/**
+ * An entry written by a server of a later version. It is stored and returned unchanged, with all its fields in
+ * `others`.
+ */
 export interface UnknownEntry extends RaftIndex, WithOthers {
   Kind: UnknownKind
   Name: string
   Meta: Record<string, string> | null
 }
 
-/** An entry of a kind that is known. */
+/** An entry of a known kind. */
 export type KnownEntry = { [K in ConfigKind]: EntryOf<K> }[ConfigKind]
 export type ConfigEntry = KnownEntry | UnknownEntry
 
@@ -97,32 +102,32 @@ export function isConfigKind(kind: string): kind is ConfigKind {
   return Object.hasOwn(ENTRY_FIELDS, kind)
 }
 
-/** Of Consul's other edition. Here there are none, which who asks for them is told as for other kinds. */
+/** A Consul Enterprise kind. No such entries exist here, but reads return an empty result as for other kinds. */
 export const SAMENESS_GROUP = 'sameness-group'
 
 export function isKnown(entry: ConfigEntry): entry is KnownEntry {
   return isConfigKind(entry.Kind)
 }
 
-/** The whole entry that a part of it stands for: what is not said says nothing. */
+/** Completes a partial entry with zero values. */
 export function completeEntry<K extends ConfigKind>(part: { Kind: K } & DeepPartial<EntryOf<K>>): EntryOf<K> {
   return withDefaults(ENTRY_FIELDS[part.Kind] as Field<EntryOf<K>>, part)
 }
 
 export interface ConfigEntryRequest extends WriteRequest, ToDatacenter {
   Op: 'upsert' | 'upsert-cas' | 'upsert-with-status-cas' | 'delete' | 'delete-cas' | ''
-  /** Where the operation compares, `ModifyIndex` says with what; for deletions only that, kind and name count. */
+  /** For CAS operations, `ModifyIndex` is the index to compare with. Deletions use only that, the kind and the name. */
   Entry: ConfigEntry
 }
 
 export interface ConfigEntryQuery extends QueryOptions, ToDatacenter {
   Kind: string
-  /** Not asked for a list. */
+  /** Not used when listing. */
   Name?: string
 }
 
 export interface ConfigEntryListAllRequest extends DCSpecificRequest {
-  /** Those of 1.8 where none are named, as callers of that version name none. */
+  /** Defaults to the 1.8 kinds, because 1.8 callers do not set this field. */
   Kinds?: string[] | null
 }
 
@@ -139,7 +144,7 @@ export interface IndexedGenericConfigEntries extends QueryMeta {
   Entries: ConfigEntry[]
 }
 
-/** A service of this cluster, or of one that it is peered with. */
+/** A service of the local cluster or of a peer. */
 export interface PeeredServiceName {
   ServiceName: { Name: string }
   Peer: string
@@ -147,10 +152,13 @@ export interface PeeredServiceName {
 
 export interface ServiceConfigRequest extends QueryOptions, ToDatacenter {
   Name: string
-  /** How the asking proxy is registered. */
+  /** Settings from the registration of the requesting proxy. */
   MeshGateway?: MeshGatewayConfig
   Mode?: string
-  /** Upstreams are asked for in the words of 1.9 and later, of 1.8, or of earlier versions; the answer uses the same. */
+  /**
+   * The upstreams, in the request format of 1.9 and later, of 1.8, or of earlier versions. The response uses the
+   * matching format.
+   */
   UpstreamServiceNames?: PeeredServiceName[] | null
   UpstreamIDs?: { ID: string }[] | null
   Upstreams?: string[] | null
@@ -168,7 +176,7 @@ export interface ServiceConfigResponse
     Pick<ServiceDefaults, 'TransparentProxy' | 'MutualTLSMode' | 'Mode' | 'Meta'>,
     Pick<ProxyDefaults, 'AccessLogs'> {
   ProxyConfig: UntypedMap | null
-  /** A list for askers since 1.9, by name for those before 1.8. */
+  /** A list for callers since 1.9; a map by name for callers before 1.8. */
   UpstreamConfigs: UpstreamServiceConfig[] | Record<string, UntypedMap> | null
   UpstreamIDConfigs: { Upstream: { ID: string }; Config: UntypedMap | null }[] | null
   MeshGateway: MeshGatewayConfig
@@ -179,7 +187,7 @@ export interface ServiceConfigResponse
 
 export interface ConfigEntryMethods {
   'ConfigEntry.Apply': { args: ConfigEntryRequest; reply: boolean }
-  /** Servers of 1.8 answer nothing; where they deleted, that reads false. */
+  /** 1.8 servers return an empty reply, so `Deleted` is false even if they deleted the entry. */
   'ConfigEntry.Delete': { args: ConfigEntryRequest; reply: { Deleted: boolean } }
   'ConfigEntry.Get': { args: ConfigEntryQuery; reply: ConfigEntryResponse }
   'ConfigEntry.List': { args: ConfigEntryQuery; reply: IndexedConfigEntries }

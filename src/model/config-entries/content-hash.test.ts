@@ -3,8 +3,8 @@ import { test } from 'node:test'
 import { completeEntry } from './config-entry.ts'
 import { contentHash } from './content-hash.ts'
 
-/** Seen in the log of Consul 1.16.4. */
-test('hashes are those that real servers write', () => {
+/** The expected values are from the Raft log of Consul 1.16.4. */
+test('hashes match those of Consul', () => {
   const TransparentProxy = { MeshDestinationsOnly: true }
   assert.equal(contentHash(completeEntry({ Kind: 'mesh', TransparentProxy })), 17359442936272260158n)
   const Services = [{ Name: 'web', Consumers: [{ Peer: 'other' }] }]
@@ -19,7 +19,7 @@ test('hashes are those that real servers write', () => {
   assert.equal(contentHash(completeEntry({ Kind: 'service-intentions', Name: 'cache', Sources })), 8639077493641665491n)
 })
 
-test('indexes and the hash itself do not count, all else does', () => {
+test('the hash covers all fields except the indexes and the hash itself', () => {
   const entry = completeEntry({ Kind: 'service-defaults', Name: 'web', Protocol: 'http' })
   const hash = contentHash(entry)
   assert.equal(contentHash({ ...entry, Hash: 1n, CreateIndex: 7, ModifyIndex: 9 }), hash)

@@ -1,19 +1,19 @@
-/** The `Hash` of a configuration entry, by which servers and tools see whether its content differs from another's. */
+/** Computes the `Hash` of a config entry, which servers and tools use to detect content changes. */
 import { hashFloat, hashInt, hashList, hashMap, hashStruct, hashText } from '../../base/struct-hash.ts'
 import type { Field } from '../fields.ts'
 import { type ConfigEntry, ENTRY_FIELDS, isKnown } from './config-entry.ts'
 
-/** Besides the entries themselves, structs that have room for the namespace and partition of the other edition, by Go's names. */
+/** Go names of the structs, besides the entries themselves, that embed `EnterpriseMeta` (namespace and partition). */
 const WITH_TENANCY = new Set([
   ...['UpstreamConfig', 'IngressService', 'LinkedService', 'SourceIntention', 'ResourceReference'],
   ...['HTTPService', 'TCPService', 'ServiceName'],
 ])
 const TENANCY = 'EnterpriseMeta'
-const LEFT_OUT = new Set(['Hash', 'CreateIndex', 'ModifyIndex'])
-/** Of a pointer to nothing, and of nothing where anything may be. */
-const NOTHING = hashInt(0)
+const EXCLUDED_FIELDS = new Set(['Hash', 'CreateIndex', 'ModifyIndex'])
+/** The hash of a nil pointer or nil interface value. */
+const NIL_HASH = hashInt(0)
 
-/** 0 for kinds that are not known: nobody can tell what counts there. */
+/** Returns 0 for unknown kinds, whose hashed fields are not known. */
 export function contentHash(entry: ConfigEntry): bigint {
   return isKnown(entry) ? hashOf(ENTRY_FIELDS[entry.Kind], entry) : 0n
 }
@@ -22,13 +22,13 @@ export function withHash<E extends ConfigEntry>(entry: E): E {
   return { ...entry, Hash: contentHash(entry) }
 }
 
-/** @param value undefined: unset */
+/** @param value undefined if unset */
 export function hashOf(field: Field, value: unknown): bigint {
   switch (field.kind) {
     case 'struct':
       return hashStruct(field.name, fieldHashes(field, (value ?? {}) as Record<string, unknown>))
     case 'pointer':
-      return value === null || value === undefined ? NOTHING : hashOf(field.of, value)
+      return value === null || value === undefined ? NIL_HASH : hashOf(field.of, value)
     case 'list':
       return hashList((value as unknown[] | null)?.map((each) => hashOf(field.of, each)) ?? [])
     case 'map':
@@ -60,7 +60,7 @@ function* fieldHashes(
 ): Generator<readonly [string, bigint]> {
   const isEntry = 'Hash' in struct.fields
   for (const [name, field] of Object.entries(struct.fields)) {
-    if (field.skipWire !== true && !(isEntry && LEFT_OUT.has(name))) yield [name, hashOf(field, value[name])]
+    if (field.skipWire !== true && !(isEntry && EXCLUDED_FIELDS.has(name))) yield [name, hashOf(field, value[name])]
   }
   if (isEntry || WITH_TENANCY.has(struct.name)) {
     yield [TENANCY, hashText(TENANCY)]
@@ -80,6 +80,6 @@ function untypedHash(value: unknown): bigint {
   if (typeof value === 'bigint') return hashInt(value)
   if (typeof value === 'boolean') return hashInt(value ? 1 : 0, 1)
   if (Array.isArray(value)) return hashList(value.map(untypedHash))
-  if (typeof value !== 'object' || value === null) return NOTHING
+  if (typeof value !== 'object' || value === null) return NIL_HASH
   return hashMap(Object.entries(value).map(([key, each]) => [hashText(key), untypedHash(each)]))
 }

@@ -1,6 +1,6 @@
 /**
- * Configuration entries of gateways and of what leads to and through them: `ingress-gateway`, `terminating-gateway`,
- * `api-gateway`, `bound-api-gateway`, `http-route`, `tcp-route`, `inline-certificate`, `exported-services`.
+ * Config entries for gateways and their routes: `ingress-gateway`, `terminating-gateway`, `api-gateway`,
+ * `bound-api-gateway`, `http-route`, `tcp-route`, `inline-certificate`, `exported-services`.
  */
 
 import {
@@ -32,7 +32,7 @@ import {
   TLS_VERSIONS,
 } from './common.ts'
 
-/** Where a proxy gets a certificate from, by Envoy's secret discovery. */
+/** The source of a certificate loaded through Envoy's secret discovery service (SDS). */
 const SDS = { SDS: pointer(struct('GatewayTLSSDSConfig', { ClusterName: string, CertResource: string })) }
 export const gatewayTls = struct('GatewayTLSConfig', {
   Enabled: always(boolean),
@@ -90,7 +90,7 @@ export const terminatingGateway = struct('TerminatingGatewayConfigEntry', {
 })
 export type TerminatingGateway = Infer<typeof terminatingGateway>
 
-/** What became of an entry, as Consul's own controllers write it. */
+/** The status of an entry, written by Consul's controllers. */
 const STATUS = {
   Status: struct('Status', {
     Conditions: always(
@@ -131,7 +131,7 @@ export const apiGateway = struct('APIGatewayConfigEntry', {
 })
 export type ApiGateway = Infer<typeof apiGateway>
 
-/** Which routes and certificates are in force at an API gateway. Written by Consul's own controllers alone. */
+/** The routes and certificates bound to an API gateway. Written only by Consul's controllers. */
 export const boundApiGateway = struct('BoundAPIGatewayConfigEntry', {
   ...headOf('bound-api-gateway'),
   Listeners: always(
@@ -205,7 +205,7 @@ export const inlineCertificate = struct('InlineCertificateConfigEntry', {
 })
 export type InlineCertificate = Infer<typeof inlineCertificate>
 
-/** Which services the clusters that this one is peered with may see. The wire does not tell its kind. */
+/** The services exported to peers. The wire format has no `Kind` field. */
 export const exportedServices = struct('ExportedServicesConfigEntry', {
   Kind: skipWire(headOf('exported-services').Kind),
   Name: always(string),

@@ -1,4 +1,4 @@
-/** Configuration entries that say who may call whom: `service-intentions` and `jwt-provider`. */
+/** Config entries for service-to-service authorization: `service-intentions` and `jwt-provider`. */
 
 import {
   always,
@@ -16,7 +16,7 @@ import {
 } from '../fields.ts'
 import { headOf, TAIL } from './common.ts'
 
-/** What the token of a request must say. */
+/** Requirements on the JWT of a request. */
 export const jwtRequirement = struct('IntentionJWTRequirement', {
   Providers: list(
     struct('IntentionJWTProvider', {
@@ -52,7 +52,7 @@ export const intentionPermission = struct('IntentionPermission', {
 })
 export type IntentionPermission = Infer<typeof intentionPermission>
 
-/** The intention for calls from one service. What is called legacy is there for intentions that have an ID. */
+/** The intention for one source service. The `Legacy*` fields are used by intentions that have an ID. */
 export const sourceIntention = struct('SourceIntention', {
   Name: always(string),
   Action: string,
@@ -69,7 +69,7 @@ export const sourceIntention = struct('SourceIntention', {
 })
 export type SourceIntention = Infer<typeof sourceIntention>
 
-/** Named as the service that is called; the source that decides first stands first. */
+/** Named after the destination service. Sources are sorted by descending precedence. */
 export const serviceIntentions = struct('ServiceIntentionsConfigEntry', {
   ...headOf('service-intentions'),
   Sources: always(list(sourceIntention)),

@@ -1,4 +1,4 @@
-/** Configuration entries that say how proxies behave: `service-defaults`, `proxy-defaults` and `mesh`. */
+/** Config entries that configure proxies: `service-defaults`, `proxy-defaults` and `mesh`. */
 
 import {
   always,
@@ -35,7 +35,7 @@ export const upstreamLimits = struct('UpstreamLimits', {
   MaxConcurrentRequests: pointer(integer),
 })
 
-/** How the proxies of one service call another. */
+/** How the proxies of a service connect to an upstream. */
 export const upstreamConfig = struct('UpstreamConfig', {
   Name: string,
   Peer: always(string),
@@ -50,7 +50,7 @@ export const upstreamConfig = struct('UpstreamConfig', {
 })
 export type UpstreamConfig = Infer<typeof upstreamConfig>
 
-/** What both kinds of defaults say. */
+/** Fields common to `service-defaults` and `proxy-defaults`. */
 const PROXY = {
   ...wireOmitEmpty({ Mode: string, TransparentProxy: transparentProxy, MutualTLSMode: string }),
   MeshGateway: meshGateway,
@@ -66,11 +66,11 @@ export const serviceDefaults = struct('ServiceConfigEntry', {
     UpstreamConfig: pointer(
       struct('UpstreamConfiguration', {
         Overrides: list(upstreamConfig),
-        /** Without a name. */
+        /** `Name` must be empty. */
         Defaults: pointer(upstreamConfig),
       }),
     ),
-    /** Of a service outside the mesh. */
+    /** The addresses of a service outside the mesh. */
     Destination: pointer(struct('DestinationConfig', { Addresses: list(string), Port: integer })),
     MaxInboundConnections: integer,
     LocalConnectTimeoutMs: integer,
@@ -87,7 +87,7 @@ export const accessLogs = struct(accessLogsConfig.name, accessLogsConfig.fields)
 export const proxyDefaults = struct('ProxyConfigEntry', {
   ...headOf('proxy-defaults'),
   Config: always(map(untyped)),
-  /** What `Config` says of it, read once. */
+  /** The protocol from `Config`, parsed once. */
   ...wireOmitEmpty({ Protocol: skipJson(string) }),
   ...PROXY,
   ...wireOmitEmpty({
@@ -102,7 +102,7 @@ export type ProxyDefaults = Infer<typeof proxyDefaults>
 
 const tlsOfDirection = struct('MeshDirectionalTLSConfig', TLS_VERSIONS)
 
-/** For all proxies of the mesh. The wire tells neither its kind nor a name. */
+/** Mesh-wide settings. The wire format has neither `Kind` nor `Name`. */
 export const mesh = struct('MeshConfigEntry', {
   Kind: skipWire(headOf('mesh').Kind),
   Name: skipWire(skipJson(string)),

@@ -1,4 +1,4 @@
-/** Configuration entries that lead a service's requests: `service-router`, `service-splitter`, `service-resolver`. */
+/** Config entries that route a service's requests: `service-router`, `service-splitter`, `service-resolver`. */
 
 import {
   always,
@@ -64,7 +64,7 @@ export const serviceRouter = struct('ServiceRouterConfigEntry', {
 export type ServiceRouter = Infer<typeof serviceRouter>
 
 export const serviceSplit = struct('ServiceSplit', {
-  /** Percent, with two digits behind the point. */
+  /** A percentage with two decimal places. */
   Weight: always(float32),
   Service: string,
   ServiceSubset: string,
@@ -84,16 +84,16 @@ export type ServiceSplitter = Infer<typeof serviceSplitter>
 export const resolverSubset = struct('ServiceResolverSubset', { Filter: string, OnlyPassing: boolean })
 export type ResolverSubset = Infer<typeof resolverSubset>
 
-const PLACE = { Service: string, ServiceSubset: string }
+const TARGET_FIELDS = { Service: string, ServiceSubset: string }
 
 export const resolverFailover = struct('ServiceResolverFailover', {
-  ...PLACE,
+  ...TARGET_FIELDS,
   Namespace: string,
   Datacenters: list(string),
   ...wireOmitEmpty({
     Targets: list(
       struct('ServiceResolverFailoverTarget', {
-        ...PLACE,
+        ...TARGET_FIELDS,
         Partition: string,
         Namespace: string,
         Datacenter: string,
@@ -130,14 +130,14 @@ export const serviceResolver = struct('ServiceResolverConfigEntry', {
   Subsets: map(resolverSubset),
   Redirect: pointer(
     struct('ServiceResolverRedirect', {
-      ...PLACE,
+      ...TARGET_FIELDS,
       Namespace: string,
       ...wireOmitEmpty({ Partition: string }),
       Datacenter: string,
       ...wireOmitEmpty({ Peer: string, SamenessGroup: string }),
     }),
   ),
-  /** By subset, or "*" for all that have none of their own. */
+  /** Keyed by subset; "*" applies to all subsets without their own entry. */
   Failover: map(resolverFailover),
   ...wireOmitEmpty({ PrioritizeByLocality: pointer(prioritizeByLocality), LoadBalancer: pointer(loadBalancer) }),
   ...TAIL,

@@ -1,4 +1,4 @@
-/** What entries of gateways, of the routes to them, and exported-services may say by themselves. */
+/** Normalizes and validates gateway, route and exported-services entries. */
 
 import { firstFault, given, isDomainName, isHttpMethod, repeated, tlsFault } from '../meta-rules.ts'
 import type { ResourceReference } from './common.ts'
@@ -29,13 +29,13 @@ export function ingressFault({ TLS, Listeners }: IngressGateway): string | undef
   for (const listener of Listeners ?? []) {
     if (ports.has(listener.Port)) return `port ${listener.Port} declared on two listeners`
     ports.add(listener.Port)
-    const fault = listenerFault(listener, TLS)
-    if (fault !== undefined) return fault
+    const error = listenerError(listener, TLS)
+    if (error !== undefined) return error
   }
   return undefined
 }
 
-function listenerFault(listener: IngressListener, gatewayTls: IngressGateway['TLS']): string | undefined {
+function listenerError(listener: IngressListener, gatewayTls: IngressGateway['TLS']): string | undefined {
   const { Port, Protocol, TLS, Services } = listener
   const where = `(listener on port ${Port})`
   if (!PROTOCOLS.includes(Protocol)) {
@@ -49,25 +49,25 @@ function listenerFault(listener: IngressListener, gatewayTls: IngressGateway['TL
   if (tls !== undefined) return tls
   const hosts = new Set<string>()
   for (const service of Services) {
-    const fault = ingressServiceFault(service, Protocol, where) ?? sdsFault(gatewayTls, listener, service, where)
-    if (fault !== undefined) return fault
+    const error = ingressServiceError(service, Protocol, where) ?? sdsError(gatewayTls, listener, service, where)
+    if (error !== undefined) return error
     for (const host of service.Hosts ?? []) {
       if (hosts.has(host)) return `Hosts must be unique within a specific listener ${where}`
       hosts.add(host)
-      const wrong = hostFault(host, gatewayTls.Enabled)
-      if (wrong !== undefined) return wrong
+      const invalid = hostError(host, gatewayTls.Enabled)
+      if (invalid !== undefined) return invalid
     }
   }
   return undefined
 }
 
-function ingressServiceFault(service: IngressService, protocol: string, where: string): string | undefined {
+function ingressServiceError(service: IngressService, protocol: string, where: string): string | undefined {
   const { Name, Hosts } = service
   const count = Hosts?.length ?? 0
   if (protocol === 'tcp') {
     for (const name of ['RequestHeaders', 'ResponseHeaders'] as const) {
-      const said = Object.values(service[name] ?? {}).some((each) => each !== null && Object.keys(each).length > 0)
-      if (said) return `${name} of service "${Name}" are only valid for http, http2 and grpc protocols ${where}`
+      const isSet = Object.values(service[name] ?? {}).some((each) => each !== null && Object.keys(each).length > 0)
+      if (isSet) return `${name} of service "${Name}" are only valid for http, http2 and grpc protocols ${where}`
     }
     if (Name === WILDCARD) return `Wildcard service name is only valid for protocol = 'http' ${where}`
     if (count > 0) return `Associating hosts to a service is not supported for the ${protocol} protocol ${where}`
@@ -78,8 +78,8 @@ function ingressServiceFault(service: IngressService, protocol: string, where: s
   return check === undefined ? undefined : `PassiveHealthCheck.${check} ${where}`
 }
 
-/** Certificates by Envoy's secret discovery: what one level leaves out, a level above it must say. */
-function sdsFault(
+/** Validates SDS settings: what one level omits must be set at a level above it. */
+function sdsError(
   { SDS: gateway }: IngressGateway['TLS'],
   { TLS }: IngressListener,
   service: IngressService,
@@ -99,7 +99,7 @@ function sdsFault(
   return own.ClusterName || cluster ? undefined : `TLS.SDS.ClusterName is required if CertResource is set: ${what}`
 }
 
-function hostFault(host: string, tls: boolean): string | undefined {
+function hostError(host: string, tls: boolean): string | undefined {
   if (host === WILDCARD) {
     if (!tls) return undefined
     return "Host '*' is not allowed when TLS is enabled, all hosts must be valid DNS records to add as a DNSSAN"
@@ -145,8 +145,8 @@ const LISTENER_LABEL = /^[a-z0-9]([-a-z0-9]*[a-z0-9])?$/
 export function apiGatewayFault({ Listeners }: ApiGateway): string | undefined {
   const listeners = Listeners ?? []
   if (listeners.length === 0) return 'api gateway must have at least one listener'
-  const twice = repeated(listeners.map(({ Name }) => Name))
-  if (twice !== undefined) return `found multiple listeners with the name "${twice}"`
+  const duplicate = repeated(listeners.map(({ Name }) => Name))
+  if (duplicate !== undefined) return `found multiple listeners with the name "${duplicate}"`
   const firstOnPort = new Map(listeners.toReversed().map((listener) => [listener.Port, listener]))
   for (const one of listeners) {
     const other = firstOnPort.get(one.Port)!
@@ -177,10 +177,10 @@ export function withParentKinds(parents: ResourceReference[] | null): ResourceRe
 }
 
 export function parentsFault(parents: ResourceReference[] | null): string | undefined {
-  const wrong = parents?.find(({ Kind }) => Kind !== 'api-gateway')
-  if (wrong !== undefined) return `unsupported parent kind: "${wrong.Kind}", must be 'api-gateway'`
-  const twice = repeated((parents ?? []).map(({ Name, SectionName }) => `${Name}/${SectionName}`))
-  return twice === undefined ? undefined : `route parents must be unique: ${twice}`
+  const invalid = parents?.find(({ Kind }) => Kind !== 'api-gateway')
+  if (invalid !== undefined) return `unsupported parent kind: "${invalid.Kind}", must be 'api-gateway'`
+  const duplicate = repeated((parents ?? []).map(({ Name, SectionName }) => `${Name}/${SectionName}`))
+  return duplicate === undefined ? undefined : `route parents must be unique: ${duplicate}`
 }
 
 type Rule = NonNullable<HttpRoute['Rules']>[number]
@@ -206,22 +206,22 @@ export function httpRouteFault({ Hostnames, Parents, Rules }: HttpRoute): string
     if (host.includes(WILDCARD)) return `host "${host}" must not be a wildcard`
   }
   return (
-    parentsFault(Parents) ?? firstFault(Rules, 'Rules', ({ Matches }) => firstFault(Matches, '.Matches', matchFault))
+    parentsFault(Parents) ?? firstFault(Rules, 'Rules', ({ Matches }) => firstFault(Matches, '.Matches', matchError))
   )
 }
 
 const QUERY_MATCHES = ['exact', 'present', 'regex']
 const HEADER_MATCHES = [...QUERY_MATCHES, 'prefix', 'suffix']
 
-function matchFault({ Headers, Method, Path, Query }: Match): string | undefined {
+function matchError({ Headers, Method, Path, Query }: Match): string | undefined {
   if (Method !== '' && !isHttpMethod(Method)) return `.Method: invalid method "${Method}"`
   const named = (kinds: readonly string[]) => (each: { Match: string; Name: string }) => {
     if (each.Name === '') return ': missing required Name field'
     return kinds.includes(each.Match) ? undefined : `: Match should be one of ${kinds.join(', ')}`
   }
-  const fault =
+  const error =
     firstFault(Query, '.Query', named(QUERY_MATCHES)) ?? firstFault(Headers, '.Headers', named(HEADER_MATCHES))
-  if (fault !== undefined) return fault
+  if (error !== undefined) return error
   if (!['exact', 'prefix', 'regex'].includes(Path.Match)) return '.Path: Match should be one of exact, prefix, regex'
   if (Path.Match !== 'regex' && !Path.Value.startsWith('/')) return `.Path: "${Path.Value}" doesn't start with '/'`
   return undefined

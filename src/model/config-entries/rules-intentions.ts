@@ -1,4 +1,4 @@
-/** What service-intentions and jwt-provider may say by themselves. */
+/** Normalizes and validates service-intentions and jwt-provider entries. */
 import { decodeBase64 } from '../../base/base64.ts'
 import { bytesFromText } from '../../base/text.ts'
 import { precedenceOf } from '../intention-rules.ts'
@@ -15,7 +15,7 @@ const WILDCARD = '*'
 const NAMESPACE = 'default'
 const ACTIONS = ['allow', 'deny']
 
-/** With what follows from the others filled in, the one that decides first in front. */
+/** Fills in the derived fields and sorts the sources by descending precedence. */
 export function normalizedSources({ Name: destination, Sources }: ServiceIntentions): SourceIntention[] | null {
   const normalized = (source: SourceIntention): SourceIntention => ({
     ...source,
@@ -38,26 +38,26 @@ function normalizedPermission(permission: IntentionPermission): IntentionPermiss
 }
 
 export function serviceIntentionsFault({ Name, Sources, JWT }: ServiceIntentions): string | undefined {
-  if (isPartial(Name)) return "Name: wildcard character '*' cannot be used with partial values"
-  const jwt = jwtRequirementFault(JWT)
+  if (isPartialWildcard(Name)) return "Name: wildcard character '*' cannot be used with partial values"
+  const jwt = jwtRequirementError(JWT)
   if (jwt !== undefined) return jwt
   if (Sources === null || Sources.length === 0) return 'At least one source is required'
-  const twice = repeated(Sources.map((source) => `${source.Peer === '' ? '' : `${source.Peer}/`}${source.Name}`))
+  const duplicate = repeated(Sources.map((source) => `${source.Peer === '' ? '' : `${source.Peer}/`}${source.Name}`))
   return (
-    firstFault(Sources, 'Sources', (source) => sourceFault(source, Name === WILDCARD)) ??
-    (twice === undefined ? undefined : `Sources defines "${twice}" more than once`)
+    firstFault(Sources, 'Sources', (source) => sourceError(source, Name === WILDCARD)) ??
+    (duplicate === undefined ? undefined : `Sources defines "${duplicate}" more than once`)
   )
 }
 
-function isPartial(name: string): boolean {
+function isPartialWildcard(name: string): boolean {
   return name !== WILDCARD && name.includes(WILDCARD)
 }
 
-function sourceFault(source: SourceIntention, toAll: boolean): string | undefined {
+function sourceError(source: SourceIntention, wildcardDestination: boolean): string | undefined {
   const { Name, Action, Permissions, Peer } = source
   if (Name === '') return '.Name is required'
   if (source.SamenessGroup !== '') return '.SamenessGroup: Sameness groups are a Consul Enterprise feature'
-  if (isPartial(Name)) return ".Name: wildcard character '*' cannot be used with partial values"
+  if (isPartialWildcard(Name)) return ".Name: wildcard character '*' cannot be used with partial values"
   if (Peer.includes(WILDCARD)) return ".Peer: cannot use wildcard '*' in peer"
   if (bytesFromText(source.Description).length > META_VALUE_BYTES_MAX) {
     return `.Description exceeds maximum length ${META_VALUE_BYTES_MAX}`
@@ -67,22 +67,22 @@ function sourceFault(source: SourceIntention, toAll: boolean): string | undefine
     return ACTIONS.includes(Action) ? undefined : ".Action must be set to 'allow' or 'deny'"
   }
   if (Action !== '') return '.Action must be omitted if Permissions are specified'
-  if (toAll) return '.Permissions cannot be specified on intentions with wildcarded destinations'
-  return firstFault(Permissions, '.Permissions', permissionFault)
+  if (wildcardDestination) return '.Permissions cannot be specified on intentions with wildcarded destinations'
+  return firstFault(Permissions, '.Permissions', permissionError)
 }
 
-function permissionFault({ Action, HTTP, JWT }: IntentionPermission): string | undefined {
+function permissionError({ Action, HTTP, JWT }: IntentionPermission): string | undefined {
   if (!ACTIONS.includes(Action)) return ".Action must be set to 'allow' or 'deny'"
   if (HTTP === null) return '.HTTP is required'
-  const fault = requestMatchFault(HTTP)
-  if (fault !== undefined) return `.HTTP: ${fault}`
+  const error = requestMatchFault(HTTP)
+  if (error !== undefined) return `.HTTP: ${error}`
   const conditions = (HTTP.Header ?? []).length + (HTTP.Methods ?? []).length
   if (conditions + given(HTTP.PathExact, HTTP.PathPrefix, HTTP.PathRegex) === 0) return '.HTTP should not be empty'
-  const jwt = jwtRequirementFault(JWT)
+  const jwt = jwtRequirementError(JWT)
   return jwt === undefined ? undefined : `.${jwt}`
 }
 
-function jwtRequirementFault(jwt: JwtRequirement | null): string | undefined {
+function jwtRequirementError(jwt: JwtRequirement | null): string | undefined {
   return firstFault(jwt?.Providers ?? null, 'JWT.Providers', ({ Name }) =>
     Name === '' ? '.Name is required' : undefined,
   )
@@ -93,8 +93,8 @@ const DISCOVERY = ['', 'STRICT_DNS', 'STATIC', 'LOGICAL_DNS', 'EDS', 'ORIGINAL_D
 export function jwtProviderFault({ JSONWebKeySet: keys, Locations, Forwarding }: JwtProvider): string | undefined {
   if (keys === null) return 'JSONWebKeySet is required'
   if (given(keys.Local, keys.Remote) !== 1) return 'JSONWebKeySet must have exactly one of Local and Remote'
-  const fault = keys.Local !== null ? localKeysFault(keys.Local) : remoteKeysFault(keys.Remote!)
-  if (fault !== undefined) return `JSONWebKeySet.${fault}`
+  const error = keys.Local !== null ? localKeysError(keys.Local) : remoteKeysError(keys.Remote!)
+  if (error !== undefined) return `JSONWebKeySet.${error}`
   if (Forwarding !== null && Forwarding.HeaderName === '') return 'Forwarding.HeaderName is required'
   return firstFault(Locations, 'Locations', ({ Header, QueryParam, Cookie }) => {
     if (given(Header, QueryParam, Cookie) !== 1) return ' must have exactly one of Header, QueryParam and Cookie'
@@ -104,36 +104,36 @@ export function jwtProviderFault({ JSONWebKeySet: keys, Locations, Forwarding }:
 
 type KeySet = NonNullable<JwtProvider['JSONWebKeySet']>
 
-function localKeysFault({ JWKS, Filename }: NonNullable<KeySet['Local']>): string | undefined {
+function localKeysError({ JWKS, Filename }: NonNullable<KeySet['Local']>): string | undefined {
   if (given(JWKS, Filename) !== 1) return 'Local must have exactly one of JWKS and Filename'
   return JWKS === '' || decodeBase64(JWKS).ok ? undefined : 'Local.JWKS must be valid base64'
 }
 
-function remoteKeysFault({
+function remoteKeysError({
   URI,
   RetryPolicy,
   JWKSCluster: cluster,
 }: NonNullable<KeySet['Remote']>): string | undefined {
   if (URI === '') return 'Remote.URI is required'
-  // Go takes <org> for a part of a host's name, as examples write it.
+  // Go accepts placeholders such as <org> in a host name, and examples use them.
   if (!URI.startsWith('/') && !URL.canParse(URI.replace(/[<>]/g, ''))) return `Remote.URI is invalid: ${URI}`
-  const pause = RetryPolicy?.RetryPolicyBackOff ?? null
-  if (pause !== null && pause.MaxInterval !== 0 && pause.BaseInterval > pause.MaxInterval) {
+  const backoff = RetryPolicy?.RetryPolicyBackOff ?? null
+  if (backoff !== null && backoff.MaxInterval !== 0 && backoff.BaseInterval > backoff.MaxInterval) {
     return 'Remote.RetryPolicy.RetryPolicyBackOff: MaxInterval must not be below BaseInterval'
   }
   if (cluster === null) return undefined
-  const place = 'Remote.JWKSCluster'
+  const path = 'Remote.JWKSCluster'
   if (!DISCOVERY.includes(cluster.DiscoveryType)) {
-    return `${place}: unsupported DiscoveryType: "${cluster.DiscoveryType}"`
+    return `${path}: unsupported DiscoveryType: "${cluster.DiscoveryType}"`
   }
   const tls = cluster.TLSCertificates
   if (tls === null) return undefined
   if (given(tls.CaCertificateProviderInstance, tls.TrustedCA) !== 1) {
-    return `${place}.TLSCertificates must have exactly one of CaCertificateProviderInstance and TrustedCA`
+    return `${path}.TLSCertificates must have exactly one of CaCertificateProviderInstance and TrustedCA`
   }
   if (tls.TrustedCA === null) return undefined
   const { Filename, EnvironmentVariable, InlineString, InlineBytes } = tls.TrustedCA
-  const said = given(Filename, EnvironmentVariable, InlineString) + ((InlineBytes?.length ?? 0) > 0 ? 1 : 0)
-  if (said === 1) return undefined
-  return `${place}.TLSCertificates.TrustedCA must have exactly one of Filename, EnvironmentVariable, InlineString and InlineBytes`
+  const setCount = given(Filename, EnvironmentVariable, InlineString) + ((InlineBytes?.length ?? 0) > 0 ? 1 : 0)
+  if (setCount === 1) return undefined
+  return `${path}.TLSCertificates.TrustedCA must have exactly one of Filename, EnvironmentVariable, InlineString and InlineBytes`
 }

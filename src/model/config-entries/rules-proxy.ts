@@ -1,4 +1,4 @@
-/** What service-defaults, proxy-defaults and mesh may say by themselves. */
+/** Normalizes and validates service-defaults, proxy-defaults and mesh entries. */
 
 import { allOf, firstFault, isDomainName, repeated, tlsFault } from '../meta-rules.ts'
 import type { EnvoyExtension, PassiveHealthCheck } from './common.ts'
@@ -30,40 +30,40 @@ export function normalizedUpstreams({ Overrides, Defaults }: Upstreams): Upstrea
 
 export function serviceDefaultsFault(entry: ServiceDefaults): string | undefined {
   const { UpstreamConfig: upstreams, Destination } = entry
-  const faults: (string | undefined)[] = [balanceFault('BalanceInboundConnections', entry.BalanceInboundConnections)]
+  const errors: (string | undefined)[] = [balanceError('BalanceInboundConnections', entry.BalanceInboundConnections)]
   if (upstreams !== null && Destination !== null) {
-    faults.push('UpstreamConfig and Destination are mutually exclusive for service defaults')
+    errors.push('UpstreamConfig and Destination are mutually exclusive for service defaults')
   }
   if (upstreams !== null) {
-    faults.push(
+    errors.push(
       firstFault(upstreams.Overrides, 'UpstreamConfig.Overrides', (each) => {
         if (each.Name === '') return ': Name is required'
         if (each.Name === WILDCARD) return ': Wildcard name is not supported'
-        return prefixed(': ', upstreamFault(each))
+        return prefixed(': ', upstreamError(each))
       }),
     )
     const { Defaults } = upstreams
     if (Defaults !== null) {
-      const fault = Defaults.Name === '' ? upstreamFault(Defaults) : 'Name must be empty'
-      faults.push(prefixed('UpstreamConfig.Defaults: ', fault))
+      const error = Defaults.Name === '' ? upstreamError(Defaults) : 'Name must be empty'
+      errors.push(prefixed('UpstreamConfig.Defaults: ', error))
     }
   }
-  if (Destination !== null) for (const fault of destinationFaults(Destination)) faults.push(fault)
-  faults.push(extensionsFault(entry.EnvoyExtensions), mutualTlsFault(entry.MutualTLSMode))
-  return allOf(faults.filter((fault) => fault !== undefined))
+  if (Destination !== null) for (const error of destinationErrors(Destination)) errors.push(error)
+  errors.push(extensionsError(entry.EnvoyExtensions), mutualTlsError(entry.MutualTLSMode))
+  return allOf(errors.filter((error) => error !== undefined))
 }
 
-function prefixed(prefix: string, fault: string | undefined): string | undefined {
-  return fault === undefined ? undefined : `${prefix}${fault}`
+function prefixed(prefix: string, error: string | undefined): string | undefined {
+  return error === undefined ? undefined : `${prefix}${error}`
 }
 
-function upstreamFault({ PassiveHealthCheck: check, Limits, BalanceOutboundConnections }: UpstreamConfig) {
+function upstreamError({ PassiveHealthCheck: check, Limits, BalanceOutboundConnections }: UpstreamConfig) {
   for (const [name, limit] of Object.entries(Limits ?? {})) {
     if (typeof limit === 'number' && limit < 0) return `Limits.${name} cannot be negative`
   }
   return (
     prefixed('PassiveHealthCheck.', passiveCheckFault(check)) ??
-    balanceFault('BalanceOutboundConnections', BalanceOutboundConnections)
+    balanceError('BalanceOutboundConnections', BalanceOutboundConnections)
   )
 }
 
@@ -77,56 +77,58 @@ export function passiveCheckFault(check: PassiveHealthCheck | null): string | un
   return undefined
 }
 
-function balanceFault(name: string, value: string): string | undefined {
+function balanceError(name: string, value: string): string | undefined {
   return BALANCES.includes(value) ? undefined : `invalid value for ${name}: ${value}`
 }
 
-function destinationFaults({ Addresses, Port }: NonNullable<ServiceDefaults['Destination']>): string[] {
-  const faults: string[] = []
+function destinationErrors({ Addresses, Port }: NonNullable<ServiceDefaults['Destination']>): string[] {
+  const errors: string[] = []
   const addresses = Addresses ?? []
-  if (addresses.length === 0) faults.push('Destination must contain at least one valid address')
-  const twice = repeated(addresses)
-  if (twice !== undefined) faults.push(`Duplicate address '${twice}' is not allowed`)
+  if (addresses.length === 0) errors.push('Destination must contain at least one valid address')
+  const duplicate = repeated(addresses)
+  if (duplicate !== undefined) errors.push(`Duplicate address '${duplicate}' is not allowed`)
   for (const address of new Set(addresses)) {
-    // Which an IP address is too, by these rules.
+    // IP addresses also pass this check.
     if (isDomainName(address) && !address.includes('*')) continue
-    faults.push(`Destination address '${address}' is neither an IP address nor a host's name`)
+    errors.push(`Destination address '${address}' is neither an IP address nor a hostname`)
   }
-  if (Port < 1 || Port > PORT_MAX) faults.push(`Invalid Port number ${Port}`)
-  return faults
+  if (Port < 1 || Port > PORT_MAX) errors.push(`Invalid Port number ${Port}`)
+  return errors
 }
 
-function extensionsFault(extensions: readonly EnvoyExtension[] | null): string | undefined {
+function extensionsError(extensions: readonly EnvoyExtension[] | null): string | undefined {
   return firstFault(extensions, 'invalid EnvoyExtensions', ({ Name }) => {
     if (Name === '') return ': Name is required'
     return EXTENSIONS.includes(Name) ? undefined : `[${Name}]: name "${Name}" is not a built-in extension`
   })
 }
 
-function mutualTlsFault(mode: string): string | undefined {
-  return MUTUAL_TLS_MODES.includes(mode) ? undefined : `Invalid MutualTLSMode "${mode}": it is "strict" or "permissive"`
+function mutualTlsError(mode: string): string | undefined {
+  return MUTUAL_TLS_MODES.includes(mode)
+    ? undefined
+    : `Invalid MutualTLSMode "${mode}": must be "strict" or "permissive"`
 }
 
-/** Envoy's own sockets must have short paths. */
+/** Maximum length of the directory, because Unix socket paths are limited in length. */
 const SOCKET_FOLDER_MAX = 70
 
 export function proxyDefaultsFault(entry: ProxyDefaults): string | undefined {
-  const logs = accessLogsFault(entry.AccessLogs)
+  const logs = accessLogsError(entry.AccessLogs)
   if (logs !== undefined) return logs
   const folder = entry.Config?.envoy_hcp_metrics_bind_socket_dir
   if (typeof folder === 'string' && folder.length > SOCKET_FOLDER_MAX) {
     return `Config: envoy_hcp_metrics_bind_socket_dir length ${folder.length} exceeds max ${SOCKET_FOLDER_MAX}`
   }
-  const extensions = extensionsFault(entry.EnvoyExtensions)
+  const extensions = extensionsError(entry.EnvoyExtensions)
   if (extensions !== undefined) return extensions
   if (!['', 'sequential', 'order-by-locality'].includes(entry.FailoverPolicy?.Mode ?? '')) {
     return "FailoverPolicy.Mode must be 'sequential' or 'order-by-locality'"
   }
   if ((entry.PrioritizeByLocality?.Mode ?? '') !== '') return 'PrioritizeByLocality requires Consul Enterprise'
-  return mutualTlsFault(entry.MutualTLSMode)
+  return mutualTlsError(entry.MutualTLSMode)
 }
 
-function accessLogsFault({ Type, Path, JSONFormat, TextFormat }: ProxyDefaults['AccessLogs']): string | undefined {
+function accessLogsError({ Type, Path, JSONFormat, TextFormat }: ProxyDefaults['AccessLogs']): string | undefined {
   if (!['', 'stderr', 'stdout', 'file'].includes(Type)) return `invalid access log type: ${Type}`
   if (Type === 'file' && Path === '') return 'AccessLogs.Path must be set when Type is "file"'
   if (Type !== 'file' && Path !== '') return 'AccessLogs.Path is only valid when Type is "file"'
@@ -136,15 +138,18 @@ function accessLogsFault({ Type, Path, JSONFormat, TextFormat }: ProxyDefaults['
     JSON.parse(JSONFormat)
     return undefined
   } catch {
-    return 'AccessLogs.JSONFormat is no JSON'
+    return 'AccessLogs.JSONFormat is not valid JSON'
   }
 }
 
 export function meshFault({ TLS }: Mesh): string | undefined {
   for (const name of ['Incoming', 'Outgoing'] as const) {
-    const way = TLS?.[name] ?? null
-    const fault = way === null ? undefined : tlsFault(way.TLSMinVersion, way.TLSMaxVersion, way.CipherSuites)
-    if (fault !== undefined) return `TLS.${name}: ${fault}`
+    const direction = TLS?.[name] ?? null
+    const error =
+      direction === null
+        ? undefined
+        : tlsFault(direction.TLSMinVersion, direction.TLSMaxVersion, direction.CipherSuites)
+    if (error !== undefined) return `TLS.${name}: ${error}`
   }
   return undefined
 }

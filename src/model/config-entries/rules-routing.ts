@@ -1,4 +1,4 @@
-/** What service-router, service-splitter and service-resolver may say by themselves. */
+/** Normalizes and validates service-router, service-splitter and service-resolver entries. */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { bytesFromText } from '../../base/text.ts'
 import { firstFault, given, metaFault, repeated, requestMatchFault } from '../meta-rules.ts'
@@ -14,8 +14,8 @@ import type {
 const WILDCARD = '*'
 const SUBSET_CHARS_MAX = 63
 const SUBSET = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/
-/** Weights are counted in hundredths of a percent. */
-const WHOLE = 100 * 100
+/** 100%, in hundredths of a percent. */
+const TOTAL_WEIGHT = 100 * 100
 
 const RETRY_CONDITIONS = new Set([
   ...['5xx', 'gateway-error', 'reset', 'connect-failure', 'envoy-ratelimited', 'retriable-4xx', 'refused-stream'],
@@ -32,8 +32,8 @@ export function normalizedRoute(route: ServiceRoute): ServiceRoute {
 export function routerFault({ Routes }: ServiceRouter): string | undefined {
   return firstFault(Routes, 'Route', ({ Match, Destination: to }) => {
     const http = Match?.HTTP ?? null
-    const fault = http === null ? undefined : (requestMatchFault(http) ?? queryFault(http.QueryParam))
-    if (fault !== undefined) return ` ${fault}`
+    const error = http === null ? undefined : (requestMatchFault(http) ?? queryError(http.QueryParam))
+    if (error !== undefined) return ` ${error}`
     if (to === null) return undefined
     if (to.PrefixRewrite !== '' && !http?.PathExact && !http?.PathPrefix) {
       return ' cannot make use of PrefixRewrite without configuring either PathExact or PathPrefix'
@@ -43,19 +43,22 @@ export function routerFault({ Routes }: ServiceRouter): string | undefined {
   })
 }
 
-function queryFault(params: NonNullable<NonNullable<ServiceRoute['Match']>['HTTP']>['QueryParam']): string | undefined {
+function queryError(params: NonNullable<NonNullable<ServiceRoute['Match']>['HTTP']>['QueryParam']): string | undefined {
   return firstFault(params, 'QueryParam', ({ Name, Present, Exact, Regex }) => {
     if (Name === '') return ' missing required Name field'
     return given(Present, Exact, Regex) === 1 ? undefined : ' should only contain one of Present, Exact, or Regex'
   })
 }
 
-/** Percent with two digits behind the point, in 32-bit floats, as every server of a cluster must round it alike. */
+/**
+ * Rounds a percentage to two decimal places using 32-bit floats, because all servers of a cluster must round
+ * identically.
+ */
 export function splitWeight(weight: number): number {
   return Math.fround(scaledWeight(weight) / 100)
 }
 
-/** In hundredths of a percent. */
+/** Returns the weight in hundredths of a percent. */
 function scaledWeight(weight: number): number {
   const scaled = Math.fround(Math.fround(weight) * 100)
   return Math.sign(scaled) * Math.round(Math.abs(scaled))
@@ -65,15 +68,15 @@ export function splitterFault({ Name, Splits, Meta }: ServiceSplitter): string |
   if (Splits === null || Splits.length === 0) return 'no splits configured'
   const meta = metaFault(Meta)
   if (meta !== undefined) return meta
-  const twice = repeated(
+  const duplicate = repeated(
     Splits.map(
       ({ Service, ServiceSubset, Namespace }) =>
         `service="${Service || Name}", subset="${ServiceSubset}", namespace="${Namespace}"`,
     ),
   )
-  if (twice !== undefined) return `split destination occurs more than once: ${twice}`
+  if (duplicate !== undefined) return `split destination occurs more than once: ${duplicate}`
   const sum = Splits.reduce((total, { Weight }) => total + scaledWeight(Weight), 0)
-  if (sum !== WHOLE) return `the sum of all split weights must be 100, not ${Math.fround(sum / 100).toFixed(6)}`
+  if (sum !== TOTAL_WEIGHT) return `the sum of all split weights must be 100, not ${Math.fround(sum / 100).toFixed(6)}`
   return undefined
 }
 
@@ -82,8 +85,8 @@ export function resolverFault(entry: ServiceResolver): string | undefined {
   const isSubset = (name: string) => Object.hasOwn(subsets, name)
   for (const name of Object.keys(subsets)) {
     if (name === '') return 'Subset defined with empty name'
-    const fault = subsetFault(name)
-    if (fault !== undefined) return `Subset "${name}" is invalid: ${fault}`
+    const error = subsetError(name)
+    if (error !== undefined) return `Subset "${name}" is invalid: ${error}`
   }
   if (entry.DefaultSubset !== '' && !isSubset(entry.DefaultSubset)) {
     return `DefaultSubset "${entry.DefaultSubset}" is not a valid subset`
@@ -91,16 +94,16 @@ export function resolverFault(entry: ServiceResolver): string | undefined {
   if (entry.PrioritizeByLocality !== null && entry.PrioritizeByLocality.Mode !== '') {
     return 'PrioritizeByLocality requires Consul Enterprise'
   }
-  const fault = redirectFault(entry, isSubset) ?? failoversFault(entry, isSubset)
-  if (fault !== undefined) return fault
+  const error = redirectError(entry, isSubset) ?? failoversError(entry, isSubset)
+  if (error !== undefined) return error
   for (const name of ['ConnectTimeout', 'RequestTimeout'] as const) {
     if (entry[name] < 0) return `Bad ${name} '${formatGoDuration(entry[name])}', must be >= 0`
   }
-  const balance = entry.LoadBalancer === null ? undefined : loadBalancerFault(entry.LoadBalancer)
+  const balance = entry.LoadBalancer === null ? undefined : loadBalancerError(entry.LoadBalancer)
   return balance === undefined ? undefined : `Bad LoadBalancer ${balance}`
 }
 
-function subsetFault(name: string): string | undefined {
+function subsetError(name: string): string | undefined {
   if (bytesFromText(name).length > SUBSET_CHARS_MAX) return 'must be non-empty and 63 characters or fewer'
   if (SUBSET.test(name)) return undefined
   return (
@@ -109,15 +112,15 @@ function subsetFault(name: string): string | undefined {
   )
 }
 
-/** What only the other edition knows. A namespace beside these is passed over, as it was before there were partitions. */
-function enterpriseFault(place: { Partition?: string; SamenessGroup?: string }): string | undefined {
+/** Rejects Consul Enterprise fields. A namespace is ignored instead, as it was before partitions existed. */
+function enterpriseError(destination: { Partition?: string; SamenessGroup?: string }): string | undefined {
   for (const name of ['Partition', 'SamenessGroup'] as const) {
-    if ((place[name] ?? '') !== '') return `Setting ${name} requires Consul Enterprise`
+    if ((destination[name] ?? '') !== '') return `Setting ${name} requires Consul Enterprise`
   }
   return undefined
 }
 
-function redirectFault(
+function redirectError(
   { Name, Redirect: to, Failover }: ServiceResolver,
   isSubset: (name: string) => boolean,
 ): string | undefined {
@@ -138,19 +141,19 @@ function redirectFault(
   } else if (to.Service === Name && to.ServiceSubset !== '' && !isSubset(to.ServiceSubset)) {
     return `Redirect.ServiceSubset "${to.ServiceSubset}" is not a valid subset of "${to.Service}"`
   }
-  const fault = enterpriseFault(to)
-  return fault === undefined ? undefined : `Redirect: ${fault}`
+  const error = enterpriseError(to)
+  return error === undefined ? undefined : `Redirect: ${error}`
 }
 
-function failoversFault({ Name, Failover }: ServiceResolver, isSubset: (name: string) => boolean): string | undefined {
+function failoversError({ Name, Failover }: ServiceResolver, isSubset: (name: string) => boolean): string | undefined {
   for (const [subset, to] of Object.entries(Failover ?? {})) {
-    const fault = failoverFault(Name, subset, to, isSubset)
-    if (fault !== undefined) return `Bad Failover["${subset}"]${fault}`
+    const error = failoverError(Name, subset, to, isSubset)
+    if (error !== undefined) return `Bad Failover["${subset}"]${error}`
   }
   return undefined
 }
 
-function failoverFault(
+function failoverError(
   name: string,
   subset: string,
   to: ResolverFailover,
@@ -163,8 +166,10 @@ function failoverFault(
   if (given(Service, ServiceSubset, Namespace, SamenessGroup) === 0 && Datacenters.length + Targets.length === 0) {
     return ': one of Service, ServiceSubset, Namespace, Targets, or Datacenters is required'
   }
-  const missing = (place: { Service: string; ServiceSubset: string }) =>
-    place.ServiceSubset !== '' && (place.Service === '' || place.Service === name) && !isSubset(place.ServiceSubset)
+  const missing = (destination: { Service: string; ServiceSubset: string }) =>
+    destination.ServiceSubset !== '' &&
+    (destination.Service === '' || destination.Service === name) &&
+    !isSubset(destination.ServiceSubset)
   if (missing(to)) return `.ServiceSubset "${ServiceSubset}" is not a valid subset of "${Service}"`
   if (Datacenters.includes('')) return '.Datacenters: found empty datacenter'
   if (Targets.length > 0) {
@@ -172,7 +177,7 @@ function failoverFault(
     if (ServiceSubset !== '') return ': Targets cannot be set with ServiceSubset'
     if (Service !== '') return ': Targets cannot be set with Service'
   }
-  const enterprise = enterpriseFault(to)
+  const enterprise = enterpriseError(to)
   if (enterprise !== undefined) return `: ${enterprise}`
   if (to.Policy !== null && to.Policy.Mode !== '') return ': Setting failover policies requires Consul Enterprise'
   return firstFault(Targets, '.Targets', (target) => {
@@ -181,8 +186,8 @@ function failoverFault(
         if (target[other] !== '') return `: Peer cannot be set with ${other}`
       }
     }
-    const fault = enterpriseFault(target)
-    if (fault !== undefined) return `: ${fault}`
+    const error = enterpriseError(target)
+    if (error !== undefined) return `: ${error}`
     return missing(target) ? `: ServiceSubset "${target.ServiceSubset}" is not a valid subset of "${name}"` : undefined
   })
 }
@@ -190,13 +195,13 @@ function failoverFault(
 const POLICIES = ['', 'random', 'round_robin', 'least_request', 'ring_hash', 'maglev']
 const HASH_FIELDS = ['', 'header', 'cookie', 'query_parameter']
 
-function loadBalancerFault(balancer: LoadBalancer): string | undefined {
+function loadBalancerError(balancer: LoadBalancer): string | undefined {
   const { Policy, RingHashConfig, LeastRequestConfig, HashPolicies } = balancer
   if (!POLICIES.includes(Policy)) return `policy: "${Policy}" is not supported`
-  const unfit = (name: string) => `configuration: ${name} does not go with the policy "${Policy}"`
-  if (RingHashConfig !== null && Policy !== 'ring_hash') return unfit('RingHashConfig')
-  if (LeastRequestConfig !== null && Policy !== 'least_request') return unfit('LeastRequestConfig')
-  if ((HashPolicies ?? []).length > 0 && !isHashBased(balancer)) return unfit('HashPolicies')
+  const incompatible = (name: string) => `configuration: ${name} is incompatible with the policy "${Policy}"`
+  if (RingHashConfig !== null && Policy !== 'ring_hash') return incompatible('RingHashConfig')
+  if (LeastRequestConfig !== null && Policy !== 'least_request') return incompatible('LeastRequestConfig')
+  if ((HashPolicies ?? []).length > 0 && !isHashBased(balancer)) return incompatible('HashPolicies')
   return firstFault(HashPolicies, 'HashPolicy', ({ Field, FieldValue, CookieConfig, SourceIP }) => {
     if (!HASH_FIELDS.includes(Field)) return `: "${Field}" is not a supported field`
     if (SourceIP && given(Field, FieldValue) > 0) return ': SourceIP cannot be hashed together with a Field'

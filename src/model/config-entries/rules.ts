@@ -1,7 +1,8 @@
 /**
- * What a configuration entry may say by itself: the form in which it is kept, and what is wrong with it. Whether it
- * makes sense beside all others is decided in core/store/mesh/config-graph.ts. Source: Consul's agent/structs,
- * `Normalize` and `Validate` of each kind.
+ * Normalizes and validates a single config entry. Validation against the other entries is in
+ * core/store/mesh/config-graph.ts.
+ *
+ * Source: Consul's agent/structs, `Normalize` and `Validate` of each kind.
  */
 
 import { metaFault } from '../meta-rules.ts'
@@ -24,7 +25,7 @@ import { normalizedRoute, resolverFault, routerFault, splitterFault, splitWeight
 
 const CLOCK_SKEW_SECONDS = 30
 
-/** As it is kept: spelled alike, defaults filled in. */
+/** Returns the entry as it is stored: canonical spelling, defaults filled in. */
 export function normalizedEntry(entry: ConfigEntry): ConfigEntry {
   switch (entry.Kind) {
     case 'service-defaults':
@@ -61,63 +62,68 @@ export function normalizedEntry(entry: ConfigEntry): ConfigEntry {
   }
 }
 
-/** @returns the first thing that is wrong with a normalized entry, or undefined */
+/** @returns the first validation error of a normalized entry, or undefined */
 export function entryFault(entry: ConfigEntry): string | undefined {
   switch (entry.Kind) {
     case 'service-defaults':
-      return nameFault(entry) ?? metaFault(entry.Meta) ?? serviceDefaultsFault(entry)
+      return nameError(entry) ?? metaFault(entry.Meta) ?? serviceDefaultsFault(entry)
     case 'proxy-defaults':
       return metaFault(entry.Meta) ?? proxyDefaultsFault(entry)
     case 'mesh':
       return metaFault(entry.Meta) ?? meshFault(entry)
     case 'service-router':
-      return nameFault(entry) ?? metaFault(entry.Meta) ?? routerFault(entry)
+      return nameError(entry) ?? metaFault(entry.Meta) ?? routerFault(entry)
     case 'service-splitter':
-      return nameFault(entry) ?? splitterFault(entry)
+      return nameError(entry) ?? splitterFault(entry)
     case 'service-resolver':
-      return nameFault(entry) ?? metaFault(entry.Meta) ?? resolverFault(entry)
+      return nameError(entry) ?? metaFault(entry.Meta) ?? resolverFault(entry)
     case 'ingress-gateway':
       return metaFault(entry.Meta) ?? ingressFault(entry)
     case 'terminating-gateway':
       return metaFault(entry.Meta) ?? terminatingFault(entry)
     case 'service-intentions':
-      return nameFault(entry) ?? metaFault(entry.Meta) ?? serviceIntentionsFault(entry)
+      return nameError(entry) ?? metaFault(entry.Meta) ?? serviceIntentionsFault(entry)
     case 'exported-services':
       return metaFault(entry.Meta) ?? exportedServicesFault(entry)
     case 'api-gateway':
-      return nameFault(entry) ?? metaFault(entry.Meta) ?? apiGatewayFault(entry)
+      return nameError(entry) ?? metaFault(entry.Meta) ?? apiGatewayFault(entry)
     case 'http-route':
-      return nameFault(entry) ?? metaFault(entry.Meta) ?? httpRouteFault(entry)
+      return nameError(entry) ?? metaFault(entry.Meta) ?? httpRouteFault(entry)
     case 'tcp-route':
-      if ((entry.Services ?? []).length > 1) return 'a tcp-route leads to one service at most'
-      return nameFault(entry) ?? metaFault(entry.Meta) ?? parentsFault(entry.Parents)
+      if ((entry.Services ?? []).length > 1) return 'a tcp-route supports at most one service'
+      return nameError(entry) ?? metaFault(entry.Meta) ?? parentsFault(entry.Parents)
     case 'inline-certificate':
-      return nameFault(entry) ?? metaFault(entry.Meta)
+      return nameError(entry) ?? metaFault(entry.Meta)
     case 'jwt-provider':
-      return nameFault(entry) ?? metaFault(entry.Meta) ?? jwtProviderFault(entry)
+      return nameError(entry) ?? metaFault(entry.Meta) ?? jwtProviderFault(entry)
     case 'bound-api-gateway':
-      return 'only Consul itself writes entries of kind bound-api-gateway'
+      return 'config entries of kind bound-api-gateway are managed internally and cannot be written'
     default:
       return `invalid config entry kind: ${entry.Kind}`
   }
 }
 
-function nameFault({ Name }: ConfigEntry): string | undefined {
+function nameError({ Name }: ConfigEntry): string | undefined {
   return Name === '' ? 'Name is required' : undefined
 }
 
-/** What an operator should hear of an entry that is taken all the same. @param asked before it was normalized */
-export function entryWarnings(asked: ConfigEntry): string[] {
-  switch (asked.Kind) {
+/**
+ * Returns warnings about an entry that is accepted nevertheless.
+ * @param entry the entry before normalization
+ */
+export function entryWarnings(entry: ConfigEntry): string[] {
+  switch (entry.Kind) {
     case 'service-defaults':
-      return asked.Name === WILDCARD ? ['nobody reads service-defaults named "*": no service has that name'] : []
+      return entry.Name === WILDCARD
+        ? ['service-defaults named "*" have no effect: wildcard names are not supported']
+        : []
     case 'proxy-defaults':
-      if (asked.Name === '' || asked.Name === PROXY_CONFIG_GLOBAL) return []
-      return [`nobody reads proxy-defaults named "${asked.Name}": they are kept as "${PROXY_CONFIG_GLOBAL}"`]
+      if (entry.Name === '' || entry.Name === PROXY_CONFIG_GLOBAL) return []
+      return [`the proxy-defaults name "${entry.Name}" is ignored: the entry is stored as "${PROXY_CONFIG_GLOBAL}"`]
     case 'terminating-gateway':
-      return (asked.Services ?? [])
+      return (entry.Services ?? [])
         .filter(({ CAFile, CertFile, KeyFile, SNI }) => SNI === '' && `${CAFile}${CertFile}${KeyFile}` !== '')
-        .map(({ Name }) => `service "${Name}" is called with TLS but without SNI, which most servers need`)
+        .map(({ Name }) => `service "${Name}" has TLS configured without SNI, which most servers require`)
     default:
       return []
   }
