@@ -227,7 +227,7 @@ suite('config: duplicate keys', () => {
       config.services.map(({ service }) => service.Service),
       ['b'],
     )
-    assert.match(warnings.join('\n'), /^f\.json: At 2:13: there is a second service in this object/)
+    assert.match(warnings.join('\n'), /^f\.json: At 2:13: duplicate key service/)
   })
 })
 
@@ -308,7 +308,7 @@ suite('config: deprecated names', () => {
     const text = '{"data_dir": "/d",\n "datacenter": "d", "node_meta": {"a": "\u{1f600}\udceb"}}'
     const { warnings } = load({ args: ['-config-file=f.json'], files: { 'f.json': text } })
     assert.equal(warnings.length, 1)
-    assert.match(warnings[0]!, /^f\.json: At 2:43: this letter is not in UTF-8/)
+    assert.match(warnings[0]!, /^f\.json: At 2:43: this character is not valid UTF-8/)
   })
 
   test('disabling an unimplemented feature causes no warning', () => {

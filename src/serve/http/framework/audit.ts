@@ -1,7 +1,7 @@
 /**
- * The audit log of the HTTP API: an event when a request comes, and one when its answer is known. They have the form that
- * Consul Enterprise documents, and besides the query, and an id that both events of a request share. Bodies and headers are
- * never told, and secrets are taken out of all else.
+ * The audit log of the HTTP API: one event when a request arrives and one when its response is ready. Events have the
+ * format that Consul Enterprise documents, plus the query string and a request ID shared by both events. Bodies and
+ * headers are never logged, and secrets are redacted from everything else.
  */
 import { joinHostPort } from '../../../base/host-port.ts'
 import { microTime } from '../../../base/log-lines.ts'
@@ -17,45 +17,45 @@ import { NO_PARAMS, parseQuery } from './params.ts'
 
 export interface AuditOptions {
   backend: Pick<Backend, 'authorize' | 'date' | 'tokens' | 'log'>
-  /** The stored token for which an authorizer speaks. */
-  bearerOf(can: Authorizer): AclToken | undefined
-  /** A new id in the form of a UUID. */
+  /** Returns the stored token that an authorizer was built from. */
+  bearerOf(authorizer: Authorizer): AclToken | undefined
+  /** Returns a new UUID. */
   nextId(): string
-  /** One event, as JSON. */
+  /** Writes one event as JSON. */
   write(event: string): void
 }
 
-/** Of what an asker makes up: path, query, the program's name. */
-const TEXT_MAX = 4096
+/** Maximum length of client-controlled strings: path, query and user agent. */
+const STRING_CHARS_MAX = 4096
 
 export function audited(handle: HttpHandler, options: AuditOptions): HttpHandler {
   const { backend, bearerOf, nextId, write } = options
   const { secrets } = backend.log
-  /** The `auth` of an event, by the rights of the token: worked out once for as long as these hold. */
-  const known = new WeakMap<Authorizer, string>()
-  const time = makeClock()
+  /** Caches the `auth` field of events per authorizer. */
+  const authCache = new WeakMap<Authorizer, string>()
+  const time = makeTimeFormatter()
 
-  function describe(can: Authorizer): string {
-    const found = known.get(can)
-    if (found !== undefined) return found
-    const token = bearerOf(can)
-    const accessor = can.accessor === undefined ? '' : `"accessor_id":${JSON.stringify(can.accessor)}`
+  function describe(authorizer: Authorizer): string {
+    const cached = authCache.get(authorizer)
+    if (cached !== undefined) return cached
+    const token = bearerOf(authorizer)
+    const accessor = authorizer.accessor === undefined ? '' : `"accessor_id":${JSON.stringify(authorizer.accessor)}`
     const more =
       token === undefined
         ? ''
         : `,"description":${JSON.stringify(secrets.shown(token.Description))},"create_time":${timeJson(token.CreateTime)}`
     const text = `"auth":{${accessor}${more}},`
-    known.set(can, text)
+    authCache.set(authorizer, text)
     return text
   }
 
-  /** Who asks. A token that nobody knows says nothing of its bearer. */
-  function bearer(secret: string): string | Promise<string> {
+  /** Identifies the caller. An unknown token yields an empty accessor ID. */
+  function authOf(secret: string): string | Promise<string> {
     try {
-      const can = backend.authorize(secret)
-      return can instanceof Promise ? can.then(describe, () => NOBODY) : describe(can)
+      const authorizer = backend.authorize(secret)
+      return authorizer instanceof Promise ? authorizer.then(describe, () => UNKNOWN_AUTH) : describe(authorizer)
     } catch {
-      return NOBODY
+      return UNKNOWN_AUTH
     }
   }
 
@@ -67,16 +67,16 @@ export function audited(handle: HttpHandler, options: AuditOptions): HttpHandler
 
   return (request) => {
     const at = backend.date()
-    const shown = secretOf(request)
-    const auth = bearer(shown || (backend.tokens?.get('default') ?? ''))
-    const asked = requestJson(request, shown, nextId(), secrets.shown)
-    const started = (who: string) => event('OperationStart', at, who, asked)
+    const secret = secretOf(request)
+    const auth = authOf(secret || (backend.tokens?.get('default') ?? ''))
+    const requestField = requestJson(request, secret, nextId(), secrets.shown)
+    const started = (authField: string) => event('OperationStart', at, authField, requestField)
     if (typeof auth === 'string') started(auth)
     else void auth.then(started)
     const finish = (response: HttpResponse): HttpResponse => {
       const done = backend.date()
-      const rest = `${asked},"response":{"status":"${response.status}"}`
-      const ended = (who: string) => event('OperationComplete', done, who, rest)
+      const rest = `${requestField},"response":{"status":"${response.status}"}`
+      const ended = (authField: string) => event('OperationComplete', done, authField, rest)
       if (typeof auth === 'string') ended(auth)
       else void auth.then(ended)
       return response
@@ -86,31 +86,31 @@ export function audited(handle: HttpHandler, options: AuditOptions): HttpHandler
   }
 }
 
-const NOBODY = '"auth":{"accessor_id":""},'
+const UNKNOWN_AUTH = '"auth":{"accessor_id":""},'
 
-/** "" where none is shown. */
+/** Returns the request's token secret, or "". */
 function secretOf(request: HttpRequest): string {
   const mark = request.url.indexOf('?')
   const params = mark < 0 ? NO_PARAMS : (parseQuery(request.url.slice(mark + 1)) ?? NO_PARAMS)
   return shownToken({ request, params })
 }
 
-function requestJson(request: HttpRequest, secret: string, id: string, shown: (text: string) => string): string {
+function requestJson(request: HttpRequest, secret: string, id: string, redactKnown: (text: string) => string): string {
   const { method, url, remote } = request
-  const text = (value: string) => JSON.stringify(value.slice(0, TEXT_MAX))
-  const without = (value: string) => withoutSecret(shown(value), secret)
-  const target = without(url)
+  const text = (value: string) => JSON.stringify(value.slice(0, STRING_CHARS_MAX))
+  const redact = (value: string) => withoutSecret(redactKnown(value), secret)
+  const target = redact(url)
   const mark = target.indexOf('?')
   const path = text(mark < 0 ? target : target.slice(0, mark))
   const query = mark < 0 ? '' : `,"query":${text(target.slice(mark + 1))}`
   const from = JSON.stringify(joinHostPort(remote.host, remote.port))
-  const agent = text(without(request.header('user-agent') ?? ''))
+  const agent = text(redact(request.header('user-agent') ?? ''))
   const host = text(request.header('host') ?? '')
   return `"request":{"id":"${id}","operation":${text(method)},"endpoint":${path}${query},"remote_addr":${from},"user_agent":${agent},"host":${host}}`
 }
 
-/** Many requests come within a millisecond. */
-function makeClock(): (at: WallMs) => string {
+/** Returns a timestamp formatter that caches its last result: many requests arrive within one millisecond. */
+function makeTimeFormatter(): (at: WallMs) => string {
   let last = { at: Number.NaN, text: '' }
   return (at) => {
     if (at !== last.at) last = { at, text: microTime(at) }

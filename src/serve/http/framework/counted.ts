@@ -1,7 +1,7 @@
 /**
- * How often the endpoints of the catalog are asked, with what success: `client.api.NAME`, `client.api.success.NAME` and,
- * where the cluster refused or failed, `client.rpc.error.NAME`; each with the agent's node as a label. What an asker got
- * wrong counts as neither. Consul counts so for the catalog alone (agent/catalog_endpoint.go).
+ * Request counters of the catalog endpoints: `client.api.NAME`, `client.api.success.NAME` and, if the RPC failed,
+ * `client.rpc.error.NAME`, each labeled with the agent's node. A bad request counts as neither success nor error.
+ * Consul has these counters only for the catalog (agent/catalog_endpoint.go).
  */
 import type { Instrument, Metrics } from '../../../base/metrics.ts'
 import type { HttpResponse } from '../../../host/host.ts'
@@ -14,21 +14,21 @@ interface Counters {
   failed: Instrument
 }
 
-/** @param asked the name of what was asked for, where it is not that of the answers */
-export function counted(name: string, handler: Handler, asked = name): Handler {
-  const known = new WeakMap<Metrics, Counters>()
+/** @param requestName name of the request counter, if it differs from that of the result counters */
+export function counted(name: string, handler: Handler, requestName = name): Handler {
+  const cache = new WeakMap<Metrics, Counters>()
 
   function countersOf({ backend: { measured, self } }: Exchange): Counters {
-    const found = known.get(measured)
-    if (found !== undefined) return found
+    const cached = cache.get(measured)
+    if (cached !== undefined) return cached
     const counter = (of: string) => measured.counter(`client.${of}`, { node: self.nodeName })
-    const made = {
-      asked: counter(`api.${asked}`),
+    const created = {
+      asked: counter(`api.${requestName}`),
       answered: counter(`api.success.${name}`),
       failed: counter(`rpc.error.${name}`),
     }
-    known.set(measured, made)
-    return made
+    cache.set(measured, created)
+    return created
   }
 
   return (exchange) => {

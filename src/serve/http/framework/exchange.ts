@@ -1,6 +1,6 @@
 /**
- * One question and what its answer needs: the request, its path and parameters, the door it came through. The helpers
- * make answers with Consul's headers: names in Go's canonical spelling, in Go's (alphabetical) order.
+ * An `Exchange` holds one request with its path, its parameters and the server's context. The helpers build responses
+ * with Consul's headers: names in Go's canonical spelling, in Go's (alphabetical) order.
  */
 import type { Nanos } from '../../../base/units.ts'
 import type { Host, HttpRequest, HttpResponse } from '../../../host/host.ts'
@@ -13,45 +13,45 @@ import { badRequest } from './errors.ts'
 import { NO_PARAMS, type Params } from './params.ts'
 import type { Slicer } from './slicer.ts'
 
-/** What stays the same from request to request. */
+/** Dependencies and settings shared by all requests. */
 export interface Door {
   backend: Backend
-  /** Answers another request of the same asker, as if it had come in by itself. */
+  /** Handles an internal subrequest of the same client as if it were a separate request. */
   ask(request: HttpRequest): HttpResponse | Promise<HttpResponse>
-  /** For bodies that are too large to be decoded at once. */
+  /** Decodes bodies that are too large to decode in one event loop tick. */
   slicer: Slicer
-  /** Every JSON answer is laid out for people (dev mode). */
+  /** Pretty-print every JSON response (dev mode). */
   pretty: boolean
   kvValueBytesMax: number
-  /** Of a transaction's whole body. */
+  /** Maximum size of a transaction's request body. */
   txnBytesMax: number
-  /** Checks that run programs may be registered over HTTP (enable_script_checks). */
+  /** Script checks may be registered over HTTP (enable_script_checks). */
   scriptsAllowed: boolean
-  /** Answers about other datacenters carry their outside addresses (translate_wan_addrs). */
+  /** Responses about other datacenters use their WAN addresses (translate_wan_addrs). */
   translateWanAddrs: boolean
-  /** `?cached` is honoured (http_config.use_cache). */
+  /** `?cached` is honored (http_config.use_cache). */
   useCache: boolean
-  /** This agent has what a stream of changes would tell it: a server (use_streaming_backend). */
+  /** Whether the agent has the data of the streaming backend locally, as a server does (use_streaming_backend). */
   streams: boolean
-  /** Catalog and health may be as old as this unless the asker says otherwise; 0: the leader answers (discovery_max_stale). */
+  /** Default maximum staleness of catalog and health reads; 0 reads from the leader (discovery_max_stale). */
   discoveryMaxStale: Nanos
-  /** Metrics are kept for Prometheus (telemetry.prometheus_retention_time above 0). */
+  /** Metrics are retained for Prometheus (telemetry.prometheus_retention_time above 0). */
   prometheus: boolean
-  /** It is told where nodes stand in the network (disable_coordinates says no). */
+  /** Network coordinates are enabled (the opposite of disable_coordinates). */
   coordinates: boolean
-  /** Access control, and what it lets those do whose tokens say nothing. */
+  /** ACL settings. The default policy applies where a token has no matching rule. */
   acl: { enabled: boolean; defaultPolicy: string; envoyOverridesUnrestricted?: boolean }
-  /** The profiler answers without ACLs too (enable_debug). */
+  /** The profiling endpoints are available even without ACLs (enable_debug). */
   debug: boolean
-  /** The web UI is served here, with what it may ask of the server that keeps the metrics, and how that is asked. */
+  /** Whether the web UI is served. `metrics` and `relay` are the configuration and HTTP client of its metrics proxy. */
   hasUi: boolean
   metrics: MetricsDoor | undefined
   relay: Host['relay']
-  /** Configured headers (http_config.response_headers), names canonical; names and values in turn. */
+  /** Configured headers (http_config.response_headers), as alternating canonical names and values. */
   headers: readonly string[]
 }
 
-export type Handler = (ask: Exchange) => HttpResponse | Promise<HttpResponse>
+export type Handler = (exchange: Exchange) => HttpResponse | Promise<HttpResponse>
 
 export class Exchange {
   readonly door: Door
@@ -59,15 +59,15 @@ export class Exchange {
   readonly method: string
   readonly path: string
   readonly params: Params
-  /** What follows the route's pattern in the path; "" for routes that match whole paths. */
+  /** The rest of the path after the route's pattern; "" for exact-match routes. */
   readonly rest: string
-  /** Where a JSON answer starts: `COMPACT`, or depth 0 of a pretty one. */
+  /** Initial JSON indentation: `COMPACT`, or depth 0 when pretty-printing. */
   readonly depth: Depth
-  /** Set by endpoints whose failures also carry the index headers, all zero. */
+  /** Set by endpoints whose error responses also carry the index headers, all zero. */
   metaOnFailure = false
-  /** Set by those whose failures tell that the agent's cache knew nothing. */
+  /** Set by endpoints whose error responses report a cache miss. */
   missOnFailure = false
-  /** Set when the asker is known to have gone away: nobody hears how it ends. */
+  /** Set when the client is known to have disconnected, so the response is never delivered. */
   left = false
 
   constructor(door: Door, request: HttpRequest, path: string, params: Params, rest: string) {
@@ -85,26 +85,26 @@ export class Exchange {
   }
 }
 
-/** @param body JSON made for `ask.depth` */
-export function json(ask: Exchange, body: string, status = 200): HttpResponse {
+/** @param body JSON formatted for `exchange.depth` */
+export function json(exchange: Exchange, body: string, status = 200): HttpResponse {
   return {
     status,
     headers: ['Content-Type', 'application/json', 'Vary', 'Accept-Encoding'],
-    body: ask.depth < 0 ? body : `${body}\n`,
+    body: exchange.depth < 0 ? body : `${body}\n`,
   }
 }
 
 /** @param body compact JSON */
-export function jsonCompact(ask: Exchange, body: string, status = 200): HttpResponse {
-  return json(ask, ask.depth < 0 ? body : indentJson(body), status)
+export function jsonCompact(exchange: Exchange, body: string, status = 200): HttpResponse {
+  return json(exchange, exchange.depth < 0 ? body : indentJson(body), status)
 }
 
-/** The JSON answer of a read, with its index and the state of who answered. */
-export function jsonWithMeta(ask: Exchange, meta: QueryMeta, body: string, consistency = ''): HttpResponse {
-  return bodyWithMeta(meta, ask.depth < 0 ? body : `${body}\n`, consistency)
+/** Builds the JSON response of a read, with the query metadata headers. */
+export function jsonWithMeta(exchange: Exchange, meta: QueryMeta, body: string, consistency = ''): HttpResponse {
+  return bodyWithMeta(meta, exchange.depth < 0 ? body : `${body}\n`, consistency)
 }
 
-/** @param body JSON, with all that belongs to it */
+/** @param body the complete JSON body, including any trailing newline */
 export function bodyWithMeta(meta: QueryMeta, body: HttpResponse['body'] & {}, consistency = ''): HttpResponse {
   const headers = ['Content-Type', 'application/json', 'Vary', 'Accept-Encoding']
   pushMeta(headers, meta, consistency)
@@ -115,7 +115,7 @@ export function pushMeta(headers: string[], meta: QueryMeta, consistency = ''): 
   if (consistency !== '') headers.push('X-Consul-Effective-Consistency', consistency)
   headers.push(
     'X-Consul-Index',
-    // A client that blocks on index 0 does not block at all, so 0 is never told.
+    // A query with index 0 does not block, so index 0 is never returned.
     meta.Index === 0 ? '1' : String(meta.Index),
     'X-Consul-Knownleader',
     meta.KnownLeader ? 'true' : 'false',
@@ -129,44 +129,44 @@ export function pushMeta(headers: string[], meta: QueryMeta, consistency = ''): 
 
 const FILTERED = ['X-Consul-Results-Filtered-By-Acls', 'true']
 
-/** For what this agent knows itself: says that something was left out, if whoever asked has shown a token. */
+/** For agent-local reads: adds the header that reports ACL filtering, if the request has a token. */
 export function tellFiltered(response: HttpResponse, isFiltered: boolean, token: string): HttpResponse {
   if (isFiltered && isAuthenticated(token)) response.headers.push(...FILTERED)
   return response
 }
 
-/** What a reply says of itself within its body, where Consul's structure embeds it: fields without braces. */
+/** Encodes query metadata as JSON fields without braces, for responses whose Consul struct embeds it. */
 export function metaFields(meta: QueryMeta, consistency: string): string {
   const { Index, LastContact, KnownLeader, ResultsFilteredByACLs = false } = meta
-  const known = `"Index":${Math.max(Index, 1)},"LastContact":${LastContact},"KnownLeader":${KnownLeader}`
-  return `${known},"ConsistencyLevel":"${consistency}","NotModified":false,"Backend":0,"ResultsFilteredByACLs":${ResultsFilteredByACLs}`
+  const fields = `"Index":${Math.max(Index, 1)},"LastContact":${LastContact},"KnownLeader":${KnownLeader}`
+  return `${fields},"ConsistencyLevel":"${consistency}","NotModified":false,"Backend":0,"ResultsFilteredByACLs":${ResultsFilteredByACLs}`
 }
 
 export const NO_META: QueryMeta = { Index: 0, LastContact: 0, KnownLeader: false }
 
-/** Text, or nothing at all: an empty answer has no content type. */
+/** Builds a plain text response. An empty one has no content type. */
 export function plain(status: number, text: string): HttpResponse {
   if (text === '') return { status, headers: ['Vary', 'Accept-Encoding'] }
   return { status, headers: ['Content-Type', 'text/plain; charset=utf-8', 'Vary', 'Accept-Encoding'], body: text }
 }
 
-/** The answer of writes that have nothing to say. */
+/** Builds the empty 200 response of a write. */
 export function done(): HttpResponse {
   return plain(200, '')
 }
 
-/** Namespaces and partitions belong to Consul Enterprise: asking for one is refused, never passed over. */
+/** Namespaces and partitions are Consul Enterprise features: a request for one is rejected, never ignored. */
 export function refuseNamespace(exchange: Exchange): void {
   refuse(exchange, NAMESPACES)
   refuse(exchange, PARTITIONS)
 }
 
-/** The same for what has no namespace, such as nodes. */
+/** Rejects a partition only, for objects without a namespace, such as nodes. */
 export function refusePartition(exchange: Exchange): void {
   refuse(exchange, PARTITIONS)
 }
 
-/** The same for what has been taken with the only namespace that there is. */
+/** Like `refuseNamespace`, but accepts the "default" namespace. */
 export function refuseOtherNamespace(exchange: Exchange): void {
   refuse(exchange, NAMESPACES, 'default')
   refuse(exchange, PARTITIONS)
@@ -178,14 +178,14 @@ const PARTITIONS = ['X-Consul-Partition', 'x-consul-partition', 'partition', 'Pa
 function refuse(
   { request, params }: Exchange,
   [header, name, parameter, what]: typeof NAMESPACES | typeof PARTITIONS,
-  but = '',
+  allowed = '',
 ): void {
   const sent = request.header(name) ?? ''
-  if (sent !== '' && sent !== but) {
+  if (sent !== '' && sent !== allowed) {
     throw badRequest(`Invalid header: "${header}" - ${what} are a Consul Enterprise feature`)
   }
-  const asked = params === NO_PARAMS ? '' : params.get(parameter)
-  if (asked !== '' && asked !== but) {
+  const requested = params === NO_PARAMS ? '' : params.get(parameter)
+  if (requested !== '' && requested !== allowed) {
     throw badRequest(`Invalid query parameter: "${parameter}" - ${what} are a Consul Enterprise feature`)
   }
 }

@@ -1,12 +1,12 @@
-/** Kept bodies are compressed once, others each time, and both say what was put in. */
+/** Cached bodies are compressed once and others every time; both decompress to the original. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { compressedBody, keptBody } from './kept-body.ts'
 
-// Long ones are compressed elsewhere, and come later.
+// Long bodies are compressed asynchronously.
 for (const text of ['{"a":["é"]}', 'x'.repeat(100_000)]) {
-  test(`a kept body of ${text.length} characters is compressed once`, async () => {
+  test(`a cached body of ${text.length} characters is compressed once`, async () => {
     const body = keptBody(text)
     assert.equal(Buffer.from(body).toString(), text)
     const compressed = await compressedBody(body)
@@ -14,7 +14,7 @@ for (const text of ['{"a":["é"]}', 'x'.repeat(100_000)]) {
     assert.equal(await compressedBody(body), compressed)
   })
 
-  test(`any other of ${text.length} characters is compressed anew`, async () => {
+  test(`an uncached body of ${text.length} characters is compressed every time`, async () => {
     const body = Buffer.from(text)
     const [one, other] = [await compressedBody(body), await compressedBody(body)]
     assert.notEqual(one, other)

@@ -1,11 +1,11 @@
 /**
- * Bodies that are sent again and again until what they tell changes: their bytes are made once, and compressed once. Whoever
- * makes one keeps it by what it was made of, and lets go of it with that.
+ * Cached response bodies: sent repeatedly until their data changes, but encoded and compressed only once. The caller
+ * caches a body keyed by its source data and releases both together.
  */
 import { gzip } from '../../../wire/archive/gzip.ts'
 
 const utf8 = new TextEncoder()
-/** Absent until somebody wants it compressed. */
+/** The gzipped form of each cached body; `bytes` is undefined until first needed. */
 const compressed = new WeakMap<Uint8Array, { bytes: Uint8Array | undefined }>()
 
 export function keptBody(text: string): Uint8Array {
@@ -14,18 +14,18 @@ export function keptBody(text: string): Uint8Array {
   return bytes
 }
 
-/** Compressed, from before if it is a kept one. */
+/** Compresses a body, reusing the earlier result for a cached body. */
 export function compressedBody(body: string | Uint8Array): Uint8Array | Promise<Uint8Array> {
-  const kept = typeof body === 'string' ? undefined : compressed.get(body)
-  if (kept === undefined) return gzip(body)
-  if (kept.bytes !== undefined) return kept.bytes
-  const made = gzip(body)
-  if (!(made instanceof Promise)) {
-    kept.bytes = made
-    return made
+  const entry = typeof body === 'string' ? undefined : compressed.get(body)
+  if (entry === undefined) return gzip(body)
+  if (entry.bytes !== undefined) return entry.bytes
+  const result = gzip(body)
+  if (!(result instanceof Promise)) {
+    entry.bytes = result
+    return result
   }
-  return made.then((bytes) => {
-    kept.bytes = bytes
+  return result.then((bytes) => {
+    entry.bytes = bytes
     return bytes
   })
 }

@@ -1,17 +1,17 @@
 /**
- * JSON arrays as answers. Most are made at once; one that grows long goes out in chunks that are made as the client
- * takes them, so that an answer of any size holds nobody up and its text is never in memory as a whole.
+ * JSON array responses. Most are encoded at once. A long one is encoded in chunks as the client reads them, so a
+ * response of any size neither blocks the event loop nor is held in memory in full.
  */
 import type { BodyChunks, HttpResponse } from '../../../host/host.ts'
 import type { QueryMeta } from '../../../model/query.ts'
 import { type Depth, inside, jsonArray, lineBreak } from '../../../wire/json/json.ts'
 import { bodyWithMeta, type Exchange } from './exchange.ts'
 
-/** Making this much text takes a millisecond or two. Longer answers come in chunks. */
-const WHOLE_CHARS_MAX = 256 << 10
+/** Longer responses are chunked. Encoding this many characters takes a millisecond or two. */
+const UNCHUNKED_CHARS_MAX = 256 << 10
 const CHUNK_CHARS = 64 << 10
 
-/** @param encode an item as a fragment for the given depth */
+/** @param encode encodes one item for the given depth */
 export function listWithMeta<T>(
   { depth }: Exchange,
   meta: QueryMeta,
@@ -19,15 +19,15 @@ export function listWithMeta<T>(
   encode: (item: T, depth: Depth) => string,
   consistency = '',
 ): HttpResponse {
-  const within = inside(depth)
-  const begun: string[] = []
+  const itemDepth = inside(depth)
+  const head: string[] = []
   let chars = 0
-  while (begun.length < items.length && chars < WHOLE_CHARS_MAX) {
-    const text = encode(items[begun.length]!, within)
-    begun.push(text)
+  while (head.length < items.length && chars < UNCHUNKED_CHARS_MAX) {
+    const text = encode(items[head.length]!, itemDepth)
+    head.push(text)
     chars += text.length
   }
-  const body = begun.length < items.length ? arrayChunks(begun, items, encode, depth) : arrayText(begun, depth)
+  const body = head.length < items.length ? arrayChunks(head, items, encode, depth) : arrayText(head, depth)
   return bodyWithMeta(meta, body, consistency)
 }
 
@@ -36,24 +36,24 @@ function arrayText(items: readonly string[], depth: Depth): string {
   return depth < 0 ? text : `${text}\n`
 }
 
-/** @param begun the first items, encoded: at least one, and not all */
+/** @param head the first items, already encoded: at least one, but not all */
 function* arrayChunks<T>(
-  begun: readonly string[],
+  head: readonly string[],
   items: readonly T[],
   encode: (item: T, depth: Depth) => string,
   depth: Depth,
 ): Generator<string> & BodyChunks {
-  const within = inside(depth)
-  const between = depth < 0 ? ',' : `,${lineBreak(within)}`
-  yield `[${between.slice(1)}${begun.join(between)}`
-  for (let at = begun.length; at < items.length; ) {
+  const itemDepth = inside(depth)
+  const separator = depth < 0 ? ',' : `,${lineBreak(itemDepth)}`
+  yield `[${separator.slice(1)}${head.join(separator)}`
+  for (let at = head.length; at < items.length; ) {
     const texts = ['']
     for (let chars = 0; at < items.length && chars < CHUNK_CHARS; at++) {
-      const text = encode(items[at]!, within)
+      const text = encode(items[at]!, itemDepth)
       texts.push(text)
       chars += text.length
     }
-    yield texts.join(between)
+    yield texts.join(separator)
   }
   yield depth < 0 ? ']' : `${lineBreak(depth)}]\n`
 }

@@ -1,6 +1,6 @@
 /**
- * What every read may carry besides its own arguments: datacenter, token, consistency, index and wait, caching, and
- * whose distance sorts. Read in Consul's order, so that of several mistakes the same one is named (agent/http.go).
+ * Parses the query options common to all reads: datacenter, token, consistency, index and wait, caching, and `near`.
+ * They are parsed in Consul's order, so a request with several errors gets the same message (agent/http.go).
  */
 import { parseGoDuration } from '../../../base/go-duration.ts'
 import { quoteGo } from '../../../base/go-quote.ts'
@@ -15,13 +15,13 @@ export { quoteGo }
 
 export type ReadOptions = QueryOptions & ToDatacenter
 
-/** Throws `HttpError` (400) for what cannot be read. */
-export function readOptions(ask: Exchange): ReadOptions {
-  const options: ReadOptions = { Datacenter: datacenter(ask), Token: token(ask) }
-  if (ask.params !== NO_PARAMS || ask.door.discoveryMaxStale > 0) readConsistency(ask, options)
-  const cacheControl = ask.request.header('cache-control')
+/** Throws `HttpError` (400) for an invalid option. */
+export function readOptions(exchange: Exchange): ReadOptions {
+  const options: ReadOptions = { Datacenter: datacenter(exchange), Token: token(exchange) }
+  if (exchange.params !== NO_PARAMS || exchange.door.discoveryMaxStale > 0) readConsistency(exchange, options)
+  const cacheControl = exchange.request.header('cache-control')
   if (cacheControl !== undefined) readCacheControl(cacheControl, options)
-  if (ask.params !== NO_PARAMS) readWait(ask, options)
+  if (exchange.params !== NO_PARAMS) readWait(exchange, options)
   return options
 }
 
@@ -30,9 +30,9 @@ export function datacenter({ params, backend }: Exchange): string {
   return params.get('datacenter') || params.get('dc') || backend.self.datacenter
 }
 
-/** The one that the asker shows; else that of the agent for whoever shows none, which may be "". */
-export function token(ask: Exchange): string {
-  return shownToken(ask) || (ask.backend.tokens?.get('default') ?? '')
+/** Returns the request's token, or else the agent's default token, which may be "". */
+export function token(exchange: Exchange): string {
+  return shownToken(exchange) || (exchange.backend.tokens?.get('default') ?? '')
 }
 
 /** `?token`, then `X-Consul-Token`, then `Authorization: Bearer`; "" when there is none. */
@@ -50,11 +50,11 @@ export function headerToken(request: Pick<HttpRequest, 'header'>): string {
   return rest.join(' ').trim().split(' ')[0]!
 }
 
-export function readConsistency(ask: Exchange, options: QueryOptions): void {
-  const { params } = ask
+export function readConsistency(exchange: Exchange, options: QueryOptions): void {
+  const { params } = exchange
   if (params.has('stale')) options.AllowStale = true
   if (params.has('consistent')) options.RequireConsistent = true
-  if (params.has('cached') && ask.door.useCache) options.UseCache = true
+  if (params.has('cached') && exchange.door.useCache) options.UseCache = true
   const maxStale = params.get('max_stale')
   if (maxStale !== '') {
     const nanos = parseGoDuration(maxStale)
@@ -62,7 +62,7 @@ export function readConsistency(ask: Exchange, options: QueryOptions): void {
     options.MaxStaleDuration = nanos
     if (nanos > 0) options.AllowStale = true
   }
-  if (!options.AllowStale && !options.RequireConsistent && !options.UseCache) preferStale(ask, options)
+  if (!options.AllowStale && !options.RequireConsistent && !options.UseCache) preferStale(exchange, options)
   if (options.AllowStale && options.RequireConsistent) {
     throw new HttpError(400, 'Cannot specify ?stale with ?consistent, conflicting semantics.')
   }
@@ -71,7 +71,7 @@ export function readConsistency(ask: Exchange, options: QueryOptions): void {
   }
 }
 
-/** Who looks for services, and does not say how fresh an answer has to be, gets what the agent's owner allows. */
+/** Applies discovery_max_stale to catalog and health reads that specify no consistency mode. */
 function preferStale({ door, params, path }: Exchange, options: QueryOptions): void {
   if (door.discoveryMaxStale <= 0 || params.has('leader')) return
   if (!path.startsWith('/v1/catalog') && !path.startsWith('/v1/health')) return
@@ -79,7 +79,7 @@ function preferStale({ door, params, path }: Exchange, options: QueryOptions): v
   options.MaxStaleDuration = door.discoveryMaxStale
 }
 
-/** Three directives count: must-revalidate, max-age, stale-if-error; both numbers are whole seconds. */
+/** Reads three directives: must-revalidate, max-age and stale-if-error. Both values are integer seconds. */
 export function readCacheControl(header: string, options: QueryOptions): void {
   for (const part of header.toLowerCase().split(',')) {
     const directive = part.trim()
@@ -96,7 +96,7 @@ export function readCacheControl(header: string, options: QueryOptions): void {
 const INT64_MIN = -(2n ** 63n)
 const INT64_MAX = 2n ** 63n - 1n
 
-/** Seconds of more nanoseconds than 64 bits hold come to what is left of them there, as in Go. */
+/** Converts to nanoseconds, wrapping around on 64-bit overflow as Go does. */
 function cacheSeconds(text: string): Nanos {
   const seconds = /^[+-]?\d+$/.test(text) ? BigInt(text.replace('+', '')) : undefined
   if (seconds === undefined || seconds < INT64_MIN || seconds > INT64_MAX) {
@@ -119,23 +119,23 @@ export function readWait({ params }: Exchange, options: QueryOptions): void {
   }
 }
 
-/** Whose distance sorts the answer: `?near=`, where `_agent` is this one; and the asker's address. */
-export function readSource(ask: Exchange): QuerySource {
-  const near = ask.params.get('near')
-  const source: QuerySource = { Datacenter: datacenter(ask) }
+/** Reads the source for distance sorting: `?near=` (`_agent` means this node) and the client's IP address. */
+export function readSource(exchange: Exchange): QuerySource {
+  const near = exchange.params.get('near')
+  const source: QuerySource = { Datacenter: datacenter(exchange) }
   if (near === '') return source
-  source.Node = near === '_agent' ? ask.backend.self.nodeName : near
-  source.Ip = askerIp(ask)
+  source.Node = near === '_agent' ? exchange.backend.self.nodeName : near
+  source.Ip = askerIp(exchange)
   return source
 }
 
-/** Of whoever asked, through a proxy that says so or not. */
+/** Returns the client's IP address, from X-Forwarded-For if present. */
 export function askerIp({ request }: Exchange): string {
   const forwarded = (request.header('x-forwarded-for') ?? '').split(',')[0]!.trim()
   return /^(\d{1,3}(\.\d{1,3}){3}|[0-9a-fA-F:.]*:[0-9a-fA-F:.]*)$/.test(forwarded) ? forwarded : request.remote.host
 }
 
-/** Each `?node-meta=key:value`; null when there is none. */
+/** Reads every `?node-meta=key:value`; null if there is none. */
 export function readMetaFilter({ params }: Exchange): Record<string, string> | null {
   if (params === NO_PARAMS || !params.has('node-meta')) return null
   return Object.fromEntries(
@@ -146,13 +146,13 @@ export function readMetaFilter({ params }: Exchange): Record<string, string> | n
   )
 }
 
-/** `?filter=` for arguments that carry one. */
+/** Reads `?filter=` for RPCs that support it. */
 export function readFilter({ params }: Exchange): { Filter?: string } {
   const filter = params === NO_PARAMS ? '' : params.get('filter')
   return filter === '' ? {} : { Filter: filter }
 }
 
-/** `?merge-central-config` for arguments that carry one. */
+/** Reads `?merge-central-config` for RPCs that support it. */
 export function readMerging({ params }: Exchange): { MergeCentralConfig?: boolean } {
   return params !== NO_PARAMS && params.has('merge-central-config') ? { MergeCentralConfig: true } : {}
 }
@@ -170,7 +170,7 @@ export function parseUint64(text: string): bigint | undefined {
   return value > UINT64_MAX ? undefined : value
 }
 
-/** Throws (500) when the text is no whole number in Go's eyes, with `what` before its words. */
+/** Parses an integer as Go's Atoi does. Otherwise throws a 500 with Go's message, prefixed by `what`. */
 export function requireInt(text: string, what: string): number {
   if (!/^[+-]?\d+$/.test(text)) {
     throw new HttpError(500, `${what}: strconv.Atoi: parsing ${quoteGo(text)}: invalid syntax`)
@@ -180,10 +180,10 @@ export function requireInt(text: string, what: string): number {
   throw new HttpError(500, `${what}: strconv.Atoi: parsing ${quoteGo(text)}: value out of range`)
 }
 
-/** Throws as Consul fails when a number in a parameter is none: 500, and the words of Go's strconv. */
+/** Parses an unsigned integer. Otherwise throws a 500 with the message of Go's strconv, as Consul does. */
 export function requireUint64(text: string): bigint {
   const value = parseUint64(text)
   if (value !== undefined) return value
-  const why = /^\d+$/.test(text) ? 'value out of range' : 'invalid syntax'
-  throw new HttpError(500, `strconv.ParseUint: parsing ${quoteGo(text)}: ${why}`)
+  const reason = /^\d+$/.test(text) ? 'value out of range' : 'invalid syntax'
+  throw new HttpError(500, `strconv.ParseUint: parsing ${quoteGo(text)}: ${reason}`)
 }

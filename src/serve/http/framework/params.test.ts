@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import { bytesFromText } from '../../../base/text.ts'
 import { cleanPath, decodePath, escapePath, NO_PARAMS, parseQuery } from './params.ts'
 
-test('parameters keep order and repetitions; a value may be missing', () => {
+test('parameters keep their order and duplicates; a value may be missing', () => {
   const params = parseQuery('a=1&b&a=2;c=x%20y+z&&=5&d=a=b')!
   assert.deepEqual([params.get('a'), params.all('a'), params.get('b'), params.has('b')], ['1', ['1', '2'], '', true])
   assert.deepEqual([params.get('c'), params.get(''), params.get('d'), params.has('e')], ['x y z', '5', 'a=b', false])
@@ -12,12 +12,12 @@ test('parameters keep order and repetitions; a value may be missing', () => {
   assert.equal(parseQuery('&&'), NO_PARAMS)
 })
 
-test('a broken escape is told', () => {
+test('a malformed escape is reported', () => {
   for (const query of ['a=%', 'a=%2', 'a=%zz', '%g0=1']) assert.equal(parseQuery(query), undefined, query)
   for (const path of ['/%', '/a%2', '/%zz']) assert.deepEqual(decodePath(path), { fault: 'malformed' }, path)
 })
 
-test('paths: plus is plus, bytes survive, what cannot be printed is told', () => {
+test('paths: plus is literal, bytes are preserved, unprintable characters are reported', () => {
   assert.deepEqual(decodePath('/v1/kv/a+b%20%2F'), { path: '/v1/kv/a+b /' })
   assert.deepEqual(decodePath('/%c3%a9%ff'), { path: '/é\udcff' })
   assert.deepEqual(decodePath('/\u00c3\u00a9'), { path: '/é' })
@@ -26,7 +26,7 @@ test('paths: plus is plus, bytes survive, what cannot be printed is told', () =>
   }
 })
 
-test('any bytes, escaped, come back', () => {
+test('arbitrary percent-encoded bytes round-trip', () => {
   fc.assert(
     fc.property(fc.uint8Array(), (bytes) => {
       const escaped = [...bytes].map((byte) => `%${byte.toString(16).padStart(2, '0')}`).join('')
@@ -38,7 +38,7 @@ test('any bytes, escaped, come back', () => {
   )
 })
 
-test('any text, escaped by us, comes back', () => {
+test('arbitrary strings round-trip through encode', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'grapheme' }), fc.string(), (name, value) => {
       const params = parseQuery(`${encodeURIComponent(name)}=${encodeURIComponent(value)}`)!
@@ -49,7 +49,7 @@ test('any text, escaped by us, comes back', () => {
   )
 })
 
-test('clean paths', () => {
+test('cleanPath removes empty and dot segments', () => {
   const cases: [string, string][] = [
     ['/', '/'],
     ['//', '/'],

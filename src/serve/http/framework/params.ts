@@ -1,12 +1,12 @@
 /**
- * The request line: path and query as Go's net/url reads them, without losing a byte. Keys of the key/value store are
- * any bytes; those that are not UTF-8 survive as base/text.ts says. Query parameters keep their order and repetitions.
+ * Parses the path and query of the request line as Go's net/url does, without losing bytes. KV keys are arbitrary
+ * bytes; invalid UTF-8 is preserved as described in base/text.ts. Query parameters keep their order and duplicates.
  */
 import { bytesFromText, textFromBytes } from '../../../base/text.ts'
 
-/** Printable ASCII without the percent sign: such a path means itself. */
+/** Matches anything but printable ASCII other than "%". A path without a match needs no decoding. */
 const NOT_PLAIN = /[^!-$&-~]/
-/** Go's unicode.IsPrint, and the stand-ins of bytes that are not UTF-8. */
+/** The complement of Go's unicode.IsPrint, except for the surrogates that represent invalid UTF-8 bytes. */
 const NOT_PRINTABLE = /[^\p{L}\p{M}\p{N}\p{P}\p{S} \p{Cs}]/u
 const PERCENT = 0x25
 const PLUS = 0x2b
@@ -34,14 +34,14 @@ export class Params {
     return this.#values.filter((_, i) => this.#names[i] === name)
   }
 
-  /** The same with one value of that name, or with none. */
+  /** Returns a copy with `name` set to `value`, or removed if `value` is "". */
   with(name: string, value: string): Params {
     const names = this.#names.filter((each) => each !== name)
     const values = this.#values.filter((_, i) => this.#names[i] !== name)
     return value === '' ? new Params(names, values) : new Params([...names, name], [...values, value])
   }
 
-  /** Back to a query string: sorted by name, escaped. */
+  /** Encodes as a query string, sorted by name. */
   encode(): string {
     const names = [...new Set(this.#names)].sort()
     return names
@@ -53,8 +53,8 @@ export class Params {
 export const NO_PARAMS = new Params([], [])
 
 /**
- * @param query what follows the question mark; both `&` and `;` separate, as in the Go of Consul 1.8
- * @returns undefined when an escape is broken
+ * @param query the text after "?"; both `&` and `;` are separators, as in the Go version of Consul 1.8
+ * @returns undefined for a malformed escape
  */
 export function parseQuery(query: string): Params | undefined {
   const names: string[] = []
@@ -73,7 +73,7 @@ export function parseQuery(query: string): Params | undefined {
 
 export type PathFault = 'malformed' | 'unprintable'
 
-/** The path as it is meant, or what is wrong with it. */
+/** Returns the decoded path, or the reason why it is invalid. */
 export function decodePath(raw: string, printableOnly = true): { path: string } | { fault: PathFault } {
   if (!NOT_PLAIN.test(raw)) return { path: raw }
   const path = unescapePercent(raw, false)
@@ -81,7 +81,7 @@ export function decodePath(raw: string, printableOnly = true): { path: string } 
   return printableOnly && NOT_PRINTABLE.test(path) ? { fault: 'unprintable' } : { path }
 }
 
-/** Percent escapes to bytes to text. Raw bytes above ASCII arrive as one character each (Latin-1). */
+/** Decodes percent escapes to bytes, then to a string. Raw non-ASCII bytes arrive as one character each (Latin-1). */
 function unescapePercent(text: string, plusIsSpace: boolean): string | undefined {
   if (!NOT_PLAIN.test(text) && !(plusIsSpace && text.includes('+'))) return text
   const bytes = new Uint8Array(text.length)
@@ -125,14 +125,14 @@ function escapeBytes(text: string, safe: RegExp): string {
   return out
 }
 
-/** Without empty, `.` and `..` segments; a final slash stays (Go's mux: such paths are answered with a redirect). */
+/** Removes empty, `.` and `..` segments and keeps a trailing slash. Go's mux redirects paths that this changes. */
 export function cleanPath(path: string): string {
-  const kept: string[] = []
+  const segments: string[] = []
   for (const segment of path.split('/')) {
     if (segment === '' || segment === '.') continue
-    if (segment === '..') kept.pop()
-    else kept.push(segment)
+    if (segment === '..') segments.pop()
+    else segments.push(segment)
   }
-  const clean = `/${kept.join('/')}`
+  const clean = `/${segments.join('/')}`
   return path.endsWith('/') && clean !== '/' ? `${clean}/` : clean
 }

@@ -1,6 +1,6 @@
 /**
- * Whether the asker's token allows what is asked of this agent itself. What is asked of the cluster is judged by the
- * servers, around the table of methods; here is what never reaches them. Rules: Consul's agent/acl.go.
+ * ACL checks for agent-local endpoints. The servers authorize RPCs; these checks cover requests that never reach a
+ * server. Source: Consul's agent/acl.go.
  */
 import { quoteGo } from '../../../base/go-quote.ts'
 import type { Authorizer, Resource } from '../../../core/acl/authorizer.ts'
@@ -24,36 +24,38 @@ export async function permit(
   access: Access,
   segment = '',
 ): Promise<Authorizer> {
-  const can = await authorizer(exchange)
-  demand(can, resource, access, segment)
-  return can
+  const resolved = await authorizer(exchange)
+  demand(resolved, resource, access, segment)
+  return resolved
 }
 
-/** The agent itself, by its node's name. */
+/** Requires access to this agent, identified by its node name. */
 export function permitAgent(exchange: Exchange, access: Access): Promise<Authorizer> {
   return permit(exchange, 'agent', access, exchange.backend.self.nodeName)
 }
 
-/** A check counts with its service, or else with its node. */
-export function mayRead(can: Authorizer, { ServiceName }: HealthCheck, nodeName: string): boolean {
-  if (can.all) return true
-  return ServiceName === '' ? can.allowed('node', 'read', nodeName) : can.allowed('service', 'read', ServiceName)
+/** A check requires read access to its service, or to its node if it is a node check. */
+export function mayRead(authorizer: Authorizer, { ServiceName }: HealthCheck, nodeName: string): boolean {
+  if (authorizer.all) return true
+  return ServiceName === ''
+    ? authorizer.allowed('node', 'read', nodeName)
+    : authorizer.allowed('service', 'read', ServiceName)
 }
 
-/** A registered service. */
-export function vetServiceUpdate(can: Authorizer, exchange: Exchange, id: string): void {
-  if (can.all) return
+/** Requires that the service is registered and that the token may update it. */
+export function vetServiceUpdate(authorizer: Authorizer, exchange: Exchange, id: string): void {
+  if (authorizer.all) return
   const { self } = exchange.backend
   if (!self.services().some(({ service }) => service.ID === id)) throw unknownService(id)
-  demandServiceId(can, self, id)
+  demandServiceId(authorizer, self, id)
 }
 
-/** A registered check. */
-export function vetCheckUpdate(can: Authorizer, exchange: Exchange, id: string): void {
-  if (can.all) return
+/** Requires that the check is registered and that the token may update it. */
+export function vetCheckUpdate(authorizer: Authorizer, exchange: Exchange, id: string): void {
+  if (authorizer.all) return
   const { self } = exchange.backend
   if (!self.checks().some(({ check }) => check.CheckID === id)) throw unknownCheck(id)
-  demandCheckIds(can, self, [id])
+  demandCheckIds(authorizer, self, [id])
 }
 
 export function unknownService(id: string): ConsulError {

@@ -1,6 +1,6 @@
 /**
- * Asking the cluster on behalf of a request: at once when local state can answer, else by a call that is given up when
- * the asker goes away.
+ * Makes RPCs on behalf of a request: synchronously if local state can serve them, otherwise with a call that is
+ * canceled when the client disconnects.
  */
 import type { HttpResponse } from '../../../host/host.ts'
 import { ConsulError } from '../../../model/errors.ts'
@@ -12,7 +12,7 @@ import type { Exchange } from './exchange.ts'
 /** Methods whose replies carry an index. */
 export type IndexedMethod = { [M in Method]: Reply<M> extends QueryMeta ? M : never }[Method]
 
-/** @param finish makes the answer; throws for what it refuses */
+/** @param finish builds the response, or throws to fail the request */
 export function ask<M extends Method>(
   exchange: Exchange,
   method: M,
@@ -22,12 +22,12 @@ export function ask<M extends Method>(
   const { backend } = exchange
   const reply = backend.peek(method, args)
   if (reply !== undefined) return finish(exchange, reply)
-  return backend.call(method, args, contextOf(exchange)).then((late) => finish(exchange, late))
+  return backend.call(method, args, contextOf(exchange)).then((asyncReply) => finish(exchange, asyncReply))
 }
 
 /**
- * The same for reads of the catalog, which honour `?max_stale`: an answer from too long ago is asked for again, this
- * time of the leader. Its failures carry index headers too.
+ * Like `callRpc`, for catalog reads, which honor `?max_stale`: a reply that is too stale is retried on the leader.
+ * Error responses also carry index headers.
  */
 export function askCatalog<M extends IndexedMethod>(
   exchange: Exchange,
@@ -43,29 +43,29 @@ export function askCatalog<M extends IndexedMethod>(
   const { backend } = exchange
   return backend.call(method, args, context).then(async (reply) => {
     if ((reply as QueryMeta).LastContact <= args.MaxStaleDuration!) return finish(exchange, reply, args)
-    const again = { ...args, AllowStale: false, MaxStaleDuration: 0 }
-    return finish(exchange, await backend.call(method, again, context), again)
+    const leaderArgs = { ...args, AllowStale: false, MaxStaleDuration: 0 }
+    return finish(exchange, await backend.call(method, leaderArgs, context), leaderArgs)
   })
 }
 
-/** Their failures do not tell of the cache. */
+/** Methods whose error responses do not report a cache miss. */
 const SILENT_MISSES: ReadonlySet<CachedMethod> = new Set(['Catalog.ListDatacenters', 'Catalog.ListServices'])
 
 /**
- * The same for what the agent's cache keeps: from there when the asker says `?cached` (and http_config.use_cache does not
- * forbid it), with the headers that tell so.
+ * Like `callRpc`, for cacheable methods: uses the agent cache, and adds its headers, if the request has `?cached` and
+ * http_config.use_cache allows it.
  */
 export function askCached<M extends CachedMethod>(
   exchange: Exchange,
   method: M,
   args: Args<M> & QueryOptions,
-  otherwise: () => HttpResponse | Promise<HttpResponse>,
+  uncached: () => HttpResponse | Promise<HttpResponse>,
   finish: (exchange: Exchange, reply: Reply<M>) => HttpResponse,
 ): HttpResponse | Promise<HttpResponse> {
-  return args.UseCache && exchange.door.useCache ? fromCache(exchange, method, args, finish) : otherwise()
+  return args.UseCache && exchange.door.useCache ? fromCache(exchange, method, args, finish) : uncached()
 }
 
-/** The same for what is always asked of the cache. */
+/** Like `callRpc`, but always uses the agent cache. */
 export function fromCache<M extends CachedMethod>(
   exchange: Exchange,
   method: M,
@@ -89,32 +89,32 @@ export function fromCache<M extends CachedMethod>(
 }
 
 export function contextOf(exchange: Exchange): CallContext {
-  return { signal: new Asker(exchange) }
+  return { signal: new DisconnectSignal(exchange) }
 }
 
-/** Whoever waits for the answer to a request. */
-class Asker implements Gone {
+/** A signal that aborts when the client disconnects. */
+class DisconnectSignal implements Gone {
   aborted = false
-  readonly #told: (() => void)[] = []
+  readonly #listeners: (() => void)[] = []
   readonly #exchange: Exchange
 
   constructor(exchange: Exchange) {
     this.#exchange = exchange
-    exchange.request.onGone(() => this.#leave())
+    exchange.request.onGone(() => this.#abort())
   }
 
-  addEventListener(_: 'abort', run: () => void): void {
-    this.#told.push(run)
+  addEventListener(_: 'abort', listener: () => void): void {
+    this.#listeners.push(listener)
   }
 
-  removeEventListener(_: 'abort', run: () => void): void {
-    const at = this.#told.indexOf(run)
-    if (at >= 0) this.#told.splice(at, 1)
+  removeEventListener(_: 'abort', listener: () => void): void {
+    const at = this.#listeners.indexOf(listener)
+    if (at >= 0) this.#listeners.splice(at, 1)
   }
 
-  #leave(): void {
+  #abort(): void {
     this.aborted = true
     this.#exchange.left = true
-    for (const run of this.#told.splice(0)) run()
+    for (const listener of this.#listeners.splice(0)) listener()
   }
 }

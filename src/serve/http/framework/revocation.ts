@@ -4,7 +4,7 @@ import type { Exchange } from './exchange.ts'
 import { token } from './options.ts'
 
 /** Throws unless the token may have the response. */
-export type AccessCheck = (can: Authorizer) => void
+export type AccessCheck = (authorizer: Authorizer) => void
 
 /** For responses that need a valid token, but no particular permission. */
 export const ANY_TOKEN: AccessCheck = () => {}

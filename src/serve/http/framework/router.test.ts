@@ -6,16 +6,16 @@ import { makeRouter } from './router.ts'
 
 const router = makeRouter(ROUTES)
 
-/** The rules of Go's mux, said the slow way. */
+/** Slow reference implementation of the rules of Go's mux. */
 function expected(path: string): string | undefined {
-  const fitting = ROUTES.map(({ pattern }) => pattern).filter(
+  const matching = ROUTES.map(({ pattern }) => pattern).filter(
     (pattern) => path === pattern || (pattern.endsWith('/') && path.startsWith(pattern)),
   )
-  if (!fitting.includes(path) && ROUTES.some(({ pattern }) => pattern === `${path}/`)) return undefined
-  return fitting.sort((a, b) => b.length - a.length)[0]
+  if (!matching.includes(path) && ROUTES.some(({ pattern }) => pattern === `${path}/`)) return undefined
+  return matching.sort((a, b) => b.length - a.length)[0]
 }
 
-test('whole paths, prefixes, and the longest of several', () => {
+test('matches exact paths and prefixes; the longest pattern wins', () => {
   const cases: [string, string | undefined][] = [
     ['/v1/kv/', '/v1/kv/'],
     ['/v1/kv/a/b', '/v1/kv/'],
@@ -43,21 +43,21 @@ test('whole paths, prefixes, and the longest of several', () => {
   )
 })
 
-test('every path finds what the rules say', () => {
-  const words = [...new Set(ROUTES.flatMap(({ pattern }) => pattern.split('/')))]
+test('agrees with the reference implementation on generated paths', () => {
+  const segments = [...new Set(ROUTES.flatMap(({ pattern }) => pattern.split('/')))]
   const known = fc.constantFrom(...ROUTES.map(({ pattern }) => pattern))
-  const path = fc.tuple(known, fc.array(fc.constantFrom(...words, 'x'), { maxLength: 3 }), fc.nat(3))
+  const path = fc.tuple(known, fc.array(fc.constantFrom(...segments, 'x'), { maxLength: 3 }), fc.nat(3))
   fc.assert(
     fc.property(path, ([start, rest, cut]) => {
-      const made = `${start}${rest.join('/')}`
-      const asked = made.slice(0, made.length - cut)
-      assert.equal(router.find(asked)?.pattern, expected(asked), asked)
+      const full = `${start}${rest.join('/')}`
+      const requested = full.slice(0, full.length - cut)
+      assert.equal(router.find(requested)?.pattern, expected(requested), requested)
     }),
     { numRuns: 3000 },
   )
 })
 
-test('each route of Consul is there once, with methods that exist', () => {
+test('each route is declared once, with valid methods', () => {
   const patterns = ROUTES.map(({ pattern }) => pattern)
   assert.equal(new Set(patterns).size, patterns.length)
   for (const { pattern, methods } of ROUTES) {

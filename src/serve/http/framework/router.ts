@@ -1,24 +1,24 @@
 /**
- * From a path to its endpoint, by the rules of Go's http.ServeMux, which clients of Consul rely on: a pattern is a whole
- * path, or ends in a slash and then matches everything below it; the longest wins; a path that is not clean, or lacks
- * only the final slash, is redirected.
+ * Maps a path to its endpoint by the rules of Go's http.ServeMux, which Consul clients rely on: a pattern is an exact
+ * path, or ends in a slash and matches everything under it; the longest pattern wins; a path that is not clean, or
+ * lacks only the trailing slash, is redirected.
  *
- * Patterns are compared one after another, longest first, among the few that share two letters with the path: no part of
- * the path is cut out or hashed. Measured: 10 ns for a key, 50 to 230 for the others; find-my-way takes 130 to 160 for each,
- * decodes paths by rules of its own, and does not know these of Go.
+ * Patterns are grouped by two characters of the path and compared linearly, longest first, so the path is never sliced
+ * or hashed. Measured: 10 ns for a KV key and 50 to 230 ns for other paths. find-my-way takes 130 to 160 ns for each,
+ * decodes paths differently, and lacks Go's rules.
  */
 import type { Route } from './endpoint.ts'
 
 export interface Router {
   find(path: string): Route | undefined
-  /** True when the path itself is unknown, but would match with a slash at its end. */
+  /** True if the path has no route but would match with a trailing slash. */
   wantsSlash(path: string): boolean
 }
 
-/** The store's own paths are looked for first: they are the most asked for, and nothing longer begins like them. */
-const FIRST = '/v1/kv/'
+/** KV paths are checked first: they are the most frequent, and no longer pattern has this prefix. */
+const KV_PREFIX = '/v1/kv/'
 
-/** Two letters behind `/v1/` that tell the groups of routes apart. */
+/** Group key: two characters after `/v1/` that distinguish the groups of routes. */
 function groupOf(path: string): number {
   return path.charCodeAt(4) * 256 + path.charCodeAt(6)
 }
@@ -32,13 +32,13 @@ export function makeRouter(routes: readonly Route[]): Router {
   }
   for (const group of groups.values()) group.sort((a, b) => b.pattern.length - a.pattern.length)
   const patterns = new Set(routes.map(({ pattern }) => pattern))
-  const first = routes.find(({ pattern }) => pattern === FIRST)
+  const kvRoute = routes.find(({ pattern }) => pattern === KV_PREFIX)
   const wantsSlash = (path: string) => !path.endsWith('/') && !patterns.has(path) && patterns.has(`${path}/`)
 
   return {
     wantsSlash,
     find(path) {
-      if (first !== undefined && path.startsWith(FIRST)) return first
+      if (kvRoute !== undefined && path.startsWith(KV_PREFIX)) return kvRoute
       const group = groups.get(groupOf(path))
       if (group === undefined) return undefined
       let lacksSlash = false

@@ -1,37 +1,37 @@
-/** The work that large bodies make, cut into slices with a turn of the event loop between them. */
+/** Processes large request bodies in time slices, yielding to the event loop between them. */
 import type { HttpRequest } from '../../../host/host.ts'
 import type { Backend } from '../../backend.ts'
 import { HttpError } from './errors.ts'
 
-/** What is left of a body's work; it yields where others may have their turn. */
+/** The work for one body, as a generator that yields between time slices. */
 export type Slices<T> = Generator<undefined, T, undefined>
 
-/** Does the work of large bodies, of one at a time, in the order in which they came. */
+/** Processes large bodies one at a time, in arrival order. */
 export class Slicer {
   readonly #soon: Backend['soon']
-  /** Resolves when the last of those that wait is done. */
+  /** Resolves when the last queued job has finished. */
   #last: Promise<unknown> = Promise.resolve()
 
   constructor(soon: Backend['soon']) {
     this.#soon = soon
   }
 
-  /** Rejects with what the slices throw, and when nobody waits for the answer any more. */
+  /** Rejects if a slice throws or the client disconnects. */
   run<T>({ request }: { request: HttpRequest }, slices: Slices<T>): Promise<T> {
-    let gone = false
+    let disconnected = false
     request.onGone(() => {
-      gone = true
+      disconnected = true
     })
     const work = async () => {
       for (;;) {
-        await new Promise<void>((turned) => this.#soon(turned))
-        if (gone) throw new HttpError(400, 'the client has closed the connection')
+        await new Promise<void>((resolve) => this.#soon(resolve))
+        if (disconnected) throw new HttpError(400, 'the client has closed the connection')
         const slice = slices.next()
         if (slice.done) return slice.value
       }
     }
-    const mine = this.#last.then(work)
-    this.#last = mine.catch(() => undefined)
-    return mine
+    const job = this.#last.then(work)
+    this.#last = job.catch(() => undefined)
+    return job
   }
 }

@@ -10,22 +10,22 @@ import { openStream } from './stream.ts'
 
 const EVENTS = { headers: { Accept: 'text/event-stream' } }
 
-/** A door whose reads are answered by the test, and a reader of what comes. */
+/** Opens an event stream on a server whose RPC replies the test controls. */
 function watch(url: string, headers: Record<string, string> = {}) {
-  const door = makeDoor()
-  door.local = false
+  const server = makeDoor()
+  server.local = false
   const asked: Record<string, unknown>[] = []
   const waiting: ((reply: unknown) => void)[] = []
-  door.answers.set('Catalog.ListNodes', (args) => {
+  server.answers.set('Catalog.ListNodes', (args) => {
     asked.push(args)
     return new Promise((resolve) => waiting.push(resolve))
   })
-  let leave: () => void = () => {}
+  let disconnect: () => void = () => {}
   const request = aRequest('GET', url, {
     headers: { accept: 'text/event-stream', ...headers },
     onGone: (run) => {
-      const before = leave
-      leave = () => {
+      const before = disconnect
+      disconnect = () => {
         before()
         run()
       }
@@ -33,7 +33,7 @@ function watch(url: string, headers: Record<string, string> = {}) {
   })
   const settle = () => new Promise<void>((done) => setImmediate(done))
   return {
-    response: Promise.resolve(door.handle(request)),
+    response: Promise.resolve(server.handle(request)),
     asked,
     async answer(reply: unknown) {
       await settle()
@@ -42,22 +42,22 @@ function watch(url: string, headers: Record<string, string> = {}) {
       )
       await settle()
     },
-    leave: () => leave(),
+    leave: () => disconnect(),
     settle,
   }
 }
 
 function reader(body: unknown) {
-  const pieces = (body as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]()
+  const chunks = (body as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]()
   return async () => {
-    const { value, done } = await pieces.next()
+    const { value, done } = await chunks.next()
     return done ? undefined : Buffer.from(value).toString()
   }
 }
 
 suite('event streams', () => {
-  test('tell what is there, and again at each change', async () => {
-    const { response, asked, answer, leave } = watch('/v1/catalog/nodes?token=t')
+  test('send the current state, then an event for each change', async () => {
+    const { response, asked, answer, leave: disconnect } = watch('/v1/catalog/nodes?token=t')
     await answer({ Index: 5, Nodes: [] })
     const { status, headers, live, body } = await response
     assert.deepEqual([status, live, headers[3]], [200, true, 'text/event-stream'])
@@ -67,11 +67,11 @@ suite('event streams', () => {
     await answer({ Index: 8, Nodes: null })
     assert.equal(await next(), 'id: 8\ndata: []\n\n')
     assert.equal(asked[2]!.MinQueryIndex, 8)
-    leave()
+    disconnect()
     assert.equal(await next(), undefined)
   })
 
-  test('go on after the last event that a client has seen', async () => {
+  test('resume after Last-Event-ID', async () => {
     const { response, answer, asked } = watch('/v1/catalog/nodes', { 'last-event-id': '5' })
     await answer({ Index: 5, Nodes: [] })
     const next = reader((await response).body)
@@ -80,7 +80,7 @@ suite('event streams', () => {
     assert.equal(asked[1]!.MinQueryIndex, 5)
   })
 
-  test('end with a failure that comes later', async () => {
+  test('end with a failure event on a later error', async () => {
     const { response, answer } = watch('/v1/catalog/nodes')
     await answer({ Index: 5, Nodes: [] })
     const next = reader((await response).body)
@@ -90,7 +90,7 @@ suite('event streams', () => {
     assert.equal(await next(), undefined)
   })
 
-  test('begin with a failure that will pass, so that a browser comes back', async () => {
+  test('send an initial transient error as an event, so that a browser reconnects', async () => {
     for (const code of ['no-leader', 'no-servers', 'retry-later'] as const) {
       const { response, answer } = watch('/v1/catalog/nodes')
       await answer(new ConsulError(code))
@@ -105,20 +105,20 @@ suite('event streams', () => {
     }
   })
 
-  test('are for what can be waited for; all else answers as ever', async () => {
-    const door = makeDoor()
-    const plain = await door.ask('GET', '/v1/status/leader', EVENTS)
+  test('apply only to blocking endpoints; others respond as usual', async () => {
+    const server = makeDoor()
+    const plain = await server.ask('GET', '/v1/status/leader', EVENTS)
     assert.deepEqual([plain.status, plain.live, plain.text], [200, undefined, '"127.0.0.1:8300"\n'])
-    assert.equal((await door.ask('GET', '/v1/health/service/', EVENTS)).status, 400)
-    assert.equal((await door.ask('PUT', '/v1/kv/a', { ...EVENTS, body: 'x' })).text, 'true\n')
+    assert.equal((await server.ask('GET', '/v1/health/service/', EVENTS)).status, 400)
+    assert.equal((await server.ask('PUT', '/v1/kv/a', { ...EVENTS, body: 'x' })).text, 'true\n')
   })
 
-  test('do not hold what is too large, nor more than a little for who does not read', async () => {
-    const door = makeDoor()
+  test('limit the event size and the backlog of a slow reader', async () => {
+    const server = makeDoor()
     const row = { ID: 'x'.repeat(3000), Node: 'n', Address: '', Datacenter: '', TaggedAddresses: null, Meta: null }
     const rows = Array.from({ length: 2000 }, () => ({ ...row, CreateIndex: 1, ModifyIndex: 1 }))
-    door.answers.set('Catalog.ListNodes', () => ({ Index: 5, KnownLeader: true, LastContact: 0, Nodes: rows }))
-    const response = await door.ask('GET', '/v1/catalog/nodes', EVENTS)
+    server.answers.set('Catalog.ListNodes', () => ({ Index: 5, KnownLeader: true, LastContact: 0, Nodes: rows }))
+    const response = await server.ask('GET', '/v1/catalog/nodes', EVENTS)
     assert.deepEqual([response.status, response.text], [500, 'the result is too large to be followed as events'])
 
     const measured = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
@@ -129,7 +129,7 @@ suite('event streams', () => {
     )
     const backend = { now: () => 0, log, measured }
     const stream = openStream(new Exchange({ backend } as never, aRequest('GET', '/'), '/', NO_PARAMS, ''), 10)
-    // As in a monitor, the warning goes to the stream that is full, and is dropped too.
+    // As with a monitor, the warning is written to the full stream and dropped too.
     log.tap('warn', ({ message }) => void stream.push(message))
     assert.equal(stream.push('x'.repeat(2 << 20)), true)
     assert.equal(stream.push('y'), false)
@@ -142,16 +142,16 @@ suite('event streams', () => {
     )
   })
 
-  test('are for those who would rather have them than JSON', async () => {
-    const door = makeDoor()
+  test('are used only if the client prefers them to JSON', async () => {
+    const server = makeDoor()
     const typeFor = async (accept: string) => {
-      let leave = () => {}
+      let disconnect = () => {}
       const request = aRequest('GET', '/v1/catalog/nodes', { headers: { accept } })
       request.onGone = (run) => {
-        leave = run
+        disconnect = run
       }
-      const { headers } = await door.handle(request)
-      leave()
+      const { headers } = await server.handle(request)
+      disconnect()
       return headers[headers.indexOf('Content-Type') + 1]
     }
     const events = ['text/event-stream', '*/*, text/event-stream', 'application/json;q=0.5, text/event-stream;q=0.9']
@@ -164,20 +164,20 @@ suite('event streams', () => {
     for (const accept of json) assert.equal(await typeFor(accept), 'application/json', accept)
   })
 
-  test('end when the agent stops, also those of several reads', async () => {
+  test('end when the agent stops, including multiplexed streams', async () => {
     for (const url of ['/v1/catalog/nodes', '/v1/follow?url=/v1/agent/members&url=/v1/catalog/nodes']) {
-      const door = makeDoor()
-      const { body } = await door.handle(aRequest('GET', url, EVENTS))
+      const server = makeDoor()
+      const { body } = await server.handle(aRequest('GET', url, EVENTS))
       const next = reader(body)
       assert.match((await next())!, /^id: /)
-      door.stop()
+      server.stop()
       while ((await next()) !== undefined);
     }
   })
 
-  test('tell that a key is not there', async () => {
-    const door = makeDoor()
-    const response = await door.handle(
+  test('report a missing key as a not-found event', async () => {
+    const server = makeDoor()
+    const response = await server.handle(
       aRequest('GET', '/v1/kv/none', { headers: { accept: 'a/b, text/event-stream' } }),
     )
     assert.match((await reader(response.body)())!, /^event: not-found\nid: \d+\ndata: \n\n/)

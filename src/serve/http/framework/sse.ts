@@ -1,12 +1,12 @@
 /**
- * Beyond Consul: a GET that can block, asked for with `Accept: text/event-stream`, answers with a stream of events, one
- * for each change (https://html.spec.whatwg.org/multipage/server-sent-events.html). Each carries as its id what a
- * blocking query would pass on (the index, or the hash of an agent's service), so that a client which comes back with
- * `Last-Event-ID` misses nothing that still holds. Within, it is the very endpoint that is asked again and again.
+ * An extension to Consul: a blocking GET with `Accept: text/event-stream` responds with one server-sent event per
+ * change (https://html.spec.whatwg.org/multipage/server-sent-events.html). The event ID is the cursor of the blocking
+ * query (the index, or the hash of an agent service), so a client that reconnects with `Last-Event-ID` gets the current
+ * state if it has changed. Internally, the endpoint's handler is called in a loop.
  *
- * `data` is the body, laid out compactly. An answer 404 with an index (a key that is not there) is an event of the type
- * `not-found`; a failure is one of the type `failure`, and ends the stream. Endpoints that cannot block answer as ever.
- * A browser's `EventSource` gives up for good on any status but 200, so what will pass (no leader yet) is an event too.
+ * `data` is the compact response body. A 404 with an index (a missing key) is a `not-found` event. An error is a
+ * `failure` event and ends the stream. Non-blocking endpoints respond as usual. A browser's `EventSource` never
+ * reconnects after a status other than 200, so transient errors (no leader yet) are sent as events too.
  */
 import type { HttpRequest, HttpResponse } from '../../../host/host.ts'
 import { ConsulError, type ErrorCode } from '../../../model/errors.ts'
@@ -16,13 +16,16 @@ import { failureOf, HttpError } from './errors.ts'
 import { type Door, Exchange, type Handler } from './exchange.ts'
 import { openStream, type Stream } from './stream.ts'
 
-/** Without a change a comment goes out this often, so that nobody between the two thinks the connection dead. */
+/** Keepalive interval: without a change, a comment is sent this often so that proxies keep the connection open. */
 const WAIT = '30s'
-/** Events that wait for a slow reader. Each tells the whole state, so a client that lags further has to come back. */
-const WAITING_EVENTS_MAX = 64
-/** Where events are to be apart, large ones are further: of one read no more than this goes out. */
+/**
+ * Maximum number of events queued for a slow reader. Each has the full state, so a client that lags further must
+ * reconnect.
+ */
+const QUEUED_EVENTS_MAX = 64
+/** Rate limit per stream when an event interval is set: large events are spaced further apart. */
 const CHARS_PER_MS = 4000
-/** Longer results are not sent as events: each is held whole, and nobody else is served while it is laid out. */
+/** Maximum size of an event: each is buffered in full, and formatting it blocks the event loop. */
 const EVENT_CHARS_MAX = 4 << 20
 
 export const TOO_LARGE = 'the result is too large to be followed as events'
@@ -41,48 +44,48 @@ const EVENT_STREAM = /(?:^|,)\s*text\/event-stream\s*(;[^,]*)?(?:,|$)/i
 const JSON_BODY = /(?:^|,)\s*application\/json\s*(;[^,]*)?(?:,|$)/i
 const QUALITY = /;\s*q\s*=\s*([\d.]+)/i
 
-/** Who takes JSON as gladly gets that, as from Consul. */
+/** Prefers JSON, Consul's behavior, if both types have the same quality. */
 function prefersEvents(accepted: string): boolean {
   const quality = (type: RegExp) => {
-    const found = type.exec(accepted)
-    return found === null ? 0 : Number(QUALITY.exec(found[1] ?? '')?.[1] ?? 1)
+    const match = type.exec(accepted)
+    return match === null ? 0 : Number(QUALITY.exec(match[1] ?? '')?.[1] ?? 1)
   }
   return quality(EVENT_STREAM) > quality(JSON_BODY)
 }
 
-/** @returns the endpoint's plain answer when it is a failure, or nothing that one could wait for */
+/** @returns the endpoint's regular response if it is an error or has no cursor to block on */
 export async function eventStream(exchange: Exchange, handler: Handler): Promise<HttpResponse> {
   const compact = exchange.depth < 0 ? exchange.door : { ...exchange.door, pretty: false }
-  const known = exchange.request.header('last-event-id') ?? ''
+  const lastEventId = exchange.request.header('last-event-id') ?? ''
   const source = new Source(exchange, compact, handler)
   exchange.request.onGone(() => source.leave())
-  // Whoever knows the latest waits for the next; that there is something to wait for shows at once.
+  // The first read does not block, even with `Last-Event-ID`: it shows at once whether the endpoint can be followed.
   let first: HttpResponse
   try {
     first = await source.ask('')
   } catch (error) {
-    if (!willPass(error)) throw error
+    if (!isTransient(error)) throw error
     return { status: 200, headers: EVENT_HEADERS.slice(), body: `retry: ${RETRY_MS}\n${failureEvent(error)}` }
   }
-  const mark = markOf(first)
-  if (mark === undefined) return handler(exchange)
-  const stream = openStream(exchange, WAITING_EVENTS_MAX)
-  const chars = mark === known ? 0 : await push(source, stream, first, mark)
-  void follow(source, stream, mark, exchange.backend, chars ?? 0)
+  const cursor = cursorOf(first)
+  if (cursor === undefined) return handler(exchange)
+  const stream = openStream(exchange, QUEUED_EVENTS_MAX)
+  const chars = cursor === lastEventId ? 0 : await push(source, stream, first, cursor)
+  void follow(source, stream, cursor, exchange.backend, chars ?? 0)
   return { status: 200, headers: EVENT_HEADERS.slice(), body: stream.body, live: true }
 }
 
 const PAUSE_MS = 1000
-/** After a failure at its start a client shall come back in so long. */
+/** Reconnection delay sent to the client when the first read fails. */
 const RETRY_MS = 2000
 
-const PASSING: ReadonlySet<ErrorCode> = new Set([
+const TRANSIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
   ...(['no-leader', 'not-leader', 'leadership-lost', 'no-servers', 'datacenter-unreachable'] as const),
   ...(['not-ready-for-consistent-reads', 'shutting-down', 'rate-limited', 'retry-elsewhere', 'retry-later'] as const),
 ])
 
-function willPass(error: unknown): boolean {
-  return error instanceof ConsulError && PASSING.has(error.code)
+function isTransient(error: unknown): boolean {
+  return error instanceof ConsulError && TRANSIENT_ERRORS.has(error.code)
 }
 
 function failureEvent(error: unknown): string {
@@ -91,27 +94,33 @@ function failureEvent(error: unknown): string {
 
 const EVENT_HEADERS = ['Cache-Control', 'no-store', 'Content-Type', 'text/event-stream', 'Vary', 'Accept']
 
-/** @param told length of the event that went out just now, if there was one */
-async function follow(source: Source, stream: Stream, start: string, backend: Backend, told: number): Promise<void> {
-  let mark = start
+/** @param sentChars length of the event just sent, or 0 */
+async function follow(
+  source: Source,
+  stream: Stream,
+  start: string,
+  backend: Backend,
+  sentChars: number,
+): Promise<void> {
+  let cursor = start
   try {
-    if (told > 0) await keepApart(source, stream, backend, told)
+    if (sentChars > 0) await throttle(source, stream, backend, sentChars)
     while (!stream.gone.aborted && !backend.stopping.aborted) {
-      const asked = backend.now()
-      const answer = await source.ask(mark)
+      const startedAt = backend.now()
+      const response = await source.ask(cursor)
       if (stream.gone.aborted) return
-      const next = markOf(answer)
-      if (next === undefined) throw new Error(await textOf(answer))
-      if (next === mark) {
+      const next = cursorOf(response)
+      if (next === undefined) throw new Error(await textOf(response))
+      if (next === cursor) {
         stream.push(':\n\n')
-        // An endpoint that tells an index but does not wait for it must not be asked without a pause.
-        if (backend.now() - asked < PAUSE_MS) await backend.self.nextChange(PAUSE_MS, stream.gone)
+        // Avoid a busy loop on an endpoint that returns an index but does not block.
+        if (backend.now() - startedAt < PAUSE_MS) await backend.self.nextChange(PAUSE_MS, stream.gone)
       } else {
-        // An index that falls means another state (a restored snapshot): what it names is new as well.
-        mark = next
-        const chars = await push(source, stream, answer, next)
+        // An index that decreases (a snapshot restore) also counts as a change.
+        cursor = next
+        const chars = await push(source, stream, response, next)
         if (chars === undefined) break
-        await keepApart(source, stream, backend, chars)
+        await throttle(source, stream, backend, chars)
       }
     }
   } catch (error) {
@@ -120,8 +129,8 @@ async function follow(source: Source, stream: Stream, start: string, backend: Ba
   stream.end()
 }
 
-/** What changes meanwhile is told by the next event, since that tells the whole state. */
-async function keepApart(source: Source, { gone }: Stream, backend: Backend, chars: number): Promise<void> {
+/** Waits for the event interval. Changes in the meantime are covered by the next event, which has the full state. */
+async function throttle(source: Source, { gone }: Stream, backend: Backend, chars: number): Promise<void> {
   if (source.apartMs === 0) return
   const until = backend.now() + Math.max(source.apartMs, chars / CHARS_PER_MS)
   for (let now = backend.now(); now < until && !gone.aborted && !backend.stopping.aborted; now = backend.now()) {
@@ -129,12 +138,17 @@ async function keepApart(source: Source, { gone }: Stream, backend: Backend, cha
   }
 }
 
-/** @returns the event's length; undefined when it was dropped */
-async function push(source: Source, stream: Stream, answer: HttpResponse, mark: string): Promise<number | undefined> {
-  const type = answer.status === 404 ? 'event: not-found\n' : ''
-  const text = await textOf(answer)
-  const data = source.wantsJson && answer.status === 200 ? jsonOf(answer, text) : text
-  const event = `${type}id: ${mark}\n${dataLines(data)}\n\n`
+/** @returns the event's length, or undefined if it was dropped */
+async function push(
+  source: Source,
+  stream: Stream,
+  response: HttpResponse,
+  cursor: string,
+): Promise<number | undefined> {
+  const type = response.status === 404 ? 'event: not-found\n' : ''
+  const text = await textOf(response)
+  const data = source.wantsJson && response.status === 200 ? jsonOf(response, text) : text
+  const event = `${type}id: ${cursor}\n${dataLines(data)}\n\n`
   return stream.push(event) ? event.length : undefined
 }
 
@@ -170,8 +184,8 @@ function bounded(text: string): string {
   return text
 }
 
-/** What to pass on to wait for the next; undefined for what cannot be waited for. */
-function markOf({ status, headers }: HttpResponse): string | undefined {
+/** Returns the cursor (hash or index) for the next blocking query, or undefined if the response has none. */
+function cursorOf({ status, headers }: HttpResponse): string | undefined {
   if (status !== 200 && status !== 404) return undefined
   for (const name of ['X-Consul-Contenthash', 'X-Consul-Index']) {
     const at = headers.indexOf(name)
@@ -180,17 +194,17 @@ function markOf({ status, headers }: HttpResponse): string | undefined {
   return undefined
 }
 
-/** Asks the endpoint again and again on behalf of one request. */
+/** Calls the endpoint's handler repeatedly on behalf of one request. */
 class Source {
   readonly #exchange: Exchange
-  readonly #door: Door
+  readonly #context: Door
   readonly #handler: Handler
-  /** What the question under way wants run when the asker goes. */
-  #onGone: (() => void)[] = []
+  /** Abort listeners of the current subrequest. */
+  #abortListeners: (() => void)[] = []
 
-  constructor(exchange: Exchange, door: Door, handler: Handler) {
+  constructor(exchange: Exchange, context: Door, handler: Handler) {
     this.#exchange = exchange
-    this.#door = door
+    this.#context = context
     this.#handler = handler
   }
 
@@ -203,27 +217,27 @@ class Source {
   }
 
   leave(): void {
-    for (const run of this.#onGone.splice(0)) run()
+    for (const listener of this.#abortListeners.splice(0)) listener()
   }
 
-  /** @param mark of the latest answer; "" asks for what is there now */
-  async ask(mark: string): Promise<HttpResponse> {
+  /** @param cursor from the latest response; "" reads without blocking */
+  async ask(cursor: string): Promise<HttpResponse> {
     const { request, path, params, rest } = this.#exchange
-    this.#onGone = []
-    const asked: HttpRequest = {
+    this.#abortListeners = []
+    const subrequest: HttpRequest = {
       method: request.method,
       url: request.url,
       header: (name) => (name === 'accept' ? undefined : request.header(name)),
       body: request.body,
       tooLarge: false,
       remote: request.remote,
-      onGone: (run) => void this.#onGone.push(run),
+      onGone: (listener) => void this.#abortListeners.push(listener),
     }
-    const isIndex = /^\d{1,20}$/.test(mark)
-    const given = params
-      .with('index', isIndex ? mark : '')
-      .with('hash', mark !== '' && !isIndex ? mark : '')
-      .with('wait', mark === '' ? '' : WAIT)
-    return this.#handler(new Exchange(this.#door, asked, path, given, rest))
+    const isIndex = /^\d{1,20}$/.test(cursor)
+    const query = params
+      .with('index', isIndex ? cursor : '')
+      .with('hash', cursor !== '' && !isIndex ? cursor : '')
+      .with('wait', cursor === '' ? '' : WAIT)
+    return this.#handler(new Exchange(this.#context, subrequest, path, query, rest))
   }
 }

@@ -1,4 +1,4 @@
-/** Answers that go on: pieces reach the asker as they come, until one of the two ends it. */
+/** Streaming responses: chunks are sent as they are produced, until either side ends the stream. */
 import { type Limit, limitReporter, type ReportLimit } from '../../../base/limits.ts'
 import { demand } from '../../../core/acl/denied.ts'
 import type { Backend } from '../../backend.ts'
@@ -6,19 +6,19 @@ import type { Exchange } from './exchange.ts'
 import { onRevoked } from './revocation.ts'
 
 export interface Stream {
-  /** For the body of an answer with `live`. */
+  /** The body of a response with `live` set. */
   body: AsyncIterable<Uint8Array>
-  /** False when the piece was dropped, since too many wait for a slow asker. */
-  push(piece: string): boolean
-  /** What was pushed before is still sent. */
+  /** Returns false if the chunk was dropped because the queue for a slow client is full. */
+  push(chunk: string): boolean
+  /** Ends the stream; chunks already pushed are still sent. */
   end(): void
   /** Aborted once the stream has ended or the client has disconnected. */
   gone: AbortSignal
 }
 
 const utf8 = new TextEncoder()
-/** Of text that waits, besides the first piece of it. */
-const WAITING_CHARS_MAX = 1 << 20
+/** Maximum number of queued characters. The first chunk may exceed it. */
+const QUEUED_CHARS_MAX = 1 << 20
 const BACKLOG: Limit = {
   name: 'http_stream_backlog',
   message: 'dropped data of a streamed response: the client reads too slowly; check its load and network',
@@ -34,23 +34,23 @@ function reportBacklog({ backend, request }: Exchange): void {
 }
 
 /** A stream of the agent's own data, which ends when its token loses `agent:read`. */
-export function openAgentStream(exchange: Exchange, waitingMax: number): Stream {
-  const stream = openStream(exchange, waitingMax)
+export function openAgentStream(exchange: Exchange, queuedMax: number): Stream {
+  const stream = openStream(exchange, queuedMax)
   const { nodeName } = exchange.backend.self
-  onRevoked(exchange, (can) => demand(can, 'agent', 'read', nodeName), stream.gone, stream.end)
+  onRevoked(exchange, (authorizer) => demand(authorizer, 'agent', 'read', nodeName), stream.gone, stream.end)
   return stream
 }
 
-/** @param waitingMax pieces that wait at a time */
-export function openStream(exchange: Exchange, waitingMax: number): Stream {
-  const gone = new AbortController()
-  const waiting: string[] = []
+/** @param queuedMax maximum number of queued chunks */
+export function openStream(exchange: Exchange, queuedMax: number): Stream {
+  const controller = new AbortController()
+  const queue: string[] = []
   let chars = 0
   let ended = false
   let wake = (): void => {}
   const finish = (): void => {
     ended = true
-    gone.abort()
+    controller.abort()
     wake()
   }
   exchange.request.onGone(finish)
@@ -58,9 +58,9 @@ export function openStream(exchange: Exchange, waitingMax: number): Stream {
   async function* body(): AsyncGenerator<Uint8Array> {
     try {
       for (;;) {
-        if (waiting.length > 0) {
+        if (queue.length > 0) {
           chars = 0
-          yield utf8.encode(waiting.splice(0).join(''))
+          yield utf8.encode(queue.splice(0).join(''))
         } else if (ended) return
         else {
           await new Promise<void>((resolve) => {
@@ -75,15 +75,15 @@ export function openStream(exchange: Exchange, waitingMax: number): Stream {
 
   return {
     body: body(),
-    gone: gone.signal,
-    push(piece) {
+    gone: controller.signal,
+    push(chunk) {
       if (ended) return false
-      if (waiting.length >= waitingMax || (chars > 0 && chars + piece.length > WAITING_CHARS_MAX)) {
+      if (queue.length >= queuedMax || (chars > 0 && chars + chunk.length > QUEUED_CHARS_MAX)) {
         reportBacklog(exchange)
         return false
       }
-      waiting.push(piece)
-      chars += piece.length
+      queue.push(chunk)
+      chars += chunk.length
       wake()
       return true
     },

@@ -1,40 +1,42 @@
-/** What operators ask for, as Consul 1.16.4 answers it. */
+/** The operator endpoints respond as in Consul 1.16.4. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { headerOf, makeDoor } from '../../../../../test/support/http-api.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 
-suite('operators', () => {
-  test('the version of the agent', async () => {
+suite('operator endpoints', () => {
+  test('returns the agent version', async () => {
     const { text } = await makeDoor({ dev: false }).ask('GET', '/v1/agent/version')
     assert.deepEqual(Object.keys(JSON.parse(text)), ['SHA', 'BuildDate', 'HumanVersion', 'FIPS'])
   })
 
-  test('metrics come by the interval until the asker goes', async () => {
-    const door = makeDoor({ dev: false })
-    const leave: (() => void)[] = []
-    door.measured.counter('things').add(3)
-    const { body, headers, live } = await door.stream('GET', '/v1/agent/metrics/stream', (run) => leave.push(run))
+  test('streams metrics at each interval until the client disconnects', async () => {
+    const server = makeDoor({ dev: false })
+    const abortListeners: (() => void)[] = []
+    server.measured.counter('things').add(3)
+    const { body, headers, live } = await server.stream('GET', '/v1/agent/metrics/stream', (run) =>
+      abortListeners.push(run),
+    )
     assert.equal(live, true)
     assert.ok(headers.includes('application/json'))
-    const pieces = (body as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]()
-    door.measured.turn(10_000)
-    const first = Buffer.from((await pieces.next()).value as Uint8Array).toString()
+    const chunks = (body as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]()
+    server.measured.turn(10_000)
+    const first = Buffer.from((await chunks.next()).value as Uint8Array).toString()
     assert.match(first, /^\{\n {4}"Timestamp": "1970-01-01 00:00:00 \+0000 UTC",\n[\s\S]*\n\}\n$/)
     assert.equal(JSON.parse(first).Counters[0].Name, 'consul.things')
-    door.measured.turn(20_000)
-    assert.equal(JSON.parse(Buffer.from((await pieces.next()).value as Uint8Array).toString()).Counters.length, 0)
-    for (const run of leave) run()
-    assert.equal((await pieces.next()).done, true)
+    server.measured.turn(20_000)
+    assert.equal(JSON.parse(Buffer.from((await chunks.next()).value as Uint8Array).toString()).Counters.length, 0)
+    for (const run of abortListeners) run()
+    assert.equal((await chunks.next()).done, true)
   })
 
-  test('what autopilot is not told about becomes the default', async () => {
-    const door = makeDoor({ dev: false })
+  test('omitted autopilot settings get their defaults', async () => {
+    const server = makeDoor({ dev: false })
     assert.equal(
-      (await door.ask('PUT', '/v1/operator/autopilot/configuration', { body: '{"MinQuorum":3}' })).text,
+      (await server.ask('PUT', '/v1/operator/autopilot/configuration', { body: '{"MinQuorum":3}' })).text,
       'true',
     )
-    const { args } = door.calls.at(-1)!
+    const { args } = server.calls.at(-1)!
     assert.deepEqual(args.Config, {
       CleanupDeadServers: true,
       LastContactThreshold: 200e6,
@@ -49,9 +51,9 @@ suite('operators', () => {
     })
   })
 
-  test('the state of autopilot', async () => {
-    const door = makeDoor({ dev: false })
-    door.answers.set('Operator.AutopilotState', () => ({
+  test('returns the autopilot state', async () => {
+    const server = makeDoor({ dev: false })
+    server.answers.set('Operator.AutopilotState', () => ({
       ...{ Healthy: true, FailureTolerance: 0, Leader: 'i', Voters: ['i'] },
       Servers: {
         i: {
@@ -65,7 +67,7 @@ suite('operators', () => {
         },
       },
     }))
-    const { text } = await door.ask('GET', '/v1/operator/autopilot/state')
+    const { text } = await server.ask('GET', '/v1/operator/autopilot/state')
     assert.equal(
       text,
       '{"Healthy":true,"FailureTolerance":0,"OptimisticFailureTolerance":0,"Servers":{"i":{"ID":"i","Name":"s",' +
@@ -75,9 +77,9 @@ suite('operators', () => {
     )
   })
 
-  test('usage, here and everywhere', async () => {
-    const door = makeDoor({ dev: false })
-    const { text, headers } = await door.ask('GET', '/v1/operator/usage')
+  test('returns local and global usage', async () => {
+    const server = makeDoor({ dev: false })
+    const { text, headers } = await server.ask('GET', '/v1/operator/usage')
     assert.equal(
       text,
       '{"Usage":{"dc1":{"Services":1,"ServiceInstances":1,"ConnectServiceInstances":{"api-gateway":0,"connect-native":0,' +
@@ -86,78 +88,78 @@ suite('operators', () => {
         '"Backend":0,"ResultsFilteredByACLs":false}',
     )
     assert.ok(headers.includes('X-Consul-Effective-Consistency'))
-    await door.ask('GET', '/v1/operator/usage?global')
-    assert.equal(door.calls.at(-1)!.args.Global, true)
-    assert.equal((await door.ask('GET', '/v1/operator/usage?ns=x')).status, 400)
+    await server.ask('GET', '/v1/operator/usage?global')
+    assert.equal(server.calls.at(-1)!.args.Global, true)
+    assert.equal((await server.ask('GET', '/v1/operator/usage?ns=x')).status, 400)
   })
 
-  test('leadership is handed over, or it is said why not', async () => {
-    const door = makeDoor({ dev: false })
-    door.answers.set('Operator.TransferLeader', ({ ID }) => {
+  test('transfers leadership or returns the error', async () => {
+    const server = makeDoor({ dev: false })
+    server.answers.set('Operator.TransferLeader', ({ ID }) => {
       if (ID === '') throw new ConsulError('refused', 'cannot find peer')
       return { Success: true }
     })
-    const ask = (query: string) => door.ask('POST', `/v1/operator/raft/transfer-leader${query}`)
+    const ask = (query: string) => server.ask('POST', `/v1/operator/raft/transfer-leader${query}`)
     assert.equal((await ask('?id=i')).text, '{"Success":true}')
     const refused = await ask('')
     assert.deepEqual([refused.status, refused.text], [500, 'cannot find peer'])
   })
 
-  test('whether an intention allows something is told at once, whatever index was seen', async () => {
-    const door = makeDoor({ dev: false })
+  test('an intention check ignores the index and does not block', async () => {
+    const server = makeDoor({ dev: false })
     let index: unknown = 0
-    door.answers.set('Intention.Check', ({ MinQueryIndex }) => {
+    server.answers.set('Intention.Check', ({ MinQueryIndex }) => {
       index = MinQueryIndex
       return { Allowed: true }
     })
-    const { text } = await door.ask('GET', '/v1/connect/intentions/check?source=a&destination=b&index=5&wait=1m')
+    const { text } = await server.ask('GET', '/v1/connect/intentions/check?source=a&destination=b&index=5&wait=1m')
     assert.equal(text, '{"Allowed":true}')
     assert.equal(index, undefined)
   })
 
-  test('peerings: there are none, and none can be made', async () => {
-    const door = makeDoor({ dev: false })
-    const answer = async (method: string, path: string) => {
-      const { status, text } = await door.ask(method, path)
+  test('peerings: the list is empty and none can be created', async () => {
+    const server = makeDoor({ dev: false })
+    const request = async (method: string, path: string) => {
+      const { status, text } = await server.ask(method, path)
       return [status, text]
     }
-    assert.deepEqual(await answer('GET', '/v1/peerings'), [200, '[]'])
-    // Whoever waits for the first one waits with the index that is told.
-    door.local = false
+    assert.deepEqual(await request('GET', '/v1/peerings'), [200, '[]'])
+    // A blocking query for the first peering passes its index on.
+    server.local = false
     for (const path of ['/v1/peerings?', '/v1/internal/ui/exported-services?peer=x&']) {
-      assert.equal(headerOf(await door.ask('GET', `${path}index=7&wait=1m`), 'X-Consul-Knownleader'), 'true')
-      assert.equal(door.calls.at(-1)?.args.MinQueryIndex, 7)
+      assert.equal(headerOf(await server.ask('GET', `${path}index=7&wait=1m`), 'X-Consul-Knownleader'), 'true')
+      assert.equal(server.calls.at(-1)?.args.MinQueryIndex, 7)
     }
-    assert.deepEqual(await answer('GET', '/v1/peering/x'), [404, 'Peering not found for "x"'])
-    assert.deepEqual(await answer('DELETE', '/v1/peering/x'), [200, ''])
-    assert.equal((await answer('GET', '/v1/peering/'))[0], 400)
+    assert.deepEqual(await request('GET', '/v1/peering/x'), [404, 'Peering not found for "x"'])
+    assert.deepEqual(await request('DELETE', '/v1/peering/x'), [200, ''])
+    assert.equal((await request('GET', '/v1/peering/'))[0], 400)
     for (const path of ['token', 'establish']) {
-      const built = await answer('POST', `/v1/peering/${path}`)
+      const built = await request('POST', `/v1/peering/${path}`)
       assert.deepEqual(built, [501, 'Cluster peering is not built yet in Proconsul'])
     }
   })
 
-  test('overviews of the web UI', async () => {
-    const door = makeDoor({ dev: false })
-    const answer = async (path: string) => {
-      const { status, text } = await door.ask('GET', `/v1/internal/ui/${path}`)
+  test('returns the web UI overviews', async () => {
+    const server = makeDoor({ dev: false })
+    const request = async (path: string) => {
+      const { status, text } = await server.ask('GET', `/v1/internal/ui/${path}`)
       return [status, text]
     }
-    assert.deepEqual(await answer('catalog-overview'), [
+    assert.deepEqual(await request('catalog-overview'), [
       200,
       '{"Nodes":[{"Total":1,"Passing":1,"Warning":0,"Critical":0}],' +
         '"Services":[{"Name":"consul","Total":1,"Passing":1,"Warning":0,"Critical":0}],' +
         '"Checks":[{"Name":"Serf Health Status","Total":1,"Passing":1,"Warning":0,"Critical":0}]}',
     ])
-    assert.deepEqual(await answer('exported-services'), [500, 'must provide PeerName'])
-    assert.deepEqual(await answer('exported-services?peer=x'), [200, '[]'])
-    assert.deepEqual(await answer('gateway-intentions/gw'), [200, '[]'])
-    assert.deepEqual(await answer('gateway-intentions/'), [400, 'Missing gateway name'])
-    assert.deepEqual(await answer('metrics-proxy/x'), [404, 'UI is not enabled'])
-    assert.deepEqual(await answer('service-topology/?kind='), [400, 'Missing service name'])
-    assert.deepEqual(await answer('service-topology/web'), [400, 'Missing service kind'])
-    assert.deepEqual(await answer('service-topology/web?kind=x'), [400, 'Unsupported service kind "x"'])
-    assert.deepEqual(await answer('service-topology/web?kind='), [
+    assert.deepEqual(await request('exported-services'), [500, 'must provide PeerName'])
+    assert.deepEqual(await request('exported-services?peer=x'), [200, '[]'])
+    assert.deepEqual(await request('gateway-intentions/gw'), [200, '[]'])
+    assert.deepEqual(await request('gateway-intentions/'), [400, 'Missing gateway name'])
+    assert.deepEqual(await request('metrics-proxy/x'), [404, 'UI is not enabled'])
+    assert.deepEqual(await request('service-topology/?kind='), [400, 'Missing service name'])
+    assert.deepEqual(await request('service-topology/web'), [400, 'Missing service kind'])
+    assert.deepEqual(await request('service-topology/web?kind=x'), [400, 'Unsupported service kind "x"'])
+    assert.deepEqual(await request('service-topology/web?kind='), [
       200,
       '{"Protocol":"tcp","TransparentProxy":false,"Upstreams":[],"Downstreams":[],"FilteredByACLs":false}',
     ])

@@ -1,4 +1,4 @@
-/** `/v1/status/…`: who leads, and who votes. */
+/** `/v1/status/…`: the Raft leader and peers. */
 import type { HttpResponse } from '../../../../host/host.ts'
 import { jsonText, jsonTexts } from '../../../../wire/json/json.ts'
 import { type Exchange, jsonCompact } from '../../framework/exchange.ts'

@@ -1,6 +1,6 @@
 /**
- * `/v1/internal/ui/…`: overviews that later versions of the web UI ask for (agent/ui_endpoint.go). What needs parts of
- * Consul that are not built, such as peers, is answered as by an agent that has none.
+ * `/v1/internal/ui/…`: overviews used by later versions of the web UI (agent/ui_endpoint.go). Endpoints for
+ * unimplemented features, such as peering, respond as if the feature were unused.
  */
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { HealthSummary } from '../../../../model/internal.ts'
@@ -15,7 +15,7 @@ import { ask } from '../../framework/read.ts'
 import { nothingOfPeers } from '../mesh/peering.ts'
 
 export function uiCatalogOverview(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
-  // It tells no index that could be waited for.
+  // The reply has no index, so this is not a blocking query.
   const { MinQueryIndex: _index, MaxQueryTime: _wait, ...args } = readOptions(exchange)
   return ask(exchange, 'Internal.CatalogOverview', args, (_, { Nodes, Services, Checks }) =>
     jsonCompact(
@@ -34,7 +34,7 @@ function summariesJson(list: HealthSummary[] | null): string {
   return `[${items.join(',')}]`
 }
 
-/** Who may reach the services behind a gateway. */
+/** Lists the intentions of the services linked to a gateway. */
 export function uiGatewayIntentions(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const options = readOptions(exchange)
   refuseNamespace(exchange)
@@ -49,7 +49,7 @@ export function uiGatewayIntentions(exchange: Exchange): HttpResponse | Promise<
   )
 }
 
-/** To a peer; there are no peers. */
+/** Lists the services exported to a peer. Always empty, because there are no peers. */
 export async function uiExportedServices(exchange: Exchange): Promise<HttpResponse> {
   readOptions(exchange)
   exchange.metaOnFailure = true

@@ -1,38 +1,39 @@
-/** Where a request to the metrics proxy leads. Pure; who may ask, and how it is passed on, is in metrics.ts. */
+/** Computes the target URL of a metrics proxy request. Pure; authorization and forwarding are in metrics.ts. */
 import { escapePath } from '../../framework/params.ts'
 
-/** What browsers may ask by way of this agent; a reload may change it. */
+/** Configuration of the metrics proxy. Reloadable. */
 export interface MetricsDoor {
-  /** "" for nothing. */
+  /** "" disables the proxy. */
   baseUrl: string
   headers: readonly (readonly [name: string, value: string])[]
-  /** All, where none is listed. */
+  /** Path allowlist; empty allows every path. */
   paths: readonly string[]
 }
 
 export interface Target {
   url: string
-  /** Of the whole URL, decoded. */
+  /** The decoded path of the full URL. */
   path: string
   isAllowed: boolean
 }
 
 /**
- * @param below what was asked for, decoded
- * @returns undefined where that leads out of what is below the base URL
+ * @param subpath the requested path, decoded
+ * @returns undefined if the path escapes the base URL
  */
-export function targetOf({ baseUrl, paths }: MetricsDoor, below: string): Target | undefined {
-  const parts: string[] = []
-  for (const part of below.split('/')) {
-    if (part === '' || part === '.') continue
-    if (part !== '..') parts.push(part)
-    else if (parts.pop() === undefined) return undefined
+export function targetOf({ baseUrl, paths }: MetricsDoor, subpath: string): Target | undefined {
+  const segments: string[] = []
+  for (const segment of subpath.split('/')) {
+    if (segment === '' || segment === '.') continue
+    if (segment !== '..') segments.push(segment)
+    else if (segments.pop() === undefined) return undefined
   }
-  const own = parts.length === 0 ? '' : `/${parts.join('/')}`
-  const [, place = '', folder = ''] = /^([^/]*\/\/[^/?#]*)([^?#]*)/.exec(baseUrl) ?? []
-  const within = folder.replace(/\/+$/, '')
-  const path = `${within}${own}` || '/'
-  // Paths are listed whole, as Consul compares them, or as they stand behind the base URL, as its manual has them.
-  const isAllowed = paths.length === 0 || paths.includes(path) || paths.includes(own)
-  return { url: `${place}${within}${escapePath(own) || (within === '' ? '/' : '')}`, path, isAllowed }
+  const relative = segments.length === 0 ? '' : `/${segments.join('/')}`
+  const [, origin = '', folder = ''] = /^([^/]*\/\/[^/?#]*)([^?#]*)/.exec(baseUrl) ?? []
+  const basePath = folder.replace(/\/+$/, '')
+  const path = `${basePath}${relative}` || '/'
+  // An allowlist entry matches the full path (as in Consul's code) or the path relative to the base URL (as in its
+  // docs).
+  const isAllowed = paths.length === 0 || paths.includes(path) || paths.includes(relative)
+  return { url: `${origin}${basePath}${escapePath(relative) || (basePath === '' ? '/' : '')}`, path, isAllowed }
 }

@@ -1,6 +1,6 @@
 /**
- * `/v1/internal/ui/metrics-proxy/…`: what the web UI asks of the server that keeps the metrics. It may read there what the
- * configuration lists, and nothing of the asker's token goes there (agent/ui_endpoint.go, `UIMetricsProxy`).
+ * `/v1/internal/ui/metrics-proxy/…`: proxies the web UI's requests to the metrics backend. Only allowlisted paths can
+ * be read, and the client's ACL token is never forwarded (agent/ui_endpoint.go, `UIMetricsProxy`).
  */
 import type { Millis } from '../../../../base/units.ts'
 import { demand } from '../../../../core/acl/denied.ts'
@@ -10,11 +10,20 @@ import { type Exchange, plain } from '../../framework/exchange.ts'
 import { headerToken } from '../../framework/options.ts'
 import { type MetricsDoor, targetOf } from './metrics-target.ts'
 
-/** Queries that take longer are nothing for a page that people look at. */
-const PATIENCE_MS: Millis = 30_000
+/** Timeout of a proxied request; slower queries are useless for an interactive page. */
+const TIMEOUT_MS: Millis = 30_000
 const BODY_BYTES_MAX = 64 << 20
-/** The asker's rights here, which are nobody else's affair, and the name of this agent. */
-const OWN = new Set(['x-consul-token', 'authorization', 'host', 'content-type', 'content-length', 'expect'])
+/**
+ * Headers that are not forwarded: the client's credentials, this agent's host name, and those about the request body.
+ */
+const STRIPPED_HEADERS = new Set([
+  'x-consul-token',
+  'authorization',
+  'host',
+  'content-type',
+  'content-length',
+  'expect',
+])
 
 export async function uiMetricsProxy(exchange: Exchange): Promise<HttpResponse> {
   const { door, request, backend } = exchange
@@ -23,10 +32,10 @@ export async function uiMetricsProxy(exchange: Exchange): Promise<HttpResponse> 
   if (metrics === undefined || metrics.baseUrl === '' || relay === undefined) {
     throw new HttpError(404, 'Metrics proxy is not enabled')
   }
-  // A parameter `token` may be one of the other server's.
-  const can = await backend.authorize(headerToken(request))
-  demand(can, 'node', 'read-all', '')
-  demand(can, 'service', 'read-all', '')
+  // A `token` query parameter may be meant for the metrics backend, so only headers are used.
+  const authorizer = await backend.authorize(headerToken(request))
+  demand(authorizer, 'node', 'read-all', '')
+  demand(authorizer, 'service', 'read-all', '')
 
   const [, query] = /^[^?]*\?(.*)$/s.exec(request.url) ?? []
   const target = targetOf(metrics, exchange.rest)
@@ -36,27 +45,27 @@ export async function uiMetricsProxy(exchange: Exchange): Promise<HttpResponse> 
     log.error('target URL path is not allowed', { path: target.path, path_allowlist: metrics.paths.join(', ') })
     return plain(403, '')
   }
-  const gone = new AbortController()
-  request.onGone(() => gone.abort(new Error('nobody waits any more')))
-  const wish = {
+  const controller = new AbortController()
+  request.onGone(() => controller.abort(new Error('client disconnected')))
+  const relayRequest = {
     url: query === undefined ? target.url : `${target.url}?${query}`,
-    headers: passedHeaders(request.headers?.() ?? [], request.remote.host, metrics.headers),
-    ...{ patienceMs: PATIENCE_MS, bodyBytesMax: BODY_BYTES_MAX, gone: gone.signal },
+    headers: forwardedHeaders(request.headers?.() ?? [], request.remote.host, metrics.headers),
+    ...{ patienceMs: TIMEOUT_MS, bodyBytesMax: BODY_BYTES_MAX, gone: controller.signal },
   }
   log.debug('proxying request', { to: target.url })
   try {
-    return await relay(wish)
+    return await relay(relayRequest)
   } catch (error) {
-    log.error('the metrics backend does not answer', { to: target.url, error: (error as Error).message })
+    log.error('request to the metrics backend failed', { to: target.url, error: (error as Error).message })
     throw new HttpError(502, 'The metrics backend does not answer; the log of this agent says why')
   }
 }
 
-function passedHeaders(asked: readonly string[], from: string, added: MetricsDoor['headers']): string[] {
-  const set = new Set([...OWN, 'x-forwarded-for', ...added.map(([name]) => name.toLowerCase())])
-  const passed = asked.filter((_, i) => !set.has(asked[i - (i % 2)]!.toLowerCase()))
-  const before = asked.flatMap((name, i) =>
-    i % 2 === 0 && name.toLowerCase() === 'x-forwarded-for' ? [asked[i + 1]!] : [],
+function forwardedHeaders(incoming: readonly string[], from: string, added: MetricsDoor['headers']): string[] {
+  const dropped = new Set([...STRIPPED_HEADERS, 'x-forwarded-for', ...added.map(([name]) => name.toLowerCase())])
+  const forwarded = incoming.filter((_, i) => !dropped.has(incoming[i - (i % 2)]!.toLowerCase()))
+  const forwardedFor = incoming.flatMap((name, i) =>
+    i % 2 === 0 && name.toLowerCase() === 'x-forwarded-for' ? [incoming[i + 1]!] : [],
   )
-  return [...passed, 'X-Forwarded-For', [...before, from].join(', '), ...added.flat()]
+  return [...forwarded, 'X-Forwarded-For', [...forwardedFor, from].join(', '), ...added.flat()]
 }

@@ -1,37 +1,37 @@
-/** All instances of a service in a few numbers, as the lists of the web UI have them (agent/ui_endpoint.go, `summarizeServices`). */
+/** Summarizes the instances of a service for the web UI's lists (agent/ui_endpoint.go, `summarizeServices`). */
 import { byteKey } from '../../../../base/text.ts'
 import type { GatewayService } from '../../../../model/gateway.ts'
 import type { CheckStatus } from '../../../../model/health.ts'
 import type { CheckServiceNode } from '../../../../model/health-methods.ts'
 import { atDepth, type Depth, jsonText, jsonTexts } from '../../../../wire/json/json.ts'
 
-/** Under this key of a service's meta data stands which other system it comes from. */
+/** Service metadata key that names the external system a service comes from. */
 const EXTERNAL_SOURCE = 'external-source'
 
 export interface Summary {
   kind: string
   name: string
-  /** "" for a service of this cluster. */
+  /** "" for a local service. */
   peer: string
   datacenter: string
   tags: Set<string>
   nodes: Set<string>
   instances: number
   proxyFor: Set<string>
-  /** Of its instances, their nodes and their proxies, each once. */
+  /** Status of each distinct check of its instances, their nodes and their proxies. */
   checks: Map<string, string>
-  /** Whether all its proxies have traffic redirected to them; undefined without any. */
+  /** Whether all its proxies are transparent; undefined if it has no proxy. */
   transparent: boolean | undefined
   native: boolean
   behindGateway: boolean
-  /** As a gateway: how many services stand behind it. */
+  /** For a gateway, the number of linked services. */
   behind: number
   sources: Set<string>
-  /** Of the gateway before it. */
+  /** The addresses at which a gateway exposes it. */
   addresses: Set<string>
 }
 
-/** One for each service name, and for each peer that shares one of it, in the order of names. */
+/** Returns one summary per service name and peer, sorted by name. */
 export function summaries(instances: readonly CheckServiceNode[]): Summary[] {
   const byName = new Map<string, Summary>()
   const summaryOf = (name: string, peer = '') => {
@@ -62,7 +62,7 @@ export function summaries(instances: readonly CheckServiceNode[]): Summary[] {
   return [...byName.values()].sort((a, b) => inByteOrder(a.name, b.name))
 }
 
-/** A gateway counts only while it has an instance. */
+/** Adds gateway links to the summaries. Gateways without an instance are ignored. */
 export function withGateways(all: Summary[], rows: readonly GatewayService[]): Summary[] {
   const byName = new Map(all.filter(({ peer }) => peer === '').map((summary) => [summary.name, summary]))
   for (const { Gateway, Service } of rows) {
@@ -83,8 +83,8 @@ export function emptySummary(name: string, peer = ''): Summary {
     sources: new Set<string>(),
     addresses: new Set<string>(),
   }
-  const known = { transparent: undefined, native: false, behindGateway: false }
-  return { kind: '', name, peer, datacenter: '', instances: 0, behind: 0, ...sets, ...known }
+  const flags = { transparent: undefined, native: false, behindGateway: false }
+  return { kind: '', name, peer, datacenter: '', instances: 0, behind: 0, ...sets, ...flags }
 }
 
 export function inByteOrder(a: string, b: string): number {
@@ -102,8 +102,8 @@ export function listingJson(summary: Summary, depth: Depth): string {
 }
 
 export function summaryFields(summary: Summary): string {
-  const orNull = (texts: Iterable<string>) => {
-    const list = [...texts]
+  const orNull = (values: Iterable<string>) => {
+    const list = [...values]
     return jsonTexts(list.length === 0 ? null : list)
   }
   const counts = { passing: 0, warning: 0, critical: 0 }

@@ -1,4 +1,4 @@
-/** `/v1/internal/ui/service-topology/…`: whom a service calls in the mesh, and who calls it (agent/ui_endpoint.go). */
+/** `/v1/internal/ui/service-topology/…`: the upstreams and downstreams of a mesh service (agent/ui_endpoint.go). */
 import { quoteGo } from '../../../../base/go-quote.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { ServiceKind } from '../../../../model/catalog.ts'
@@ -11,10 +11,10 @@ import { readOptions } from '../../framework/options.ts'
 import { emptySummary, inByteOrder, summaries, summaryFields } from './summary.ts'
 import { askAnyone } from './ui.ts'
 
-/** What is neither a proxy nor a gateway between others. */
+/** Service kinds shown in the topology: neither proxies nor intermediate gateways. */
 const KINDS = ['', 'ingress-gateway', 'api-gateway']
 
-const UNDECIDED: IntentionDecision = {
+const ZERO_DECISION: IntentionDecision = {
   Allowed: false,
   HasPermissions: false,
   ExternalSource: '',
@@ -32,21 +32,26 @@ export function uiServiceTopology(exchange: Exchange): HttpResponse | Promise<Ht
 
   const args = { ...options, ServiceName: exchange.rest, ServiceKind }
   return askAnyone(exchange, 'Internal.ServiceTopology', args, (reply) => {
-    const found = reply.ServiceTopology
-    const upstreams = endsJson(found?.Upstreams, found?.UpstreamSources, found?.UpstreamDecisions, options.Datacenter)
-    const downstreams = endsJson(found?.Downstreams, found?.DownstreamSources, found?.DownstreamDecisions)
+    const topology = reply.ServiceTopology
+    const upstreams = neighborsJson(
+      topology?.Upstreams,
+      topology?.UpstreamSources,
+      topology?.UpstreamDecisions,
+      options.Datacenter,
+    )
+    const downstreams = neighborsJson(topology?.Downstreams, topology?.DownstreamSources, topology?.DownstreamDecisions)
     const text =
-      `{"Protocol":${jsonText(found?.MetricsProtocol ?? '')},"TransparentProxy":${found?.TransparentProxy ?? false},` +
+      `{"Protocol":${jsonText(topology?.MetricsProtocol ?? '')},"TransparentProxy":${topology?.TransparentProxy ?? false},` +
       `"Upstreams":${upstreams},"Downstreams":${downstreams},"FilteredByACLs":${reply.FilteredByACLs}}`
     return jsonWithMeta(exchange, reply, exchange.depth < 0 ? text : indentJson(text))
   })
 }
 
 /**
- * Neighbours in the order of their names; behind them those that only entries lead to.
- * @param datacenter of the latter
+ * Encodes upstreams or downstreams sorted by name, followed by those that exist only in routing config entries.
+ * @param datacenter reported for the latter
  */
-function endsJson(
+function neighborsJson(
   instances: CheckServiceNode[] | null = [],
   sources: Record<string, TopologySource> | null = {},
   decisions: Record<string, IntentionDecision> | null = {},
@@ -61,7 +66,7 @@ function endsJson(
     .map((name) => ({ ...emptySummary(name), datacenter }))
   const items = [...running, ...routed].map((summary) => {
     const source = jsonText(sourceOf.get(summary.name) ?? '')
-    const decision = JSON.stringify({ ...UNDECIDED, ...decisionOn.get(summary.name) })
+    const decision = JSON.stringify({ ...ZERO_DECISION, ...decisionOn.get(summary.name) })
     return `{${summaryFields(summary)},"Source":${source},"Intention":${decision}}`
   })
   return `[${items.join(',')}]`

@@ -1,4 +1,6 @@
-/** `/v1/internal/ui/…`: what the web UI shows on its lists (agent/ui_endpoint.go). Without a leader, any server will do. */
+/**
+ * `/v1/internal/ui/…`: the lists of the web UI (agent/ui_endpoint.go). Without a leader, they fall back to stale reads.
+ */
 import type { HttpResponse } from '../../../../host/host.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import type { NodeInfo } from '../../../../model/internal.ts'
@@ -45,7 +47,7 @@ export function uiServices(exchange: Exchange): HttpResponse | Promise<HttpRespo
   )
 }
 
-/** The services behind a gateway, and the addresses at which it answers for them. */
+/** Lists the services linked to a gateway, with the addresses at which it exposes them. */
 export function uiGatewayServices(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   refuseNamespace(exchange)
   const args = { ...readOptions(exchange), ServiceName: exchange.rest }
@@ -53,10 +55,10 @@ export function uiGatewayServices(exchange: Exchange): HttpResponse | Promise<Ht
   return askAnyone(exchange, 'Internal.GatewayServiceDump', args, (reply) => {
     const { domain } = exchange.backend.self
     const dump = reply.Dump ?? []
-    const known = dump.flatMap(({ Node, Service, Checks }) =>
+    const instances = dump.flatMap(({ Node, Service, Checks }) =>
       Node === null || Service === null ? [] : [{ Node, Service, Checks: Checks ?? [] }],
     )
-    const byName = new Map(summaries(known).map((summary) => [summary.name, summary]))
+    const byName = new Map(summaries(instances).map((summary) => [summary.name, summary]))
     for (const { GatewayService: row } of dump) {
       if (row === null) continue
       const { Name } = row.Service
@@ -65,18 +67,18 @@ export function uiGatewayServices(exchange: Exchange): HttpResponse | Promise<Ht
       const hosts = row.Hosts?.length ? row.Hosts : [`${Name}.ingress.${args.Datacenter}.${domain.replace(/\.$/, '')}`]
       if (row.Port !== 0) for (const host of hosts) summary.addresses.add(`${host}:${row.Port}`)
     }
-    const inOrder = [...byName.values()].sort((a, b) => inByteOrder(a.name, b.name))
-    return listWithMeta(exchange, reply, inOrder, summaryJson)
+    const sorted = [...byName.values()].sort((a, b) => inByteOrder(a.name, b.name))
+    return listWithMeta(exchange, reply, sorted, summaryJson)
   })
 }
 
-/** What one peer shares alone, if the asker names it. */
+/** Restricts the read to one peer's data if `?peer` is set. */
 function readPeer({ params }: Exchange): { PeerName?: string } {
   const PeerName = params.get('peer')
   return PeerName === '' ? {} : { PeerName }
 }
 
-/** Asked again for stale data when nobody leads: a UI that shows something old is better than none. */
+/** Retries as a stale read when there is no leader: a UI with old data is better than none. */
 export function askAnyone<M extends IndexedMethod>(
   exchange: Exchange,
   method: M,
@@ -84,9 +86,9 @@ export function askAnyone<M extends IndexedMethod>(
   finish: (reply: Reply<M>) => HttpResponse,
 ): HttpResponse | Promise<HttpResponse> {
   exchange.metaOnFailure = true
-  const answer = ask(exchange, method, args, (_, reply) => finish(reply))
-  if (!(answer instanceof Promise) || args.AllowStale) return answer
-  return answer.catch((error: unknown) => {
+  const response = ask(exchange, method, args, (_, reply) => finish(reply))
+  if (!(response instanceof Promise) || args.AllowStale) return response
+  return response.catch((error: unknown) => {
     if (!(error instanceof ConsulError) || error.code !== 'no-leader') throw error
     return ask(exchange, method, { ...args, AllowStale: true }, (_, reply) => finish(reply))
   })

@@ -1,7 +1,7 @@
 /**
- * The web UI: files with a hash in their names, which browsers keep for good, and one page for all other paths, whose program
- * reads the path itself. Nothing in it knows where it is served: the page is told how deep it stands, so that it works below any
- * path that a proxy puts before it.
+ * Serves the web UI: assets with a content hash in their names, which browsers cache forever, and a single page for all
+ * other paths, which routes on the client. The page gets a relative base URL, so it works under any path prefix that a
+ * reverse proxy adds.
  */
 import type { HttpRequest, HttpResponse } from '../../../../host/host.ts'
 import type { UiFile, UiFiles } from '../../../../host/ui-files.ts'
@@ -9,58 +9,65 @@ import { acceptsGzip } from '../../../../wire/archive/gzip.ts'
 import { plain } from '../../framework/exchange.ts'
 
 export interface UiOptions {
-  /** Asked for once, when somebody first looks. */
+  /** Loads the files. Called lazily, on the first request. */
   files(): Promise<UiFiles | undefined>
-  /** Between slashes. */
+  /** Starts and ends with a slash. */
   contentPath: string
-  /** What the page's program needs to know before it can ask; a reload may change it. */
+  /** Settings that the UI needs before its first request. Reloadable. */
   settings(): Readonly<Record<string, unknown>>
-  /** The operator's own, which registers where metrics come from; read anew for each page. None when absent. */
+  /** The operator's script that registers metrics providers; reread for each page load. Absent if there is none. */
   metricsScript?(): Promise<{ name: string; file: UiFile } | undefined>
 }
 
-/** Answers below its own path, and at `/`; undefined elsewhere. */
+/** Handles `/` and paths under the content path; returns undefined for all others. */
 export type WebUi = (request: HttpRequest, path: string) => HttpResponse | Promise<HttpResponse> | undefined
 
 const PAGE = 'index.html'
 const HASHED = /-[A-Z0-9]{8}\.\w+$/
-/** Scripts and styles are files of ours, and nothing is asked of other hosts. */
-const POLICY =
+/** Content Security Policy: only our own scripts and styles, and no requests to other hosts. */
+const CONTENT_SECURITY_POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; font-src 'self'; connect-src 'self'; base-uri 'self'; form-action 'self'; frame-ancestors 'none'"
 
-/** The operator's script, with the beginning of its hash in its name. */
+/** File name of the operator's script, which contains a prefix of its hash. */
 const METRICS_SCRIPT = /^metrics-[0-9A-F]{8}\.js$/
 
 export function makeWebUi({ files, contentPath, settings, metricsScript }: UiOptions): WebUi {
   const root = '../'.repeat(contentPath.split('/').length - 2)
-  let read: Promise<UiFiles | undefined> | undefined
+  let loading: Promise<UiFiles | undefined> | undefined
 
-  async function show(request: HttpRequest, below: string): Promise<HttpResponse> {
-    read ??= files()
-    const all = await read
+  async function serve(request: HttpRequest, subpath: string): Promise<HttpResponse> {
+    loading ??= files()
+    const all = await loading
     const page = all?.get(PAGE)
     if (all === undefined || page === undefined) {
-      // It may be there the next time.
-      read = undefined
-      return plain(404, 'The web UI is not here: in a checkout, "npm run build" makes it\n')
+      // Retry on the next request: the UI may have been built by then.
+      loading = undefined
+      return plain(404, 'Web UI files not found: in a source checkout, run "npm run build"\n')
     }
-    const file = below === PAGE ? undefined : all.get(below)
-    if (file !== undefined) return fileAnswer(request, file, HASHED.test(below))
+    const file = subpath === PAGE ? undefined : all.get(subpath)
+    if (file !== undefined) return fileResponse(request, file, HASHED.test(subpath))
     const script = await metricsScript?.()
-    if (!METRICS_SCRIPT.test(below)) return pageAt(page, below, script?.name ?? '')
+    if (!METRICS_SCRIPT.test(subpath)) return pageResponse(page, subpath, script?.name ?? '')
     if (script === undefined) return plain(404, 'No metrics provider files are configured\n')
-    // Whoever has an older page is given the script as it is now.
-    return fileAnswer(request, script.file, below === script.name)
+    // A page that refers to an older hash gets the current script, uncached.
+    return fileResponse(request, script.file, subpath === script.name)
   }
 
-  function pageAt({ type, bytes }: UiFile, below: string, script: string): HttpResponse {
-    const told = escapeHtml(JSON.stringify({ ...settings(), root, metricsScript: script }))
-    const up = '../'.repeat(below.split('/').length - 1) || './'
+  function pageResponse({ type, bytes }: UiFile, subpath: string, script: string): HttpResponse {
+    const settingsJson = escapeHtml(JSON.stringify({ ...settings(), root, metricsScript: script }))
+    const up = '../'.repeat(subpath.split('/').length - 1) || './'
     const body = new TextDecoder()
       .decode(bytes)
       .replace('{{base}}', up)
-      .replace('{{settings}}', () => told)
-    const headers = ['Cache-Control', 'no-cache', 'Content-Security-Policy', POLICY, 'Content-Type', type]
+      .replace('{{settings}}', () => settingsJson)
+    const headers = [
+      'Cache-Control',
+      'no-cache',
+      'Content-Security-Policy',
+      CONTENT_SECURITY_POLICY,
+      'Content-Type',
+      type,
+    ]
     return {
       status: 200,
       headers: [...headers, 'Referrer-Policy', 'same-origin', 'X-Content-Type-Options', 'nosniff'],
@@ -69,24 +76,24 @@ export function makeWebUi({ files, contentPath, settings, metricsScript }: UiOpt
   }
 
   return (request, path) => {
-    if (path === '/' && contentPath !== '/') return moved(contentPath.slice(1))
-    if (`${path}/` === contentPath) return moved(contentPath.slice(path.lastIndexOf('/') + 1))
+    if (path === '/' && contentPath !== '/') return redirect(contentPath.slice(1))
+    if (`${path}/` === contentPath) return redirect(contentPath.slice(path.lastIndexOf('/') + 1))
     if (!path.startsWith(contentPath)) return undefined
-    if (request.method === 'GET' || request.method === 'HEAD') return show(request, path.slice(contentPath.length))
+    if (request.method === 'GET' || request.method === 'HEAD') return serve(request, path.slice(contentPath.length))
     return { status: 405, headers: ['Allow', 'GET, HEAD'] }
   }
 }
 
-/** @param to relative, so that it holds behind a proxy too */
-function moved(to: string): HttpResponse {
+/** @param to a relative URL, so that it also works behind a proxy */
+function redirect(to: string): HttpResponse {
   return { status: 301, headers: ['Cache-Control', 'no-cache', 'Location', to] }
 }
 
-function fileAnswer(request: HttpRequest, { type, bytes, gzipped }: UiFile, forGood: boolean): HttpResponse {
-  const kept = forGood ? 'public, max-age=31536000, immutable' : 'no-cache'
+function fileResponse(request: HttpRequest, { type, bytes, gzipped }: UiFile, immutable: boolean): HttpResponse {
+  const cacheControl = immutable ? 'public, max-age=31536000, immutable' : 'no-cache'
   const headers = [
     'Cache-Control',
-    kept,
+    cacheControl,
     'Content-Type',
     type,
     'Vary',
