@@ -75,3 +75,11 @@ export function codeOf(error: unknown): string | undefined {
   const code = typeof error === 'object' && error !== null && 'code' in error ? error.code : undefined
   return typeof code === 'string' ? code : undefined
 }
+
+/**
+ * Whether a failure to spawn `program` means that the search of the PATH found nothing. `execvp` reports EACCES if it met
+ * an unreadable directory or a file that is not executable; Go's `exec.LookPath` passes over both.
+ */
+export function isNotOnPath(program: string, code: unknown): boolean {
+  return (code === 'ENOENT' || code === 'EACCES') && !program.includes('/')
+}

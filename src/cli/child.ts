@@ -2,8 +2,9 @@
  * Child processes that commands run for the user, with or without a shell. They inherit this process's output, and
  * signals are forwarded to them. Source: Consul's agent/exec, agent/signal_unix.go.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process'
-import { codeOf, wordsOfCode } from '../base/system-words.ts'
+import { codeOf, isNotOnPath, wordsOfCode } from '../base/system-words.ts'
 import { inBytes } from '../host/process/child-bytes.ts'
 import { childInput, writeInput } from '../host/process/child-input.ts'
 import { withUsualOpenFiles } from '../host/process/open-files.ts'
@@ -71,8 +72,7 @@ function signalChild(child: ChildProcess, signal: NodeJS.Signals, group: boolean
 
 function startError(error: Error, program: string): string {
   const code = codeOf(error)
-  if (code === 'ENOENT' && !program.includes('/'))
-    return `exec: ${JSON.stringify(program)}: executable file not found in $PATH`
+  if (isNotOnPath(program, code)) return `exec: ${JSON.stringify(program)}: executable file not found in $PATH`
   const reason = wordsOfCode(code)
   return reason === undefined ? error.message : `fork/exec ${program}: ${reason}`
 }

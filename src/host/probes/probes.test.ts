@@ -250,6 +250,19 @@ suite('scripts', () => {
     assert.equal((await run(script('', { args: ['/tmp'] }))).output, 'fork/exec /tmp: permission denied')
     assert.equal((await run(script('', { args: ['a\0b'] }))).final, true)
   })
+
+  test('a file on the PATH that is not executable counts as not found', async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'probes-'))
+    writeFileSync(join(folder, 'plain-file'), '')
+    const { PATH } = process.env
+    process.env.PATH = folder
+    t.after(() => {
+      process.env.PATH = PATH
+      rmSync(folder, { recursive: true })
+    })
+    const { output } = await run(script('', { args: ['plain-file'] }))
+    assert.equal(output, 'exec: "plain-file": executable file not found in $PATH')
+  })
 })
 
 /** An unreaped zombie does not count as alive. */

@@ -3,10 +3,11 @@
  * script runs in its own process group, so that a timeout kills all its children too. Source: Consul's
  * agent/checks/check.go (CheckMonitor), agent/exec.
  */
+
 import type { ChildProcess } from 'node:child_process'
 import { stat } from 'node:fs/promises'
 import { formatGoDuration } from '../../base/go-duration.ts'
-import { systemWords } from '../../base/system-words.ts'
+import { isNotOnPath, systemWords } from '../../base/system-words.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
 import { type RunningChild, runChild } from '../process/run-child.ts'
@@ -74,9 +75,8 @@ function killTree({ pid }: ChildProcess): void {
 
 function notStarted(program: string, error: unknown): ProbeResult {
   const { code } = fieldsOf(error)
-  const output =
-    code === 'ENOENT' && !program.includes('/')
-      ? `exec: "${program}": executable file not found in $PATH`
-      : `fork/exec ${program}: ${systemWords(error)}`
+  const output = isNotOnPath(program, code)
+    ? `exec: "${program}": executable file not found in $PATH`
+    : `fork/exec ${program}: ${systemWords(error)}`
   return { status: 'critical', output, final: true }
 }
