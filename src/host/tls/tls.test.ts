@@ -25,12 +25,12 @@ const LONG_TIMEOUT_MS = 120_000
 
 /** Runs the probes given as its argument and prints their results. */
 const PROGRAM = `
-  const { runProbe } = await import(${JSON.stringify(new URL('../probes/probes.ts', import.meta.url).href)})
+  const { tryProbe } = await import(${JSON.stringify(new URL('../probes/probes.ts', import.meta.url).href)})
   const never = new AbortController().signal
-  const results = await Promise.all(JSON.parse(process.argv[1]).map((probe) => runProbe(probe, never)))
+  const results = await Promise.all(JSON.parse(process.argv[1]).map((probe) => tryProbe(probe, never)))
   console.log(JSON.stringify(results))`
 
-async function runProbes(probes: Probe[], env: NodeJS.ProcessEnv): Promise<ProbeResult[]> {
+async function tryProbes(probes: Probe[], env: NodeJS.ProcessEnv): Promise<ProbeResult[]> {
   const args = ['--input-type=module', '--eval', PROGRAM, JSON.stringify(probes)]
   const { stdout } = await promisify(execFile)(process.execPath, args, { env: { ...process.env, ...env } })
   return JSON.parse(stdout) as ProbeResult[]
@@ -122,7 +122,7 @@ suite('probes over TLS', () => {
       ...probes('127.0.0.1', 'expired', { skipVerify: true }),
       ...probes('127.0.0.1', 'other-names', { skipVerify: true, serverName: 'nobody.example' }),
     ]
-    assert.deepEqual(await runProbes(cases, env), [
+    assert.deepEqual(await tryProbes(cases, env), [
       ...refused('127.0.0.1', 'good', UNKNOWN),
       ...refused('localhost', 'self', UNKNOWN),
       ...passing('localhost', 'self'),
@@ -151,7 +151,7 @@ suite('probes over TLS', () => {
     ]
     const legacy = 'certificate relies on legacy Common Name field, use SANs instead'
     const time = 'certificate has expired or is not yet valid: current time T is'
-    assert.deepEqual(maskTime(await runProbes(cases, env)), [
+    assert.deepEqual(maskTime(await tryProbes(cases, env)), [
       ...passing('127.0.0.1', 'good'),
       ...passing('localhost', 'good'),
       ...passing('127.0.0.1', 'good'),
@@ -181,7 +181,7 @@ suite('probes over TLS', () => {
     t.after(() => server.close())
     const address = `127.0.0.1:${(server.address() as AddressInfo).port}`
     const tls = { skipVerify: true, serverName: '' }
-    const [{ status }] = (await runProbes([{ kind: 'tcp', address, tls, timeout: LONG_TIMEOUT_MS }], {})) as [
+    const [{ status }] = (await tryProbes([{ kind: 'tcp', address, tls, timeout: LONG_TIMEOUT_MS }], {})) as [
       ProbeResult,
     ]
     assert.equal(status, 'passing')
@@ -190,7 +190,7 @@ suite('probes over TLS', () => {
   test('a TLS alert from the peer is reported', async () => {
     const tls = { skipVerify: true, serverName: '' }
     const target = `127.0.0.1:${ports.get('http good')}`
-    const [{ output }] = (await runProbes([{ kind: 'grpc', target, tls, timeout: LONG_TIMEOUT_MS }], {})) as [
+    const [{ output }] = (await tryProbes([{ kind: 'grpc', target, tls, timeout: LONG_TIMEOUT_MS }], {})) as [
       ProbeResult,
     ]
     assert.match(output, /"transport: authentication handshake failed: remote error: tls: no application protocol"$/)
@@ -203,7 +203,7 @@ suite('probes over TLS', () => {
     writeFileSync(join(folder, 'readme'), 'nothing')
     writeFileSync(join(folder, 'ours.pem'), readFileSync(AUTHORITY))
     const env = { SSL_CERT_FILE: join(empty, 'nowhere'), SSL_CERT_DIR: folder }
-    assert.deepEqual(await runProbes(probes('127.0.0.1', 'good'), env), passing('127.0.0.1', 'good'))
+    assert.deepEqual(await tryProbes(probes('127.0.0.1', 'good'), env), passing('127.0.0.1', 'good'))
   })
 })
 

@@ -7,7 +7,8 @@ import { type AgentProcess, CONSUL, runCommand, startAgentProcess } from '../../
 /** Runs through a shell, because Node cannot pass non-UTF-8 arguments itself. */
 const viaShell = (line: string, address: string) =>
   new Promise<{ code: number; stdout: Buffer; stderr: string }>((done) => {
-    const env = { ...process.env, CONSUL_HTTP_ADDR: address, CONSUL }
+    const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('PROCONSUL_'))
+    const env = { ...Object.fromEntries(inherited), CONSUL_HTTP_ADDR: address, CONSUL }
     execFile('/bin/sh', ['-c', line], { env, encoding: 'buffer' }, (error, stdout, stderr) =>
       done({ code: Number(error?.code ?? 0), stdout, stderr: stderr.toString() }),
     )

@@ -391,7 +391,7 @@ suite('the agent refuses to start', () => {
   const cases: [what: string, args: string[], says: RegExp, skip?: boolean][] = [
     ['without a data directory', server, /data_dir cannot be empty/],
     ['on a file', [...server, `-data-dir=${inFolder('file')}`], /data_dir ".*file" is not a directory/],
-    ['below a file', [...server, `-data-dir=${inFolder('file/sub')}`], /data directory ".*sub".* is a file/],
+    ['below a file', [...server, `-data-dir=${inFolder('file/sub')}`], /data directory ".*sub".* is not a directory/],
     [
       'on a Consul data directory',
       [...server, `-data-dir=${inFolder('foreign')}`],
