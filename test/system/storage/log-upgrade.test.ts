@@ -7,9 +7,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { brotliDecompressSync } from 'node:zlib'
-import { silentLog } from '../../base/log.ts'
-import type { DiskEncryption } from '../host.ts'
-import { openDisk } from './disk.ts'
+import { silentLog } from '../../../src/base/log.ts'
+import { openDisk } from '../../../src/host/disk/disk.ts'
+import type { DiskEncryption } from '../../../src/host/host.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'proconsul-place-'))
 after(() => rmSync(root, { recursive: true, force: true }))
@@ -18,7 +18,7 @@ const ON = { keyFile, enabled: true }
 const OFF = { keyFile, enabled: false }
 before(() => writeFileSync(keyFile, `${Buffer.alloc(32, 7).toString('base64')}\n`))
 
-const logs = JSON.parse(readFileSync(new URL('../old-log/testdata/logs.json', import.meta.url), 'utf8'))
+const logs = JSON.parse(readFileSync(new URL('../../../src/host/old-log/testdata/logs.json', import.meta.url), 'utf8'))
 const old = logs['killed while writing'] as { hardState: object; first: number; last: number; file: string }
 
 let folders = 0
