@@ -57,7 +57,7 @@ export async function uiMetricsProxy(exchange: Exchange): Promise<HttpResponse> 
     return await relay(relayRequest)
   } catch (error) {
     log.error('request to the metrics backend failed', { to: target.url, error: (error as Error).message })
-    throw new HttpError(502, 'The metrics backend does not answer; the log of this agent says why')
+    throw new HttpError(502, 'The request to the metrics backend failed; see the agent log for the cause')
   }
 }
 
