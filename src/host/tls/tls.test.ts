@@ -3,6 +3,7 @@
  * messages were recorded from Consul 1.16.4 with the same certificates (testdata/tls, valid until 2126). A process
  * reads the system's CAs only once, so each trust configuration runs in its own process.
  */
+
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -14,6 +15,7 @@ import { join, resolve } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { promisify } from 'node:util'
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
+import { tryProbe } from '../probes/probes.ts'
 import { systemCertificates } from './system-certificates.ts'
 
 const FOLDER = resolve(import.meta.dirname, '../testdata/tls')
@@ -25,12 +27,12 @@ const LONG_TIMEOUT_MS = 120_000
 
 /** Runs the probes given as its argument and prints their results. */
 const PROGRAM = `
-  const { tryProbe } = await import(${JSON.stringify(new URL('../probes/probes.ts', import.meta.url).href)})
+  const { ${tryProbe.name}: runProbe } = await import(${JSON.stringify(new URL('../probes/probes.ts', import.meta.url).href)})
   const never = new AbortController().signal
-  const results = await Promise.all(JSON.parse(process.argv[1]).map((probe) => tryProbe(probe, never)))
+  const results = await Promise.all(JSON.parse(process.argv[1]).map((probe) => runProbe(probe, never)))
   console.log(JSON.stringify(results))`
 
-async function tryProbes(probes: Probe[], env: NodeJS.ProcessEnv): Promise<ProbeResult[]> {
+async function runProbes(probes: Probe[], env: NodeJS.ProcessEnv): Promise<ProbeResult[]> {
   const args = ['--input-type=module', '--eval', PROGRAM, JSON.stringify(probes)]
   const { stdout } = await promisify(execFile)(process.execPath, args, { env: { ...process.env, ...env } })
   return JSON.parse(stdout) as ProbeResult[]
@@ -122,7 +124,7 @@ suite('probes over TLS', () => {
       ...probes('127.0.0.1', 'expired', { skipVerify: true }),
       ...probes('127.0.0.1', 'other-names', { skipVerify: true, serverName: 'nobody.example' }),
     ]
-    assert.deepEqual(await tryProbes(cases, env), [
+    assert.deepEqual(await runProbes(cases, env), [
       ...refused('127.0.0.1', 'good', UNKNOWN),
       ...refused('localhost', 'self', UNKNOWN),
       ...passing('localhost', 'self'),
@@ -151,7 +153,7 @@ suite('probes over TLS', () => {
     ]
     const legacy = 'certificate relies on legacy Common Name field, use SANs instead'
     const time = 'certificate has expired or is not yet valid: current time T is'
-    assert.deepEqual(maskTime(await tryProbes(cases, env)), [
+    assert.deepEqual(maskTime(await runProbes(cases, env)), [
       ...passing('127.0.0.1', 'good'),
       ...passing('localhost', 'good'),
       ...passing('127.0.0.1', 'good'),
@@ -181,7 +183,7 @@ suite('probes over TLS', () => {
     t.after(() => server.close())
     const address = `127.0.0.1:${(server.address() as AddressInfo).port}`
     const tls = { skipVerify: true, serverName: '' }
-    const [{ status }] = (await tryProbes([{ kind: 'tcp', address, tls, timeout: LONG_TIMEOUT_MS }], {})) as [
+    const [{ status }] = (await runProbes([{ kind: 'tcp', address, tls, timeout: LONG_TIMEOUT_MS }], {})) as [
       ProbeResult,
     ]
     assert.equal(status, 'passing')
@@ -190,7 +192,7 @@ suite('probes over TLS', () => {
   test('a TLS alert from the peer is reported', async () => {
     const tls = { skipVerify: true, serverName: '' }
     const target = `127.0.0.1:${ports.get('http good')}`
-    const [{ output }] = (await tryProbes([{ kind: 'grpc', target, tls, timeout: LONG_TIMEOUT_MS }], {})) as [
+    const [{ output }] = (await runProbes([{ kind: 'grpc', target, tls, timeout: LONG_TIMEOUT_MS }], {})) as [
       ProbeResult,
     ]
     assert.match(output, /"transport: authentication handshake failed: remote error: tls: no application protocol"$/)
@@ -203,7 +205,7 @@ suite('probes over TLS', () => {
     writeFileSync(join(folder, 'readme'), 'nothing')
     writeFileSync(join(folder, 'ours.pem'), readFileSync(AUTHORITY))
     const env = { SSL_CERT_FILE: join(empty, 'nowhere'), SSL_CERT_DIR: folder }
-    assert.deepEqual(await tryProbes(probes('127.0.0.1', 'good'), env), passing('127.0.0.1', 'good'))
+    assert.deepEqual(await runProbes(probes('127.0.0.1', 'good'), env), passing('127.0.0.1', 'good'))
   })
 })
 

@@ -2,12 +2,14 @@
  * On a machine whose only IPv6 address is ::1, as in many containers, checks and commands must reach a service that
  * listens only there through the name `localhost`. The test builds such a machine with namespaces, which requires root.
  */
+
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { tryProbe } from '../../../src/host/probes/probes.ts'
 import { whyNoNamespaces } from '../../support/namespaces.ts'
 
 const MACHINE = `set -e
@@ -22,7 +24,7 @@ exec "$@"`
 const source = (path: string) => JSON.stringify(new URL(`../../../src/${path}`, import.meta.url).href)
 const PROGRAM = `
   const { createServer } = await import('node:http')
-  const { tryProbe } = await import(${source('host/probes/probes.ts')})
+  const { ${tryProbe.name}: runProbe } = await import(${source('host/probes/probes.ts')})
   const { nodeTransport } = await import(${source('client/transport.ts')})
   const server = createServer((_, response) => response.end('ok'))
   await new Promise((done) => server.listen(0, '::1', done))
@@ -30,8 +32,8 @@ const PROGRAM = `
   const never = new AbortController().signal
   const tls = { skipVerify: false, serverName: '' }
   const how = { method: 'GET', headers: {}, body: '', redirects: true, tls, timeout: 60000, outputMax: 100 }
-  const { status: http } = await tryProbe({ kind: 'http', url: 'http://' + at, ...how }, never)
-  const { status: tcp } = await tryProbe({ kind: 'tcp', address: at, tls: null, timeout: 60000 }, never)
+  const { status: http } = await runProbe({ kind: 'http', url: 'http://' + at, ...how }, never)
+  const { status: tcp } = await runProbe({ kind: 'tcp', address: at, tls: null, timeout: 60000 }, never)
   const { status: command } = await nodeTransport({})({ method: 'GET', url: 'http://' + at + '/', headers: {} })
   console.log(JSON.stringify({ http, tcp, command }))
   process.exit()`
