@@ -192,14 +192,14 @@ export class SimDisk {
       },
       receive: async (state): Promise<ReceivedState> => {
         const chunks = await copied(state)
-        let kept: Snapshot | undefined
+        let saved: Snapshot | undefined
         return {
           keep: (_name, meta) => {
             const snapshot = { meta, state: chunks }
-            kept = snapshot
+            saved = snapshot
             return this.rename(live, 4, () => this.keep(snapshot))
           },
-          discard: () => this.rename(live, 1, () => this.forget(kept), false),
+          discard: () => this.rename(live, 1, () => this.forget(saved), false),
         }
       },
     }

@@ -198,7 +198,7 @@ export class SimServer {
     const decoder = settings.readings?.[server.id] ?? READING
     const self = { id: server.id, bootstraps: false }
     const opened = await openState(makeStore(memoryRows()), this.disk.mount(), silentLog, { self })
-    const { store, saved, logDisk, snapshots, kept, chunks } = opened
+    const { store, saved, logDisk, snapshots, retained, chunks } = opened
     if (incarnation !== this.life) return
     const raft = checkers.watch(
       this,
@@ -215,7 +215,7 @@ export class SimServer {
         now: this.now(),
       }),
     )
-    const installs = { host, store, snapshots, kept, chunks, replica: () => replica }
+    const installs = { host, store, snapshots, retained, chunks, replica: () => replica }
     const wire = makeWire({
       name: server.id,
       world,
@@ -297,7 +297,7 @@ export class SimServer {
       for (const chunk of state) reader.push(chunk)
       const { pending } = reader.finish()
       const stored = await snapshots.receive!(each(state))
-      const snapshot = userSnapshot({ host, kept, chunks }, { replacement, pending, stored, size: 0 })
+      const snapshot = userSnapshot({ host, retained, chunks }, { replacement, pending, stored, size: 0 })
       await replica.restore(index, {
         ...snapshot,
         keep: (meta) => {
@@ -338,7 +338,7 @@ export class SimServer {
       replica,
       logDisk,
       snapshots,
-      kept,
+      retained,
       chunks,
       log: silentLog,
     })

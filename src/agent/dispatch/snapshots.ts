@@ -33,7 +33,7 @@ export interface SnapshotsParts {
   store: Store
   replica: Pick<Replica, 'role' | 'status' | 'verify' | 'barrier' | 'stateMeta' | 'restore'>
   snapshots: SnapshotDisk
-  kept: KeptSnapshots
+  retained: KeptSnapshots
   chunks: ChunkAssembler
   router: Pick<Router, 'of' | 'failed'>
   authorize: Authorize
@@ -184,7 +184,7 @@ export interface ReadState {
 }
 
 export function userSnapshot(
-  { host, kept, chunks }: { host: Pick<Host, 'date'>; kept: KeptSnapshots; chunks: ChunkAssembler },
+  { host, retained, chunks }: { host: Pick<Host, 'date'>; retained: KeptSnapshots; chunks: ChunkAssembler },
   { replacement, pending, stored, size }: ReadState,
 ): UserSnapshot {
   let settled = false
@@ -197,8 +197,8 @@ export function userSnapshot(
       settled = true
       replacement.commit(index)
       chunks.restore(pending)
-      kept.before = kept.newest
-      kept.newest = index
+      retained.before = retained.newest
+      retained.newest = index
     },
     async discard() {
       if (settled) return

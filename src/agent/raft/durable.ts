@@ -18,7 +18,7 @@ export interface OpenedState {
   saved: Saved
   logDisk: LogDisk
   snapshots: SnapshotDisk
-  kept: KeptSnapshots
+  retained: KeptSnapshots
   /** Holds the chunks of commands that were incomplete when the snapshot was taken. */
   chunks: ChunkAssembler
 }
@@ -53,24 +53,24 @@ export async function openState(
   const snapshots = await disk.openSnapshots()
   const found = await snapshots.open()
   const snapshot = found && metaOf(found)
-  const kept = { newest: snapshot?.index ?? 0, before: 0 }
+  const retained = { newest: snapshot?.index ?? 0, before: 0 }
   const openedLog = await disk.openLog()
   // Include the snapshot's last entry, whose term shows whether the log matches the snapshot.
-  const loaded = await openedLog.load(Math.max(1, kept.newest))
+  const loaded = await openedLog.load(Math.max(1, retained.newest))
   const { hardState, entries, last } = await withoutLost({ disk: openedLog, loaded, snapshot, accepted, self, log })
   const saved = { hardState, snapshot, entries }
-  const logDisk = retainingFallbackEntries(openedLog, last, kept)
+  const logDisk = retainingFallbackEntries(openedLog, last, retained)
   if (hasGap(saved, last)) {
     if (!isDiscardedLog(saved, last)) throw new ConsulError('refused', gapMessage(saved))
     saved.entries = []
-    await logDisk.write({ truncateFrom: kept.newest + 1, entries: [], hardState: null, compactTo: null })
+    await logDisk.write({ truncateFrom: retained.newest + 1, entries: [], hardState: null, compactTo: null })
   }
   if (found !== null) {
     const startedAt = meter?.now() ?? 0
     await restoreState(found, store, chunks, log)
     meter?.restored.add(meter.now() - startedAt)
   }
-  return { store, saved, logDisk, snapshots, kept, chunks }
+  return { store, saved, logDisk, snapshots, retained, chunks }
 }
 
 /**
@@ -98,7 +98,7 @@ function gapMessage({ snapshot, entries }: Saved): string {
 }
 
 /** Limits compaction to the previous snapshot, so that it remains a usable fallback if the newest is corrupt. */
-function retainingFallbackEntries(disk: LogDisk, last: Index, kept: KeptSnapshots): LogDisk {
+function retainingFallbackEntries(disk: LogDisk, last: Index, retained: KeptSnapshots): LogDisk {
   return {
     ...disk,
     write(change) {
@@ -107,7 +107,7 @@ function retainingFallbackEntries(disk: LogDisk, last: Index, kept: KeptSnapshot
       last = entries.at(-1)?.index ?? last
       // A snapshot beyond the end of the log replaces the whole log.
       if (compactTo === null || compactTo > last) return disk.write(change)
-      return disk.write({ ...change, compactTo: Math.min(compactTo, kept.before) })
+      return disk.write({ ...change, compactTo: Math.min(compactTo, retained.before) })
     },
   }
 }

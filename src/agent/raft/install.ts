@@ -37,7 +37,7 @@ export interface InstallParts {
   host: Pick<Host, 'now' | 'date' | 'wake' | 'soon'>
   store: Store
   snapshots: SnapshotDisk
-  kept: KeptSnapshots
+  retained: KeptSnapshots
   chunks: ChunkAssembler
   /** Records how long it takes to restore a leader's snapshot. */
   restored?: Instrument
@@ -126,7 +126,7 @@ export interface SnapshotSink {
 }
 
 export function makeSink(
-  { host, store, snapshots, kept, chunks, restored }: InstallParts,
+  { host, store, snapshots, retained, chunks, restored }: InstallParts,
   { meta, alone }: Pick<Restore, 'meta' | 'alone'>,
   size: number,
   drained: () => void,
@@ -155,8 +155,8 @@ export function makeSink(
         replacement.commit(meta.index)
         restored?.add(host.now() - startedAt)
         chunks.restore(pending)
-        kept.before = alone ? 0 : kept.newest
-        kept.newest = meta.index
+        retained.before = alone ? 0 : retained.newest
+        retained.newest = meta.index
       }
     },
     abort(error) {

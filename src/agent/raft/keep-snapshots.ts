@@ -34,7 +34,7 @@ export interface SnapshotParts {
   replica: Replica
   logDisk: Pick<LogDisk, 'withReserve'>
   snapshots: SnapshotDisk
-  kept: KeptSnapshots
+  retained: KeptSnapshots
   chunks: ChunkAssembler
   isMemoryFull?(): boolean
   log: Log
@@ -111,7 +111,7 @@ interface TakeSnapshotDeps extends SnapshotParts {
 
 /** On a full disk nothing is retained that a restart can do without: no trailing entries, and no fallback snapshot. */
 async function takeSnapshot(deps: TakeSnapshotDeps, isFull: boolean): Promise<void> {
-  const { host, meters, store, replica, snapshots, kept, chunks, log } = deps
+  const { host, meters, store, replica, snapshots, retained, chunks, log } = deps
   const startedAt = host.now()
   const meta = replica.snapshotMeta()
   const id = snapshotId(meta, host.date())
@@ -126,9 +126,9 @@ async function takeSnapshot(deps: TakeSnapshotDeps, isFull: boolean): Promise<vo
     rows.release()
   }
   // A newer snapshot may have been installed meanwhile.
-  if (meta.index > kept.newest) {
-    kept.before = isFull ? meta.index : kept.newest
-    kept.newest = meta.index
+  if (meta.index > retained.newest) {
+    retained.before = isFull ? meta.index : retained.newest
+    retained.newest = meta.index
   }
   replica.snapshotTaken(meta, deps.trailingLogs())
   if (isFull) await snapshots.removeFallback?.(id)

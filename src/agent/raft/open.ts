@@ -64,7 +64,7 @@ export interface RaftParts {
   ends: Ends
 }
 
-export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 'kept' | 'chunks'> {
+export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 'retained' | 'chunks'> {
   /** This server's Raft ID. */
   id: string
   replica: Replica
@@ -104,8 +104,8 @@ export async function openRaft(deps: RaftParts): Promise<RaftState> {
     saved,
     now: host.now(),
   })
-  const { logDisk, snapshots, kept, chunks } = opened
-  const state = { host, store, snapshots, kept, chunks }
+  const { logDisk, snapshots, retained, chunks } = opened
+  const state = { host, store, snapshots, retained, chunks }
   const installs = { ...state, restored, replica: () => replica }
   /** Server addresses learned from gossip, by Raft ID. */
   const addresses = new Map<ServerId, string>()
@@ -139,7 +139,7 @@ export async function openRaft(deps: RaftParts): Promise<RaftState> {
     keepSnapshots({ ...state, logDisk, isMemoryFull, config: snapshotSettings, replica, log: log.named('snapshot') }),
   )
   return {
-    ...{ id: self.id, store, snapshots, kept, chunks, accept: transport.accept },
+    ...{ id: self.id, store, snapshots, retained, chunks, accept: transport.accept },
     replica: limitGrowth(replica, store, memory, limitReporter(host)),
     meet(member) {
       const server = serverOf(member, config.datacenter)

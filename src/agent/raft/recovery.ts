@@ -96,7 +96,7 @@ export async function recover({ disk, host, opened, raftProtocol, log }: Recover
 }
 
 async function rewrite(
-  { store, saved, logDisk, snapshots, kept, chunks }: OpenedState,
+  { store, saved, logDisk, snapshots, retained, chunks }: OpenedState,
   configuration: Configuration,
   host: RecoveryParts['host'],
 ): Promise<OpenedState['saved']> {
@@ -121,8 +121,8 @@ async function rewrite(
   } finally {
     rows.release()
   }
-  kept.before = index
-  kept.newest = index
+  retained.before = index
+  retained.newest = index
   await logDisk.write({ truncateFrom: index + 1, entries: [], hardState, compactTo: index })
   return { hardState, snapshot: meta, entries: [] }
 }

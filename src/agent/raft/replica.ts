@@ -221,7 +221,7 @@ export function makeReplica(deps: ReplicaParts): Replica {
   /** Stores a user-supplied snapshot and, if this server is still leader, replaces the state with it. */
   async function replaceState(ticket: number, meta: SnapshotMeta): Promise<void> {
     const startedAt = host.now()
-    const { ok, trouble: message } = await restores.store(ticket, meta)
+    const { ok, diskError: message } = await restores.store(ticket, meta)
     if (ok) meters.restored(host.now() - startedAt)
     if (message !== undefined) lastDiskError = message
     if (!stopped) driven.tellNow({ kind: 'replaced', ticket, ok })

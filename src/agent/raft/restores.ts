@@ -66,24 +66,24 @@ export class Restores {
    * Persists the snapshot, then replaces the state unless the restore was aborted meanwhile.
    * @returns whether the state was replaced, and any disk error
    */
-  async store(ticket: number, meta: SnapshotMeta): Promise<{ ok: boolean; trouble?: string }> {
+  async store(ticket: number, meta: SnapshotMeta): Promise<{ ok: boolean; diskError?: string }> {
     const { flush, replace, log } = this.#deps
     const restore = this.#restores.get(ticket)!
     const { snapshot } = restore
     restore.storing = true
-    let trouble: string | undefined
+    let diskError: string | undefined
     try {
       await snapshot.keep(meta)
     } catch (error) {
-      trouble = messageOf(error)
-      log.error('failed to store a snapshot to restore', { error: trouble })
+      diskError = messageOf(error)
+      log.error('failed to store a snapshot to restore', { error: diskError })
     }
     flush()
-    const ok = trouble === undefined && !this.#stopped && restore.wanted
+    const ok = diskError === undefined && !this.#stopped && restore.wanted
     if (ok) replace(meta, () => snapshot.commit(meta.index))
     else await this.discard(snapshot)
     this.#restores.delete(ticket)
-    return trouble === undefined ? { ok } : { ok, trouble }
+    return diskError === undefined ? { ok } : { ok, diskError }
   }
 
   /**
