@@ -190,7 +190,7 @@ export function withCreateTimes(next: ServiceIntentions, before: ServiceIntentio
   const ids = new Map((before.Sources ?? []).map((source) => [endOf(source), source.LegacyID]))
   for (const [i, source] of (next.Sources ?? []).entries()) {
     if (source.LegacyID !== '' && (ids.get(endOf(source)) ?? source.LegacyID) !== source.LegacyID) {
-      throw new ConsulError('refused', `Sources[${i}].LegacyID: an intention keeps its ID, or has none`)
+      throw new ConsulError('refused', `Sources[${i}].LegacyID: the ID of an existing intention cannot be changed`)
     }
   }
   const created = new Map((before.Sources ?? []).map((source) => [source.LegacyID, source.LegacyCreateTime]))
