@@ -126,7 +126,7 @@ suite('config: certificates', () => {
     const { text } = outcome({ ...good(), 'cert.pem': other.cert, 'key.pem': other.key }, tls)
     assert.equal(
       text,
-      'cert.pem: the certificate is not for server.dc1.consul, and agents with verify_server_hostname refuse this server',
+      'cert.pem: the certificate is not valid for server.dc1.consul, so agents with verify_server_hostname will reject this server',
     )
     assert.equal(outcome(good(), tls).text, '')
   })
@@ -145,7 +145,7 @@ suite('config: certificates', () => {
       [{ defaults: { verify_incoming: true } }, '* tls.defaults.verify_incoming requires a CA: set ca_file'],
       [
         { https: { verify_incoming: true, ca_file: 'ca.pem' } },
-        '* tls.https.verify_incoming needs a certificate: set cert_file and key_file',
+        '* tls.https.verify_incoming requires a certificate: set cert_file and key_file',
       ],
       [{ defaults: { verify_outgoing: true } }, '* tls.defaults.verify_outgoing requires a CA: set ca_file'],
       [

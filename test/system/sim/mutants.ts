@@ -62,8 +62,8 @@ export const MUTANTS = {
     patches: [
       {
         file: 'follower.ts',
-        from: 'if (fresh === entries.length) return undefined',
-        to: 'if (fresh === entries.length) { if (log.lastIndex > entries[fresh - 1]!.index && entries[fresh - 1]!.index >= raft.commitIndex) raft.truncate(entries[fresh - 1]!.index + 1); return undefined }',
+        from: 'if (firstNew === entries.length) return undefined',
+        to: 'if (firstNew === entries.length) { if (log.lastIndex > entries[firstNew - 1]!.index && entries[firstNew - 1]!.index >= raft.commitIndex) raft.truncate(entries[firstNew - 1]!.index + 1); return undefined }',
       },
     ],
   },
@@ -88,8 +88,8 @@ export const MUTANTS = {
     patches: [
       {
         file: 'callers.ts',
-        from: 'if (leading.verifyNow.length === 0 || !leading.roundConfirmed(raft.configurations.voters)) return',
-        to: 'if (leading.verifyNow.length === 0) return',
+        from: 'if (leaderState.verifyNow.length === 0 || !leaderState.roundConfirmed(raft.configurations.voters)) return',
+        to: 'if (leaderState.verifyNow.length === 0) return',
       },
       NEVER_STEPS_DOWN,
     ],
@@ -110,8 +110,8 @@ export const MUTANTS = {
     patches: [
       {
         file: 'callers.ts',
-        from: "leading.startIndex = raft.append('noop', NO_DATA, null)\n  leading.applying.push({ ticket, index: leading.startIndex })",
-        to: "leading.applying.push({ ticket, index: raft.append('noop', NO_DATA, null) })",
+        from: "leaderState.startIndex = raft.append('noop', NO_DATA, null)\n  leaderState.applying.push({ ticket, index: leaderState.startIndex })",
+        to: "leaderState.applying.push({ ticket, index: raft.append('noop', NO_DATA, null) })",
       },
     ],
   },
@@ -119,7 +119,11 @@ export const MUTANTS = {
     about: 'a server with a diverged state waits for a newer snapshot, even if none can exist',
     seeds: { from: RESTORES_EVERY, step: RESTORES_EVERY },
     patches: [
-      { file: 'follower.ts', from: 'const astray = raft.astrayIn === raft.term', to: 'const astray = raft.term < 0' },
+      {
+        file: 'follower.ts',
+        from: 'const diverged = raft.astrayIn === raft.term',
+        to: 'const diverged = raft.term < 0',
+      },
     ],
   },
   'majority-of-all': {
@@ -149,7 +153,7 @@ export const LOG_MUTANTS = {
   'back-to-the-old': {
     about: 'after a failed write to a new segment the log continues in the old one, but a restart uses the new one',
     from: 190,
-    patches: [{ file: 'log.ts', from: "this.current.over ??= 'left'", to: '{}' }],
+    patches: [{ file: 'log.ts', from: "this.current.over ??= 'superseded'", to: '{}' }],
   },
   'tail-unchecked': {
     about: 'a log without its newest segments is accepted as complete',
