@@ -58,7 +58,7 @@ const lazyBundles: Plugin = {
 const libraries: Plugin = {
   name: 'libraries',
   setup(context) {
-    context.onLoad({ filter: /host.libraries\.ts$/ }, () => ({
+    context.onLoad({ filter: /host.process.libraries\.ts$/ }, () => ({
       contents: "import * as resources from '@opentelemetry/resources'; export const dependencyOf = () => resources",
       resolveDir: join(ROOT, 'node_modules/@opentelemetry/sdk-metrics'),
     }))
